@@ -369,6 +369,18 @@ impl Database {
         KeyValue::new(self.0.clone())
     }
 
+    /// Sets the layout of the tables that name none, until the database is closed: `auto`, `row` or `column`.
+    ///
+    /// # Errors
+    /// 22023 for another word; 0A000 through a server.
+    pub fn set_default_layout(&self, layout: &str) -> Result<()> {
+        let unknown =
+            || Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("there is no layout \"{layout}\""));
+        let layout = orrery_store::pages::Layout::named(layout).ok_or_else(unknown)?;
+        self.0.engine("the default layout")?.set_default_layout(layout);
+        Ok(())
+    }
+
     /// Folds what is in memory into the file's trees.
     pub fn checkpoint(&self) -> Result<()> {
         self.0.check_process()?;

@@ -5,6 +5,7 @@ use crate::disk::DiskFaults;
 use crate::injure::Injury;
 use crate::simulator::Pace;
 use orrery_base::rng::Rng;
+use orrery_store::pages::Layout;
 use orrery_store::{Durability, StoreOptions};
 
 /// Everything a seed decides before the first step.
@@ -61,6 +62,8 @@ pub enum Workload {
     Bookings,
     /// Vector indexes, likewise.
     Vectors,
+    /// A table of column leaves beside its twin of row leaves.
+    Columns,
     /// ERASE, after which the disk is searched.
     Erasure,
     /// Days with peaks, under the monitor.
@@ -79,6 +82,7 @@ impl Workload {
         (Workload::Tuning, "tuning"),
         (Workload::Bookings, "bookings"),
         (Workload::Vectors, "vectors"),
+        (Workload::Columns, "columns"),
         (Workload::Erasure, "erasure"),
         (Workload::Forecasts, "forecasts"),
         (Workload::Raft, "raft"),
@@ -200,6 +204,7 @@ impl Knobs {
         }
         knobs.mix.truncate_per_mille = *rng.pick(&[0, 0, 5, 50]);
         knobs.mix.join_per_mille = *rng.pick(&[0, 0, 20, 100]);
+        knobs.store.layout = *Rng::fork(seed, "layout knobs").pick(&[Layout::Auto, Layout::Column]);
         knobs.store.encryption = crate::entropy::draw_encryption(seed);
         knobs
     }

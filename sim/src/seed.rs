@@ -146,6 +146,7 @@ impl Run {
             Workload::Tuning
                 | Workload::Bookings
                 | Workload::Vectors
+                | Workload::Columns
                 | Workload::Erasure
                 | Workload::Forecasts
         ) {
@@ -183,6 +184,7 @@ impl Run {
             Workload::Tuning
                 | Workload::Bookings
                 | Workload::Vectors
+                | Workload::Columns
                 | Workload::Erasure
                 | Workload::Forecasts
         ) {

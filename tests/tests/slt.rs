@@ -17,6 +17,15 @@ use std::path::{Path, PathBuf};
 const NASTY_TOPICS: [&str; 9] =
     ["constraints", "copy", "ddl", "dml", "joins", "limits", "partitions", "subqueries", "transactions"];
 
+/// How statements are run.
+#[derive(Clone, Copy, PartialEq)]
+enum Way {
+    Planned,
+    Executor(&'static str),
+    /// Over column leaves: a checkpoint comes before each query that follows a statement.
+    Columns,
+}
+
 fn main() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("slt");
     let mut files = Vec::new();
@@ -24,15 +33,17 @@ fn main() {
     files.sort();
     assert!(files.len() > 20, "the corpus is at {}", root.display());
     let mut trials = Vec::new();
-    let drivers = ALL.map(|under| (under.name(), under, None));
-    let executors = [("by_row", Under::Memory, Some("row")), ("by_batch", Under::Memory, Some("batch"))];
-    for (group, under, executor) in drivers.into_iter().chain(executors) {
+    let drivers = ALL.map(|under| (under.name(), under, Way::Planned));
+    let ways =
+        [("by_row", Way::Executor("row")), ("by_batch", Way::Executor("batch")), ("by_column", Way::Columns)];
+    for (group, under, way) in drivers.into_iter().chain(ways.map(|(group, way)| (group, Under::Memory, way)))
+    {
         for file in &files {
             let name = file.strip_prefix(&root).expect("it was found there").with_extension("");
             let topic = name.iter().next().and_then(|topic| topic.to_str()).unwrap_or("");
             if matches!(under, Under::Memory | Under::File) || NASTY_TOPICS.contains(&topic) {
                 let (file, name) = (file.clone(), format!("{group}::{}", name.display()));
-                trials.push(Trial::test(name, move || run(&file, under, executor)));
+                trials.push(Trial::test(name, move || run(&file, under, way)));
             }
         }
     }
@@ -50,14 +61,14 @@ fn collect(dir: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-fn run(file: &Path, under: Under, executor: Option<&str>) -> Result<(), Failed> {
+fn run(file: &Path, under: Under, way: Way) -> Result<(), Failed> {
     let temp = tempfile::tempdir()?;
     copy_tables(file, temp.path())?;
     let database = under.open(temp.path()).map_err(|error| format!("open: {error}"))?;
     let records: Vec<Record<Letter>> = sqllogictest::parse_file(file).map_err(|error| error.to_string())?;
     let mut runner = Runner::new(|| async {
         let mut connection = database.connect();
-        if let Some(executor) = executor {
+        if let Way::Executor(executor) = way {
             connection.run(&format!("SET orrery.executor = '{executor}'")).unwrap();
         }
         Ok::<_, adapter::StatementError>(TestSession::new(connection, temp.path().to_owned()))
@@ -65,7 +76,15 @@ fn run(file: &Path, under: Under, executor: Option<&str>) -> Result<(), Failed> 
     runner.with_validator(adapter::rows_match);
     runner.with_column_validator(adapter::types_match);
     let (mut failures, mut failure_count, mut record_count) = (String::new(), 0, 0);
+    let mut has_changes = false;
+    if way == Way::Columns {
+        database.set_default_layout("column")?;
+    }
     for record in records {
+        has_changes |= way == Way::Columns && matches!(record, Record::Statement { .. });
+        if matches!(record, Record::Query { .. }) && std::mem::take(&mut has_changes) {
+            database.checkpoint()?;
+        }
         if matches!(record, Record::Halt { .. }) {
             break;
         }

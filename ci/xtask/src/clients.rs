@@ -49,6 +49,7 @@ const COMPARISONS: &[&str] = &[
     "bench/nab.py",
     "bench/online_index.py",
     "bench/audit.py",
+    "bench/columns.py",
     "bench/encryption.py",
     "bench/tenants.py",
     "bench/routines.py",

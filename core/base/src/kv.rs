@@ -10,7 +10,7 @@
 
 use crate::prefetch::Ahead;
 use crate::{BoxFuture, Cx, Error, PagePtr, Result, Timestamp, TreeId, TxnId};
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 
 /// Which version a read gives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,6 +129,27 @@ impl RowRef<'_> {
     }
 }
 
+/// Rows of a column leaf, valid for one call.
+pub struct ColumnRun<'a> {
+    /// A verified block of `orrery_column`.
+    pub block: &'a [u8],
+    /// The same for all runs of one leaf, and for no other in a scan.
+    pub id: (u64, u64),
+    pub rows: Range<usize>,
+    /// What is newer than the leaf, in key order.
+    pub changes: &'a [RowChange<'a>],
+}
+
+/// A change among the rows of a [`ColumnRun`].
+#[derive(Clone, Copy, Debug)]
+pub struct RowChange<'a> {
+    /// The row of the block that it replaces, or comes before. That may be the end of the run.
+    pub row: usize,
+    pub replaces: bool,
+    /// `None` for a deletion.
+    pub new: Option<RowRef<'a>>,
+}
+
 /// Takes rows of a scan.
 pub trait RowSink: Send {
     /// Takes all of `rows` (at most [`SINK_ROW_COUNT_MAX`]) in scan order; answers whether it wants more now.
@@ -140,6 +161,16 @@ pub trait RowSink: Send {
         let rows: Vec<_> =
             values.iter().map(|value| RowRef { key_prefix: &[], key_suffix: &[], value }).collect();
         self.rows(&rows)
+    }
+
+    /// Takes rows of a column leaf in a forward scan, if [`RowSink::wanted_column_rows`] is above 0.
+    fn columns(&mut self, _run: ColumnRun<'_>) -> Result<Flow> {
+        Err(Error::internal("columns for a sink that takes rows"))
+    }
+
+    /// How many rows of a column leaf it wants in one call, at most. With 0 it gets them as rows.
+    fn wanted_column_rows(&self) -> usize {
+        0
     }
 
     /// Whether it reads the rows' keys. Asked once a leaf.

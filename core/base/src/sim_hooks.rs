@@ -166,6 +166,7 @@ injected_bugs! {
     FallBackToOldSuperblock = "open the older superblock when the newer one's log does not connect",
     ResurrectCutBatch = "replay a batch that comes after the first bad one",
     MissTombstoneInMerge = "drop a tombstone in the checkpoint merge instead of removing the row",
+    ColumnsIgnoreDeletes = "a scan of a column leaf overlooks the deletions that are newer than it",
     ForgetCommittedReads = "forget what a SERIALIZABLE transaction read as soon as it has committed",
     SkipRecheckAfterLock = "skip the newest-version check when the lock was granted without waiting",
     SnapshotReadUniqueCheck = "check uniqueness on the snapshot instead of the newest version",

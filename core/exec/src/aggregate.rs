@@ -6,6 +6,8 @@
 //!
 //! Groups are numbered in the order of their first rows.
 
+mod direct;
+
 use super::Batch;
 use super::distinct::Deduplicator;
 use super::filter::select;
@@ -125,6 +127,9 @@ impl Fold {
         group_count: usize,
     ) -> Result<()> {
         let call = &self.call;
+        if let Some(summed) = self.summed(place, batch)? {
+            return self.states.update(&[summed], groups, None, group_count);
+        }
         let (args, selected) = arguments(cx, &place.shared, &call.args, call.filter.as_ref(), batch).await?;
         let Some(seen) = &mut self.seen else {
             return self.accumulate(args, groups, selected.as_ref(), group_count);
@@ -138,6 +143,19 @@ impl Fold {
         }
         let fresh = seen.offer(cx, &rows).await?;
         self.update_distinct(&take(&rows, &fresh)?, group_count)
+    }
+
+    /// The argument of a sum or an average as coefficients, where its type would make it a wide `numeric`.
+    fn summed(&self, place: &Place, batch: &Batch) -> Result<Option<ArrayRef>> {
+        let call = &self.call;
+        match &call.args[..] {
+            [arg @ Expr::Call { .. }]
+                if matches!(call.function.name, "sum" | "avg") && !call.distinct && call.filter.is_none() =>
+            {
+                eval::as_coefficients(arg, &batch.columns, batch.row_count, &place.eval())
+            }
+            _ => Ok(None),
+        }
     }
 
     /// Folds rows of group number and arguments in that were never seen before.
@@ -218,11 +236,8 @@ impl Output {
 struct HashAggregate {
     source: Source,
     groups: Vec<Expr>,
-    layout: KeyLayout,
-    table: HashTable,
-    /// The values of the groups, in parts: by group column.
-    values: Vec<Vec<ArrayRef>>,
-    values_bytes: usize,
+    known: Groups,
+    direct: direct::DirectGroups,
     folds: Folds,
     /// The number 0 for each row of a batch, where there are no groups.
     only_group: Vec<u32>,
@@ -236,15 +251,54 @@ struct HashAggregate {
     place: Place,
 }
 
-impl HashAggregate {
-    fn new(input: BoxOperator, groups: Vec<Expr>, folds: Folds, place: Place) -> Self {
-        let layout = KeyLayout::new(&types_of(&groups));
-        HashAggregate {
-            source: Source::Operator(input),
+/// The groups so far.
+struct Groups {
+    layout: KeyLayout,
+    table: HashTable,
+    /// Their values, in parts: by group column.
+    values: Vec<Vec<ArrayRef>>,
+    values_bytes: usize,
+}
+
+impl Groups {
+    fn new(exprs: &[Expr]) -> Groups {
+        let layout = KeyLayout::new(&types_of(exprs));
+        Groups {
             table: HashTable::new(&layout),
             layout,
-            values: vec![Vec::new(); groups.len()],
+            values: vec![Vec::new(); exprs.len()],
             values_bytes: 0,
+        }
+    }
+
+    /// The numbers of the groups of all rows, or of these. New groups are added.
+    fn numbers(&mut self, columns: &[ArrayRef], rows: Option<UInt32Array>) -> Result<Vec<u32>> {
+        let columns =
+            columns.iter().map(|it| direct::plain(it, rows.as_ref())).collect::<Result<Vec<_>>>()?;
+        let (row_count, mut next) = (columns[0].len(), self.table.len() as u32);
+        let numbers = self.table.insert_all(&self.layout.encode(&columns, row_count)?)?;
+        if self.table.len() as u32 > next {
+            let is_new = |row: &u32| {
+                let is_new = numbers[*row as usize] == next;
+                next += u32::from(is_new);
+                is_new
+            };
+            let fresh =
+                UInt32Array::from_iter_values((0..row_count as u32).filter(is_new).collect::<Vec<_>>());
+            let part = take(&Batch { columns, row_count }, &fresh)?;
+            self.values_bytes += batch_bytes(&part);
+            self.values.iter_mut().zip(part.columns).for_each(|(parts, column)| parts.push(column));
+        }
+        Ok(numbers)
+    }
+}
+
+impl HashAggregate {
+    fn new(input: BoxOperator, groups: Vec<Expr>, folds: Folds, place: Place) -> Self {
+        HashAggregate {
+            source: Source::Operator(input),
+            known: Groups::new(&groups),
+            direct: Default::default(),
             groups,
             folds,
             only_group: Vec::new(),
@@ -284,28 +338,16 @@ impl HashAggregate {
     }
 
     async fn consume(&mut self, cx: &Cx, batch: Batch) -> Result<()> {
-        let columns = evaluate_all(cx, &self.groups, &batch, &self.place).await?;
-        let keys = self.layout.encode(&columns, batch.row_count)?;
         if self.strangers.is_some() {
-            return self.consume_frozen(cx, batch, &keys).await;
+            return self.consume_frozen(cx, batch).await;
         }
-        let mut numbers = Vec::with_capacity(batch.row_count);
-        let mut fresh = Vec::new();
-        for row in 0..batch.row_count {
-            let (number, is_new) = self.table.insert(&keys, row)?;
-            numbers.push(number);
-            if is_new {
-                fresh.push(row as u32);
-            }
-        }
-        if !fresh.is_empty() {
-            let part = take(&Batch { columns, row_count: batch.row_count }, &UInt32Array::from(fresh))?;
-            self.values_bytes += batch_bytes(&part);
-            for (parts, column) in self.values.iter_mut().zip(part.columns) {
-                parts.push(column);
-            }
-        }
-        self.folds.update(cx, &batch, &numbers, self.table.len()).await?;
+        let columns = evaluate_all(cx, &self.groups, &batch, &self.place).await?;
+        let numbers =
+            match self.direct.numbers(&columns, |rows| self.known.numbers(&columns, Some(rows.into())))? {
+                Some(numbers) => numbers,
+                None => self.known.numbers(&columns, None)?,
+            };
+        self.folds.update(cx, &batch, &numbers, self.known.table.len()).await?;
         if self.reservation.hold(self.held_bytes())? && self.level < LEVEL_MAX {
             self.strangers = Some(Partitions::new(&self.place, self.level));
         }
@@ -313,37 +355,43 @@ impl HashAggregate {
     }
 
     /// Folds in the rows of known groups, and puts the others away.
-    async fn consume_frozen(&mut self, cx: &Cx, batch: Batch, keys: &super::keys::Keys) -> Result<()> {
-        let found: Vec<Option<u32>> = (0..batch.row_count).map(|row| self.table.find(keys, row)).collect();
+    async fn consume_frozen(&mut self, cx: &Cx, mut batch: Batch) -> Result<()> {
+        batch.columns = batch.columns.iter().map(|it| direct::plain(it, None)).collect::<Result<_>>()?;
+        let columns = evaluate_all(cx, &self.groups, &batch, &self.place).await?;
+        let keys = &self.known.layout.encode(&columns, batch.row_count)?;
+        let found: Vec<Option<u32>> =
+            (0..batch.row_count).map(|row| self.known.table.find(keys, row)).collect();
         let known = BooleanArray::from_iter(found.iter().map(|number| Some(number.is_some())));
         if let Some(strangers) = &mut self.strangers {
             strangers.write(cx, &batch, &keys.hashes, |row| found[row].is_none()).await?;
         }
         let numbers: Vec<u32> = found.iter().flatten().copied().collect();
         if !numbers.is_empty() {
-            self.folds.update(cx, &select(&batch, &known)?, &numbers, self.table.len()).await?;
+            self.folds.update(cx, &select(&batch, &known)?, &numbers, self.known.table.len()).await?;
             self.reservation.hold(self.held_bytes())?;
         }
         Ok(())
     }
 
     fn held_bytes(&self) -> usize {
-        self.table.memory_bytes() + self.values_bytes + self.folds.memory_bytes()
+        self.known.table.memory_bytes()
+            + self.known.values_bytes
+            + self.direct.memory_bytes()
+            + self.folds.memory_bytes()
     }
 
     /// Makes the output of the groups in the table, and turns to the next partition.
     async fn finish(&mut self, cx: &Cx) -> Result<()> {
-        let group_count = if self.groups.is_empty() { 1 } else { self.table.len() };
+        let group_count = if self.groups.is_empty() { 1 } else { self.known.table.len() };
         let mut columns = Vec::with_capacity(self.groups.len() + self.folds.folds.len());
         if group_count > 0 {
-            for parts in &mut self.values {
+            for parts in &mut self.known.values {
                 columns.push(concat(&std::mem::take(parts))?);
             }
             columns.extend(self.folds.finish(cx, group_count).await?);
             self.output = Output { batch: Some(Batch { columns, row_count: group_count }), at: 0 };
         }
-        self.table = HashTable::new(&self.layout);
-        self.values_bytes = 0;
+        (self.known, self.direct) = (Groups::new(&self.groups), Default::default());
         self.reservation.set(self.output.batch.as_ref().map_or(0, batch_bytes));
         if let Some(strangers) = self.strangers.take() {
             let level = self.level + 1;

@@ -2,10 +2,11 @@
 //! parted into files by their keys' hashes and each pair of files is a join of its own, on the next level. On the last
 //! level (keys nearly all equal) the build side is held whatever it takes.
 
+mod index;
+
 use super::Batch;
 use super::filter::select;
-use super::hash_table::HashTable;
-use super::keys::{KeyLayout, Keys};
+use super::keys::KeyLayout;
 use super::memory::Reservation;
 use super::partition::{LEVEL_MAX, Partitions, Source, take};
 use super::probe::{Matcher, Outer, empty, pair};
@@ -14,7 +15,8 @@ use super::row_widths::RowWidths;
 use super::runtime_filters::KeySet;
 use super::spill::SpillReader;
 use arrow_array::{Array, BooleanArray, UInt32Array};
-use arrow_buffer::NullBuffer;
+use arrow_buffer::{BooleanBuffer, NullBuffer};
+use index::JoinIndex;
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Error, Result};
 use orrery_expr::Expr;
@@ -66,30 +68,22 @@ pub struct HashJoin {
     peeked: Option<Batch>,
 }
 
-/// The right side in memory. Rows of one key are a chain, in the order they came.
+/// The right side in memory.
 struct Build {
-    layout: KeyLayout,
-    table: HashTable,
-    /// First and last row of each key.
-    chains: Vec<(u32, u32)>,
-    /// The next row of the same key.
-    next: Vec<u32>,
+    index: JoinIndex,
     rows: Batch,
     widths: RowWidths,
     /// FULL: which rows have a match, and the first not yet given if it has none.
     matched: Vec<bool>,
     alone: usize,
-    /// Rows with a NULL in their key are kept: FULL gives them.
-    keeps_nulls: bool,
 }
 
 /// A left batch on its way.
 struct Probe {
     outer: Outer,
-    keys: Keys,
+    /// For each row, the right row that comes next.
+    rights: Vec<u32>,
     row: usize,
-    /// The right row that comes next for `row`, when it is in the middle of its chain.
-    chain: Option<u32>,
 }
 
 impl HashJoin {
@@ -215,43 +209,54 @@ impl HashJoin {
 
     /// Reads the right side; `None` when both sides went to files.
     async fn read_right(&mut self, cx: &Cx) -> Result<Option<Build>> {
-        let mut build = self.new_build(self.layout()?, &self.matcher.right_types)?;
         let mut batches: Vec<Batch> = Vec::new();
-        let mut bytes = 0;
+        let (mut bytes, mut row_count) = (0, 0);
         while let Some(batch) = self.right.next(cx).await? {
             cx.charge(batch_bytes(&batch)).await?;
-            let (batch, keys) = build.keyed(batch, &self.right_keys, &self.place)?;
+            let batch = self.without_null_keys(batch)?;
             if batch.row_count == 0 {
                 continue;
             }
-            build.insert(&keys, batch.row_count)?;
-            bytes += batch_bytes(&batch);
+            (bytes, row_count) = (bytes + batch_bytes(&batch), row_count + batch.row_count);
             batches.push(batch);
-            if self.reservation.hold(bytes + build.memory_bytes())? && self.level < LEVEL_MAX {
-                self.spill(cx, build, batches).await?;
+            if self.reservation.hold(bytes + index::ROW_BYTES * row_count)? && self.level < LEVEL_MAX {
+                self.spill(cx, batches).await?;
                 return Ok(None);
             }
         }
-        build.complete(batches)?;
-        if build.keeps_nulls {
-            build.matched = vec![false; build.rows.row_count];
+        let rows = if batches.is_empty() { empty(&self.matcher.right_types)? } else { concat(batches)? };
+        let index = JoinIndex::build(cx, self.layout()?, &rows, &self.right_keys, &self.place).await?;
+        self.reservation.hold(bytes + index.memory_bytes())?;
+        let matched = vec![false; if self.matcher.kind == JoinKind::Full { row_count } else { 0 }];
+        Ok(Some(Build { index, widths: RowWidths::of(&rows), rows, matched, alone: 0 }))
+    }
+
+    /// The rows of a right batch that can match. FULL gives the others too.
+    fn without_null_keys(&self, batch: Batch) -> Result<Batch> {
+        let keys = evaluate_all(&self.right_keys, &batch, &self.place)?;
+        let nulls =
+            keys.iter().fold(None, |all, it| NullBuffer::union(all.as_ref(), it.logical_nulls().as_ref()));
+        match nulls.filter(|_| self.matcher.kind != JoinKind::Full) {
+            Some(nulls) => select(&batch, &BooleanArray::new(nulls.into_inner(), None)),
+            None => Ok(batch),
         }
-        Ok(Some(build))
     }
 
     /// Parts both sides into files.
-    async fn spill(&mut self, cx: &Cx, build: Build, batches: Vec<Batch>) -> Result<()> {
-        let layout = build.layout.clone();
-        let keyed = self.new_build(layout.clone(), &[])?;
-        drop(build);
+    async fn spill(&mut self, cx: &Cx, batches: Vec<Batch>) -> Result<()> {
+        let (layout, mut held) = (self.layout()?, batches.into_iter());
         let mut rights = Partitions::new(&self.place, self.level);
-        for batch in batches {
-            let (batch, keys) = keyed.keyed(batch, &self.right_keys, &self.place)?;
-            rights.write(cx, &batch, &keys.hashes, |_| true).await?;
-        }
-        self.reservation.set(0);
-        while let Some(batch) = self.right.next(cx).await? {
-            let (batch, keys) = keyed.keyed(batch, &self.right_keys, &self.place)?;
+        loop {
+            let batch = match held.next() {
+                Some(batch) => batch,
+                None => {
+                    self.reservation.set(0);
+                    let Some(batch) = self.right.next(cx).await? else { break };
+                    self.without_null_keys(batch)?
+                }
+            };
+            let keys =
+                layout.encode(&evaluate_all(&self.right_keys, &batch, &self.place)?, batch.row_count)?;
             rights.write(cx, &batch, &keys.hashes, |_| true).await?;
         }
         let rights = rights.finish(cx).await?;
@@ -280,15 +285,9 @@ impl HashJoin {
             return Err(Error::internal("a join probed before it was built"));
         };
         let columns = evaluate_all(&self.left_keys, &batch, &self.place)?;
-        let keys = build.layout.encode(&columns, batch.row_count)?;
-        self.probe = Some(Probe { outer: Outer::new(batch), keys, row: 0, chain: None });
+        let rights = build.index.first_rows(&columns, batch.row_count)?;
+        self.probe = Some(Probe { outer: Outer::new(batch), rights, row: 0 });
         Ok(())
-    }
-
-    fn new_build(&self, layout: KeyLayout, right_types: &[SqlType]) -> Result<Build> {
-        let mut build = Build::new(layout, right_types)?;
-        build.keeps_nulls = self.matcher.kind == JoinKind::Full;
-        Ok(build)
     }
 
     /// FULL: the next rows of the table that no left row matched.
@@ -316,9 +315,9 @@ impl HashJoin {
         let plain = self.matcher.condition.is_none();
         if plain && matches!(self.matcher.kind, JoinKind::Semi | JoinKind::Anti) {
             let wanted = self.matcher.kind == JoinKind::Semi;
-            let found = |row| !probe.keys.is_null(row) && build.table.find(&probe.keys, row).is_some();
-            let mask = (0..probe.outer.batch.row_count).map(|row| Some(found(row) == wanted));
-            let kept = select(&probe.outer.batch, &BooleanArray::from_iter(mask))?;
+            let mask =
+                BooleanBuffer::collect_bool(probe.rights.len(), |row| (probe.rights[row] != NONE) == wanted);
+            let kept = select(&probe.outer.batch, &BooleanArray::new(mask, None))?;
             self.probe = None;
             return Ok((kept.row_count > 0).then_some(kept));
         }
@@ -350,112 +349,59 @@ impl HashJoin {
 }
 
 impl Probe {
-    /// The next pairs of left and right rows, about a batch of them. Empty: there are none left.
+    /// The next pairs of left and right rows, about a batch of them. There may be none.
     fn pairs(&mut self, build: &Build, inline_nulls: bool) -> (Vec<u32>, Vec<u32>) {
-        let mut lefts = Vec::with_capacity(BATCH_ROW_COUNT);
-        let mut rights = Vec::with_capacity(BATCH_ROW_COUNT);
-        let mut bytes = 0;
-        while self.row < self.outer.batch.row_count && lefts.len() < BATCH_ROW_COUNT && bytes < BATCH_BYTES {
-            let mut right = match self.chain.take() {
-                Some(right) => right,
-                None if self.keys.is_null(self.row) => NONE,
-                None => {
-                    build.table.find(&self.keys, self.row).map_or(NONE, |key| build.chains[key as usize].0)
-                }
-            };
-            if right == NONE && inline_nulls {
+        let rest = &self.rights[self.row..self.rights.len().min(self.row + BATCH_ROW_COUNT)];
+        if !rest.is_empty()
+            && build.index.is_unique()
+            && build.widths.are_narrow()
+            && self.outer.widths.are_narrow()
+        {
+            let (mut lefts, mut rights, mut count) = (vec![0; rest.len()], vec![0; rest.len()], 0);
+            for (left, right) in (self.row as u32..).zip(rest) {
+                (lefts[count], rights[count]) = (left, *right);
+                count += usize::from(*right != NONE || inline_nulls);
+            }
+            self.row += rest.len();
+            lefts.truncate(count);
+            rights.truncate(count);
+            return (lefts, rights);
+        }
+        let capacity = if rest.is_empty() { 0 } else { BATCH_ROW_COUNT };
+        let (mut lefts, mut rights, mut bytes) =
+            (Vec::with_capacity(capacity), Vec::with_capacity(capacity), 0);
+        while self.row < self.rights.len() && lefts.len() < BATCH_ROW_COUNT && bytes < BATCH_BYTES {
+            let right = &mut self.rights[self.row];
+            if *right != NONE || inline_nulls {
+                bytes += self.outer.widths.get(self.row) + build.widths.get(*right as usize);
                 lefts.push(self.row as u32);
-                rights.push(NONE);
+                rights.push(*right);
+                *right = build.index.after(*right);
             }
-            while right != NONE && lefts.len() < BATCH_ROW_COUNT && bytes < BATCH_BYTES {
-                bytes += self.outer.widths.get(self.row) + build.widths.get(right as usize);
-                lefts.push(self.row as u32);
-                rights.push(right);
-                right = build.next[right as usize];
-            }
-            if right == NONE {
-                self.row += 1;
-            } else {
-                self.chain = Some(right);
-            }
+            self.row += usize::from(*right == NONE);
         }
         (lefts, rights)
     }
 }
 
-impl Build {
-    fn new(layout: KeyLayout, right_types: &[SqlType]) -> Result<Self> {
-        let table = HashTable::new(&layout);
-        Ok(Build {
-            layout,
-            table,
-            chains: Vec::new(),
-            next: Vec::new(),
-            rows: empty(right_types)?,
-            widths: RowWidths::default(),
-            matched: Vec::new(),
-            alone: 0,
-            keeps_nulls: false,
-        })
+/// The batches as one, so that rows are taken from one array a column.
+fn concat(batches: Vec<Batch>) -> Result<Batch> {
+    let (row_count, column_count) =
+        (batches.iter().map(|batch| batch.row_count).sum(), batches[0].columns.len());
+    let mut parts: Vec<_> = batches.into_iter().map(|batch| batch.columns.into_iter()).collect();
+    let mut columns = Vec::with_capacity(column_count);
+    for _ in 0..column_count {
+        // The parts of a column are dropped as soon as it is whole.
+        let arrays: Vec<_> = parts.iter_mut().filter_map(Iterator::next).collect();
+        let refs: Vec<&dyn Array> = arrays.iter().map(|array| &**array).collect();
+        columns.push(kernels::concat(&refs)?);
     }
+    Ok(Batch { columns, row_count })
+}
 
+impl Build {
     fn match_row(&mut self, row: u32) {
         self.matched[row as usize] = true;
-    }
-
-    /// The rows of a right batch that can match, with their keys.
-    fn keyed(&self, batch: Batch, exprs: &[Expr], place: &Place) -> Result<(Batch, Keys)> {
-        let columns = evaluate_all(exprs, &batch, place)?;
-        let keys = self.layout.encode(&columns, batch.row_count)?;
-        let Some(nulls) = keys.nulls.as_ref().filter(|_| !self.keeps_nulls) else { return Ok((batch, keys)) };
-        let batch = select(&batch, &BooleanArray::new(nulls.inner().clone(), None))?;
-        let columns = evaluate_all(exprs, &batch, place)?;
-        let keys = self.layout.encode(&columns, batch.row_count)?;
-        Ok((batch, keys))
-    }
-
-    fn insert(&mut self, keys: &Keys, row_count: usize) -> Result<()> {
-        for row in 0..row_count {
-            let number = u32::try_from(self.next.len()).ok().filter(|&number| number != NONE);
-            let number = number.ok_or_else(|| Error::internal("a hash join of more than 4 billion rows"))?;
-            self.next.push(NONE);
-            if keys.is_null(row) {
-                continue;
-            }
-            let (key, is_new) = self.table.insert(keys, row)?;
-            if is_new {
-                self.chains.push((number, number));
-            } else {
-                let chain = &mut self.chains[key as usize];
-                self.next[chain.1 as usize] = number;
-                chain.1 = number;
-            }
-        }
-        Ok(())
-    }
-
-    fn memory_bytes(&self) -> usize {
-        self.table.memory_bytes() + 8 * self.chains.capacity() + 5 * self.next.capacity()
-    }
-
-    /// Puts the batches together, so that rows are taken from one array a column.
-    fn complete(&mut self, batches: Vec<Batch>) -> Result<()> {
-        if batches.is_empty() {
-            return Ok(());
-        }
-        self.rows.row_count = batches.iter().map(|batch| batch.row_count).sum();
-        let column_count = batches[0].columns.len();
-        let mut parts: Vec<_> = batches.into_iter().map(|batch| batch.columns.into_iter()).collect();
-        let mut columns = Vec::with_capacity(column_count);
-        for _ in 0..column_count {
-            // The parts of a column are dropped as soon as it is whole.
-            let arrays: Vec<_> = parts.iter_mut().filter_map(Iterator::next).collect();
-            let refs: Vec<&dyn Array> = arrays.iter().map(|array| &**array).collect();
-            columns.push(kernels::concat(&refs)?);
-        }
-        self.rows.columns = columns;
-        self.widths = RowWidths::of(&self.rows);
-        Ok(())
     }
 
     /// Right rows by number; [`NONE`] gives NULLs.

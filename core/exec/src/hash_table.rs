@@ -4,6 +4,7 @@
 //! Invariant HSH1: numbers depend on the order of insertion only, never on the hash.
 
 use super::keys::{KeyLayout, Keys, Store};
+use orrery_base::prefetch::prefetch_line;
 use orrery_base::{Error, Result};
 
 /// See the module.
@@ -15,6 +16,8 @@ pub struct HashTable {
 }
 
 const SLOT_COUNT_MIN: usize = 64;
+/// In a loop over a batch, the slot of the row so far ahead is prefetched.
+const AHEAD: usize = 16;
 
 #[inline]
 fn slot_value(hash: u64, number: u32) -> u64 {
@@ -25,7 +28,39 @@ fn slot_value(hash: u64, number: u32) -> u64 {
 impl HashTable {
     /// An empty table for keys of this layout.
     pub fn new(layout: &KeyLayout) -> Self {
-        HashTable { slots: vec![0; SLOT_COUNT_MIN], keys: layout.store(), hashes: Vec::new() }
+        HashTable::with_capacity(layout, 0)
+    }
+
+    /// The same, for up to so many keys without growing.
+    pub fn with_capacity(layout: &KeyLayout, count: usize) -> Self {
+        let slots = vec![0; (2 * count).next_power_of_two().max(SLOT_COUNT_MIN)];
+        HashTable { slots, keys: layout.store(), hashes: Vec::new() }
+    }
+
+    /// The number of each key; `u32::MAX` for one that is not there, or has a NULL.
+    pub fn find_all(&self, keys: &Keys) -> Vec<u32> {
+        let find = |row| {
+            self.prefetch(keys, row + AHEAD);
+            self.find(keys, row).filter(|_| !keys.is_null(row)).unwrap_or(u32::MAX)
+        };
+        (0..keys.hashes.len()).map(find).collect()
+    }
+
+    /// The number of each key. Errors: as [`HashTable::insert`].
+    pub fn insert_all(&mut self, keys: &Keys) -> Result<Vec<u32>> {
+        let mut numbers = Vec::with_capacity(keys.hashes.len());
+        for row in 0..keys.hashes.len() {
+            self.prefetch(keys, row + AHEAD);
+            numbers.push(self.insert(keys, row)?.0);
+        }
+        Ok(numbers)
+    }
+
+    #[inline]
+    fn prefetch(&self, keys: &Keys, row: usize) {
+        if let Some(hash) = keys.hashes.get(row) {
+            prefetch_line(self.slots.as_ptr().wrapping_add(*hash as usize & (self.slots.len() - 1)).cast());
+        }
     }
 
     /// How many keys it has.

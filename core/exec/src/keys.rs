@@ -4,8 +4,11 @@
 //! NaN = NaN, numerics whatever their display scale, intervals by their length.
 //! Invariant GRP2: in sort form the order of the bytes is ORDER BY's.
 
+use arrow_array::cast::AsArray;
+use arrow_array::types::{Date32Type, Int16Type, Int32Type, Int64Type, TimestampMicrosecondType};
 use arrow_array::{Array, ArrayRef};
-use arrow_buffer::NullBuffer;
+use arrow_buffer::{BooleanBuffer, NullBuffer};
+use arrow_schema::DataType;
 use orrery_base::hash::hash64;
 use orrery_base::{Error, Result};
 use orrery_expr::functions::Value;
@@ -18,6 +21,52 @@ use orrery_types::key::KeyWriter;
 
 /// The seed of the hash of keys.
 const HASH_SEED: u64 = 0x6f72_7265_7279;
+
+/// Evaluates `$body` with the values of an array of integers, dates or times as a slice of their type. `None` for another array.
+macro_rules! integers {
+    ($array:expr, |$values:ident| $body:expr) => {{
+        use $crate::keys::Integers;
+        #[allow(clippy::useless_conversion, clippy::unnecessary_cast, reason = "one body for three widths")]
+        match Integers::of($array) {
+            Some(Integers::I16($values)) => Some($body),
+            Some(Integers::I32($values)) => Some($body),
+            Some(Integers::I64($values)) => Some($body),
+            None => None,
+        }
+    }};
+}
+pub(crate) use integers;
+
+pub(crate) enum Integers<'a> {
+    I16(&'a [i16]),
+    I32(&'a [i32]),
+    I64(&'a [i64]),
+}
+
+impl Integers<'_> {
+    pub(crate) fn of(array: &dyn Array) -> Option<Integers<'_>> {
+        Some(match array.data_type() {
+            DataType::Int16 => Integers::I16(array.as_primitive::<Int16Type>().values()),
+            DataType::Int32 => Integers::I32(array.as_primitive::<Int32Type>().values()),
+            DataType::Date32 => Integers::I32(array.as_primitive::<Date32Type>().values()),
+            DataType::Int64 => Integers::I64(array.as_primitive::<Int64Type>().values()),
+            DataType::Timestamp(..) => {
+                Integers::I64(array.as_primitive::<TimestampMicrosecondType>().values())
+            }
+            _ => return None,
+        })
+    }
+}
+
+/// Two multiplications, each folded so that all bits of the key reach all bits of the hash.
+#[inline]
+fn hash_packed(key: u128) -> u64 {
+    let fold = |value: u64, factor: u64| {
+        let product = u128::from(value) * u128::from(factor);
+        product as u64 ^ (product >> 64) as u64
+    };
+    fold(fold(key as u64 ^ HASH_SEED, 0x9e37_79b9_7f4a_7c15) ^ (key >> 64) as u64, 0xd6e8_feb8_6659_fd93)
+}
 
 /// How a key column is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,7 +153,7 @@ impl KeyLayout {
             Store::Bytes(bytes)
         };
         let hashes = match &store {
-            Store::Packed(keys) => keys.iter().map(|key| hash64(HASH_SEED, &key.to_le_bytes())).collect(),
+            Store::Packed(keys) => keys.iter().map(|key| hash_packed(*key)).collect(),
             Store::Bytes(bytes) => (0..row_count).map(|row| hash64(HASH_SEED, bytes.row(row))).collect(),
         };
         let mut nulls: Option<NullBuffer> = None;
@@ -351,6 +400,24 @@ pub fn encode_sort(columns: &[ArrayRef], forms: &[SortForm], row_count: usize) -
         bytes.end_row()?;
     }
     Ok(bytes)
+}
+
+/// The rows that may sort before a key, by their first column alone. `None` if that is not of integers.
+pub fn may_sort_before(column: &ArrayRef, form: &SortForm, key: &[u8]) -> Option<BooleanBuffer> {
+    let (&1, bytes) = key.split_first()? else { return None };
+    let passes = integers!(column, |values| {
+        let width = size_of_val(values.first()?);
+        let flip = if form.descending { 0xff } else { 0 };
+        let ordered = bytes.get(..width)?.iter().fold(0, |all, byte| all << 8 | u64::from(byte ^ flip));
+        let limit = ordered.wrapping_sub(1 << (8 * width - 1)) as i64;
+        let range = if form.descending { limit..=i64::MAX } else { i64::MIN..=limit };
+        BooleanBuffer::collect_bool(values.len(), |row| range.contains(&values[row].into()))
+    })?;
+    Some(match column.nulls() {
+        None => passes,
+        Some(nulls) if form.nulls_first => &passes | &!nulls.inner(),
+        Some(nulls) => &passes & nulls.inner(),
+    })
 }
 
 fn write_sort(column: &Column<'_>, form: &SortForm, row: usize, into: &mut Vec<u8>) -> Result<()> {

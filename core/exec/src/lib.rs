@@ -76,6 +76,7 @@ use orrery_types::datum::Datum;
 pub use params::{cast_param_columns, cast_params, check_exact, constant_in, values_in};
 pub use query::{Operator, Query, Shared};
 pub use scan::get;
+pub use scan::row_format;
 use std::sync::Arc;
 pub use versions::VersionId;
 pub use virtual_columns::VirtualColumns;

@@ -4,7 +4,7 @@
 //! The parts are cut by the data, never by the number of threads, so the answer and its order are the same everywhere (EXE1).
 
 use super::aggregate;
-use super::query::{BoxOperator, Operator, Place, Shared, build};
+use super::query::{BoxOperator, Operator, Place, Shared, build_for};
 use super::small_batches::Pace;
 use super::{Batch, ExecContext};
 use orrery_base::kv::KeyRange;
@@ -22,6 +22,7 @@ const PART_COUNT_MAX: u64 = 32;
 
 /// See the module.
 pub struct Parallel {
+    node: Arc<PlanNode>,
     input: Arc<PlanNode>,
     groups: Vec<Expr>,
     aggregates: Vec<AggregateCall>,
@@ -32,8 +33,21 @@ pub struct Parallel {
 
 impl Parallel {
     /// Aggregates of [`orrery_expr::Stage::Whole`] that can be computed in two steps, over a node that [`runs_in_parts`].
-    pub fn new(input: PlanNode, groups: Vec<Expr>, aggregates: Vec<AggregateCall>, place: Place) -> Self {
-        Parallel { input: Arc::new(input), groups, aggregates, place, whole: None }
+    pub fn new(
+        node: &PlanNode,
+        input: &PlanNode,
+        groups: Vec<Expr>,
+        aggregates: Vec<AggregateCall>,
+        place: Place,
+    ) -> Self {
+        Parallel {
+            node: Arc::new(node.clone()),
+            input: Arc::new(input.clone()),
+            groups,
+            aggregates,
+            place,
+            whole: None,
+        }
     }
 
     /// The parts of the table, each with what its operators share.
@@ -73,13 +87,15 @@ impl Parallel {
     fn tasks(&self) -> Result<Vec<SubTaskBody<Vec<Batch>>>> {
         let task = |shared: Arc<Shared>| -> SubTaskBody<Vec<Batch>> {
             let (input, groups, calls) = (self.input.clone(), self.groups.clone(), self.steps().0);
+            let node = self.node.clone();
             let place = Place { shared: shared.clone(), ..self.place.clone() };
             Box::new(move |cx: Cx| {
                 Box::pin(async move {
                     let exprs = groups.iter().chain(calls.iter().flat_map(|call| call.exprs()));
                     let mut pace = Pace::default();
                     exprs.for_each(|expr| pace.add(expr, &shared));
-                    let input = pace.apply(build(&input, &shared, place.number + 1)?, &shared);
+                    let input =
+                        pace.apply(build_for(&input, &shared, place.number + 1, Some(&node))?, &shared);
                     let mut part = aggregate::open(input, groups, calls, false, place);
                     let mut batches = Vec::new();
                     while let Some(batch) = part.next(&cx).await? {

@@ -251,6 +251,16 @@ async fn open(
 
 /// Builds the operator of a node and those below it. `number` is the node's number in the metrics.
 pub fn build(node: &PlanNode, shared: &Arc<Shared>, number: usize) -> Result<BoxOperator> {
+    build_for(node, shared, number, None)
+}
+
+/// The same, for the operator of the node above it.
+pub fn build_for(
+    node: &PlanNode,
+    shared: &Arc<Shared>,
+    number: usize,
+    consumer: Option<&PlanNode>,
+) -> Result<BoxOperator> {
     let counters = shared.context.metrics.as_ref().map(|metrics| metrics.node(number));
     let place = Place { shared: shared.clone(), counters: counters.clone(), number };
     // The inner side of an Apply and the step of a recursion are built for each run.
@@ -266,7 +276,7 @@ pub fn build(node: &PlanNode, shared: &Arc<Shared>, number: usize) -> Result<Box
     let is_pruned = append::pruned_inputs(node, shared);
     for (place, input) in below.iter().enumerate() {
         if !is_pruned(place) {
-            operators.push(build(input, shared, next_number)?);
+            operators.push(build_for(input, shared, next_number, Some(node))?);
         }
         next_number += node_count(input);
     }
@@ -306,6 +316,7 @@ pub fn build(node: &PlanNode, shared: &Arc<Shared>, number: usize) -> Result<Box
             let step = (step.as_ref().clone(), next_number);
             Box::new(recursive::Recursive::new(anchor, step, *working, *distinct, &types(node), place))
         }
+        Op::TableScan { .. } => scan_of(&node.op, place, consumer)?,
         _ => assemble(node, operators, place)?,
     };
     Ok(match counters {
@@ -355,8 +366,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
             crate::presorted::sort(input()?, keys, *presorted, *limit, types(below), place)
         }
         Op::Aggregate { input: below, groups, aggregates, parallel: true, .. } => {
-            let (below, groups) = (below.as_ref().clone(), groups.clone());
-            Box::new(parallel::Parallel::new(below, groups, aggregates.clone(), place))
+            Box::new(parallel::Parallel::new(node, below, groups.clone(), aggregates.clone(), place))
         }
         Op::Aggregate { groups, aggregates, sorted, .. } => {
             aggregate::open(input()?, groups.clone(), aggregates.clone(), *sorted, place)
@@ -394,7 +404,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
             let types = (types(left), types(right));
             Box::new(nested_loop::NestedLoop::new(input()?, input()?, types, *kind, on.clone(), place))
         }
-        Op::TableScan { .. } | Op::IndexScan { .. } => scan_of(&node.op, place)?,
+        Op::TableScan { .. } | Op::IndexScan { .. } => scan_of(&node.op, place, None)?,
         Op::IndexJoin { table, index: number, keys, columns, kind, residual, .. } => {
             let rows = index::Fetcher::new(table.clone(), columns.clone());
             let (keys, residual) = (keys.clone(), residual.clone());
@@ -404,7 +414,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
     })
 }
 
-fn scan_of(op: &Op, place: Place) -> Result<BoxOperator> {
+fn scan_of(op: &Op, place: Place, consumer: Option<&PlanNode>) -> Result<BoxOperator> {
     if let Op::TableScan { table, columns, bounds, filter, .. }
     | Op::IndexScan { table, columns, bounds, filter, .. } = op
         && let Some(nearest) = bounds.nearest.clone()
@@ -421,14 +431,17 @@ fn scan_of(op: &Op, place: Place) -> Result<BoxOperator> {
         return Ok(Box::new(nearest::NearestScan::new(spec)));
     }
     Ok(match op {
-        Op::TableScan { table, columns, bounds, filter, reverse } => Box::new(scan::TableScan::new(
-            place,
-            table.clone(),
-            columns.clone(),
-            bounds.clone(),
-            filter.clone(),
-            *reverse,
-        )),
+        Op::TableScan { table, columns, bounds, filter, reverse } => {
+            let scan = scan::TableScan::new(
+                place,
+                table.clone(),
+                columns.clone(),
+                bounds.clone(),
+                filter.clone(),
+                *reverse,
+            );
+            Box::new(consumer.into_iter().fold(scan, scan::TableScan::read_by))
+        }
         Op::IndexScan { table, index, columns, bounds, filter, .. } if !bounds.searches.is_empty() => {
             Box::new(SearchScan::new(
                 place,

@@ -30,6 +30,10 @@ impl RowWidths {
         RowWidths(widths)
     }
 
+    pub fn are_narrow(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Bytes of a row; 0 if all are narrow, or if there is no such row.
     #[inline]
     pub fn get(&self, row: usize) -> usize {

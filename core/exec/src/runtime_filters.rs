@@ -4,13 +4,12 @@
 //! Invariant RTF2: a join takes back what it told before it reads its right side anew, and its left side is not asked until then: no
 //! scan sees the keys of an earlier run.
 
+use crate::keys::integers;
 use arrow_array::{Array, ArrayRef, BooleanArray};
-use arrow_buffer::BooleanBuffer;
+use arrow_buffer::{BooleanBuffer, Buffer};
 use orrery_base::Result;
 use orrery_base::task::lock;
 use orrery_expr::Expr;
-use orrery_expr::functions::Value;
-use orrery_expr::functions::kernel::Arg;
 use orrery_plan::{KeyBounds, Plan};
 use orrery_plan::{KeyMatch, RangeEnd};
 use orrery_types::SqlType;
@@ -23,6 +22,8 @@ const FEW: usize = 64;
 const ROWS_PER_LOOKUP: u64 = 500;
 /// Bits a key, and the bounds of a set's size in bits.
 const KEY_BITS: usize = 16;
+/// An exact set may be so many times as large as one of hashes.
+const EXACT_FACTOR: usize = 64;
 const SET_BITS_MIN: usize = 1 << 10;
 const SET_BITS_MAX: usize = 1 << 24;
 
@@ -73,28 +74,22 @@ pub struct KeySet {
     few: Vec<i64>,
 }
 
-/// The values of a column of integers. NULLs are among them as something.
-fn integers(column: &ArrayRef) -> Result<Option<Vec<i64>>> {
-    Ok(match Arg::new(&Value::Array(column.clone()))? {
-        Arg::I16(values, _) => Some(values.iter().map(|&value| value.into()).collect()),
-        Arg::I32(values, _) => Some(values.iter().map(|&value| value.into()).collect()),
-        Arg::I64(values, _) => Some(values.to_vec()),
-        _ => None,
-    })
-}
-
 impl KeySet {
     /// The keys in a column; `None` when it has others than integers. Errors: XX000.
     pub fn of(column: &ArrayRef) -> Result<Option<KeySet>> {
-        let Some(mut keys) = integers(column)? else { return Ok(None) };
+        let keys = integers!(column, |values| Vec::<i64>::from_iter(values.iter().map(|it| (*it).into())));
+        let Some(mut keys) = keys else { return Ok(None) };
         if let Some(nulls) = column.nulls() {
             let mut valid = nulls.iter();
             keys.retain(|_| valid.next() == Some(true));
         }
         let least = keys.iter().copied().min().unwrap_or(i64::MAX);
         let greatest = keys.iter().copied().max().unwrap_or(i64::MIN);
-        let bit_count = (KEY_BITS * keys.len()).next_power_of_two().clamp(SET_BITS_MIN, SET_BITS_MAX);
-        let is_dense = (greatest.wrapping_sub(least) as u64) < bit_count as u64;
+        let hashed_count = (KEY_BITS * keys.len()).next_power_of_two().clamp(SET_BITS_MIN, SET_BITS_MAX);
+        let span = greatest.wrapping_sub(least) as u64;
+        let is_dense = span < (EXACT_FACTOR * hashed_count).min(SET_BITS_MAX) as u64;
+        // One more word, without keys, is for all that is out of range.
+        let bit_count = if is_dense { (span as usize + 1).next_multiple_of(64) + 64 } else { hashed_count };
         let shift = (!is_dense).then_some(64 - bit_count.ilog2());
         let mut set = KeySet { least, greatest, bits: vec![0; bit_count / 64], shift, few: Vec::new() };
         for &key in &keys {
@@ -125,32 +120,38 @@ impl KeySet {
 
     #[inline]
     fn may_have(&self, key: i64) -> bool {
-        if key < self.least || key > self.greatest {
-            return false;
-        }
-        let place = self.place(key);
+        let place = match self.shift {
+            None => (key.wrapping_sub(self.least) as u64).min(64 * self.bits.len() as u64 - 1) as usize,
+            Some(_) => self.place(key),
+        };
         self.bits[place / 64] >> (place % 64) & 1 == 1
     }
 
     /// Which rows of a column may have a key of the set. NULL is none. Errors: XX000.
     pub fn test(&self, column: &ArrayRef) -> Result<BooleanBuffer> {
-        let value = Value::Array(column.clone());
         let count = column.len();
-        let found = match Arg::new(&value)? {
-            Arg::I16(values, _) => {
-                BooleanBuffer::collect_bool(count, |row| self.may_have(values[row].into()))
-            }
-            Arg::I32(values, _) => {
-                BooleanBuffer::collect_bool(count, |row| self.may_have(values[row].into()))
-            }
-            Arg::I64(values, _) => BooleanBuffer::collect_bool(count, |row| self.may_have(values[row])),
-            Arg::Null => BooleanBuffer::new_unset(count),
+        let found = integers!(column, |values| {
+            let words = values.chunks(64).map(|values| {
+                values
+                    .iter()
+                    .rev()
+                    .fold(0, |word: u64, it| word << 1 | u64::from(self.may_have((*it).into())))
+            });
+            BooleanBuffer::new(Buffer::from_vec(words.map(u64::to_le).collect()), 0, count)
+        });
+        let found = found.unwrap_or_else(|| match column.data_type() {
+            arrow_schema::DataType::Null => BooleanBuffer::new_unset(count),
             _ => BooleanBuffer::new_set(count),
-        };
+        });
         Ok(match column.nulls() {
             None => found,
             Some(nulls) => &found & nulls.inner(),
         })
+    }
+
+    /// From the least key to the greatest.
+    pub fn range(&self) -> std::ops::RangeInclusive<i128> {
+        self.least.into()..=self.greatest.into()
     }
 
     /// What the keys say of a scan in their order, of a table with so many rows.

@@ -1,11 +1,18 @@
-//! Scans of a table's main tree: rows are decoded column by column straight from the pages, filter columns first.
+//! Scans of a table's main tree: rows are decoded column by column straight from the pages, filter columns first. Column leaves are
+//! read by [`columns`].
+
+mod columns;
+mod decode;
+mod predicates;
+mod reads;
 
 use super::filter::select;
 use super::query::{Operator, Place};
 use super::runtime_filters::{self, KeySet};
 use super::{Batch, ExecContext};
-use arrow_array::BooleanArray;
-use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink, SINK_ROW_COUNT_MAX, Scan};
+use arrow_array::{BooleanArray, NullArray};
+use columns::ColumnScan;
+use orrery_base::kv::{ColumnRun, Flow, KeyRange, ReadMode, RowRef, RowSink, SINK_ROW_COUNT_MAX, Scan};
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::prefetch::Ahead;
 use orrery_base::{BoxFuture, Cx, Result, TreeId};
@@ -13,12 +20,14 @@ use orrery_expr::Expr;
 use orrery_expr::eval;
 use orrery_expr::eval::each_column;
 use orrery_expr::functions::EvalContext;
-use orrery_plan::{KeyBounds, ROW_KEY};
+use orrery_plan::{KeyBounds, Op, PlanNode, ROW_KEY};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use orrery_types::codec::RowLayout;
 use orrery_types::columns::ColumnBuilder;
 use orrery_types::encode::{self, OldRows, RowBytes};
+use reads::{Read, reads_of};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Rows of the first batch, and of the first call for some; the next ones grow. Many a scan is for one row.
@@ -30,6 +39,12 @@ const LOOP_ROW_COUNT: usize = 64;
 /// The type of an output column.
 pub fn column_type(table: &Table, ordinal: usize) -> SqlType {
     if ordinal == ROW_KEY { SqlType::Bytea } else { table.columns[ordinal].ty }
+}
+
+/// The fields of a table's rows, for its column leaves.
+pub fn row_format(table: &Table) -> orrery_column::RowFormat {
+    let layout = encode::layout(table);
+    orrery_column::RowFormat::new((0..layout.column_count()).map(|it| decode::field_of(layout.place(it).ty)))
 }
 
 /// Decodes rows into columns.
@@ -261,8 +276,61 @@ fn is_decoded_anyway(table: &Table, columns: &[usize], filter: Option<&Expr>) ->
     })
 }
 
+/// Makes the batches of a scan, from leaves of either kind.
+struct Batches {
+    table: Arc<Table>,
+    decoder: RowDecoder,
+    /// The filter, where whole batches are filtered.
+    late_filter: Option<Expr>,
+    /// Keys that rows must have one of, where whole batches are held against them.
+    late_sets: Vec<(usize, Arc<KeySet>)>,
+    /// There from the first column leaf on.
+    columns: Option<Box<ColumnScan>>,
+    reads: Vec<Read>,
+    /// An aggregate takes batches of any length.
+    is_aggregated: bool,
+    ready: VecDeque<Batch>,
+}
+
+impl Batches {
+    fn filter(&self) -> Option<&Expr> {
+        self.late_filter.as_ref().or(self.decoder.filter.as_ref())
+    }
+
+    /// Makes a batch of the rows that were decoded.
+    fn flush_rows(&mut self, context: &EvalContext<'_>) -> Result<()> {
+        if self.decoder.row_count() == 0 {
+            return Ok(());
+        }
+        let mut batch = self.decoder.finish()?;
+        if !self.late_sets.is_empty() {
+            batch =
+                select(&batch, &runtime_filters::mask(&self.late_sets, &batch.columns, batch.row_count)?)?;
+        }
+        if let Some(filter) = self.late_filter.as_ref().filter(|_| batch.row_count > 0) {
+            batch = select(&batch, &eval::filter_mask(filter, &batch.columns, batch.row_count, context)?)?;
+        }
+        self.push(batch);
+        Ok(())
+    }
+
+    fn push(&mut self, mut batch: Batch) {
+        for (column, _) in batch.columns.iter_mut().zip(&self.reads).filter(|it| *it.1 == Read::Never) {
+            *column = Arc::new(NullArray::new(batch.row_count));
+        }
+        match batch.row_count {
+            0 => {}
+            count if count <= BATCH_ROW_COUNT || self.is_aggregated => self.ready.push_back(batch),
+            count => {
+                let starts = (0..count).step_by(BATCH_ROW_COUNT);
+                self.ready.extend(starts.map(|start| batch.slice(start, BATCH_ROW_COUNT.min(count - start))));
+            }
+        }
+    }
+}
+
 struct DecodingSink<'a> {
-    decoder: &'a mut RowDecoder,
+    batches: &'a mut Batches,
     context: EvalContext<'a>,
     /// Rows that came, before any filter.
     row_count: usize,
@@ -271,40 +339,57 @@ struct DecodingSink<'a> {
 impl RowSink for DecodingSink<'_> {
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         self.row_count += rows.len();
-        self.decoder.push(rows, &|row, key| rows[row].key_into(key), &self.context)?;
-        Ok(self.decoder.flow())
+        self.batches.decoder.push(rows, &|row, key| rows[row].key_into(key), &self.context)?;
+        Ok(self.batches.decoder.flow())
     }
 
     fn values(&mut self, values: &[&[u8]], ahead: Ahead) -> Result<Flow> {
         self.row_count += values.len();
-        self.decoder.ahead = ahead;
-        self.decoder.push(values, &|_, _| unreachable!("no column is the row's key"), &self.context)?;
-        Ok(self.decoder.flow())
+        let decoder = &mut self.batches.decoder;
+        decoder.ahead = ahead;
+        decoder.push(values, &|_, _| unreachable!("no column is the row's key"), &self.context)?;
+        Ok(decoder.flow())
+    }
+
+    fn columns(&mut self, run: ColumnRun<'_>) -> Result<Flow> {
+        let added = |count, it: &orrery_base::kv::RowChange<'_>| {
+            count + usize::from(it.new.is_some()) - usize::from(it.replaces)
+        };
+        self.row_count += run.changes.iter().fold(run.rows.len(), added);
+        let batches = &mut *self.batches;
+        batches.flush_rows(&self.context)?;
+        let mut scan = batches.columns.take().unwrap_or_else(|| {
+            let sets = [&batches.late_sets[..], &batches.decoder.sets].concat();
+            let output = (&batches.decoder.columns[..], &batches.reads[..]);
+            Box::new(ColumnScan::new(&batches.table, output, (batches.filter(), sets), &self.context))
+        });
+        batches.push(scan.read(&run, &self.context)?);
+        batches.columns = Some(scan);
+        Ok(if batches.ready.is_empty() { Flow::More } else { Flow::Full })
+    }
+
+    fn wanted_column_rows(&self) -> usize {
+        self.batches.columns.as_ref().map_or(FIRST_BATCH_ROW_COUNT, |it| it.wanted_rows())
     }
 
     fn wants_keys(&self) -> bool {
-        self.decoder.columns.contains(&ROW_KEY)
+        self.batches.decoder.columns.contains(&ROW_KEY)
     }
 
     fn wanted_bytes(&self) -> usize {
-        self.decoder.wanted_bytes
+        self.batches.decoder.wanted_bytes
     }
 
     fn wanted_rows(&self) -> usize {
-        self.decoder.wanted_rows
+        self.batches.decoder.wanted_rows
     }
 }
 
 /// Scans a table's main tree.
 pub struct TableScan {
     place: Place,
-    table: Arc<Table>,
     bounds: KeyBounds,
-    decoder: RowDecoder,
-    /// The filter, where whole batches are filtered.
-    late_filter: Option<Expr>,
-    /// Keys that rows must have one of, where whole batches are held against them.
-    late_sets: Vec<(usize, Arc<KeySet>)>,
+    batches: Batches,
     ranges: Ranges,
 }
 
@@ -383,89 +468,71 @@ impl TableScan {
             filter => (filter, None),
         };
         let decoder = RowDecoder::new(&table, columns, early);
-        TableScan {
-            place,
+        let batches = Batches {
             table,
-            bounds,
             decoder,
             late_filter: late,
             late_sets: Vec::new(),
-            ranges: Ranges::new(reverse),
-        }
+            columns: None,
+            reads: Vec::new(),
+            is_aggregated: false,
+            ready: VecDeque::new(),
+        };
+        TableScan { place, bounds, batches, ranges: Ranges::new(reverse) }
+    }
+
+    /// Says what the operator above does with the rows.
+    #[must_use]
+    pub fn read_by(mut self, consumer: &PlanNode) -> Self {
+        self.batches.reads = reads_of(consumer);
+        self.batches.is_aggregated = matches!(consumer.op, Op::Aggregate { sorted: false, .. });
+        self
     }
 
     /// Takes in what joins above know by now, and finds the ranges.
     fn begin(&mut self) -> Result<()> {
         let sets = self.place.shared.runtime_filters.to_scan(self.place.number);
-        let (table, columns) = (&self.table, &self.decoder.columns);
+        let batches = &mut self.batches;
+        let (table, columns) = (&batches.table, &batches.decoder.columns);
         if let Some((column, set)) = sets.iter().find(|it| table.primary_key.first() == Some(&columns[it.0]))
             && self.bounds.is_unbounded()
         {
             self.bounds = set.bounds(column_type(table, columns[*column]), table.assumed_rows());
         }
-        if self.decoder.is_filtered() || !is_decoded_anyway(table, columns, self.late_filter.as_ref()) {
-            self.decoder.filter_by(sets);
+        if batches.decoder.is_filtered() || !is_decoded_anyway(table, columns, batches.late_filter.as_ref()) {
+            batches.decoder.filter_by(sets);
         } else {
-            self.late_sets = sets;
+            batches.late_sets = sets;
         }
         if let Some((_, ranges)) = self.place.shared.part.as_ref().filter(|it| it.0 == self.place.number) {
             self.ranges.set(ranges.clone());
             return Ok(());
         }
-        let key = encode::primary_key_columns(&self.table);
-        let condition = self.late_filter.as_ref().or(self.decoder.filter.as_ref());
-        self.ranges.set(super::key_ranges::key_ranges_under(
-            &self.bounds,
-            &key,
-            condition,
-            &self.place.shared.eval(),
-        )?);
+        let (key, context) = (encode::primary_key_columns(&batches.table), self.place.shared.eval());
+        self.ranges.set(super::key_ranges::key_ranges_under(&self.bounds, &key, batches.filter(), &context)?);
         Ok(())
-    }
-
-    /// Decodes the next batch, before the late filter.
-    async fn decode_batch(&mut self, cx: &Cx) -> Result<Option<Batch>> {
-        if self.ranges.is_new() {
-            self.begin()?;
-        }
-        let mut has_more = true;
-        while has_more && !self.decoder.is_full() {
-            let mut sink =
-                DecodingSink { decoder: &mut self.decoder, context: self.place.eval(), row_count: 0 };
-            has_more =
-                self.ranges.next_batch(cx, &self.place.shared.context, self.table.tree, &mut sink).await?;
-            self.place.scanned(sink.row_count);
-        }
-        if self.decoder.row_count() == 0 {
-            return Ok(None);
-        }
-        self.decoder.finish().map(Some)
     }
 }
 
 impl Operator for TableScan {
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(async move {
-            while let Some(mut batch) = self.decode_batch(cx).await? {
-                if !self.late_sets.is_empty() {
-                    batch = select(
-                        &batch,
-                        &runtime_filters::mask(&self.late_sets, &batch.columns, batch.row_count)?,
-                    )?;
-                }
-                if let Some(filter) = self.late_filter.as_ref().filter(|_| batch.row_count > 0) {
-                    cx.charge(8 * batch.row_count).await?;
-                    let context = self.place.shared.eval();
-                    batch = select(
-                        &batch,
-                        &eval::filter_mask(filter, &batch.columns, batch.row_count, &context)?,
-                    )?;
-                }
-                if batch.row_count > 0 {
-                    return Ok(Some(batch));
+            if self.ranges.is_new() {
+                self.begin()?;
+            }
+            let (tree, mut has_more) = (self.batches.table.tree, true);
+            while has_more && self.batches.ready.is_empty() {
+                let mut sink =
+                    DecodingSink { batches: &mut self.batches, context: self.place.eval(), row_count: 0 };
+                has_more = self.ranges.next_batch(cx, &self.place.shared.context, tree, &mut sink).await?;
+                let row_count = sink.row_count;
+                self.place.scanned(row_count);
+                cx.charge(8 * row_count).await?;
+                if !has_more || self.batches.decoder.is_full() {
+                    self.batches.flush_rows(&self.place.eval())?;
                 }
             }
-            Ok(None)
+            Ok(self.batches.ready.pop_front())
         })
     }
 }

@@ -146,11 +146,22 @@ impl Sort {
         Ok(())
     }
 
-    fn take_in(&mut self, batch: Batch) -> Result<()> {
+    fn take_in(&mut self, mut batch: Batch) -> Result<()> {
         let context = self.place.eval();
         let evaluate =
             |key: &SortKey| eval::evaluate_array(&key.expr, &batch.columns, batch.row_count, &context);
-        let columns = self.keys.iter().map(evaluate).collect::<Result<Vec<ArrayRef>>>()?;
+        let mut columns = self.keys.iter().map(evaluate).collect::<Result<Vec<ArrayRef>>>()?;
+        // Under a LIMIT most rows lose by their first key, and need no sort key.
+        if let (Some(threshold), Some(first)) = (&self.held.threshold, columns.first())
+            && let Some(kept) = crate::keys::may_sort_before(first, &self.forms[0], threshold)
+        {
+            let kept = BooleanArray::new(kept, None);
+            columns = select(&Batch { columns, row_count: batch.row_count }, &kept)?.columns;
+            batch = select(&batch, &kept)?;
+            if batch.row_count == 0 {
+                return Ok(());
+            }
+        }
         let keys = encode_sort(&columns, &self.forms, batch.row_count)?;
         let Some(threshold) = &self.held.threshold else {
             self.held.push(batch, keys);

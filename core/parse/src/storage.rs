@@ -35,6 +35,12 @@ const NUMBERS: [(&str, i64, i64); 23] = [
     ("n_distinct", -1, i64::MAX),
 ];
 
+/// Those that are one of some words, with the words as an error lists them.
+const ENUMS: [(&str, &[&str], &str); 2] = [
+    ("layout", &["auto", "row", "column"], "\"auto\", \"row\", and \"column\""),
+    ("quantizer", &["rabitq", "pq"], "\"rabitq\" and \"pq\""),
+];
+
 /// Those that are on or off (or `auto`).
 const SWITCHES: [&str; 7] = [
     "autovacuum_enabled",
@@ -283,11 +289,11 @@ fn check(name: &Name, value: Option<&str>) -> Result<()> {
                 .map_err(|it| it.with_hint("Give seconds, or a duration such as '15min', '12h' or '30d'.")),
         };
     }
-    if name == "quantizer" {
+    if let Some((_, words, detail)) = ENUMS.iter().find(|it| it.0 == name) {
         return match value.unwrap_or("true") {
-            "rabitq" | "pq" => Ok(()),
+            word if words.contains(&word) => Ok(()),
             other => invalid(format!("invalid value for enum option \"{name}\": {other}"))
-                .map_err(|it| it.with_detail("Valid values are \"rabitq\" and \"pq\".")),
+                .map_err(|it| it.with_detail(format!("Valid values are {detail}."))),
         };
     }
     if !SWITCHES.contains(&name) {

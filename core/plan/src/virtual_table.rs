@@ -154,6 +154,8 @@ pub enum SystemViewKind {
     TimeZones,
     /// What the trees of tables and indexes are made of.
     TreeStatistics,
+    /// `orrery.layouts`
+    Layouts,
     /// What self-tuning tells.
     Tuning(TuningView),
     VectorIndexes,

@@ -59,7 +59,9 @@ impl Store {
             let _guard = self.checkpointing.enter().await;
             // The log that its superblock would name is going away.
             self.refuse_if_closed()?;
-            self.checkpoint_alone(cx, reason).await
+            let report = self.checkpoint_alone(cx, reason).await?;
+            Box::pin(self.convert_leaves(cx, reason == CheckpointReason::Requested)).await?;
+            Ok(report)
         })
     }
 
@@ -92,7 +94,9 @@ impl Store {
             true => Err(Error::new(SqlState::DISK_FULL, "not tried")),
             false => self.merge_with_metadata(cx, &layers, last.unwrap_or_else(|| state.clone())).await,
         };
-        if result.as_ref().is_err_and(|error| error.code() == SqlState::DISK_FULL) && may_split() {
+        let is_disk_full = result.as_ref().is_err_and(|error| error.code() == SqlState::DISK_FULL);
+        self.pages.set_disk_full(is_disk_full);
+        if is_disk_full && may_split() {
             result = Box::pin(self.merge_in_parts(cx, &layers, &state)).await;
         }
         let outcome = result.as_ref().copied().map_err(Error::clone);

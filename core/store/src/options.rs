@@ -71,6 +71,8 @@ pub struct StoreOptions {
     pub read_only: bool,
     /// How long replaced row versions are kept for time travel, in microseconds; 0: not at all.
     pub history_micros: u64,
+    /// That of tables which name none.
+    pub layout: crate::pages::Layout,
     /// Bytes of pages that they may take; 0: max(64 MiB, 20 % of the data file).
     pub history_bytes_max: u64,
     /// Whether a database is made where there is none.
@@ -115,6 +117,7 @@ impl Default for StoreOptions {
             seed: 0,
             read_only: false,
             history_micros: HISTORY_MICROS,
+            layout: Default::default(),
             history_bytes_max: 0,
             create: true,
             is_archived: false,

@@ -123,6 +123,11 @@ impl RowLayout {
         self.fixed_end + 4 * self.variable_count
     }
 
+    /// Whether rows that begin so were written under this layout, or before columns were added to it.
+    pub fn is_or_extends(&self, [a, b, c, d]: [u8; 4]) -> bool {
+        [a, b] == self.beginning[..2] && usize::from(u16::from_le_bytes([c, d])) <= self.columns.len()
+    }
+
     /// Whether `row` was written under this layout and is as long as it says. What passed may be read by the unchecked
     /// offsets above.
     #[inline]

@@ -228,6 +228,11 @@ impl ColumnBuilder {
     pub fn finish(mut self) -> Result<ArrayRef> {
         let valid = self.valid.finish();
         let nulls = (valid.count_set_bits() < valid.len()).then(|| NullBuffer::new(valid));
+        self.finish_with(nulls)
+    }
+
+    /// The same for who wrote to `values` alone.
+    pub fn finish_with(self, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
         Ok(match self.values {
             Values::Null(count) => Arc::new(NullArray::new(count)),
             Values::Bool(values) => Arc::new(BooleanArray::new(BooleanBuffer::from(values), nulls)),

@@ -55,6 +55,16 @@ pub fn concat(parts: &[&dyn Array]) -> Result<ArrayRef> {
     gather(parts, &Picks::Ranges(&ranges))
 }
 
+/// Runs of rows of several arrays of one type: by array and range.
+pub fn splice(parts: &[&dyn Array], runs: &[(usize, std::ops::Range<usize>)]) -> Result<ArrayRef> {
+    let ranges = Vec::from_iter(runs.iter().map(|(part, rows)| Range {
+        part: *part,
+        start: rows.start,
+        len: rows.len(),
+    }));
+    gather(parts, &Picks::Ranges(&ranges))
+}
+
 /// The rows that a mask selects; a NULL selects nothing.
 pub fn filter(array: &dyn Array, mask: &BooleanArray) -> Result<ArrayRef> {
     Selection::of(mask).filter(array)
@@ -259,6 +269,9 @@ fn strings(parts: &[Strings<'_>], picks: &Picks<'_>) -> Result<(OffsetBuffer<i32
     }
 }
 
+/// Strings up to this long are copied by one move of so many bytes, without a call.
+const SHORT_BYTES: usize = 32;
+
 fn one_by_one<'a>(
     values: impl Iterator<Item = (&'a [u8], std::ops::Range<usize>)> + Clone,
 ) -> Result<(OffsetBuffer<i32>, Buffer)> {
@@ -272,9 +285,14 @@ fn one_by_one<'a>(
     }
     i32::try_from(end).map_err(|_| too_long())?;
     allocation::check(end)?;
-    let mut bytes = Vec::with_capacity(end);
+    let mut bytes = Vec::with_capacity(end + SHORT_BYTES);
     for (part, range) in values {
-        bytes.extend_from_slice(&part[range]);
+        let end = bytes.len() + range.len();
+        match part[range.start..].first_chunk::<SHORT_BYTES>().filter(|_| range.len() <= SHORT_BYTES) {
+            Some(short) => bytes.extend_from_slice(short),
+            None => bytes.extend_from_slice(&part[range]),
+        }
+        bytes.truncate(end);
     }
     Ok((OffsetBuffer::new(ScalarBuffer::from(ends)), Buffer::from_vec(bytes)))
 }

@@ -59,6 +59,7 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
         ("Trigger", Workload::Bookings),
         ("Prepared", Workload::Bookings),
         ("Vector", Workload::Vectors),
+        ("Columns", Workload::Columns),
         ("Erasure", Workload::Erasure),
         ("Monitor", Workload::Forecasts),
         ("Nonce", Workload::KeyValue),

@@ -6,7 +6,7 @@ use crate::knobs::Workload;
 use crate::simulator::Step;
 use crate::workload::erasure;
 use crate::workload::tuning::{self, Findings, Shared};
-use crate::workload::{bookings, forecasts, vectors};
+use crate::workload::{bookings, columns, forecasts, vectors};
 use orrery_base::rng::Rng;
 use orrery_base::task::{Task, lock};
 use orrery_base::{Cx, Result};
@@ -78,6 +78,8 @@ impl Run {
             match (is_new, workload) {
                 (true, Workload::Bookings) => bookings::prepare(cx, &shared.db).await?,
                 (true, Workload::Vectors) => vectors::prepare(cx, &shared.db).await?,
+                (true, Workload::Columns) => columns::prepare(cx, &shared.db).await?,
+                (false, Workload::Columns) => columns::inspect(cx, &shared.db).await?,
                 (true, Workload::Erasure) => erasure::prepare(cx, &shared.db).await?,
                 (true, Workload::Forecasts) => forecasts::prepare(cx, &shared.db).await?,
                 (false, Workload::Forecasts) => forecasts::inspect(cx, &shared).await?,
@@ -108,6 +110,7 @@ impl Run {
             let task = match self.knobs.workload {
                 Workload::Bookings => Task::new(self.hooks.clone(), |cx| bookings::user(cx, shared, rng)),
                 Workload::Vectors => Task::new(self.hooks.clone(), |cx| vectors::user(cx, shared, rng)),
+                Workload::Columns => Task::new(self.hooks.clone(), |cx| columns::user(cx, shared, rng)),
                 Workload::Erasure => Task::new(self.hooks.clone(), |cx| erasure::user(cx, shared, rng)),
                 Workload::Forecasts => Task::new(self.hooks.clone(), |cx| forecasts::user(cx, shared, rng)),
                 _ => Task::new(self.hooks.clone(), move |cx| tuning::user(cx, shared, (place, count), rng)),
@@ -118,6 +121,7 @@ impl Run {
         let task = match self.knobs.workload {
             Workload::Bookings => Task::new(self.hooks.clone(), |cx| bookings::operator(cx, own, rng)),
             Workload::Vectors => Task::new(self.hooks.clone(), |cx| vectors::operator(cx, own, rng)),
+            Workload::Columns => Task::new(self.hooks.clone(), |cx| columns::operator(cx, own, rng)),
             Workload::Erasure => Task::new(self.hooks.clone(), |cx| erasure::operator(cx, own, rng)),
             Workload::Forecasts => Task::new(self.hooks.clone(), |cx| forecasts::operator(cx, own, rng)),
             _ => Task::new(self.hooks.clone(), |cx| tuning::operator(cx, own, rng)),

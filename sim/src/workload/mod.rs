@@ -3,6 +3,7 @@
 
 pub mod advisory;
 pub mod bookings;
+pub mod columns;
 pub mod erasure;
 pub mod forecasts;
 pub mod interval;

@@ -14,6 +14,7 @@ pub const CI_TIER: &[&str] = &[
     "shorten::",
     "by_row::",
     "by_batch::",
+    "by_column::",
     "kept_seed::",
     "queries_as_views::",
     "salvage::each_page",

@@ -9,7 +9,8 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-base", &["orrery-features"]),
     ("orrery-raft", &["orrery-base"]),
     ("orrery-cipher", &["orrery-base"]),
-    ("orrery-store", &["orrery-base", "orrery-cipher", "orrery-raft"]),
+    ("orrery-column", &["orrery-base"]),
+    ("orrery-store", &["orrery-base", "orrery-cipher", "orrery-column", "orrery-raft"]),
     ("orrery-learn", &["orrery-base"]),
     ("orrery-types", &["orrery-base"]),
     ("orrery-parse", &["orrery-base", "orrery-types"]),
@@ -21,7 +22,15 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-plan", &["orrery-base", "orrery-learn", "orrery-types", "orrery-expr"]),
     (
         "orrery-exec",
-        &["orrery-base", "orrery-cipher", "orrery-types", "orrery-expr", "orrery-plan", "orrery-vector"],
+        &[
+            "orrery-base",
+            "orrery-cipher",
+            "orrery-column",
+            "orrery-types",
+            "orrery-expr",
+            "orrery-plan",
+            "orrery-vector",
+        ],
     ),
     (
         "orrery-sql",
@@ -137,6 +146,7 @@ const MAP: &[(&str, &[&str])] = &[
 const CORE: &[&str] = &[
     "orrery-base",
     "orrery-cipher",
+    "orrery-column",
     "orrery-raft",
     "orrery-store",
     "orrery-learn",

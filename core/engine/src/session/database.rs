@@ -107,8 +107,16 @@ impl Database {
     /// Runs a checkpoint, which merges the memtable into the B+ trees. The background task refreshes the
     /// statistics later.
     pub fn checkpoint(&self) -> Task<Result<()>> {
-        let store = self.0.store.clone();
-        Task::new(self.0.hooks.clone(), move |cx| async move { store.checkpoint(&cx).await.map(drop) })
+        let db = self.0.clone();
+        Task::new(self.0.hooks.clone(), move |cx| async move {
+            crate::state::layouts::refresh(&db, &cx).await;
+            db.store.checkpoint(&cx).await.map(drop)
+        })
+    }
+
+    /// Sets the layout of the tables that name none, for as long as the database is open.
+    pub fn set_default_layout(&self, layout: orrery_store::pages::Layout) {
+        self.0.layouts.set_default(layout);
     }
 
     /// Returns a task that removes the temporary files of results that were dropped before their end, or

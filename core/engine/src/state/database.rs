@@ -30,6 +30,7 @@ pub(crate) struct DatabaseState {
     /// See [`crate::DatabaseOptions::name`].
     pub(crate) name: Option<Arc<str>>,
     pub(crate) schema: Arc<SchemaCache>,
+    pub(crate) layouts: Arc<super::layouts::TableLayouts>,
     pub(crate) audit: AuditLog,
     pub(crate) sequences: Sequences,
     /// The catalog as each role and `search_path` sees it, each view with its plan cache.
@@ -73,12 +74,14 @@ impl DatabaseState {
         hooks: Arc<SimHooks>,
         opened: orrery_base::time::Micros,
     ) -> Self {
+        let schema = Arc::<SchemaCache>::default();
         DatabaseState {
+            layouts: super::layouts::TableLayouts::install(&store, schema.clone()),
             audit: AuditLog::new(&store, opened),
             vectors: VectorRuntime::new(store.memory_bytes()),
             store,
             name,
-            schema: Arc::default(),
+            schema,
             sequences: Sequences::default(),
             views: CatalogViews::default(),
             sessions: Sessions::default(),

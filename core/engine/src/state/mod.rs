@@ -18,6 +18,7 @@ pub(crate) mod described;
 pub(crate) mod gin_upkeep;
 pub(crate) mod host_functions;
 pub(crate) mod identity;
+pub(crate) mod layouts;
 pub(crate) mod limits;
 pub(crate) mod mailbox;
 pub(crate) mod monitoring;

@@ -76,8 +76,8 @@ pub(crate) struct Planned {
     pub(crate) custom: Option<Arc<CustomPlans>>,
     /// The parameter types that it was bound with.
     pub(crate) given_types: Arc<[SqlType]>,
-    /// Its tables, each with the row count that the plan assumes.
-    sizes: Arc<[(Arc<Table>, u64)]>,
+    /// Its tables, each with the row count that the plan assumes, and whether in column leaves.
+    sizes: Arc<[(Arc<Table>, u64, bool)]>,
     /// How the type of each parameter was inferred.
     uses: Arc<[(ParamUse, FirstVerdict)]>,
     pub(crate) signature: Arc<Signature>,
@@ -125,10 +125,16 @@ impl Planned {
         pairs.all(|(&from, &to)| functions::cast_context(from, to).is_some())
     }
 
-    /// Whether a table's size is now far from what the plan assumes. If so, it records the new size.
-    pub(crate) fn has_stale_sizes(&self, txn: &dyn Transaction) -> bool {
+    /// Whether a table's size or layout is now far from what the plan assumes. If so, it records the new one.
+    pub(crate) fn has_stale_sizes(&self, txn: &dyn Transaction, store: &orrery_store::Store) -> bool {
         let mut has_stale_sizes = false;
-        for (table, assumed) in &*self.sizes {
+        for (table, assumed, were_in_columns) in &*self.sizes {
+            let stats = store.tree_stats(table.tree);
+            // Rows take about three times the space of columns.
+            if (4 * stats.column_bytes > stats.page_bytes) != *were_in_columns {
+                table.live_rows.set_in_columns(!were_in_columns);
+                has_stale_sizes = true;
+            }
             let now = txn.estimated_row_count(table.tree);
             let (few, many) = (now.min(*assumed).max(ROW_COUNT_SMALL), now.max(*assumed));
             if many > few.saturating_mul(GROWTH) {
@@ -707,7 +713,9 @@ impl Prepared {
         let with_choice = statement.filter(|it| !it.is_point());
         let tables =
             with_choice.into_iter().flat_map(Statement::parts).flat_map(|part| &part.source().tables);
-        let sizes = tables.map(|table| (table.clone(), table.assumed_rows())).collect();
+        let sizes = tables
+            .map(|table| (table.clone(), table.assumed_rows(), table.live_rows.are_in_columns()))
+            .collect();
         let (uses, signature) =
             (uses.into_iter().map(|it| (it, FirstVerdict::new())).collect(), Arc::new(signature));
         let profile = with_choice.and_then(|it| Profile::of(it, catalog, stamp)).map(Arc::new);

@@ -67,7 +67,7 @@ async fn bind_and_lock(
             || db.binding(prepared, &catalog, || prepared.bind_for(&catalog, settings, params, planning));
         let timer = time_planning(scope);
         let mut planned = bind()?;
-        if planned.has_stale_sizes(&*scope.txn) {
+        if planned.has_stale_sizes(&*scope.txn, &db.store) {
             prepared.forget_plans();
             planned = bind()?;
         }

@@ -150,6 +150,7 @@ async fn run_immediate(
             Tag::command(command.tag())
         }
         Control::Checkpoint => {
+            crate::state::layouts::refresh(&session.db, cx).await;
             session.db.store.checkpoint(cx).await?;
             session.db.tuning.refresh_statistics(&session.db, cx).await;
             Tag::command("CHECKPOINT")

@@ -743,7 +743,7 @@ impl Running<'_> {
             keeper.check(&served.change).await?;
         }
         on_commit::register(self, ddl, &catalog);
-        self.scope.own.catalog = Some(Arc::new(catalog));
+        self.session.db.layouts.add_uncommitted(self.scope.own.catalog.insert(Arc::new(catalog)));
         self.scope.own.changed = true;
         Ok(())
     }

@@ -4,12 +4,14 @@
 //! after COALESCE's answer) cannot raise for that row: what may raise is evaluated over the remaining rows only.
 
 mod lists;
+mod narrow;
 mod selection;
 
 pub mod sizes;
 pub mod subquery;
 
 pub use lists::List;
+pub use narrow::as_coefficients;
 
 use crate::Expr;
 use crate::functions::{self, EvalContext, Operator, Value, Volatility, kernel};

@@ -41,7 +41,7 @@ pub mod kernel;
 mod math;
 mod number_pattern;
 mod number_reading;
-mod numeric;
+pub(crate) mod numeric;
 mod operator;
 mod overlaps;
 pub mod partitions;

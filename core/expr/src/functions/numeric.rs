@@ -3,7 +3,7 @@
 //! are proven to fit 38 digits; everything else is computed value by value in the wide form.
 
 use super::kernel::{self, Row, Shape};
-use super::{Eval, EvalContext, ResultType, Scalar, Value, scalar};
+use super::{Eval, EvalContext, Operator, ResultType, Scalar, Value, scalar};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Decimal128Type;
 use arrow_array::{Array, Decimal128Array};
@@ -13,6 +13,7 @@ use orrery_types::SqlType;
 use orrery_types::columns;
 use orrery_types::datum::Datum;
 use orrery_types::numeric::{DECIMAL_NAN, Numeric};
+use std::borrow::Cow;
 use std::sync::Arc;
 
 /// Most digits of a 128-bit decimal.
@@ -109,24 +110,59 @@ fn arithmetic(
         return numerics(args, rows, |row| wide(&row.numeric(0)?, &row.numeric(1)?));
     };
     let shape = Shape::of(args, rows);
-    let factor = |value: &Value| {
-        decimal_parts(array_type(value)).filter(|_| align).map_or(1, |(_, s)| pow10(scale - s))
-    };
-    let (left_factor, right_factor) = (factor(&args[0]), factor(&args[1]));
-    let (left, right) =
-        (args[0].array().as_primitive::<Decimal128Type>(), args[1].array().as_primitive::<Decimal128Type>());
-    let mask = |value: &Value| if matches!(value, Value::Constant(_)) { 0 } else { usize::MAX };
-    let (left_mask, right_mask) = (mask(&args[0]), mask(&args[1]));
-    let compute = |row: usize| {
-        let (a, b) = (left.values()[row & left_mask], right.values()[row & right_mask]);
-        if a == DECIMAL_NAN || b == DECIMAL_NAN {
-            return DECIMAL_NAN;
-        }
-        // What is under a NULL may be anything: wrap there, it is not looked at.
-        small(a.wrapping_mul(left_factor), b.wrapping_mul(right_factor))
-    };
-    let out: Vec<i128> = (0..shape.rows).map(compute).collect();
+    // What is under a NULL may be anything: wrap there, it is not looked at.
+    let out = on_coefficients(args, shape.rows, align.then_some(scale), small);
     Ok(shape.value(columns::decimal_array(out, shape.nulls.clone(), result)?))
+}
+
+/// Applies `f` to the coefficients of two arrays of `numeric(p,s)`, at this scale if one is given. NaN stays NaN.
+fn on_coefficients(
+    args: &[Value],
+    rows: usize,
+    scale: Option<u8>,
+    mut f: impl FnMut(i128, i128) -> i128,
+) -> Vec<i128> {
+    let [left, right] = [&args[0], &args[1]].map(|arg| {
+        let values = arg.array().as_primitive::<Decimal128Type>().values();
+        let factor =
+            scale.zip(decimal_parts(array_type(arg))).map_or(1, |(scale, (_, own))| pow10(scale - own));
+        let scaled = |it: &i128| if *it == DECIMAL_NAN { DECIMAL_NAN } else { it.wrapping_mul(factor) };
+        if factor == 1 { Cow::Borrowed(&values[..]) } else { Cow::Owned(values.iter().map(scaled).collect()) }
+    });
+    let mut apply =
+        |a: i128, b: i128| if a == DECIMAL_NAN || b == DECIMAL_NAN { DECIMAL_NAN } else { f(a, b) };
+    match (&args[0], &args[1]) {
+        (Value::Constant(_), Value::Array(_)) => right[..rows].iter().map(|b| apply(left[0], *b)).collect(),
+        (Value::Array(_), Value::Constant(_)) => left[..rows].iter().map(|a| apply(*a, right[0])).collect(),
+        _ => left[..rows].iter().zip(&*right).map(|(a, b)| apply(*a, *b)).collect(),
+    }
+}
+
+/// `+`, `-` or `*` on coefficients, whatever the declared precisions. `None` if an operand does not fit 64 bits.
+pub fn checked(operator: Operator, args: &[Value; 2], rows: usize) -> Result<Option<Value>> {
+    let [Some((_, left)), Some((_, right))] = pair(args).map(decimal_parts) else { return Ok(None) };
+    let scale = if operator == Operator::Multiply { left + right } else { left.max(right) };
+    let fits = |arg: &Value| {
+        let values = arg.array().as_primitive::<Decimal128Type>().values();
+        values.iter().fold(true, |all, it| all & (i128::from(*it as i64) == *it))
+    };
+    // A factor of 18 digits takes 60 bits.
+    if scale > DECIMAL_DIGITS_MAX || left.abs_diff(right) > 18 || !args.iter().all(fits) {
+        return Ok(None);
+    }
+    let shape = Shape::of(args, rows);
+    let out = match operator {
+        Operator::Multiply => {
+            on_coefficients(args, shape.rows, None, |a, b| i128::from(a as i64) * i128::from(b as i64))
+        }
+        Operator::Add => on_coefficients(args, shape.rows, Some(scale), i128::wrapping_add),
+        _ => on_coefficients(args, shape.rows, Some(scale), i128::wrapping_sub),
+    };
+    Ok(Some(shape.value(columns::decimal_array(
+        out,
+        shape.nulls.clone(),
+        bounded(DECIMAL_DIGITS_MAX, scale),
+    )?)))
 }
 
 fn pair(args: &[Value]) -> [SqlType; 2] {

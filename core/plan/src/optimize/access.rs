@@ -205,6 +205,7 @@ impl Planner {
         let covering = self.covers(table, index, columns, &filter, used);
         let pages = table_pages(table);
         let source = match index {
+            None if table.live_rows.are_in_columns() => Source::Columns,
             None => Source::Rows { pages: (pages * visited / all).ceil() },
             // Entries are smaller than rows.
             Some(_) if covering => Source::Entries { pages: (0.3 * pages * visited / all).ceil() },

@@ -58,6 +58,8 @@ pub enum Step {
         found: f64,
         /// By a secondary index: the row is elsewhere.
         by_index: bool,
+        /// The rows are put together from column leaves.
+        in_columns: bool,
         /// Conditions beside the key.
         residual: usize,
         /// Rows it gives.
@@ -125,6 +127,8 @@ pub enum Source {
         /// Pages read in order.
         pages: f64,
     },
+    /// They are stored there, in column leaves.
+    Columns,
     /// An index has all that is asked for.
     Entries {
         /// Pages read in order.
@@ -181,6 +185,11 @@ const CPU_INDEX_TUPLE: f64 = 0.005;
 const CPU_OPERATOR: f64 = 0.0025;
 /// One descent of a tree to one row.
 const ROW_FETCH: f64 = 0.5;
+/// A row of a scan of column leaves, and a predicate over its codes.
+const COLUMN_TUPLE: f64 = 0.002;
+const COLUMN_OPERATOR: f64 = 0.0005;
+/// Putting one row together from a column leaf.
+const ROW_ASSEMBLY: f64 = 0.3;
 /// Bytes a sort or a hash table may take before it is reckoned to spill.
 const WORK_MEMORY_BYTES: f64 = 64e6;
 /// Bytes of a page, as far as prices go.
@@ -201,7 +210,10 @@ impl CostModel for FixedPrices {
         let all = |total| Cost { startup: 0.0, total };
         match step {
             Step::Scan { source, visited, descents, predicates } => {
+                let operator = if source == Source::Columns { COLUMN_OPERATOR } else { CPU_OPERATOR };
                 let visit = match source {
+                    // No less than the one page that a few rows take in a row leaf.
+                    Source::Columns => visited * COLUMN_TUPLE + visited.min(1.0) * (SEQ_PAGE + CPU_TUPLE),
                     Source::Rows { pages } => visited * CPU_TUPLE + pages * SEQ_PAGE,
                     // Decoded from keys.
                     Source::Entries { pages } => visited * CPU_TUPLE * 1.2 + pages * SEQ_PAGE,
@@ -210,7 +222,7 @@ impl CostModel for FixedPrices {
                     }
                 };
                 let startup = ROW_FETCH * descents;
-                Cost { startup, total: startup + visit + visited * CPU_OPERATOR * predicates as f64 }
+                Cost { startup, total: startup + visit + visited * operator * predicates as f64 }
             }
             Step::HashJoin { probe, build, keys, residual, rows } => {
                 let keys = keys as f64;
@@ -228,8 +240,9 @@ impl CostModel for FixedPrices {
             Step::NestedLoop { pairs, conditions, rows } => {
                 all(pairs * CPU_OPERATOR * conditions.max(1) as f64 + rows * CPU_TUPLE)
             }
-            Step::Lookup { outer, found, by_index, residual, rows } => {
-                let fetch = if by_index { ROW_FETCH } else { CPU_TUPLE };
+            Step::Lookup { outer, found, by_index, in_columns, residual, rows } => {
+                let fetch = if by_index { ROW_FETCH } else { CPU_TUPLE }
+                    + if in_columns { ROW_ASSEMBLY } else { 0.0 };
                 let each = ROW_FETCH + found * (fetch + CPU_INDEX_TUPLE + CPU_OPERATOR * residual as f64);
                 Cost { startup: each, total: outer * each + rows * CPU_TUPLE }
             }

@@ -105,6 +105,7 @@ impl Planner {
             outer: outer.rows,
             found,
             by_index: index.is_some(),
+            in_columns: table.live_rows.are_in_columns(),
             residual: residual.len(),
             rows: sides.rows,
         });

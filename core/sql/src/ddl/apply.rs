@@ -179,9 +179,10 @@ impl Change {
         if self.catalog.format < CatalogFormat::V4 {
             table.forget_declarations();
         }
-        // PostgreSQL refuses these, so a dump with them would not load.
+        // PostgreSQL refuses these, so a dump with them would not load. Our own options apply to the partitions.
         if table.is_partitioned() {
-            (table.declared.options, table.declared.is_unlogged) = Default::default();
+            table.declared.options.0.retain(|it| it.starts_with("history=") || it.starts_with("layout="));
+            table.declared.is_unlogged = false;
         }
         self.txn.put(TABLES, &table.id.0.to_be_bytes(), &codec::encode_table(&table))?;
         self.catalog.insert_table(table);

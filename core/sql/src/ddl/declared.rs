@@ -127,7 +127,7 @@ impl Change {
     }
 }
 
-/// Errors: those of a vector index's method; 22023 if anything else has one of their options.
+/// Errors: those of a vector index's method; 22023 if anything else has one of their options, or an index has a layout.
 pub(super) fn check_vector_options(table: &Table) -> Result<()> {
     let (own, others): (Vec<_>, Vec<_>) = table.indexes.iter().partition(|it| it.kind.is_vector());
     let lists = others
@@ -135,7 +135,11 @@ pub(super) fn check_vector_options(table: &Table) -> Result<()> {
         .map(|it| &it.declared.options)
         .chain([&table.declared.options, &table.declared.key_options]);
     let mut names = lists.flat_map(|it| &it.0).filter_map(|it| it.split('=').next());
-    if let Some(name) = names.find(|it| matches!(*it, "m" | "ef_construction" | "lists" | "quantizer")) {
+    let of_indexes = table.indexes.iter().map(|it| &it.declared.options).chain([&table.declared.key_options]);
+    let layout = of_indexes.flat_map(|it| &it.0).any(|it| it.starts_with("layout=")).then_some("layout");
+    if let Some(name) =
+        names.find(|it| matches!(*it, "m" | "ef_construction" | "lists" | "quantizer")).or(layout)
+    {
         return Err(Error::new(
             SqlState::INVALID_PARAMETER_VALUE,
             format!("unrecognized parameter \"{name}\""),

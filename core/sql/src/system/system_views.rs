@@ -168,6 +168,19 @@ static SYSTEM_VIEWS: &[SystemView] = &[
         row_estimate: 100.0,
     },
     SystemView {
+        what: SystemViewKind::Layouts,
+        schema: SYSTEM_VIEW_SCHEMA,
+        name: "layouts",
+        columns: &[
+            ("relation", TEXT),
+            ("layout", TEXT),
+            ("rows", INT8),
+            ("bytes", INT8),
+            ("column_bytes", INT8),
+        ],
+        row_estimate: 100.0,
+    },
+    SystemView {
         what: SystemViewKind::Sequences,
         schema: "pg_catalog",
         name: "pg_sequences",

@@ -133,7 +133,10 @@ impl SpilledPiece {
         let mut run = FrozenRun::new(frozen.clone(), &spans);
         let trees = pages.spill(cx, &mut run).await?;
         debug_assert!(spans.keys().copied().eq(trees.version().trees()), "every spilled tree has its span");
-        let packed_bytes = spans.keys().map(|tree| pages.tree_stats(trees.version(), *tree).page_bytes).sum();
+        let stats = || spans.keys().map(|tree| pages.tree_stats(trees.version(), *tree));
+        // Rows of column leaves may end up in row leaves.
+        let unpacked_bytes = if stats().any(|it| it.column_bytes > 0) { frozen.footprint().bytes } else { 0 };
+        let packed_bytes = unpacked_bytes.max(stats().map(|it| it.page_bytes).sum());
         let footprint = frozen.footprint().packed(
             packed_bytes,
             run.key_bytes_max + run.value_bytes_max,

@@ -101,6 +101,29 @@ impl Assembler {
         self.pending().is_empty()
     }
 
+    #[inline]
+    pub fn len(&self) -> usize {
+        self.items.len() - self.made_count
+    }
+
+    /// What the pending items would take in row leaves, at most.
+    #[inline]
+    pub fn raw_bytes(&self) -> usize {
+        self.raw_bytes
+    }
+
+    /// A pending row; `None` if its value is in an overflow page.
+    #[inline]
+    pub fn inline_row(&self, index: usize) -> Option<orrery_column::Row<'_>> {
+        let Item { overflow, timestamp, .. } = self.pending()[index];
+        (!overflow).then(|| orrery_column::Row { key: self.key(index), value: self.value(index), timestamp })
+    }
+
+    /// As many pending items as fit a page.
+    pub fn cut_whole(&self) -> Cut {
+        self.cut(0, self.capacity())
+    }
+
     /// Pages made so far.
     pub fn emitted(&self) -> u64 {
         self.emitted
@@ -280,11 +303,8 @@ impl Assembler {
                 overflow: self.pending()[index].overflow,
                 timestamp: Timestamp(self.pending()[index].timestamp),
             });
-            leaf::encode(page, tree, cut.count, cut.prefix_len, rows);
-            // A separator is a prefix of its leaf's first key, so that it keeps nothing of a key that was deleted.
-            let first = self.key(0);
-            let len = self.bound.len().min(shared_len(&self.bound, first) + 1);
-            first[..len.min(first.len())].to_vec()
+            leaf::row::encode(page, tree, cut.count, cut.prefix_len, rows);
+            self.lower_bound()
         } else {
             let children = (0..cut.count).map(|index| (self.key(index), self.value(index)));
             inner::encode(page, tree, cut.count, cut.prefix_len, children);
@@ -292,29 +312,37 @@ impl Assembler {
         }
     }
 
-    /// Forgets the items of `cut`: their page is made.
-    pub fn consume(&mut self, cut: Cut) {
-        assert!((1..=self.pending().len()).contains(&cut.count), "a page is made of pending items");
+    /// The separator of the leaf that begins with the first pending row. It is a prefix of that key, so that it keeps nothing of a key
+    /// that was deleted.
+    pub fn lower_bound(&self) -> Vec<u8> {
+        let first = self.key(0);
+        let len = self.bound.len().min(shared_len(&self.bound, first) + 1);
+        first[..len.min(first.len())].to_vec()
+    }
+
+    /// Forgets the first items: their page is made.
+    pub fn consume(&mut self, count: usize) {
+        assert!((1..=self.pending().len()).contains(&count), "a page is made of pending items");
         self.emitted += 1;
-        if cut.count == self.pending().len() {
+        if count == self.pending().len() {
             self.made_count = 0;
             self.items.clear();
             self.arena.clear();
             self.raw_bytes = 0;
             return;
         }
-        let next = self.key(cut.count);
-        let shared = shared_len(self.key(cut.count - 1), next);
+        let next = self.key(count);
+        let shared = shared_len(self.key(count - 1), next);
         // The shortest key above the last row of this page and not above the first of the next.
         self.bound = next[..shared + 1].to_vec();
         debug_assert!(
-            self.key(cut.count - 1) < &self.bound[..],
+            self.key(count - 1) < &self.bound[..],
             "a separator is above every key of the page before it"
         );
-        let made = &self.pending()[..cut.count];
+        let made = &self.pending()[..count];
         let gone: usize = made.iter().map(|item| (item.key_len + item.value_len) as usize).sum();
-        self.raw_bytes -= gone + cut.count * self.fixed_bytes();
-        self.made_count += cut.count;
+        self.raw_bytes -= gone + count * self.fixed_bytes();
+        self.made_count += count;
     }
 
     fn forget_made(&mut self) {
@@ -383,7 +411,7 @@ mod tests {
                         }
                     }
                     seen += cut.count;
-                    assembler.consume(cut);
+                    assembler.consume(cut.count);
                 }
                 assert_eq!(seen, keys.len());
             }

@@ -9,7 +9,7 @@ use super::checkpoint::META_TREE;
 use super::free_space::{Bitmap, Extent, superblock_extents, units_of};
 use super::heads::{HEAD_BYTES, head_of};
 use super::inner::InnerView;
-use super::leaf::{LeafValue, LeafView};
+use super::leaf::{self, Leaf, LeafView};
 use super::merge::TreeRoot;
 use super::open::Loader;
 use super::page::{self, PageKind};
@@ -82,6 +82,7 @@ struct Counts {
     entry_count: u64,
     unit_count: u64,
     overflow_unit_count: u64,
+    column_unit_count: u64,
     timestamp_max: Timestamp,
 }
 
@@ -243,12 +244,11 @@ impl<'c> Check<'c, '_> {
                 continue;
             }
             let Some(page) = self.page(&ptr, tree, &place).await? else { continue };
-            let kind = if todo.level == 0 { PageKind::RowLeaf } else { PageKind::Inner };
-            if page::kind_byte(&page) != kind as u8 {
+            if !page::is_at_level(&page, todo.level) {
                 self.found(&place, format!("page kind {} at level {}", page::kind_byte(&page), todo.level));
-            } else if todo.level == 0 {
-                self.leaf(&page, &todo, &place, &mut counts);
-                self.long_values(&page, tree, &place, &mut counts).await?;
+            } else if let Some(leaf) = Leaf::new(&page) {
+                self.leaf(&page, leaf, &todo, &place, &mut counts);
+                self.long_values(leaf, tree, &place, &mut counts).await?;
             } else {
                 self.inner(&page, &todo, &place, &mut stack);
             }
@@ -258,6 +258,7 @@ impl<'c> Check<'c, '_> {
             ("rows", counts.entry_count, root.entry_count),
             ("page units", counts.unit_count, root.unit_count),
             ("units of long values", counts.overflow_unit_count, root.overflow_unit_count),
+            ("units of column leaves", counts.column_unit_count, root.column_unit_count.into()),
         ];
         for (what, found, expected) in pairs {
             if found != expected {
@@ -284,14 +285,13 @@ impl<'c> Check<'c, '_> {
         }
     }
 
-    fn leaf(&mut self, page: &[u8], todo: &Todo, place: &str, counts: &mut Counts) {
-        let leaf = LeafView::new(page);
+    fn leaf(&mut self, page: &[u8], leaf: Leaf<'_>, todo: &Todo, place: &str, counts: &mut Counts) {
+        let timestamp_max = Timestamp(page::u64_at(page, 32));
         let mut before: Option<Vec<u8>> = None;
         for row in 0..leaf.len() {
-            let suffix = leaf.suffix(row);
-            let key = [leaf.prefix(), suffix].concat();
-            if suffix.len() > HEAD_BYTES && leaf.head(row) != head_of(suffix) {
-                self.found(place, format!("row {row}: its head is not its key's"));
+            let key = leaf.key(row);
+            if matches!(leaf, Leaf::Columns(_)) && leaf.search(&key) != Ok(row) {
+                self.found(place, format!("row {row} is not found by its key"));
             }
             if before.as_ref().is_some_and(|before| *before >= key) {
                 self.found(place, format!("row {row} is not above the one before"));
@@ -299,28 +299,39 @@ impl<'c> Check<'c, '_> {
             if key < todo.lower || todo.upper.as_ref().is_some_and(|upper| key >= *upper) {
                 self.found(place, format!("row {row} is outside of the page's bounds"));
             }
-            if leaf.timestamp(row) > leaf.timestamp_max() {
+            if leaf.timestamp(row) > timestamp_max {
                 self.found(place, format!("row {row} is newer than the page says"));
             }
             before = Some(key);
         }
+        if let Leaf::Rows(rows) = leaf {
+            self.heads(page, rows, place);
+        }
+        counts.entry_count += leaf.len() as u64;
+        counts.column_unit_count += u64::from(leaf::column_units(page));
+        counts.timestamp_max = counts.timestamp_max.max(timestamp_max);
+    }
+
+    fn heads(&mut self, page: &[u8], leaf: LeafView<'_>, place: &str) {
+        for row in 0..leaf.len() {
+            let suffix = leaf.suffix(row);
+            if suffix.len() > HEAD_BYTES && leaf.head(row) != head_of(suffix) {
+                self.found(place, format!("row {row}: its head is not its key's"));
+            }
+        }
         if page::edge_heads(page) != (leaf.head(0), leaf.head(leaf.len() - 1)) {
             self.found(place, "the heads in its header are not those of its rows");
         }
-        counts.entry_count += leaf.len() as u64;
-        counts.timestamp_max = counts.timestamp_max.max(leaf.timestamp_max());
     }
 
     async fn long_values(
         &mut self,
-        page: &[u8],
+        leaf: Leaf<'_>,
         tree: TreeId,
         place: &str,
         counts: &mut Counts,
     ) -> Result<()> {
-        let leaf = LeafView::new(page);
-        for row in 0..leaf.len() {
-            let LeafValue::Overflow(ptr, len) = leaf.value(row) else { continue };
+        for (row, ptr, len) in leaf.long_values() {
             let units = u64::from(ptr.unit_count);
             counts.unit_count += units;
             counts.overflow_unit_count += units;

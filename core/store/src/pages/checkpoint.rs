@@ -165,7 +165,7 @@ impl Attempt<'_, '_> {
             sync(store, cx).await?;
         }
         before_superblock.await?;
-        let (superblock, twin) = self.superblocks(store, (meta, free_space), writer.version);
+        let (superblock, twin) = self.superblocks(store, (meta, free_space, &roots), writer.version);
         self.guard.is_superblock_open = true;
         let written = write_superblock(store, cx, &superblock, twin.as_ref()).await;
         if written.is_err() && twin.is_some() {
@@ -181,7 +181,7 @@ impl Attempt<'_, '_> {
     fn superblocks(
         &self,
         store: &PageStore,
-        (meta, free_space): (Option<MetaRoot>, PagePtr),
+        (meta, free_space, roots): (Option<MetaRoot>, PagePtr, &[(TreeId, TreeRoot)]),
         version: u64,
     ) -> (Superblock, Option<Superblock>) {
         let keyring = store.cipher().map(|it| it.keyring());
@@ -193,6 +193,7 @@ impl Attempt<'_, '_> {
             generation: 1 - newest.generation,
             meta,
             free_space: Some(free_space),
+            has_columns: roots.iter().any(|it| it.1.column_unit_count > 0),
             file_unit_count: state.free.file_unit_count(),
             state: self.state.clone(),
             ..newest.clone()

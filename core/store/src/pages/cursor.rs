@@ -1,10 +1,10 @@
 //! A cursor over one tree of one version: a leaf at a time, forward or backward.
 //!
 //! It keeps its path as pointers, not as pages, so it holds nothing in memory between calls, and it can be set after any
-//! key of its range ([`TreeCursor::seek_after`]).
+//! key of its range ([`TreeCursor::seek_after`]). A column leaf comes as several row leaves, unless the caller takes columns.
 
 use super::inner::InnerView;
-use super::leaf::{LeafValue, LeafView};
+use super::leaf::{ColumnLeaf, Leaf, LeafValue, LeafView};
 use super::page::{self, PageKind};
 use super::pool::{Pin, Pool};
 use super::tree::TreeVersion;
@@ -36,12 +36,6 @@ impl<'p> LeafRows<'p> {
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.start == self.end
-    }
-
-    /// Leaves out the first `count` in scan order.
-    fn pass(&mut self, count: usize) {
-        assert!(count <= self.len(), "as many rows as were there before");
-        if self.is_reverse { self.end -= count } else { self.start += count }
     }
 
     #[inline]
@@ -126,6 +120,23 @@ impl<'p> LeafRows<'p> {
         (index, found)
     }
 }
+
+/// The rows of a column leaf that are in a cursor's range.
+pub struct ColumnRows<'p> {
+    pub block: orrery_column::Block<'p>,
+    /// The page's number and version.
+    pub id: (u64, u64),
+    pub rows: Range<usize>,
+}
+
+/// What [`TreeCursor::next_of_any_kind`] gives.
+pub enum LeafStep<'p> {
+    Rows(CursorStep<'p>),
+    Columns(ColumnRows<'p>),
+}
+
+/// Rows of a column leaf that are put together after a seek, and at most. Many a scan is for one row.
+const WINDOW_ROW_COUNTS: Range<usize> = 8..512;
 
 /// See the module.
 pub struct TreeCursor {
@@ -224,42 +235,74 @@ impl TreeCursor {
     }
 
     /// The next leaf's rows in the range. Leaves without any are passed over.
+    #[inline]
     pub fn next<'p>(&mut self, store: &PageStore, pin: &'p Pin<'_>) -> Result<CursorStep<'p>> {
-        loop {
-            match self.place {
-                Position::End => return Ok(CursorStep::End),
+        match self.next_of_any_kind(store, pin, false)? {
+            LeafStep::Rows(step) => Ok(step),
+            LeafStep::Columns(_) => unreachable!("columns come only to who takes them"),
+        }
+    }
+
+    /// The same, but a forward cursor gives a column leaf as it is if `takes_columns`.
+    pub fn next_of_any_kind<'p>(
+        &mut self,
+        store: &PageStore,
+        pin: &'p Pin<'_>,
+        takes_columns: bool,
+    ) -> Result<LeafStep<'p>> {
+        let missing = loop {
+            let missing = match self.place {
+                Position::End => return Ok(LeafStep::Rows(CursorStep::End)),
                 Position::Near(ptr) => {
                     self.following = [None; 2];
                     let is_inside = self.starts_inside(&store.pool, pin, &ptr);
                     self.place = if is_inside { Position::At(ptr, true, 0) } else { Position::Seek };
+                    None
                 }
-                Position::Seek => {
-                    if let Some(missing) = self.seek(&store.pool, pin)? {
-                        return Ok(CursorStep::Missing(missing));
-                    }
-                }
-                Position::Climb => {
-                    if let Some(missing) = self.climb(&store.pool, pin)? {
-                        return Ok(CursorStep::Missing(missing));
-                    }
-                }
+                Position::Seek => self.seek(&store.pool, pin)?,
+                Position::Climb => self.climb(&store.pool, pin)?,
                 Position::At(ptr, is_first, done) => {
-                    let Some(page) = store.pool.lookup(pin, &ptr) else {
-                        return Ok(CursorStep::Missing(ptr));
-                    };
-                    if page::kind_byte(page) != PageKind::RowLeaf as u8 {
-                        return Err(page::wrong_kind(&ptr, page));
-                    }
-                    let mut rows = self.rows_in_range(LeafView::new(page), is_first);
-                    rows.pass(done);
+                    let Some(page) = store.pool.lookup(pin, &ptr) else { break ptr };
+                    let leaf = Leaf::at(&ptr, page)?;
+                    let rows = self.rows_in_range(&leaf, is_first, done);
                     self.at_hand = (is_first, done);
-                    rows.next_leaf = self.look_ahead(&store.pool, pin);
-                    if !rows.is_empty() {
-                        return Ok(CursorStep::Leaf(rows));
-                    }
+                    let rows = match leaf {
+                        _ if rows.is_empty() => continue,
+                        Leaf::Rows(leaf) => {
+                            let (is_reverse, next_leaf) =
+                                (self.is_reverse, self.look_ahead(&store.pool, pin));
+                            LeafRows { leaf, start: rows.start, end: rows.end, is_reverse, next_leaf }
+                        }
+                        Leaf::Columns(ColumnLeaf { block, .. }) if takes_columns && !self.is_reverse => {
+                            return Ok(LeafStep::Columns(ColumnRows {
+                                block,
+                                id: (ptr.page_no.0, ptr.version),
+                                rows,
+                            }));
+                        }
+                        Leaf::Columns(leaf) => self.window(&leaf, rows, pin),
+                    };
+                    return Ok(LeafStep::Rows(CursorStep::Leaf(rows)));
                 }
+            };
+            if let Some(missing) = missing {
+                break missing;
             }
+        };
+        Ok(LeafStep::Rows(CursorStep::Missing(missing)))
+    }
+
+    /// The next of these rows as a row leaf. The cursor stays at the rest.
+    #[inline(never)]
+    fn window<'p>(&mut self, leaf: &ColumnLeaf<'_>, rows: Range<usize>, pin: &'p Pin<'_>) -> LeafRows<'p> {
+        let (is_reverse, done) = (self.is_reverse, self.at_hand.1);
+        let count = rows.len().min((2 * done).clamp(WINDOW_ROW_COUNTS.start, WINDOW_ROW_COUNTS.end));
+        let wanted = if is_reverse { rows.end - count..rows.end } else { rows.start..rows.start + count };
+        let leaf = LeafView::new(pin.keep(leaf.window(wanted, is_reverse)));
+        if leaf.len() < rows.len() {
+            self.set_back(leaf.len());
         }
+        LeafRows { leaf, start: 0, end: leaf.len(), is_reverse, next_leaf: None }
     }
 
     /// The next leaf and those that follow it in the lowest inner page, up to `count`, as far as they are not in memory:
@@ -309,10 +352,7 @@ impl TreeCursor {
         let (Some(page), Bound::Included(start)) = (pool.lookup(pin, ptr), &self.range.start) else {
             return false;
         };
-        if page::kind_byte(page) != PageKind::RowLeaf as u8 {
-            return false;
-        }
-        let leaf = LeafView::new(page);
+        let Some(leaf) = Leaf::new(page) else { return false };
         leaf.search(start).map_or_else(|at| at > 0 && at < leaf.len(), |_| true)
     }
 
@@ -405,8 +445,9 @@ impl TreeCursor {
         }
     }
 
-    /// Cuts the leaf by the range, and says where to go next.
-    fn rows_in_range<'p>(&mut self, leaf: LeafView<'p>, is_first: bool) -> LeafRows<'p> {
+    /// Cuts the leaf by the range, leaves out the first `done` rows in scan order, and says where to go next.
+    #[inline]
+    fn rows_in_range(&mut self, leaf: &Leaf<'_>, is_first: bool, done: usize) -> Range<usize> {
         let (mut start, mut end) = (0, leaf.len());
         // The side where the scan began is cut in its first leaf only.
         if is_first || self.is_reverse {
@@ -427,7 +468,9 @@ impl TreeCursor {
         }
         let is_last = if self.is_reverse { start > 0 } else { end < leaf.len() };
         self.place = if is_last { Position::End } else { Position::Climb };
-        LeafRows { leaf, start: start.min(end), end, is_reverse: self.is_reverse, next_leaf: None }
+        let start = start.min(end);
+        assert!(done <= end - start, "as many rows as were there before");
+        if self.is_reverse { start..end - done } else { start + done..end }
     }
 }
 

@@ -8,7 +8,7 @@ use super::checkpoint::META_TREE;
 use super::free_space::{Bitmap, Extent, difference, superblock_extents};
 use super::history::is_history;
 use super::inner::InnerView;
-use super::leaf::{LeafValue, LeafView};
+use super::leaf::{self, Leaf};
 use super::merge::TreeRoot;
 use super::open::Loader;
 use super::page::{self, PageKind};
@@ -85,12 +85,13 @@ impl PageStore {
 }
 
 async fn walk(loader: &Loader<'_>, tree: TreeId, root: TreeRoot) -> Result<Walked> {
-    let uncounted = TreeRoot { entry_count: 0, unit_count: 0, overflow_unit_count: 0, ..root };
+    let uncounted =
+        TreeRoot { entry_count: 0, unit_count: 0, overflow_unit_count: 0, column_unit_count: 0, ..root };
     let mut walked = Walked { root: uncounted, whole: Vec::new(), lost: Vec::new() };
     let mut stack = vec![(LostPage { tree, lower: Vec::new(), upper: None, ptr: root.ptr }, root.height)];
     while let Some((place, height)) = stack.pop() {
-        let kind = if height > 1 { PageKind::Inner } else { PageKind::RowLeaf };
-        let Some(page) = read(loader, &place.ptr, kind).await? else {
+        let page = read(loader, &place.ptr).await?;
+        let Some(page) = page.filter(|it| page::is_at_level(it, height.saturating_sub(1))) else {
             if height > 1 {
                 probe!(loader.cx.hooks(), "pages: an inner page is lost");
             }
@@ -107,6 +108,7 @@ async fn walk(loader: &Loader<'_>, tree: TreeId, root: TreeRoot) -> Result<Walke
         } else if let Some(long_values) = whole_long_values(loader, &page).await? {
             walked.root.entry_count += page::entry_count(&page) as u64;
             walked.root.overflow_unit_count += long_values.iter().map(|it| it.count).sum::<u64>();
+            walked.root.column_unit_count += leaf::column_units(&page);
             walked.whole.extend(long_values);
         } else {
             probe!(loader.cx.hooks(), "pages: a long value is lost");
@@ -121,10 +123,9 @@ async fn walk(loader: &Loader<'_>, tree: TreeId, root: TreeRoot) -> Result<Walke
 
 /// `None` if one of them is damaged.
 async fn whole_long_values(loader: &Loader<'_>, page: &[u8]) -> Result<Option<Vec<Extent>>> {
-    let (leaf, mut extents) = (LeafView::new(page), Vec::new());
-    for row in 0..leaf.len() {
-        let LeafValue::Overflow(ptr, _) = leaf.value(row) else { continue };
-        if read(loader, &ptr, PageKind::Overflow).await?.is_none() {
+    let mut extents = Vec::new();
+    for (_, ptr, _) in Leaf::new(page).into_iter().flat_map(Leaf::long_values) {
+        if read(loader, &ptr).await?.is_none_or(|it| page::kind_byte(&it) != PageKind::Overflow as u8) {
             return Ok(None);
         }
         extents.push(Extent::of(&ptr));
@@ -133,9 +134,9 @@ async fn whole_long_values(loader: &Loader<'_>, page: &[u8]) -> Result<Option<Ve
 }
 
 /// `None` if it is damaged.
-async fn read(loader: &Loader<'_>, ptr: &PagePtr, kind: PageKind) -> Result<Option<AlignedBuf>> {
+async fn read(loader: &Loader<'_>, ptr: &PagePtr) -> Result<Option<AlignedBuf>> {
     loader.cx.charge(ptr.unit_count as usize * loader.codec.unit_bytes).await?;
-    match loader.page_of_kind(ptr, kind).await {
+    match loader.page(ptr).await {
         Err(error) if error.code() == SqlState::DATA_CORRUPTED => Ok(None),
         page => page.map(Some),
     }

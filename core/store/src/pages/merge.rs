@@ -15,13 +15,16 @@
 //! pins pages across awaits nor washes the pool out.
 
 mod adopt;
+mod columns;
+mod root;
+
+pub use root::{ROOT_BYTES, TreeRoot, free_tree};
 
 use super::assemble::{Assembler, Cut, Next};
 use super::history::{self, KEY_PREFIX_BYTES, Replaced, VERSION_HEAD_BYTES};
 use super::inner::InnerView;
-use super::leaf::{LeafValue, LeafView};
-use super::page::{self, PTR_BYTES, PageKind};
-use super::superblock::MetaRoot;
+use super::leaf::{self, Leaf, LeafValue, LeafView};
+use super::page::{self, PageKind};
 use super::writer::{PageWriter, Stream};
 use super::{LostPage, RunCursor, RunEntry};
 use orrery_base::disk::FileId;
@@ -33,69 +36,6 @@ use std::collections::VecDeque;
 
 /// Bytes of leaves read ahead in one request, at most.
 const READ_AHEAD_UNITS_MAX: usize = 32;
-
-/// A tree's root and counts, as the meta tree keeps them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TreeRoot {
-    /// Its root page.
-    pub ptr: PagePtr,
-    /// Its levels; 1: the root is a leaf.
-    pub height: u32,
-    pub entry_count: u64,
-    /// Units of its pages and long values.
-    pub unit_count: u64,
-    /// Units of its long values.
-    pub overflow_unit_count: u64,
-    /// Not below any row's timestamp.
-    pub timestamp_max: Timestamp,
-}
-
-/// Bytes of an encoded root.
-pub const ROOT_BYTES: usize = 64;
-
-impl TreeRoot {
-    /// The value in the meta tree, little-endian: pointer 24, levels u32, reserved u32, rows u64, units u64, overflow
-    /// units u64, newest timestamp u64.
-    pub fn encode(&self) -> [u8; ROOT_BYTES] {
-        let mut bytes = [0; ROOT_BYTES];
-        bytes[..PTR_BYTES].copy_from_slice(&page::encode_ptr(&self.ptr));
-        bytes[24..28].copy_from_slice(&self.height.to_le_bytes());
-        let numbers = [self.entry_count, self.unit_count, self.overflow_unit_count, self.timestamp_max.0];
-        for (index, number) in numbers.into_iter().enumerate() {
-            bytes[32 + index * 8..40 + index * 8].copy_from_slice(&number.to_le_bytes());
-        }
-        debug_assert_eq!(TreeRoot::decode(&bytes), Some(*self), "a reader finds the root that was written");
-        bytes
-    }
-
-    /// Reads a value of the meta tree.
-    pub fn decode(bytes: &[u8]) -> Option<TreeRoot> {
-        let bytes: &[u8; ROOT_BYTES] = bytes.try_into().ok()?;
-        Some(TreeRoot {
-            ptr: page::decode_ptr(bytes),
-            height: page::u32_at(bytes, 24),
-            entry_count: page::u64_at(bytes, 32),
-            unit_count: page::u64_at(bytes, 40),
-            overflow_unit_count: page::u64_at(bytes, 48),
-            timestamp_max: Timestamp(page::u64_at(bytes, 56)),
-        })
-    }
-}
-
-impl MetaRoot {
-    /// As that of any tree.
-    pub fn root(self) -> TreeRoot {
-        let MetaRoot { ptr, height, entry_count, unit_count } = self;
-        TreeRoot {
-            ptr,
-            height,
-            entry_count,
-            unit_count,
-            overflow_unit_count: 0,
-            timestamp_max: Timestamp::ZERO,
-        }
-    }
-}
 
 /// An inner page of the old tree, on the path that is walked.
 struct Node {
@@ -129,13 +69,13 @@ impl Node {
         Some(Child { ptr: view.child(index), level: self.level - 1, lower, upper })
     }
 
-    /// Upper bound of the child after the one taken last; `None` when that is not in this page.
-    fn next_child_upper(&self) -> Option<Option<Vec<u8>>> {
+    /// The child after the one taken last, and its upper bound; `None` when that is not in this page.
+    fn next_child(&self) -> Option<(PagePtr, Option<Vec<u8>>)> {
         let view = InnerView::new(&self.page);
         let index = self.next_index;
         (index < view.len()).then(|| match index + 1 < view.len() {
-            true => Some(view.separator(index + 1)),
-            false => self.upper.clone(),
+            true => (view.child(index), Some(view.separator(index + 1))),
+            false => (view.child(index), self.upper.clone()),
         })
     }
 }
@@ -153,6 +93,7 @@ pub struct TreeMerge<'a, 's> {
     run: &'a mut dyn RunCursor,
     tree: TreeId,
     levels: Vec<Assembler>,
+    plan: columns::LeafPlan,
     /// Where replaced versions go, if they are kept.
     replaced: Option<&'a mut Replaced>,
     read_ahead: ReadAhead,
@@ -161,6 +102,7 @@ pub struct TreeMerge<'a, 's> {
     entry_count: u64,
     unit_count: u64,
     overflow_unit_count: u64,
+    column_unit_count: u32,
     timestamp_max: Timestamp,
     /// Entries of the run taken.
     taken_count: u64,
@@ -201,7 +143,10 @@ pub async fn merge_tree(
     let holes = writer.damage.map(|it| it.holes_of(tree)).unwrap_or_default();
     let is_thin = buggify!(writer.cx().hooks(), "pages: three items a page");
     let leaves = Assembler::new(0, capacity).with_item_count_max(if is_thin { 3 } else { usize::MAX });
+    let column_unit_count = old.map_or(0, |root| root.column_unit_count);
     let merge = TreeMerge {
+        plan: columns::LeafPlan::new(writer, tree, column_unit_count > 0),
+        column_unit_count,
         writer,
         run,
         tree,
@@ -237,6 +182,7 @@ impl TreeMerge<'_, '_> {
             Some(root) => self.walk(root).await?,
         };
         assert!(self.entry_below(None).is_none(), "a merge takes every row of its tree");
+        self.end_columns(Next::Kept).await?;
         let (root, height) = self.finish(next).await?.unzip();
         assert_eq!(root.is_none(), self.entry_count == 0, "a tree without rows has no pages (MERGE3)");
         let root = root.zip(height).map(|(ptr, height)| TreeRoot {
@@ -245,6 +191,7 @@ impl TreeMerge<'_, '_> {
             entry_count: self.entry_count,
             unit_count: self.unit_count,
             overflow_unit_count: self.overflow_unit_count,
+            column_unit_count: self.column_unit_count,
             timestamp_max: self.timestamp_max,
         });
         let TreeMerge { taken_count, leaf_count, adopted_leaf_count, .. } = self;
@@ -279,14 +226,16 @@ impl TreeMerge<'_, '_> {
                 if std::mem::replace(&mut node.was_touched, true) {
                     self.fill_read_ahead(&child.ptr, node).await?;
                 }
-                let next_upper = node.next_child_upper();
+                let following = node.next_child();
                 let next = self.merge_leaf(&child).await?;
                 if child.upper.is_none() {
                     edge = next;
                 } else {
-                    let rewritten =
-                        next_upper.is_some_and(|upper| self.entry_below(upper.as_deref()).is_some());
-                    self.emit_at_boundary(0, if rewritten { Next::Rewritten } else { Next::Kept }).await?;
+                    let rewritten = following.is_some_and(|(ptr, upper)| {
+                        self.entry_below(upper.as_deref()).is_some()
+                            || self.writer.tail.converts && self.writer.tail.has(&ptr)
+                    });
+                    self.end_leaf(if rewritten { Next::Rewritten } else { Next::Kept }).await?;
                 }
             } else {
                 node.was_touched = true;
@@ -303,7 +252,11 @@ impl TreeMerge<'_, '_> {
     async fn fill_hole(&mut self, child: &Child) -> Result<()> {
         self.levels[0].begin_at(&child.lower);
         self.insert_below(child.upper.as_deref()).await?;
-        self.emit_at_boundary(0, Next::Kept).await
+        self.end_leaf(Next::Kept).await
+    }
+
+    async fn end_leaf(&mut self, next: Next) -> Result<()> {
+        if self.end_columns(next).await? { Ok(()) } else { self.emit_at_boundary(0, next).await }
     }
 
     async fn open_node(
@@ -382,16 +335,39 @@ impl TreeMerge<'_, '_> {
     }
 
     async fn merge_leaf_page(&mut self, child: &Child, page: &[u8]) -> Result<Next> {
-        if page::kind_byte(page) != PageKind::RowLeaf as u8 {
-            return Err(page::wrong_kind(&child.ptr, page));
-        }
+        let leaf = Leaf::at(&child.ptr, page)?;
         self.drop_page(&child.ptr);
-        self.writer.cx().charge(page.len()).await?;
-        let leaf = LeafView::new(page);
+        self.column_unit_count = self.column_unit_count.saturating_sub(leaf::column_units(page));
         self.levels[0].begin_at(&child.lower);
-        let mut row = 0;
+        let upper = child.upper.as_deref();
+        self.choose_kind(&leaf, upper);
         let mut inserted_between = false;
-        while let Some(entry) = self.entry_below(child.upper.as_deref()) {
+        match leaf {
+            Leaf::Rows(rows) => inserted_between = self.merge_rows(rows, upper).await?,
+            Leaf::Columns(columns) => {
+                let mut done = 0;
+                while done < leaf.len() {
+                    let window = columns.window(done..leaf.len(), false);
+                    done += page::entry_count(&window);
+                    inserted_between |= self.merge_rows(LeafView::new(&window), upper).await?;
+                    if self.plan.is_overfull(&self.levels[0]) {
+                        self.emit_overfull_leaves().await?;
+                    }
+                }
+            }
+        }
+        let appended = self.entry_below(upper).is_some();
+        if appended {
+            self.insert_below(upper).await?;
+        }
+        Ok(if appended && !inserted_between { Next::Appended } else { Next::Kept })
+    }
+
+    /// Takes a leaf's rows, and the run's entries up to its last. Returns whether a new key came between them.
+    async fn merge_rows(&mut self, leaf: LeafView<'_>, upper: Option<&[u8]>) -> Result<bool> {
+        self.writer.cx().charge(leaf.len() * leaf.mean_row_bytes()).await?;
+        let (mut row, mut inserted_between) = (0, false);
+        while let Some(entry) = self.entry_below(upper) {
             let found = leaf.search(entry.key);
             let (at, is_same) = found.map_or_else(|at| (at, false), |at| (at, true));
             if at == leaf.len() {
@@ -414,11 +390,7 @@ impl TreeMerge<'_, '_> {
             self.take_entry().await?;
         }
         self.keep_rows(&leaf, row..leaf.len()).await?;
-        let appended = self.entry_below(child.upper.as_deref()).is_some();
-        if appended {
-            self.insert_below(child.upper.as_deref()).await?;
-        }
-        Ok(if appended && !inserted_between { Next::Appended } else { Next::Kept })
+        Ok(inserted_between)
     }
 
     fn run_is_at_tombstone(&self) -> bool {
@@ -511,6 +483,7 @@ impl TreeMerge<'_, '_> {
 
     /// Takes all entries below `upper`: no old row is among them. Here a bulk load spends its time.
     async fn insert_below(&mut self, upper: Option<&[u8]>) -> Result<()> {
+        self.plan.expect_appends();
         while self.entry_below(upper).is_some() {
             if self.run.lone_tree().is_some() && self.adopt_leaves(upper).await? {
                 continue;
@@ -540,8 +513,8 @@ impl TreeMerge<'_, '_> {
             }
         }
         self.advance().await?;
-        if self.levels[0].is_overfull() {
-            self.emit_overfull(0).await?;
+        if self.plan.is_overfull(&self.levels[0]) {
+            self.emit_overfull_leaves().await?;
         }
         Ok(())
     }
@@ -604,7 +577,7 @@ impl TreeMerge<'_, '_> {
         self.writer.reserve_page(stream).await?;
         let (assembler, tree) = (&self.levels[level], self.tree.0);
         let (ptr, lower) = self.writer.put(stream, |page| assembler.encode(cut, tree, page));
-        self.levels[level].consume(cut);
+        self.levels[level].consume(cut.count);
         self.unit_count += 1;
         self.leaf_count += u64::from(level == 0);
         self.level(level + 1).push([&lower, &[]], &page::encode_ptr(&ptr), false, Timestamp::ZERO)?;
@@ -673,44 +646,5 @@ impl TreeMerge<'_, '_> {
         let bytes = cx.read(FileId::Data, ptr.page_no.0 * unit, (count * unit) as usize).await?;
         self.read_ahead = ReadAhead { first_unit: ptr.page_no.0, bytes };
         Ok(())
-    }
-}
-
-/// Frees all pages of a dropped tree. Leaves are read only when long values hang from them.
-pub async fn free_tree(writer: &mut PageWriter<'_>, root: TreeRoot) -> Result<()> {
-    let store = writer.store();
-    let mut stack = vec![(root.ptr, root.height - 1)];
-    let mut unit_count = 0;
-    while let Some((ptr, level)) = stack.pop() {
-        writer.free(&ptr);
-        unit_count += u64::from(ptr.unit_count);
-        if level == 0 && root.overflow_unit_count == 0 {
-            continue;
-        }
-        let page = store.read_page(writer.cx(), &ptr).await?;
-        writer.cx().charge(page.len()).await?;
-        let expected = if level == 0 { PageKind::RowLeaf } else { PageKind::Inner };
-        if page::kind_byte(&page) != expected as u8 {
-            return Err(page::wrong_kind(&ptr, &page));
-        }
-        if level > 0 {
-            let view = InnerView::new(&page);
-            stack.extend((0..view.len()).map(|index| (view.child(index), level - 1)));
-            continue;
-        }
-        let leaf = LeafView::new(&page);
-        for (reference, _) in (0..leaf.len()).map(|row| leaf.raw_value(row)).filter(|(_, overflow)| *overflow)
-        {
-            let ptr = page::decode_ptr(reference);
-            unit_count += u64::from(ptr.unit_count);
-            writer.free(&ptr);
-        }
-    }
-    match unit_count == root.unit_count {
-        true => Ok(()),
-        false => Err(Error::corrupt(format!(
-            "a dropped tree has {unit_count} units, its root says {}",
-            root.unit_count
-        ))),
     }
 }

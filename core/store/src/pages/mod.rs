@@ -23,6 +23,7 @@ mod heads;
 mod history;
 mod inner;
 mod key_block;
+mod layout;
 mod leaf;
 mod merge;
 mod open;
@@ -41,7 +42,7 @@ mod wipe;
 mod working_set;
 mod writer;
 
-pub use cursor::{LeafRows, TreeCursor};
+pub use cursor::{ColumnRows, LeafRows, LeafStep, TreeCursor};
 pub use damage::{Damage, LostPage};
 pub use history::{History, HistoryPlan, HistoryRun, is_history};
 pub(crate) use history::{
@@ -49,6 +50,7 @@ pub(crate) use history::{
 };
 pub(crate) use inner::CHILD_FIXED_BYTES;
 pub use key_block::read_keyring;
+pub use layout::{Layout, LayoutSource, TreeLayout, TreeLayouts};
 pub use leaf::LeafValue;
 pub(crate) use leaf::ROW_FIXED_BYTES;
 pub(crate) use page::HEADER_BYTES;
@@ -142,7 +144,7 @@ pub struct SuperblockInfo {
 pub enum TreeGet<'p> {
     /// The row.
     Found {
-        /// Its value, in place.
+        /// Its value, in place or kept by the pin.
         value: &'p [u8],
         /// When it was committed.
         timestamp: Timestamp,
@@ -245,6 +247,8 @@ pub struct TreeStats {
     pub entry_count: u64,
     /// Bytes of its pages, overflow pages included.
     pub page_bytes: u64,
+    /// Of these, its column leaves.
+    pub column_bytes: u64,
     /// Levels; 0 for an empty tree.
     pub height: u32,
     /// The newest row.
@@ -329,6 +333,7 @@ pub struct PageStore {
     damaged_copies: Vec<String>,
     state: Mutex<State>,
     resizing: size::Resizing,
+    layouts: layout::Layouts,
     is_writing: AtomicBool,
     is_poisoned: AtomicBool,
     is_suspect: AtomicBool,

@@ -60,6 +60,7 @@ pub async fn create(cx: &Cx, options: PageStoreOptions, state: StoreState) -> Re
         file_unit_count,
         state,
         erased_through: 0,
+        has_columns: false,
         keys: None,
     }
     .signed(keyring.as_ref());
@@ -256,6 +257,7 @@ fn store(
         damaged_copies,
         state: Mutex::new(state),
         resizing: Resizing::default(),
+        layouts: Default::default(),
         is_writing: AtomicBool::new(false),
         is_poisoned: AtomicBool::new(false),
         is_suspect: AtomicBool::new(false),

@@ -12,9 +12,9 @@
 //! | 16–23 | tree version that wrote it; of a leaf written before its commit see [`leaf::date`] |
 //! | 24–27 | tree id; 0 for pages of no tree |
 //! | 28–29 | key prefix length; of an overflow page the length of its row's key, which follows the payload (0: it does not) |
-//! | 30–31 | newest schema version of a leaf's rows: reserved, 0 |
+//! | 30–31 | 0; a column leaf has its own use for bytes 28–31 ([`leaf::column`]) |
 //! | 32–39 | newest timestamp of a leaf's rows |
-//! | 40–47 | payload bytes (overflow and free-space pages); the first head (leaves: row 0, inner pages: separator 1) |
+//! | 40–47 | payload bytes (column leaves, overflow and free-space pages); the first head (row leaves: row 0, inner pages: separator 1) |
 //! | 48–55 | the last head |
 //! | 56–63 | the key prefix, when it has at most 8 bytes |
 //!
@@ -46,7 +46,7 @@ pub enum PageKind {
     Inner = 1,
     // 2: inner page with buffered messages, reserved.
     RowLeaf = 3,
-    // 4: column leaf, reserved.
+    ColumnLeaf = 4,
     /// One long value.
     Overflow = 5,
     /// A part of the free-space bitmap.
@@ -123,6 +123,13 @@ pub fn kind_byte(page: &[u8]) -> u8 {
     page[0]
 }
 
+/// Whether the page is of a kind that a tree has so many levels above its leaves.
+pub fn is_at_level(page: &[u8], level: u32) -> bool {
+    let kinds: &[PageKind] =
+        if level == 0 { &[PageKind::RowLeaf, PageKind::ColumnLeaf] } else { &[PageKind::Inner] };
+    kinds.iter().any(|it| *it as u8 == kind_byte(page))
+}
+
 /// How many entries the page has.
 #[inline]
 pub fn entry_count(page: &[u8]) -> usize {
@@ -187,12 +194,14 @@ pub fn unit_count(page: &[u8]) -> u32 {
     u32_at(page, 4)
 }
 
-/// Payload bytes of an overflow or free-space page.
+/// Payload bytes of a column leaf, an overflow page or a free-space page.
+#[inline]
 pub fn payload_bytes(page: &[u8]) -> u64 {
     u64_at(page, 40)
 }
 
-/// The payload of an overflow or free-space page.
+/// The payload of such a page.
+#[inline]
 pub fn payload(page: &[u8]) -> &[u8] {
     &page[HEADER_BYTES..HEADER_BYTES + payload_bytes(page) as usize]
 }
@@ -252,8 +261,8 @@ pub fn verify(page: &mut [u8], ptr: &PagePtr, unit_bytes: usize, ignore_checksum
     }
     let (found, version) = (checksum(page), u64_at(page, 16));
     let same_place = u64_at(page, 8) == ptr.page_no.0;
-    let may_lack_date = found != ptr.checksum && same_place && kind_byte(page) == PageKind::RowLeaf as u8;
-    if may_lack_date && leaf::verify_bounds(page).is_ok() {
+    let may_lack_date = found != ptr.checksum && same_place && is_at_level(page, 0);
+    if may_lack_date && verify_bounds(page).is_ok() {
         leaf::date(page, Timestamp(ptr.version));
     }
     if found != ptr.checksum && !(may_lack_date && checksum(page) == ptr.checksum) && !ignore_checksum {
@@ -284,10 +293,11 @@ pub fn verify_bounds(page: &[u8]) -> Result<(), String> {
         return Err(format!("unknown format {} of page kind {kind}", page[1]));
     }
     match kind {
-        k if k == PageKind::RowLeaf as u8 => leaf::verify_bounds(page),
+        k if k == PageKind::RowLeaf as u8 => leaf::row::verify_bounds(page),
         k if k == PageKind::Inner as u8 => inner::verify_bounds(page),
-        k if k >= PageKind::Overflow as u8 && k <= PageKind::FreeSpaceRoot as u8 => {
+        k if k >= PageKind::ColumnLeaf as u8 && k <= PageKind::FreeSpaceRoot as u8 => {
             match u64_at(page, 40) <= (page.len() - HEADER_BYTES) as u64 {
+                true if k == PageKind::ColumnLeaf as u8 => leaf::column::verify_bounds(page),
                 true => Ok(()),
                 false => Err("its payload is longer than the page".into()),
             }

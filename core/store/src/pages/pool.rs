@@ -24,6 +24,7 @@ use super::frame::{Frame, Frames};
 use orrery_base::PagePtr;
 use orrery_base::prefetch::{MemoryHint, prefetch_line};
 use orrery_base::task::lock;
+use std::cell::OnceCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::ptr::null_mut;
 use std::sync::atomic::{AtomicPtr, AtomicU64, Ordering};
@@ -85,6 +86,26 @@ pub struct Reader {
 /// While it lives, pages reached through it stay in memory. Never hold it across an await.
 pub struct Pin<'r> {
     reader: &'r Reader,
+    kept: Kept,
+}
+
+/// A list that grows through a shared reference.
+#[derive(Default)]
+struct Kept {
+    bytes: OnceCell<Vec<u8>>,
+    next: OnceCell<Box<Kept>>,
+}
+
+impl Pin<'_> {
+    /// Keeps rows that were put together from columns for as long as those that are read in place.
+    #[inline]
+    pub(super) fn keep(&self, bytes: Vec<u8>) -> &[u8] {
+        let mut kept = &self.kept;
+        while kept.bytes.get().is_some() {
+            kept = kept.next.get_or_init(Box::default);
+        }
+        kept.bytes.get_or_init(|| bytes)
+    }
 }
 
 impl Reader {
@@ -108,7 +129,7 @@ impl Reader {
     #[inline]
     pub fn pin(&self) -> Pin<'_> {
         self.pool.epochs.pin(&self.slot);
-        Pin { reader: self }
+        Pin { reader: self, kept: Kept::default() }
     }
 }
 

@@ -3,7 +3,7 @@
 //! they wait for memory about as long as one lookup does.
 
 use super::inner::InnerView;
-use super::leaf::LeafView;
+use super::leaf::{ColumnLeaf, LeafView};
 use super::page::{self, PageKind};
 use super::pool::{Pin, Pool};
 use super::tree::TreeVersion;
@@ -31,6 +31,14 @@ pub fn prefetch_keys(pool: &Pool, version: &TreeVersion, pin: &Pin<'_>, tree: Tr
     for ((leaf, ptr), key) in leaves.iter_mut().zip(&ptrs).zip(keys) {
         *leaf = page_of(pool, pin, ptr.as_ref(), PageKind::RowLeaf).map(LeafView::new);
         leaf.iter().for_each(|leaf| leaf.prefetch_search(key));
+    }
+    let columns =
+        |ptr: &Option<PagePtr>| page_of(pool, pin, ptr.as_ref(), PageKind::ColumnLeaf).map(ColumnLeaf::new);
+    if root.column_unit_count > 0 {
+        ptrs.iter().take(keys.len()).filter_map(columns).for_each(|leaf| leaf.block.prefetch_directory());
+        for (leaf, key) in ptrs.iter().zip(keys).filter_map(|(ptr, key)| Some((columns(ptr)?, key))) {
+            leaf.block.search(key).into_iter().for_each(|row| leaf.block.prefetch_row(row));
+        }
     }
     for (leaf, key) in leaves.iter().zip(keys) {
         if let Some(leaf) = leaf {

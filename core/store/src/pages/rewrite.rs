@@ -4,14 +4,15 @@
 use super::checkpoint::{self, META_TREE};
 use super::history::Rows;
 use super::inner::InnerView;
-use super::leaf::{LeafValue, LeafView};
+use super::layout::TreeLayout;
+use super::leaf::Leaf;
 use super::merge::TreeRoot;
 use super::page::{self, PageKind};
 use super::purge::HistoryEdit;
 use super::size::Tail;
 use super::{CheckpointExtras, HistoryPlan, PageStore};
 use orrery_base::{AlignedBuf, Cx, PageNo, PagePtr, Result, TreeId, buggify, injected_bug};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Bytes of pages that one step reads, and so at most writes. Ordinary checkpoints wait that long.
 pub(super) const STEP_BYTES: usize = 16 << 20;
@@ -24,11 +25,14 @@ pub(crate) struct Rewrite {
 }
 
 /// Which pages must go.
+#[derive(Default)]
 pub(crate) struct Stale {
     /// All that are not under the data key of this epoch.
     pub epoch: Option<u32>,
     /// In these trees, the leaves whose separator is no prefix of their first key. Earlier releases wrote such.
     pub separators_of: BTreeSet<TreeId>,
+    /// In these trees, the leaves of the other kind.
+    pub layouts: BTreeMap<TreeId, TreeLayout>,
 }
 
 /// The tree and the key at which a walk goes on.
@@ -71,10 +75,13 @@ impl PageStore {
             if buggify!(cx.hooks(), "scrub: a short walk") { 4 * self.unit_bytes } else { STEP_BYTES };
         let mut walk =
             Walk { store: self, cx, stale, left_bytes, path: Vec::new(), found: Rewrite::default() };
+        walk.found.pages.converts = !stale.layouts.is_empty();
         let meta = version.meta.map(|it| (META_TREE, it.root()));
         for (tree, root) in version.roots.iter().copied().chain(meta) {
             if tree >= from.0
-                && (stale.epoch.is_some() || stale.separators_of.contains(&tree))
+                && (stale.epoch.is_some()
+                    || stale.separators_of.contains(&tree)
+                    || stale.layouts.contains_key(&tree))
                 && let Some(key) = walk.tree(tree, root, if tree == from.0 { &from.1 } else { &[] }).await?
             {
                 return Ok((walk.found, Some(RewriteCursor(tree, key))));
@@ -109,7 +116,7 @@ impl Walk<'_> {
                 self.leaf(tree, &ptr, depth, &lower).await?;
                 continue;
             }
-            let page = self.visit(tree, &ptr, depth, PageKind::Inner).await?;
+            let page = self.visit(tree, &ptr, depth, Some(PageKind::Inner)).await?;
             let inner = InnerView::new(&page);
             for index in (0..inner.len()).rev() {
                 let lower = if index == 0 { lower.clone() } else { inner.separator(index) };
@@ -124,18 +131,20 @@ impl Walk<'_> {
     }
 
     async fn leaf(&mut self, tree: TreeId, ptr: &PagePtr, depth: usize, separator: &[u8]) -> Result<()> {
-        let page = self.visit(tree, ptr, depth, PageKind::RowLeaf).await?;
-        let leaf = LeafView::new(&page);
-        if leaf.len() > 0 && ![leaf.prefix(), leaf.suffix(0)].concat().starts_with(separator) {
+        let page = self.visit(tree, ptr, depth, None).await?;
+        let leaf = Leaf::at(ptr, &page)?;
+        let is_stale = match self.stale.layouts.get(&tree) {
+            Some(layout) => layout.converts(&leaf),
+            None => !leaf.key(0).starts_with(separator),
+        };
+        if is_stale {
             self.found.pages.add(tree, &self.path);
         }
         if self.stale.epoch.is_none() || injected_bug!(self.cx.hooks(), RotationSkipsLongValues) {
             return Ok(());
         }
-        for row in 0..leaf.len() {
-            if let LeafValue::Overflow(ptr, _) = leaf.value(row) {
-                self.visit(tree, &ptr, depth + 1, PageKind::Overflow).await?;
-            }
+        for (_, ptr, _) in leaf.long_values() {
+            self.visit(tree, &ptr, depth + 1, Some(PageKind::Overflow)).await?;
         }
         Ok(())
     }
@@ -145,7 +154,7 @@ impl Walk<'_> {
         tree: TreeId,
         ptr: &PagePtr,
         depth: usize,
-        kind: PageKind,
+        kind: Option<PageKind>,
     ) -> Result<AlignedBuf> {
         let mut page = self.store.codec.read_stored(self.cx, ptr, self.store.file_unit_count()).await?;
         self.path.truncate(depth);
@@ -156,6 +165,10 @@ impl Walk<'_> {
         self.store.decode(self.cx, &mut page, ptr)?;
         self.left_bytes = self.left_bytes.saturating_sub(page.len());
         self.cx.charge(page.len()).await?;
-        if page::kind_byte(&page) == kind as u8 { Ok(page) } else { Err(page::wrong_kind(ptr, &page)) }
+        if kind.is_none_or(|it| page::kind_byte(&page) == it as u8) {
+            Ok(page)
+        } else {
+            Err(page::wrong_kind(ptr, &page))
+        }
     }
 }

@@ -14,7 +14,7 @@ use super::checkpoint::META_TREE;
 use super::codec::PageCodec;
 use super::history::is_history;
 use super::inner::InnerView;
-use super::leaf::{LeafValue, LeafView};
+use super::leaf::{Leaf, LeafValue};
 use super::merge::TreeRoot;
 use super::open::Loader;
 use super::page::{self, PageKind};
@@ -203,7 +203,7 @@ impl FileSalvage {
                 push_children(&page, &todo, &mut stack);
                 continue;
             }
-            let leaf = LeafView::new(&page);
+            let Some(Leaf::Rows(leaf)) = Leaf::new(&page) else { continue };
             for row in 0..leaf.len() {
                 let mut key = Vec::with_capacity(4);
                 leaf.key_into(row, &mut key);
@@ -290,15 +290,14 @@ impl FileSalvage {
         todo: &Todo,
         take: &mut TakeRow<'_>,
     ) -> Result<()> {
-        let leaf = LeafView::new(page);
+        let (leaf, mut space) = (Leaf::at(&todo.ptr, page)?, Vec::new());
         let range = (todo.lower.clone(), todo.upper.clone());
         for row in 0..leaf.len() {
-            let mut key = Vec::new();
-            leaf.key_into(row, &mut key);
+            let key = leaf.key(row);
             if !contains(&range, &key) {
                 continue;
             }
-            let value = match leaf.value(row) {
+            let value = match leaf.value(row, &mut space) {
                 LeafValue::Inline(value) => {
                     take(tree, &key, value);
                     self.trees.entry(tree).or_default().row_count += 1;
@@ -335,8 +334,7 @@ impl FileSalvage {
 
     async fn page(&self, cx: &Cx, todo: &Todo, tree: TreeId) -> Result<AlignedBuf> {
         let page = self.loader(cx).page(&todo.ptr).await?;
-        let kind = if todo.level == 0 { PageKind::RowLeaf } else { PageKind::Inner };
-        if page::kind_byte(&page) != kind as u8 || page::tree_id(&page) != tree.0 {
+        if !page::is_at_level(&page, todo.level) || page::tree_id(&page) != tree.0 {
             return Err(page::wrong_kind(&todo.ptr, &page));
         }
         Ok(page)

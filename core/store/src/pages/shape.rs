@@ -2,8 +2,8 @@
 //! that it evicts nothing, and the version that it walks stays pinned (I4).
 
 use super::inner::InnerView;
-use super::leaf::{LeafValue, LeafView, OVERFLOW_REF_BYTES, ROW_FIXED_BYTES};
-use super::page::{self, HEADER_BYTES, PageKind};
+use super::leaf::{Leaf, LeafValue, OVERFLOW_REF_BYTES, ROW_FIXED_BYTES};
+use super::page::{self, HEADER_BYTES};
 use super::{PageStore, TreeVersion};
 use orrery_base::{Cx, Result, TreeId};
 
@@ -35,8 +35,7 @@ pub(super) async fn shape(
     while let Some((ptr, level)) = stack.pop() {
         let page = loader.page(&ptr).await?;
         cx.charge(page.len()).await?;
-        let kind = if level == 0 { PageKind::RowLeaf } else { PageKind::Inner };
-        if page::kind_byte(&page) != kind as u8 {
+        if !page::is_at_level(&page, level) {
             return Err(page::wrong_kind(&ptr, &page));
         }
         if level > 0 {
@@ -45,7 +44,12 @@ pub(super) async fn shape(
             stack.extend((0..inner.len()).map(|child| (inner.child(child), level - 1)));
             continue;
         }
-        let leaf = LeafView::new(&page);
+        shape.leaf_count += 1;
+        shape.leaf_bytes += page.len() as u64;
+        let Leaf::Rows(leaf) = Leaf::at(&ptr, &page)? else {
+            shape.leaf_used_bytes += HEADER_BYTES as u64 + page::payload_bytes(&page);
+            continue;
+        };
         let mut used = HEADER_BYTES + leaf.prefix().len();
         for row in 0..leaf.len() {
             let suffix = leaf.suffix(row).len();
@@ -59,8 +63,6 @@ pub(super) async fn shape(
             };
             used += ROW_FIXED_BYTES + suffix + value;
         }
-        shape.leaf_count += 1;
-        shape.leaf_bytes += page.len() as u64;
         shape.leaf_used_bytes += (used as u64).min(page.len() as u64);
     }
     Ok(shape)

@@ -11,7 +11,7 @@
 //!   asked for may happen after its task was dropped, so whoever comes next waits for it.
 
 use super::free_space::Extent;
-use super::leaf::LeafView;
+use super::leaf::Leaf;
 use super::page::{self, HEADER_BYTES, PageKind};
 use super::{PageStore, inner::InnerView, open};
 use crate::commit::async_mutex::AsyncMutex;
@@ -31,6 +31,8 @@ use std::task::Poll;
 const RECENT_COUNT: usize = 4;
 /// Units that the smallest part of a checkpoint may take: paths in a tree and in the meta tree, split, with neighbours.
 const CHECKPOINT_UNITS_MIN: u64 = 32;
+/// One changed row rewrites a whole column leaf, which may grow by it.
+const COLUMN_LEAF_RESERVE_BYTES: u64 = 1 << 20;
 /// Unused units at the file's end that are not worth a cut.
 const TAIL_UNITS_MAX: u64 = 64;
 /// Units that any checkpoint may move; one that writes much may move half as much again.
@@ -111,6 +113,8 @@ pub struct Tail {
     keys: BTreeMap<TreeId, VecDeque<Vec<u8>>>,
     /// Further pages to write again, wherever they are. With a page, it has all that are above it.
     pages: BTreeSet<PageNo>,
+    /// The leaves among those are to change their kind.
+    pub converts: bool,
 }
 
 impl Tail {
@@ -170,6 +174,7 @@ impl PageStore {
         Tail {
             from: Some(from),
             pages: BTreeSet::new(),
+            converts: false,
             keys: BTreeMap::from_iter(keys.into_iter().map(|(tree, keys)| (tree, in_order(keys)))),
         }
     }
@@ -200,23 +205,31 @@ impl PageStore {
         found
     }
 
-    /// The page at the start of `units`, if one begins there: its first unit, or all of it if it is encrypted.
+    /// The page at the start of `units`, if one begins there: its first unit, or all of it if it is encrypted or a column leaf.
     async fn page_beginning_with<'a>(
         &self,
         cx: &Cx,
         units: Range<u64>,
         first_unit: &'a [u8],
     ) -> Option<Cow<'a, [u8]>> {
-        if self.cipher().is_none() {
-            return (page::number(first_unit) == units.start).then_some(first_unit.into());
+        let is_plain = self.cipher().is_none();
+        if is_plain && page::number(first_unit) != units.start {
+            return None;
+        }
+        if is_plain && page::kind_byte(first_unit) != PageKind::ColumnLeaf as u8 {
+            return Some(first_unit.into());
         }
         let unit = self.unit_bytes as u64;
         let mut page = match u64::from(page::unit_count(first_unit)) {
-            count if page::u32_at(first_unit, 0) != 0 || count > units.end - units.start => return None,
+            _ if !is_plain && page::u32_at(first_unit, 0) != 0 => return None,
+            count if count == 0 || count > units.end - units.start => return None,
             1 => first_unit.to_vec(),
             count => cx.read(FileId::Data, units.start * unit, (count * unit) as usize).await.ok()?.to_vec(),
         };
-        self.codec.decrypt(units.start, &mut page).map(|()| page.into())
+        self.codec
+            .decrypt(units.start, &mut page)
+            .filter(|()| page.len() >= self.unit_bytes)
+            .map(|()| page.into())
     }
 
     /// A key below which a page hangs, by its first unit.
@@ -237,12 +250,8 @@ impl PageStore {
             return (key_bytes > 0 && key.len() == key_bytes).then(|| key.to_vec());
         }
         page::verify_bounds(first_unit).ok()?;
-        if kind == PageKind::RowLeaf as u8 {
-            let (leaf, mut key) = (LeafView::new(first_unit), Vec::new());
-            return (leaf.len() > 0).then(|| {
-                leaf.key_into(0, &mut key);
-                key
-            });
+        if let Some(leaf) = Leaf::new(first_unit) {
+            return Some(leaf.key(0));
         }
         // The first child has no separator here; the one after it leads through the same page.
         let inner = (kind == PageKind::Inner as u8).then(|| InnerView::new(first_unit))?;
@@ -250,11 +259,12 @@ impl PageStore {
     }
 
     /// Units that a checkpoint needs for `bytes` of pages beside what each needs.
-    fn units_for(&self, bytes: u64, file_units: u64) -> u64 {
-        let unit = self.unit_bytes as u64;
+    fn units_for(&self, bytes: u64, state: &super::State) -> u64 {
+        let (unit, file_units) = (self.unit_bytes as u64, state.free.file_unit_count());
         // The bitmap is written whole, beside the one that it replaces.
         let bitmap_units = 2 * (1 + (file_units / 8).div_ceil(unit));
-        bytes.div_ceil(unit) + CHECKPOINT_UNITS_MIN + bitmap_units
+        let column_bytes = if state.newest.has_columns { COLUMN_LEAF_RESERVE_BYTES } else { 0 };
+        (bytes + column_bytes).div_ceil(unit) + CHECKPOINT_UNITS_MIN + bitmap_units
     }
 
     /// Makes sure that a checkpoint finds places for `bytes` of pages beside what each needs (I6); the file grows where
@@ -263,7 +273,7 @@ impl PageStore {
         let missing = || {
             let mut state = lock(&self.state);
             let file_units = state.free.file_unit_count();
-            let (free, wanted) = (state.free.free_unit_count(), self.units_for(bytes, file_units));
+            let (free, wanted) = (state.free.free_unit_count(), self.units_for(bytes, &state));
             state.demand.saw(file_units - free + wanted);
             (free < wanted).then(|| file_units + (wanted - free))
         };
@@ -329,7 +339,7 @@ impl PageStore {
             let state = lock(&self.state);
             let file_units = state.free.file_unit_count();
             let busy = file_units - state.free.free_unit_count();
-            state.demand.peak().max(busy + self.units_for(promised_bytes, file_units))
+            state.demand.peak().max(busy + self.units_for(promised_bytes, &state))
         };
         self.cut(cx, keep, keep / 8 + TAIL_UNITS_MAX).await
     }

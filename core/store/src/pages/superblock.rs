@@ -20,7 +20,8 @@
 //! | 40–43 | checksum of the parent (the superblock current before this one); 0 for the first |
 //! | 44 | generation: 0 or 1 |
 //! | 45 | 1 after a clean close |
-//! | 46–47 | reserved, 0 |
+//! | 46 | in version 6, 1 if the file is encrypted |
+//! | 47 | reserved, 0 |
 //! | 48–71 | pointer to the meta tree's root; zero bytes: no tree |
 //! | 72–95 | pointer to the free-space root; zero bytes: all is free |
 //! | 96–103 | the last erasure that is complete in this file |
@@ -59,6 +60,8 @@ const FORMAT_VERSION: u32 = 0;
 /// A release that knows no clusters would take the frames of a node's log for commits.
 const NODE_FORMAT_VERSION: u32 = 3;
 const ENCRYPTED_FORMAT_VERSION: u32 = 5;
+/// While the file has a column leaf. Byte 46 then says whether it is encrypted.
+const COLUMNS_FORMAT_VERSION: u32 = 6;
 /// Bytes that a node may keep here.
 pub const GROUP_BYTES_MAX: usize = COPY_BYTES - FIELD_BYTES - 8;
 /// One a nanosecond comes to this in 292 years.
@@ -89,6 +92,8 @@ pub struct Superblock {
     pub state: StoreState,
     /// The number of the last erasure of which nothing is left in the file or the log.
     pub erased_through: u64,
+    /// Whether it reaches a column leaf.
+    pub has_columns: bool,
     /// Of an encrypted file.
     pub keys: Option<KeyBlock>,
 }
@@ -150,6 +155,10 @@ impl Superblock {
             put(124, &keys.epoch.to_le_bytes());
             put(188, &checksum(&key_block).to_le_bytes());
         }
+        if self.has_columns {
+            put(8, &COLUMNS_FORMAT_VERSION.to_le_bytes());
+            put(46, &[u8::from(self.keys.is_some())]);
+        }
         let sum = checksum(&bytes[..COPY_BYTES - 4]);
         bytes[COPY_BYTES - 4..].copy_from_slice(&sum.to_le_bytes());
         bytes.extend(key_block);
@@ -173,7 +182,9 @@ impl Superblock {
             return Err(CopyFault::Damaged("its checksum is wrong".into()));
         }
         let version = u32_at(bytes, 8);
-        if ![FORMAT_VERSION, NODE_FORMAT_VERSION, ENCRYPTED_FORMAT_VERSION].contains(&version) {
+        if ![FORMAT_VERSION, NODE_FORMAT_VERSION, ENCRYPTED_FORMAT_VERSION, COLUMNS_FORMAT_VERSION]
+            .contains(&version)
+        {
             return Err(CopyFault::Version(version));
         }
         if usize::from(bytes[44]) != generation {
@@ -184,7 +195,7 @@ impl Superblock {
             return Err(CopyFault::Damaged(format!("a page unit of {unit_bytes} bytes is impossible")));
         }
         let mut superblock = Self::decode_fields(bytes, generation, unit_bytes);
-        if version == ENCRYPTED_FORMAT_VERSION {
+        if is_encrypted(bytes) {
             let block = Some(&bytes[COPY_BYTES..]).filter(|it| checksum(it) == u32_at(bytes, 188));
             let keys = block.and_then(|it| KeyBlock::decode(u32_at(bytes, 124), it));
             superblock.keys =
@@ -225,7 +236,7 @@ impl Superblock {
         };
         let version = u32_at(bytes, 8);
         let is_node = version == NODE_FORMAT_VERSION
-            || version == ENCRYPTED_FORMAT_VERSION && u32_at(bytes, FIELD_BYTES) > 0;
+            || version >= ENCRYPTED_FORMAT_VERSION && u32_at(bytes, FIELD_BYTES) > 0;
         let state = StoreState {
             log_position,
             commit_timestamp: Timestamp(u64_at(bytes, 192)),
@@ -248,15 +259,21 @@ impl Superblock {
             file_unit_count: u64_at(bytes, 128),
             state,
             erased_through: u64_at(bytes, 96),
+            has_columns: version == COLUMNS_FORMAT_VERSION,
             keys: None,
         }
     }
 }
 
+fn is_encrypted(copy: &[u8]) -> bool {
+    let version = (copy.len() > 46).then(|| u32_at(copy, 8));
+    version == Some(ENCRYPTED_FORMAT_VERSION) || version == Some(COLUMNS_FORMAT_VERSION) && copy[46] == 1
+}
+
 /// Reads the copy at a place, with its key block if it claims one. Errors: disk errors.
 pub async fn read_copy(cx: &Cx, at: u64) -> Result<Vec<u8>> {
     let bytes = cx.read(FileId::Data, at, COPY_BYTES).await?;
-    match bytes.get(8..12) == Some(&ENCRYPTED_FORMAT_VERSION.to_le_bytes()[..]) {
+    match is_encrypted(&bytes) {
         true => Ok(cx.read(FileId::Data, at, PLACE_BYTES as usize).await?.to_vec()),
         false => Ok(bytes.to_vec()),
     }
@@ -369,6 +386,7 @@ mod tests {
     fn sample(sequence: u64, parent: Option<&Superblock>) -> Superblock {
         Superblock {
             erased_through: 0,
+            has_columns: false,
             keys: None,
             unit_bytes: 8192,
             database_id: *b"0123456789abcdef",

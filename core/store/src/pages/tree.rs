@@ -3,7 +3,7 @@
 
 use super::history::{History, is_history};
 use super::inner::InnerView;
-use super::leaf::{LeafValue, LeafView};
+use super::leaf::{ColumnLeaf, Leaf, LeafValue};
 use super::merge::TreeRoot;
 use super::page::{self, PageKind};
 use super::pool::{Pin, Pool};
@@ -97,10 +97,10 @@ pub fn get_with<'p>(
         ptr = inner.child(inner.child_index(key));
     }
     let Some(page) = pool.lookup(pin, &ptr) else { return Ok(TreeGet::Missing(ptr)) };
-    if page::kind_byte(page) != PageKind::RowLeaf as u8 {
-        return Err(page::wrong_kind(&ptr, page));
-    }
-    let leaf = LeafView::new(page);
+    let leaf = match Leaf::at(&ptr, page)? {
+        Leaf::Rows(leaf) => leaf,
+        Leaf::Columns(leaf) => return Ok(get_from_columns(leaf, pin, key)),
+    };
     let Ok(row) = leaf.search(key) else { return Ok(TreeGet::Absent) };
     let timestamp = leaf.timestamp(row);
     match leaf.value(row) {
@@ -113,6 +113,16 @@ pub fn get_with<'p>(
             },
         }),
     }
+}
+
+#[inline(never)]
+fn get_from_columns<'p>(leaf: ColumnLeaf<'p>, pin: &'p Pin<'_>, key: &[u8]) -> TreeGet<'p> {
+    leaf.block.prefetch_directory();
+    let Ok(row) = leaf.block.search(key) else { return TreeGet::Absent };
+    leaf.block.prefetch_row(row);
+    let mut value = Vec::with_capacity(512);
+    leaf.block.value_into(row, &mut value);
+    TreeGet::Found { value: pin.keep(value), timestamp: leaf.timestamp(row) }
 }
 
 /// A long value's bytes; `None` when its page is not in memory.
@@ -133,6 +143,7 @@ pub fn stats(version: &TreeVersion, tree: TreeId, unit_bytes: usize) -> TreeStat
     version.root(tree).map_or(TreeStats::default(), |root| TreeStats {
         entry_count: root.entry_count,
         page_bytes: root.unit_count * unit_bytes as u64,
+        column_bytes: u64::from(root.column_unit_count) * unit_bytes as u64,
         height: root.height,
         max_timestamp: root.timestamp_max,
     })

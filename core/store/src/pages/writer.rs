@@ -23,7 +23,7 @@ const WRITE_BYTES_MAX: usize = 1 << 20;
 const IN_FLIGHT_MAX: usize = 4;
 /// Units a stream takes first; doubled each time.
 const FIRST_RUN_UNITS: u64 = 4;
-/// Long values up to this enter the pool when written.
+/// Long values and column leaves up to this enter the pool when written.
 const POOLED_OVERFLOW_BYTES_MAX: usize = 256 << 10;
 
 /// Which run of places a page goes to: leaves and inner pages are apart, each in key order.
@@ -76,6 +76,7 @@ pub struct PageWriter<'s> {
     pub damage: Option<&'s super::Damage>,
     /// Whether pages enter the pool when written.
     pub is_pooled: bool,
+    pub layouts: super::layout::TreeLayouts,
     is_settled: bool,
     sealer: Option<Sealer>,
 }
@@ -97,6 +98,7 @@ impl<'s> PageWriter<'s> {
             tail: Tail::default(),
             damage: None,
             is_pooled: true,
+            layouts: store.tree_layouts(),
             is_settled: false,
             sealer: store.cipher().map(|it| it.sealer()),
         }
@@ -333,7 +335,8 @@ impl<'s> PageWriter<'s> {
         bytes.resize(extent.count as usize * unit);
         header.encode(&mut bytes);
         let ptr = page::finish(&mut bytes, PageNo(extent.start), extent.count as u32, self.version);
-        if self.is_pooled && header.kind == PageKind::Overflow && bytes.len() <= POOLED_OVERFLOW_BYTES_MAX {
+        let is_of_tree = matches!(header.kind, PageKind::Overflow | PageKind::ColumnLeaf);
+        if self.is_pooled && is_of_tree && bytes.len() <= POOLED_OVERFLOW_BYTES_MAX {
             self.store.pool.insert(&ptr, &bytes, false);
         }
         self.store.codec.encode(self.cx, &mut self.sealer, &mut bytes);

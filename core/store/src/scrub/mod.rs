@@ -5,6 +5,7 @@
 //!   a crash the work begins again.
 //! - SCRUB2: each node of a cluster scrubs its own files.
 
+mod convert;
 pub mod erasure;
 mod keys;
 mod log;
@@ -145,7 +146,7 @@ impl Store {
             self.history_is_purged(&erasures);
             return Ok(None);
         }
-        let stale = Stale { epoch, separators_of: erasures.trees() };
+        let stale = Stale { epoch, separators_of: erasures.trees(), ..Stale::default() };
         Ok(Some(Job { erasures, stale, phase: Phase::History(PurgeCursor::default()) }))
     }
 

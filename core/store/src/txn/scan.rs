@@ -4,13 +4,15 @@
 //! No page is held between batches. A scan keeps its own hold on its snapshot, so it may outlive the statement that
 //! made it. Where it comes to many deleted rows it asks the memtable for a gap ([`super::gap`]).
 
+mod columns;
+
 use super::Txn;
 use super::gap::Progress;
 use crate::commit::Access;
 use crate::mem::merge::{Patches, Sources};
 use crate::mem::view::View;
 use crate::mem::write_set::WriteSet;
-use crate::pages::{CursorStep, LeafRows, LeafValue, PageStore, Pin, Reader, TreeCursor};
+use crate::pages::{CursorStep, LeafRows, LeafStep, LeafValue, PageStore, Pin, Reader, TreeCursor};
 use crate::store::Store;
 use orrery_base::kv::ScanStep;
 use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink, SINK_ROW_COUNT_MAX, Scan};
@@ -47,9 +49,21 @@ pub struct StoreScan {
     has_begun: bool,
     is_done: bool,
     progress: Progress,
+    scanned: Scanned,
     /// Space for the rows of a push, used again leaf after leaf.
     buffer: Rows<'static>,
 }
+
+/// Rows that went to a sink which takes columns, by the kind of their leaves.
+#[derive(Default)]
+struct Scanned {
+    takes_columns: bool,
+    as_rows: u64,
+    as_columns: u64,
+}
+
+/// A shorter scan says nothing about the best layout.
+const COUNTED_ROW_COUNT_MIN: u64 = 1024;
 
 /// The last key of the tree that a scan has dealt with.
 #[derive(Default)]
@@ -62,7 +76,10 @@ impl LastKey {
     /// `done` rows of a leaf, at least one, are dealt with. Errors: XX001 when that leads back: a scan of such a tree might never end.
     fn record(&mut self, rows: &LeafRows<'_>, done: usize, reverse: bool) -> Result<()> {
         debug_assert!((1..=rows.len()).contains(&done), "the last key is one of the leaf");
-        let (prefix, suffix) = (rows.prefix(), rows.suffix(done - 1));
+        self.record_key(rows.prefix(), rows.suffix(done - 1), reverse)
+    }
+
+    fn record_key(&mut self, prefix: &[u8], suffix: &[u8], reverse: bool) -> Result<()> {
         if self.is_known {
             let (begin, end) = self.bytes.split_at(prefix.len().min(self.bytes.len()));
             let order = prefix.cmp(begin).then_with(|| suffix.cmp(end));
@@ -153,6 +170,7 @@ impl Txn {
             has_begun: false,
             is_done: false,
             progress: Progress::default(),
+            scanned: Scanned::default(),
             buffer: Rows::default(),
         })
     }
@@ -207,6 +225,10 @@ impl Scan for StoreScan {
 
 impl Drop for StoreScan {
     fn drop(&mut self) {
+        let Scanned { takes_columns, as_rows, as_columns } = self.scanned;
+        if takes_columns && as_rows + as_columns >= COUNTED_ROW_COUNT_MIN {
+            self.store.pages.count_scan(self.patches.tree(), as_rows + as_columns, as_rows);
+        }
         self.store.views.release(self.timestamp);
         if let Some(reader) = self.reader.take() {
             self.store.give_reader(reader);
@@ -220,15 +242,19 @@ impl StoreScan {
         // The reader is taken out so that the pin does not borrow all of `self`.
         let reader = self.reader.take().expect("a scan has its reader");
         let pin = reader.pin();
+        self.scanned.takes_columns = !self.reverse && sink.wanted_column_rows() > 0;
         let step = match &mut self.cursor {
-            None => Ok(CursorStep::End),
-            Some(cursor) => cursor.next(&self.store.pages, &pin),
+            None => Ok(LeafStep::Rows(CursorStep::End)),
+            Some(cursor) => cursor.next_of_any_kind(&self.store.pages, &pin, self.scanned.takes_columns),
         };
         let step = step.and_then(|step| match step {
-            CursorStep::Missing(page) => Ok(Step::Load(page)),
-            CursorStep::End => self.finish(sink, &pin),
-            CursorStep::Leaf(rows) if self.patches.is_done() => self.push_leaves(rows, sink, &pin),
-            CursorStep::Leaf(rows) => {
+            LeafStep::Columns(leaf) => self.push_columns(leaf, sink, &pin),
+            LeafStep::Rows(CursorStep::Missing(page)) => Ok(Step::Load(page)),
+            LeafStep::Rows(CursorStep::End) => self.finish(sink, &pin),
+            LeafStep::Rows(CursorStep::Leaf(rows)) if self.patches.is_done() => {
+                self.push_leaves(rows, sink, &pin)
+            }
+            LeafStep::Rows(CursorStep::Leaf(rows)) => {
                 let leaf = Leaf { rows, pages: &self.store.pages, pin: &pin };
                 let mut done = 0;
                 let step = overlay_leaf(
@@ -276,10 +302,17 @@ impl StoreScan {
             }
             self.last_key.record(&rows, done, self.reverse)?;
             let cursor = self.cursor.as_mut().expect("a leaf came from it");
-            match cursor.next(&self.store.pages, pin)? {
-                CursorStep::Leaf(next) => (rows, done) = (next, 0),
+            match cursor.next_of_any_kind(&self.store.pages, pin, self.scanned.takes_columns)? {
+                LeafStep::Rows(CursorStep::Leaf(next)) => {
+                    self.scanned.as_rows += done as u64;
+                    (rows, done) = (next, 0);
+                }
                 // The next step comes to it again.
-                CursorStep::Missing(_) | CursorStep::End => break stretch,
+                LeafStep::Rows(CursorStep::Missing(_) | CursorStep::End) => break stretch,
+                LeafStep::Columns(_) => {
+                    cursor.set_back(0);
+                    break stretch;
+                }
             }
         };
         out.flush()?;
@@ -296,6 +329,7 @@ impl StoreScan {
     /// Records how far the leaf was dealt with, and sets the cursor back where it was not.
     fn after_leaf(&mut self, rows: &LeafRows<'_>, done: usize, step: Result<Step>) -> Result<Step> {
         debug_assert!(done <= rows.len(), "a scan consumes only the rows of its leaf");
+        self.scanned.as_rows += done as u64;
         if done > 0 {
             self.last_key.record(rows, done, self.reverse)?;
         }

@@ -2,7 +2,7 @@
 
 use crate::datum::Datum;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// What ANALYZE found out about a table.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -55,15 +55,24 @@ pub struct ColumnStatistics {
 
 /// How many rows a table has, about: planning goes by it, and whoever runs plans looks whether it still holds. 0: nobody looked.
 #[derive(Clone, Debug, Default)]
-pub struct LiveRows(Arc<AtomicU64>);
+pub struct LiveRows(Arc<(AtomicU64, AtomicBool)>);
 
 impl LiveRows {
     pub(super) fn get(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
+        self.0.0.load(Ordering::Relaxed)
+    }
+
+    /// Whether they are mostly in column leaves.
+    pub fn are_in_columns(&self) -> bool {
+        self.0.1.load(Ordering::Relaxed)
+    }
+
+    pub fn set_in_columns(&self, are_in_columns: bool) {
+        self.0.1.store(are_in_columns, Ordering::Relaxed);
     }
 
     /// Somebody looked.
     pub fn set(&self, row_count: u64) {
-        self.0.store(row_count.max(1), Ordering::Relaxed);
+        self.0.0.store(row_count.max(1), Ordering::Relaxed);
     }
 }

@@ -4,6 +4,7 @@
 mod activity;
 pub(crate) mod audit;
 mod cluster;
+mod layouts;
 mod process;
 mod protection;
 mod session;
@@ -78,6 +79,7 @@ pub(crate) async fn rows(
         SystemViewKind::Audit | SystemViewKind::AuditChain | SystemViewKind::AuditPolicy => {
             return Box::pin(audit::rows(environment, cx, what, part)).await;
         }
+        SystemViewKind::Layouts => return Ok((part == 0).then(|| layouts::rows(environment))),
         SystemViewKind::Usage => return tenants::usage(environment, part),
         SystemViewKind::Locks => {
             return Ok(environment.db.store.locks(part).map(|locks| lock_rows(environment, &locks)));

@@ -1,11 +1,12 @@
 //! `min`, `max`, `bool_and`, `bool_or`.
 
-use super::{State, take, wrong_argument};
+use super::{GroupedRows, State, take, wrong_argument};
 use crate::functions::kernel::Arg;
 use orrery_base::Result;
 use orrery_types::SqlType;
 use orrery_types::columns;
-use orrery_types::datum::Datum;
+use orrery_types::datum::{Datum, float_order};
+use std::cmp::Ordering;
 
 // ---- min and max
 
@@ -77,6 +78,53 @@ impl State for Extreme {
         }
         self.offer(datum(&args[0], row, config.ty)?, config);
         Ok(())
+    }
+    fn add_grouped(
+        states: &mut [Self],
+        config: &ExtremeConfig,
+        args: &[Arg<'_>],
+        rows: GroupedRows<'_>,
+    ) -> usize {
+        let wanted = if config.greatest { Ordering::Greater } else { Ordering::Less };
+        // Numbers are compared in place. A group's first value says which kind of datum it has.
+        macro_rules! in_place {
+            ($values:expr, $order:expr, $first:expr, $best:ident, $kinds:pat) => {
+                rows.each(states, $values, |state, value| {
+                    match &mut state.0 {
+                        Some($kinds) if $order(*value, *$best) == wanted => *$best = *value,
+                        Some(_) => {}
+                        None => state.0 = $first(std::slice::from_ref(value)),
+                    }
+                    true
+                })
+            };
+        }
+        fn by_value<T: Ord>(one: T, other: T) -> Ordering {
+            one.cmp(&other)
+        }
+        let first = |arg: Arg<'_>| datum(&arg, 0, config.ty).ok();
+        match args[0] {
+            Arg::I32(values, mask) => {
+                in_place!(
+                    values,
+                    by_value,
+                    |it| first(Arg::I32(it, mask)),
+                    best,
+                    Datum::Int4(best) | Datum::Date(best)
+                )
+            }
+            Arg::I64(values, mask) => in_place!(
+                values,
+                by_value,
+                |it| first(Arg::I64(it, mask)),
+                best,
+                Datum::Int8(best) | Datum::Timestamp(best) | Datum::Timestamptz(best) | Datum::Time(best)
+            ),
+            Arg::F64(values, mask) => {
+                in_place!(values, float_order, |it| first(Arg::F64(it, mask)), best, Datum::Float8(best))
+            }
+            _ => 0,
+        }
     }
     fn write(&self, into: &mut Vec<u8>) {
         orrery_types::value_bytes::write_datum(into, self.0.as_ref().unwrap_or(&Datum::Null));

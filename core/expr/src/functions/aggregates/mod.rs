@@ -25,6 +25,7 @@ use super::kernel::Arg;
 use super::{Aggregate, GroupedAccumulator, ResultType, RunningGroups, RunningStep as Step, Value};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BooleanArray};
+use arrow_buffer::{BooleanBuffer, NullBuffer};
 use arrow_schema::DataType;
 use orrery_base::{Error, Result};
 use orrery_types::SqlType;
@@ -51,6 +52,40 @@ trait State: Default + Clone + Send + 'static {
     /// Folds many rows of one group in, if there is a quicker way than one by one.
     fn add_all(&mut self, _config: &Self::Config, _args: &[ArrayRef]) -> Option<Result<()>> {
         None
+    }
+    /// The same for rows of many groups. It changes no [`State::extra_bytes`]. Returns how many of the first rows it has dealt with.
+    fn add_grouped(
+        _states: &mut [Self],
+        _config: &Self::Config,
+        _args: &[Arg<'_>],
+        _rows: GroupedRows<'_>,
+    ) -> usize {
+        0
+    }
+}
+
+/// The group of each row, and which rows count if not all do.
+#[derive(Clone, Copy)]
+struct GroupedRows<'a> {
+    groups: &'a [u32],
+    counted: Option<&'a NullBuffer>,
+}
+
+impl GroupedRows<'_> {
+    /// Calls `add` with the state and the value of each row that counts, until it returns false. Returns how far that got.
+    #[inline]
+    fn each<S, V>(self, states: &mut [S], values: &[V], mut add: impl FnMut(&mut S, &V) -> bool) -> usize {
+        let stopped = match self.counted {
+            None => self
+                .groups
+                .iter()
+                .zip(values)
+                .position(|(group, value)| !add(&mut states[*group as usize], value)),
+            Some(counted) => counted
+                .valid_indices()
+                .find(|row| !add(&mut states[self.groups[*row] as usize], &values[*row])),
+        };
+        stopped.unwrap_or(self.groups.len())
     }
 }
 
@@ -89,13 +124,15 @@ impl<S: State> GroupedAccumulator for Accumulator<S> {
         }
         let values: Vec<Value> = args.iter().map(|array| Value::Array(array.clone())).collect();
         let resolved = values.iter().map(Arg::new).collect::<Result<Vec<_>>>()?;
-        let nullable: Vec<&ArrayRef> = args.iter().filter(|array| array.null_count() > 0).collect();
+        let mut counted = selected.map(|it| NullBuffer::new(it.values().clone()));
+        for nulls in args.iter().map(|it| it.nulls()).chain(selected.map(Array::nulls)) {
+            counted = NullBuffer::union(counted.as_ref(), nulls);
+        }
+        let counted = counted.as_ref().filter(|it| it.null_count() > 0);
+        let done = S::add_grouped(&mut self.states, &self.config, &resolved, GroupedRows { groups, counted });
         let track = std::mem::needs_drop::<S>();
-        for (row, &group) in groups.iter().enumerate() {
-            if selected.is_some_and(|selected| !selected.value(row) || selected.is_null(row)) {
-                continue;
-            }
-            if nullable.iter().any(|array| array.is_null(row)) {
+        for (row, &group) in groups.iter().enumerate().skip(done) {
+            if counted.is_some_and(|it| it.is_null(row)) {
                 continue;
             }
             let state = &mut self.states[group as usize];
@@ -226,7 +263,7 @@ impl Wrapped {
     /// The arguments that the accumulator inside takes.
     fn wrapped(&self, args: &[ArrayRef], row_count: usize) -> Result<Vec<ArrayRef>> {
         if self.kind == WrapKind::CountRows {
-            return Ok(vec![std::sync::Arc::new(BooleanArray::from(vec![true; row_count]))]);
+            return Ok(vec![std::sync::Arc::new(BooleanArray::new(BooleanBuffer::new_set(row_count), None))]);
         }
         let mut delimiters = ColumnBuilder::new(SqlType::Text, row_count);
         for row in 0..row_count {

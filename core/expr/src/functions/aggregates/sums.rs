@@ -1,6 +1,6 @@
 //! `count`, and sums and averages of integers, numerics and intervals. All are exact until the end.
 
-use super::{State, integer, take, wrong_argument};
+use super::{GroupedRows, State, integer, take, wrong_argument};
 use crate::functions::kernel::Arg;
 use crate::functions::numeric::out_of_range;
 use arrow_array::cast::AsArray;
@@ -41,6 +41,12 @@ impl State for Count {
         }
         Some(Ok(()))
     }
+    fn add_grouped(states: &mut [Self], (): &(), _: &[Arg<'_>], rows: GroupedRows<'_>) -> usize {
+        rows.each(states, rows.groups, |state, _| {
+            state.0 += 1;
+            true
+        })
+    }
 }
 
 // ---- sum and avg of integers
@@ -61,11 +67,15 @@ pub(super) struct IntegerSum {
 /// Sums a slice without a branch per row; NULLs have been left out by the caller.
 fn sum_all<T: Copy + Into<i64>>(values: &[T], array: &ArrayRef) -> i128 {
     match array.nulls().filter(|nulls| nulls.null_count() > 0) {
-        // 2^31 values of 32 bits fit 64: widen once per run.
-        None => values
-            .chunks(1 << 16)
-            .map(|run| run.iter().map(|&value| i128::from(value.into())).sum::<i128>())
-            .sum(),
+        // The halves of 2^16 values add up in 64 bits, several at once.
+        None => {
+            let halves = |(high, low): (i64, u64), value: &T| {
+                let value: i64 = (*value).into();
+                (high + (value >> 32), low + u64::from(value as u32))
+            };
+            let sums = values.chunks(1 << 16).map(|run| run.iter().fold((0, 0), halves));
+            sums.map(|(high, low)| (i128::from(high) << 32) + i128::from(low)).sum()
+        }
         Some(nulls) => nulls.valid_indices().map(|row| i128::from(values[row].into())).sum(),
     }
 }
@@ -94,6 +104,18 @@ impl State for IntegerSum {
         };
         self.count += (array.len() - array.null_count()) as i64;
         Some(Ok(()))
+    }
+    fn add_grouped(states: &mut [Self], _: &SumKind, args: &[Arg<'_>], rows: GroupedRows<'_>) -> usize {
+        fn add<T: Copy + Into<i128>>(state: &mut IntegerSum, value: &T) -> bool {
+            (state.count, state.sum) = (state.count + 1, state.sum + (*value).into());
+            true
+        }
+        match args[0] {
+            Arg::I16(values, _) => rows.each(states, values, add),
+            Arg::I32(values, _) => rows.each(states, values, add),
+            Arg::I64(values, _) => rows.each(states, values, add),
+            _ => 0,
+        }
     }
     fn write(&self, into: &mut Vec<u8>) {
         into.extend_from_slice(&self.count.to_le_bytes());
@@ -166,6 +188,13 @@ impl State for NumericSum {
             }
             arg => self.add_numeric(&arg.numeric(row)?),
         }
+    }
+    fn add_grouped(states: &mut [Self], _: &SumKind, args: &[Arg<'_>], rows: GroupedRows<'_>) -> usize {
+        let Arg::Decimal(values, scale, _) = args[0] else { return 0 };
+        rows.each(states, values, |state, value| {
+            let sum = state.small.checked_add(*value).filter(|_| *value != DECIMAL_NAN);
+            sum.map(|sum| (state.count, state.small, state.scale) = (state.count + 1, sum, scale)).is_some()
+        })
     }
     fn write(&self, into: &mut Vec<u8>) {
         into.extend_from_slice(&self.count.to_le_bytes());

@@ -5,7 +5,7 @@
 use super::{Child, Node, TreeMerge};
 use crate::pages::LoneTree;
 use crate::pages::assemble::Next;
-use crate::pages::leaf::{self, LeafValue, LeafView};
+use crate::pages::leaf::{self, Leaf};
 use crate::pages::page::{self, PageKind};
 use orrery_base::hash::checksum;
 use orrery_base::{AlignedBuf, PagePtr, Result, Timestamp, probe};
@@ -26,6 +26,7 @@ impl TreeMerge<'_, '_> {
         let lone = lone.clone();
         let least = self.run.entry().map_or_else(Vec::new, |entry| entry.key.to_vec());
         // MERGE1
+        self.end_columns(Next::Kept).await?;
         while let Some(cut) = self.levels[0].cut_at_end(Next::Appended) {
             self.emit(0, cut).await?;
         }
@@ -61,6 +62,7 @@ impl TreeMerge<'_, '_> {
         }
         if let Some(entry) = self.run.entry() {
             self.levels[0].begin_at(entry.key);
+            self.plan.expect_appends();
         }
         Ok(true)
     }
@@ -68,22 +70,18 @@ impl TreeMerge<'_, '_> {
     async fn adopt_leaf(&mut self, child: &Child, lone: &LoneTree) -> Result<()> {
         let mut page = std::mem::take(&mut self.spare);
         self.read_into(&child.ptr, &mut page).await?;
-        if page::kind_byte(&page) != PageKind::RowLeaf as u8 {
-            return Err(page::wrong_kind(&child.ptr, &page));
-        }
-        let leaf = LeafView::new(&page);
+        let leaf = Leaf::at(&child.ptr, &page)?;
         if lone.root.overflow_unit_count > 0 {
-            for row in 0..leaf.len() {
-                if let LeafValue::Overflow(ptr, _) = leaf.value(row) {
-                    self.writer.adopt(&lone.units, &ptr);
-                    self.unit_count += u64::from(ptr.unit_count);
-                    self.overflow_unit_count += u64::from(ptr.unit_count);
-                }
+            for (_, ptr, _) in leaf.long_values() {
+                self.writer.adopt(&lone.units, &ptr);
+                self.unit_count += u64::from(ptr.unit_count);
+                self.overflow_unit_count += u64::from(ptr.unit_count);
             }
         }
         self.entry_count += leaf.len() as u64;
         self.taken_count += leaf.len() as u64;
-        self.unit_count += 1;
+        self.unit_count += u64::from(child.ptr.unit_count);
+        self.column_unit_count += leaf::column_units(&page);
         self.adopted_leaf_count += 1;
         leaf::date(&mut page, lone.timestamp);
         let ptr = PagePtr { version: lone.timestamp.0, checksum: checksum(&page), ..child.ptr };
@@ -94,6 +92,6 @@ impl TreeMerge<'_, '_> {
         if self.levels[1].is_overfull() {
             self.emit_overfull(1).await?;
         }
-        self.writer.cx().charge(self.writer.store().unit_bytes).await
+        self.writer.cx().charge(self.spare.len()).await
     }
 }

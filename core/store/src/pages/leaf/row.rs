@@ -1,10 +1,10 @@
 //! Row leaves.
 //!
-//! Layout after the header ([`super::page`]), for n rows and a key prefix of p bytes, little-endian:
+//! Layout after the header ([`page`]), for n rows and a key prefix of p bytes, little-endian:
 //!
 //! | bytes | field |
 //! |---|---|
-//! | 64 | n heads of 8 bytes: the first bytes of each key's suffix, zero-padded ([`super::heads`]) |
+//! | 64 | n heads of 8 bytes: the first bytes of each key's suffix, zero-padded ([`heads`]) |
 //! | 64 + 8 n | n slots of 16 bytes: heap offset u16, suffix length u16, value length u16, schema version u16 (0), commit timestamp u64 |
 //! | 64 + 24 n | the key prefix, p bytes; none when p ≤ 8, then it is in the header |
 //! | 64 + 24 n + p | heap: for each row its suffix (only when longer than 8 bytes; else the head is the suffix) and its value |
@@ -12,8 +12,8 @@
 //! Value length 65535 marks a long value: its place in the heap holds the 24-byte pointer to its overflow page and the
 //! length as u64. Rows are in key order, everywhere.
 
-use super::heads::{self, HEAD_BYTES};
-use super::page::{self, HEADER_BYTES, PTR_BYTES, u16_at, u64_at};
+use crate::pages::heads::{self, HEAD_BYTES};
+use crate::pages::page::{self, HEADER_BYTES, PTR_BYTES, u16_at, u64_at};
 use orrery_base::prefetch::{Ahead, CACHE_LINE_BYTES, prefetch_bytes, prefetch_span};
 use orrery_base::{PagePtr, Timestamp};
 
@@ -27,14 +27,9 @@ const SHORT_ROW_BYTES: usize = 4 * CACHE_LINE_BYTES;
 /// The value length that marks a long value.
 pub const OVERFLOW_MARK: u16 = u16::MAX;
 
-/// Completes a leaf that a large transaction wrote before it committed, and that became the tree's as it was: on the disk it has the
-/// version under which it was written, and other numbers for timestamps. The pointer to it has the commit's timestamp for a version,
-/// and the checksum of the page with that in all these places.
-pub fn date(page: &mut [u8], timestamp: Timestamp) {
-    debug_assert_eq!(page::kind_byte(page), page::PageKind::RowLeaf as u8, "only leaves have timestamps");
+/// Gives each row this timestamp.
+pub(super) fn date(page: &mut [u8], timestamp: Timestamp) {
     let (count, bytes) = (page::entry_count(page), timestamp.0.to_le_bytes());
-    page[16..24].copy_from_slice(&bytes);
-    page[32..40].copy_from_slice(&bytes);
     let slots_at = HEADER_BYTES + count * HEAD_BYTES;
     for slot in page[slots_at..slots_at + count * SLOT_BYTES].chunks_exact_mut(SLOT_BYTES) {
         slot[8..16].copy_from_slice(&bytes);
@@ -46,7 +41,7 @@ pub fn date(page: &mut [u8], timestamp: Timestamp) {
 pub enum LeafValue<'p> {
     /// In the leaf.
     Inline(&'p [u8]),
-    /// In an overflow page, with its length in bytes: [`super::PageStore::overflow`].
+    /// In an overflow page, with its length in bytes: [`crate::pages::PageStore::overflow`].
     Overflow(PagePtr, usize),
 }
 

@@ -1,0 +1,328 @@
+//! Scans of column leaves. Rows are filtered by their codes first, and only the values that are then read are decoded (late materialisation).
+//!
+//! - SCAN1: it gives the rows that [`RowDecoder`] gives for the same keys, in the same order.
+
+use super::predicates::{self, Conjunct, Test};
+use super::reads::Read;
+use super::{FIRST_BATCH_ROW_COUNT, RowDecoder, decode};
+use crate::Batch;
+use crate::runtime_filters::KeySet;
+use arrow_array::{ArrayRef, NullArray};
+use orrery_base::Result;
+use orrery_base::kv::{ColumnRun, RowChange, RowRef};
+use orrery_base::limits::BATCH_ROW_COUNT;
+use orrery_column::{Block, Column, ROW_COUNT_MAX, Rows, count_kept, kept_rows};
+use orrery_expr::functions::EvalContext;
+use orrery_expr::{Expr, eval};
+use orrery_plan::ROW_KEY;
+use orrery_types::catalog::Table;
+use orrery_types::columns::{ColumnBuilder, array_of};
+use orrery_types::datum::Datum;
+use orrery_types::{SqlType, kernels};
+use std::sync::Arc;
+
+/// See the module.
+pub(super) struct ColumnScan {
+    /// For rows that are newer than their leaf. It also has the scan's columns and its sets of keys.
+    rows: RowDecoder,
+    reads: Vec<Read>,
+    /// The value of each column in rows from before it was added.
+    missing: Vec<Datum>,
+    conjuncts: Vec<Conjunct>,
+    leaf: Option<LeafPlan>,
+    mask: Vec<u8>,
+    selection: Vec<u16>,
+    wanted_rows: usize,
+}
+
+/// How the leaf under work is read.
+struct LeafPlan {
+    id: (u64, u64),
+    /// Whether its fields are the table's columns. If not, it was written with a wrong hint.
+    fits: bool,
+    tests: Vec<Test>,
+    /// What no test decides.
+    residual: Option<Expr>,
+    /// Of the group keys that have a dictionary.
+    domains: Vec<Option<ArrayRef>>,
+}
+
+/// A block, and its column for each output column that it stores.
+struct Source<'a> {
+    block: Block<'a>,
+    columns: Vec<Option<Column<'a>>>,
+}
+
+impl ColumnScan {
+    pub fn new(
+        table: &Table,
+        (ordinals, reads): (&[usize], &[Read]),
+        (filter, sets): (Option<&Expr>, Vec<(usize, Arc<KeySet>)>),
+        context: &EvalContext<'_>,
+    ) -> Self {
+        let mut rows = RowDecoder::new(table, ordinals.to_vec(), filter.cloned());
+        rows.filter_by(sets);
+        let stored = &table.columns[..rows.layout.column_count()];
+        ColumnScan {
+            missing: ordinals
+                .iter()
+                .map(|it| stored.get(*it).map_or(Datum::Null, |it| it.missing.clone()))
+                .collect(),
+            reads: (0..ordinals.len()).map(|id| reads.get(id).copied().unwrap_or(Read::AsValue)).collect(),
+            conjuncts: predicates::conjuncts(filter, context),
+            rows,
+            leaf: None,
+            mask: Vec::new(),
+            selection: Vec::new(),
+            wanted_rows: FIRST_BATCH_ROW_COUNT,
+        }
+    }
+
+    pub fn wanted_rows(&self) -> usize {
+        self.wanted_rows
+    }
+
+    /// The rows of a run that pass.
+    pub fn read(&mut self, run: &ColumnRun<'_>, context: &EvalContext<'_>) -> Result<Batch> {
+        let block = Block::new(run.block);
+        let stored = |ordinal: &usize| (*ordinal < block.field_count()).then(|| block.column(*ordinal));
+        let source = Source { block, columns: self.rows.columns.iter().map(stored).collect() };
+        // The first runs of a scan are too short to pay for evaluating a dictionary.
+        let is_short = self.wanted_rows < BATCH_ROW_COUNT;
+        let mut leaf = match self.leaf.take().filter(|it| it.id == run.id) {
+            Some(leaf) => leaf,
+            None => self.plan(
+                &source,
+                run.id,
+                if is_short { run.rows.len() } else { block.row_count() - run.rows.start },
+                context,
+            ),
+        };
+        let batch = match leaf.fits {
+            true => self.read_fitting(&source, &mut leaf, run, context)?,
+            false => self.read_as_rows(block, run, context)?,
+        };
+        self.leaf = Some(leaf).filter(|_| !is_short);
+        // About a batch should pass. Few columns fit the processor's cache in longer ones.
+        let is_narrow = self.reads.iter().filter(|it| **it != Read::Never).count() <= 2;
+        let fitting =
+            if is_narrow { ROW_COUNT_MAX } else { BATCH_ROW_COUNT * run.rows.len() / batch.row_count.max(1) };
+        self.wanted_rows = (12 * self.wanted_rows)
+            .min((fitting / BATCH_ROW_COUNT).clamp(1, 4).next_power_of_two() * BATCH_ROW_COUNT);
+        Ok(batch)
+    }
+
+    fn plan(
+        &self,
+        source: &Source<'_>,
+        id: (u64, u64),
+        row_count: usize,
+        context: &EvalContext<'_>,
+    ) -> LeafPlan {
+        let (layout, block) = (&self.rows.layout, source.block);
+        let fits = layout.is_or_extends(block.row_head())
+            && usize::from(u16::from_le_bytes([block.row_head()[2], block.row_head()[3]]))
+                == block.field_count()
+            && block
+                .columns()
+                .enumerate()
+                .all(|(at, it)| it.field() == decode::field_of(layout.place(at).ty));
+        let (mut tests, mut residual) = (Vec::new(), Vec::new());
+        if fits {
+            for (id, set) in &self.rows.sets {
+                source.columns[*id].and_then(|it| predicates::add_range(*id, &it, set.range(), &mut tests));
+            }
+            for conjunct in &self.conjuncts {
+                if !tests.iter().any(|it| matches!(it, Test::Never))
+                    && conjunct
+                        .add_tests((&source.columns, &self.rows.types), row_count, context, &mut tests)
+                        .is_none()
+                {
+                    residual.push(conjunct.expr.clone());
+                }
+            }
+        }
+        if tests.iter().any(|it| matches!(it, Test::Never)) {
+            tests = vec![Test::Never];
+        }
+        LeafPlan {
+            id,
+            fits,
+            tests,
+            residual: Expr::conjunction(residual),
+            domains: vec![None; source.columns.len()],
+        }
+    }
+
+    fn read_fitting(
+        &mut self,
+        source: &Source<'_>,
+        leaf: &mut LeafPlan,
+        run: &ColumnRun<'_>,
+        context: &EvalContext<'_>,
+    ) -> Result<Batch> {
+        let mut selection = std::mem::take(&mut self.selection);
+        let (row_count, is_selected) = self.select(source, leaf, run, &mut selection, context)?;
+        let rows = if is_selected {
+            Rows::Selected(&selection)
+        } else {
+            Rows::Range(run.rows.start..run.rows.start + row_count)
+        };
+        let has_new = run.changes.iter().any(|it| it.new.is_some());
+        let mut columns = Vec::with_capacity(self.reads.len());
+        for (id, read) in self.reads.iter().enumerate() {
+            let has_dictionary =
+                |it: &Column<'_>| it.has_strings() && it.shares_codes() && !has_new && row_count >= 64;
+            let coded = source.columns[id].filter(|it| *read == Read::AsGroupKey && has_dictionary(it));
+            if let (Some(column), None) = (coded, &leaf.domains[id]) {
+                leaf.domains[id] = decode::domain(&column, self.rows.types[id]);
+            }
+            columns.push(match (read, coded.zip(leaf.domains[id].clone())) {
+                (Read::Never, _) => Arc::new(NullArray::new(row_count)),
+                (_, Some((column, domain))) => decode::dictionary(&column, domain, &rows)?,
+                (_, None) => self.decode(source, id, &rows)?,
+            });
+        }
+        let mut batch = Batch { columns, row_count };
+        if has_new {
+            batch = self.with_new_rows(batch, &rows, run.changes, context)?;
+        }
+        self.selection = selection;
+        Ok(batch)
+    }
+
+    /// How many of the block's rows pass, and whether `selection` has them. If not, they are all, or nobody asks which.
+    fn select(
+        &mut self,
+        source: &Source<'_>,
+        leaf: &LeafPlan,
+        run: &ColumnRun<'_>,
+        selection: &mut Vec<u16>,
+        context: &EvalContext<'_>,
+    ) -> Result<(usize, bool)> {
+        let (first, mut count) = (run.rows.start, run.rows.len());
+        if matches!(leaf.tests[..], [Test::Never]) {
+            return Ok((0, false));
+        }
+        let is_decided = leaf.residual.is_none() && self.rows.sets.is_empty();
+        if !leaf.tests.is_empty() || !run.changes.is_empty() {
+            self.mask.clear();
+            self.mask.resize(count, 1);
+            run.changes.iter().filter(|it| it.replaces).for_each(|it| self.mask[it.row - first] = 0);
+            leaf.tests.iter().for_each(|it| it.apply(&source.columns, first, &mut self.mask));
+            count = count_kept(&self.mask);
+        }
+        if count == 0 || is_decided && self.reads.iter().all(|it| *it == Read::Never) {
+            return Ok((count, false));
+        }
+        let mut is_selected = count < run.rows.len();
+        if is_selected {
+            kept_rows(&self.mask, first, selection);
+        }
+        for step in 0..self.rows.sets.len() + usize::from(leaf.residual.is_some()) {
+            let rows = if is_selected { Rows::Selected(selection) } else { Rows::Range(run.rows.clone()) };
+            let passes = match (self.rows.sets.get(step), &leaf.residual) {
+                _ if rows.is_empty() => break,
+                (Some((id, set)), _) => set.test(&self.decode(source, *id, &rows)?)?,
+                (None, Some(residual)) => self.evaluate(source, residual, &rows, context)?,
+                (None, None) => break,
+            };
+            count = passes.count_set_bits();
+            if count < rows.len() {
+                let mut kept = Vec::with_capacity(count);
+                kept.extend(passes.set_indices().map(|at| rows.get(at) as u16));
+                (*selection, is_selected) = (kept, true);
+            }
+        }
+        Ok((count, is_selected))
+    }
+
+    fn evaluate(
+        &self,
+        source: &Source<'_>,
+        filter: &Expr,
+        rows: &Rows<'_>,
+        context: &EvalContext<'_>,
+    ) -> Result<arrow_buffer::BooleanBuffer> {
+        let mut is_read = vec![false; self.reads.len()];
+        filter.each_column(&mut |id| is_read[id] = true);
+        let unread: ArrayRef = Arc::new(NullArray::new(rows.len()));
+        let column = |id: usize| if is_read[id] { self.decode(source, id, rows) } else { Ok(unread.clone()) };
+        let columns = (0..is_read.len()).map(column).collect::<Result<Vec<_>>>()?;
+        Ok(eval::filter_mask(filter, &columns, rows.len(), context)?.into_parts().0)
+    }
+
+    fn decode(&self, source: &Source<'_>, id: usize, rows: &Rows<'_>) -> Result<ArrayRef> {
+        if let Some(column) = &source.columns[id] {
+            return decode::values(column, self.rows.types[id], rows);
+        }
+        if self.rows.columns[id] != ROW_KEY {
+            return array_of(std::iter::repeat_n(&self.missing[id], rows.len()), self.rows.types[id]);
+        }
+        let (mut keys, mut key) = (ColumnBuilder::new(SqlType::Bytea, rows.len()), Vec::new());
+        for at in 0..rows.len() {
+            key.clear();
+            source.block.key_into(rows.get(at), &mut key);
+            keys.push_bytes(&key)?;
+        }
+        keys.finish()
+    }
+
+    /// Puts the newer rows that pass between those of the block.
+    fn with_new_rows(
+        &mut self,
+        old: Batch,
+        rows: &Rows<'_>,
+        changes: &[RowChange<'_>],
+        context: &EvalContext<'_>,
+    ) -> Result<Batch> {
+        let (places, values): (Vec<usize>, Vec<RowRef<'_>>) =
+            changes.iter().filter_map(|it| Some((it.row, it.new?))).unzip();
+        let passed = self.rows.push(&values, &|row, key| values[row].key_into(key), context)?;
+        let new = self.rows.finish()?;
+        let (mut runs, mut done) = (Vec::with_capacity(2 * new.row_count + 1), 0);
+        for index in 0..new.row_count {
+            let place = places[passed.as_ref().map_or(index, |it| it[index])];
+            let before = match rows {
+                Rows::Range(range) => (place - range.start).min(old.row_count),
+                Rows::Selected(rows) => {
+                    done + rows[done..].iter().take_while(|it| usize::from(**it) < place).count()
+                }
+            };
+            runs.extend([(0, done..before), (1, index..index + 1)]);
+            done = before;
+        }
+        runs.push((0, done..old.row_count));
+        let row_count = old.row_count + new.row_count;
+        let merged = |(id, read): (usize, &Read)| match read {
+            Read::Never => Ok(Arc::new(NullArray::new(row_count)) as ArrayRef),
+            _ => kernels::splice(&[&old.columns[id], &new.columns[id]], &runs),
+        };
+        Ok(Batch { columns: self.reads.iter().enumerate().map(merged).collect::<Result<_>>()?, row_count })
+    }
+
+    #[cold]
+    fn read_as_rows(
+        &mut self,
+        block: Block<'_>,
+        run: &ColumnRun<'_>,
+        context: &EvalContext<'_>,
+    ) -> Result<Batch> {
+        let mut changes = run.changes.iter().peekable();
+        for row in run.rows.start..=run.rows.end {
+            let (mut rows, mut key, mut value) = (Vec::new(), Vec::new(), Vec::new());
+            let mut is_kept = row < run.rows.end;
+            while let Some(change) = changes.next_if(|it| it.row == row) {
+                is_kept &= !change.replaces;
+                rows.extend(change.new);
+            }
+            if is_kept {
+                block.key_into(row, &mut key);
+                block.value_into(row, &mut value);
+                rows.push(RowRef { key_prefix: &[], key_suffix: &key, value: &value });
+            }
+            self.rows.push(&rows, &|row, key| rows[row].key_into(key), context)?;
+        }
+        self.rows.finish()
+    }
+}

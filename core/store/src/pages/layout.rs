@@ -1,0 +1,174 @@
+//! Which leaves of a tree hold rows, and which hold columns (`docs/columns.md`).
+//!
+//! Encoding a row costs about as much as [`SCANS_PER_REWRITE`] scans of it save. So under [`Layout::Auto`] scans earn *credit*, which pays for
+//! rewriting column leaves that change, and a table's row leaves are converted once scans have wasted on them what that costs.
+//!
+//! - LAYOUT1: the layout changes no answer, and is not logged. Each node of a cluster chooses its own.
+
+use super::leaf::Leaf;
+use super::merge::TreeRoot;
+use super::{PageStore, RewriteCursor, Stale};
+use orrery_base::TreeId;
+use orrery_base::task::lock;
+use orrery_column::RowFormat;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+
+const SCANS_PER_REWRITE: u64 = 16;
+/// A table gets column leaves by itself from so many rows on, or from so many bytes of them.
+pub(super) const AUTO_ROW_COUNT_MIN: usize = 32 << 10;
+pub(super) const AUTO_BYTES_MIN: usize = 4 << 20;
+/// Credit beyond so many rewrites of the whole table is forgotten, so that it follows a change of the workload.
+const CREDIT_REWRITE_COUNT_MAX: u64 = 4;
+
+/// What a table's owner asks for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Layout {
+    /// Leaf by leaf, from how the table is used.
+    #[default]
+    Auto,
+    Row,
+    Column,
+}
+
+impl Layout {
+    const NAMES: [(Layout, &str); 3] =
+        [(Layout::Auto, "auto"), (Layout::Row, "row"), (Layout::Column, "column")];
+
+    pub fn named(name: &str) -> Option<Layout> {
+        Layout::NAMES.iter().find(|it| it.1.eq_ignore_ascii_case(name)).map(|it| it.0)
+    }
+
+    pub fn name(self) -> &'static str {
+        Layout::NAMES[self as usize].1
+    }
+}
+
+/// What the store is told of a tree that may have column leaves.
+#[derive(Clone, Debug)]
+pub struct TreeLayout {
+    pub layout: Layout,
+    pub format: RowFormat,
+}
+
+pub type TreeLayouts = Arc<BTreeMap<TreeId, TreeLayout>>;
+
+/// Knows the tables. It is asked by each checkpoint and spill. A tree that it leaves out keeps the kinds of leaves that it has.
+pub trait LayoutSource: Send + Sync {
+    fn layouts(&self) -> TreeLayouts;
+}
+
+#[derive(Default)]
+pub(super) struct Layouts {
+    source: OnceLock<Arc<dyn LayoutSource>>,
+    usage: Mutex<BTreeMap<TreeId, Usage>>,
+    /// A conversion that goes on after the next checkpoint.
+    unfinished: Mutex<Option<(Stale, RewriteCursor)>>,
+    /// No leaf changes its kind, which might take more space.
+    is_disk_full: AtomicBool,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Usage {
+    /// Rows that were scanned, less [`SCANS_PER_REWRITE`] for each that was encoded anew.
+    credit: u64,
+    /// Rows that were scanned in row leaves since the last conversion.
+    scanned_as_rows: u64,
+    /// The units outside of column leaves when the last conversion began. Some rows never fit a column leaf.
+    tried_unit_count: u64,
+}
+
+impl TreeLayout {
+    /// Whether a conversion rewrites this leaf.
+    pub(super) fn converts(&self, leaf: &Leaf<'_>) -> bool {
+        match leaf {
+            Leaf::Columns(_) => self.layout == Layout::Row,
+            Leaf::Rows(rows) => {
+                self.layout != Layout::Row && self.format.of_row(rows.raw_value(0).0).is_some()
+            }
+        }
+    }
+
+    fn needs_conversion(&self, root: &TreeRoot, usage: &Usage, unit_bytes: u64) -> bool {
+        let other_unit_count = other_unit_count(root);
+        let is_scanned = usage.scanned_as_rows / SCANS_PER_REWRITE >= root.entry_count;
+        match self.layout {
+            Layout::Row => root.column_unit_count > 0,
+            // Inner pages are among the other units.
+            Layout::Column => {
+                let expected = usage.tried_unit_count + u64::from(root.column_unit_count.div_ceil(32));
+                is_scanned || other_unit_count > expected + expected / 4
+            }
+            Layout::Auto => {
+                let is_large = root.entry_count >= AUTO_ROW_COUNT_MIN as u64;
+                is_scanned && (is_large || other_unit_count * unit_bytes >= AUTO_BYTES_MIN as u64)
+            }
+        }
+    }
+}
+
+fn other_unit_count(root: &TreeRoot) -> u64 {
+    root.unit_count.saturating_sub(root.overflow_unit_count).saturating_sub(root.column_unit_count.into())
+}
+
+impl PageStore {
+    /// # Panics
+    /// If there is one already.
+    pub fn set_layout_source(&self, source: Arc<dyn LayoutSource>) {
+        assert!(self.layouts.source.set(source).is_ok(), "a store has one source of layouts");
+    }
+
+    /// A scan that could have taken columns has read so many rows, and so many of them from row leaves.
+    pub(crate) fn count_scan(&self, tree: TreeId, row_count: u64, as_rows_count: u64) {
+        let mut all = lock(&self.layouts.usage);
+        let usage = all.entry(tree).or_default();
+        usage.credit = usage.credit.saturating_add(row_count);
+        usage.scanned_as_rows = usage.scanned_as_rows.saturating_add(as_rows_count);
+    }
+
+    /// Whether scans have paid for encoding so many rows anew. If so, they are charged.
+    pub(super) fn spend_credit(&self, tree: TreeId, row_count: usize) -> bool {
+        let mut all = lock(&self.layouts.usage);
+        let Some(usage) = all.get_mut(&tree) else { return false };
+        let rest = usage.credit.checked_sub(SCANS_PER_REWRITE * row_count as u64);
+        usage.credit = rest.unwrap_or(usage.credit);
+        rest.is_some()
+    }
+
+    pub(crate) fn set_disk_full(&self, is_full: bool) {
+        self.layouts.is_disk_full.store(is_full, Ordering::Relaxed);
+    }
+
+    pub(super) fn tree_layouts(&self) -> TreeLayouts {
+        let source = self.layouts.source.get().filter(|_| !self.layouts.is_disk_full.load(Ordering::Relaxed));
+        source.map(|it| it.layouts()).unwrap_or_default()
+    }
+
+    /// The conversion that was left unfinished, or else one of the trees that need it now.
+    pub(crate) fn next_conversion(&self) -> Option<(Stale, RewriteCursor)> {
+        if let Some(unfinished) = lock(&self.layouts.unfinished).take() {
+            return Some(unfinished);
+        }
+        let (version, layouts, mut stale) = (self.current(), self.tree_layouts(), Stale::default());
+        let mut all = lock(&self.layouts.usage);
+        all.retain(|tree, _| version.has_rows(*tree));
+        for (tree, root) in &version.roots {
+            let Some(layout) = layouts.get(tree) else { continue };
+            let usage = all.entry(*tree).or_default();
+            let credit_max = root.entry_count.saturating_mul(CREDIT_REWRITE_COUNT_MAX * SCANS_PER_REWRITE);
+            usage.credit = usage.credit.min(credit_max);
+            usage.tried_unit_count = usage.tried_unit_count.min(other_unit_count(root));
+            if layout.needs_conversion(root, usage, self.unit_bytes as u64) {
+                let tried_unit_count = if layout.layout == Layout::Row { 0 } else { other_unit_count(root) };
+                *usage = Usage { tried_unit_count, ..Usage::default() };
+                stale.layouts.insert(*tree, layout.clone());
+            }
+        }
+        (!stale.layouts.is_empty()).then(|| (stale, RewriteCursor::default()))
+    }
+
+    pub(crate) fn postpone_conversion(&self, conversion: (Stale, RewriteCursor)) {
+        *lock(&self.layouts.unfinished) = Some(conversion);
+    }
+}

@@ -1,0 +1,40 @@
+//! Converts leaves that no write touches to their table's layout ([`crate::pages::Layout`]), in steps that follow a checkpoint.
+
+use crate::Store;
+use orrery_base::{Cx, Result, SqlState, probe};
+
+/// Steps after a checkpoint that nobody asked for. The next one waits for them.
+const STEP_COUNT: usize = 4;
+
+impl Store {
+    /// See [`crate::StoreOptions::layout`].
+    pub fn default_layout(&self) -> crate::pages::Layout {
+        self.options.layout
+    }
+
+    /// The caller holds `checkpointing`. A full disk or damage ends a conversion, and is no error. Errors: as [`Store::checkpoint`].
+    pub(crate) async fn convert_leaves(&self, cx: &Cx, is_requested: bool) -> Result<()> {
+        let mut next = self.pages.next_conversion();
+        for _ in 0..if is_requested { usize::MAX } else { STEP_COUNT } {
+            let Some((stale, cursor)) = next else { break };
+            probe!(self.hooks, "checkpoint: leaves are converted");
+            let step = async {
+                let (rewrite, rest) = self.pages.find_stale(cx, &stale, &cursor).await?;
+                self.rewrite(cx, rewrite).await.map(|()| rest)
+            };
+            next = match step.await {
+                Ok(rest) => rest.map(|cursor| (stale, cursor)),
+                Err(error)
+                    if matches!(error.code(), SqlState::DISK_FULL | SqlState::DATA_CORRUPTED)
+                        && !self.is_poisoned() =>
+                {
+                    None
+                }
+                Err(error) => return Err(error),
+            };
+            self.measure_data();
+        }
+        next.into_iter().for_each(|it| self.pages.postpone_conversion(it));
+        Ok(())
+    }
+}

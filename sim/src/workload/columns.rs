@@ -1,0 +1,147 @@
+//! The workload `columns`: two tables get the same changes, beside checkpoints, changes of the layout and of the columns, and crashes. One has
+//! only row leaves. Every query must give the same rows, in the same order, from both.
+
+use super::kv;
+use super::tuning::{Shared, note, query};
+use orrery_base::rng::Rng;
+use orrery_base::task::lock;
+use orrery_base::{Cx, Error, Result, SqlState};
+use orrery_engine::{Database, Session};
+
+const TABLES: [&str; 2] = ["by_row", "by_column"];
+const ID_COUNT: u64 = 400;
+const PAUSE_MICROS_MAX: u64 = 50_000;
+const CONFLICTS: &[SqlState] =
+    &[SqlState::SERIALIZATION_FAILURE, SqlState::DEADLOCK_DETECTED, SqlState::SNAPSHOT_TOO_OLD];
+
+/// The row with the id `n`, of values that have each encoding.
+const ROW: &str =
+    "n, nullif(n * 7 % 11, 3), n / 100 * 2.5, 'tag ' || nullif(n % 5, 0), md5(n::text), n % 9 / 4.0";
+
+pub async fn prepare(cx: &Cx, db: &Database) -> Result<()> {
+    let session = db.session();
+    for (table, layout) in TABLES.into_iter().zip(["row", "column"]) {
+        let columns = "id int PRIMARY KEY, few int, price numeric(9,2), tag text, body text, share float8";
+        query(cx, &session, &format!("CREATE TABLE {table} ({columns}) WITH (layout = {layout})")).await?;
+        query(
+            cx,
+            &session,
+            &format!("INSERT INTO {table} SELECT {ROW} FROM generate_series(0, {ID_COUNT} / 2) n"),
+        )
+        .await?;
+    }
+    query(cx, &session, "CHECKPOINT").await.map(drop)
+}
+
+pub async fn user(cx: Cx, shared: Shared, mut rng: Rng) {
+    let session = shared.db.session();
+    loop {
+        if let Err(error) = transaction(&cx, &shared, &session, &mut rng).await {
+            note(&shared, "a user", &error, CONFLICTS);
+            drop(query(&cx, &session, "ROLLBACK").await);
+        }
+    }
+}
+
+async fn transaction(cx: &Cx, shared: &Shared, session: &Session, rng: &mut Rng) -> Result<()> {
+    query(cx, session, "BEGIN ISOLATION LEVEL REPEATABLE READ").await?;
+    for _ in 0..rng.range(1..5) {
+        kv::pause(cx, rng.range(1..PAUSE_MICROS_MAX)).await;
+        lock(&shared.findings).op_count += 1;
+        let text = if rng.chance(1, 2) { change(rng) } else { read(rng) };
+        on_both(cx, session, &text).await?;
+    }
+    query(cx, session, "COMMIT").await.map(drop)
+}
+
+/// Runs a statement on each table in place of `@`. Errors: XX000 if the rows differ.
+async fn on_both(cx: &Cx, session: &Session, text: &str) -> Result<()> {
+    let expected = query(cx, session, &text.replace('@', TABLES[0])).await?;
+    let found = query(cx, session, &text.replace('@', TABLES[1])).await?;
+    let differing = (0..expected.len().max(found.len())).find(|at| found.get(*at) != expected.get(*at));
+    differing.map_or(Ok(()), |at| {
+        Err(Error::internal(format!(
+            "{text}: row {at} is {:?} from columns, {:?} from rows",
+            found.get(at),
+            expected.get(at)
+        )))
+    })
+}
+
+fn change(rng: &mut Rng) -> String {
+    let first = rng.below(ID_COUNT);
+    let last = first + rng.pick(&[0, 3, 20, 100]);
+    let some = format!("id BETWEEN {first} AND {last} AND id % {} = 0", rng.pick(&[1, 2, 17]));
+    match rng.below(6) {
+        0 | 1 => format!(
+            "INSERT INTO @ SELECT {ROW} FROM generate_series({first}, {last}) n ON CONFLICT DO NOTHING"
+        ),
+        2 => format!("DELETE FROM @ WHERE {some}"),
+        3 => format!(
+            "UPDATE @ SET body = repeat(md5(id::text), {}) WHERE id = {first}",
+            rng.pick(&[0, 9, 100])
+        ),
+        _ => format!("UPDATE @ SET few = few + 1, tag = nullif('tag ' || id % 7, tag) WHERE {some}"),
+    }
+}
+
+fn read(rng: &mut Rng) -> String {
+    let (id, few) = (rng.below(ID_COUNT), rng.below(12));
+    let conditions = [
+        "true".to_owned(),
+        format!("id = {id}"),
+        format!("id > {id}"),
+        format!("few <= {few}"),
+        format!("few % 3 = {} OR few IS NULL", few % 3),
+        format!("price >= {few}.5"),
+        format!("tag IN ('tag 1', 'tag {few}')"),
+        "tag IS NOT NULL".to_owned(),
+        format!("body > '{few}' OR share > 1"),
+        format!("id IN (SELECT id + 1 FROM @ WHERE few = {few})"),
+    ];
+    let filter = format!("({}) AND ({})", rng.pick(&conditions), rng.pick(&conditions));
+    match rng.below(4) {
+        0 => format!("SELECT count(*) FROM @ WHERE {filter}"),
+        1 => format!(
+            "SELECT tag, few, count(*), sum(price), max(share) FROM @ WHERE {filter} GROUP BY 1, 2 ORDER BY 1, 2"
+        ),
+        2 => format!("SELECT * FROM @ WHERE {filter} ORDER BY id DESC LIMIT 30"),
+        _ => format!("SELECT * FROM @ WHERE {filter} ORDER BY id"),
+    }
+}
+
+pub async fn operator(cx: Cx, shared: Shared, mut rng: Rng) {
+    let session = shared.db.session();
+    loop {
+        kv::pause(&cx, rng.range(1..8 * PAUSE_MICROS_MAX)).await;
+        if let Err(error) = operate(&cx, &session, &mut rng).await {
+            note(&shared, "the operator", &error, CONFLICTS);
+            drop(query(&cx, &session, "ROLLBACK").await);
+        }
+    }
+}
+
+async fn operate(cx: &Cx, session: &Session, rng: &mut Rng) -> Result<()> {
+    let last = match rng.below(8) {
+        0 => {
+            format!("ALTER TABLE by_column SET (layout = {})", rng.pick(&["row", "auto", "column", "column"]))
+        }
+        1 => {
+            query(cx, session, "BEGIN").await?;
+            on_both(
+                cx,
+                session,
+                &format!("ALTER TABLE @ ADD IF NOT EXISTS added{} int DEFAULT 7", rng.below(2)),
+            )
+            .await?;
+            "COMMIT".to_owned()
+        }
+        _ => "CHECKPOINT".to_owned(),
+    };
+    query(cx, session, &last).await.map(drop)
+}
+
+/// After a recovery.
+pub async fn inspect(cx: &Cx, db: &Database) -> Result<()> {
+    on_both(cx, &db.session(), "SELECT * FROM @ ORDER BY id").await
+}
