@@ -1,7 +1,11 @@
 //! What the monitor's actions gain: `monitor peak|reads|updates|sorts [READ_MICROS]`.
 //!
-//! The clock runs in real time while statements do, and jumps over the rest of each five minutes. The files are in the system's cache,
+//! The clock is the process's CPU time, and jumps over the rest of each five minutes. The files are in the system's cache,
 //! so `READ_MICROS` (100 by default) is added to the clock for each read of the data file, as a disk would.
+
+#[allow(dead_code, reason = "only the clock is used")]
+#[path = "../src/measure.rs"]
+mod measure;
 
 use orrery_base::rng::Rng;
 use orrerydb::disk::{DiskOp, DiskResult, FileId};
@@ -14,10 +18,20 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 const STEP_MICROS: u64 = 300_000_000;
 const MB: u64 = 1 << 20;
-/// About 64 MB: four times the pool.
-const ROW_COUNT: u64 = 300_000;
-const MEMORY_BYTES: u64 = 64 * MB;
+/// A table of 64 MB for the peak and one of 16 MB for the settings. Each is four times its pool, which is a quarter of the memory.
+const PEAK_TABLE: Table = Table { row_count: 300_000, body_bytes: 192, memory_bytes: 64 * MB };
+const SETTINGS_TABLE: Table = Table { row_count: 40_000, body_bytes: 384, memory_bytes: 16 * MB };
+/// The calls of a step: enough updates for three checkpoints.
+const CALL_COUNT: u64 = 16_000;
+/// It needs about 100 MB, which is more than the default `work_mem`.
+const SORT: &str = "SELECT count(*) FROM (SELECT 1 FROM t WHERE id > $1 ORDER BY repeat(body, 3) OFFSET 1) s";
 const ROUND_COUNT: u64 = 5;
+
+struct Table {
+    row_count: u64,
+    body_bytes: u64,
+    memory_bytes: u64,
+}
 
 struct Machine {
     files: FileDriver,
@@ -34,7 +48,11 @@ impl Driver for Machine {
     }
 
     fn now(&self) -> u64 {
-        self.files.now() + self.offset.load(Relaxed)
+        measure::cpu_ns() / 1000 + self.offset.load(Relaxed)
+    }
+
+    fn sleep(&self, until: u64) {
+        self.offset.fetch_add(until.saturating_sub(self.now()), Relaxed);
     }
 }
 
@@ -67,23 +85,25 @@ impl Contender {
     }
 
     fn work(&mut self, workload: &str) -> Result<u64> {
+        let row_count = SETTINGS_TABLE.row_count;
         match workload {
-            "reads" => self.time("SELECT body FROM t WHERE id = $1", 100_000, 0..ROW_COUNT * 2 / 5),
-            "updates" => self.time("UPDATE t SET n = n + 1 WHERE id = $1", 100_000, 0..ROW_COUNT),
-            _ => self.time("SELECT count(*) FROM (SELECT body || n FROM t WHERE id > $1 ORDER BY reverse(body) OFFSET 1) s", 1, 0..10),
+            "reads" => self.time("SELECT body FROM t WHERE id = $1", CALL_COUNT, 0..row_count * 2 / 5),
+            "updates" => self.time("UPDATE t SET n = n + 1 WHERE id = $1", CALL_COUNT, 0..row_count),
+            _ => self.time(SORT, 1, 0..10),
         }
     }
 }
 
 impl Bench {
-    fn contender(&self, name: &str, options: Options, settings: &str) -> Result<Contender> {
+    fn contender(&self, name: &str, table: &Table, options: Options, settings: &str) -> Result<Contender> {
         let files = FileDriver::open(self.folder.join(name), &Default::default())?;
-        let machine = Arc::new(Machine { files, read_micros: self.read_micros, offset: 0.into() });
+        let machine = Arc::new(Machine { offset: files.now().into(), files, read_micros: self.read_micros });
         let options = Options { threads: false, durability: Durability::None, history_seconds: 0, ..options };
         let mut connection = Database::with_driver(machine.clone(), &options)?.connect();
+        let (row_count, repeat_count) = (table.row_count, table.body_bytes / 32);
         let script = format!(
             "CREATE TABLE t (id int PRIMARY KEY, n int, body text);
-             INSERT INTO t SELECT n, 0, repeat(md5(n::text), 6) FROM generate_series(0, {ROW_COUNT}) n;
+             INSERT INTO t SELECT n, 0, repeat(md5(n::text), {repeat_count}) FROM generate_series(0, {row_count}) n;
              CHECKPOINT; ALTER SYSTEM SET orrery.tuning = auto; ALTER SYSTEM SET orrery.tuning_indexes = off; {settings}"
         );
         script.split(';').try_for_each(|it| connection.run(it).map(drop))?;
@@ -93,13 +113,18 @@ impl Bench {
     /// Each night reads all rows at random. Each day's peak reads a fifth of them, 30 times a second.
     fn peak(&self) -> Result<Vec<(String, u64)>> {
         const READ: &str = "SELECT body FROM t WHERE id = $1";
+        const ROW_COUNT: u64 = PEAK_TABLE.row_count;
         let mut all = Vec::new();
         for switch in ["on", "off"] {
             let settings = format!(
                 "ALTER SYSTEM SET orrery.tuning_memory = off; ALTER SYSTEM SET orrery.tuning_warm_up = {switch}"
             );
-            let options = Options { memory_bytes: MEMORY_BYTES, ..Options::default() };
-            all.push((format!("warm-up {switch}"), self.contender(switch, options, &settings)?, 0));
+            let options = Options { memory_bytes: PEAK_TABLE.memory_bytes, ..Options::default() };
+            all.push((
+                format!("warm-up {switch}"),
+                self.contender(switch, &PEAK_TABLE, options, &settings)?,
+                0,
+            ));
         }
         for day in 0..2 + ROUND_COUNT {
             for (_, contender, total) in &mut all {
@@ -118,12 +143,16 @@ impl Bench {
 
     /// A database that has tuned itself for three hours, beside fixed divisions of the same memory.
     fn settings(&self, workload: &str) -> Result<Vec<(String, u64)>> {
-        let (memory_bytes, divisions): (u64, &[[u64; 3]]) = match workload {
-            "sorts" => (1024 * MB, &[[256, 16, 64], [160, 16, 160], [64, 16, 256]]),
-            _ => (MEMORY_BYTES, &[[23, 1, 64], [20, 4, 64], [16, 8, 64], [8, 16, 64], [4, 20, 64]]),
+        // The pool, the memtables and `work_mem`, in MB.
+        let (memory_bytes, divisions): (u64, &[[f64; 3]]) = match workload {
+            "sorts" => (1024 * MB, &[[256.0, 16.0, 64.0], [160.0, 16.0, 160.0], [64.0, 16.0, 256.0]]),
+            _ => (
+                SETTINGS_TABLE.memory_bytes,
+                &[[5.75, 0.25, 64.0], [5.0, 1.0, 64.0], [4.0, 2.0, 64.0], [2.0, 4.0, 64.0], [1.0, 5.0, 64.0]],
+            ),
         };
         let options = Options { memory_bytes, ..Options::default() };
-        let mut tuned = self.contender("tuned", options.clone(), "RESET work_mem")?;
+        let mut tuned = self.contender("tuned", &SETTINGS_TABLE, options.clone(), "RESET work_mem")?;
         let mut is_on_trial = false;
         for step in 0.. {
             if step >= 36 && !is_on_trial {
@@ -143,12 +172,12 @@ impl Bench {
         for [pool, memtables, work] in divisions {
             let name = format!("pool {pool} MB, memtables {memtables} MB, work_mem {work} MB");
             let options = Options {
-                pool_bytes: Some(pool * MB),
-                memtable_bytes: Some(memtables * MB),
+                pool_bytes: Some((pool * MB as f64) as u64),
+                memtable_bytes: Some((memtables * MB as f64) as u64),
                 ..options.clone()
             };
             let settings = format!("ALTER SYSTEM SET orrery.tuning_memory = off; SET work_mem = '{work}MB'");
-            all.push((name.clone(), self.contender(&name, options, &settings)?, 0));
+            all.push((name.clone(), self.contender(&name, &SETTINGS_TABLE, options, &settings)?, 0));
         }
         for round in 0..=ROUND_COUNT {
             for (_, contender, total) in &mut all {
