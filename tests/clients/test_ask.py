@@ -60,13 +60,21 @@ def test_the_schema_is_sent_without_data_and_the_answer_is_repaired(site, model)
     assert b"secret" not in request.body
 
 
-@pytest.mark.parametrize("sql", ["DELETE FROM people", "SELECT 1; COMMIT; DROP VIEW few", "ANALYZE SELECT name::int FROM people", ""])
+@pytest.mark.parametrize(
+    "sql", ["DELETE FROM people", "SELECT 1; COMMIT; DROP VIEW few", "ANALYZE SELECT name::int FROM people", "SELECT $1::int", ""]
+)
 def test_what_is_no_query_is_given_up_after_one_repair(site, model, sql):
     model.will_say(*[sql] * 5)
     assert ask(site).body["error"]["detail"] == sql
     done = shell(model, "\\ask! anything\nSELECT count(*) FROM people LEFT JOIN few USING (id);")
     assert "not a valid query" in done.stderr and done.stdout == "1\n"
     assert len(model.requests) == 4 and not any(b"secret" in it.body for it in model.requests)
+
+
+def test_an_answer_may_come_in_parts(site, model):
+    parts = [{"type": "thinking", "text": "SELECT 2"}, {"type": "text", "text": "SELECT 1"}]
+    model.replies = [(200, json.dumps({"choices": [{"message": {"content": parts}}]}).encode())]
+    assert ask(site).body["sql"] == "SELECT 1"
 
 
 def test_failures_of_the_endpoint(site, model):

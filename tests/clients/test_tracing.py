@@ -59,8 +59,8 @@ def test_phases_continue_the_callers_trace_without_values(tmp_path, collector, m
     simple, extended, http, block, fast, wrong, ignored, unsampled = [*(Trace() for _ in range(7)), Trace("00")]
     with site_in(tmp_path) as site, site.local("postgres") as db:
         db.execute("CREATE TABLE t (a text PRIMARY KEY); CREATE ROLE r PASSWORD 'secret'")
-        db.execute(f"INSERT INTO t SELECT 'secret' FROM generate_series(1, 1) {simple.comment};")
-        db.execute(f"{extended.comment} SELECT * FROM t WHERE a = %s", ["secret"], prepare=True)
+        db.execute(f"INSERT INTO t SELECT 'secret' FROM generate_series(1, 1) {simple.comment} /* job */;")
+        db.execute(f"/* app */ {extended.comment} SELECT * FROM t WHERE a = %s", ["secret"], prepare=True)
         body = {"sql": "INSERT INTO t VALUES ($1)", "params": ["secret 2"], "database": "postgres"}
         site.api.send("POST", "/api/v1/query", site.token, body, {"traceparent": http.parent})
         with db.transaction():

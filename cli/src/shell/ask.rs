@@ -37,9 +37,9 @@ impl<W: Write, E: Write> Shell<'_, W, E> {
         let is_cancelled: IsCancelled = Arc::new(move || flag.load(Ordering::Relaxed));
         loop {
             let check = question.propose_blocking(endpoint, &is_cancelled).map_err(from_database)?;
-            match self.sandboxed(|shell| Ok(shell.session.execute_one(&check)))? {
-                Ok(()) => return Ok(question.sql),
-                Err(error) => question.repair(error).map_err(from_database)?,
+            let checked = self.sandboxed(|shell| Ok(shell.session.execute_one(&check)))?;
+            if question.accepts(checked).map_err(from_database)? {
+                return Ok(question.sql);
             }
         }
     }

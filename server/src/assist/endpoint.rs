@@ -109,9 +109,15 @@ impl Endpoint {
         if choice["finish_reason"] == "length" {
             return Err(failed("cut its answer short", "The model has reached its limit on tokens."));
         }
-        choice["message"]["content"]
-            .as_str()
-            .map(str::to_owned)
-            .ok_or_else(|| failed("sent no chat completion", &whole))
+        match &choice["message"]["content"] {
+            Value::String(text) => Ok(text.clone()),
+            // Some models give their reasoning and their answer as parts.
+            Value::Array(parts) => Ok(parts
+                .iter()
+                .filter(|it| it["type"] == "text")
+                .filter_map(|it| it["text"].as_str())
+                .collect()),
+            _ => Err(failed("sent no chat completion", &whole)),
+        }
     }
 }

@@ -60,8 +60,19 @@ impl Question {
         })
     }
 
+    /// Takes the outcome of the check, and returns whether the proposal stands. Errors: those of `repair`.
+    pub fn accepts(&mut self, checked: Result<()>) -> Result<bool> {
+        // EXPLAIN plans a query with parameters, for which nobody has values.
+        let checked =
+            checked.and_then(|()| match orrery_engine::Parser::default().prepare(&self.sql)?.param_count() {
+                0 => Ok(()),
+                _ => Err(Error::new(SqlState::UNDEFINED_PARAMETER, "it has parameters")),
+            });
+        checked.map(|()| true).or_else(|error| self.repair(error).map(|()| false))
+    }
+
     /// Adds the check's error to the conversation. Errors: that one, the second time or if it is not the proposal's fault.
-    pub fn repair(&mut self, error: Error) -> Result<()> {
+    fn repair(&mut self, error: Error) -> Result<()> {
         let is_of_session =
             ["08", "28", "3D", "53", "57"].iter().any(|it| error.code().as_str().starts_with(it));
         if is_of_session || !matches!(error.duty(), Duty::User) {

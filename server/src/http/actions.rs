@@ -81,9 +81,8 @@ pub(super) async fn ask(caller: &mut Caller, arguments: &Arguments) -> Result<Re
             tracing::warn!(reason = error.message(), detail = error.detail(), "a question failed");
             error.without_detail()
         })?;
-        match caller.confined(arguments, reading(&check)).await {
-            Ok(_) => break,
-            Err(error) => question.repair(error)?,
+        if question.accepts(caller.confined(arguments, reading(&check)).await.map(drop))? {
+            break;
         }
     }
     Ok(document(&json!({ "sql": question.sql, "repaired": question.is_repaired, "model": endpoint.model })))

@@ -24,12 +24,21 @@ impl SpanContext {
         is_valid.then_some(SpanContext { trace_id, span_id, is_sampled: flags & 1 == 1 })
     }
 
-    /// Looks only at a comment that ends or begins the text, since that cannot be inside a literal.
+    /// Looks only at the comments that end or begin the text, since those cannot be inside a literal.
     pub(super) fn of_sql(sql: &str) -> Option<SpanContext> {
-        let sql = sql.trim_matches(|it: char| it.is_ascii_whitespace() || it == ';');
-        let last = sql.strip_suffix("*/").and_then(|it| it.rsplit_once("/*")).map(|it| it.1);
-        let first = sql.strip_prefix("/*").and_then(|it| it.split_once("*/")).map(|it| it.0);
-        let mut pairs = last.into_iter().chain(first).flat_map(|it| it.split(','));
+        let is_blank = |it: char| it.is_ascii_whitespace() || it == ';';
+        let (mut before, mut after) = (sql, sql);
+        let last = std::iter::from_fn(|| {
+            let comment;
+            (before, comment) = before.trim_end_matches(is_blank).strip_suffix("*/")?.rsplit_once("/*")?;
+            Some(comment)
+        });
+        let first = std::iter::from_fn(|| {
+            let comment;
+            (comment, after) = after.trim_start_matches(is_blank).strip_prefix("/*")?.split_once("*/")?;
+            Some(comment)
+        });
+        let mut pairs = last.chain(first).flat_map(|it| it.split(','));
         pairs.find_map(|it| SpanContext::parse(it.trim().strip_prefix("traceparent='")?.strip_suffix('\'')?))
     }
 }
