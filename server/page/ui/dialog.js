@@ -21,12 +21,12 @@ export function openDialog(title, ...content) {
 
 /**
  * Shows a statement and runs it on confirmation. A failure stays in the dialog; closing the dialog cancels the statement.
- * @param {{ verb: string, subject: string, sql: string, note?: Child, run?: (signal: AbortSignal) => Promise<unknown> }} action
+ * @param {{ verb: string, label?: string, subject: string, sql: string, note?: Child, run?: (signal: AbortSignal) => Promise<unknown> }} action
  */
-export function confirmAction({ verb, subject, sql, note, run = (signal) => query(sql, { signal }) }) {
+export function confirmAction({ verb, label = verb, subject, sql, note, run = (signal) => query(sql, { signal }) }) {
   const controller = new AbortController();
   const failure = h("pre", { class: "error", role: "alert" });
-  const confirm = button(verb, submit, { class: "primary" });
+  const confirm = button(label, submit, { class: "primary" });
   const dialog = openDialog(`${verb} ${subject}?`, note && h("p", {}, note), codeBlock(sql), failure, bar(confirm));
   dialog.addEventListener("close", () => controller.abort());
 
@@ -38,7 +38,7 @@ export function confirmAction({ verb, subject, sql, note, run = (signal) => quer
       toast(`${verb} ${subject}: done`);
     } catch (error) {
       failure.textContent = describe(error);
-      Object.assign(confirm, { disabled: false, textContent: verb }).focus();
+      Object.assign(confirm, { disabled: false, textContent: label }).focus();
     }
     reloadPanels();
   }

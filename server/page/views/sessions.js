@@ -75,5 +75,7 @@ function signalButton(verb, { pid }, note) {
     const [{ signalled }] = await records(sql);
     if (signalled !== "t") throw new Error("The session has already ended.");
   }
-  return actionButton({ verb, subject: `session ${pid}`, sql, note, run });
+  // In a dialog, a plain "Cancel" reads as "do nothing".
+  const label = verb === "Cancel" ? "Cancel its statement" : verb;
+  return actionButton({ verb, label, subject: `session ${pid}`, sql, note, run });
 }

@@ -96,7 +96,7 @@ test("a waiter is shown below its blocker, and both can be ended", async () => {
   await visit("Sessions");
   await sees(`${labelled("Lock waits")} td:first-child`, `${blocker.processID}|\u2003└ ${waiter.processID}`);
   await click(`Cancel session ${waiter.processID}`);
-  await confirm("Cancel");
+  await confirm("Cancel its statement");
   assert.equal(await waiting, "57014");
   await click(`Terminate session ${blocker.processID}`);
   await confirm("Terminate");
