@@ -27,7 +27,8 @@ const GRAPHS = [
   { metric: "disk_free_bytes", title: "Free disk space", format: bytes },
 ];
 const SERIES = `SELECT metric, 1000 * extract(epoch FROM at) AS x, value, NULL::float8 AS error, false AS is_forecast
-  FROM orrery.metrics_history WHERE subject IS NOT DISTINCT FROM $1::text AND step_seconds = $2 AND at > now() - $3 * interval '1 hour'
+  FROM orrery.metrics_history WHERE subject IS NOT DISTINCT FROM $1::text AND step_seconds = $2
+    AND at > now() - $3 * interval '1 hour' AND at <= now()
   UNION ALL SELECT metric, 1000 * extract(epoch FROM at), value, error, true
   FROM orrery.forecasts WHERE subject IS NOT DISTINCT FROM $1::text AND at < now() + $3 * interval '30 minutes' ORDER BY 2`;
 const DATABASE_FIGURES = `SELECT pg_database_size(current_database()) AS size, count(*) AS sessions,

@@ -62,10 +62,6 @@ impl Run {
         let (slot, findings): (Slot<_>, _) = (Arc::default(), findings.clone());
         let (into, is_new, mut store) = (slot.clone(), self.epoch == 0, self.knobs.store.clone());
         store.durability = Durability::Full;
-        if self.knobs.clock_step_micros_max > 0 {
-            // A clock that is set back takes the later part of the metrics history with it.
-            lock(&findings).recorded_calls = 0;
-        }
         let workload = self.knobs.workload;
         if workload == Workload::Forecasts {
             // Sizes that are given are not tuned.
@@ -139,7 +135,9 @@ impl Run {
                 break;
             }
             shared.db.store().verify();
-            let findings = lock(&shared.findings);
+            let (mut findings, now) = (lock(&shared.findings), self.sim.now());
+            let (earliest, latest) = findings.clock_range.get_or_insert((now, now));
+            (*earliest, *latest) = (now.min(*earliest), now.max(*latest));
             self.log.op_count = findings.op_count;
             if let Some(failure) = findings.failures.first() {
                 return Err(Stop::Wrong(failure.clone()));

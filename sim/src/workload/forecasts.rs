@@ -14,6 +14,8 @@ use orrery_store::Parameter;
 
 const HOUR_MICROS: u64 = 3_600_000_000;
 const STEP_MICROS: u64 = HOUR_MICROS / 12;
+/// The history reaches at least this far back, wherever the clock is set.
+const KEPT_MICROS: u64 = 34 * 24 * HOUR_MICROS;
 /// The user's steps in an epoch: about a day.
 pub const STEP_COUNT: u64 = 300;
 /// Either table is larger than the pool.
@@ -114,11 +116,14 @@ pub async fn operator(cx: Cx, shared: Shared, mut rng: Rng) {
 /// After a recovery: compares the history with the statement log, and with the last recovery's.
 pub async fn inspect(cx: &Cx, shared: &Shared) -> Result<()> {
     let text = "SELECT (SELECT sum(calls) FROM orrery.statements)::bigint,
-            sum(value * least(3600, greatest(1, extract(epoch FROM now() - at))))::bigint
-        FROM orrery.metrics_history WHERE metric = 'statements' AND step_seconds = 3600";
+            sum(value * CASE WHEN at = latest AND at <= now() THEN least(3600, greatest(1, extract(epoch FROM now() - at))) ELSE 3600 END)::bigint
+        FROM (SELECT *, max(at) OVER () AS latest FROM orrery.metrics_history WHERE metric = 'statements' AND step_seconds = 3600) hours";
     let row = query(cx, &shared.db.session(), text).await?.remove(0);
     let (logged, recorded) = (number(&row[0]), number(&row[1]));
-    let earlier = std::mem::replace(&mut lock(&shared.findings).recorded_calls, recorded);
+    let mut findings = lock(&shared.findings);
+    let earlier = std::mem::replace(&mut findings.recorded_calls, recorded);
+    let has_expired = findings.clock_range.is_some_and(|(earliest, latest)| latest - earliest > KEPT_MICROS);
+    let earlier = if has_expired { 0 } else { earlier };
     // The query's own duration blurs the present hour.
     match (earlier - earlier / 50..=logged + logged / 50).contains(&recorded) {
         true => Ok(()),

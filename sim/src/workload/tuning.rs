@@ -31,7 +31,9 @@ pub struct Findings {
     /// The newest decision that must be durable.
     told: u64,
     /// Of the workload `forecasts`: the calls in the history at the last recovery.
-    pub(crate) recorded_calls: u64,
+    pub(super) recorded_calls: u64,
+    /// The earliest and the latest time that the clock has shown.
+    pub(crate) clock_range: Option<(u64, u64)>,
     /// Of the workload `bookings`.
     pub(super) two_phase: std::collections::BTreeMap<u64, super::bookings::Progress>,
 }

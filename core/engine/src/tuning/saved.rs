@@ -6,7 +6,7 @@
 //! | 0 | version: 1 |
 //! | 1–8 | XXH3 of all that follows, little-endian |
 //! | 9… | the switches; [`State`]; the corrections; the index usage; a list of statements, each its text and its [`Record`], the least recently seen first |
-//! | then | the [`super::monitor::Monitor`], which files of earlier releases lack |
+//! | then | the [`super::monitor::Monitor`], which files of earlier releases lack; its series have a form of their own (`monitor/series.rs`) |
 //!
 //! The fields are those of each type's `stored!` ([`orrery_base::codec`]). Bytes that are damaged or of
 //! another version are ignored, and tuning starts again.

@@ -1,6 +1,7 @@
 //! The metrics history: the database's series by five minutes for two days, and by the hour for five weeks. The statements and tables
 //! that take the most time have hourly series, too.
 
+use super::series::Series;
 use super::{HOUR_MICROS, SECOND_MICROS};
 use crate::state::catalog_cache;
 use crate::state::database::DatabaseState;
@@ -12,7 +13,7 @@ use orrery_base::{Cx, Result, stored};
 use orrery_learn::forecast::{DAY_HOURS, Forecaster, HISTORY_HOURS};
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const FINE_STEP_COUNT: usize = 2 * 288;
@@ -90,58 +91,6 @@ impl Metric {
     }
 }
 
-/// Values of consecutive steps, which are numbered from 1970.
-#[derive(Clone, Default)]
-pub(super) struct Series {
-    first: u64,
-    /// `None` where there was no sample.
-    values: VecDeque<Option<u64>>,
-    /// What a call takes, to rank statements and tables.
-    call_micros: u64,
-}
-stored!(Series { first, values, call_micros });
-
-impl Series {
-    /// 0 where there was no sample.
-    pub(super) fn at(&self, step: u64) -> u64 {
-        let place = step.checked_sub(self.first).and_then(|it| usize::try_from(it).ok());
-        place.and_then(|it| *self.values.get(it)?).unwrap_or(0)
-    }
-
-    /// Makes this step the last one. Later ones exist only if the clock was set back.
-    fn slot(&mut self, step: u64, count_max: usize) -> &mut u64 {
-        while self.first + count_max as u64 <= step && self.values.pop_front().is_some() {
-            self.first += 1;
-        }
-        if self.values.is_empty() || step < self.first {
-            (self.first, self.values) = (step, VecDeque::new());
-        }
-        let place = (step - self.first) as usize;
-        self.values.resize(place + 1, None);
-        self.values[place].get_or_insert(0)
-    }
-
-    /// The largest value of so many steps up to this one.
-    pub(super) fn peak(&self, step: u64, count: usize) -> u64 {
-        (0..=step).rev().take(count).map(|it| self.at(it)).max().unwrap_or(0)
-    }
-
-    /// The sum of the last two steps that were recorded.
-    pub(super) fn latest_sum(&self) -> u64 {
-        self.values.iter().rev().flatten().take(2).sum()
-    }
-
-    /// Of an hourly series. Its horizon 1 is `hour`.
-    pub(super) fn forecaster(&self, hour: u64) -> Option<Forecaster> {
-        let first = self.first.max(hour.saturating_sub(HISTORY_HOURS as u64));
-        Forecaster::new((first..hour).map(|it| self.at(it)))
-    }
-
-    fn samples(&self) -> impl Iterator<Item = (u64, u64)> {
-        (self.first..).zip(&self.values).filter_map(|(step, value)| Some((step, (*value)?)))
-    }
-}
-
 /// See the module.
 #[derive(Clone, Default)]
 pub(super) struct History {
@@ -173,7 +122,6 @@ impl History {
         if !has_hour_ended && self.hourly.len() <= SERIES_COUNT_MAX {
             return;
         }
-        self.hourly.retain(|_, it| it.first + (it.values.len() + HISTORY_HOURS) as u64 > hour);
         let statements = Metric::StatementCalls { id: 0 }..=Metric::StatementCalls { id: u64::MAX };
         for kind in [statements, Metric::TableCalls { id: 0 }..=Metric::TableCalls { id: u32::MAX }] {
             let weight = |it: &Series| it.peak(hour, 8 * DAY_HOURS).saturating_mul(it.call_micros.max(1));
@@ -197,45 +145,35 @@ impl Tuner {
         self.sample(db, now);
         self.sample_gauges(db, now);
         let (history, mut rows) = (self.monitor().history.clone(), Vec::new());
-        for (all, length) in [(&history.fine, STEP_MICROS), (&history.hourly, HOUR_MICROS)] {
+        for (all, length, count) in
+            [(&history.fine, STEP_MICROS, FINE_STEP_COUNT), (&history.hourly, HOUR_MICROS, HISTORY_HOURS)]
+        {
+            let present = now / length;
+            let first = (present + 1).saturating_sub(count as u64);
+            // After the clock was set back, the present step holds a whole step's work already.
+            let is_repeated =
+                all.get(&Metric::Statements).is_some_and(|it| it.since(present + 1).next().is_some());
+            let elapsed = if is_repeated { length } else { (now % length).max(SECOND_MICROS) };
             let mut push = |step: u64, [metric, subject]: [Datum; 2], value| {
                 rows.push(vec![timestamp(step * length), int(length / SECOND_MICROS), metric, subject, value])
             };
             for (metric, series) in all {
                 let Some(columns) = metric.columns(&catalog) else { continue };
-                for (step, value) in series.samples().filter(|it| it.0 <= now / length) {
-                    let elapsed = (now - step * length).clamp(SECOND_MICROS, length);
-                    push(step, columns.clone(), metric.shown(value, elapsed));
+                for (step, value) in series.since(first) {
+                    push(
+                        step,
+                        columns.clone(),
+                        metric.shown(value, if step == present { elapsed } else { length }),
+                    );
                 }
             }
             if let Some((calls, busy)) = all.get(&Metric::Statements).zip(all.get(&Metric::BusyMicros)) {
-                for (step, count) in calls.samples().filter(|it| it.1 > 0 && it.0 <= now / length) {
+                for (step, count) in calls.since(first).filter(|it| it.1 > 0) {
                     let millis = busy.at(step) as f64 / 1e3 / count as f64;
                     push(step, [text("latency_ms"), Datum::Null], Datum::Float8(millis));
                 }
             }
         }
         Ok(rows)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_series_is_bounded_whatever_the_clock_does() {
-        let mut series = Series::default();
-        let mut after = |step| {
-            *series.slot(step, 4) += 1;
-            assert!(series.values.len() <= 4);
-            Vec::from_iter(series.samples())
-        };
-        after(10);
-        assert_eq!(after(12), [(10, 1), (12, 1)]);
-        assert_eq!(after(15), [(12, 1), (15, 1)]);
-        assert_eq!(after(12), [(12, 2)]);
-        assert_eq!(after(1 << 40), [(1 << 40, 1)]);
-        assert_eq!(after(3), [(3, 1)]);
     }
 }

@@ -16,6 +16,7 @@ mod history;
 mod quiet_hours;
 mod recurring;
 mod sampling;
+mod series;
 mod warm_plans;
 mod warm_up;
 

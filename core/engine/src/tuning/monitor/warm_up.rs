@@ -1,7 +1,8 @@
 //! Cache warm-up. The buffer pool's working set is recorded at each step, and kept for the hours in which a peak began. It is loaded
 //! again after a restart, and five minutes before the forecast has that peak again.
 
-use super::history::{Metric, Series};
+use super::history::Metric;
+use super::series::Series;
 use super::warm_plans::SavedStatement;
 use super::{Action, HOUR_MICROS, Monitor, clock_time};
 use crate::state::database::DatabaseState;
@@ -107,7 +108,9 @@ impl Tuner {
     /// Errors: those of reading.
     pub(super) async fn warm_up_after_restart(&self, db: &DatabaseState, cx: &Cx) -> Result<()> {
         let pages = self.monitor().warm_up.latest.clone();
-        let calls = self.monitor().history.hourly.get(&Metric::Statements).map_or(0, Series::latest_sum);
+        let hour = cx.now() / HOUR_MICROS;
+        let calls =
+            self.monitor().history.hourly.get(&Metric::Statements).map_or(0, |it| it.latest_sum(hour));
         self.warm_up(db, cx, None, &pages, (0, calls)).await
     }
 
