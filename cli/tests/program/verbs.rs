@@ -255,3 +255,24 @@ fn the_demo_of_tuning_builds_indexes_and_draws() {
     let svg = std::fs::read_to_string(picture).unwrap();
     assert!(svg.matches("<polyline").count() == 2 && svg.contains(" built") && !svg.contains("NaN"), "{svg}");
 }
+
+#[test]
+#[ignore = "slow: cargo xtask test --full demo-week"]
+fn the_demo_of_a_week_has_each_alert_and_action() {
+    let home = tempfile::tempdir().unwrap();
+    let output = orrery(home.path()).args(["demo", "week"]).env("TMPDIR", home.path()).output().unwrap();
+    let shown = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success(), "{shown}");
+    // The first is of the second morning's cold caches, and the last of the dropped index.
+    let alerts = shown.lines().filter_map(|line| Some(line.split_once("alert, ")?.1.split_once(':')?.0));
+    assert_eq!(
+        Vec::from_iter(alerts),
+        ["latency", "sequence", "load", "errors", "long transaction", "latency"],
+        "{shown}"
+    );
+    for action in
+        ["warm the caches up", ": start at ", "invoices: CREATE INDEX", "products: CREATE INDEX", "█"]
+    {
+        assert!(shown.contains(action), "{action}: {shown}");
+    }
+}

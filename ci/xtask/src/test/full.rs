@@ -16,6 +16,7 @@ pub const SLICES: &[Step] = &[
     Step::required("sim-4", || simulate("", 15_000, 5000, "probes")),
     Step::required("sim-tuning", || simulate("tuning", 0, 200, "tuning-probes")),
     Step::required("sim-forecasts", || simulate("forecasts", 0, 100, "forecasts-probes")),
+    Step::required("demo-week", || ignored(&[], &["the_demo_of_a_week"])),
     Step::required("sim-bookings", || simulate("bookings", 0, 500, "bookings-probes")),
     Step::required("sim-vectors", || simulate("vectors", 0, 100, "vectors-probes")),
     Step::required("sim-columns", || simulate("columns", 0, 300, "columns-probes")),

@@ -340,7 +340,12 @@ impl Tuner {
         };
         let (before, after) = (first.before_micros as f64 / 1e3, first.after_micros as f64 / 1e3);
         let text = names::cut(text.as_deref().unwrap_or_default(), 120);
-        format!("{before:.2} ms would be {after:.2} ms, {} times{others}: {text}", first.calls)
+        let calls = if first.calls == 1 {
+            "its one call".to_owned()
+        } else {
+            format!("each of {} calls", first.calls)
+        };
+        format!("{before:.2} ms would be {after:.2} ms in {calls}{others}: {text}")
     }
 
     /// Returns a trial's measured effects, or `None` until statements that account for half of the expected

@@ -16,7 +16,10 @@ fn an_anomaly_names_its_statement_and_ends() {
         }
         assert_eq!(bench.value(FIRING), "");
     };
-    usual(&mut bench, 300);
+    usual(&mut bench, 10);
+    // One slow statement must not hide the regression below.
+    bench.timed(10_000_000, "create table loaded as select 1");
+    usual(&mut bench, 290);
     bench.repeat(200, 0, "select email from orders where id = #");
     (0..20).for_each(|_| _ = bench.code("select 'secret', price from orders"));
     bench.next(STEP_MICROS);
@@ -24,7 +27,10 @@ fn an_anomaly_names_its_statement_and_ends() {
         bench.lines(FIRING),
         ["load|select email from orders where id = ?", "errors|select ?, price from orders"]
     );
+    bench.timed(100, "analyze orders");
     usual(&mut bench, 40);
+    bench.timed(10_000_000, "analyze orders");
+    usual(&mut bench, 2);
     bench.run("drop index orders_c");
     bench.repeat(2, 1_000_000, LOOKUP);
     bench.next(STEP_MICROS);
@@ -91,4 +97,43 @@ fn a_long_transaction_is_reported_while_it_lasts() {
     );
     bench.run("alter system set orrery.tuning_alerts = off");
     assert_eq!(bench.value(FIRING), "");
+}
+
+#[test]
+fn a_sequence_ends_with_the_narrowest_column_that_it_fills() {
+    let mut bench = Bench::empty();
+    bench.run(
+        "create sequence shared; create table wide (id bigint default nextval('shared'));
+         create table parts (n int default nextval('shared'), day int) partition by range (day);
+         create table part partition of parts default;
+         create sequence of_domain; create domain number as int default nextval('of_domain'); create table typed (id number primary key);
+         create table parent (id bigserial primary key); create table child (parent_id int references parent);
+         create sequence signed minvalue -9000000000000000000 start 1; create table young (id int default nextval('signed'));
+         select setval(name, 2140000000) from unnest(array['shared', 'of_domain', 'parent_id_seq']) name",
+    );
+    assert_eq!(
+        bench.lines(&format!("{FIRING} and severity = 'critical' order by 2")),
+        ["integer key|child.parent_id", "sequence|of_domain", "sequence|shared"]
+    );
+    bench.lines("select statement from orrery.alerts").iter().for_each(|it| bench.run(it));
+    assert_eq!(bench.value(FIRING), "");
+    bench.run("create user guest; set role guest");
+    assert_eq!(bench.code(FIRING), SqlState::INSUFFICIENT_PRIVILEGE);
+}
+
+#[test]
+fn a_failing_disk_is_reported_with_the_keys_that_it_hides() {
+    let mut bench = Bench::with_orders();
+    bench.run("create sequence tickets maxvalue 100; select setval('tickets', 1); checkpoint");
+    let mut bench = bench.reopened();
+    bench.run("select setval('tickets', 99); create table notes (body text)");
+    bench.driver.is_broken.store(true, Relaxed);
+    assert_eq!(bench.lines(FIRING), ["sequence|tickets", "integer key|orders.id"]);
+    assert!(bench.value("select message from orrery.alerts where id = 2").contains("could not be read"));
+    bench.driver.is_broken.store(false, Relaxed);
+    assert_eq!(bench.value(FIRING), "sequence|tickets");
+    bench.driver.is_broken.store(true, Relaxed);
+    bench.code("insert into notes values ('lost')");
+    let alert = bench.value("select severity, message from orrery.alerts where kind = 'disk'");
+    assert!(alert.starts_with("critical|a write or a sync has failed"), "{alert}");
 }

@@ -43,6 +43,29 @@ fn the_history_is_bounded_and_counts_evicted_statements() {
     assert_eq!(bench.value(&format!("select count(*) {first} and at < now() - interval '36 days'")), "0");
 }
 
+#[test]
+fn a_wrong_clock_costs_no_history() {
+    let mut bench = Bench::empty();
+    for _ in 0..30 {
+        bench.repeat(10, 0, "select #");
+        bench.next(HOUR_MICROS);
+    }
+    let right = bench.driver.now.load(Relaxed);
+    let hours = "select count(*) from orrery.metrics_history where metric = 'statement_calls' and round(3600 * value) = 10
+        and subject = (select id::text from orrery.statements where statement = 'select ?')";
+    assert_eq!(bench.value(hours), "30");
+    for wrong in [right - 9 * HOUR_MICROS, right + DAY_MICROS, right + 3650 * DAY_MICROS, DAY_MICROS] {
+        for now in [wrong, right] {
+            bench.driver.now.store(now, Relaxed);
+            (0..3).for_each(|_| _ = bench.next(STEP_MICROS));
+        }
+        bench.run("checkpoint");
+        bench = bench.reopened();
+        assert_eq!(bench.value(hours), "30", "after {wrong}");
+    }
+    assert_eq!(bench.value("select count(*) from orrery.forecasts where metric = 'statements'"), "24");
+}
+
 /// Two tables, each twice the size of the pool.
 fn with_small_pool() -> Bench {
     let mut bench = Bench::with_options(Options { memory_bytes: 4 << 20, ..Options::default() });
@@ -203,6 +226,36 @@ fn memory_moves_to_the_pool_if_that_is_faster() {
         (bench.value(setting).as_str(), bench.db.stats().pool.budget_bytes),
         ("512kB|512kB|held", 1 << 20)
     );
+}
+
+#[test]
+fn a_statement_that_spills_gets_memory_from_the_pool() {
+    // About 80 MB.
+    const SORT: &str = "select count(*) from (select n from generate_series(1, 80) n order by repeat(md5(n::text), 16000) offset 1) s";
+    let mut bench = Bench::with_options(Options { memory_bytes: 1 << 30, ..Options::default() });
+    bench.run(AUTO);
+    let spills = |bench: &mut Bench| {
+        let total = "select sum(spilled_bytes) from orrery.statements";
+        let before = bench.value(total);
+        // Each wait for the temporary file is a look at the clock.
+        bench.timed(20_000, SORT);
+        bench.value(total) != before
+    };
+    bench.next(STEP_MICROS);
+    for is_on_trial in [false, true, false, true] {
+        assert_eq!(spills(&mut bench), !is_on_trial);
+        bench.next(STEP_MICROS);
+    }
+    assert_eq!(
+        bench.value("select value, state from orrery.tuned_settings where name = 'spill memory'"),
+        "96MB|tuned"
+    );
+    assert_eq!(bench.db.stats().pool.budget_bytes, 160 << 20);
+    let reason = bench.value("select reason from orrery.decisions where subject = 'spill memory'");
+    assert_eq!(reason.matches(" s with 96MB").count(), 2, "each pair is given: {reason}");
+    assert!(!spills(&mut bench));
+    bench.run("set work_mem = '63MB'");
+    assert!(spills(&mut bench), "a session's own limit holds");
 }
 
 #[test]

@@ -20,7 +20,7 @@ fn advice_is_a_statement_to_run_and_nothing_is_built() {
     bench.repeat(30, 1000, BY_CUSTOMER);
     bench.wait(DAY_MICROS);
     assert_eq!(bench.value(OWN), "0");
-    let figures = "select relation, speedup > 10, gain_ms > 0, bytes > 50000, upkeep_ms, reason like '%30 times%',
+    let figures = "select relation, speedup > 10, gain_ms > 0, bytes > 50000, upkeep_ms, reason like '%of 30 calls%',
         helps = array(select id from orrery.statements where statement like 'select * from orders%') from orrery.advice";
     assert_eq!(bench.lines(figures), ["orders|t|t|t|0|t|t"]);
     let statement = bench.value("select statement from orrery.advice");

@@ -5,16 +5,17 @@
 mod alerts;
 mod estimates;
 mod forecasts;
+mod host;
 mod indexes;
 mod log;
 mod plans;
 mod schema_advice;
 
-use orrerydb::disk::{DiskOp, DiskResult};
+use orrerydb::disk::{DiskError, DiskErrorKind, DiskOp, DiskResult, FileId};
 use orrerydb::{Connection, Database, Options, Outcome, SqlState};
 use orrerydb::{Driver, MemoryDriver};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 const DAY_MICROS: u64 = 86_400_000_000;
 const HOUR_MICROS: u64 = DAY_MICROS / 24;
@@ -27,15 +28,20 @@ struct Scripted {
     now: AtomicU64,
     step: AtomicU64,
     write_count: AtomicU64,
+    /// Reads of the data file and syncs fail.
+    is_broken: AtomicBool,
 }
 
+/// It has no `inner`, which would take the requests past `perform`.
 impl Driver for Scripted {
     fn perform(&self, op: DiskOp) -> DiskResult {
         self.write_count.fetch_add(matches!(op, DiskOp::Write { .. }).into(), Relaxed);
+        if self.is_broken.load(Relaxed)
+            && matches!(op, DiskOp::Read { file: FileId::Data, .. } | DiskOp::Sync { .. })
+        {
+            return Err(DiskError::new(DiskErrorKind::Other, "broken"));
+        }
         self.disk.perform(op)
-    }
-    fn inner(&self) -> Option<&dyn Driver> {
-        Some(&self.disk)
     }
     fn now(&self) -> u64 {
         self.now.fetch_add(self.step.load(Relaxed), Relaxed)
@@ -60,7 +66,8 @@ impl Bench {
     fn with_options(options: Options) -> Bench {
         let (now, step, write_count) =
             (AtomicU64::new(20_000 * DAY_MICROS), AtomicU64::new(0), AtomicU64::new(0));
-        Bench::open(Arc::new(Scripted { disk: MemoryDriver::new(), now, step, write_count }), options)
+        let driver = Scripted { disk: MemoryDriver::new(), now, step, write_count, is_broken: false.into() };
+        Bench::open(Arc::new(driver), options)
     }
 
     fn open(driver: Arc<Scripted>, options: Options) -> Bench {

@@ -92,6 +92,10 @@ pub(crate) async fn rows(
             return sequence_rows(environment, cx, what).await.map(Some);
         }
         _ if part > 0 => return Ok(None),
+        // An empty list would read as good news.
+        SystemViewKind::Tuning(TuningView::Alerts) if !sees_all_sessions(environment) => {
+            return Err(Error::denied("permission denied: this needs the role pg_read_all_stats"));
+        }
         SystemViewKind::Tuning(view)
             if !matches!(view, TuningView::Tuning) && !sees_all_sessions(environment) =>
         {

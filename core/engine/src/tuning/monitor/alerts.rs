@@ -57,11 +57,9 @@ impl Tuner {
         self.monitor().alerts.all.iter().filter(|it| it.resolved_at.is_none()).cloned().collect()
     }
 
-    /// The rows of `orrery.alerts`, checked now. Errors: 57014.
+    /// The rows of `orrery.alerts`, checked now. Errors: those of [`Tuner::check_exhaustion`].
     pub(in crate::tuning) async fn alert_rows(&self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<ViewRows> {
-        // A damaged page must not hide the alert about it.
-        drop(self.check_exhaustion(db, cx).await);
-        cx.check_cancel()?;
+        self.check_exhaustion(db, cx).await?;
         self.check_health(db, cx.now());
         let row = |it: &Alert| {
             vec![

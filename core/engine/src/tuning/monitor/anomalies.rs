@@ -19,6 +19,8 @@ const CALL_COUNT_MIN: u64 = 100;
 const ERROR_COUNT_MIN: u64 = 10;
 const LOST_MICROS_MIN: u64 = SECOND_MICROS;
 const TEXT_BYTES_MAX: usize = 200;
+/// These take as long as there is work for them, and the background task runs some itself.
+const MAINTENANCE: [&str; 6] = ["analyze", "checkpoint", "create", "reindex", "tune", "vacuum"];
 
 /// For each kind its detector, and when that last found something.
 #[derive(Default)]
@@ -32,7 +34,7 @@ impl Tuner {
         let (total, has_history) = (period.total, self.runs(MonitorPart::History));
         for (kind, value) in [
             (AlertKind::Load, total.calls),
-            (AlertKind::Latency, total.micros_of(1)),
+            (AlertKind::Latency, slowdown_per_mille(period)),
             (AlertKind::Errors, total.errors),
         ] {
             let (mut detector, mut found_at) =
@@ -97,16 +99,34 @@ impl Tuner {
     }
 }
 
-/// A higher mean may only be another mix of statements, so one of them must have become half as slow again.
+fn usual(before: &Counters) -> Usage {
+    Usage { calls: before.timed_calls, micros: before.micros, ..Usage::default() }
+}
+
+/// The statements that have a usual time.
+fn comparable(period: &Period) -> impl Iterator<Item = &StatementUsage> {
+    let is_maintenance = |text: &str| text.split(' ').next().is_some_and(|it| MAINTENANCE.contains(&it));
+    period.statements.values().filter(move |it| it.before.timed_calls > 0 && !is_maintenance(&it.logged.text))
+}
+
+/// What the statements that ran before took, by what they usually take. The mean latency would not do: it follows the mix of
+/// statements, so one bulk load at night would hide every regression for weeks. A second is added to both, against an idle step's noise.
+fn slowdown_per_mille(period: &Period) -> u64 {
+    let (mut actual, mut expected) = (LOST_MICROS_MIN, LOST_MICROS_MIN);
+    for statement in comparable(period) {
+        actual = actual.saturating_add(statement.usage.micros);
+        expected = expected.saturating_add(usual(&statement.before).micros_of(statement.usage.calls));
+    }
+    actual.saturating_mul(1000) / expected
+}
+
+/// One statement must have become half as slow again.
 fn latency_alert(period: &Period, now: Micros) -> Option<Alert> {
-    let usual = |it: &Counters| Usage { calls: it.timed_calls, micros: it.micros, ..Usage::default() };
     let lost =
         |it: &StatementUsage| it.usage.micros.saturating_sub(usual(&it.before).micros_of(it.usage.calls));
-    let is_slower = |it: &&StatementUsage| {
-        it.before.timed_calls > 0 && lost(it) >= LOST_MICROS_MIN.max(it.usage.micros / 3)
-    };
+    let is_slower = |it: &&StatementUsage| lost(it) >= LOST_MICROS_MIN.max(it.usage.micros / 3);
     let StatementUsage { logged, usage, before, .. } =
-        period.statements.values().filter(is_slower).max_by_key(|it| lost(it))?;
+        comparable(period).filter(is_slower).max_by_key(|it| lost(it))?;
     let [now_ms, usual_ms] = [*usage, usual(before)].map(|it| it.micros_of(1) as f64 / 1e3);
     let message = format!("statement {} takes {now_ms:.2} ms, and usually {usual_ms:.2} ms", logged.id);
     let advice = "Its plan is the same. Look for waits in orrery.locks and for more page_reads in orrery.metrics_history, or run EXPLAIN ANALYZE.";
@@ -114,13 +134,17 @@ fn latency_alert(period: &Period, now: Micros) -> Option<Alert> {
     let history = &logged.record().history;
     if let [.., earlier, latest] = &history.plans[..]
         && now.saturating_sub(history.changed_at) < 4 * HOUR_MICROS
-        && earlier.times.median() < latest.times.median()
     {
         alert.message += &format!("; its plan changed from {} to {}", earlier.sketch, latest.sketch);
-        alert.advice =
-            "Pin the earlier plan. If that read an index which was dropped, create the index again."
-                .to_owned();
-        alert.statement = Some(format!("PIN PLAN {}", earlier.outline.id(logged.id)));
+        let is_worse = earlier.times.median() < latest.times.median();
+        alert.advice = match is_worse {
+            true => "Pin the earlier plan. If that read an index which was dropped, create the index again.",
+            false => {
+                "The slower plan is no longer used. See orrery.plans and orrery.decisions for what happened."
+            }
+        }
+        .to_owned();
+        alert.statement = is_worse.then(|| format!("PIN PLAN {}", earlier.outline.id(logged.id)));
     }
     Some(alert)
 }

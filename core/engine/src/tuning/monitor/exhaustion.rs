@@ -13,7 +13,7 @@ use crate::tuning::own_indexes::span;
 use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Transaction};
 use orrery_base::resources::Capacity;
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Result, stored};
+use orrery_base::{Cx, Duty, Error, Result, stored};
 use orrery_learn::forecast::DAY_HOURS;
 use orrery_learn::growth::{FULL, Growth};
 use orrery_store::{Txn, TxnOptions};
@@ -44,7 +44,29 @@ stored!(Trends { all });
 /// How full something is, and the alert that it would raise.
 struct Reading {
     level: u64,
+    /// The level means nothing without growth: a key may be high because it is random, or a marker.
+    needs_growth: bool,
     alert: Alert,
+}
+
+/// The outcome of one check.
+#[derive(Default)]
+struct Survey {
+    readings: Vec<Reading>,
+    /// An alert for each thing that could not be read.
+    unread: Vec<Alert>,
+}
+
+impl Survey {
+    /// A damaged page must hide neither the other readings nor the alert about the disk. Errors: those that are not the disk's.
+    fn add_failure(&mut self, kind: AlertKind, subject: String, error: Error) -> Result<()> {
+        if !matches!(error.duty(), Duty::Corrupt | Duty::Io) {
+            return Err(error);
+        }
+        let message = format!("it could not be read, so it may run out unnoticed: {}", error.message());
+        self.unread.push(Alert::new(kind, subject, message, "Run orrery check, and read the kernel's log."));
+        Ok(())
+    }
 }
 
 impl Reading {
@@ -59,15 +81,15 @@ impl Reading {
         let level = (u128::from(used.min(limit)) * u128::from(FULL) / u128::from(limit.max(1))) as u64;
         Reading {
             level,
+            needs_growth: false,
             alert: Alert::new(kind, subject, format!("{} % of {whole} is used", 100 * level / FULL), advice),
         }
     }
 
     fn judge(self, growth: &Growth, now: Micros) -> Option<Alert> {
-        let Reading { level, mut alert } = self;
+        let Reading { level, needs_growth, mut alert } = self;
         let left = growth.seconds_left(level);
-        // A key may be high because it is random, or a marker: only growth counts.
-        let level = if alert.kind == AlertKind::IntegerKey && left.is_none() { 0 } else { level };
+        let level = if needs_growth && left.is_none() { 0 } else { level };
         let is_past = |least, seconds| level >= least || left.is_some_and(|it| it <= seconds);
         alert.is_critical = is_past(CRITICAL_LEVEL, CRITICAL_SECONDS);
         if let Some(left) = left {
@@ -79,7 +101,7 @@ impl Reading {
 }
 
 impl Tuner {
-    /// Reads the last row of each table with a narrow key. Errors: those of reading.
+    /// Reads the last row of each table with a narrow key. Errors: 57014; those of reading the catalog.
     pub(super) async fn check_exhaustion(&self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
         self.check_capacity(db, cx.now());
         if self.runs(MonitorPart::Alerts) {
@@ -130,16 +152,22 @@ impl Tuner {
         let readings = all.into_iter().filter_map(|(kind, subject, capacity, whole, advice)| {
             Some(Reading::new(kind, subject.to_owned(), capacity?, whole, advice))
         });
-        self.judge_readings(&[DiskSpace, Memory, Connections], readings.collect(), now);
+        self.judge_readings(
+            &[DiskSpace, Memory, Connections],
+            Survey { readings: readings.collect(), unread: Vec::new() },
+            now,
+        );
     }
 
-    fn judge_readings(&self, kinds: &[AlertKind], mut readings: Vec<Reading>, now: Micros) {
+    fn judge_readings(&self, kinds: &[AlertKind], survey: Survey, now: Micros) {
+        let Survey { mut readings, unread } = survey;
         readings.retain(|it| it.level >= TRACKED_LEVEL);
         readings.sort_by_key(|it| FULL - it.level);
-        let (mut monitor, mut found) = (self.monitor(), Vec::new());
+        let (mut monitor, mut found) = (self.monitor(), unread);
         let trends = &mut monitor.growth.all;
         let mut earlier;
         (earlier, *trends) = std::mem::take(trends).into_iter().partition(|it| kinds.contains(&it.0.0));
+        trends.extend(found.iter().filter_map(|it| earlier.remove_entry(&(it.kind, it.subject.clone()))));
         for reading in readings.into_iter().take(TRACKED_COUNT_MAX) {
             let key = (reading.alert.kind, reading.alert.subject.clone());
             let mut growth = earlier.remove(&key).unwrap_or_default();
@@ -155,40 +183,72 @@ impl Tuner {
 /// A column, by its table's id and its ordinal.
 type ColumnId = (u32, usize);
 
-async fn read_counters(db: &DatabaseState, cx: &Cx) -> Result<Vec<Reading>> {
+async fn read_counters(db: &DatabaseState, cx: &Cx) -> Result<Survey> {
     let catalog = catalog_cache::newest(db, cx).await?;
     let txn = db.store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: true })?;
     txn.begin_statement()?;
-    let (mut readings, mut highest) = (Vec::new(), BTreeMap::<ColumnId, i64>::new());
+    let (mut survey, mut drawn) = (Survey::default(), BTreeMap::<ColumnId, i64>::new());
+    let mut filled = filled_columns(&catalog);
     for sequence in catalog.sequences.values().filter(|it| !it.cycle) {
-        if let Some(name) = sequence.name.as_ref().filter(|it| !is_temporary(it)) {
-            let (value, _) = position_of(db, cx, &txn, sequence).await?;
-            readings.push(sequence_reading(&catalog, (name, sequence), value));
-            highest.extend(sequence.owner.map(|column| (column, value)));
+        let Some(name) = sequence.name.as_ref().filter(|it| !is_temporary(it)) else { continue };
+        let columns = filled.remove(&sequence.id).unwrap_or_default();
+        match position_of(db, cx, &txn, sequence).await {
+            Ok((value, _)) => {
+                survey.readings.push(sequence_reading(&catalog, (name, sequence), &columns, value));
+                drawn.extend(columns.iter().map(|(table, ordinal)| ((table.id.0, *ordinal), value)));
+            }
+            Err(error) => survey.add_failure(AlertKind::Sequence, catalog.shown_name(name), error)?,
         }
     }
-    // A narrow column runs out with its own values, or with those of the key that it refers to.
     for table in catalog.tables.values().filter(|it| !is_temporary(&it.name)) {
-        let own = table.primary_key.first().map(|it| (*it, (table.id.0, *it)));
-        let mut sources = BTreeMap::from_iter(own.filter(|it| !highest.contains_key(&it.1)));
-        for key in &table.foreign_keys {
-            sources.extend(
-                key.columns
-                    .first()
-                    .zip(key.target_columns.first())
-                    .map(|(from, to)| (*from, (key.target, *to))),
-            );
-        }
-        for (ordinal, source) in sources {
+        for (ordinal, source) in key_sources(table, &drawn) {
             let Some(limit) = narrow_limit(table.columns[ordinal].ty) else { continue };
-            let value = match highest.get(&source) {
-                Some(value) => Some(*value),
-                None => highest_key(cx, &txn, &catalog, source).await?,
+            let subject = format!("{}.{}", catalog.shown_name(&table.name), table.columns[ordinal].name);
+            let value = match drawn.get(&source) {
+                Some(value) => Ok(Some(*value)),
+                None => highest_key(cx, &txn, &catalog, source).await,
             };
-            readings.extend(value.map(|it| key_reading(&catalog, (table, ordinal), it, limit)));
+            match value {
+                Ok(None) => {}
+                Ok(Some(value)) => {
+                    let mut reading = key_reading(subject, value, limit);
+                    reading.needs_growth = !drawn.contains_key(&source);
+                    reading.alert.statement = Some(widen(&catalog, (table, ordinal)));
+                    survey.readings.push(reading);
+                }
+                Err(error) => survey.add_failure(AlertKind::IntegerKey, subject, error)?,
+            }
         }
     }
-    Ok(readings)
+    Ok(survey)
+}
+
+/// By a sequence's id, the column that owns it, and then those that have it as their default.
+fn filled_columns(catalog: &Catalog) -> BTreeMap<u32, Vec<(&Table, usize)>> {
+    let mut all = BTreeMap::<u32, Vec<_>>::new();
+    for sequence in catalog.sequences.values() {
+        let owner =
+            sequence.owner.and_then(|(table, ordinal)| Some((&**catalog.table_by_id(table)?, ordinal)));
+        all.entry(sequence.id).or_default().extend(owner);
+    }
+    for table in catalog.tables.values().filter(|it| !is_temporary(&it.name)) {
+        for (ordinal, column) in table.columns.iter().enumerate().filter(|it| !it.1.hidden) {
+            if let Some(sequence) = catalog.default_of(column).and_then(|it| it.serial_sequence()) {
+                all.entry(sequence).or_default().push((table, ordinal));
+            }
+        }
+    }
+    all
+}
+
+/// A key column runs out with its own values, or with those of the key that it refers to. One that a sequence fills is that one's matter.
+fn key_sources(table: &Table, drawn: &BTreeMap<ColumnId, i64>) -> BTreeMap<usize, ColumnId> {
+    let own = table.primary_key.first().map(|it| (*it, (table.id.0, *it)));
+    let references = table
+        .foreign_keys
+        .iter()
+        .filter_map(|key| Some((*key.columns.first()?, (key.target, *key.target_columns.first()?))));
+    own.filter(|it| !drawn.contains_key(&it.1)).into_iter().chain(references).collect()
 }
 
 fn narrow_limit(ty: SqlType) -> Option<i64> {
@@ -207,19 +267,24 @@ fn widen(catalog: &Catalog, (table, ordinal): (&Table, usize)) -> String {
     )
 }
 
-/// The type of the column that owns a sequence may end its range early. That column is widened first.
-fn sequence_reading(catalog: &Catalog, (name, sequence): (&str, &Sequence), value: i64) -> Reading {
-    let owner = sequence.owner.and_then(|(table, ordinal)| Some((&**catalog.table_by_id(table)?, ordinal)));
-    let column_limit = owner.and_then(|(table, ordinal)| narrow_limit(table.columns.get(ordinal)?.ty));
-    let limit = column_limit.unwrap_or(i64::MAX);
-    let (start, end, clause) = match sequence.increment > 0 {
-        true => (sequence.min, sequence.max.min(limit), "NO MAXVALUE"),
-        false => (sequence.max, sequence.min.max(-limit - 1), "NO MINVALUE"),
-    };
+/// The type of a column that a sequence fills may end its range early. The narrowest one is widened first.
+fn sequence_reading(
+    catalog: &Catalog,
+    (name, sequence): (&str, &Sequence),
+    columns: &[(&Table, usize)],
+    value: i64,
+) -> Reading {
+    let limits = columns.iter().filter_map(|it| Some((narrow_limit(it.0.columns.get(it.1)?.ty)?, *it)));
+    // A partition's column is changed through its parent, which is older.
+    let narrowest = limits.min_by_key(|(limit, (table, _))| (*limit, table.id.0));
+    let limit = narrowest.map_or(i64::MAX, |it| it.0);
+    let (low, high) = (sequence.min.max(-limit - 1), sequence.max.min(limit));
+    let (start, end, clause) =
+        if sequence.increment > 0 { (low, high, "NO MAXVALUE") } else { (high, low, "NO MINVALUE") };
     let is_types_end = end == limit || end == -limit - 1;
-    let (advice, statement) = match owner.filter(|_| column_limit.is_some()) {
-        Some(column) if is_types_end => (
-            "Change its column to bigint, which rewrites the table, and then the sequence.",
+    let (advice, statement) = match narrowest {
+        Some((_, column)) if is_types_end => (
+            "Change the column that it fills to bigint, which rewrites the table. If the alert stays, extend the sequence.",
             Some(widen(catalog, column)),
         ),
         _ if is_types_end => ("Restart it in a range that is unused.", None),
@@ -240,14 +305,10 @@ fn sequence_reading(catalog: &Catalog, (name, sequence): (&str, &Sequence), valu
     reading
 }
 
-fn key_reading(catalog: &Catalog, (table, ordinal): (&Table, usize), value: i64, limit: i64) -> Reading {
-    let subject = format!("{}.{}", catalog.shown_name(&table.name), table.columns[ordinal].name);
+fn key_reading(subject: String, value: i64, limit: i64) -> Reading {
     let capacity = Capacity { used: value.max(0) as u64, limit: limit as u64 };
     let advice = "Change the column to bigint, which rewrites the table.";
-    let mut reading =
-        Reading::new(AlertKind::IntegerKey, subject, capacity, &format!("its range up to {limit}"), advice);
-    reading.alert.statement = Some(widen(catalog, (table, ordinal)));
-    reading
+    Reading::new(AlertKind::IntegerKey, subject, capacity, &format!("its range up to {limit}"), advice)
 }
 
 /// The highest value of an integer column that leads its table's primary key.

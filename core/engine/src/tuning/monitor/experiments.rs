@@ -130,16 +130,19 @@ impl Experiment {
                 alternative(format!("change to {other}"), 1),
             ],
         };
-        let [before, after] = [0, 1].map(|side| micros(side).fold(0, u64::saturating_add));
-        let calls: u64 = pairs.iter().map(|it| it.calls).sum();
+        let times = pairs.iter().map(|pair| {
+            let [before, after] = pair.micros.map(|it| it as f64 / 1e6);
+            format!("{before:.3} s with {present} and {after:.3} s with {other}")
+        });
+        // Each pair is judged alone, and the last one decides.
+        let per_call = |side: usize| pairs.last().and_then(|it| it.micros[side].checked_div(it.calls));
         Decision {
             reason: format!(
-                "the same calls took {:.2} s with {present}, and {:.2} s with {other}",
-                before as f64 / 1e6,
-                after as f64 / 1e6
+                "the same calls took {}; a change must be 3 % faster twice",
+                Vec::from_iter(times).join(", then ")
             ),
-            before_micros: before.checked_div(calls),
-            measured_micros: after.checked_div(calls),
+            before_micros: per_call(0),
+            measured_micros: per_call(1),
             undo: Undo::Monitor(Action::Setting { parameter, other: levels[1 - question.answer()] }),
             ..Decision::new(now, name(parameter), question)
         }

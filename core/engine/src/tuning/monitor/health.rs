@@ -143,3 +143,59 @@ fn long_transactions(db: &DatabaseState, now: Micros) -> Vec<Alert> {
     }
     found
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use orrery_store::MemberStatus;
+
+    /// Node 1 leads. A member is `v` or `l` for a voter or a learner, in capitals if it is heard.
+    fn status(members: &str) -> ClusterStatus {
+        let member = |(number, kind): (u16, char)| MemberStatus {
+            number,
+            address: format!("db{number}"),
+            is_voter: kind.eq_ignore_ascii_case(&'v'),
+            placement: Default::default(),
+            is_heard: kind.is_uppercase(),
+            is_fit: kind.is_uppercase(),
+            published: None,
+            progress: None,
+        };
+        ClusterStatus {
+            number: 1,
+            cluster: 1,
+            role: "leader",
+            term: 1,
+            leader: Some(1),
+            leader_change_count: 0,
+            last_index: 0,
+            durable_index: 0,
+            commit_index: 0,
+            applied_index: 0,
+            published: Default::default(),
+            is_stuck: false,
+            is_stalled: false,
+            has_diverged: false,
+            is_repairing: false,
+            repaired_page_count: 0,
+            is_changing: false,
+            members: (1..).zip(members.chars()).map(member).collect(),
+        }
+    }
+
+    #[test]
+    fn a_silent_node_is_critical_if_the_quorum_has_no_spare() {
+        let check = |status: ClusterStatus, expected: &[&str]| {
+            let found =
+                failing_nodes(&status).into_iter().map(|it| format!("{} {}", it.subject, it.severity()));
+            assert_eq!(Vec::from_iter(found), expected);
+        };
+        check(status("VVV"), &[]);
+        check(status("VVv"), &["node 3 critical"]);
+        check(status("VVVVv"), &["node 5 warning"]);
+        check(status("VvVVv"), &["node 2 critical", "node 5 critical"]);
+        check(status("VVvLl"), &["node 3 critical", "node 5 warning"]);
+        check(ClusterStatus { leader: None, ..status("Vvv") }, &["node 1 critical"]);
+        check(ClusterStatus { has_diverged: true, ..status("VVV") }, &["node 1 critical"]);
+    }
+}
