@@ -57,7 +57,7 @@ mod virtual_columns;
 mod window;
 
 pub use build::{CopiedRows, build_index, duplicated, refuse_newer_rows};
-pub use calls::{CallChannel, CallRequest, CallResult};
+pub use calls::{CallChannel, CallRequest, CallResult, ChunkRequest};
 pub use dml::{ConstraintModes, Deferred, Parts, change, check_foreign_key, insert_many, repeated};
 pub use dml::{fire_truncate_triggers, past_referrers, violated_domain};
 pub use environment::{

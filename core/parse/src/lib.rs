@@ -52,6 +52,7 @@ mod storage;
 pub mod stored;
 mod tags;
 mod text_objects;
+mod time_series;
 mod triggers;
 mod tuning;
 mod typed;

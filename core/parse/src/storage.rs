@@ -100,15 +100,26 @@ impl Parser<'_> {
         self.expect_punct(b'(')?;
         let all = self.list(|parser| {
             let mut name = parser.label()?;
-            let is_of_toast = parser.accept_punct(b'.')?;
-            if is_of_toast {
-                if name.text != "toast" {
-                    let message = format!("unrecognized parameter namespace \"{}\"", name.text);
-                    return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
-                }
-                name = parser.label()?;
+            // pg_dump quotes a name together with its namespace.
+            let mut namespace = None;
+            if parser.accept_punct(b'.')? {
+                namespace = Some(std::mem::replace(&mut name, parser.label()?).text);
+            } else if let Some((first, own)) = name.text.split_once('.') {
+                (namespace, name.text) = (Some(first.to_owned()), own.to_owned());
             }
             let value = if parser.accept_operator("=")? { Some(parser.storage_value()?) } else { None };
+            let is_of_toast = match namespace.as_deref() {
+                None => false,
+                Some("toast") => true,
+                Some("timescaledb" | "tsdb") => {
+                    let value = has_values.then(|| value.unwrap_or_else(|| "true".to_owned()));
+                    return super::time_series::option(&name.text, value);
+                }
+                Some(other) => {
+                    let message = format!("unrecognized parameter namespace \"{other}\"");
+                    return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+                }
+            };
             if value.is_some() || has_values {
                 check(&name, value.as_deref())?;
             }

@@ -11,6 +11,7 @@ mod dependencies;
 mod format;
 mod function_kind;
 mod functions;
+pub mod hypertable;
 mod index_kind;
 mod inheritance;
 mod lookups;

@@ -14,6 +14,7 @@ mod differential;
 mod disk;
 mod export_seeds;
 mod flights;
+mod hypertables;
 mod index_entries;
 mod index_methods;
 mod input;

@@ -89,6 +89,7 @@ impl Database {
             let mut tuning = db.tuning.run_in_background(&db, &cx);
             let mut vectors = Box::pin(crate::state::vector_upkeep::run_in_background(&db, &cx));
             let mut audit = Box::pin(crate::state::audit::run_in_background(&db, &cx));
+            let mut policies = Box::pin(super::retention_policies::run_in_background(&db, &cx));
             std::future::poll_fn(|context| {
                 let end = background_tasks.as_mut().poll(context);
                 if end.is_pending() {
@@ -96,6 +97,7 @@ impl Database {
                         tuning.as_mut().poll(context),
                         vectors.as_mut().poll(context),
                         audit.as_mut().poll(context),
+                        policies.as_mut().poll(context),
                     );
                 }
                 end

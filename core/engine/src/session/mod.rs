@@ -8,6 +8,7 @@ pub(crate) mod describe;
 pub(crate) mod login;
 pub(crate) mod mirror;
 pub(crate) mod portals;
+mod retention_policies;
 pub(crate) mod routing;
 pub(crate) mod runner;
 pub(crate) mod served;

@@ -333,6 +333,8 @@ pub(crate) struct OwnCatalog {
     pub(crate) snapshot: Option<Arc<Catalog>>,
     /// The transaction changed the schema.
     pub(crate) changed: bool,
+    /// It holds the lock under which a hypertable gets chunks (HYP3).
+    pub(crate) has_made_chunks: bool,
     /// The transaction writes tables that its role cannot fully read, so errors must not quote row values.
     pub(crate) hides_values: bool,
     /// Who made the transaction's latest audited change.

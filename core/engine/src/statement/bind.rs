@@ -34,6 +34,13 @@ pub(crate) async fn prepare_to_run(
     params: &Params,
 ) -> Result<Ready> {
     let ready = bind_and_lock(db, cx, scope, prepared, params).await;
+    if let Some(ready) = ready
+        .as_ref()
+        .ok()
+        .filter(|it| scope.isolation == Isolation::Serializable && it.catalog.has_time_series())
+    {
+        Box::pin(super::chunks::record_accesses(cx, scope, ready)).await?;
+    }
     if let Some(trail) = scope.audit.clone() {
         audit::planned(&trail, cx, scope, prepared, &ready).await?;
     }

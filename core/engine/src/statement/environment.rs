@@ -83,7 +83,8 @@ impl SequenceSource for StatementEnvironment {
         count: u32,
     ) -> BoxFuture<'a, Result<Vec<SequenceRange>>> {
         Box::pin(async move {
-            let sequence = self.sequence(sequence)?;
+            let of_chunk = self.calls.chunk_sequence(sequence);
+            let sequence = of_chunk.as_ref().map_or_else(|| self.sequence(sequence), Ok)?;
             self.check_writable(sequence, "nextval")?;
             sequences::reserve(&self.db, cx, sequence, count).await
         })

@@ -4,9 +4,11 @@
 //! - BATCH2: each row's run sees the effects of the earlier rows. An INSERT … VALUES reads only keys, in
 //!   their latest state, so its whole batch runs at once.
 
-use crate::state::prepared::Ready;
+use crate::state::params::Params;
+use crate::state::prepared::{Prepared, Ready};
 use crate::statement::result::{Execution, Tag};
 use crate::statement::run::{self, Running};
+use crate::statement::{bind, chunks};
 use orrery_base::kv::Transaction;
 use orrery_base::{Error, Result, SqlState};
 use orrery_exec as exec;
@@ -19,7 +21,8 @@ use orrery_types::columns::datum_at;
 /// Runs the batch. Errors: 42601 for a statement that returns rows or is not DML.
 pub(crate) async fn dml(
     running: &mut Running<'_>,
-    ready: &Ready,
+    (prepared, ready): (&Prepared, &Ready),
+    many: &Params,
     given: &[SqlType],
     batch: &Batch,
 ) -> Result<Execution> {
@@ -43,9 +46,24 @@ pub(crate) async fn dml(
     }
     let mut row_count = 0;
     for row in 0..params.row_count {
-        if row > 0 {
+        let mut renewed = None;
+        if row > 0 && chunks::uses_hypertables(&ready.catalog, &ready.bound) {
+            // The new snapshot may have new chunks (HYP4).
+            renewed = Some(
+                Box::pin(bind::prepare_to_run(
+                    &running.session.db,
+                    running.cx,
+                    running.scope,
+                    prepared,
+                    many,
+                ))
+                .await?,
+            );
+        } else if row > 0 {
             running.scope.txn.begin_statement()?;
         }
+        let ready = renewed.as_ref().unwrap_or(ready);
+        let statement = ready.statement().unwrap_or(statement);
         let values = params.columns.iter().zip(types).map(|(column, &ty)| datum_at(&**column, ty, row));
         let values = values.collect::<Result<Vec<_>>>()?;
         row_count += running.change(statement, ready, &values).await?;

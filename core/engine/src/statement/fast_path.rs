@@ -367,6 +367,11 @@ fn enter_block(
 #[inline]
 fn begin_statement(db: &DatabaseState, txn: &Txn, entry: &Entry, plan: &RowPlan) -> Option<()> {
     txn.begin_statement().ok().filter(|()| !(plan.takes_locks() && txn.is_on_follower()))?;
+    if txn.isolation() == Isolation::Serializable
+        && super::chunks::has_accesses(&entry.catalog, &entry.planned.bound)
+    {
+        return None;
+    }
     let locks = entry.locks.get_or_init(|| strongest(bind::table_locks(&entry.planned.bound)));
     (locks
         .iter()

@@ -6,6 +6,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod bind;
+mod chunks;
 pub(crate) mod control;
 pub(crate) mod copy;
 pub(crate) mod cursors;

@@ -4,7 +4,7 @@ use crate::state::custom_plans::PlanCacheMode;
 use crate::state::params::Params;
 use crate::state::prepared::Planning;
 use crate::state::tuning_hooks::Steering;
-use crate::statement::rebind;
+use crate::statement::{chunks, rebind};
 
 use crate::state::prepared::{Prepared, Ready, fields_of};
 use crate::state::server::SHORT_TEXT_BYTES;
@@ -365,6 +365,9 @@ impl Running<'_> {
             let db = &self.session.db;
             db.tuning.before_run(db, run, self.scope, prepared, &ready);
         }
+        if chunks::uses_hypertables(&ready.catalog, &ready.bound) {
+            return Box::pin(self.run_with_chunks(prepared, ready, &params)).await;
+        }
         let start = self.scope.txn.savepoint();
         let error = match self.ready(prepared, &ready, &params).await {
             Ok(execution) => return Ok(execution),
@@ -427,7 +430,9 @@ impl Running<'_> {
         }
         match (params, &*ready.bound) {
             (Params::TakesCopy, _) => return Err(copy::not_a("COPY … TO STDOUT")),
-            (Params::Many(types, batch), _) => return execute_many::dml(self, ready, types, batch).await,
+            (Params::Many(types, batch), _) => {
+                return execute_many::dml(self, (prepared, ready), params, types, batch).await;
+            }
             (Params::Described(_, described), Bound::Dml(statement))
                 if prepared.procedure_tag().is_none() =>
             {
@@ -659,6 +664,7 @@ impl Running<'_> {
             };
             match outcome {
                 DmlOutcome::Done { row_count, returning } => {
+                    self.check_chunks(false).await?;
                     if let Some(table) = statement.main().target() {
                         self.session.db.changed_rows.add(table.id, row_count);
                     }
@@ -667,6 +673,7 @@ impl Running<'_> {
                 DmlOutcome::Restart if self.scope.isolation == Isolation::ReadCommitted => {
                     context.governor.release_all();
                     self.restart(&start)?;
+                    self.check_chunks(true).await?;
                 }
                 DmlOutcome::Restart => break,
             }

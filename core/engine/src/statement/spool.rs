@@ -76,7 +76,8 @@ impl Running<'_> {
                     if let Some(start) = &start
                         && self.should_restart(&error) =>
                 {
-                    self.restart(start)?
+                    self.restart(start)?;
+                    self.check_chunks(true).await?
                 }
                 outcome => return outcome,
             };

@@ -37,7 +37,7 @@ pub(super) struct Upsert<'a> {
     update: &'a ConflictUpdate,
     lock: RowLock,
     /// Keys of the rows that the statement inserted or changed (UPS3).
-    touched: BTreeSet<Vec<u8>>,
+    pub(super) touched: BTreeSet<Vec<u8>>,
 }
 
 /// A row that is there already.
@@ -82,6 +82,7 @@ impl<'a> Upsert<'a> {
         let (mut found, mut new_rows) = (RowsToChange::one(met.key, met.row), vec![new_row]);
         writer.set_assigned(self.update.assignments.iter().map(|it| it.0));
         writer.before_change(cx, target, &mut found, Some(&mut new_rows)).await?;
+        new_rows.iter().try_for_each(|row| target.check_chunk(row))?;
         self.touched.extend(writer.update(cx, target, self.rules, &found, &mut new_rows).await?);
         Ok(new_rows.pop().map_or(Outcome::Left, Outcome::Changed))
     }

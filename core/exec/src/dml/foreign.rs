@@ -16,6 +16,7 @@ use super::triggers::QueuedTrigger;
 
 use super::target::{Newest, Target};
 use crate::ExecContext;
+use crate::calls::ChunkRequest;
 use crate::entries::{EntryScan, may_have_long_keys};
 use crate::methods::{IndexAccess, exclusion};
 use orrery_base::kv::{Flow, KeyRange, Lookup, ReadMode, RowLock, RowRef, RowSink, Wait};
@@ -24,6 +25,7 @@ use orrery_expr::functions::cast::cast_datum;
 use orrery_expr::functions::text_backed_casts;
 use orrery_plan::{Referrer, Related, Relations};
 use orrery_types::SqlType;
+use orrery_types::catalog::hypertable::time_of;
 use orrery_types::catalog::{Action, Catalog, ForeignKey, Table};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
@@ -411,7 +413,17 @@ async fn find_any(
             return Ok(true);
         }
     }
-    Ok(false)
+    if !table.is_hypertable() {
+        return Ok(false);
+    }
+    // The row may be in a chunk that is newer than the plan.
+    let ordinal = table.time_column()?;
+    let time = columns.iter().zip(values).find(|it| *it.0 == ordinal).and_then(|it| time_of(it.1));
+    let Some(time) = time else { return Ok(false) };
+    match context.chunk(ChunkRequest { hypertable: table.clone(), time, is_for_writing: false }).await? {
+        Some(chunk) => find(cx, context, &chunk, columns, values, lock).await,
+        None => Ok(false),
+    }
 }
 
 /// Errors: 23505 when more than one row has these values in the columns of an index. They are locked first, as a key, so of two

@@ -12,6 +12,7 @@
 mod actions;
 mod change;
 mod check;
+mod chunks;
 mod conflict;
 mod deferred;
 mod foreign;

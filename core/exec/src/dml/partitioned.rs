@@ -141,10 +141,13 @@ fn check_entry(
 /// 23514
 fn no_partition(node: &RouterNode, columns: &[ArrayRef], row: usize, context: &EvalContext<'_>) -> Error {
     let relation = orrery_types::names::last(&node.table.name);
-    let error = Error::new(
+    let mut error = Error::new(
         SqlState::CHECK_VIOLATION,
         format!("no partition of relation \"{relation}\" found for row"),
     );
+    if node.table.is_hypertable() {
+        error = error.with_hint("An update makes no chunk. Delete the row and insert it again.");
+    }
     let columns: Vec<ArrayRef> = columns.iter().map(|column| column.slice(row, 1)).collect();
     let mut values = Vec::with_capacity(node.key.len());
     for key in &node.key {

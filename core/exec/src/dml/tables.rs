@@ -21,6 +21,7 @@ use orrery_types::catalog::triggers::{Operation, Timing};
 use orrery_types::datum::Datum;
 
 use super::change::{RowsToChange, assign, lock_keys, lock_rows, update_lock};
+use super::chunks::ChunkWriter;
 use super::conflict::Upsert;
 use super::insert::insert_batch;
 use super::partitioned::{self, named_columns, own_columns};
@@ -157,6 +158,7 @@ pub(super) struct Tables<'a> {
     members: Option<&'a PartitionedChange>,
     targets: Vec<OnceLock<Target<'a>>>,
     upserts: BTreeMap<usize, Upsert<'a>>,
+    chunks: ChunkWriter,
 }
 
 /// How many rows were changed, and RETURNING of them.
@@ -186,7 +188,7 @@ impl<'a> Tables<'a> {
         members: Option<&'a PartitionedChange>,
     ) -> Self {
         let targets = (0..members.map_or(1, |it| it.tables.len())).map(|_| OnceLock::new()).collect();
-        Tables { context, named, members, targets, upserts: BTreeMap::new() }
+        Tables { context, named, members, targets, upserts: BTreeMap::new(), chunks: ChunkWriter::default() }
     }
 
     /// The position of the row's key in the source. Members have the number of the row's table before it.
@@ -226,6 +228,9 @@ impl<'a> Tables<'a> {
         writer: &mut RowWriter<'_>,
         batch: &Batch,
     ) -> Result<Changed> {
+        if self.named.table.is_hypertable() {
+            return Box::pin(self.chunks.insert(cx, (self.context, self.named), writer, batch)).await;
+        }
         let mut changed = Changed::default();
         for rows in self.route(batch, writer)? {
             let mut upsert = self.upserts.remove(&rows.place).or_else(|| Upsert::of(self.change(rows.place)));

@@ -20,6 +20,8 @@ use std::sync::Arc;
 pub(crate) struct Target<'a> {
     pub(crate) context: &'a ExecContext,
     pub(super) table: &'a Arc<Table>,
+    /// Whose foreign keys and triggers apply: `table`, or the hypertable through which a row goes into a chunk.
+    pub(super) governed_by: &'a Arc<Table>,
     pub(super) layout: RowLayout,
     pub(crate) types: Vec<SqlType>,
     old: OldRows,
@@ -50,6 +52,7 @@ impl<'a> Target<'a> {
         Target {
             context,
             table,
+            governed_by: table,
             layout: encode::layout(table),
             types: encode::types(table),
             old: OldRows::of(table),

@@ -98,15 +98,15 @@ impl<'a> RowWriter<'a> {
         let Some(referential) = &mut self.referential else { return Ok(()) };
         let first = referential.queue.len();
         match event {
-            _ if !referential.relations.tables.contains_key(&target.table.id.0)
+            _ if !referential.relations.tables.contains_key(&target.governed_by.id.0)
                 && !referential.relations.triggers.is_empty() =>
             {
                 Ok(())
             }
-            RowEvent::Inserted(row) => referential.inserted(target.table, row),
-            RowEvent::Updated { old, new } => referential.updated(target.table, old, new),
-            RowEvent::Deleted(row) => referential.deleted(target.table, row),
-            RowEvent::Moved { old, new } => referential.moved(target.table, old, new),
+            RowEvent::Inserted(row) => referential.inserted(target.governed_by, row),
+            RowEvent::Updated { old, new } => referential.updated(target.governed_by, old, new),
+            RowEvent::Deleted(row) => referential.deleted(target.governed_by, row),
+            RowEvent::Moved { old, new } => referential.moved(target.governed_by, old, new),
         }?;
         if !self.has_triggers() {
             return Ok(());
@@ -116,7 +116,7 @@ impl<'a> RowWriter<'a> {
             RowEvent::Updated { old, new } => [Some(old), Some(new)],
             RowEvent::Deleted(old) | RowEvent::Moved { old, .. } => [Some(old), None],
         };
-        self.queue_row_triggers(cx, target.table, rows, first).await
+        self.queue_row_triggers(cx, target.governed_by, rows, first).await
     }
 
     /// Inserts a row that has passed [`RowWriter::before`], or returns the conflict on one of the arbiters. Errors: 23505 for other keys.

@@ -35,6 +35,7 @@ fn is_built_in(name: &str) -> bool {
     !functions::scalars(name).is_empty()
         || !functions::aggregates(name).is_empty()
         || functions::sets::is_set_function(name)
+        || functions::extensions::time_series::NAMES.contains(&name)
         || is_window_function(name)
         || system::FUNCTIONS.contains(&name)
 }

@@ -207,6 +207,7 @@ impl NameResolver<'_> {
         let mut tables: Vec<Arc<Table>> = Vec::with_capacity(names.len());
         for (name, only) in names {
             let table = self.table(name)?;
+            let only = &(*only && !table.is_hypertable());
             if *only && table.is_partitioned() {
                 return Err(Error::new(
                     SqlState::WRONG_OBJECT_TYPE,

@@ -13,7 +13,7 @@ use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, Volatility};
 use orrery_parse::ast::{self, Name};
 use orrery_plan::logical::{ColumnId, Logical};
-use orrery_types::catalog::{Catalog, Definition, Function, FunctionParameter, Pseudo, ValueType};
+use orrery_types::catalog::{Catalog, Definition, Function, FunctionParameter, Language, Pseudo, ValueType};
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType, names};
 use std::sync::Arc;
@@ -38,6 +38,7 @@ impl Binder<'_> {
         let schema = match schema {
             _ if is_of_extension() => own,
             "pg_stat_statements" => return Ok(None),
+            "timescaledb_information" if !self.catalog.has_time_series() => return Ok(None),
             schema => schema,
         };
         let Some(found) = system::written_relation(schema, own) else { return Ok(None) };
@@ -120,7 +121,7 @@ impl NameResolver<'_> {
         let of_extensions = self.catalog.extensions.keys().flat_map(|it| system::written_functions(it, own));
         let found = system::written_functions(schema, own)
             .iter()
-            .filter(|_| schema != "pg_trgm")
+            .filter(|_| !matches!(schema, "pg_trgm" | "timescaledb"))
             .chain(of_extensions)
             .copied();
         // That they can be read is tested.
@@ -143,21 +144,26 @@ impl NameResolver<'_> {
     ) -> Result<Function> {
         let parameter = |it: &ast::Parameter| {
             let name = it.name.as_ref().map(|name| name.text.clone());
-            Ok(FunctionParameter { name, mode: it.mode, ty: self.value_type(&it.ty)?, default: None })
+            let default = it.default.as_ref().map(|it| Definition::text(&it.0));
+            Ok(FunctionParameter { name, mode: it.mode, ty: self.value_type(&it.ty)?, default })
         };
         let returns = create.returns.as_ref().map(|ty| self.value_type(ty)).transpose()?;
         Ok(Function {
             id,
             name: name.to_owned(),
             parameters: create.parameters.iter().map(parameter).collect::<Result<_>>()?,
-            result: returns.unwrap_or(ValueType::Pseudo(Pseudo::Record)),
+            result: returns.unwrap_or(ValueType::Pseudo(if create.is_procedure {
+                Pseudo::Void
+            } else {
+                Pseudo::Record
+            })),
             is_set: create.is_set,
             body: Definition::text(create.body.as_ref().map_or("", |it| &it.text)),
             is_standard: false,
-            is_procedure: false,
+            is_procedure: create.is_procedure,
             volatility: create.options.volatility.unwrap_or(Volatility::Volatile),
             strict: create.options.strict == Some(true),
-            language: orrery_types::catalog::Language::Sql,
+            language: create.language.as_ref().map_or(Ok(Language::Sql), super::routines::language)?,
             settings: Vec::new(),
             kind: Default::default(),
         })

@@ -49,8 +49,9 @@ pub async fn execute(
             change.check_used(catalog)?;
             change.check_references()?;
         }
-        change.keep_comments()?;
         change.keep_extensions()?;
+        change.keep_hypertables(At { cx, ctx }).await?;
+        change.keep_comments()?;
         change.check_new_types()?;
         change.check_row_types()?;
         change.keep_access()?;
@@ -108,8 +109,17 @@ async fn apply(change: &mut Change, cx: &Cx, ctx: &ExecContext, ddl: Ddl) -> Res
         Ddl::DropIndex(indexes) => change.drop_indexes(&indexes, false)?,
         Ddl::DropIndexCascade(indexes) => change.drop_indexes(&indexes, true)?,
         Ddl::Truncate { tables, restart_identity, refreshes } => {
-            for table in tables {
-                change.truncate(cx, ctx, &table, restart_identity).await?;
+            for table in &tables {
+                // A hypertable that is emptied needs no chunks.
+                if change
+                    .catalog
+                    .hypertable_of(table)
+                    .is_some_and(|it| tables.iter().any(|named| named.id == it.id))
+                {
+                    change.remove_table(&change.newest(table.id.0)?)?;
+                    continue;
+                }
+                change.truncate(cx, ctx, table, restart_identity).await?;
                 if let Some(populated) = refreshes {
                     change.record_refresh(table.id.0, populated)?;
                 }
@@ -180,7 +190,7 @@ impl Change {
             table.forget_declarations();
         }
         // PostgreSQL refuses these, so a dump with them would not load. Our own options apply to the partitions.
-        if table.is_partitioned() {
+        if table.is_partitioned() && !table.is_hypertable() {
             table.declared.options.0.retain(|it| it.starts_with("history=") || it.starts_with("layout="));
             table.declared.is_unlogged = false;
         }

@@ -102,7 +102,11 @@ impl Change {
                     .iter()
                     .filter_map(|it| self.catalog.extensions.get(it))
                     .flat_map(|it| self.catalog.members_of(it));
-                self.drop_ids(at, members.collect(), cascade).await?;
+                let mut members = Vec::from_iter(members);
+                if cascade && names.iter().any(|it| it == orrery_types::catalog::hypertable::EXTENSION) {
+                    members.extend(self.catalog.hypertables().map(|it| it.id.0));
+                }
+                self.drop_ids(at, members, cascade).await?;
                 self.remove_extensions(names)
             }
         }

@@ -115,7 +115,7 @@ impl Change {
         }
     }
 
-    fn remove_table(&mut self, table: &Arc<Table>) -> Result<()> {
+    pub(super) fn remove_table(&mut self, table: &Arc<Table>) -> Result<()> {
         let key = table.id.0.to_be_bytes();
         if self.catalog.materialized.remove(&table.id.0).is_some() {
             self.txn.delete(VIEWS, &key)?;

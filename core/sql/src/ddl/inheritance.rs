@@ -15,8 +15,9 @@ use crate::bind::{Alter, ITSELF, check_bound, index_name, index_words, same_type
 use attach::{check_columns, mark_checks};
 use orrery_base::kv::TableLock;
 use orrery_base::{Error, Result, SqlState, TreeId};
-use orrery_parse::ast::{AlterAction, Constraint, ConstraintKind, Name, PartitionBound};
+use orrery_parse::ast::{AlterAction, Constraint, ConstraintKind, Name, PartitionBound, StorageChange};
 use orrery_plan::Rule;
+use orrery_types::catalog::hypertable::is_own_option;
 use orrery_types::catalog::{Bound, Column, ForeignKey, Index, Inheritance, Table};
 use orrery_types::names;
 use std::sync::Arc;
@@ -174,6 +175,10 @@ impl Change {
             // It came to the table from another parent before.
             AlterAction::RenameColumn { from, .. } if child.column(&from.text).is_none() => None,
             AlterAction::EnableTriggers(_) if is_partition => Some(action.clone()),
+            AlterAction::Storage(None, StorageChange::Options(changes)) if before.is_hypertable() => {
+                let changes = Vec::from_iter(changes.iter().filter(|it| !is_own_option(&it.0)).cloned());
+                (!changes.is_empty()).then_some(AlterAction::Storage(None, StorageChange::Options(changes)))
+            }
             AlterAction::SetType { .. }
             | AlterAction::SetDefault { .. }
             | AlterAction::SetNotNull { .. }
@@ -580,7 +585,7 @@ impl Change {
     }
 
     /// Gives a partition the keys, indexes and foreign keys of its table that it lacks (INH1).
-    async fn complete_keys(&mut self, at: At<'_>, parent: &Arc<Table>, id: u32) -> Result<()> {
+    pub(super) async fn complete_keys(&mut self, at: At<'_>, parent: &Arc<Table>, id: u32) -> Result<()> {
         let lost = || Error::internal("a partition without a column of its table");
         let table = self.newest(id)?;
         if parent.primary_key_name.is_some() {

@@ -32,7 +32,7 @@ pub(super) enum Fill {
 }
 
 /// The newest rows of a table, run by run. The caller holds a lock that keeps writers out.
-struct Rows {
+pub(super) struct Rows {
     scan: Box<dyn Scan>,
     layout: orrery_types::codec::RowLayout,
     old: OldRows,
@@ -42,7 +42,7 @@ struct Rows {
 type Keyed = (Vec<Vec<u8>>, Vec<Vec<Datum>>);
 
 impl Rows {
-    async fn open(cx: &Cx, context: &ExecContext, table: &Table) -> Result<Rows> {
+    pub(super) async fn open(cx: &Cx, context: &ExecContext, table: &Table) -> Result<Rows> {
         if context.txn.isolation() != Isolation::ReadCommitted {
             refuse_newer_rows(cx, context, table).await?;
         }
@@ -50,7 +50,7 @@ impl Rows {
         Ok(Rows { scan, layout: encode::layout(table), old: OldRows::of(table), more: true })
     }
 
-    async fn next(&mut self, cx: &Cx) -> Result<Option<Keyed>> {
+    pub(super) async fn next(&mut self, cx: &Cx) -> Result<Option<Keyed>> {
         while self.more {
             let mut run = CopiedRows::default();
             self.more = self.scan.next_batch(cx, &mut run).await?;

@@ -276,7 +276,7 @@ pub fn index_texts(catalog: &Catalog, table: &Table, style: Style) -> Vec<(i64, 
         let unique = if unique { "UNIQUE " } else { "" };
         let qualified = if style == Style::Pretty { visible_name } else { full_name };
         let (name, on) = (quoted(names::last(name)), qualified(catalog, &table.name));
-        let only = if table.is_partitioned() { "ONLY " } else { "" };
+        let only = if table.is_partitioned() && !table.is_hypertable() { "ONLY " } else { "" };
         format!("CREATE {unique}INDEX {name} ON {only}{on} {definition}")
     };
     let mut all = Vec::new();

@@ -7,7 +7,7 @@ use orrery_types::datum::Datum;
 const IN_NAME_ONLY: &str = "accepted for compatibility with PostgreSQL; it brings nothing";
 
 /// Names, PostgreSQL 15's versions, and what each brings here. Many only watch a server.
-pub const AVAILABLE: [(&str, &str, &str); 20] = [
+pub const AVAILABLE: [(&str, &str, &str); 21] = [
     ("adminpack", "2.1", IN_NAME_ONLY),
     ("amcheck", "1.3", IN_NAME_ONLY),
     ("btree_gin", "1.3", "scalar keys in GIN indexes"),
@@ -25,13 +25,14 @@ pub const AVAILABLE: [(&str, &str, &str); 20] = [
     ("pgcrypto", "1.3", "cryptographic functions"),
     ("pgrowlocks", "1.2", IN_NAME_ONLY),
     ("pgstattuple", "1.5", IN_NAME_ONLY),
+    ("timescaledb", "2.20.0", "hypertables, time buckets and retention policies under TimescaleDB's names"),
     ("unaccent", "1.1", "a function and a text search dictionary that remove accents"),
     ("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
     ("vector", "0.8.1", "pgvector's types, distances and nearest-neighbor indexes"),
 ];
 
 /// Their types and functions exist only once the catalog has recorded them.
-pub const ALWAYS_RECORDED: [&str; 5] = ["citext", "hstore", "pg_trgm", "unaccent", "vector"];
+pub const ALWAYS_RECORDED: [&str; 6] = ["citext", "hstore", "pg_trgm", "timescaledb", "unaccent", "vector"];
 
 pub(super) const VIEWS: &[CatalogView] = &[
     CatalogView {

@@ -33,6 +33,7 @@ mod system_views;
 mod tenants;
 pub mod text_search;
 mod texts;
+mod time_series;
 pub mod triggers;
 mod tuning;
 mod types;
@@ -58,6 +59,7 @@ use std::sync::Arc;
 pub use support_functions::{operator_identity, operator_name};
 pub use system_views::{SEQUENCE_POSITIONS, SYSTEM_VIEW_SCHEMA, system_view, system_views};
 pub use texts::{Written, is_written, written_functions, written_relation};
+pub use time_series::shows_chunks;
 pub use types::{
     VOID_OID, column_modifier, declared_oid, format_type, modifier as type_modifier, pseudo_type,
     type_length, type_of_oid, type_oid,
@@ -96,6 +98,7 @@ fn all() -> impl Iterator<Item = &'static CatalogView> {
         text_search::VIEWS,
         statistics::VIEWS,
         support_functions::VIEWS,
+        time_series::VIEWS,
     ];
     all.into_iter().flatten()
 }

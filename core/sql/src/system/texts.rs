@@ -1,5 +1,6 @@
 //! The relations and functions of the system schemas that are written in SQL: the `.sql` files of this folder.
 
+use orrery_types::catalog::hypertable::EXTENSION;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
@@ -7,7 +8,8 @@ const TEXT: &str = concat!(
     include_str!("catalog.sql"),
     include_str!("monitoring.sql"),
     include_str!("text_search.sql"),
-    include_str!("extensions.sql")
+    include_str!("extensions.sql"),
+    include_str!("time_series.sql")
 );
 
 /// The least of the ids that they have. Nothing else gets so far.
@@ -56,7 +58,9 @@ fn all() -> impl Iterator<Item = Written> {
     std::iter::from_fn(move || {
         let rest = &TEXT[begin..];
         let start = begin + rest.find("\nCREATE ")? + 1;
-        let end = start + TEXT[start..].find(";\n")?;
+        // A body in dollar quotes may have semicolons at the ends of its lines.
+        let mut ends = TEXT[start..].match_indices(";\n").map(|it| start + it.0);
+        let end = ends.find(|end| TEXT[start..*end].matches("$$").count().is_multiple_of(2))?;
         begin = end;
         Some(Written { id: FIRST + start as u32, statement: &TEXT[start..end] })
     })
@@ -67,9 +71,12 @@ pub fn written_relation(schema: &str, name: &str) -> Option<Written> {
     found("VIEW", schema, name).iter().chain(found("TABLE", schema, name)).next().copied()
 }
 
-/// The functions of this name.
+/// The functions, or the procedures, of this name.
 pub fn written_functions(schema: &str, name: &str) -> &'static [Written] {
-    found("FUNCTION", schema, name)
+    match found("FUNCTION", schema, name) {
+        [] if schema == EXTENSION => found("PROCEDURE", schema, name),
+        functions => functions,
+    }
 }
 
 #[cfg(test)]

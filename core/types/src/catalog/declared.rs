@@ -27,7 +27,9 @@ impl StorageOptions {
     /// The clause with a blank before it, or nothing.
     pub fn clause(&self) -> String {
         let shown = |option: &String| match option.split_once('=') {
-            Some((name, value)) if quoted(value) != value => format!("{name}='{value}'"),
+            Some((name, value)) if quoted(value) != value => {
+                format!("{name}='{}'", value.replace('\'', "''"))
+            }
             _ => option.clone(),
         };
         let all: Vec<String> = self.0.iter().map(shown).collect();

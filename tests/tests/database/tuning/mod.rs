@@ -9,6 +9,7 @@ mod host;
 mod indexes;
 mod log;
 mod plans;
+mod retention;
 mod schema_advice;
 
 use orrerydb::disk::{DiskError, DiskErrorKind, DiskOp, DiskResult, FileId};

@@ -37,6 +37,12 @@ const DEPTH_MAX: usize = 1000;
 /// The result of a call, and whether it may have written.
 type Outcome = (Result<CallResult>, bool);
 
+/// What the executor suspends for.
+enum Request {
+    Call(CallRequest),
+    Chunk(orrery_exec::ChunkRequest),
+}
+
 /// What [`Running::restart`] goes back to (CAL2).
 pub(crate) struct RestartPoint {
     writes: Savepoint,
@@ -61,14 +67,20 @@ impl Running<'_> {
             let step = std::future::poll_fn(|waker| match Pin::new(&mut work).poll(waker) {
                 Poll::Ready(result) => Poll::Ready(Ok(result)),
                 Poll::Pending => {
-                    channel.take_request().map_or(Poll::Pending, |request| Poll::Ready(Err(request)))
+                    let request = channel.take_request().map(Request::Call);
+                    let request = request.or_else(|| channel.take_chunk_request().map(Request::Chunk));
+                    request.map_or(Poll::Pending, |request| Poll::Ready(Err(request)))
                 }
             });
             let (result, may_have_written) = match step.await {
-                Err(request) if request.callee.routine.function.language == Language::Host => {
+                Err(Request::Chunk(request)) => {
+                    channel.answer_chunk(Box::pin(self.serve_chunk(context, request)).await);
+                    continue;
+                }
+                Err(Request::Call(request)) if request.callee.routine.function.language == Language::Host => {
                     (self.call_host(context, request), false)
                 }
-                Err(request) => self.call(request, context.statement_start).await,
+                Err(Request::Call(request)) => self.call(request, context.statement_start).await,
                 Ok(result) => {
                     channel.set_served(false);
                     // The executor drops the error of a subquery whose result nobody reads, but half of a call must not stay.

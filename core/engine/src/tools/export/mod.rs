@@ -66,6 +66,7 @@ async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
     let catalog = Catalog { viewer, ..(*catalog).clone() };
     catalog.require_superuser("export a database")?;
     let mut catalog = catalog.without_server();
+    catalog.fold_hypertables();
     let mut positions = BTreeMap::new();
     for sequence in catalog.sequences.values().filter(|it| it.name.is_some()) {
         positions.insert(sequence.id, sequences::position_of(&session.db, cx, &scope.txn, sequence).await?);

@@ -10,6 +10,7 @@ use orrery_sql::system::{
 };
 use orrery_sql::system::{exclusion_text, unbuilt_gin};
 use orrery_types::catalog::declared::collate_clause;
+use orrery_types::catalog::hypertable::HYPERTABLE;
 use orrery_types::catalog::{Action, Catalog, Check, Column, ForeignKey, Index, Table, timing_words};
 
 impl Script<'_> {
@@ -283,9 +284,11 @@ fn rows(catalog: &Catalog, table: &Table) -> TableRows {
     let shown = path(catalog, &table.name);
     let column_count = given.len();
     let given = given.join(", ");
+    // The rows of a hypertable are in its chunks.
+    let only = if table.declared.options.get(HYPERTABLE).is_some() { "" } else { "ONLY " };
     let (target, query) = match column_count {
-        0 => (shown.clone(), format!("SELECT count(*) FROM ONLY {shown}")),
-        _ => (format!("{shown} ({given})"), format!("SELECT {given} FROM ONLY {shown}")),
+        0 => (shown.clone(), format!("SELECT count(*) FROM {only}{shown}")),
+        _ => (format!("{shown} ({given})"), format!("SELECT {given} FROM {only}{shown}")),
     };
     TableRows { table: catalog.shown_name(&table.name), target, column_count, query }
 }

@@ -77,7 +77,7 @@ impl<'a> RowWriter<'a> {
         target: &Target<'_>,
         batch: &Batch,
     ) -> Result<Option<Vec<Vec<Datum>>>> {
-        let Some(triggers) = self.row_triggers(target.table, Timing::Before, Operation::Insert) else {
+        let Some(triggers) = self.row_triggers(target.governed_by, Timing::Before, Operation::Insert) else {
             return Ok(None);
         };
         let mut kept = Vec::with_capacity(batch.row_count);
@@ -99,7 +99,7 @@ impl<'a> RowWriter<'a> {
         mut new_rows: Option<&mut Vec<Vec<Datum>>>,
     ) -> Result<Option<BooleanArray>> {
         let operation = if new_rows.is_some() { Operation::Update } else { Operation::Delete };
-        let Some(triggers) = self.row_triggers(target.table, Timing::Before, operation) else {
+        let Some(triggers) = self.row_triggers(target.governed_by, Timing::Before, operation) else {
             return Ok(None);
         };
         let mut stays = Vec::with_capacity(found.rows.len());

@@ -45,6 +45,7 @@ pub(super) fn statement(statement: &Statement, choice: ExecutorChoice) -> Option
     let checks_estimates = choice == ExecutorChoice::Auto && !is_point;
     if choice == ExecutorChoice::Batch
         || statement.members().is_some()
+        || statement.target().is_some_and(|it| it.is_hypertable())
         || !super::triggers::are_supported(statement)
         || checks_estimates && plan.root.cost_estimate > COST_MAX
     {

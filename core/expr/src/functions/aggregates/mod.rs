@@ -4,6 +4,7 @@
 //! row, in the order of the rows ([`floats`]).
 
 mod bits;
+pub(super) mod bookends;
 mod extremes;
 mod floats;
 mod gathered;

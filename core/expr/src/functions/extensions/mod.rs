@@ -3,6 +3,7 @@
 
 pub mod citext;
 pub mod hstore;
+pub mod time_series;
 mod trigrams;
 pub mod vectors;
 

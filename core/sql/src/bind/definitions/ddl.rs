@@ -286,6 +286,7 @@ impl DdlBinder<'_, '_> {
             }
         }
         let mut alter = alter.clone();
+        alter.only &= !table.is_hypertable();
         if let [ast::AlterAction::SetSchema(schema)] = alter.actions.as_mut_slice() {
             schema.text = self.names.name_in(schema, &stored)?;
         }

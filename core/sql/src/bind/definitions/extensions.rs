@@ -84,6 +84,9 @@ impl DdlBinder<'_, '_> {
             .filter_map(|it| self.catalog.extensions.get(it))
             .flat_map(|it| self.catalog.members_of(it));
         members.try_for_each(|id| self.catalog.require_owner(id))?;
+        if recorded.iter().any(|it| it == orrery_types::catalog::hypertable::EXTENSION) {
+            self.catalog.hypertables().try_for_each(|it| self.catalog.require_owner(it.id.0))?;
+        }
         match names.first() {
             Some(name) if recorded.is_empty() => Ok(Ddl::Nothing(format!("{}, skipping", missing(name)))),
             _ => Ok(Ddl::Extension(ExtensionChange::Drop { names: recorded, cascade })),

@@ -40,7 +40,7 @@ impl DdlBinder<'_, '_> {
             return Ok(Ddl::CreateIndex(all));
         }
         self.check_partitioned_index(&table, &all[0].1)?;
-        if *only {
+        if *only && !table.is_hypertable() {
             return Ok(Ddl::CreateIndex(all));
         }
         for part in self.catalog.descendants(&table) {

@@ -109,9 +109,10 @@ impl Binder<'_> {
         &mut self,
         call: &FunctionCall,
         all: &[Arc<Function>],
-        args: Vec<Located>,
+        mut args: Vec<Located>,
         at: u32,
     ) -> Result<Option<Call>> {
+        self.tag_with_types(call, all, &mut args)?;
         let given: Vec<SqlType> = args.iter().map(|it| it.0.ty()).collect();
         let Some(found) = &self.overload(call, all, &given, at)? else { return Ok(None) };
         let standing = standing(self.catalog, found, &args, at)?;

@@ -619,6 +619,9 @@ impl ExprBinder<'_, '_> {
         if let Some(call) = self.collation_call(function, at)? {
             return Ok(call);
         }
+        if let Some(call) = self.time_series_call(function, at)? {
+            return Ok(call);
+        }
         match self.users_call(function, at)? {
             Some(call) => Ok(call),
             None => self.built_in_call(function, at),

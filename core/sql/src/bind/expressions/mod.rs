@@ -27,4 +27,5 @@ pub(crate) mod sizes;
 pub(crate) mod subquery;
 pub(crate) mod text_backed;
 mod text_search;
+pub(crate) mod time_series;
 pub(crate) mod window;

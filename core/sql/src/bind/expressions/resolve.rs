@@ -440,6 +440,11 @@ impl Binder<'_> {
         args: Vec<(Expr, u32)>,
         at: u32,
     ) -> Result<(&'static Aggregate, Vec<Expr>, SqlType)> {
+        if let Some(function) = super::time_series::aggregate(name) {
+            let args = self.bookend_arguments(args)?;
+            let ty = result_type(function.result, &args);
+            return Ok((function, args, ty));
+        }
         let (name, args) = self.as_json(name, args)?;
         let types: Vec<SqlType> = args.iter().map(|(expr, _)| expr.ty().base()).collect();
         let of_arrays = functions::aggregates(name).iter().find(|it| it.args == [SqlType::ANY_ARRAY]);

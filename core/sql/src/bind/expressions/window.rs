@@ -25,6 +25,13 @@ pub(crate) struct Bound {
     pub(crate) calls: Vec<(ColumnId, WindowCall)>,
 }
 
+impl Bound {
+    pub(crate) fn exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
+        let calls = self.calls.iter_mut().flat_map(|it| it.1.exprs_mut());
+        self.partition.iter_mut().chain(self.order.iter_mut().map(|it| &mut it.0)).chain(calls)
+    }
+}
+
 /// Puts windows in the order in which PostgreSQL computes them, so that rows come as they do there where no ORDER BY says how: those
 /// that begin alike after one another, the longer one first. What is sorted by last in the statement comes first; `known` is what
 /// it groups by.
@@ -121,6 +128,18 @@ impl ExprBinder<'_, '_> {
                 format!("OVER specified, but {name} is not a window function nor an aggregate function");
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
+        self.known_window_call(function, users, over, at)
+    }
+
+    /// The same, of a name that is known to be a window function's or an aggregate's.
+    pub(super) fn known_window_call(
+        &mut self,
+        function: &FunctionCall,
+        users: Option<&Arc<Function>>,
+        over: &Over,
+        at: u32,
+    ) -> Result<Expr> {
+        let own = window_function(&function.name.text).filter(|_| users.is_none());
         self.binder.level.window_allowed(at)?;
         let spec = self.binder.level.resolve_window(over)?;
         self.binder.level.in_window = true;
@@ -527,9 +546,7 @@ impl Binder<'_> {
         crate::bind::limits::Limits::check_window_count(windows.len())?;
         for window in &mut windows {
             if let Some(grouping) = &mut grouping {
-                let calls = window.calls.iter_mut().flat_map(|it| it.1.exprs_mut());
-                let own = window.partition.iter_mut().chain(window.order.iter_mut().map(|it| &mut it.0));
-                for expr in own.chain(calls) {
+                for expr in window.exprs_mut() {
                     *expr = grouping.rewrite(self, std::mem::replace(expr, Expr::bool(true)))?;
                 }
             }

@@ -3,6 +3,7 @@
 pub(crate) mod declared;
 pub(crate) mod from;
 pub(crate) mod from_functions;
+mod gapfill;
 pub(crate) mod group;
 pub(crate) mod locking;
 mod qualifier;

@@ -121,10 +121,12 @@ impl Binder<'_> {
                 SortBy::Expr(expr, _) => Some(expr),
                 SortBy::Output(_) => None,
             });
-            for expr in sorted {
-                *expr = grouping.rewrite(self, std::mem::replace(expr, Expr::bool(true)))?;
+            let mut shown = Vec::from_iter(sorted);
+            for expr in &mut shown {
+                **expr = grouping.rewrite(self, std::mem::replace(expr, Expr::bool(true)))?;
             }
-            root = self.grouped(root, grouping, having)?;
+            shown.extend(outputs.iter_mut().map(|it| &mut it.expr));
+            root = self.grouped(root, grouping, having, shown)?;
         } else {
             root = self.place_windows(root, None)?.0;
         }
@@ -143,28 +145,40 @@ impl Binder<'_> {
         Ok(Logical::Filter { input: Box::new(root), predicates })
     }
 
-    /// The groups, HAVING, and the windows over them.
+    /// The groups, HAVING, and the windows over them. `shown` is what the output and the sort keys make of them.
     fn grouped(
         &mut self,
         mut root: Logical,
         mut grouping: Grouping,
         having: Option<Expr>,
+        shown: Vec<&mut Expr>,
     ) -> Result<Logical> {
+        let mut gapfill = self.gapfill(&root, &grouping)?;
         root = self.expand_grouped_series(root, &grouping)?;
         let mut predicates = Vec::new();
         if let Some(having) = having {
             grouping.rewrite(self, having)?.into_conjuncts(&mut predicates);
         }
-        let (input, windows) = self.place_windows(root, Some(&mut grouping))?;
+        let (input, mut windows) = self.place_windows(root, Some(&mut grouping))?;
         self.group_series(&mut grouping)?;
-        let aggregates = std::mem::take(&mut self.level.aggregates);
+        let mut aggregates = std::mem::take(&mut self.level.aggregates);
         let mut directs = std::mem::take(&mut self.level.directs);
         for (_, arg) in &mut directs {
             *arg = grouping.rewrite(self, std::mem::replace(arg, Expr::bool(true)))?;
         }
+        if let Some(gapfill) = &mut gapfill {
+            gapfill.rename(self, &mut grouping, &mut aggregates, &mut predicates);
+        }
         let mut root = grouping.aggregate(self, input, aggregates, directs)?;
         if !predicates.is_empty() {
             root = Logical::Filter { input: Box::new(root), predicates };
+        }
+        if let Some(mut gapfill) = gapfill {
+            let calls = Vec::from_iter(windows.iter().flat_map(|it| &it.calls).map(|it| it.0));
+            for expr in windows.iter_mut().flat_map(|it| it.exprs_mut()).chain(shown) {
+                gapfill.replace_fillers(self, expr, &calls)?;
+            }
+            root = gapfill.plan(self, root)?;
         }
         Ok(self.stack_windows(root, windows))
     }

@@ -24,7 +24,7 @@ impl Binder<'_> {
         let repeats =
             |arg: &Expr| arg.effect_count() > 0 || arg.is_volatile() && (function.strict || function.is_set);
         let is_recursive = self.calls.iter().any(|frame| frame.function == function.id);
-        !crate::system::is_written(function.id)
+        (!crate::system::is_written(function.id) || function.language == Language::Plpgsql)
             && (is_recursive
                 || self.shared.inlines_nothing
                 || call.args.iter().any(repeats)

@@ -17,6 +17,7 @@ impl Binder<'_> {
     /// The procedure that a CALL means. Errors: 42883, 42809.
     pub(super) fn procedure(&mut self, call: &FunctionCall) -> Result<Call> {
         *self.level = Level::forbidding("CALL arguments");
+        self.refuse_unbuilt_time_series(call, call.name.at)?;
         let (all, args) =
             (self.names().functions_of_call(call), self.in_scope(&Rc::default()).located(&call.args)?);
         let types: Vec<SqlType> = args.iter().map(|it| it.0.ty().base()).collect();

@@ -62,7 +62,7 @@ impl DmlBinder<'_, '_> {
         let filter = filter.as_ref().map(|it| self.copied_rows(&table, &scope, it)).transpose()?;
         let format = copy_format(options, false)?;
         let forced = forced(&table, &targets, options)?;
-        let members = match table.is_partitioned() {
+        let members = match table.is_partitioned() && !table.is_hypertable() {
             true => Some(self.members(&table, &crate::bind::writes::partitioned::Change::default())?),
             false => None,
         };
@@ -139,7 +139,13 @@ impl DmlBinder<'_, '_> {
             () if self.catalog.view(&stored).is_some() => "view",
             () if is_materialized(self.catalog, &stored) => "materialized view",
             () if self.catalog.sequence(&stored).is_some() => "sequence",
-            () if self.catalog.table(&stored).is_some_and(|it| it.is_partitioned()) => "partitioned table",
+            () if self
+                .catalog
+                .table(&stored)
+                .is_some_and(|it| it.is_partitioned() && !it.is_hypertable()) =>
+            {
+                "partitioned table"
+            }
             () => "",
         };
         if !what.is_empty() {
@@ -158,7 +164,7 @@ impl DmlBinder<'_, '_> {
         for ordinal in copied_columns(&table, columns)? {
             select.items.push(item(&table.columns[ordinal].name));
         }
-        select.from.push(TableExpr::Table { name: name.clone(), alias: None, only: true });
+        select.from.push(TableExpr::Table { name: name.clone(), alias: None, only: !table.is_hypertable() });
         Ok(ast::Statement::Query(ast::Query {
             with: Vec::new(),
             body: SetExpr::Select(Box::new(select)),

@@ -282,8 +282,9 @@ impl DmlBinder<'_, '_> {
         leaves: bool,
     ) -> Result<Option<Arc<Relations>>> {
         let mut all: Option<Relations> = None;
-        for member in &members.tables {
-            let Some(own) = self.relations(member.table(), leaves)? else { continue };
+        // MERGE inserts into chunks under the foreign keys of their hypertable.
+        for table in members.all_tables().filter(|it| !it.is_partitioned() || it.is_hypertable()) {
+            let Some(own) = self.relations(table, leaves)? else { continue };
             let all = all.get_or_insert_with(Relations::default);
             for (id, related) in &own.tables {
                 match all.tables.get(id) {

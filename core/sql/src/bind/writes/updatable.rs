@@ -105,10 +105,10 @@ impl DmlBinder<'_, '_> {
         let Some(view) = self.catalog.view(&self.binder.names().stored(&name.text)).cloned() else {
             let table = self.binder.names().table(name)?;
             refuse_change(self.catalog, &table, name)?;
-            // Only a partitioned table's new rows go elsewhere than into it.
+            // Only a partitioned table's new rows go elsewhere than into it. A hypertable's are routed without a plan for each chunk.
             let is_several = !only
                 && if verb == Verb::Insert {
-                    table.is_partitioned()
+                    table.is_partitioned() && !table.is_hypertable()
                 } else {
                     self.catalog.has_children(&table)
                 };

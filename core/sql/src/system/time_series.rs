@@ -1,0 +1,115 @@
+//! The hypertables and their chunks, as `time_series.sql` reads them. All other relations of the catalog show a hypertable as an ordinary table.
+
+use super::{CatalogView, INT4, NAME, OID, TEXT, full_name, oid, oids, text};
+use orrery_types::catalog::hypertable::{CREATED, finite_times, is_integer, is_own_option};
+use orrery_types::catalog::{Catalog, Table};
+use orrery_types::datum::Datum;
+use orrery_types::{SqlType, civil, names};
+
+const TIME: SqlType = SqlType::Timestamptz;
+
+pub(super) const VIEWS: &[CatalogView] = &[
+    CatalogView {
+        schema: "pg_catalog",
+        name: "hypertables",
+        columns: &[
+            ("relid", OID),
+            ("id", INT4),
+            ("schema_name", NAME),
+            ("table_name", NAME),
+            ("full_name", TEXT),
+            ("owner", NAME),
+            ("time_column", NAME),
+            ("time_type", TEXT),
+            ("is_integer", SqlType::Bool),
+            ("options", SqlType::Jsonb),
+        ],
+        rows: hypertables,
+    },
+    CatalogView {
+        schema: "pg_catalog",
+        name: "hypertable_chunks",
+        columns: &[
+            ("relid", OID),
+            ("hypertable", OID),
+            ("chunk_name", NAME),
+            ("full_name", TEXT),
+            // The range in microseconds since 1970, or as integers; then the same as timestamps.
+            ("low", SqlType::Int8),
+            ("high", SqlType::Int8),
+            ("range_start", TIME),
+            ("range_end", TIME),
+            ("created", TIME),
+        ],
+        rows: chunks,
+    },
+];
+
+/// Whether a relation lists chunks.
+pub fn shows_chunks(view: &CatalogView) -> bool {
+    VIEWS.iter().any(|it| it.name == view.name)
+}
+
+fn hypertables(catalog: &Catalog) -> Vec<Vec<Datum>> {
+    let row = |table: &Table| {
+        let time = &table.columns[table.time_column().ok()?];
+        Some(vec![
+            oid(oids::of(table.id.0)),
+            Datum::Int4(table.id.0 as i32),
+            text(catalog.schema_name(&table.name)),
+            text(names::last(&table.name)),
+            text(full_name(catalog, &table.name)),
+            text(catalog.access.name_of(catalog.access.of(table.id.0).owner)),
+            text(&time.name),
+            text(time.ty.name()),
+            Datum::Bool(is_integer(time.ty)),
+            options(table)?,
+        ])
+    };
+    catalog.hypertables().filter_map(|it| row(it)).collect()
+}
+
+/// The extension's options without their namespace, as an object.
+fn options(table: &Table) -> Option<Datum> {
+    let own = table.declared.options.0.iter().filter(|it| is_own_option(it));
+    let member = |(name, value): (&str, &str)| {
+        let escaped = value.chars().map(|it| match it {
+            '"' | '\\' | '\0'..' ' => format!("\\u{:04x}", it as u32),
+            _ => it.to_string(),
+        });
+        format!("\"{name}\": \"{}\"", String::from_iter(escaped))
+    };
+    let members = Vec::from_iter(own.filter_map(|it| it.split_once('.')?.1.split_once('=')).map(member));
+    orrery_types::text::parse(&format!("{{{}}}", members.join(", ")), SqlType::Jsonb).ok()
+}
+
+fn chunks(catalog: &Catalog) -> Vec<Vec<Datum>> {
+    let mut rows = Vec::new();
+    for parent in catalog.hypertables() {
+        let Ok(ty) = parent.time_column().map(|it| parent.columns[it].ty) else { continue };
+        let unit = if ty == SqlType::Date { civil::DAY } else { 1 };
+        for chunk in catalog.chunks(parent.id.0).0.iter() {
+            let range = chunk.time_range();
+            let [low, high] = [range.start, range.end]
+                .map(|it| it.saturating_mul(unit.into()).clamp(i64::MIN.into(), i64::MAX.into()) as i64);
+            let shown = |time: i64| match finite_times(TIME).is_some_and(|it| it.contains(&time)) {
+                _ if is_integer(ty) => Datum::Null,
+                true => Datum::Timestamptz(time),
+                false => Datum::Timestamptz(if time < 0 { i64::MIN } else { i64::MAX }),
+            };
+            let created = chunk.declared.options.get(CREATED).and_then(|it| it.parse().ok());
+            rows.push(vec![
+                oid(oids::of(chunk.id.0)),
+                oid(oids::of(parent.id.0)),
+                text(names::last(&chunk.name)),
+                text(full_name(catalog, &chunk.name)),
+                Datum::Int8(low),
+                Datum::Int8(high),
+                shown(low),
+                shown(high),
+                created.map_or(Datum::Null, Datum::Timestamptz),
+            ]);
+        }
+    }
+    rows
+}

@@ -1,0 +1,53 @@
+//! Retention policies of hypertables, as the background task runs them.
+
+use super::{Bench, DAY_MICROS, HOUR_MICROS};
+
+const AGES: &str = "select string_agg(n::text, ' ' order by n) from m";
+
+/// One row in each of the last five days; `n` is its age. The clock stands at midnight.
+fn with_five_days() -> Bench {
+    let mut bench = Bench::empty();
+    bench.run(
+        "create extension timescaledb; create role keeper; create table m (t timestamptz, n int); alter table m owner to keeper;
+         select create_hypertable('m', by_range('t', interval '1 day'));
+         insert into m select now() - n * interval '1 day', n from generate_series(0, 4) n",
+    );
+    bench
+}
+
+#[test]
+fn a_policy_drops_chunks_as_they_age_and_outlives_a_restart() {
+    let mut bench = with_five_days();
+    bench.run("select add_retention_policy('m', interval '50 hours')");
+    bench.wait(HOUR_MICROS);
+    assert_eq!(bench.value(AGES), "0 1 2 3");
+    // The oldest is past its age now, but the next run is a day after the first.
+    bench.wait(2 * HOUR_MICROS);
+    assert_eq!(bench.value(AGES), "0 1 2 3");
+    bench.wait(DAY_MICROS);
+    assert_eq!(bench.value(AGES), "0 1");
+    let mut bench = bench.reopened();
+    bench.wait(DAY_MICROS);
+    assert_eq!(bench.value(AGES), "0");
+    bench.run("select remove_retention_policy('m')");
+    bench.wait(9 * DAY_MICROS);
+    assert_eq!(bench.value(AGES), "0");
+}
+
+#[test]
+fn a_policy_waits_for_its_start_and_gives_way_to_a_reader() {
+    let mut bench = with_five_days();
+    bench.run(
+        "select add_retention_policy('m', interval '1 day', initial_start => now() + interval '2 hours')",
+    );
+    bench.wait(HOUR_MICROS);
+    assert_eq!(bench.value(AGES), "0 1 2 3 4");
+    let mut reader = bench.db.connect();
+    reader.run("begin; select count(*) from m").unwrap();
+    bench.wait(2 * HOUR_MICROS);
+    bench.wait(1_000_000);
+    assert_eq!(bench.value(AGES), "0 1 2 3 4");
+    reader.run("commit").unwrap();
+    bench.wait(HOUR_MICROS);
+    assert_eq!(bench.value(AGES), "0 1");
+}
