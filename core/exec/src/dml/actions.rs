@@ -51,7 +51,7 @@ impl RowWriter<'_> {
                 event @ Event::Refers { .. } if context.has_nested_writes() => {
                     Box::pin(event.check_late(cx, context, relations)).await?
                 }
-                Event::Refers { table, key, values } => {
+                Event::Refers { table, key, values, .. } => {
                     let child = &related(relations, table)?.table;
                     let parent = related(relations, child.foreign_keys[key].target)?;
                     must_refer(
@@ -142,6 +142,7 @@ impl RowWriter<'_> {
                     table: child.table.id.0,
                     key: place,
                     values: pick(&new_rows[0], &key.columns),
+                    chunk: None,
                 }]);
             }
         }

@@ -38,8 +38,8 @@ use std::sync::Arc;
 pub(crate) enum Event {
     /// An AFTER trigger fires.
     Trigger(Box<QueuedTrigger>),
-    /// A row has these values in a foreign key's columns: number `key` of the table's.
-    Refers { table: u32, key: usize, values: Vec<Datum> },
+    /// A row has these values in a foreign key's columns: number `key` of the table's. Of a hypertable, the row is in `chunk`.
+    Refers { table: u32, key: usize, values: Vec<Datum>, chunk: Option<Arc<Table>> },
     /// A referenced row had these values in the columns of referrer number `referrer`, and has others now, or is gone.
     Left { table: u32, referrer: usize, old: Vec<Datum>, new: Option<Vec<Datum>> },
     /// A row has these values in the columns of a deferrable UNIQUE constraint: that of index number `index`.
@@ -108,7 +108,8 @@ impl Event {
 
     /// Whether the table has the constraint, or is referred to by it.
     pub(super) fn is_of(&self, relations: &Relations, table: u32) -> bool {
-        self.constraint(relations).is_ok_and(|it| it.table == table || it.target == table)
+        matches!(self, Event::Refers { chunk: Some(chunk), .. } if chunk.id.0 == table)
+            || self.constraint(relations).is_ok_and(|it| it.table == table || it.target == table)
     }
 
     /// Looks at what the tables hold now, long after the change (FK4). Errors: 23503.
@@ -119,7 +120,7 @@ impl Event {
         relations: &Relations,
     ) -> Result<()> {
         match self {
-            Event::Refers { table, key, values } => {
+            Event::Refers { table, key, values, chunk } => {
                 let child = &related(relations, *table)?.table;
                 let foreign = &child.foreign_keys[*key];
                 let target = related(relations, foreign.target)?;
@@ -127,7 +128,8 @@ impl Event {
                 let outcome = must_refer(cx, context, child, foreign, target, values).await;
                 let is_violated =
                     outcome.as_ref().is_err_and(|error| error.code() == SqlState::FOREIGN_KEY_VIOLATION);
-                if is_violated && referring(cx, context, child, &foreign.columns, values).await?.is_empty() {
+                let holder = chunk.as_ref().unwrap_or(child);
+                if is_violated && referring(cx, context, holder, &foreign.columns, values).await?.is_empty() {
                     // The row that referred to nothing is gone, or refers to another by now.
                     return Ok(());
                 }
@@ -191,7 +193,7 @@ impl<'a> Referential<'a> {
     pub(super) fn inserted(&mut self, table: &Table, row: &[Datum]) -> Result<()> {
         for key in 0..self.related(table.id.0)?.table.foreign_keys.len() {
             let values = pick(row, &table.foreign_keys[key].columns);
-            self.queue.push_back(Event::Refers { table: table.id.0, key, values });
+            self.queue.push_back(Event::Refers { table: table.id.0, key, values, chunk: None });
         }
         self.repeats(table, None, row);
         Ok(())
@@ -222,7 +224,7 @@ impl<'a> Referential<'a> {
         for (key, foreign) in table.foreign_keys.iter().enumerate() {
             let (before, after) = (pick(old, &foreign.columns), pick(new, &foreign.columns));
             if !same(&before, &after) {
-                self.queue.push_back(Event::Refers { table: table.id.0, key, values: after });
+                self.queue.push_back(Event::Refers { table: table.id.0, key, values: after, chunk: None });
             }
         }
         self.repeats(table, Some(old), new);
@@ -274,6 +276,10 @@ pub(super) async fn must_be_free(
 ) -> Result<()> {
     let Referrer { table, key } = &parent.referrers[referrer];
     if action == Action::NoAction && find(cx, context, &parent.table, &key.target_columns, old, None).await? {
+        return Ok(());
+    }
+    let may_be_in_chunk = action == Action::NoAction && parent.table.is_hypertable();
+    if may_be_in_chunk && find_any(cx, context, &parent.table, &[], &key.target_columns, old).await? {
         return Ok(());
     }
     let child = &related(relations, *table)?.table;
@@ -406,6 +412,20 @@ async fn find_any(
     if !table.is_partitioned() {
         return find(cx, context, table, columns, values, lock).await;
     }
+    if table.is_hypertable() {
+        let ordinal = table.time_column()?;
+        let time = columns.iter().zip(values).find(|it| *it.0 == ordinal).and_then(|it| time_of(it.1));
+        let Some(time) = time else { return Ok(false) };
+        let chunk = match parts.iter().find(|it| it.time_range().contains(&time.into())) {
+            Some(known) => Some(known.clone()),
+            // It may be newer than the plan.
+            None => {
+                context.chunk(ChunkRequest { hypertable: table.clone(), time, is_for_writing: false }).await?
+            }
+        };
+        let Some(chunk) = chunk else { return Ok(false) };
+        return find(cx, context, &chunk, columns, values, lock).await;
+    }
     for part in parts {
         let own = part.columns_like(table, columns);
         let own = own.ok_or_else(|| Error::corrupt("a partition lacks a column of its table"))?;
@@ -413,17 +433,7 @@ async fn find_any(
             return Ok(true);
         }
     }
-    if !table.is_hypertable() {
-        return Ok(false);
-    }
-    // The row may be in a chunk that is newer than the plan.
-    let ordinal = table.time_column()?;
-    let time = columns.iter().zip(values).find(|it| *it.0 == ordinal).and_then(|it| time_of(it.1));
-    let Some(time) = time else { return Ok(false) };
-    match context.chunk(ChunkRequest { hypertable: table.clone(), time, is_for_writing: false }).await? {
-        Some(chunk) => find(cx, context, &chunk, columns, values, lock).await,
-        None => Ok(false),
-    }
+    Ok(false)
 }
 
 /// Errors: 23505 when more than one row has these values in the columns of an index. They are locked first, as a key, so of two

@@ -12,7 +12,7 @@ use orrery_types::datum::Datum;
 
 use super::change::{RowsToChange, put_changed_row};
 use super::check::Checks;
-use super::foreign::Referential;
+use super::foreign::{Event, Referential};
 use super::insert::put_new_row;
 use super::unique::Conflict;
 use super::{Target, columns_of};
@@ -108,6 +108,13 @@ impl<'a> RowWriter<'a> {
             RowEvent::Deleted(row) => referential.deleted(target.governed_by, row),
             RowEvent::Moved { old, new } => referential.moved(target.governed_by, old, new),
         }?;
+        if target.governed_by.id != target.table.id {
+            for event in referential.queue.range_mut(first..) {
+                if let Event::Refers { chunk, .. } = event {
+                    *chunk = Some(target.table.clone());
+                }
+            }
+        }
         if !self.has_triggers() {
             return Ok(());
         }

@@ -103,6 +103,7 @@ impl ForeignKeys {
                 table: self.table.id.0,
                 key: position,
                 values: values.collect::<Result<_, _>>()?,
+                chunk: None,
             };
             if deferred.is_deferred(&event.constraint(&self.relations)?) {
                 frame.scratch.deferred.push((self.relations.clone(), event));

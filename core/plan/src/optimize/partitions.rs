@@ -10,6 +10,7 @@ use crate::{Op, PlanNode, Pruning};
 use orrery_expr::Expr;
 use orrery_expr::functions::compare::Comparison;
 use orrery_types::SqlType;
+use orrery_types::catalog::hypertable::time_of;
 use orrery_types::catalog::{Bound, Edge};
 use orrery_types::datum::Datum;
 
@@ -82,6 +83,16 @@ impl Partition<'_> {
     /// Whether a key of these values is this partition's.
     fn is_own(&self, values: Vec<Expr>) -> Expr {
         let Expr::Call { function, args, ty, position } = self.call else { return Expr::bool(true) };
+        // The call reads the bounds of all partitions, so asking it for each would take quadratic time.
+        if let ([Expr::Literal { value, .. }], Bound::Range(low, high)) = (&values[..], self.bound) {
+            let number = |edge: &Edge| if let Edge::Value(it) = edge { time_of(it) } else { None };
+            let is_outside = |it| {
+                number(&low[0]).is_some_and(|low| it < low) || number(&high[0]).is_some_and(|high| it >= high)
+            };
+            if time_of(value).is_some_and(is_outside) {
+                return Expr::bool(false);
+            }
+        }
         let mut args = args[..2].to_vec();
         args.extend(values);
         let mut call = Expr::Call { function, args, ty: *ty, position: *position };

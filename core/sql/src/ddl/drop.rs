@@ -41,13 +41,22 @@ impl Change {
         }
         // A foreign key to a partitioned table also needs each of its partitions.
         let ids: Vec<TreeId> = tables.iter().map(|table| table.id).collect();
+        let mut shortened = BTreeSet::new();
         for table in tables.iter().filter(|it| it.inheritance.bound.is_some()) {
+            if let Some(hypertable) = self.catalog.hypertable_of(table) {
+                shortened.insert(hypertable.id);
+                continue;
+            }
             self.drop_referring_keys(table, &ids, &|_| true, &format!("table {}", table.name), cascade)?;
         }
         for node in &going.order {
             self.remove(at, node).await?;
         }
-        self.left_parents(&tables)
+        self.left_parents(&tables)?;
+        for hypertable in shortened {
+            Box::pin(self.check_referrers(at, hypertable)).await?;
+        }
+        Ok(())
     }
 
     /// Nothing depends on it any more.

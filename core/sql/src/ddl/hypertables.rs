@@ -117,6 +117,10 @@ impl Change {
     /// HYP1. Builds the indexes that a chunk lacks.
     async fn check_chunks(&mut self, at: At<'_>, id: u32) -> Result<()> {
         let parent = self.newest(id)?;
+        if !parent.columns[parent.time_column()?].not_null {
+            let message = "cannot drop not-null constraint from a time-partitioned column";
+            return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message));
+        }
         if parent.indexes.iter().any(|it| it.timing.0) {
             return Err(Error::unsupported("a deferrable unique constraint on a hypertable"));
         }
@@ -133,7 +137,7 @@ impl Change {
             }
             let chunk = self.newest(chunk.id.0)?;
             let is_same = |(a, b): (&Column, &Column)| {
-                (a.ty, a.hidden, &a.generated) == (b.ty, b.hidden, &b.generated)
+                (a.ty, a.hidden, a.not_null, &a.generated) == (b.ty, b.hidden, b.not_null, &b.generated)
                     && (a.hidden || a.name == b.name)
             };
             let counts = |it: &Table| {
@@ -146,6 +150,36 @@ impl Change {
             {
                 return Err(Error::unsupported("a change that makes a chunk differ from its hypertable")
                     .with_hint("Change the hypertable instead."));
+            }
+        }
+        Ok(())
+    }
+
+    /// After chunks were dropped. Errors: 23503 if a row elsewhere refers to one of theirs.
+    pub(super) async fn check_referrers(&self, at: At<'_>, id: TreeId) -> Result<()> {
+        let refers = |table: &Arc<Table>| table.foreign_keys.iter().any(|it| it.target == id.0);
+        let referrers = Vec::from_iter(self.catalog.tables.values().filter(|it| refers(it)));
+        let Some(hypertable) = self.catalog.table_by_id(id.0).filter(|_| !referrers.is_empty()) else {
+            return Ok(());
+        };
+        // For a hypertable the check would ask the engine, which still knows the dropped chunks.
+        let (mut catalog, mut partitioned) = (self.catalog.clone(), Table::clone(hypertable));
+        partitioned.declared.options.set(HYPERTABLE, None);
+        catalog.insert_table(partitioned);
+        for table in referrers {
+            for key in table.foreign_keys.iter().filter(|it| it.target == id.0) {
+                orrery_exec::check_foreign_key(at.cx, at.ctx, &catalog, table, key).await.map_err(
+                    |error| {
+                        if error.code() != SqlState::FOREIGN_KEY_VIOLATION {
+                            return error;
+                        }
+                        let name = names::last(&key.name);
+                        Error::new(
+                            error.code(),
+                            format!("dropping a chunk violates foreign key constraint \"{name}\""),
+                        )
+                    },
+                )?;
             }
         }
         Ok(())

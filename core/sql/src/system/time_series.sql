@@ -61,10 +61,10 @@ BEGIN
     END IF;
     -- Of two sessions that do the same, the second waits here and then finds the hypertable.
     IF _timescaledb_option(relation, 'hypertable') IS NULL THEN
-        EXECUTE format('ALTER TABLE %s SET WITHOUT CLUSTER', relation);
+        EXECUTE format('ALTER TABLE %s SET WITHOUT CLUSTER', relation::text);
     END IF;
     IF _timescaledb_option(relation, 'hypertable') IS NULL THEN
-        EXECUTE format('ALTER TABLE %s SET (timescaledb.hypertable%s)', relation,
+        EXECUTE format('ALTER TABLE %s SET (timescaledb.hypertable%s)', relation::text,
             _timescaledb_clause('partition_column', dimension ->> 'column') || _timescaledb_clause('chunk_interval', dimension ->> 'interval')
             || _timescaledb_clause('create_default_indexes', create_default_indexes::text) || _timescaledb_clause('migrate_data', migrate_data::text));
         RETURN true;
@@ -109,7 +109,7 @@ BEGIN
     IF created AND partitioning_column IS NOT NULL THEN
         PERFORM add_dimension(relation, by_hash(partitioning_column, number_partitions));
         IF create_default_indexes THEN
-            EXECUTE format('CREATE INDEX ON %s (%I, %I DESC)', relation, partitioning_column, time_column_name);
+            EXECUTE format('CREATE INDEX ON %s (%I, %I DESC)', relation::text, partitioning_column, time_column_name);
         END IF;
     END IF;
     RETURN QUERY SELECT h.id, h.schema_name, h.table_name, created FROM pg_catalog.hypertables h WHERE h.relid = relation::oid;
@@ -206,14 +206,15 @@ CREATE FUNCTION timescaledb.drop_chunks(relation regclass, older_than text[] DEF
     "verbose" boolean DEFAULT false, created_before text[] DEFAULT NULL, created_after text[] DEFAULT NULL)
     RETURNS SETOF text LANGUAGE plpgsql AS $$
 DECLARE
+    chosen oid[];
     doomed text[];
 BEGIN
     IF coalesce(older_than[2], newer_than[2], created_before[2], created_after[2]) IS NULL THEN
         RAISE EXCEPTION 'invalid time range for dropping chunks' USING ERRCODE = '22023',
             HINT = 'At least one of older_than/newer_than or created_before/created_after must be provided.';
     END IF;
-    doomed := ARRAY(SELECT c.full_name FROM show_chunks(relation, older_than, newer_than, created_before, created_after) AS s (chunk)
-        JOIN pg_catalog.hypertable_chunks c ON c.relid = s.chunk::oid ORDER BY c.low);
+    chosen := ARRAY(SELECT chunk::oid FROM show_chunks(relation, older_than, newer_than, created_before, created_after) AS s (chunk));
+    doomed := ARRAY(SELECT c.full_name FROM pg_catalog.hypertable_chunks c WHERE c.relid IN (SELECT unnest(chosen)) ORDER BY c.low);
     IF cardinality(doomed) > 0 THEN
         EXECUTE 'DROP TABLE IF EXISTS ' || array_to_string(doomed, ', ');
     END IF;
@@ -231,7 +232,7 @@ BEGIN
     ELSIF NOT (SELECT is_integer FROM pg_catalog.hypertables WHERE relid = relation::oid) THEN
         RETURN (SELECT count(*) FROM drop_chunks(relation, age::interval));
     END IF;
-    EXECUTE format('SELECT %s()', _timescaledb_option(relation, 'integer_now_func')::regproc) INTO present;
+    EXECUTE format('SELECT %s()', _timescaledb_option(relation, 'integer_now_func')::regproc::text) INTO present;
     RETURN (SELECT count(*) FROM drop_chunks(relation, present - age::bigint));
 END $$;
 

@@ -1,5 +1,5 @@
 //! `first(value, key)` and `last(value, key)`: the value of the row with the least or the greatest key. The value may be NULL. Rows without
-//! a key count only while there is no other, and of rows with equal keys the first to arrive wins.
+//! a key do not count, and of rows with equal keys the first to arrive wins.
 
 use crate::functions::kernel::Arg;
 use crate::functions::{Aggregate, GroupedAccumulator, ResultType, RunningGroups, RunningStep, Value};
@@ -56,9 +56,8 @@ impl Bookends {
     /// The value is read only if the key wins.
     fn offer(&mut self, group: usize, key: Datum, value: &dyn Fn() -> Result<Datum>) -> Result<()> {
         let wins = match (&self.best[group], &key, self.types[1]) {
-            (None, ..) => true,
             (_, Datum::Null, _) => false,
-            (Some([_, Datum::Null]), ..) => true,
+            (None, ..) => true,
             (Some([_, Datum::Text(best)]), Datum::Text(key), SqlType::TextBacked(own)) => {
                 own.key(key).cmp(&own.key(best)) == self.wanted
             }

@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 /// Functions of the extension that are not built.
 const UNBUILT: &str = "add_continuous_aggregate_policy add_job add_reorder_policy alter_job attach_tablespace \
-    chunk_compression_stats delete_job enable_chunk_skipping histogram hypertable_compression_stats merge_chunks move_chunk \
+    chunk_compression_stats delete_job enable_chunk_skipping histogram hypertable_compression_stats hypertable_index_size merge_chunks move_chunk \
     refresh_continuous_aggregate remove_continuous_aggregate_policy reorder_chunk split_chunk";
 
 /// The arguments of a call in the places of its parameters.
