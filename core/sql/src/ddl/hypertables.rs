@@ -391,6 +391,8 @@ impl Change {
                 }
             }
         }
+        // The same settings give the same dump, in whatever order they were made.
+        new.declared.options.0.sort();
         self.put_table(new)
     }
 }
