@@ -1,11 +1,10 @@
 //! Arrow streams into tables: which table and columns they mean, and the statements that make and fill them.
 
-use crate::arrow_in::{column_in, sql_type};
-use crate::arrow_json;
 use crate::connection::{Connection, quote_name};
 use crate::types::{self, Field};
 use arrow_array::RecordBatchReader;
 use arrow_schema::{ArrowError, DataType, Field as ArrowField, Schema};
+use orrery_arrow::{column_in, item_of, sql_type};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::columns::Batch;
@@ -79,7 +78,7 @@ impl Connection {
         let (mut indexes, mut names, mut types) = (Vec::new(), Vec::new(), Vec::new());
         for (index, field) in data_fields(&schema, columns) {
             let column = column_named(columns, field.name());
-            let is_list = arrow_json::item_of(field.data_type()).is_some();
+            let is_list = item_of(field.data_type()).is_some();
             indexes.push(index);
             names.push(quote_name(column.map_or(field.name(), |it| &it.name)));
             types.push(match (sql_type(field)?, column.map(|it| it.ty)) {
@@ -144,7 +143,7 @@ impl Connection {
         let is_word =
             |c: char| c.is_ascii_alphanumeric() || matches!(c, ' ' | '_' | '(' | ')' | ',' | '[' | ']');
         let is_type = || self.prepare(&format!("select null::{name}")).is_ok();
-        let is_vector = arrow_json::item_of(field.data_type()).is_some()
+        let is_vector = item_of(field.data_type()).is_some()
             && (name.starts_with("vector") || name.starts_with("halfvec"));
         ((field.data_type() == &DataType::Utf8 || is_vector) && name.chars().all(is_word) && is_type())
             .then_some(name)

@@ -238,7 +238,10 @@ impl Database {
     pub fn open_with_key(path: impl AsRef<Path>, options: &Options, key: Option<&Key>) -> Result<Database> {
         let path = path.as_ref();
         if path == Path::new(":memory:") {
-            return Database::start_in_memory(Arc::new(MemoryDriver::spilling()), options, key);
+            let database = Database::start_in_memory(Arc::new(MemoryDriver::spilling()), options, key);
+            #[cfg(unix)]
+            let database = database.map(Database::with_external_files);
+            return database;
         }
         match open_file(path, options, key.map(Key::encryption)) {
             #[cfg(unix)]
@@ -566,7 +569,7 @@ pub(crate) fn open_file(path: &Path, options: &Options, encryption: Option<Encry
     let files = Arc::new(FileSlot::new(files(path, options)?));
     let database = Database::start(files.clone(), options, false, encryption)?;
     database.0.files.get_or_init(|| files);
-    Ok(database)
+    Ok(database.with_external_files())
 }
 
 /// The driver over a file. Errors: as [`Database::open`], but for damage.

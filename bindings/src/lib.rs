@@ -24,10 +24,7 @@
 #![warn(missing_docs)]
 
 mod arrow;
-mod arrow_in;
-mod arrow_json;
 mod arrow_table;
-mod arrow_vectors;
 #[cfg(unix)]
 mod attached;
 #[cfg(unix)]
@@ -40,6 +37,8 @@ mod directory;
 pub mod disk;
 mod driver;
 mod encryption;
+#[cfg(unix)]
+mod files;
 mod frame;
 mod gpu;
 mod key_value;
@@ -112,6 +111,9 @@ pub use orrery_types::columns::Batch;
 pub use orrery_types::datum::Interval;
 pub use orrery_types::numeric::Numeric;
 
+#[cfg(unix)]
+#[doc(hidden)]
+pub use files::shared_files;
 #[doc(hidden)]
 pub use gpu::shared_gpu;
 

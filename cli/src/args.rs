@@ -207,7 +207,7 @@ pub struct ImportArguments {
     pub database: String,
     /// The table
     pub table: String,
-    /// The file: CSV, TSV, JSON or JSON Lines, gzipped or not; - is standard input. Separator, encoding, line ends and names are recognised
+    /// The file: CSV, TSV, JSON or JSON Lines (also as gzip or zstd), Parquet, Arrow or xlsx; - is standard input. Separator, encoding, line ends and names are recognised
     #[arg(value_name = "FILE")]
     pub file: String,
     /// A text that stands for NULL, beside the unquoted empty field
@@ -258,6 +258,12 @@ pub struct ImportArguments {
     /// The type of a new column, as zip=text or 'price=numeric(8,2)'; once for each column
     #[arg(long = "type", value_name = "COLUMN=TYPE", requires = "create")]
     pub types: Vec<String>,
+    /// The sheet of an Excel workbook; the first one otherwise
+    #[arg(long, value_name = "NAME")]
+    pub sheet: Option<String>,
+    /// Cut nanoseconds of a Parquet or Arrow file to microseconds, instead of failing
+    #[arg(long)]
+    pub truncate_nanoseconds: bool,
 }
 
 /// A piece of SQL named on the command line.

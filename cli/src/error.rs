@@ -1,6 +1,7 @@
 //! What can go wrong in the shell, and how it is shown: `ERROR:  message (SQLSTATE)` on standard error, with the line of
 //! the statement and a caret when the position is known.
 
+use orrery_files::text::error::ReadError;
 use std::fmt;
 
 /// An error of a statement, as the database tells it.
@@ -50,6 +51,16 @@ impl ShellError {
 impl From<SqlError> for ShellError {
     fn from(error: SqlError) -> Self {
         ShellError::Sql(error)
+    }
+}
+
+impl From<ReadError> for ShellError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Data(error) => crate::db::from_database(error),
+            ReadError::Io(what, error) => ShellError::Io(what, error),
+            ReadError::Usage(message) => ShellError::Usage(message),
+        }
     }
 }
 

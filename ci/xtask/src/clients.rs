@@ -187,6 +187,18 @@ pub fn sdks() -> Result<Outcome, Failure> {
     tests.folder(TESTS).env("ORRERY", server()?).env("SDKS", node).run()
 }
 
+/// Files that DuckDB, pyarrow and openpyxl write and read.
+pub fn formats(orrery: &Path) -> Result<Outcome, Failure> {
+    if !python::is_installed() {
+        return Ok(Outcome::Skipped("it needs Python 3.10 with venv".into()));
+    }
+    let python = python_environment()?;
+    python::pip(&python, &["-r", "tests/formats/requirements.txt"])?;
+    let module = |name| program(&python.to_string_lossy()).args(["-B", "-m", name]);
+    module("ruff").args(["check", "--no-cache", "--config", LINT_CONFIG, "tests/formats"]).run()?;
+    module("pytest").args(["-p", "no:cacheprovider", "tests/formats"]).env("ORRERY", orrery).run()
+}
+
 /// The program that `ORRERY` names, or the one of the other tests.
 pub fn server() -> Result<PathBuf, Failure> {
     match std::env::var_os("ORRERY") {

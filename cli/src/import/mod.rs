@@ -1,38 +1,32 @@
-//! `orrery import`: a CSV or JSON file into a table, in one transaction, so that after any failure the table is as it was (or
+//! `orrery import`: a file into a table, in one transaction, so that after any failure the table is as it was (or
 //! absent, with `--create`).
 //!
-//! Files come as people save them. What form one has is recognised ([`layout`], [`input`]) and said where it is not the usual; what can be
+//! Files come as people save them. What form one has is recognised ([`orrery_files::text`], [`input`]) and said where it is not the usual; what can be
 //! read in two ways is refused with the option that decides.
 
-mod columns;
-mod convert;
-mod csv;
-mod dates;
-mod groups;
-mod infer;
+mod binary;
 mod input;
-mod json;
-mod layout;
-mod looks;
-mod numbers;
 mod options;
 mod places;
-mod rows;
+mod table;
 
 pub use input::Input;
-pub use options::Reading;
+pub use orrery_files::text::options::Reading;
 
-use columns::Target;
-use convert::Conversion;
-use infer::Inference;
-use input::{Source, Text};
-use json::{Objects, Survey};
+use input::{Content, Source};
+use orrery_files::text::columns::{self, Target};
+use orrery_files::text::convert::Conversion;
+use orrery_files::text::decode::Text;
+use orrery_files::text::error::in_place;
+use orrery_files::text::infer::Inference;
+use orrery_files::text::json::{self, Objects, Survey};
+use orrery_files::text::looks;
+use orrery_files::text::rows::Rows;
 use places::Places;
-use rows::Rows;
 
 use crate::args::ImportArguments;
-use crate::db::{ImportRow, Session};
-use crate::error::{Result, ShellError, SqlError};
+use crate::db::{ImportRow, Session, from_database};
+use crate::error::{Result, ShellError};
 use crate::format::RowSink;
 
 /// Imports, and answers how many rows.
@@ -40,9 +34,22 @@ use crate::format::RowSink;
 /// # Errors
 /// The file, a row that does not fit (with its line), or the database; the transaction is rolled back.
 pub fn run(session: &mut dyn Session, arguments: &ImportArguments) -> Result<u64> {
-    let input = Input::File(arguments.file.clone());
-    let reading = Reading::of(arguments)?;
-    let (count, notes) = import(session, &input, &arguments.table, &reading, arguments.create)?;
+    let reading = options::reading_of(arguments)?;
+    let mut source = Source::open(&Input::File(arguments.file.clone()), arguments.create)?;
+    let mut job = Job {
+        session,
+        table: table::table_name(&arguments.table),
+        reading: &reading,
+        is_new: arguments.create,
+    };
+    let (count, notes) = match source.content()? {
+        Content::Workbook => job.import_workbook(source, arguments.sheet.as_deref())?,
+        _ if arguments.sheet.is_some() => {
+            return Err(ShellError::Usage(format!("--sheet: {} is no Excel workbook", source.name)));
+        }
+        Content::Columns(format) => job.import_columns(source, format, arguments.truncate_nanoseconds)?,
+        Content::Text => job.import_text(source)?,
+    };
     for note in notes {
         eprintln!("NOTICE:  {note}");
     }
@@ -50,7 +57,7 @@ pub fn run(session: &mut dyn Session, arguments: &ImportArguments) -> Result<u64
     Ok(count)
 }
 
-/// As [`run`], from any input, and without what comes after the commit. Answers what was assumed, too.
+/// As [`run`], of a text from any input, and without what comes after the commit. Answers what was assumed, too.
 ///
 /// # Errors
 /// As [`run`].
@@ -61,12 +68,8 @@ pub fn import(
     reading: &Reading,
     is_new: bool,
 ) -> Result<(u64, Vec<String>)> {
-    let mut source = Source::open(input, is_new)?;
-    let mut text = source.text(reading.encoding.as_deref())?;
-    let (sample, _) = text.sample().map_err(ShellError::io(&source.name))?;
-    let is_json = reading.is_json.unwrap_or_else(|| json::is_json(sample));
-    let mut job = Job { session, table: columns::table_name(table), reading, is_new };
-    if is_json { job.import_json(source.kept(text)?) } else { job.import_csv(source, text) }
+    Job { session, table: table::table_name(table), reading, is_new }
+        .import_text(Source::open(input, is_new)?)
 }
 
 /// An import under way.
@@ -82,11 +85,18 @@ struct Job<'j> {
 type NextRow<'n> = &'n mut dyn FnMut() -> Result<Option<(u64, ImportRow)>>;
 
 impl Job<'_> {
+    fn import_text(&mut self, mut source: Source) -> Result<(u64, Vec<String>)> {
+        let mut text = source.text(self.reading.encoding.as_deref())?;
+        let (sample, _) = text.sample().map_err(ShellError::io(&source.name))?;
+        let is_json = self.reading.is_json.unwrap_or_else(|| json::is_json(sample));
+        if is_json { self.import_json(source.kept(text)?) } else { self.import_csv(source, text) }
+    }
+
     fn import_csv(&mut self, mut source: Source, text: Text) -> Result<(u64, Vec<String>)> {
         let reading = self.reading;
         let mut rows = Rows::open(text, &source.name, reading)?;
         let target = match self.is_new {
-            false => Target::existing(self.session, &self.table, &mut rows)?,
+            false => table::existing(self.session, &self.table, &mut rows)?,
             true => {
                 source.progress.set_message("reading types");
                 let inferred = infer(&mut rows, reading)?;
@@ -111,13 +121,17 @@ impl Job<'_> {
     fn import_json(&mut self, mut source: Source) -> Result<(u64, Vec<String>)> {
         let reading = self.reading;
         let open = |source: &mut Source| {
-            Ok::<_, ShellError>(Objects::new(source.text(reading.encoding.as_deref())?, &source.name))
+            Ok::<_, ShellError>(Objects::new(
+                source.text(reading.encoding.as_deref())?,
+                &source.name,
+                reading,
+            ))
         };
         source.progress.set_message("reading keys");
-        let survey = Survey::of(&mut open(&mut source)?, reading)?;
+        let survey = Survey::of(&mut open(&mut source)?, reading, &mut || Ok(true))?;
         let target = match self.is_new {
             true => survey.target().with_told_types(reading)?,
-            false => Target::existing_named(self.session, &self.table, &survey.keys)?,
+            false => table::existing_named(self.session, &self.table, &survey.keys)?,
         };
         let mut objects = open(&mut source)?;
         if survey.keys.is_empty() {
@@ -174,7 +188,7 @@ impl Job<'_> {
         next: NextRow<'_>,
     ) -> Result<u64> {
         if self.is_new {
-            self.session.execute(&target.create_statement(&self.table), &mut Silent)?;
+            self.session.execute(&table::create_statement(target, &self.table), &mut Silent)?;
         }
         let taken = target.columns.iter().filter(|column| !column.is_left_out);
         let names: Vec<String> = taken.map(|column| column.name.clone()).collect();
@@ -184,10 +198,7 @@ impl Job<'_> {
             let cells =
                 cells.into_iter().enumerate().filter(|(index, _)| !target.columns[*index].is_left_out);
             let row = cells.map(|(index, cell)| cell.map(|text| conversion.convert(index, text)).transpose());
-            let placed = |error: Box<SqlError>| SqlError {
-                message: format!("{file}, line {line}, {}", error.message),
-                ..*error
-            };
+            let placed = |error| from_database(in_place(&error, &format!("{file}, line {line}, ")));
             let row = row.collect::<std::result::Result<ImportRow, _>>().map_err(placed)?;
             places.note(line, &row);
             Ok(Some(row))
@@ -199,7 +210,7 @@ impl Job<'_> {
 /// After the commit: statistics for the planner, and the log folded into the file. The rows are durable without either,
 /// so a failure is told and no error.
 fn settle(session: &mut dyn Session, table: &str) {
-    for statement in [format!("ANALYZE {}", columns::table_name(table)), "CHECKPOINT".to_string()] {
+    for statement in [format!("ANALYZE {}", table::table_name(table)), "CHECKPOINT".to_string()] {
         if let Err(error) = session.execute(&statement, &mut Silent) {
             eprintln!("the rows are in, but {statement} failed: {error}");
         }
@@ -232,7 +243,7 @@ fn infer(rows: &mut Rows, reading: &Reading) -> Result<Target> {
             "line {line} (\"{text}\") looks like a sum of the others, and is a row of the table"
         ));
     }
-    Target::new(names, &unnamed, inference, reading, notes).with_told_types(reading)
+    Ok(Target::new(names, &unnamed, inference, reading, notes).with_told_types(reading)?)
 }
 
 /// For statements whose result nobody reads.
@@ -306,7 +317,7 @@ mod tests {
             let target =
                 infer(&mut Rows::open(source.text(None).unwrap(), file, &reading).unwrap(), &reading)
                     .unwrap();
-            let list = target.create_statement("t").replace("CREATE TABLE t (", "").replace(')', "");
+            let list = table::create_statement(&target, "t").replace("CREATE TABLE t (", "").replace(')', "");
             list.split(", ")
                 .map(|column| column.rsplit('"').next().unwrap().trim().to_string())
                 .collect::<Vec<_>>()

@@ -305,6 +305,9 @@ impl<W: Write, E: Write> Shell<'_, W, E> {
             ShellError::Usage("\\copy TABLE FROM 'file' [options], \\copy (QUERY) TO 'file' [options]".into())
         };
         let (is_from, before, file, options) = copy_parts(text).ok_or_else(usage)?;
+        if options.trim().is_empty() && file.to_ascii_lowercase().ends_with(".parquet") {
+            return Err(ShellError::Usage("\\copy has no Parquet: use COPY, or orrery import".into()));
+        }
         let statement =
             format!("COPY {before} {} {options}", if is_from { "FROM STDIN" } else { "TO STDOUT" });
         if !is_from {

@@ -2,6 +2,7 @@
 
 mod common;
 mod export;
+mod files;
 mod import;
 mod index_methods;
 mod log;

@@ -11,6 +11,7 @@ mod distinct;
 mod dml;
 mod entries;
 mod environment;
+mod file_scan;
 mod filter;
 mod function_scan;
 mod hash_join;
@@ -63,6 +64,7 @@ pub use dml::{fire_truncate_triggers, past_referrers, violated_domain};
 pub use environment::{
     AdvisoryLocks, Environment, Routines, SequenceSource, Signals, SystemViews, Vectors, WorkSpace,
 };
+pub use file_scan::next_file_batch;
 pub use memory::MemoryQuota;
 pub use metrics::{NodeMetrics, RunMetrics};
 use orrery_base::kv::Transaction;

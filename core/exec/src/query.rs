@@ -5,6 +5,7 @@
 
 use super::catalog_scan::CatalogScan;
 use super::correlated::Correlated;
+use super::file_scan::FileReader;
 use super::memory::{Memory, Reservation};
 use super::methods::SearchScan;
 use super::metrics::Counters;
@@ -341,6 +342,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
                 Box::new(system_view_scan::SystemViewScan::new(view, columns.clone(), types(node), place))
             }
             VirtualTable::Catalog(rows) => Box::new(CatalogScan::new(rows.clone(), columns.clone(), place)),
+            VirtualTable::File(scan) => Box::new(FileReader::new(scan.clone(), columns.clone(), place)),
             VirtualTable::Versions(of) => Box::new(versions::VersionScan::new(of.clone(), columns, place)),
         },
         Op::Filter { predicate, .. } => Box::new(filter::Filter::new(input()?, predicate.clone(), place)),

@@ -584,13 +584,14 @@ impl Parser<'_> {
                 self.accept("all")?;
             }
             let mut variadic = false;
+            let reads_files = crate::FILE_FUNCTIONS.contains(&function.name.text.as_str());
             let args = self.list(|parser| {
                 if variadic {
                     let token = parser.peek()?;
                     return Err(parser.unexpected(token));
                 }
                 variadic = parser.accept("variadic")?;
-                parser.argument()
+                if reads_files { parser.file_argument() } else { parser.argument() }
             })?;
             function.variadic = variadic;
             (function.args, function.names) = positional(&function.name, args)?;

@@ -188,7 +188,9 @@ impl<'a> Lexer<'a> {
             b':' if self.byte(1) == b':' => (Kind::DoubleColon, start + 2),
             b':' if self.byte(1) == b'=' => (Kind::Operator, start + 2),
             b':' if self.is_numeric_param(start) => self.dollar(start)?,
-            b',' | b'(' | b')' | b'[' | b']' | b';' | b'.' | b':' => (Kind::Punct(first), start + 1),
+            b',' | b'(' | b')' | b'[' | b']' | b'{' | b'}' | b';' | b'.' | b':' => {
+                (Kind::Punct(first), start + 1)
+            }
             b'\\' if self.is_stored => self.reference(start),
             _ if is_word_start(first) => {
                 let len = bytes[start..].iter().position(|&byte| !is_word_part(byte));

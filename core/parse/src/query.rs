@@ -535,6 +535,9 @@ impl Parser<'_> {
         if lateral {
             return Err(self.unexpected(token));
         }
+        if let Some(file) = self.file_in_from()? {
+            return Ok(file);
+        }
         let name = self.table_name()?;
         if self.is_operator("*")? {
             self.take()?;

@@ -2,6 +2,7 @@
 
 pub mod catalog_rows;
 mod checks;
+pub mod external;
 mod features;
 mod key_bounds;
 mod likeness;

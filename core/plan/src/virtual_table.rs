@@ -1,6 +1,7 @@
-//! Relations whose rows are stored in no tree: those of the running database and of the catalog, and tables through time.
+//! Relations whose rows are stored in no tree: those of the running database and of the catalog, tables through time, and files.
 
 use crate::catalog_rows::CatalogRows;
+use crate::external::FileScan;
 use orrery_expr::Expr;
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
@@ -40,6 +41,8 @@ pub enum VirtualTable {
     Catalog(Arc<CatalogRows>),
     /// The history that time travel reads.
     Versions(Arc<TableVersions>),
+    /// Files outside the database.
+    File(Arc<FileScan>),
 }
 
 impl VirtualTable {
@@ -49,6 +52,7 @@ impl VirtualTable {
             VirtualTable::View(view) => view.row_estimate,
             VirtualTable::Catalog(rows) => rows.row_count as f64,
             VirtualTable::Versions(versions) => 2.0 * versions.table.assumed_rows() as f64,
+            VirtualTable::File(scan) => scan.table.row_estimate(),
         }
     }
 
@@ -57,6 +61,7 @@ impl VirtualTable {
         match self {
             VirtualTable::View(view) => view.columns[ordinal].0,
             VirtualTable::Catalog(rows) => rows.columns[ordinal].0,
+            VirtualTable::File(scan) => &scan.table.fields()[ordinal].name,
             VirtualTable::Versions(versions) => match versions.table.columns.get(ordinal) {
                 Some(column) => &column.name,
                 None => VERSION_COLUMNS[ordinal - versions.table.columns.len()].0,
@@ -86,6 +91,7 @@ impl fmt::Display for VirtualTable {
         match self {
             VirtualTable::View(view) => write!(f, "Live Scan on {}.{}", view.schema, view.name),
             VirtualTable::Catalog(rows) => write!(f, "Catalog Scan on {}", rows.name),
+            VirtualTable::File(scan) => scan.fmt(f),
             VirtualTable::Versions(versions) => {
                 write!(f, "Version Scan on {}", orrery_types::names::last(&versions.table.name))
             }

@@ -18,8 +18,10 @@ use orrery_exec::RunMetrics;
 use orrery_exec::metrics::NodeMetrics;
 use orrery_expr::{Expr, Stage, SubqueryUse};
 use orrery_parse::ast::ExplainOptions;
+use orrery_plan::external::FileScan;
 use orrery_plan::nodes::each_expr;
 use orrery_plan::nodes::node_count;
+use orrery_plan::virtual_table::VirtualTable;
 use orrery_plan::{Change, JoinKind, KeyBounds, Op, Plan, PlanNode, RuntimeFilter, Statement};
 use orrery_types::catalog::Table;
 use shown::{Shown, numbered_inputs, take_in};
@@ -279,6 +281,19 @@ impl<'a> Printer<'a> {
         }
     }
 
+    fn file_details(&mut self, scan: &FileScan, columns: &[String], number: usize, depth: usize) {
+        for (label, text) in scan.table.properties() {
+            self.detail(depth, label, &text);
+        }
+        if !columns.is_empty() {
+            self.detail(depth, "Columns", &columns.join(", "));
+        }
+        self.predicate(depth, "Pushed Filter", scan.pushed.as_ref(), columns);
+        if let Some(read) = self.metrics.and_then(|it| it.nodes.get(number)) {
+            self.detail(depth, "Rows Read", &read.scanned_rows.to_string());
+        }
+    }
+
     fn relation(&self, table: &Table, number: usize) -> [(&'static str, String); 2] {
         let alias = self.aliases.get(&number).unwrap_or(&table.name);
         [("Relation Name", table.name.clone()), ("Alias", alias.clone())]
@@ -400,6 +415,9 @@ impl<'a> Printer<'a> {
             Op::IndexScan { table, index, bounds, filter, .. } => {
                 self.bounds(table, Some(*index), bounds, number, depth);
                 self.predicate(depth, "Filter", filter.as_ref(), &own);
+            }
+            Op::SystemViewScan { source: VirtualTable::File(scan), .. } => {
+                self.file_details(scan, &own, number, depth)
             }
             Op::NestedLoopJoin { on, .. } => self.predicate(depth, "Join Filter", on.as_ref(), &both()),
             Op::Apply { on, args, .. } => {

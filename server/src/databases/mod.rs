@@ -324,6 +324,7 @@ impl Databases {
             Database::open(self.platform.clone(), name, disk, StoreOptions { cluster, ..store }).await?;
         let platform = self.platform.clone();
         database.engine.set_clock(Arc::new(move || platform.now()));
+        database.engine.set_external_files(orrerydb::shared_files());
         if let Some(gpu) = &self.gpu {
             database.engine.set_accelerator(gpu.clone());
         }

@@ -39,9 +39,9 @@ pub const BACKGROUND_STEPS: &[Step] = &[
     Step::required("train", check_train),
 ];
 
-/// One pass over the whole workspace, so that every crate is checked with one set of features. The slice `gpu` checks the one left out.
+/// One pass over the whole workspace, so that every crate is checked with one set of features. The slices `gpu` and `files` check those left out.
 fn clippy() -> Result<Outcome, Failure> {
-    cargo(&["clippy", "--workspace", "--exclude", "orrery-gpu", "--examples"])
+    cargo(&["clippy", "--workspace", "--exclude", "orrery-gpu", "--exclude", "orrery-formats", "--examples"])
         .args(suite::TARGETS)
         .args(["--", "-D", "warnings"])
         .run()

@@ -49,6 +49,7 @@ pub const SLICES: &[Step] = &[
     Step::optional("console", crate::console::run),
     Step::required("threads", || Checked::build("orrery-threads", &[])?.program("orrery-threads").run()),
     Step::optional("gpu", gpu),
+    Step::optional("files", files),
     Step::optional("coverage", coverage::run),
 ];
 
@@ -95,6 +96,13 @@ fn gpu() -> Result<Outcome, Failure> {
     cargo(&["clippy", "--locked", "-p", "orrery-gpu", "--all-targets", "--", "-D", "warnings"]).run()?;
     cargo(&["test", "--locked", "-p", "orrery-gpu", "--lib"]).run()?;
     cargo(&["test", "--locked", "-p", "orrerydb", "--features", "full", "--lib", "gpu"]).run()
+}
+
+/// Parquet, Arrow, xlsx and zstd, against the programs that write them.
+fn files() -> Result<Outcome, Failure> {
+    cargo(&["clippy", "--locked", "-p", "orrery-formats", "--all-targets", "--", "-D", "warnings"]).run()?;
+    cargo(&["build", "--locked", "-p", "orrery-cli", "--features", "formats"]).run()?;
+    crate::clients::formats(&target_folder().join("debug/orrery"))
 }
 
 fn fuzz() -> Result<Outcome, Failure> {

@@ -42,6 +42,10 @@ pub fn findings() -> Result<Vec<String>, Failure> {
             },
         ));
     }
+    let with_formats = resolved(BUILD, &["--features", "orrery-cli/formats"])?;
+    findings.extend(shared.difference(&with_formats).filter(|it| below.contains(&it.0)).map(|(name, _)| {
+        format!("ci/features/Cargo.toml: the feature formats builds {name} anew, with more features")
+    }));
     Ok(findings)
 }
 

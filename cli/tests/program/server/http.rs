@@ -219,3 +219,19 @@ fn a_stop_lets_the_answer_of_a_commit_reach_its_client() {
     stream.read_to_string(&mut rest).unwrap();
     assert!(rest.ends_with("\"row_count\":16}\n") && server.child.wait().unwrap().success());
 }
+
+#[test]
+fn files_are_read_only_by_superusers_outside_the_sandbox() {
+    let server = Server::start("");
+    std::fs::write(server.home.path().join("a.csv"), "n\n42\n").expect("a file");
+    let (sql, mut owner) = ("select n from 'a.csv'", server.connect());
+    assert!(owner.parse("", sql).bind("", "", &[]).execute("", 0).sync().contains("row 42"));
+    assert_eq!(server.post("query", json!({ "sql": sql })).1["rows"], json!([{ "n": 42 }]));
+    assert_eq!(server.post("query", json!({ "sql": sql, "queries_only": true })).1["error"]["code"], "42501");
+    owner.ok("create role ann login superuser");
+    let mut ann = server.enter("ann", "postgres");
+    assert!(ann.parse("kept", sql).bind("", "kept", &[]).execute("", 0).sync().contains("row 42"));
+    owner.ok("alter role ann nosuperuser");
+    assert!(ann.bind("", "kept", &[]).execute("", 0).sync().contains("error 42501"));
+    assert!(ann.parse("", sql).sync().contains("error 42501"));
+}

@@ -53,6 +53,11 @@ impl Database {
         self.0.vectors.accelerator.get_or_init(|| accelerator);
     }
 
+    /// Lets superusers' statements read files as tables, and write Parquet. Only the first call counts.
+    pub fn set_external_files(&self, files: &'static dyn orrery_plan::external::ExternalFiles) {
+        self.0.files.get_or_init(|| files);
+    }
+
     /// Tells the database that a server has it.
     pub fn set_served(&self, server: Box<dyn crate::state::server::ServerHooks>) {
         self.0.server.hooks.get_or_init(|| server);

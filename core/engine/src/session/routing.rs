@@ -135,7 +135,8 @@ impl Judge<'_> {
 
     fn of_query(&self, prepared: &Prepared) -> Need {
         let governor = Arc::new(self.session.governor(self.state, self.deadline));
-        let bind = || prepared.bind(&self.catalog, self.state.settings.bind_settings(), &governor);
+        let settings = self.state.settings.bind_settings_with_files(&self.session.db);
+        let bind = || prepared.bind(&self.catalog, settings, &governor);
         // It may bind after the statements before it, or under a newer catalog.
         let Ok(planned) = self.session.db.binding(prepared, &self.catalog, bind) else {
             return Need::PrefersLeader;

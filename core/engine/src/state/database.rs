@@ -45,6 +45,8 @@ pub(crate) struct DatabaseState {
     pub(crate) work: Arc<Gauge>,
     pub(crate) spill_memory: SpillMemory,
     pub(crate) monitor_host: std::sync::OnceLock<MonitorHost>,
+    /// See [`crate::Database::set_external_files`].
+    pub(crate) files: std::sync::OnceLock<&'static dyn orrery_plan::external::ExternalFiles>,
     pub(crate) hooks: Arc<SimHooks>,
     /// See [`crate::Database::set_clock`].
     pub(crate) clock: std::sync::OnceLock<orrery_base::governor::Clock>,
@@ -91,6 +93,7 @@ impl DatabaseState {
             statements,
             tuning,
             work: Arc::default(),
+            files: std::sync::OnceLock::new(),
             spill_memory: SpillMemory::default(),
             monitor_host: Default::default(),
             hooks,

@@ -110,7 +110,12 @@ impl Planned {
     }
 
     fn is_of(&self, catalog: &Arc<Catalog>, settings: BindSettings) -> bool {
-        Arc::ptr_eq(&self.catalog, catalog) && self.settings == settings
+        self.is_reusable_under(catalog) && self.settings == settings
+    }
+
+    /// A plan that reads files is made anew for each run (FILE1).
+    fn is_reusable_under(&self, catalog: &Arc<Catalog>) -> bool {
+        Arc::ptr_eq(&self.catalog, catalog) && self.signature.files.is_empty()
     }
 
     /// Whether self-tuning would still steer the planner in the same way.
@@ -405,7 +410,13 @@ impl Prepared {
 
     /// Whether its latest plan was made under this catalog.
     pub(crate) fn is_planned_under(&self, catalog: &Arc<Catalog>) -> bool {
-        lock(&self.planned).as_ref().is_some_and(|it| Arc::ptr_eq(&it.catalog, catalog))
+        lock(&self.planned).as_ref().is_some_and(|it| it.is_reusable_under(catalog))
+    }
+
+    /// Whether its latest plan reads this file.
+    pub(crate) fn reads_file(&self, path: &str) -> bool {
+        let signature = lock(&self.planned).as_ref().map(|it| it.signature.clone());
+        signature.is_some_and(|it| it.files.iter().any(|scan| scan.table.has_file(path)))
     }
 
     /// Fixes the settings under which its literals are read, as PREPARE does.

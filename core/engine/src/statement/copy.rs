@@ -36,6 +36,9 @@ pub(crate) async fn from_file(
     };
     let cx = running.cx;
     running.state.settings.sandbox.check_file_access()?;
+    if let Some(options) = &copy.format.parquet {
+        return Box::pin(super::copy_parquet::from_files(running, copy, ready, name, options)).await;
+    }
     let file = open(cx, name, false).await?;
     let context = running.context(&ready.catalog, &[], &[])?;
     let mut into = copy::CopyIn::new(
@@ -115,6 +118,14 @@ pub(crate) async fn to(
         charset,
         ready.catalog.clone(),
     )?;
+    let mut parquet = match &copy.format.parquet {
+        Some(options) => Some(running.scope.settings.files.files()?.parquet_encoder(rows.fields(), options)?),
+        None => None,
+    };
+    if source.reads_file(name) {
+        let message = format!("cannot write file \"{name}\", because the query reads it");
+        return Err(Error::new(SqlState::OBJECT_IN_USE, message));
+    }
     let cx = running.cx;
     let file = open(cx, name, true).await?;
     let outcome = async {
@@ -122,7 +133,10 @@ pub(crate) async fn to(
         loop {
             let batch = rows.pull(cx).await?;
             row_count += batch.as_ref().map_or(0, |batch| batch.row_count as u64);
-            out.write(batch.as_ref(), &mut data)?;
+            match &mut parquet {
+                Some(encoder) => data.bytes.extend(encoder.encode(batch.as_ref())?),
+                None => out.write(batch.as_ref(), &mut data)?,
+            }
             if data.bytes.len() >= WRITE_BYTES || batch.is_none() && !data.bytes.is_empty() {
                 let bytes = std::mem::take(&mut data).bytes;
                 cx.write(file, offset, AlignedBuf::from(&bytes[..])).await?;

@@ -221,7 +221,7 @@ fn scope_at(
     state: &mut StateGuard,
     isolation: Option<Isolation>,
 ) -> Result<Scope> {
-    let settings = state.settings.bind_settings();
+    let settings = state.settings.bind_settings_with_files(&session.db);
     let view = state.view(&session.db).clone();
     let guided = state.run.as_ref().and_then(|run| session.db.guided(&state.settings, || run.logged.clone()));
     let governor = Arc::new(session.governor(state, cx.deadline()));

@@ -111,8 +111,9 @@ impl Planner {
                 self.emit_some(columns, required, path, |columns| Op::SystemViewScan { source, columns })
             }
             PathOp::Filter { input, predicates } => {
-                let input = self.emit(input, &with(required, predicates));
+                let mut input = self.emit(input, &with(required, predicates));
                 let predicate = conjunction(predicates, &input.layout);
+                predicate.iter().for_each(|it| super::file_filters::push_down(&mut input.node, it));
                 let fields = input.node.fields.clone();
                 let op = Op::Filter {
                     input: Box::new(input.node),

@@ -37,5 +37,6 @@ fn is_built_in(name: &str) -> bool {
         || functions::sets::is_set_function(name)
         || functions::extensions::time_series::NAMES.contains(&name)
         || is_window_function(name)
+        || orrery_parse::FILE_FUNCTIONS.contains(&name)
         || system::FUNCTIONS.contains(&name)
 }

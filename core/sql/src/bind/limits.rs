@@ -2,9 +2,12 @@
 //! operands. So a short statement can expand to any depth and size.
 
 use super::binder::Binder;
+use super::queries::files::FileUse;
 use orrery_base::limits::EXPANDED_DEPTH_MAX;
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_plan::external::FileAccess;
+use std::rc::Rc;
 use std::sync::Arc;
 
 /// About what binding one node costs, in bytes and in the governor's units of work.
@@ -24,14 +27,16 @@ const FOLDED_BYTES_MAX: usize = 16 << 20;
 #[derive(Clone, Default)]
 pub(super) struct Limits {
     pub(super) governor: Arc<Governor>,
+    pub(super) files: Rc<FileUse>,
     depth: usize,
     node_count: usize,
     folded_bytes: usize,
 }
 
 impl Limits {
-    pub(super) fn new(governor: Arc<Governor>) -> Self {
-        Limits { governor, depth: 0, node_count: 0, folded_bytes: 0 }
+    pub(super) fn new(governor: Arc<Governor>, access: FileAccess) -> Self {
+        let files = Rc::new(FileUse { access, ..FileUse::default() });
+        Limits { governor, files, depth: 0, node_count: 0, folded_bytes: 0 }
     }
 
     /// Checks an expression of which there will be so many copies. Errors: 54001, 53200, 57014.

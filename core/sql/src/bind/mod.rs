@@ -93,6 +93,7 @@ pub struct BindSettings {
     pub is_validation: bool,
     /// Results keep enums, rows and `oid`, which the protocol has numbers for; programs in the process get texts and `bigint`.
     pub keeps_types: bool,
+    pub files: plan::external::FileAccess,
 }
 
 /// A bound statement.
@@ -316,4 +317,6 @@ pub struct CopyFormat {
     pub force_quote: ForceQuote,
     /// What the text is written in, if not in the client's encoding.
     pub encoding: Option<Charset>,
+    /// Parquet, with its options: no other field counts.
+    pub parquet: Option<Vec<plan::external::FileOption>>,
 }

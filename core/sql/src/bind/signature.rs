@@ -29,6 +29,8 @@ pub struct Signature {
     pub domains: BTreeMap<usize, u32>,
     /// One for each column of the result.
     pub columns: Vec<ColumnSource>,
+    /// The files that binding opened. This field is filled for every statement.
+    pub files: Vec<std::sync::Arc<orrery_plan::external::FileScan>>,
 }
 
 /// Where a column of a result comes from.

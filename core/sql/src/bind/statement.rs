@@ -45,12 +45,13 @@ pub fn bind_with_uses(
     governor: &Arc<Governor>,
 ) -> Result<(Bound, Vec<ParamUse>, Signature)> {
     access::admit(catalog, parsed)?;
-    let mut attempt = Attempt { limits: Limits::new(governor.clone()), ..Attempt::default() };
+    let mut attempt = Attempt { limits: Limits::new(governor.clone(), settings.files), ..Attempt::default() };
     let bound = match bind_in_attempts(parsed, catalog, param_types, settings, &mut attempt)? {
         Unoptimized::Rows(plan) => Bound::Dml(plan.optimize(settings.methods, guide.clone(), governor)?),
         Unoptimized::Other(bound) => access::authorize(catalog, &parsed.statement, bound)?,
     };
-    Ok((bound, attempt.param_uses.all(parsed.param_count as usize), attempt.signature.take()))
+    let signature = Signature { files: attempt.limits.files.opened.take(), ..attempt.signature.take() };
+    Ok((bound, attempt.param_uses.all(parsed.param_count as usize), signature))
 }
 
 /// Binds a statement of a definition, only for what the recorder learns of it.

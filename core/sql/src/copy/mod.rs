@@ -86,6 +86,22 @@ impl CopyIn {
         self.take_records(cx).await
     }
 
+    /// The columns that [`CopyIn::write_batch`] takes.
+    pub fn fields(&self) -> Vec<Field> {
+        let field = |(place, &ordinal): (usize, &usize)| {
+            let column = &self.copy.table.columns[ordinal];
+            let ty = if self.copy.read.contains_key(&place) { SqlType::Text } else { column.assigned() };
+            Field { name: column.name.clone(), ty }
+        };
+        self.copy.columns.iter().enumerate().map(field).collect()
+    }
+
+    /// Takes rows that are columns already, instead of a text. Errors: those of INSERT.
+    pub async fn write_batch(&mut self, cx: &Cx, batch: Batch) -> Result<()> {
+        self.line += batch.row_count as u64;
+        self.insert_batch(cx, batch).await
+    }
+
     /// Ends the text; answers how many rows were inserted.
     pub async fn finish(&mut self, cx: &Cx) -> Result<u64> {
         if self.copy.format.binary {

@@ -307,6 +307,7 @@ mod tests {
             force_quote: crate::bind::ForceQuote::Never,
             encoding: None,
             binary: false,
+            parquet: None,
         }
     }
 

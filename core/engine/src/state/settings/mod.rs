@@ -328,6 +328,7 @@ impl Settings {
             trusts_bodies: self.trusts_bodies,
             is_validation: false,
             keeps_types: self.is_served && !self.is_attached,
+            files: Default::default(),
         }
     }
 }

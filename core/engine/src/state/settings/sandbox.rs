@@ -4,8 +4,13 @@
 //! here are made where such an effect would happen, so they also hold inside views and routines.
 
 use super::Settings;
+use crate::state::database::DatabaseState;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::Statement;
+use orrery_plan::external::FileAccess;
+use orrery_sql::bind::BindSettings;
+
+const NO_FILES: &str = "cannot read or write a file under orrery.sandbox";
 
 /// Each level refuses all that the one before does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,13 +63,22 @@ impl Sandbox {
     pub(crate) fn check_file_access(self) -> Result<()> {
         match self {
             Sandbox::Off => Ok(()),
-            _ => Err(Error::denied("cannot read or write a file under orrery.sandbox")),
+            _ => Err(Error::denied(NO_FILES)),
         }
     }
 }
 
 impl Settings {
     pub const SANDBOX: &str = "orrery.sandbox";
+
+    /// [`Settings::bind_settings`] for a statement that the session runs or describes: no other binding may open files (FILE1).
+    pub(crate) fn bind_settings_with_files(&self, db: &DatabaseState) -> BindSettings {
+        let files = match self.sandbox {
+            Sandbox::Off => db.files.get().map_or(FileAccess::Absent, |it| FileAccess::Open(*it)),
+            Sandbox::NoFiles | Sandbox::Queries => FileAccess::Denied(NO_FILES),
+        };
+        BindSettings { files, ..self.bind_settings() }
+    }
 
     /// Errors: 22023; 42501 for a lower level.
     pub(super) fn set_sandbox(&mut self, name: &str) -> Result<()> {

@@ -114,7 +114,7 @@ impl<'a> SessionHost<'a> {
     /// After anything that may have changed the settings, the role or the schema.
     fn follow_session(&mut self) {
         let Running { session, state, scope, .. } = &mut self.running;
-        scope.settings = state.settings.bind_settings();
+        scope.settings = state.settings.bind_settings_with_files(&session.db);
         scope.view = state.view(&session.db).clone();
         scope
             .txn

@@ -30,6 +30,9 @@ impl Binder<'_> {
         if let Some(found) = self.users_from_function(call, ordinality, alias, definitions)? {
             return Ok(found);
         }
+        if orrery_parse::FILE_FUNCTIONS.contains(&name.text.as_str()) {
+            return self.bind_files(call, ordinality, alias, definitions);
+        }
         if name.text == "pg_partition_ancestors" {
             let (text, args) = ("unnest".to_owned(), crate::bind::system::ancestors(args, name.at)?);
             let call = FunctionCall { name: Name { text, at: name.at }, args, ..call.clone() };

@@ -1,6 +1,7 @@
 //! Queries: from their clauses to a logical plan.
 
 pub(crate) mod declared;
+pub(crate) mod files;
 pub(crate) mod from;
 pub(crate) mod from_functions;
 mod gapfill;

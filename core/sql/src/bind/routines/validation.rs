@@ -92,7 +92,8 @@ impl Binder<'_> {
                 given = None;
                 continue;
             }
-            let settings = BindSettings { is_validation: true, ..BindSettings::default() };
+            let settings =
+                BindSettings { is_validation: true, files: self.file_access(), ..BindSettings::default() };
             let bound = crate::bind::bind(statement, &catalog, &types, settings);
             let bound = bound.map_err(|error| moved(orrery_parse::shift(error, statement.offset_chars)))?;
             given = match bound {

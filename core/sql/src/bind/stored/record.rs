@@ -84,6 +84,8 @@ pub(crate) struct Recorder {
     pub(crate) merged: BTreeMap<u32, Vec<[ColumnUse; 2]>>,
     pub(crate) constants: BTreeMap<u32, Constant>,
     pub(crate) types: BTreeMap<u32, SqlType>,
+    /// The columns that each call of `read_csv` and the like found in its files.
+    pub(crate) file_schemas: BTreeMap<u32, Vec<orrery_plan::Field>>,
     /// The type that a node was implicitly cast to. `Unknown`: any type was taken, or several.
     pub(crate) casts: BTreeMap<u32, SqlType>,
     /// Subqueries that were not bound, because an equal one was: that one.

@@ -354,6 +354,9 @@ impl Rewriter<'_> {
             TableExpr::Function { call, alias, definitions, .. } => {
                 self.call(call);
                 annotate::arguments(self.recorder, call);
+                if let Some(fields) = self.recorder.file_schemas.get(&call.name.at) {
+                    crate::bind::queries::files::keep_schema(call, fields);
+                }
                 definitions
                     .iter_mut()
                     .filter_map(|it| it.1.named.as_mut())

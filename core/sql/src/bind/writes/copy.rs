@@ -10,6 +10,7 @@ use orrery_parse::Parsed;
 use orrery_parse::ast::{
     self, CopySource, CopyValue, Expr as Tree, ExprKind, Name, SelectItem, SetExpr, TableExpr,
 };
+use orrery_plan::external::FileOption;
 use orrery_types::catalog::Table;
 use orrery_types::catalog::access::Privileges;
 use orrery_types::catalog::triggers::Operation;
@@ -60,7 +61,7 @@ impl DmlBinder<'_, '_> {
         let generated = self.binder.for_table(&table).generated(&scope)?;
         let checks = self.binder.for_table(&table).checks(&scope)?;
         let filter = filter.as_ref().map(|it| self.copied_rows(&table, &scope, it)).transpose()?;
-        let format = copy_format(options, false)?;
+        let format = file_format(file.as_deref(), options, false)?;
         let forced = forced(&table, &targets, options)?;
         let members = match table.is_partitioned() && !table.is_hypertable() {
             true => Some(self.members(&table, &crate::bind::writes::partitioned::Change::default())?),
@@ -105,7 +106,7 @@ impl DmlBinder<'_, '_> {
         if parsed.param_count > 0 {
             return Err(Error::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1"));
         }
-        let format = copy_format(options, true)?;
+        let format = file_format(file.as_deref(), options, true)?;
         let statement = match source {
             CopySource::Table(name, columns) => Arc::new(self.rows_of_table(name, columns)?),
             CopySource::Statement(statement) => {
@@ -214,6 +215,38 @@ pub(crate) fn copied_columns(table: &Table, columns: &[Name]) -> Result<Vec<usiz
     Ok(targets)
 }
 
+/// Parquet, if FORMAT says so or, without it, the file's name does. Its options are for the host to judge. Otherwise [`copy_format`].
+fn file_format(file: Option<&str>, options: &[(Name, CopyValue)], to: bool) -> Result<CopyFormat> {
+    let is_parquet = match options.iter().find(|it| it.0.text == "format") {
+        Some((_, CopyValue::Word(word) | CopyValue::String(word))) => word.eq_ignore_ascii_case("parquet"),
+        Some(_) => false,
+        None => file.is_some_and(|it| it.to_ascii_lowercase().ends_with(".parquet")),
+    };
+    if !is_parquet {
+        return copy_format(options, to);
+    }
+    if file.is_none() {
+        return Err(Error::unsupported("Parquet through STDIN or STDOUT")
+            .with_hint("Name a file, or use orrery import."));
+    }
+    let mut own = Vec::new();
+    for (at, (name, value)) in options.iter().enumerate() {
+        let text = match value {
+            _ if options[..at].iter().any(|it| it.0.text == name.text) => {
+                return Err(bad(name, "conflicting or redundant options".to_owned()));
+            }
+            _ if name.text == "format" => continue,
+            CopyValue::None => "true",
+            CopyValue::Word(text) | CopyValue::String(text) => text,
+            CopyValue::Star | CopyValue::Names(_) => {
+                return Err(Error::unsupported(format!("COPY option {} for Parquet", name.text)).at(name.at));
+            }
+        };
+        own.push(FileOption { name: name.text.clone(), values: vec![text.to_owned()] });
+    }
+    Ok(CopyFormat { parquet: Some(own), ..copy_format(&[], to)? })
+}
+
 /// COPY's options; `to`: of COPY TO. Errors: 42601 for unknown ones and bad values, 22023 and 0A000 as in PostgreSQL, 0A000 for those
 /// not built.
 pub(crate) fn copy_format(options: &[(Name, CopyValue)], to: bool) -> Result<CopyFormat> {
@@ -250,6 +283,7 @@ pub(crate) fn copy_format(options: &[(Name, CopyValue)], to: bool) -> Result<Cop
         escape: b'"',
         force_quote: ForceQuote::Never,
         encoding: None,
+        parquet: None,
     };
     let mut escape = None;
     for (name, value) in options {

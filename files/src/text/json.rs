@@ -3,9 +3,10 @@
 //! One object at a time is in memory. Numbers keep their digits, and no string but `"NaN"` and `"Infinity"` is taken for a number.
 
 use super::columns::{Column, Target};
+use super::error::{ReadError, Result};
 use super::infer::{ColumnType, Inference};
 use super::options::Reading;
-use crate::error::{Result, ShellError, SqlError};
+use orrery_base::{Error, SqlState};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
@@ -27,6 +28,7 @@ pub struct Objects<R> {
     line_number: u64,
     object_line: u64,
     place: Place,
+    object_bytes_max: usize,
 }
 
 /// What was read last, outside of objects.
@@ -40,8 +42,16 @@ enum Place {
 
 impl<R: BufRead> Objects<R> {
     /// A reader of `input`, which messages call `name`.
-    pub fn new(input: R, name: &str) -> Self {
-        Objects { input, name: name.to_string(), line_number: 1, object_line: 1, place: Place::Top }
+    pub fn new(input: R, name: &str, reading: &Reading) -> Self {
+        let object_bytes_max = reading.record_bytes_max.unwrap_or(usize::MAX);
+        Objects {
+            input,
+            name: name.to_string(),
+            line_number: 1,
+            object_line: 1,
+            place: Place::Top,
+            object_bytes_max,
+        }
     }
 
     /// The line on which the last object began.
@@ -84,6 +94,12 @@ impl<R: BufRead> Objects<R> {
         while depth > 0 {
             let byte = self.next_byte()?.ok_or_else(|| self.broken("an object has no end"))?;
             bytes.push(byte);
+            if bytes.len() > self.object_bytes_max {
+                let limit = self.object_bytes_max;
+                return Err(
+                    self.broken(&format!("an object is longer than maximum_object_size, {limit} bytes"))
+                );
+            }
             match byte {
                 _ if is_escaped => is_escaped = false,
                 b'"' => is_in_string = !is_in_string,
@@ -113,7 +129,9 @@ impl<R: BufRead> Objects<R> {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 return Err(self.broken(&format!("the text is not {error}: say what it is with --encoding")));
             }
-            Err(error) => return Err(ShellError::Io(self.name.clone(), error)),
+            Err(error) => {
+                return Err(ReadError::Io(format!("{}, line {}", self.name, self.line_number), error));
+            }
         };
         self.input.consume(usize::from(byte.is_some()));
         self.line_number += u64::from(byte == Some(b'\n'));
@@ -137,10 +155,10 @@ impl<R: BufRead> Objects<R> {
         Ok((Some(text.as_str()) != null).then_some(text))
     }
 
-    fn broken(&self, what: &str) -> ShellError {
+    fn broken(&self, what: &str) -> ReadError {
         let message = format!("{}, line {}: {what}", self.name, self.object_line);
-        let hint = Some("The file was read as JSON. --format csv says otherwise.".into());
-        SqlError { code: "22P04".into(), message, hint, ..SqlError::default() }.into()
+        let hint = "The file was read as JSON. --format csv says otherwise.";
+        Error::new(SqlState::BAD_COPY_FILE_FORMAT, message).with_hint(hint).into()
     }
 }
 
@@ -190,13 +208,19 @@ struct Kinds {
 const KEY_COUNT_MAX: usize = 1600;
 
 impl Survey {
-    /// Reads all objects.
+    /// Reads objects to the end, or until `goes_on`, which is called before each, says no.
     ///
     /// # Errors
     /// As [`Objects::next_object`]; more keys than a table has columns.
-    pub fn of(objects: &mut Objects<impl BufRead>, reading: &Reading) -> Result<Survey> {
+    pub fn of(
+        objects: &mut Objects<impl BufRead>,
+        reading: &Reading,
+        goes_on: &mut dyn FnMut() -> Result<bool>,
+    ) -> Result<Survey> {
         let mut survey = Survey { keys: Vec::new(), places: BTreeMap::new(), kinds: Vec::new() };
-        while let Some(object) = objects.next_object()? {
+        while goes_on()?
+            && let Some(object) = objects.next_object()?
+        {
             for (key, value) in object {
                 let place = *survey.places.entry(key).or_insert_with_key(|key| {
                     survey.keys.push(key.clone());
@@ -217,6 +241,12 @@ impl Survey {
             }
         }
         Ok(survey)
+    }
+
+    /// Whether a key has had no value but null.
+    pub fn is_null(&self, place: usize) -> bool {
+        let kinds = &self.kinds[place];
+        kinds.strings.is_empty(0) && kinds.others.is_none() && !kinds.is_nested && !kinds.has_non_finite
     }
 
     /// New columns for the keys.

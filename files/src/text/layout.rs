@@ -4,10 +4,10 @@
 //! It errs on the side of asking: where the beginning can be read in two ways, it is refused with the option that says which.
 
 use super::csv::{Dialect, Field, Reader};
+use super::error::{ReadError, Result};
 use super::groups;
 use super::infer::{ColumnType, is_year};
 use super::numbers::has_decimal_comma;
-use crate::error::{Result, ShellError};
 
 /// What the user said.
 #[derive(Clone, Debug, Default)]
@@ -112,7 +112,7 @@ pub fn judge(sample: &[u8], is_whole: bool, told: &Told, name: &str) -> Result<L
         let message = format!(
             "{name}: the commas may be decimal or may separate two columns: say --delimiter ';' or --delimiter ,"
         );
-        return Err(ShellError::Usage(message));
+        return Err(ReadError::Usage(message));
     }
     let lines_before = skip;
     if let (Some(first), true) = (records.get(title_count), title_count > 0) {
@@ -227,7 +227,7 @@ fn line_end(sample: &[u8]) -> u8 {
 
 fn after_lines(sample: &[u8], line_end: u8, count: u64) -> &[u8] {
     let mut rest = sample;
-    for _ in 0..count {
+    for _ in 0..count.min(sample.len() as u64) {
         rest = rest.iter().position(|byte| *byte == line_end).map_or(&[], |at| &rest[at + 1..]);
     }
     rest
@@ -315,7 +315,7 @@ fn guess_delimiter(sample: &[u8], is_whole: bool, line_end: u8, told: &Told, nam
             let message = format!(
                 "{name}: the fields may be separated by {one} or by {other}: say which with --delimiter"
             );
-            Err(ShellError::Usage(message))
+            Err(ReadError::Usage(message))
         }
         [(_, delimiter), ..] => Ok(delimiter),
     }

@@ -1,11 +1,12 @@
 //! The rows of a CSV file: its records below titles and names, and which of their fields are NULL.
 
 use super::csv::{Field, Reader};
+use super::decode::Text;
+use super::error::{ReadError, Result};
 use super::groups;
-use super::input::Text;
 use super::layout::{self, Layout};
 use super::options::Reading;
-use crate::error::{Result, ShellError, SqlError};
+use orrery_base::{Error, SqlState};
 
 /// The file's rows.
 pub struct Rows {
@@ -20,6 +21,7 @@ pub struct Rows {
     /// The user said whether there are names.
     pub is_told: bool,
     pads_rows: bool,
+    keeps_empty_rows: bool,
     /// The record that was taken for the names.
     names: Option<Vec<Field>>,
     /// The first rows.
@@ -31,11 +33,12 @@ impl Rows {
     pub fn open(mut text: Text, name: &str, reading: &Reading) -> Result<Self> {
         let name = name.to_string();
         let encoding = text.encoding.filter(|_| reading.encoding.is_none());
-        let (sample, is_whole) = text.sample().map_err(ShellError::io(&name))?;
+        let (sample, is_whole) = text.sample().map_err(ReadError::io(&name))?;
         let mut layout = layout::judge(sample, is_whole, &reading.told, &name)?;
         let sample = layout::sample_rows(sample, is_whole, &layout);
         layout.notes.extend(encoding.map(|encoding| format!("in {encoding}")));
         let mut reader = Reader::new(text, &name, layout.dialect);
+        reader.limit_records(reading.record_bytes_max.unwrap_or(usize::MAX));
         reader.skip_lines(layout.skip)?;
         Ok(Rows {
             reader,
@@ -46,6 +49,7 @@ impl Rows {
             empty_count: 0,
             is_told: reading.told.has_names.is_some(),
             pads_rows: reading.pads_rows,
+            keeps_empty_rows: reading.keeps_empty_rows,
             names: None,
             sample,
         })
@@ -54,6 +58,11 @@ impl Rows {
     /// The line on which the last record began.
     pub fn line(&self) -> u64 {
         self.reader.record_line()
+    }
+
+    /// How many blank lines were between the records so far.
+    pub fn blank_count(&self) -> u64 {
+        self.reader.blank_count()
     }
 
     /// Whether commas in numbers may be decimal without the user saying so.
@@ -71,7 +80,7 @@ impl Rows {
     pub fn take_names(&mut self) -> Result<Option<Vec<String>>> {
         let mut next = || {
             let next = self.reader.next_record()?;
-            next.ok_or_else(|| ShellError::Usage(format!("{}: no header line", self.name)))
+            next.ok_or_else(|| ReadError::Usage(format!("{}: no header line", self.name)))
         };
         let texts = |record: Vec<Field>| record.iter().map(|field| field.text.trim().to_string()).collect();
         let groups: Vec<Vec<String>> =
@@ -93,7 +102,10 @@ impl Rows {
                 None => self.reader.next_record()?,
             };
             let Some(mut record) = next else { return Ok(None) };
-            if record.len() > 1 && record.iter().all(|field| field.is_absent(self.layout.all_quoted)) {
+            if !self.keeps_empty_rows
+                && record.len() > 1
+                && record.iter().all(|field| field.is_absent(self.layout.all_quoted))
+            {
                 self.empty_count += 1;
                 continue;
             }
@@ -121,9 +133,7 @@ impl Rows {
                 "The fields were taken to be separated by {}. --delimiter says another character, --skip and --comment leave lines out, --pad fills short rows with NULL.",
                 layout::shown(self.layout.dialect.delimiter)
             );
-            return Err(
-                SqlError { code: "22P04".into(), message, hint: Some(hint), ..SqlError::default() }.into()
-            );
+            return Err(Error::new(SqlState::BAD_COPY_FILE_FORMAT, message).with_hint(hint).into());
         }
     }
 

@@ -3,9 +3,10 @@
 //!
 //! Lines without anything but blanks are skipped. A quote inside an unquoted field is text.
 
-use std::io::{self, BufRead};
+use std::io::{self, BufRead, Read};
 
-use crate::error::{Result, ShellError, SqlError};
+use super::error::{ReadError, Result};
+use orrery_base::{Error, SqlState};
 
 /// How the fields of a file are kept apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +70,7 @@ pub struct Reader<R> {
     blank_count: u64,
     /// For messages.
     name: String,
+    record_bytes_max: usize,
 }
 
 impl<R: BufRead> Reader<R> {
@@ -82,7 +84,13 @@ impl<R: BufRead> Reader<R> {
             record_line: 0,
             blank_count: 0,
             name: name.to_string(),
+            record_bytes_max: usize::MAX,
         }
+    }
+
+    /// Makes a longer record an error.
+    pub fn limit_records(&mut self, byte_count_max: usize) {
+        self.record_bytes_max = byte_count_max;
     }
 
     /// Number of the line on which the last record began.
@@ -99,7 +107,9 @@ impl<R: BufRead> Reader<R> {
     pub fn skip_lines(&mut self, count: u64) -> Result<()> {
         for _ in 0..count {
             self.line.clear();
-            self.append_line()?;
+            if !self.append_line()? {
+                break;
+            }
         }
         Ok(())
     }
@@ -182,27 +192,28 @@ impl<R: BufRead> Reader<R> {
     }
 
     fn append_line(&mut self) -> Result<bool> {
-        let read = self.input.read_until(self.dialect.line_end, &mut self.line);
+        let room = self.record_bytes_max.saturating_sub(self.line.len()).saturating_add(1);
+        let read = (&mut self.input).take(room as u64).read_until(self.dialect.line_end, &mut self.line);
         let count = read.map_err(|error| self.unreadable(error))?;
+        if count == room {
+            let what = format!("a record is longer than max_line_size, {} bytes", self.record_bytes_max);
+            return Err(self.broken(self.line_number + 1, &what));
+        }
         self.line_number += u64::from(count > 0);
         Ok(count > 0)
     }
 
-    fn unreadable(&self, error: io::Error) -> ShellError {
+    fn unreadable(&self, error: io::Error) -> ReadError {
         if error.kind() != io::ErrorKind::InvalidData {
-            return ShellError::Io(self.name.clone(), error);
+            return ReadError::Io(format!("{}, line {}", self.name, self.line_number + 1), error);
         }
         let begun = self.line.iter().rposition(|byte| *byte == self.dialect.line_end).map_or(0, |at| at + 1);
         let before: String = String::from_utf8_lossy(&self.line[begun..]).chars().rev().take(20).collect();
         let (encoding, line) = (error.to_string(), self.line_number + 1);
         let place: String = before.chars().rev().collect();
-        SqlError {
-            code: "22021".into(),
-            message: format!("{}, line {line}: what comes after \"{place}\" is not {encoding}", self.name),
-            hint: Some("Say what it is: --encoding windows-1252 for files of Western Windows, latin1, utf-16, shift_jis, …".into()),
-            ..SqlError::default()
-        }
-        .into()
+        let message = format!("{}, line {line}: what comes after \"{place}\" is not {encoding}", self.name);
+        let hint = "Say what it is: --encoding windows-1252 for files of Western Windows, latin1, utf-16, shift_jis, …";
+        Error::new(SqlState::CHARACTER_NOT_IN_REPERTOIRE, message).with_hint(hint).into()
     }
 
     fn plain_field(&self, start: usize) -> Result<(Field, usize)> {
@@ -254,15 +265,15 @@ impl<R: BufRead> Reader<R> {
         Ok(text.to_string())
     }
 
-    fn broken(&self, line: u64, what: &str) -> ShellError {
+    fn broken(&self, line: u64, what: &str) -> ReadError {
         let message = format!("{}, line {line}: {what}", self.name);
-        SqlError { code: "22P04".into(), message, ..SqlError::default() }.into()
+        Error::new(SqlState::BAD_COPY_FILE_FORMAT, message).into()
     }
 
-    fn misquoted(&self, line: u64, what: &str) -> ShellError {
+    fn misquoted(&self, line: u64, what: &str) -> ReadError {
         let message = format!("{}, line {line}: {what}", self.name);
         let hint = "--quote none says that quotes are ordinary text, --quote '\"' that they enclose fields, --escape '\\' that \\\" is a quote inside them.";
-        SqlError { code: "22P04".into(), message, hint: Some(hint.into()), ..SqlError::default() }.into()
+        Error::new(SqlState::BAD_COPY_FILE_FORMAT, message).with_hint(hint).into()
     }
 
     fn trim_end<'l>(&self, line: &'l [u8]) -> &'l [u8] {

@@ -1,6 +1,6 @@
-//! Arrow columns as parameters: they go to the executor as they are, without a row or a text between.
+//! Other programs' Arrow columns as ours: they go to the executor as they are, without a row or a text between.
 
-use crate::arrow_json;
+use crate::nested;
 use arrow_array::cast::AsArray;
 use arrow_array::types as arrow;
 use arrow_array::{Array, ArrayRef, PrimitiveArray, UInt32Array};
@@ -14,10 +14,10 @@ use orrery_types::kernels;
 use std::sync::Arc;
 
 /// The SQL type that takes a field's values.
-pub(crate) fn sql_type(field: &ArrowField) -> Result<SqlType> {
+pub fn sql_type(field: &ArrowField) -> Result<SqlType> {
     let is_uuid = field.metadata().get("ARROW:extension:name").is_some_and(|name| name == "arrow.uuid");
     Ok(match field.data_type() {
-        nested if arrow_json::is_nested(nested) => SqlType::Jsonb,
+        nested if nested::is_nested(nested) => SqlType::Jsonb,
         DataType::Null => SqlType::Unknown,
         DataType::Boolean => SqlType::Bool,
         DataType::Int8 | DataType::UInt8 | DataType::Int16 => SqlType::Int2,
@@ -62,11 +62,12 @@ fn unsupported(field: &ArrowField) -> Error {
     Error::unsupported(format!("column \"{}\" of Arrow type {}", field.name(), field.data_type()))
 }
 
-pub(crate) fn column_in(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
-    if arrow_json::is_nested(column.data_type())
-        || ty == SqlType::Jsonb && arrow_json::item_of(column.data_type()).is_some()
+/// The column in the layout of `ty`, which is its [`sql_type`]; or `jsonb`, for lists.
+pub fn column_in(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
+    if nested::is_nested(column.data_type())
+        || ty == SqlType::Jsonb && nested::item_of(column.data_type()).is_some()
     {
-        return arrow_json::texts(column, ty);
+        return nested::texts(column, ty);
     }
     if column.data_type() == &ty.arrow() {
         return Ok(column.clone());

@@ -1,6 +1,6 @@
 //! Arrow's structs, maps and nested lists as JSON, or as the text of an array where the column is one.
 
-use crate::arrow_in::{column_in, sql_type};
+use crate::incoming::{column_in, sql_type};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef};
 use arrow_schema::{DataType, Field};
@@ -10,13 +10,13 @@ use orrery_types::datum::Datum;
 use orrery_types::{SqlType, array, json, text};
 
 /// Whether no SQL type but JSON holds every value of this type.
-pub(crate) fn is_nested(ty: &DataType) -> bool {
+pub fn is_nested(ty: &DataType) -> bool {
     let is_object = |ty: &DataType| matches!(ty, DataType::Struct(_) | DataType::Map(..));
     is_object(ty) || item_of(ty).is_some_and(|item| is_object(item) || item_of(item).is_some())
 }
 
 /// The type of a list's elements.
-pub(crate) fn item_of(ty: &DataType) -> Option<&DataType> {
+pub fn item_of(ty: &DataType) -> Option<&DataType> {
     match ty {
         DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
             Some(item.data_type())
@@ -26,7 +26,7 @@ pub(crate) fn item_of(ty: &DataType) -> Option<&DataType> {
 }
 
 /// The column as `jsonb`, or for any other `ty` as texts of arrays.
-pub(crate) fn texts(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
+pub fn texts(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
     let mut builder = ColumnBuilder::new(ty, column.len());
     for row in 0..column.len() {
         if column.is_null(row) {

@@ -8,7 +8,7 @@ use super::dates::{DateOrder, LocalDate};
 use super::infer::{ColumnType, digits_only};
 use super::numbers::{from_decimal_comma, has_decimal_comma, is_ambiguous};
 use super::options::Reading;
-use crate::error::SqlError;
+use orrery_base::{Error, Result, SqlState};
 
 /// The converters of a file's columns.
 pub struct Conversion(Vec<Converter>);
@@ -32,6 +32,7 @@ struct Converter {
     has_decimal_commas: Option<bool>,
     order: Option<DateOrder>,
     is_order_sure: bool,
+    is_exact: bool,
     /// The first date whose order, or number whose point, was guessed.
     guessed: Option<String>,
     /// The first value of which the column keeps only a part.
@@ -73,6 +74,7 @@ impl Conversion {
                 has_decimal_commas,
                 order,
                 is_order_sure: order.is_some(),
+                is_exact: false,
                 guessed: None,
                 cut: None,
             }
@@ -80,11 +82,18 @@ impl Conversion {
         Conversion(columns.iter().enumerate().map(converter).collect())
     }
 
+    /// For texts that a program wrote: no point stands before thousands. It still notes what a column cuts.
+    pub fn exact(columns: &[Column]) -> Conversion {
+        let mut conversion = Conversion::new(columns, &Reading::default(), false, &[]);
+        conversion.0.iter_mut().for_each(|it| it.is_exact = true);
+        conversion
+    }
+
     /// The text that column `index` is given for a value.
     ///
     /// # Errors
     /// The value contradicts how the column was read so far.
-    pub fn convert(&mut self, index: usize, text: String) -> Result<String, Box<SqlError>> {
+    pub fn convert(&mut self, index: usize, text: String) -> Result<String> {
         let converter = &mut self.0[index];
         match converter.kind {
             Kind::Integer | Kind::Number(_) if !text.contains([',', '.']) => Ok(text),
@@ -92,6 +101,11 @@ impl Conversion {
             Kind::Date | Kind::Timestamp { .. } => converter.date(&text),
             Kind::Other => Ok(text),
         }
+    }
+
+    /// The first value of which a column keeps only a part.
+    pub fn cut(&self, index: usize) -> Option<&str> {
+        self.0[index].cut.as_deref()
     }
 
     /// What people should know, once all rows are converted.
@@ -149,7 +163,7 @@ impl Kind {
 }
 
 impl Converter {
-    fn number(&mut self, text: &str) -> Result<String, Box<SqlError>> {
+    fn number(&mut self, text: &str) -> Result<String> {
         if self.has_decimal_commas.is_none() && self.guessed.is_none() && has_decimal_comma(text) {
             self.has_decimal_commas = Some(true);
         }
@@ -160,9 +174,13 @@ impl Converter {
             && from_decimal_comma(text).is_some()
         {
             let message = format!("the comma of {text} may be decimal or stand before thousands");
-            return Err(self.refuse("22P02", &message, "--decimal-comma says that it is decimal."));
+            return Err(self.refuse(
+                SqlState::INVALID_TEXT_REPRESENTATION,
+                &message,
+                "--decimal-comma says that it is decimal.",
+            ));
         }
-        let is_doubtful = plain.is_none() && is_ambiguous(text, '.');
+        let is_doubtful = !self.is_exact && plain.is_none() && is_ambiguous(text, '.');
         if plain.is_some() || is_doubtful && self.has_decimal_commas.is_none() {
             self.guessed.get_or_insert_with(|| text.to_string());
         }
@@ -182,7 +200,7 @@ impl Converter {
         Ok(number)
     }
 
-    fn date(&mut self, text: &str) -> Result<String, Box<SqlError>> {
+    fn date(&mut self, text: &str) -> Result<String> {
         let iso = match LocalDate::parse(text) {
             None => text.to_string(),
             Some(date) => {
@@ -199,8 +217,13 @@ impl Converter {
                 let order = *self.order.get_or_insert(date.usual_order());
                 let message =
                     || format!("{text} is no date with the {} first, as the column was read", order.first());
-                date.to_iso(order)
-                    .ok_or_else(|| self.refuse("22008", &message(), "--date-order says dmy, mdy or ymd."))?
+                date.to_iso(order).ok_or_else(|| {
+                    self.refuse(
+                        SqlState::DATETIME_FIELD_OVERFLOW,
+                        &message(),
+                        "--date-order says dmy, mdy or ymd.",
+                    )
+                })?
             }
         };
         if self.cut.is_none() && iso.len() > "2024-01-01".len() && self.cuts(&iso) {
@@ -226,8 +249,8 @@ impl Converter {
         }
     }
 
-    fn refuse(&self, code: &str, message: &str, hint: &str) -> Box<SqlError> {
+    fn refuse(&self, code: SqlState, message: &str, hint: &str) -> Error {
         let message = format!("column {}: {message}", self.name);
-        Box::new(SqlError { code: code.into(), message, hint: Some(hint.into()), ..SqlError::default() })
+        Error::new(code, message).with_hint(hint)
     }
 }

@@ -1,0 +1,178 @@
+//! The seam for files as tables. The core knows no format and opens nothing (L1): a host that has files gives the engine an
+//! [`ExternalFiles`], whose calls may block. A simulation and WebAssembly give none.
+//!
+//! Invariant FILE1: only the binding of a statement that a session runs or describes has [`FileAccess::Open`], and only for a superuser
+//! outside a sandbox. A plan that reads files is never reused, so each run checks that anew, and sees the files as they are.
+//!
+//! Invariant FILE2: a [`Condition`] only lets a reader skip rows. The plan still filters what it gets.
+
+use crate::Field;
+use orrery_base::{Error, Governor, Result};
+use orrery_expr::Expr;
+pub use orrery_expr::functions::compare::Comparison;
+use orrery_types::columns::Batch;
+use orrery_types::datum::Datum;
+use orrery_types::text::FormatSettings;
+use std::fmt;
+use std::sync::Arc;
+
+/// The host's readers and writers.
+pub trait ExternalFiles: Send + Sync {
+    /// Finds the files and their columns. Errors: 58P01, 58030; 22P04 for a damaged file; 22023 for an option; 0A000.
+    fn open(&self, request: &FileRequest, governor: &Governor) -> Result<Arc<dyn FileTable>>;
+
+    /// Starts a Parquet file of these columns. Errors: 22023 for an option; 0A000.
+    fn parquet_encoder(&self, fields: &[Field], options: &[FileOption]) -> Result<Box<dyn FileEncoder>>;
+}
+
+/// Files that were found, as one table. It keeps none of them open.
+pub trait FileTable: fmt::Debug + Send + Sync {
+    /// A type may have a modifier, which is applied to the values.
+    fn fields(&self) -> &[Field];
+
+    fn row_estimate(&self) -> f64;
+
+    /// Labels and texts for EXPLAIN: how many files there are, and what was assumed of them.
+    fn properties(&self) -> Vec<(&'static str, String)>;
+
+    /// Whether a [`Condition`] on this column can save any reading.
+    fn prunes_by(&self, column: usize) -> bool;
+
+    /// Whether `path` names one of its files, however it is spelled.
+    fn has_file(&self, path: &str) -> bool;
+
+    /// Reads these columns. `condition` refers to them by their places in `columns`.
+    fn scan(
+        self: Arc<Self>,
+        columns: &[usize],
+        condition: Condition,
+        settings: FormatSettings,
+    ) -> Box<dyn FileRows>;
+}
+
+/// A scan under way.
+pub trait FileRows: Send {
+    /// Does a bounded amount of work, so a batch may have no rows. Errors name the file and the place in it.
+    fn next_batch(&mut self) -> Result<Option<Batch>>;
+}
+
+/// Turns rows into the bytes of a file, which the engine writes.
+pub trait FileEncoder: Send {
+    /// Takes a batch, or for `None` the end, and returns the bytes that are ready.
+    fn encode(&mut self, batch: Option<&Batch>) -> Result<Vec<u8>>;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileFormat {
+    Arrow,
+    Csv,
+    Json,
+    Parquet,
+}
+
+/// What a statement asks for.
+#[derive(Clone, Debug, PartialEq)]
+pub struct FileRequest {
+    pub format: FileFormat,
+    /// Names or glob patterns.
+    pub paths: Vec<String>,
+    /// The columns to read the files as, instead of those that would be detected.
+    pub columns: Option<Vec<Field>>,
+    /// Other types for some of the detected columns.
+    pub types: Vec<Field>,
+    /// Exactly the columns to give, by name. A view keeps in this way the columns that it was made with.
+    pub schema: Option<Vec<Field>>,
+    pub options: Vec<FileOption>,
+}
+
+/// An option that only the reader or the writer understands.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FileOption {
+    pub name: String,
+    /// One text, or those of a list.
+    pub values: Vec<String>,
+}
+
+/// What all wanted rows satisfy (FILE2).
+#[derive(Clone, Debug)]
+pub enum Condition {
+    /// The value is of the column's type, or of one that the type widens to.
+    Compare(usize, Comparison, Datum),
+    IsNull(usize),
+    IsNotNull(usize),
+    All(Vec<Condition>),
+    Any(Vec<Condition>),
+}
+
+/// A [`FileTable`] in a plan.
+#[derive(Clone, Debug)]
+pub struct FileScan {
+    pub request: Arc<FileRequest>,
+    pub table: Arc<dyn FileTable>,
+    /// The part of the filter above that the reader gets, over the columns that the scan gives.
+    pub pushed: Option<Expr>,
+}
+
+/// Whether binding may open files (FILE1).
+#[derive(Clone, Copy, Default)]
+pub enum FileAccess {
+    #[default]
+    Absent,
+    /// With the message that says why.
+    Denied(&'static str),
+    Open(&'static dyn ExternalFiles),
+}
+
+impl FileAccess {
+    /// Errors: 0A000, 42501.
+    pub fn files(self) -> Result<&'static dyn ExternalFiles> {
+        match self {
+            FileAccess::Absent => Err(Error::unsupported("a file as a table on a host without files")),
+            FileAccess::Denied(why) => Err(Error::denied(why)),
+            FileAccess::Open(files) => Ok(files),
+        }
+    }
+}
+
+/// No plan that is reused depends on it (FILE1), so it does not tell plans apart.
+impl PartialEq for FileAccess {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl fmt::Debug for FileAccess {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("FileAccess")
+    }
+}
+
+impl FileRequest {
+    /// With all detected, and no options.
+    pub fn new(format: FileFormat, paths: Vec<String>) -> Self {
+        FileRequest { format, paths, columns: None, types: Vec::new(), schema: None, options: Vec::new() }
+    }
+}
+
+impl FileFormat {
+    pub fn name(self) -> &'static str {
+        match self {
+            FileFormat::Arrow => "Arrow",
+            FileFormat::Csv => "CSV",
+            FileFormat::Json => "JSON",
+            FileFormat::Parquet => "Parquet",
+        }
+    }
+}
+
+impl Condition {
+    pub const TRUE: Condition = Condition::All(Vec::new());
+}
+
+impl fmt::Display for FileScan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let FileRequest { format, paths, .. } = &*self.request;
+        let more = if paths.len() > 1 { ", ..." } else { "" };
+        write!(f, "{} Scan on '{}'{more}", format.name(), paths.first().map_or("", String::as_str))
+    }
+}

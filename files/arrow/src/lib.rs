@@ -1,0 +1,10 @@
+//! Converts between the executor's columns and the Arrow types of other programs, for the bindings and for Parquet and Arrow files.
+
+mod incoming;
+mod nested;
+mod outgoing;
+mod vectors;
+
+pub use incoming::{column_in, sql_type};
+pub use nested::item_of;
+pub use outgoing::{TYPE_KEY, column_out, field_out, refuse_infinity};

@@ -1,0 +1,126 @@
+//! Files as tables: the host's side of [`orrery_plan::external`].
+//!
+//! | module | job |
+//! |---|---|
+//! | `paths`, `options` | globs and Hive partitions; the named options |
+//! | `table` | the columns of many files as those of one table |
+//! | `scan` | file after file, with what can be skipped ([`pruning`]) |
+//! | `csv`, `json` | one file as a [`Source`], over [`text`] |
+//!
+//! The formats that take heavy libraries come through [`Formats`].
+
+mod cast;
+mod csv;
+mod json;
+mod options;
+mod paths;
+pub mod pruning;
+mod scan;
+mod table;
+pub mod text;
+mod text_rows;
+mod text_source;
+
+pub use cast::cast_column;
+pub use options::{invalid_option, parse_count};
+pub use orrery_plan::external::FileFormat;
+pub use text_rows::TextRows;
+
+use orrery_base::{Error, Governor, Result, SqlState};
+use orrery_plan::Field;
+use orrery_plan::external::{ExternalFiles, FileEncoder, FileOption, FileRequest, FileRows, FileTable};
+use orrery_types::SqlType;
+use orrery_types::text::FormatSettings;
+use pruning::Keep;
+use std::fs::File;
+use std::io::{BufRead, Read, Write};
+use std::sync::Arc;
+
+/// The files of this machine.
+pub struct Files {
+    pub formats: &'static dyn Formats,
+}
+
+/// One open file.
+pub trait Source: Send {
+    /// With the file's own names. A type is `Unknown` where no value has shown it, or where none was looked for.
+    fn columns(&self) -> &[Field];
+
+    /// Errors: 0A000 for a column whose type has no counterpart. A statement that does not read it can use the file.
+    fn check_column(&self, _place: usize) -> Result<()> {
+        Ok(())
+    }
+
+    fn row_estimate(&self) -> f64;
+
+    /// The columns whose numbers were found to have decimal commas, here or in the files before.
+    fn comma_columns(&self) -> &[String] {
+        &[]
+    }
+
+    /// What was assumed of the file, where it is not the usual.
+    fn notes(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Reads the columns at these places as these types. It may skip the parts that `keep` refuses.
+    fn read(
+        self: Box<Self>,
+        wanted: &[(usize, SqlType)],
+        keep: Keep<'_>,
+        settings: FormatSettings,
+    ) -> Result<Box<dyn FileRows>>;
+}
+
+/// What only a build with the feature `full` has. Each method refuses unless it is overridden.
+pub trait Formats: Send + Sync {
+    /// Opens a Parquet or Arrow file, which messages call `name`.
+    fn open(
+        &self,
+        format: FileFormat,
+        _file: File,
+        _name: &str,
+        _truncates_nanoseconds: bool,
+    ) -> Result<Box<dyn Source>> {
+        Err(lean(format.name()))
+    }
+
+    fn parquet_encoder(&self, _fields: &[Field], _options: &[FileOption]) -> Result<Box<dyn FileEncoder>> {
+        Err(lean("Parquet"))
+    }
+
+    fn unzstd(&self, _packed: Box<dyn BufRead + Send>) -> Result<Box<dyn Read + Send>> {
+        Err(lean("zstd"))
+    }
+
+    /// Writes a sheet of an xlsx workbook, a line for each row. Returns what people should know.
+    fn sheet_as_csv(
+        &self,
+        _file: File,
+        _name: &str,
+        _sheet: Option<&str>,
+        _into: &mut dyn Write,
+    ) -> Result<Vec<String>> {
+        Err(lean("xlsx"))
+    }
+}
+
+/// The formats of a build without the feature `full`: none.
+pub struct Lean;
+
+impl Formats for Lean {}
+
+impl ExternalFiles for Files {
+    fn open(&self, request: &FileRequest, governor: &Governor) -> Result<Arc<dyn FileTable>> {
+        Ok(Arc::new(table::FileSet::open(self.formats, request, governor)?))
+    }
+
+    fn parquet_encoder(&self, fields: &[Field], options: &[FileOption]) -> Result<Box<dyn FileEncoder>> {
+        self.formats.parquet_encoder(fields, options)
+    }
+}
+
+fn lean(format: &str) -> Error {
+    Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("this build has no {format} support"))
+        .with_hint("Build it with the feature full: cargo install --locked --path cli --features full")
+}
