@@ -21,7 +21,8 @@ impl SessionState {
             self.run.as_ref().filter(|it| is_offered && it.logged.record().counters.spilled_bytes > 0)
         {
             let mut holder = lock(&db.spill_memory.0);
-            if holder.strong_count() == 0 {
+            // A statement with parameters asks twice.
+            if holder.strong_count() == 0 || holder.as_ptr() == Arc::as_ptr(run) {
                 *holder = Arc::downgrade(run);
                 let wanted = WORK_MEMORY_BYTES + extra;
                 return self.quota.as_ref().map_or(wanted, |quota| quota.budget_bytes(wanted));

@@ -254,6 +254,14 @@ fn a_statement_that_spills_gets_memory_from_the_pool() {
     let reason = bench.value("select reason from orrery.decisions where subject = 'spill memory'");
     assert_eq!(reason.matches(" s with 96MB").count(), 2, "each pair is given: {reason}");
     assert!(!spills(&mut bench));
+    bench.run("create table t (k int primary key); insert into t select generate_series(1, 80); analyze t");
+    let with_parameter = SORT.replace("generate_series(1, 80) n", "t as t (n) where n > $1");
+    let prepared = bench.connection.prepare(&with_parameter).unwrap();
+    let totals = [(); 2].map(|()| {
+        bench.connection.execute_prepared(&prepared, &[0.into()]).unwrap();
+        bench.value("select sum(spilled_bytes) from orrery.statements")
+    });
+    assert_eq!(totals[0], totals[1], "it spills only the first time");
     bench.run("set work_mem = '63MB'");
     assert!(spills(&mut bench), "a session's own limit holds");
 }
