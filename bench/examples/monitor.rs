@@ -102,7 +102,7 @@ impl Bench {
         let mut connection = Database::with_driver(machine.clone(), &options)?.connect();
         let (row_count, repeat_count) = (table.row_count, table.body_bytes / 32);
         let script = format!(
-            "CREATE TABLE t (id int PRIMARY KEY, n int, body text);
+            "CREATE TABLE t (id int PRIMARY KEY, n int, body text) WITH (layout = row);
              INSERT INTO t SELECT n, 0, repeat(md5(n::text), {repeat_count}) FROM generate_series(0, {row_count}) n;
              CHECKPOINT; ALTER SYSTEM SET orrery.tuning = auto; ALTER SYSTEM SET orrery.tuning_indexes = off; {settings}"
         );

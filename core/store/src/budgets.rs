@@ -39,7 +39,7 @@ impl Parameter {
 
     pub fn levels(self) -> RangeInclusive<i8> {
         match self {
-            Parameter::Memtables => -2..=3,
+            Parameter::Memtables => -3..=3,
             Parameter::SmallQueue => -1..=2,
             Parameter::CheckpointLog | Parameter::SpillMemory => 0..=2,
         }
