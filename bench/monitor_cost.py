@@ -1,7 +1,7 @@
 """What self-tuning and the monitor cost a server, in instructions: python3 bench/monitor_cost.py target/release/orrery
 
 Callgrind counts all threads of the server under pgbench, with everything on, with the monitor's parts off, and with `orrery.tuning = off`.
-The monitor works every five minutes of the real clock, so this takes a quarter of an hour, mostly idle. It needs valgrind, psql and pgbench.
+The monitor works every five minutes of the real clock, so this takes 15 minutes, mostly idle. It needs valgrind, psql and pgbench.
 """
 
 import subprocess

@@ -46,6 +46,7 @@ const COMPARISONS: &[&str] = &[
     "bench/embeddings.py",
     "bench/vectors.py",
     "bench/statements.py",
+    "bench/monitor_cost.py",
     "bench/nab.py",
     "bench/online_index.py",
     "bench/audit.py",
