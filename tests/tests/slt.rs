@@ -88,6 +88,10 @@ fn run(file: &Path, under: Under, way: Way) -> Result<(), Failed> {
         if matches!(record, Record::Halt { .. }) {
             break;
         }
+        // Column leaves cost less to scan, so they have other plans.
+        if way == Way::Columns && matches!(&record, Record::Query { sql, .. } if sql.starts_with("explain")) {
+            continue;
+        }
         record_count += usize::from(matches!(record, Record::Statement { .. } | Record::Query { .. }));
         if let Err(error) = runner.run(record) {
             failure_count += 1;

@@ -1,3 +1,5 @@
+//! Blocks of random rows give those rows back, filters agree with a comparison of each value, and damage is refused.
+
 use super::*;
 use orrery_base::rng::Rng;
 
@@ -70,7 +72,7 @@ struct Case {
 
 fn case(seed: u64) -> Case {
     let mut rng = Rng::new(seed);
-    let count = *rng.pick(&[1, 2, 9, 100, 300, 300, 1500]) * if seed % 97 == 0 { 5 } else { 1 };
+    let count = *rng.pick(&[1, 2, 9, 100, 300, 300, 1500]) * if seed.is_multiple_of(97) { 5 } else { 1 };
     let style = rng.below(4);
     let key = |it: i64| match style {
         0 => it.to_string().into_bytes(),

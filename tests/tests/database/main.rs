@@ -5,6 +5,7 @@ mod backup;
 mod cancel;
 mod catalog;
 mod check;
+mod columns;
 mod concurrency;
 mod conformance;
 mod crash;

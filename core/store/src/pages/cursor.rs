@@ -318,7 +318,12 @@ impl TreeCursor {
         if let Position::At(next, ..) = self.place {
             children.insert(0, next);
         }
-        children.retain(|child| store.pool.lookup(pin, child).is_none());
+        // The pool's room for pages read ahead is counted in units, and a column leaf has many.
+        let mut unit_count = 0;
+        children.retain(|child| {
+            unit_count += child.unit_count as usize;
+            unit_count <= count + 1 && store.pool.lookup(pin, child).is_none()
+        });
         children
     }
 

@@ -2,6 +2,7 @@
 //!
 //! Encoding a row costs about as much as [`SCANS_PER_REWRITE`] scans of it save. So under [`Layout::Auto`] scans earn *credit*, which pays for
 //! rewriting column leaves that change, and a table's row leaves are converted once scans have wasted on them what that costs.
+//! Likewise its column leaves become row leaves once reads by key have fetched them from the disk that much more often than scans have read them.
 //!
 //! - LAYOUT1: the layout changes no answer, and is not logged. Each node of a cluster chooses its own.
 
@@ -77,6 +78,30 @@ struct Usage {
     scanned_as_rows: u64,
     /// The units outside of column leaves when the last conversion began. Some rows never fit a column leaf.
     tried_unit_count: u64,
+    /// Rows that were scanned in column leaves since the last checkpoint.
+    scanned_as_columns: u64,
+    /// Units that reads by key and short scans fetched from the disk, less those that long scans read.
+    missed_unit_count: u64,
+    /// [`Layout::Auto`] acts as [`Layout::Row`].
+    prefers_rows: bool,
+}
+
+impl Usage {
+    fn is_scanned(&self, root: &TreeRoot) -> bool {
+        self.scanned_as_rows / SCANS_PER_REWRITE >= root.entry_count
+    }
+
+    fn weigh_misses(&mut self, root: &TreeRoot) {
+        let unit_count = u64::from(root.column_unit_count);
+        let scanned = std::mem::take(&mut self.scanned_as_columns).saturating_mul(unit_count);
+        self.missed_unit_count = self.missed_unit_count.saturating_sub(scanned / root.entry_count.max(1));
+        if unit_count == 0 {
+            self.missed_unit_count = 0;
+            self.prefers_rows &= !self.is_scanned(root);
+        } else if self.missed_unit_count / SCANS_PER_REWRITE >= unit_count {
+            *self = Usage { prefers_rows: true, ..Usage::default() };
+        }
+    }
 }
 
 impl TreeLayout {
@@ -92,7 +117,7 @@ impl TreeLayout {
 
     fn needs_conversion(&self, root: &TreeRoot, usage: &Usage, unit_bytes: u64) -> bool {
         let other_unit_count = other_unit_count(root);
-        let is_scanned = usage.scanned_as_rows / SCANS_PER_REWRITE >= root.entry_count;
+        let is_scanned = usage.is_scanned(root);
         match self.layout {
             Layout::Row => root.column_unit_count > 0,
             // Inner pages are among the other units.
@@ -125,6 +150,17 @@ impl PageStore {
         let usage = all.entry(tree).or_default();
         usage.credit = usage.credit.saturating_add(row_count);
         usage.scanned_as_rows = usage.scanned_as_rows.saturating_add(as_rows_count);
+        usage.scanned_as_columns = usage.scanned_as_columns.saturating_add(row_count - as_rows_count);
+    }
+
+    /// A read of a few rows has needed so many units from the disk, in pages of more than one.
+    #[cold]
+    pub(crate) fn count_miss(&self, tree: TreeId, unit_count: u64) {
+        if tree >= TreeId::FIRST_USER {
+            let mut all = lock(&self.layouts.usage);
+            let usage = all.entry(tree).or_default();
+            usage.missed_unit_count = usage.missed_unit_count.saturating_add(unit_count);
+        }
     }
 
     /// Whether scans have paid for encoding so many rows anew. If so, they are charged.
@@ -142,7 +178,14 @@ impl PageStore {
 
     pub(super) fn tree_layouts(&self) -> TreeLayouts {
         let source = self.layouts.source.get().filter(|_| !self.layouts.is_disk_full.load(Ordering::Relaxed));
-        source.map(|it| it.layouts()).unwrap_or_default()
+        let mut layouts = source.map(|it| it.layouts()).unwrap_or_default();
+        for (tree, _) in lock(&self.layouts.usage).iter().filter(|it| it.1.prefers_rows) {
+            if let Some(it) = Arc::make_mut(&mut layouts).get_mut(tree).filter(|it| it.layout == Layout::Auto)
+            {
+                it.layout = Layout::Row;
+            }
+        }
+        layouts
     }
 
     /// The conversion that was left unfinished, or else one of the trees that need it now.
@@ -150,9 +193,15 @@ impl PageStore {
         if let Some(unfinished) = lock(&self.layouts.unfinished).take() {
             return Some(unfinished);
         }
-        let (version, layouts, mut stale) = (self.current(), self.tree_layouts(), Stale::default());
+        let version = self.current();
+        lock(&self.layouts.usage).retain(|tree, usage| {
+            if let Some(root) = version.root(*tree) {
+                usage.weigh_misses(root);
+            }
+            version.has_rows(*tree)
+        });
+        let (layouts, mut stale) = (self.tree_layouts(), Stale::default());
         let mut all = lock(&self.layouts.usage);
-        all.retain(|tree, _| version.has_rows(*tree));
         for (tree, root) in &version.roots {
             let Some(layout) = layouts.get(tree) else { continue };
             let usage = all.entry(*tree).or_default();
@@ -161,7 +210,7 @@ impl PageStore {
             usage.tried_unit_count = usage.tried_unit_count.min(other_unit_count(root));
             if layout.needs_conversion(root, usage, self.unit_bytes as u64) {
                 let tried_unit_count = if layout.layout == Layout::Row { 0 } else { other_unit_count(root) };
-                *usage = Usage { tried_unit_count, ..Usage::default() };
+                *usage = Usage { tried_unit_count, prefers_rows: usage.prefers_rows, ..Usage::default() };
                 stale.layouts.insert(*tree, layout.clone());
             }
         }

@@ -424,7 +424,13 @@ impl PageStore {
         tree: TreeId,
         key: &[u8],
     ) -> Result<TreeGet<'p>> {
-        tree::get(&self.pool, version, pin, tree, key)
+        let found = tree::get(&self.pool, version, pin, tree, key);
+        if let Ok(TreeGet::Missing(page)) = &found
+            && page.unit_count > 1
+        {
+            self.count_miss(tree, page.unit_count.into());
+        }
+        found
     }
 
     /// Prefetches the memory that [`PageStore::get`] will read for each of these keys.
@@ -458,13 +464,17 @@ impl PageStore {
         Ok(())
     }
 
-    /// A long value's page, read bypassing the pool, which may be too small for it. Errors: XX001, disk errors.
-    pub(crate) async fn read_long(&self, cx: &Cx, ptr: PagePtr) -> Result<LongValue> {
-        let page = self.read_from_disk(cx, &ptr).await?;
-        match page::kind_byte(&page) == page::PageKind::Overflow as u8 {
-            true => Ok(LongValue { ptr, page }),
-            false => Err(page::wrong_kind(&ptr, &page)),
+    /// Like [`PageStore::load`], but a long value of several units is returned instead, since the pool may be too small for it.
+    pub(crate) async fn load_unless_long(&self, cx: &Cx, ptr: PagePtr) -> Result<Option<LongValue>> {
+        if ptr.unit_count == 1 {
+            return self.load(cx, ptr).await.map(|()| None);
         }
+        let page = self.read_from_disk(cx, &ptr).await?;
+        if page::kind_byte(&page) == page::PageKind::Overflow as u8 {
+            return Ok(Some(LongValue { ptr, page }));
+        }
+        self.pool.insert(&ptr, &page, true);
+        Ok(None)
     }
 
     /// Brings pages in together: what is side by side on the disk comes in one read, and all reads are in flight at

@@ -72,8 +72,11 @@ impl PageStore {
                     stack.extend(wanted.into_iter().map(|it| (it.0, it.1, height - 1)));
                     continue;
                 }
-                let leaves = Vec::from_iter(wanted.iter().rev().zip(0..room).map(|(it, _)| it.0));
-                room -= leaves.len() as u64;
+                let mut leaves = Vec::new();
+                for (leaf, _) in wanted.iter().rev() {
+                    leaves.extend((room > 0).then_some(*leaf));
+                    room = room.saturating_sub(u64::from(leaf.unit_count));
+                }
                 for batch in leaves.chunks(batch_count) {
                     read_count += self.load_as_used(cx, batch).await?;
                 }

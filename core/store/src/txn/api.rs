@@ -58,8 +58,8 @@ impl Transaction for Txn {
     fn load<'a>(&'a self, cx: &'a Cx, missing: PagePtr) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             if self.is_time_travel && missing.unit_count > 1 {
-                let long = self.store.pages.read_long(cx, missing).await?;
-                lock(&self.lookups).long.push(long);
+                let long = self.store.pages.load_unless_long(cx, missing).await?;
+                lock(&self.lookups).long.extend(long);
                 return Ok(());
             }
             let loaded = self.store.pages.load(cx, missing).await;

@@ -60,6 +60,8 @@ struct Scanned {
     takes_columns: bool,
     as_rows: u64,
     as_columns: u64,
+    /// Of the large pages that it had to load, whatever its sink.
+    missed_unit_count: u64,
 }
 
 /// A shorter scan says nothing about the best layout.
@@ -225,9 +227,11 @@ impl Scan for StoreScan {
 
 impl Drop for StoreScan {
     fn drop(&mut self) {
-        let Scanned { takes_columns, as_rows, as_columns } = self.scanned;
+        let Scanned { takes_columns, as_rows, as_columns, missed_unit_count } = self.scanned;
         if takes_columns && as_rows + as_columns >= COUNTED_ROW_COUNT_MIN {
             self.store.pages.count_scan(self.patches.tree(), as_rows + as_columns, as_rows);
+        } else if missed_unit_count > 0 {
+            self.store.pages.count_miss(self.patches.tree(), missed_unit_count);
         }
         self.store.views.release(self.timestamp);
         if let Some(reader) = self.reader.take() {
@@ -249,7 +253,10 @@ impl StoreScan {
         };
         let step = step.and_then(|step| match step {
             LeafStep::Columns(leaf) => self.push_columns(leaf, sink, &pin),
-            LeafStep::Rows(CursorStep::Missing(page)) => Ok(Step::Load(page)),
+            LeafStep::Rows(CursorStep::Missing(page)) => {
+                self.scanned.missed_unit_count += u64::from(page.unit_count) * u64::from(page.unit_count > 1);
+                Ok(Step::Load(page))
+            }
             LeafStep::Rows(CursorStep::End) => self.finish(sink, &pin),
             LeafStep::Rows(CursorStep::Leaf(rows)) if self.patches.is_done() => {
                 self.push_leaves(rows, sink, &pin)

@@ -102,10 +102,7 @@ impl PageSources {
         while self.needs_io() {
             let missing = self.fill(&store.pages, &reader.pin(), &mut byte_count)?;
             if let Some(page) = missing {
-                match page.unit_count > 1 {
-                    true => self.long = Some(store.pages.read_long(cx, page).await?),
-                    false => store.pages.load(cx, page).await?,
-                }
+                self.long = store.pages.load_unless_long(cx, page).await?.or(self.long.take());
             }
             cx.charge(std::mem::take(&mut byte_count)).await?;
         }

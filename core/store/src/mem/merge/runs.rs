@@ -117,7 +117,7 @@ impl MergedRun {
                     self.settle();
                 }
                 Some((page, _)) if page.unit_count > 1 => {
-                    patches.long = Some(store.read_long(cx, page).await?);
+                    patches.long = store.load_unless_long(cx, page).await?.or(patches.long.take());
                 }
                 Some((page, mut upcoming)) => {
                     upcoming.push(page);

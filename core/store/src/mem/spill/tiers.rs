@@ -220,7 +220,7 @@ impl TierRun {
                     self.settle();
                 }
                 Some((page, _)) if page.unit_count > 1 => {
-                    self.long = Some(store.read_long(cx, page).await?);
+                    self.long = store.load_unless_long(cx, page).await?.or(self.long.take());
                 }
                 Some((page, mut upcoming)) => {
                     upcoming.push(page);
