@@ -24,6 +24,7 @@ const FORMAT_2: &str = "released-a938e55.tar.gz";
 const FORMAT_3: &str = "released-432e227.tar.gz";
 const FORMAT_4: &str = "released-9bf7ff8.tar.gz";
 const FORMAT_5: &str = "released-88082ff.tar.gz";
+const FORMAT_6: &str = "released-8a1ca72.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -47,6 +48,7 @@ fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
         "roles" => FORMAT_1,
         "tuned" => FORMAT_2,
         "resolved" => FORMAT_4,
+        "columns" => FORMAT_6,
         _ => FORMAT_0,
     };
     unpack(archive, name, home.path());
@@ -141,6 +143,12 @@ fn old_export_is_equal(name: &str) {
         let differing = old.iter().zip(&new).find(|(old, new)| old != new);
         assert!(old == new, "{name}: loaded from its export it differs: {differing:?}");
     });
+}
+
+/// Column leaves in each encoding, of two row formats, beside row leaves.
+#[test]
+fn column_leaves() {
+    opens_whole("columns");
 }
 
 #[test]
