@@ -73,7 +73,10 @@ async fn wait_for_tick(db: &DatabaseState, cx: &Cx) {
         if cx.now() >= due {
             return Poll::Ready(());
         }
-        cx.wake_no_later_than(due);
+        // Without threads, statements wake the background task. A timer would make one that waits for a lock sleep for ever.
+        if db.monitor_host.get().is_some_and(|it| it.has_timer) {
+            cx.wake_no_later_than(due);
+        }
         Poll::Pending
     })
     .await

@@ -15,22 +15,29 @@ fn with_five_days() -> Bench {
     bench
 }
 
+/// Lets time pass, after which a statement wakes the background task.
+fn pass(bench: &mut Bench, micros: u64) {
+    bench.wait(micros);
+    bench.lines("show orrery.tuning");
+    bench.wait(0);
+}
+
 #[test]
 fn a_policy_drops_chunks_as_they_age_and_outlives_a_restart() {
     let mut bench = with_five_days();
     bench.run("select add_retention_policy('m', interval '50 hours')");
-    bench.wait(HOUR_MICROS);
+    pass(&mut bench, HOUR_MICROS);
     assert_eq!(bench.value(AGES), "0 1 2 3");
     // The oldest is past its age now, but the next run is a day after the first.
-    bench.wait(2 * HOUR_MICROS);
+    pass(&mut bench, 2 * HOUR_MICROS);
     assert_eq!(bench.value(AGES), "0 1 2 3");
-    bench.wait(DAY_MICROS);
+    pass(&mut bench, DAY_MICROS);
     assert_eq!(bench.value(AGES), "0 1");
     let mut bench = bench.reopened();
-    bench.wait(DAY_MICROS);
+    pass(&mut bench, DAY_MICROS);
     assert_eq!(bench.value(AGES), "0");
     bench.run("select remove_retention_policy('m')");
-    bench.wait(9 * DAY_MICROS);
+    pass(&mut bench, 9 * DAY_MICROS);
     assert_eq!(bench.value(AGES), "0");
 }
 
@@ -40,14 +47,14 @@ fn a_policy_waits_for_its_start_and_gives_way_to_a_reader() {
     bench.run(
         "select add_retention_policy('m', interval '1 day', initial_start => now() + interval '2 hours')",
     );
-    bench.wait(HOUR_MICROS);
+    pass(&mut bench, HOUR_MICROS);
     assert_eq!(bench.value(AGES), "0 1 2 3 4");
     let mut reader = bench.db.connect();
     reader.run("begin; select count(*) from m").unwrap();
-    bench.wait(2 * HOUR_MICROS);
+    pass(&mut bench, 2 * HOUR_MICROS);
     bench.wait(1_000_000);
     assert_eq!(bench.value(AGES), "0 1 2 3 4");
     reader.run("commit").unwrap();
-    bench.wait(HOUR_MICROS);
+    pass(&mut bench, HOUR_MICROS);
     assert_eq!(bench.value(AGES), "0 1");
 }
