@@ -26,6 +26,7 @@ fn the_file_shrinks_while_it_is_open() {
 #[test]
 fn a_load_reserves_enough_for_its_checkpoint_and_little_more() {
     for (width, count, per_cent_max) in [(10, 150_000, 200), (200, 120_000, 130), (1600, 8000, 160)] {
+        // Column leaves reserve what their rows would need as row leaves, and this text would shrink to nothing in them.
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("load.db");
         let db =
@@ -33,7 +34,7 @@ fn a_load_reserves_enough_for_its_checkpoint_and_little_more() {
         let mut connection = db.connect();
         connection
             .run(&format!(
-                "create table t as select repeat('x', {width}) as p from generate_series(1, {count})"
+                "create table t with (layout = row) as select repeat('x', {width}) as p from generate_series(1, {count})"
             ))
             .unwrap();
         let reserved = std::fs::metadata(&path).unwrap().len() as i64;

@@ -22,8 +22,8 @@ const HEAD_BYTES: usize = 64;
 /// Two cache lines, which processors fetch together.
 const ALIGNMENT: usize = 128;
 const REGION_BYTES: usize = 2 << 20;
-/// Frames that are longer than this stand alone: gaps after them would be long, too.
-const SHARED_BYTES_MAX: usize = REGION_BYTES / 8;
+/// Frames that are longer than this stand alone: gaps after them would be long, too. The largest column leaf is shorter.
+const SHARED_BYTES_MAX: usize = REGION_BYTES / 7;
 /// One region without frames is always kept for the next page.
 const EMPTY_COUNT_MIN: usize = 1;
 /// So many are kept however few have frames.

@@ -20,6 +20,8 @@ const SCANS_PER_REWRITE: u64 = 16;
 /// A table gets column leaves by itself from so many rows on, or from so many bytes of them.
 pub(super) const AUTO_ROW_COUNT_MIN: usize = 32 << 10;
 pub(super) const AUTO_BYTES_MIN: usize = 4 << 20;
+/// Nor if its rows are longer than this on average: a scan reads whole leaves, so it gains little, and a read by key loses much.
+pub(super) const AUTO_ROW_BYTES_MAX: usize = 512;
 /// Credit beyond so many rewrites of the whole table is forgotten, so that it follows a change of the workload.
 const CREDIT_REWRITE_COUNT_MAX: u64 = 4;
 
@@ -110,7 +112,11 @@ impl TreeLayout {
         match leaf {
             Leaf::Columns(_) => self.layout == Layout::Row,
             Leaf::Rows(rows) => {
-                self.layout != Layout::Row && self.format.of_row(rows.raw_value(0).0).is_some()
+                // A margin for the keys, so that no leaf is rewritten only to stay as it is.
+                let value_bytes: usize = (0..rows.len()).map(|row| rows.raw_value(row).0.len()).sum();
+                let is_narrow = value_bytes / rows.len() <= AUTO_ROW_BYTES_MAX / 8 * 7;
+                (self.layout == Layout::Column || self.layout == Layout::Auto && is_narrow)
+                    && self.format.of_row(rows.raw_value(0).0).is_some()
             }
         }
     }

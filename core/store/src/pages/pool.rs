@@ -306,7 +306,8 @@ impl Pool {
         });
         let replaced = entries[index].swap(frame.0, Ordering::SeqCst);
         assert!(replaced.is_null(), "a frame leaves the table only through limbo (POOL2)");
-        self.collect(&mut queues, LIMBO_COUNT);
+        // A large page has displaced many bytes.
+        self.collect(&mut queues, LIMBO_COUNT / ptr.unit_count as usize);
     }
 
     /// Forgets whatever has this page number: the page was freed.

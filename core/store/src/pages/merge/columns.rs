@@ -2,7 +2,7 @@
 
 use super::TreeMerge;
 use crate::pages::assemble::{Assembler, Next};
-use crate::pages::layout::{AUTO_BYTES_MIN, AUTO_ROW_COUNT_MIN, Layout};
+use crate::pages::layout::{AUTO_BYTES_MIN, AUTO_ROW_BYTES_MAX, AUTO_ROW_COUNT_MIN, Layout};
 use crate::pages::leaf::{ColumnLeaf, Leaf, column};
 use crate::pages::page;
 use crate::pages::writer::PageWriter;
@@ -88,6 +88,9 @@ impl LeafPlan {
     /// The format and the rows of the next column leaf, if the first pending rows make one.
     fn next_rows<'a>(&self, pending: &'a Assembler, is_last: bool) -> Option<(RowFormat, Vec<Row<'a>>)> {
         let first = pending.inline_row(0)?.value;
+        if self.layout == Some(Layout::Auto) && pending.raw_bytes() / pending.len() > AUTO_ROW_BYTES_MAX {
+            return None;
+        }
         let format = self.format.as_ref()?.of_row(first)?;
         let by_bytes = self.full.1 as u64 * pending.len() as u64 / pending.raw_bytes() as u64;
         let full = by_bytes.clamp(1, self.full.0 as u64) as usize;
