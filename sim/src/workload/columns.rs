@@ -6,7 +6,7 @@ use super::tuning::{Shared, note, query};
 use orrery_base::rng::Rng;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, SqlState};
-use orrery_engine::{Database, Session};
+use orrery_engine::{Database, Execution, Session};
 
 const TABLES: [&str; 2] = ["by_row", "by_column"];
 const ID_COUNT: u64 = 400;
@@ -48,8 +48,10 @@ async fn transaction(cx: &Cx, shared: &Shared, session: &Session, rng: &mut Rng)
     for _ in 0..rng.range(1..5) {
         kv::pause(cx, rng.range(1..PAUSE_MICROS_MAX)).await;
         lock(&shared.findings).op_count += 1;
-        let text = if rng.chance(1, 2) { change(rng) } else { read(rng) };
-        on_both(cx, session, &text).await?;
+        match rng.chance(1, 2) {
+            true => change_both(cx, session, &change(rng)).await?,
+            false => on_both(cx, session, &read(rng)).await?,
+        }
     }
     query(cx, session, "COMMIT").await.map(drop)
 }
@@ -68,13 +70,31 @@ async fn on_both(cx: &Cx, session: &Session, text: &str) -> Result<()> {
     })
 }
 
+/// Errors: XX000 if it changes more rows of one table than of the other.
+async fn change_both(cx: &Cx, session: &Session, text: &str) -> Result<()> {
+    let mut counts = Vec::new();
+    for table in TABLES {
+        let prepared = session.prepare(&text.replace('@', table))?;
+        if let Execution::Done(tag) = cx.run(session.execute(&prepared, vec![])).await? {
+            counts.push(tag.row_count);
+        }
+    }
+    if counts[0] == counts[1] {
+        Ok(())
+    } else {
+        Err(Error::internal(format!("{text}: it changes {counts:?} rows")))
+    }
+}
+
 fn change(rng: &mut Rng) -> String {
     let first = rng.below(ID_COUNT);
     let last = first + rng.pick(&[0, 3, 20, 100]);
     let some = format!("id BETWEEN {first} AND {last} AND id % {} = 0", rng.pick(&[1, 2, 17]));
     match rng.below(6) {
+        // ON CONFLICT alone goes by the newest rows, and a delete may commit between the two statements.
         0 | 1 => format!(
-            "INSERT INTO @ SELECT {ROW} FROM generate_series({first}, {last}) n ON CONFLICT DO NOTHING"
+            "INSERT INTO @ SELECT {ROW} FROM generate_series({first}, {last}) n
+            WHERE NOT EXISTS (SELECT FROM @ WHERE id = n) ON CONFLICT DO NOTHING"
         ),
         2 => format!("DELETE FROM @ WHERE {some}"),
         3 => format!(

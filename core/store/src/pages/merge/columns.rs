@@ -81,7 +81,7 @@ impl LeafPlan {
         match self.target {
             Target::Rows => pending.is_overfull(),
             Target::ColumnsIfMany => reaches(pending, self.many),
-            Target::Columns => reaches(pending, (self.full.0 / 4 * 5, self.full.1 / 4 * 5)),
+            Target::Columns => reaches(pending, (self.full.0 + self.full.0.div_ceil(4), self.full.1 / 4 * 5)),
         }
     }
 
@@ -181,7 +181,8 @@ impl TreeMerge<'_, '_> {
         while !self.levels[0].is_empty() && (is_last || self.plan.is_overfull(&self.levels[0])) {
             if !self.try_column_leaf(is_last).await? {
                 let cut = self.levels[0].cut_whole();
-                if is_last && cut.count == self.levels[0].len() {
+                // The next leaf's separator is made of a row that stays.
+                if cut.count == self.levels[0].len() {
                     break;
                 }
                 self.emit(0, cut).await?;
