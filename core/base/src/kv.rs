@@ -400,6 +400,20 @@ pub trait Transaction: Send + Sync {
     /// Deletes in the private write set. A key that does not exist is no error.
     fn delete(&self, tree: TreeId, key: &[u8]) -> Result<()>;
 
+    /// Deletes all rows in these ranges of a table's trees by one range tombstone each, under an `Exclusive` lock on the table. They are
+    /// exactly the rows that the statement's snapshot sees there. `false`: nothing was done or locked, and the caller deletes row by
+    /// row. That is so if the lock would take a wait, or if the ranges may have changed since the snapshot. Errors: 25006, 40001.
+    fn try_delete_ranges(&self, table: TreeId, ranges: &[(TreeId, KeyRange)]) -> Result<bool> {
+        let _ = (table, ranges);
+        Ok(false)
+    }
+
+    /// Whether it has an `Exclusive` lock on the table or a stronger one, or would escalate to one while it locks so many rows.
+    fn would_lock_table(&self, table: TreeId, row_count: u64) -> bool {
+        let _ = (table, row_count);
+        false
+    }
+
     /// Says that a key would be written, were it not taken: SERIALIZABLE transactions that could not both commit are told so, rather
     /// than that one met what the other wrote. Errors: 40001.
     fn is_going_to_write(&self, tree: TreeId, key: &[u8]) -> Result<()> {

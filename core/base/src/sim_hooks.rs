@@ -167,6 +167,8 @@ injected_bugs! {
     ResurrectCutBatch = "replay a batch that comes after the first bad one",
     MissTombstoneInMerge = "drop a tombstone in the checkpoint merge instead of removing the row",
     ColumnsIgnoreDeletes = "a scan of a column leaf overlooks the deletions that are newer than it",
+    RangeDeleteIgnoresNewer = "write a range tombstone over rows that were committed after the snapshot",
+    RangeDeleteSparesEdges = "apply a range tombstone only to the leaves that it covers whole",
     ForgetCommittedReads = "forget what a SERIALIZABLE transaction read as soon as it has committed",
     SkipRecheckAfterLock = "skip the newest-version check when the lock was granted without waiting",
     SnapshotReadUniqueCheck = "check uniqueness on the snapshot instead of the newest version",
