@@ -212,6 +212,8 @@ injected_bugs! {
     RotationSkipsLongValues = "retire a data key without encrypting overflow pages again",
     ErasureSkipsFreeSpace = "call an erasure complete without overwriting free pages",
     ErasureKeepsLog = "call an erasure complete while old log segments exist",
+    ErasureKeepsObjects = "call an erasure complete while object storage has a replaced copy of the table",
+    TierRemovesHeldObject = "remove an object that an older snapshot still reads",
     MonitorCountsTwice = "add the calls from before a restart to the metrics history again",
     MonitorKeepsPool = "change the memtables' budget and leave the pool's as it is",
     RaftLeaderCountsUnwritten = "a leader counts its own entry before that is durable",
