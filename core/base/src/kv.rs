@@ -173,6 +173,11 @@ pub trait RowSink: Send {
         0
     }
 
+    /// Whether its scan counts towards giving the table column leaves. That of maintenance does not.
+    fn is_query(&self) -> bool {
+        true
+    }
+
     /// Whether it reads the rows' keys. Asked once a leaf.
     fn wants_keys(&self) -> bool {
         true
@@ -428,6 +433,12 @@ pub trait Transaction: Send + Sync {
     /// ([`Transaction::escalate_locks`]).
     fn needs_spill_or_escalation(&self) -> bool {
         false
+    }
+
+    /// To be called between the batches of a load. Rows that came in key order leave memory long before they must, as the column leaves
+    /// that they will be in the table. `None`: that is not due. Errors: as [`Transaction::spill_writes`].
+    fn spill_appended_rows<'a>(&'a self, _cx: &'a Cx) -> Option<BoxFuture<'a, Result<()>>> {
+        None
     }
 
     /// Whether it holds so many row locks that it should take coarser ones where it can.

@@ -198,6 +198,7 @@ injected_bugs! {
     SpillForgetsRollback = "commit writes of a piece that were rolled back to a savepoint",
     SpillShowsOwnStatement = "let a statement see its own writes once they have left memory",
     SpillPiecesReversed = "commit the pieces of a write set as if the oldest were the newest",
+    ColumnsAreNotLogged = "leave a column leaf of a spilled write set out of the log",
     ClockPutsSyncOff = "wait for the interval's sync by the clock alone, which somebody may set back",
     LeakReplacedPages = "leave what a checkpoint replaced taken in free space",
     LeakSpilledPages = "give no page of a spilled write set back",

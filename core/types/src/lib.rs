@@ -3,9 +3,11 @@
 pub mod allocation;
 pub mod array;
 pub mod blanks;
+pub mod byte_search;
 pub mod catalog;
 pub mod civil;
 pub mod codec;
+mod column_input;
 pub mod columns;
 pub mod datum;
 pub mod encode;

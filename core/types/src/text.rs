@@ -322,10 +322,8 @@ pub fn from_utf8(bytes: &[u8]) -> Result<&str> {
         Error::new(SqlState::CHARACTER_NOT_IN_REPERTOIRE, message)
     };
     let text = std::str::from_utf8(bytes).map_err(|error| invalid(error.valid_up_to()))?;
-    match bytes.iter().position(|&byte| byte == 0) {
-        Some(at) => Err(invalid(at)),
-        None => Ok(text),
-    }
+    let zero_at = crate::byte_search::find_any(bytes, 0, [0]);
+    if zero_at < bytes.len() { Err(invalid(zero_at)) } else { Ok(text) }
 }
 
 /// Cuts (`cut`) or refuses (22001) what is longer than `limit` characters; trailing spaces beyond it never count.

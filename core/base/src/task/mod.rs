@@ -32,7 +32,7 @@
 
 mod subtasks;
 
-pub use subtasks::{SubTask, SubTaskBody};
+pub use subtasks::{SubTask, SubTaskBody, SubTaskQueue};
 
 use crate::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult, FileId};
 use crate::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};

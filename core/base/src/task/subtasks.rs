@@ -5,6 +5,7 @@ use super::{BoxFuture, Cx, IoRequest, Micros, lock, try_lock};
 use crate::Result;
 use crate::sync::atomic::{AtomicBool, Ordering};
 use crate::sync::{Arc, Mutex, MutexGuard};
+use std::collections::VecDeque;
 use std::task::{Context, Poll, Waker};
 
 impl Cx {
@@ -52,6 +53,69 @@ impl Cx {
 
 /// The body of a sub-task: a future made from the sub-task's own context.
 pub type SubTaskBody<T> = Box<dyn FnOnce(Cx) -> BoxFuture<'static, Result<T>> + Send>;
+
+/// Sub-tasks whose results are taken in order, while the later ones go on. Dropping it does not wait for those that run elsewhere, so
+/// they must have no effect but their result.
+pub struct SubTaskQueue<T> {
+    parts: VecDeque<Part<T>>,
+}
+
+impl<T> Default for SubTaskQueue<T> {
+    fn default() -> Self {
+        SubTaskQueue { parts: VecDeque::new() }
+    }
+}
+
+impl<T: Send + 'static> SubTaskQueue<T> {
+    pub fn len(&self) -> usize {
+        self.parts.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    /// Adds a part. Unless it is the next one to be taken, the driver can offer it to other threads.
+    pub async fn push(&mut self, cx: &Cx, body: SubTaskBody<T>) {
+        let part = Part::start(cx, body);
+        let offer = SubTask { shared: part.shared.clone(), has_begun: false };
+        self.parts.push_back(part);
+        if self.parts.len() > 1 {
+            lock(&cx.0.outbox).subtasks.push(offer);
+            cx.yield_now().await;
+            // Some drivers take no offers.
+            lock(&cx.0.outbox).subtasks.clear();
+        }
+    }
+
+    /// The oldest part's result. While that runs elsewhere, later ones run here.
+    pub async fn pop(&mut self, cx: &Cx) -> Result<Option<T>> {
+        let Some(oldest) = self.parts.front() else { return Ok(None) };
+        std::future::poll_fn(|context| -> Poll<Result<()>> {
+            cx.check_cancel()?;
+            for part in &self.parts {
+                let state = part.shared.poll_as_parent(cx, context.waker());
+                if lock(&oldest.result).is_some() {
+                    return Poll::Ready(Ok(()));
+                }
+                if matches!(state, PartState::GaveWay) {
+                    break;
+                }
+            }
+            Poll::Pending
+        })
+        .await?;
+        self.parts.pop_front().map(Part::into_result).transpose()
+    }
+}
+
+impl<T> Drop for SubTaskQueue<T> {
+    fn drop(&mut self) {
+        for part in &self.parts {
+            part.shared.give_up(Waker::noop());
+        }
+    }
+}
 
 struct Part<T> {
     shared: Arc<SubTaskShared>,

@@ -551,6 +551,10 @@ impl Reader {
 
 /// Reads a date with an optional time and zone.
 pub fn parse_datetime(text: &str, order: DateOrder) -> Result<ParsedDateTime, BadDateTime> {
+    super::iso_input::parse(text.as_bytes()).map_or_else(|| parse_any_datetime(text, order), Ok)
+}
+
+pub(super) fn parse_any_datetime(text: &str, order: DateOrder) -> Result<ParsedDateTime, BadDateTime> {
     let lower = text.to_ascii_lowercase();
     let mut reader = Reader { order, ..Reader::default() };
     reader.read(&fields(&lower)?)?;

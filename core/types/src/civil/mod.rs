@@ -5,6 +5,7 @@
 
 mod datetime_input;
 mod interval;
+mod iso_input;
 mod style;
 mod zone;
 
