@@ -11,8 +11,9 @@
 
 use crate::column::{Column, ENTRY_BYTES, PADDING_BYTES, codes};
 use crate::format::{Field, ROW_BYTES_MAX, ROW_HEAD_BYTES, RowFormat, null_bit};
-use crate::{u16_at, u32_at};
+use crate::{Rows, u16_at, u32_at};
 use orrery_base::prefetch::{prefetch_line, prefetch_span};
+use std::ops::Range;
 
 /// Rows of a block, at most.
 pub const ROW_COUNT_MAX: usize = 8192;
@@ -122,6 +123,22 @@ impl<'a> Block<'a> {
             };
             prefetch_line(self.bytes.as_ptr().wrapping_add(at));
         }
+    }
+
+    /// The lengths of these rows' values.
+    pub fn value_lens(&self, rows: Range<usize>) -> Vec<usize> {
+        let (mut lens, mut codes) = (vec![self.variable_at(); rows.len()], Vec::<i32>::new());
+        for column in self.columns().filter(|it| it.field() == Field::Bytes) {
+            let by_code = Vec::from_iter((0..=column.code_max()).map(|it| column.string_of(it).len()));
+            codes.clear();
+            column.codes_into(&Rows::Range(rows.clone()), &mut codes);
+            for ((len, code), _) in
+                lens.iter_mut().zip(&codes).zip(rows.clone()).filter(|it| !column.is_null(it.1))
+            {
+                *len += by_code.get(*code as usize).unwrap_or(&0);
+            }
+        }
+        lens
     }
 
     /// Appends a row's value.

@@ -17,6 +17,7 @@ mod encode;
 mod filter;
 mod format;
 mod keys;
+mod packing;
 #[cfg(test)]
 mod tests;
 
@@ -26,6 +27,7 @@ pub use decode::{Integer, Rows};
 pub use encode::{Row, encode};
 pub use filter::{count_kept, kept_rows};
 pub use format::{Field, RowFormat};
+pub use packing::{pack, unpack, unpacked_len};
 
 #[inline(always)]
 fn u16_at(bytes: &[u8], at: usize) -> usize {

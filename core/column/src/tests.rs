@@ -100,6 +100,7 @@ fn rows_come_back_byte_for_byte_and_are_found() {
         assert_eq!(Block::verify(&block), Ok(()), "seed {seed}");
         let (block, mut rng) = (Block::new(&block), Rng::new(seed));
         assert_eq!((block.format(), block.row_count()), (format, keys.len()));
+        assert_eq!(block.value_lens(1..keys.len()), Vec::from_iter(values[1..].iter().map(Vec::len)));
         for (row, key) in keys.iter().enumerate() {
             let mut found = vec![9];
             block.key_into(row, &mut found);
@@ -244,6 +245,46 @@ fn each_shape_takes_the_bytes_that_it_needs() {
     check(Field::Float64, &|it| ((it * 7919 % 60_000) as f64 / 100.0).to_le_bytes().to_vec(), 2);
     check(Field::Bytes, &|it| format!("airport {}", it * 7919 % 100).into_bytes(), 1);
     check(Field::Bytes, &|it| format!("{it:010}").into_bytes(), 10);
+}
+
+fn unpacked(packed: &[u8]) -> Option<Vec<u8>> {
+    let mut block = vec![0xff; unpacked_len(packed)?];
+    unpack(packed, &mut block).map(|()| block)
+}
+
+#[test]
+fn a_packed_block_comes_back_and_damage_causes_no_panic() {
+    for seed in 1..300 {
+        let (block, mut rng) = (case(seed).block, Rng::new(seed));
+        let mut packed = pack(Block::new(&block));
+        assert!(unpacked(&packed) == Some(block), "seed {seed}");
+        assert_eq!(unpacked(&packed[..rng.below(packed.len() as u64) as usize]), None);
+        for at in 0..packed.len().min(800) {
+            let bit = 1 << rng.below(8);
+            packed[at] ^= bit;
+            unpacked(&packed);
+            packed[at] ^= bit;
+        }
+    }
+}
+
+#[test]
+fn packed_codes_take_only_their_bits() {
+    for bits in 1..64 {
+        let value = |row: usize| orrery_base::hash::hash64(0, &row.to_le_bytes()) >> (64 - bits);
+        let block = block_of(&[Field::Int64], 4096, |row| vec![Some(value(row).to_le_bytes().to_vec())]);
+        let packed = pack(Block::new(&block));
+        assert_eq!(8 * packed.len() / 4096, bits);
+        assert!(unpacked(&packed) == Some(block), "{bits} bits");
+    }
+}
+
+/// Golden bytes: part of the file format (docs/format.md).
+#[test]
+fn golden_packed_bytes() {
+    let stripes = [[0b1000_1000; 8], [0b1100_0110; 8], [0b1111_1010; 8]].concat();
+    let packed = [&[65, 0, 0, 0, 1, 0, 0, 0, 8, 8, 42, 64, 0, 0, 0, 8, 3][..], &stripes].concat();
+    assert_eq!(unpacked(&packed), Some([42].into_iter().chain((0..64).map(|it| it / 8)).collect()));
 }
 
 /// Golden bytes: part of the file format (docs/format.md).

@@ -5,6 +5,7 @@
 //! that starts a new generation.
 
 use crate::commit::commit_log::{Tail, TailPosition};
+use crate::log::blocks::for_each_row;
 use crate::log::format::{
     BATCH_HEADER_BYTES, ChunkHeader, CommitHeader, FrameKind, Operation, first_operation, frames,
 };
@@ -260,6 +261,9 @@ impl Partial {
         while let Some((operation, after)) = first_operation(left) {
             match operation {
                 Operation::Put { tree, key, value } => self.txn.put(tree, key, value)?,
+                Operation::PutBlock { tree, packed } => {
+                    for_each_row(packed, |key, value| self.txn.put(tree, key, value))?
+                }
                 Operation::Delete { tree, key } => self.txn.delete(tree, key)?,
                 Operation::DropTree { tree } => self.txn.drop_tree(tree)?,
             }

@@ -126,6 +126,7 @@ impl Store {
         for operation in operations(writes) {
             match operation {
                 Operation::Put { tree, key, value } => add(tree, key, Some(value)),
+                Operation::PutBlock { .. } => unreachable!("only the log has blocks"),
                 Operation::Delete { tree, key } => add(tree, key, None),
                 Operation::DropTree { .. } => {}
             }

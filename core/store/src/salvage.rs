@@ -8,6 +8,7 @@
 //! Commits after the first batch that does not verify are lost, and told: to apply later ones without them would make states that
 //! never were (I2).
 
+use crate::log::blocks::for_each_row;
 use crate::log::format::{BatchHeader, ChunkHeader, CommitHeader, FrameKind, Operation, frames, operations};
 use crate::log::read::{LogOwner, ReadBatch, Replay, read_log};
 use crate::pages::{FileSalvage, StoreState};
@@ -105,16 +106,21 @@ impl Collect {
             return Ok(());
         }
         let bytes = if header.chunk_count > 0 { &chunks.bytes[..] } else { inline };
-        let changes = operations(bytes).map(|operation| {
-            Ok(match operation? {
+        let mut changes = Vec::new();
+        for operation in operations(bytes) {
+            match operation? {
                 Operation::Put { tree, key, value } => {
-                    SalvagedChange::Put(tree, key.to_vec(), value.to_vec())
+                    changes.push(SalvagedChange::Put(tree, key.to_vec(), value.to_vec()))
                 }
-                Operation::Delete { tree, key } => SalvagedChange::Delete(tree, key.to_vec()),
-                Operation::DropTree { tree } => SalvagedChange::DropTree(tree),
-            })
-        });
-        self.found.commits.push(changes.collect::<Result<_>>()?);
+                Operation::PutBlock { tree, packed } => for_each_row(packed, |key, value| {
+                    changes.push(SalvagedChange::Put(tree, key.to_vec(), value.to_vec()));
+                    Ok(())
+                })?,
+                Operation::Delete { tree, key } => changes.push(SalvagedChange::Delete(tree, key.to_vec())),
+                Operation::DropTree { tree } => changes.push(SalvagedChange::DropTree(tree)),
+            }
+        }
+        self.found.commits.push(changes);
         Ok(())
     }
 }

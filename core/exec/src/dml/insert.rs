@@ -22,7 +22,6 @@ use orrery_expr::functions::{SequenceRange, Value};
 use orrery_expr::key_columns::KeyColumns;
 use orrery_plan::{Arbiters, Insert, Op, Plan, Written};
 use orrery_types::SqlType;
-use orrery_types::catalog::Column;
 use orrery_types::catalog::triggers::Operation;
 use orrery_types::columns::{self, datum_at};
 use orrery_types::datum::Datum;
@@ -120,7 +119,9 @@ pub(super) async fn insert_batch(
     mut upsert: Option<&mut Upsert<'_>>,
 ) -> Result<Inserted> {
     target.context.spill_writes(cx, target.table).await?;
-
+    if let Some(spill) = target.context.txn.spill_appended_rows(cx) {
+        spill.await?;
+    }
     if batch.row_count == 0 {
         return Ok(Inserted::default());
     }
@@ -199,6 +200,9 @@ async fn insert_plain(
 ) -> Result<Inserted> {
     let values: Vec<Value> = batch.columns.iter().cloned().map(Value::Array).collect();
     let columns = KeyColumns::new(&values, &target.types)?;
+    let may_lack =
+        |it: &usize| target.table.columns[*it].not_null && batch.columns[*it].logical_null_count() > 0;
+    let doubtful = Vec::from_iter((0..target.table.columns.len()).filter(may_lack));
     let (mut key, mut bytes) = (Vec::new(), Vec::new());
     for row in 0..batch.row_count {
         key.clear();
@@ -209,8 +213,7 @@ async fn insert_plain(
                 ordinals.copied().try_for_each(|ordinal| columns.push(ordinal, row, false, &mut key))?;
             }
         }
-        let lacks = |(ordinal, column): (usize, &Column)| column.not_null && columns.is_null(ordinal, row);
-        let is_sound = !target.table.columns.iter().enumerate().any(lacks);
+        let is_sound = !doubtful.iter().any(|ordinal| columns.is_null(*ordinal, row));
         if is_sound && (ids.is_some() || is_free(cx, target, &key)?) {
             cx.charge(64).await?;
             columns.row(&target.layout, row, &mut bytes);

@@ -13,7 +13,7 @@ use crate::mem::merge::MergedRun;
 use crate::mem::sealed::SealedWrites;
 use crate::mem::view::Layer;
 use crate::observe::CheckpointReason;
-use crate::pages::{RunCursor, RunEntry};
+use crate::pages::{LoneTree, RunCursor, RunEntry};
 use crate::store::Store;
 use orrery_base::hash::checksum_chain;
 use orrery_base::limits::CHUNK_BYTES_MAX;
@@ -65,6 +65,7 @@ pub(crate) fn operations(writes: &SealedWrites) -> impl Iterator<Item = Operatio
 fn operation_len(operation: &Operation<'_>) -> usize {
     match operation {
         Operation::Put { key, value, .. } => Operation::encoded_len(key.len(), value.len()),
+        Operation::PutBlock { packed, .. } => Operation::encoded_len(0, packed.len()),
         Operation::Delete { key, .. } => Operation::encoded_len(key.len(), 0),
         Operation::DropTree { .. } => Operation::encoded_len(0, 0),
     }
@@ -95,6 +96,26 @@ impl<'s> Chunks<'s> {
     fn push(&mut self, operation: &Operation<'_>) {
         self.header.operations_length += operation.append(&mut self.buffer) as u64;
         self.header.operation_count += 1;
+    }
+
+    /// Logs a spilled tree leaf by leaf, its column leaves as they are. Errors: as [`Store::encode`].
+    async fn push_leaves(&mut self, cx: &Cx, tree: &LoneTree) -> Result<()> {
+        let store = self.store;
+        probe!(store.hooks, "log: column leaves in place of rows");
+        let skipped = usize::from(injected_bug!(store.hooks, ColumnsAreNotLogged));
+        for ptr in tree.leaves(&store.pages, cx).await?.into_iter().skip(skipped) {
+            let mut is_block = false;
+            let push = |operation: Operation<'_>| {
+                is_block = matches!(operation, Operation::PutBlock { .. });
+                self.push(&operation);
+            };
+            store.pages.leaf_operations(cx, &ptr, push).await?;
+            // Replay can spill only between chunks, and a few bytes of a block may stand for many rows (I7).
+            if is_block || self.is_full() {
+                self.flush(cx, self.buffer.len()).await?;
+            }
+        }
+        Ok(())
     }
 
     fn is_full(&self) -> bool {
@@ -189,6 +210,14 @@ impl Store {
                     run.load(&self.pages, cx).await?;
                 }
                 let Some(RunEntry { tree, key, value, .. }) = run.entry() else { break };
+                // Another node may run a release that knows no blocks.
+                if let Some(lone) =
+                    run.lone_tree().filter(|it| it.is_columnar() && self.replica.get().is_none())
+                {
+                    chunks.push_leaves(cx, lone).await?;
+                    run.pass_lone_tree();
+                    continue;
+                }
                 chunks.push(&match value {
                     Some(value) => Operation::Put { tree, key, value },
                     None => Operation::Delete { tree, key },

@@ -322,6 +322,8 @@ impl ChunkHeader {
 pub enum Operation<'a> {
     /// A new value.
     Put { tree: TreeId, key: &'a [u8], value: &'a [u8] },
+    /// New values: the rows of a packed column block ([`super::blocks`]).
+    PutBlock { tree: TreeId, packed: &'a [u8] },
     /// A tombstone.
     Delete { tree: TreeId, key: &'a [u8] },
     /// The whole tree goes.
@@ -331,6 +333,7 @@ pub enum Operation<'a> {
 const OPERATION_PUT: u8 = 0;
 const OPERATION_DELETE: u8 = 1;
 const OPERATION_DROP_TREE: u8 = 2;
+const OPERATION_PUT_BLOCK: u8 = 4;
 
 impl Operation<'_> {
     /// Bytes it takes.
@@ -343,6 +346,7 @@ impl Operation<'_> {
     fn parts(&self) -> ([u8; OPERATION_HEADER_BYTES], &[u8], &[u8]) {
         let (kind, tree, key, value): (u8, TreeId, &[u8], &[u8]) = match *self {
             Operation::Put { tree, key, value } => (OPERATION_PUT, tree, key, value),
+            Operation::PutBlock { tree, packed } => (OPERATION_PUT_BLOCK, tree, &[], packed),
             Operation::Delete { tree, key } => (OPERATION_DELETE, tree, key, &[]),
             Operation::DropTree { tree } => (OPERATION_DROP_TREE, tree, &[], &[]),
         };
@@ -414,6 +418,7 @@ fn split_operation(bytes: &[u8]) -> Option<(Operation<'_>, &[u8])> {
     let value = bytes.get(key_end..end)?;
     let operation = match header[10] {
         OPERATION_PUT => Operation::Put { tree, key, value },
+        OPERATION_PUT_BLOCK if key.is_empty() => Operation::PutBlock { tree, packed: value },
         OPERATION_DELETE if value.is_empty() => Operation::Delete { tree, key },
         OPERATION_DROP_TREE if end == OPERATION_HEADER_BYTES => Operation::DropTree { tree },
         _ => return None,

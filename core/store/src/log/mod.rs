@@ -8,6 +8,7 @@
 //! This module knows nothing of transactions. The commit queue decides who writes a batch and when it is
 //! synced.
 
+pub mod blocks;
 pub mod format;
 pub mod read;
 pub mod rebuild;

@@ -1,6 +1,7 @@
 //! Rebuilds a write set from WAL operations, for recovery and for a replica that applies another node's
 //! commit.
 
+use super::blocks::for_each_row;
 use super::format::{CommitHeader, Operation, first_operation, operations};
 use crate::commit::queue::Commit;
 use crate::mem::spill::SpilledPiece;
@@ -35,8 +36,10 @@ impl Rebuilt {
 
     /// Errors: XX001 for what no commit writes.
     pub fn add(&mut self, operation: Operation<'_>) -> Result<()> {
-        let (Operation::Put { tree, .. } | Operation::Delete { tree, .. } | Operation::DropTree { tree }) =
-            operation;
+        let (Operation::Put { tree, .. }
+        | Operation::PutBlock { tree, .. }
+        | Operation::Delete { tree, .. }
+        | Operation::DropTree { tree }) = operation;
         if is_history(tree) {
             return Err(Error::corrupt(format!(
                 "the log has a change of {tree}, which only checkpoints write"
@@ -44,6 +47,9 @@ impl Rebuilt {
         }
         match operation {
             Operation::Put { tree, key, value } => self.writes.write(tree, key, Some(value), 0),
+            Operation::PutBlock { tree, packed } => {
+                for_each_row(packed, |key, value| self.add(Operation::Put { tree, key, value }))?;
+            }
             Operation::Delete { tree, key } => self.writes.write(tree, key, None, 0),
             Operation::DropTree { tree } => self.writes.drop_tree(tree, 0),
         }
@@ -61,7 +67,8 @@ impl Rebuilt {
         assert!(!store.options.read_only, "a read-only store spills nothing");
         probe!(store.hooks, "recovery: a replayed commit leaves memory");
         let filter_bytes_max = store.piece_filter_bytes_max(self.writes.piece_bytes());
-        match SpilledPiece::write(&store.pages, cx, &frozen, filter_bytes_max).await {
+        let previous = self.writes.pieces().0.last().cloned();
+        match SpilledPiece::write(&store.pages, cx, &frozen, previous, filter_bytes_max).await {
             Ok(piece) => self.writes.settle(&frozen, piece),
             // A full disk must not keep a database from being opened (I6).
             Err(error) if error.code() == SqlState::DISK_FULL => {

@@ -113,12 +113,13 @@ pub struct SpilledPiece {
 }
 
 impl SpilledPiece {
-    /// Writes frozen writes out; with a filter if that takes no more than `filter_bytes_max`. Errors: as
+    /// Writes frozen writes out, after the piece `previous`; with a filter if that takes no more than `filter_bytes_max`. Errors: as
     /// [`PageStore::spill`].
     pub async fn write(
         pages: &Arc<PageStore>,
         cx: &Cx,
         frozen: &Arc<FrozenWrites>,
+        previous: Option<Arc<SpilledPiece>>,
         filter_bytes_max: usize,
     ) -> Result<SpilledPiece> {
         assert!(frozen.key_count() > 0, "an empty write set is not spilled");
@@ -131,6 +132,10 @@ impl SpilledPiece {
         }
         let spans = frozen.spans();
         let mut run = FrozenRun::new(frozen.clone(), &spans);
+        if let Some(previous) = previous {
+            let has_columns = |tree: &TreeId| pages.tree_stats(previous.version(), *tree).column_bytes > 0;
+            run.column_trees.extend(spans.keys().copied().filter(has_columns));
+        }
         let trees = pages.spill(cx, &mut run).await?;
         debug_assert!(spans.keys().copied().eq(trees.version().trees()), "every spilled tree has its span");
         let stats = || spans.keys().map(|tree| pages.tree_stats(trees.version(), *tree));
@@ -222,6 +227,8 @@ struct FrozenRun {
     frozen: Arc<FrozenWrites>,
     /// And whether they are plain.
     trees: Vec<(TreeId, bool)>,
+    /// Those that have column leaves in the piece before.
+    column_trees: Vec<TreeId>,
     tree: usize,
     index: usize,
     value: Vec<u8>,
@@ -236,6 +243,7 @@ impl FrozenRun {
         let mut run = FrozenRun {
             frozen,
             trees: spans.iter().map(|(tree, span)| (*tree, span.is_plain)).collect(),
+            column_trees: Vec::new(),
             tree: 0,
             index: 0,
             value: Vec::new(),
@@ -281,6 +289,10 @@ impl RunCursor for FrozenRun {
     fn advance(&mut self) {
         self.index += 1;
         self.settle();
+    }
+
+    fn follows_columns(&self, tree: TreeId) -> bool {
+        self.column_trees.contains(&tree)
     }
 }
 

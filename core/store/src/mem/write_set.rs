@@ -9,6 +9,7 @@
 //!
 //! A set that grows too large for memory is frozen and leaves it as a piece ([`super::spill`]), and the set goes on empty over its pieces (I7).
 
+mod appended;
 mod both;
 mod counted;
 
@@ -71,7 +72,9 @@ pub struct WriteSet {
     frozen: Option<Arc<FrozenWrites>>,
     /// Still older writes, oldest first.
     pieces: Vec<Arc<SpilledPiece>>,
-    /// Which of these two do not count.
+    /// No piece has a greater key in that tree.
+    spilled_up_to: BTreeMap<TreeId, Vec<u8>>,
+    /// Which of the frozen writes and the pieces do not count.
     undone: Undone,
     /// What of `byte_count` is counted with all others'.
     counted: Counted,
@@ -373,6 +376,7 @@ impl WriteSet {
         if self.frozen.as_ref().is_some_and(|it| Arc::ptr_eq(it, frozen)) {
             assert_eq!(piece.marks, frozen.marks(), "the piece holds these frozen writes");
             self.frozen = None;
+            self.record_spans(&piece);
             self.pieces.push(Arc::new(piece));
             self.count_bytes();
         }

@@ -165,7 +165,7 @@ impl Attempt<'_, '_> {
             sync(store, cx).await?;
         }
         before_superblock.await?;
-        let (superblock, twin) = self.superblocks(store, (meta, free_space, &roots), writer.version);
+        let (superblock, twin) = self.superblocks(store, (meta, free_space, &roots), writer);
         self.guard.is_superblock_open = true;
         let written = write_superblock(store, cx, &superblock, twin.as_ref()).await;
         if written.is_err() && twin.is_some() {
@@ -182,18 +182,20 @@ impl Attempt<'_, '_> {
         &self,
         store: &PageStore,
         (meta, free_space, roots): (Option<MetaRoot>, PagePtr, &[(TreeId, TreeRoot)]),
-        version: u64,
+        writer: &PageWriter<'_>,
     ) -> (Superblock, Option<Superblock>) {
         let keyring = store.cipher().map(|it| it.keyring());
         let mut state = lock(&store.state);
         let newest = &state.newest;
+        let has_columns = roots.iter().any(|it| it.1.column_unit_count > 0);
         let superblock = Superblock {
-            sequence: version,
+            sequence: writer.version,
             parent_checksum: newest.checksum(),
             generation: 1 - newest.generation,
             meta,
             free_space: Some(free_space),
-            has_columns: roots.iter().any(|it| it.1.column_unit_count > 0),
+            has_columns,
+            has_packed_leaves: has_columns && (newest.has_packed_leaves || writer.has_packed_leaves),
             file_unit_count: state.free.file_unit_count(),
             state: self.state.clone(),
             ..newest.clone()

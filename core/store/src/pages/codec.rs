@@ -1,6 +1,6 @@
 //! The only way between a page in memory and its bytes in the data file.
 //!
-//! In a plain file they are the same. In an encrypted one a page leaves its end free for the trailer, and is stored as:
+//! In a plain file they are the same, except for [`packed`] column leaves. In an encrypted one a page leaves its end free for the trailer, and is stored as:
 //!
 //! | bytes | field |
 //! |---|---|
@@ -11,6 +11,7 @@
 //! The database's id and the page's number are authenticated. The pointer's checksum and version are of the plaintext,
 //! so an earlier page from the same place is refused too.
 
+use super::leaf::packed;
 use super::page;
 use crate::cipher::Cipher;
 use orrery_base::disk::FileId;
@@ -59,7 +60,16 @@ impl PageCodec {
     }
 
     /// Turns stored bytes into the page that `ptr` names. Errors: XX001.
-    pub fn decode(&self, cx: &Cx, stored: &mut [u8], ptr: &PagePtr) -> Result<()> {
+    pub fn decode(&self, cx: &Cx, stored: &mut AlignedBuf, ptr: &PagePtr) -> Result<()> {
+        self.verify(cx, stored, ptr)?;
+        if let Some(page) = packed::unpacked(stored, ptr)? {
+            *stored = page;
+        }
+        Ok(())
+    }
+
+    /// Like [`PageCodec::decode`], but a packed leaf stays packed.
+    pub fn verify(&self, cx: &Cx, stored: &mut [u8], ptr: &PagePtr) -> Result<()> {
         let is_complete = stored.len() == ptr.unit_count as usize * self.unit_bytes;
         if is_complete && self.decrypt(ptr.page_no.0, stored).is_none() {
             return Err(page::damaged(ptr, "it fails authentication".into()));

@@ -107,6 +107,13 @@ impl Usage {
 }
 
 impl TreeLayout {
+    /// Whether so many appended rows become column leaves.
+    pub(crate) fn appends_columns(&self, row_count: usize, byte_count: usize) -> bool {
+        let is_many = row_count >= AUTO_ROW_COUNT_MIN || byte_count >= 2 * AUTO_BYTES_MIN;
+        let is_narrow = byte_count / row_count <= AUTO_ROW_BYTES_MAX;
+        self.layout == Layout::Column || self.layout == Layout::Auto && is_many && is_narrow
+    }
+
     /// Whether a conversion rewrites this leaf.
     pub(super) fn converts(&self, leaf: &Leaf<'_>) -> bool {
         match leaf {
@@ -182,7 +189,7 @@ impl PageStore {
         self.layouts.is_disk_full.store(is_full, Ordering::Relaxed);
     }
 
-    pub(super) fn tree_layouts(&self) -> TreeLayouts {
+    pub(crate) fn tree_layouts(&self) -> TreeLayouts {
         let source = self.layouts.source.get().filter(|_| !self.layouts.is_disk_full.load(Ordering::Relaxed));
         let mut layouts = source.map(|it| it.layouts()).unwrap_or_default();
         for (tree, _) in lock(&self.layouts.usage).iter().filter(|it| it.1.prefers_rows) {

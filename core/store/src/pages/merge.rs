@@ -16,6 +16,7 @@
 
 mod adopt;
 mod columns;
+mod encode;
 mod root;
 
 pub use root::{ROOT_BYTES, TreeRoot, free_tree};
@@ -145,7 +146,7 @@ pub async fn merge_tree(
     let leaves = Assembler::new(0, capacity).with_item_count_max(if is_thin { 3 } else { usize::MAX });
     let column_unit_count = old.map_or(0, |root| root.column_unit_count);
     let merge = TreeMerge {
-        plan: columns::LeafPlan::new(writer, tree, column_unit_count > 0),
+        plan: columns::LeafPlan::new(writer, tree, column_unit_count > 0 || run.follows_columns(tree)),
         column_unit_count,
         writer,
         run,

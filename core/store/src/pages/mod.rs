@@ -36,6 +36,7 @@ mod salvage;
 mod shape;
 mod size;
 mod spill;
+mod spilled_leaves;
 mod superblock;
 mod tree;
 mod wipe;
@@ -206,6 +207,10 @@ pub trait RunCursor: Send {
     }
     /// See [`RunCursor::lone_tree`].
     fn pass_lone_tree(&mut self) {}
+    /// Whether the run's rows of this tree continue a load that has made column leaves.
+    fn follows_columns(&self, _tree: TreeId) -> bool {
+        false
+    }
     /// Whether pages must be read before the cursor stands anywhere: it is asked nothing else until
     /// [`RunCursor::load`] read them. To be asked after each [`RunCursor::advance`], and of a new cursor.
     #[inline]
@@ -509,10 +514,7 @@ impl PageStore {
             for ptr in group {
                 let at = ((ptr.page_no.0 - first) * unit) as usize;
                 match bytes.get_mut(at..at + ptr.unit_count as usize * self.unit_bytes) {
-                    Some(page) => {
-                        self.decode(cx, page, &ptr)?;
-                        self.pool.insert(&ptr, page, true);
-                    }
+                    Some(page) => self.decode_into_pool(cx, page, &ptr)?,
                     // A short read: the rest comes alone.
                     None => self.load(cx, ptr).await?,
                 }
@@ -701,7 +703,14 @@ impl PageStore {
         open::Loader { cx, codec: self.codec.clone(), file_unit_count: self.file_unit_count() }
     }
 
-    fn decode(&self, cx: &Cx, page: &mut [u8], ptr: &PagePtr) -> Result<()> {
+    fn decode(&self, cx: &Cx, page: &mut AlignedBuf, ptr: &PagePtr) -> Result<()> {
         self.codec.decode(cx, page, ptr).inspect_err(|_| self.set_suspect(true))
+    }
+
+    fn decode_into_pool(&self, cx: &Cx, stored: &mut [u8], ptr: &PagePtr) -> Result<()> {
+        let unpacked = self.codec.verify(cx, stored, ptr).and_then(|()| leaf::packed::unpacked(stored, ptr));
+        let unpacked = unpacked.inspect_err(|_| self.set_suspect(true))?;
+        self.pool.insert(ptr, unpacked.as_deref().unwrap_or(stored), true);
+        Ok(())
     }
 }

@@ -61,6 +61,7 @@ pub async fn create(cx: &Cx, options: PageStoreOptions, state: StoreState) -> Re
         state,
         erased_through: 0,
         has_columns: false,
+        has_packed_leaves: false,
         keys: None,
     }
     .signed(keyring.as_ref());

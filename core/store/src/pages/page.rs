@@ -96,6 +96,10 @@ impl Header {
 /// Gives an encoded page its place and answers the pointer to it.
 pub fn finish(page: &mut [u8], page_no: PageNo, unit_count: u32, version: u64) -> PagePtr {
     assert!(unit_count > 0, "a pointer without units means that there is no page");
+    debug_assert!(
+        !leaf::packed::was_packed(page),
+        "a page is copied as `read_stored_page` gives it (PACKED1)"
+    );
     page[4..8].copy_from_slice(&unit_count.to_le_bytes());
     page[8..16].copy_from_slice(&page_no.0.to_le_bytes());
     page[16..24].copy_from_slice(&version.to_le_bytes());
@@ -286,10 +290,11 @@ pub fn verify(page: &mut [u8], ptr: &PagePtr, unit_bytes: usize, ignore_checksum
     verify_bounds(page).map_err(|what| damaged(ptr, what))
 }
 
-/// Checks that all offsets inside are in the page.
+/// Checks that all offsets inside are in the page. Those of a packed leaf are checked when it is unpacked.
 pub fn verify_bounds(page: &[u8]) -> Result<(), String> {
     let kind = kind_byte(page);
-    if page[1] != 0 {
+    let is_packed = leaf::packed::is_packed(page);
+    if page[1] != 0 && !is_packed {
         return Err(format!("unknown format {} of page kind {kind}", page[1]));
     }
     match kind {
@@ -297,7 +302,7 @@ pub fn verify_bounds(page: &[u8]) -> Result<(), String> {
         k if k == PageKind::Inner as u8 => inner::verify_bounds(page),
         k if k >= PageKind::ColumnLeaf as u8 && k <= PageKind::FreeSpaceRoot as u8 => {
             match u64_at(page, 40) <= (page.len() - HEADER_BYTES) as u64 {
-                true if k == PageKind::ColumnLeaf as u8 => leaf::column::verify_bounds(page),
+                true if k == PageKind::ColumnLeaf as u8 && !is_packed => leaf::column::verify_bounds(page),
                 true => Ok(()),
                 false => Err("its payload is longer than the page".into()),
             }

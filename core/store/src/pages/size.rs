@@ -11,7 +11,7 @@
 //!   asked for may happen after its task was dropped, so whoever comes next waits for it.
 
 use super::free_space::Extent;
-use super::leaf::Leaf;
+use super::leaf::{Leaf, packed};
 use super::page::{self, HEADER_BYTES, PageKind};
 use super::{PageStore, inner::InnerView, open};
 use crate::commit::async_mutex::AsyncMutex;
@@ -250,6 +250,9 @@ impl PageStore {
             return (key_bytes > 0 && key.len() == key_bytes).then(|| key.to_vec());
         }
         page::verify_bounds(first_unit).ok()?;
+        if packed::is_packed(first_unit) {
+            return Some(Leaf::new(&packed::try_unpack(first_unit)?)?.key(0));
+        }
         if let Some(leaf) = Leaf::new(first_unit) {
             return Some(leaf.key(0));
         }

@@ -121,6 +121,7 @@ pub async fn spill(store: &Arc<PageStore>, cx: &Cx, run: &mut dyn RunCursor) -> 
         state.last_version
     };
     let mut writer = PageWriter::new(store, cx, sequence);
+    writer.is_spill = true;
     match write_trees(&mut writer, run).await {
         Ok(roots) => {
             let version = Arc::new(TreeVersion {

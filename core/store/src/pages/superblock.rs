@@ -20,8 +20,8 @@
 //! | 40–43 | checksum of the parent (the superblock current before this one); 0 for the first |
 //! | 44 | generation: 0 or 1 |
 //! | 45 | 1 after a clean close |
-//! | 46 | in version 6, 1 if the file is encrypted |
-//! | 47 | reserved, 0 |
+//! | 46 | from version 6 on, 1 if the file is encrypted |
+//! | 47 | in version 7, flags: 1 column leaves, 4 packed ones |
 //! | 48–71 | pointer to the meta tree's root; zero bytes: no tree |
 //! | 72–95 | pointer to the free-space root; zero bytes: all is free |
 //! | 96–103 | the last erasure that is complete in this file |
@@ -62,6 +62,10 @@ const NODE_FORMAT_VERSION: u32 = 3;
 const ENCRYPTED_FORMAT_VERSION: u32 = 5;
 /// While the file has a column leaf. Byte 46 then says whether it is encrypted.
 const COLUMNS_FORMAT_VERSION: u32 = 6;
+/// While the file uses something newer. It is version 6 with flags in byte 47.
+const FLAGS_FORMAT_VERSION: u32 = 7;
+const HAS_COLUMNS: u8 = 1;
+const HAS_PACKED_LEAVES: u8 = 4;
 /// Bytes that a node may keep here.
 pub const GROUP_BYTES_MAX: usize = COPY_BYTES - FIELD_BYTES - 8;
 /// One a nanosecond comes to this in 292 years.
@@ -94,6 +98,8 @@ pub struct Superblock {
     pub erased_through: u64,
     /// Whether it reaches a column leaf.
     pub has_columns: bool,
+    /// Whether one of them may be packed.
+    pub has_packed_leaves: bool,
     /// Of an encrypted file.
     pub keys: Option<KeyBlock>,
 }
@@ -155,7 +161,12 @@ impl Superblock {
             put(124, &keys.epoch.to_le_bytes());
             put(188, &checksum(&key_block).to_le_bytes());
         }
-        if self.has_columns {
+        let flags = (u8::from(self.has_columns) * HAS_COLUMNS)
+            | (u8::from(self.has_packed_leaves) * HAS_PACKED_LEAVES);
+        if flags > HAS_COLUMNS {
+            put(8, &FLAGS_FORMAT_VERSION.to_le_bytes());
+            put(46, &[u8::from(self.keys.is_some()), flags]);
+        } else if self.has_columns {
             put(8, &COLUMNS_FORMAT_VERSION.to_le_bytes());
             put(46, &[u8::from(self.keys.is_some())]);
         }
@@ -182,8 +193,14 @@ impl Superblock {
             return Err(CopyFault::Damaged("its checksum is wrong".into()));
         }
         let version = u32_at(bytes, 8);
-        if ![FORMAT_VERSION, NODE_FORMAT_VERSION, ENCRYPTED_FORMAT_VERSION, COLUMNS_FORMAT_VERSION]
-            .contains(&version)
+        if ![
+            FORMAT_VERSION,
+            NODE_FORMAT_VERSION,
+            ENCRYPTED_FORMAT_VERSION,
+            COLUMNS_FORMAT_VERSION,
+            FLAGS_FORMAT_VERSION,
+        ]
+        .contains(&version)
         {
             return Err(CopyFault::Version(version));
         }
@@ -235,6 +252,11 @@ impl Superblock {
             chain_checksum: u32_at(bytes, 184),
         };
         let version = u32_at(bytes, 8);
+        let flags = match version {
+            COLUMNS_FORMAT_VERSION => HAS_COLUMNS,
+            FLAGS_FORMAT_VERSION => bytes[47],
+            _ => 0,
+        };
         let is_node = version == NODE_FORMAT_VERSION
             || version >= ENCRYPTED_FORMAT_VERSION && u32_at(bytes, FIELD_BYTES) > 0;
         let state = StoreState {
@@ -259,7 +281,8 @@ impl Superblock {
             file_unit_count: u64_at(bytes, 128),
             state,
             erased_through: u64_at(bytes, 96),
-            has_columns: version == COLUMNS_FORMAT_VERSION,
+            has_columns: flags & HAS_COLUMNS != 0,
+            has_packed_leaves: flags & HAS_PACKED_LEAVES != 0,
             keys: None,
         }
     }
@@ -267,7 +290,8 @@ impl Superblock {
 
 fn is_encrypted(copy: &[u8]) -> bool {
     let version = (copy.len() > 46).then(|| u32_at(copy, 8));
-    version == Some(ENCRYPTED_FORMAT_VERSION) || version == Some(COLUMNS_FORMAT_VERSION) && copy[46] == 1
+    version == Some(ENCRYPTED_FORMAT_VERSION)
+        || matches!(version, Some(COLUMNS_FORMAT_VERSION | FLAGS_FORMAT_VERSION)) && copy[46] == 1
 }
 
 /// Reads the copy at a place, with its key block if it claims one. Errors: disk errors.
@@ -387,6 +411,7 @@ mod tests {
         Superblock {
             erased_through: 0,
             has_columns: false,
+            has_packed_leaves: false,
             keys: None,
             unit_bytes: 8192,
             database_id: *b"0123456789abcdef",

@@ -7,6 +7,7 @@
 
 use super::PageStore;
 use super::free_space::{Extent, Need};
+use super::leaf::packed;
 use super::page::{self, HEADER_BYTES, Header, PageKind};
 use super::size::Tail;
 use super::spill::SpilledUnits;
@@ -76,6 +77,10 @@ pub struct PageWriter<'s> {
     pub damage: Option<&'s super::Damage>,
     /// Whether pages enter the pool when written.
     pub is_pooled: bool,
+    /// A spill keeps its column leaves out of the pool, so that a load does not displace what others read.
+    pub is_spill: bool,
+    /// Whether it has written or adopted one.
+    pub has_packed_leaves: bool,
     pub layouts: super::layout::TreeLayouts,
     is_settled: bool,
     sealer: Option<Sealer>,
@@ -98,6 +103,8 @@ impl<'s> PageWriter<'s> {
             tail: Tail::default(),
             damage: None,
             is_pooled: true,
+            is_spill: false,
+            has_packed_leaves: false,
             layouts: store.tree_layouts(),
             is_settled: false,
             sealer: store.cipher().map(|it| it.sealer()),
@@ -323,6 +330,17 @@ impl<'s> PageWriter<'s> {
         header: Header,
         [payload, after]: [&[u8]; 2],
     ) -> Result<PagePtr> {
+        self.write_payload(extent, header, [payload, after], false).await
+    }
+
+    /// The same for a page that may be a packed column leaf.
+    pub async fn write_payload(
+        &mut self,
+        extent: Extent,
+        header: Header,
+        [payload, after]: [&[u8]; 2],
+        is_packed: bool,
+    ) -> Result<PagePtr> {
         let unit = self.store.unit_bytes;
         assert!(
             self.store.codec.units_for(payload.len() + after.len()) <= extent.count,
@@ -334,10 +352,15 @@ impl<'s> PageWriter<'s> {
         bytes.extend_from_slice(after);
         bytes.resize(extent.count as usize * unit);
         header.encode(&mut bytes);
+        if is_packed {
+            packed::mark(&mut bytes);
+            self.has_packed_leaves = true;
+        }
         let ptr = page::finish(&mut bytes, PageNo(extent.start), extent.count as u32, self.version);
         let is_of_tree = matches!(header.kind, PageKind::Overflow | PageKind::ColumnLeaf);
-        if self.is_pooled && is_of_tree && bytes.len() <= POOLED_OVERFLOW_BYTES_MAX {
-            self.store.pool.insert(&ptr, &bytes, false);
+        let is_loaded_in_bulk = self.is_spill && header.kind == PageKind::ColumnLeaf;
+        if self.is_pooled && is_of_tree && !is_loaded_in_bulk && bytes.len() <= POOLED_OVERFLOW_BYTES_MAX {
+            self.store.pool.insert(&ptr, packed::unpacked(&bytes, &ptr)?.as_deref().unwrap_or(&bytes), false);
         }
         self.store.codec.encode(self.cx, &mut self.sealer, &mut bytes);
         let offset = extent.start * unit as u64;

@@ -183,6 +183,14 @@ impl Transaction for Txn {
         })
     }
 
+    fn spill_appended_rows<'a>(&'a self, cx: &'a Cx) -> Option<BoxFuture<'a, Result<()>>> {
+        if !self.has_appended_many() {
+            return None;
+        }
+        probe!(self.store.hooks, "spill: appended rows leave memory early");
+        Some(Box::pin(async move { self.spill(cx).await.map(|_| self.record_written_anew()) }))
+    }
+
     fn is_going_to_write(&self, tree: TreeId, key: &[u8]) -> Result<()> {
         self.record_write(Access::Key(tree, key))
     }

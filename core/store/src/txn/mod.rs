@@ -362,8 +362,11 @@ impl Txn {
             probe!(self.store.hooks, "spill: a piece of a write set");
             let filter_bytes_max = self.store.piece_filter_bytes_max(lock(&self.writes).piece_bytes());
             let reserved = self.store.reserve_for_spill(cx, frozen.footprint()).await;
+            let previous = lock(&self.writes).pieces().0.last().cloned();
             let written = match reserved {
-                Ok(()) => SpilledPiece::write(&self.store.pages, cx, &frozen, filter_bytes_max).await,
+                Ok(()) => {
+                    SpilledPiece::write(&self.store.pages, cx, &frozen, previous, filter_bytes_max).await
+                }
                 Err(error) => Err(error),
             };
             match written {

@@ -8,10 +8,17 @@ use orrery_base::buggify;
 use orrery_base::task::lock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+/// Rows that were appended in key order leave memory from this size on.
+const APPENDED_BYTES_MIN: usize = 16 << 20;
+/// It grows by this much with each piece, since scans look at every piece.
+const APPENDED_BYTES_PER_PIECE: usize = 128 << 10;
+
 /// What a transaction holds, about.
 #[derive(Default)]
 pub(crate) struct MemoryPressure {
     written_bytes: AtomicUsize,
+    /// The size at which the write set was last found to be no sorted load.
+    unsorted_bytes: AtomicUsize,
     row_lock_count: AtomicUsize,
     /// How many row locks there were when it was last tried to make them one of their table.
     tried_row_lock_count: AtomicUsize,
@@ -23,6 +30,23 @@ impl Txn {
     pub(super) fn is_under_pressure(&self) -> bool {
         let written_bytes = self.pressure.written_bytes.load(Ordering::Relaxed);
         written_bytes >= self.store.spill_bytes_min() || self.has_many_row_locks()
+    }
+
+    /// Whether a sorted load has enough rows in memory for its next piece.
+    pub(super) fn has_appended_many(&self) -> bool {
+        let bytes = self.pressure.written_bytes.load(Ordering::Relaxed);
+        let is_early = bytes > 0 && buggify!(self.store.hooks, "spill: few appended rows");
+        // Judging takes a pass over the writes, so it is repeated only when they have doubled.
+        let is_due =
+            bytes >= APPENDED_BYTES_MIN && bytes / 2 >= self.pressure.unsorted_bytes.load(Ordering::Relaxed);
+        let piece_bytes = || APPENDED_BYTES_PER_PIECE * lock(&self.writes).pieces().0.len();
+        if !(is_early || is_due && bytes - APPENDED_BYTES_MIN >= piece_bytes()) {
+            return false;
+        }
+        let layouts = self.store.pages.tree_layouts();
+        let is_sorted = lock(&self.writes).is_mostly_appended(&layouts);
+        self.pressure.unsorted_bytes.store(if is_sorted { 0 } else { bytes }, Ordering::Relaxed);
+        is_sorted
     }
 
     /// Whether the row locks could fill the lock table, and have grown by an eighth since escalation was last

@@ -30,7 +30,7 @@ impl Txn {
             let limit = self.own_limit(mode);
             let writes = lock(&self.writes);
             match writes.get(tree, key, limit) {
-                OwnWrite::None if writes.has_spilled() => {
+                OwnWrite::None if writes.may_be_in_pieces(tree, key) => {
                     if let Some(lookup) = self.read_own_pieces(&writes, limit, tree, key, found)? {
                         return Ok(lookup);
                     }

@@ -58,6 +58,7 @@ pub struct StoreScan {
 #[derive(Default)]
 struct Scanned {
     takes_columns: bool,
+    is_query: bool,
     as_rows: u64,
     as_columns: u64,
     /// Of the large pages that it had to load, whatever its sink.
@@ -227,8 +228,8 @@ impl Scan for StoreScan {
 
 impl Drop for StoreScan {
     fn drop(&mut self) {
-        let Scanned { takes_columns, as_rows, as_columns, missed_unit_count } = self.scanned;
-        if takes_columns && as_rows + as_columns >= COUNTED_ROW_COUNT_MIN {
+        let Scanned { takes_columns, is_query, as_rows, as_columns, missed_unit_count } = self.scanned;
+        if takes_columns && is_query && as_rows + as_columns >= COUNTED_ROW_COUNT_MIN {
             self.store.pages.count_scan(self.patches.tree(), as_rows + as_columns, as_rows);
         } else if missed_unit_count > 0 {
             self.store.pages.count_miss(self.patches.tree(), missed_unit_count);
@@ -247,6 +248,7 @@ impl StoreScan {
         let reader = self.reader.take().expect("a scan has its reader");
         let pin = reader.pin();
         self.scanned.takes_columns = !self.reverse && sink.wanted_column_rows() > 0;
+        self.scanned.is_query = sink.is_query();
         let step = match &mut self.cursor {
             None => Ok(LeafStep::Rows(CursorStep::End)),
             Some(cursor) => cursor.next_of_any_kind(&self.store.pages, &pin, self.scanned.takes_columns),

@@ -1,6 +1,7 @@
 //! The leaves of a tree. [`Leaf`] is the front of both kinds: [`row`] leaves and [`column`] leaves may alternate in one tree.
 
 pub mod column;
+pub mod packed;
 pub mod row;
 
 pub use column::ColumnLeaf;

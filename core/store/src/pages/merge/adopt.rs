@@ -5,7 +5,7 @@
 use super::{Child, Node, TreeMerge};
 use crate::pages::LoneTree;
 use crate::pages::assemble::Next;
-use crate::pages::leaf::{self, Leaf};
+use crate::pages::leaf::{self, Leaf, packed};
 use crate::pages::page::{self, PageKind};
 use orrery_base::hash::checksum;
 use orrery_base::{AlignedBuf, PagePtr, Result, Timestamp, probe};
@@ -38,7 +38,7 @@ impl TreeMerge<'_, '_> {
                 None if stack.pop().is_none() => break,
                 None => {}
                 Some(child) if child.level == 0 => {
-                    if let Some(node) = stack.last() {
+                    if let Some(node) = stack.last().filter(|_| lone.root.column_unit_count == 0) {
                         self.fill_read_ahead(&child.ptr, node).await?;
                     }
                     self.adopt_leaf(&child, &lone).await?;
@@ -69,24 +69,31 @@ impl TreeMerge<'_, '_> {
 
     async fn adopt_leaf(&mut self, child: &Child, lone: &LoneTree) -> Result<()> {
         let mut page = std::mem::take(&mut self.spare);
-        self.read_into(&child.ptr, &mut page).await?;
-        let leaf = Leaf::at(&child.ptr, &page)?;
-        if lone.root.overflow_unit_count > 0 {
+        match lone.root.column_unit_count {
+            0 => self.read_into(&child.ptr, &mut page).await?,
+            // The new pointer needs the checksum of the stored form (PACKED1).
+            _ => page = self.writer.store().read_stored_page(self.writer.cx(), &child.ptr).await?,
+        }
+        self.writer.has_packed_leaves |= packed::is_packed(&page);
+        let rows = (leaf::column_units(&page) == 0).then(|| Leaf::at(&child.ptr, &page)).transpose()?;
+        if let Some(leaf) = rows.filter(|_| lone.root.overflow_unit_count > 0) {
             for (_, ptr, _) in leaf.long_values() {
                 self.writer.adopt(&lone.units, &ptr);
                 self.unit_count += u64::from(ptr.unit_count);
                 self.overflow_unit_count += u64::from(ptr.unit_count);
             }
         }
-        self.entry_count += leaf.len() as u64;
-        self.taken_count += leaf.len() as u64;
+        self.entry_count += page::entry_count(&page) as u64;
+        self.taken_count += page::entry_count(&page) as u64;
         self.unit_count += u64::from(child.ptr.unit_count);
         self.column_unit_count += leaf::column_units(&page);
         self.adopted_leaf_count += 1;
         leaf::date(&mut page, lone.timestamp);
         let ptr = PagePtr { version: lone.timestamp.0, checksum: checksum(&page), ..child.ptr };
         self.writer.adopt(&lone.units, &ptr);
-        self.writer.store().pool.insert(&ptr, &page, false);
+        if leaf::column_units(&page) == 0 {
+            self.writer.store().pool.insert(&ptr, &page, false);
+        }
         self.spare = page;
         self.level(1).push([&child.lower, &[]], &page::encode_ptr(&ptr), false, Timestamp::ZERO)?;
         if self.levels[1].is_overfull() {

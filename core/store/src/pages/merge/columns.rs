@@ -1,22 +1,25 @@
 //! Chooses the kind of the leaves that a merge writes, and writes column leaves. The policy is in [`crate::pages::layout`].
 
 use super::TreeMerge;
+use super::encode::{EncodedLeaf, LEAF_BYTES_MAX, LeafEncoder};
 use crate::pages::assemble::{Assembler, Next};
 use crate::pages::layout::{AUTO_BYTES_MIN, AUTO_ROW_BYTES_MAX, AUTO_ROW_COUNT_MIN, Layout};
-use crate::pages::leaf::{ColumnLeaf, Leaf, column};
+use crate::pages::leaf::{ColumnLeaf, Leaf};
 use crate::pages::page;
 use crate::pages::writer::PageWriter;
 use orrery_base::{Result, SqlState, Timestamp, TreeId, buggify, probe};
-use orrery_column::{ROW_COUNT_MAX, Row, RowFormat};
+use orrery_column::{ROW_COUNT_MAX, RowFormat};
+use std::ops::Range;
 
-/// Bytes of a column leaf, at most: a point read that misses the pool reads them all.
-const LEAF_BYTES_MAX: usize = (256 << 10) - 256;
-/// Bytes of its rows before they are encoded, at most.
+/// Bytes of a column leaf's rows before they are encoded, at most.
 const ROW_BYTES_MAX: usize = 2 << 20;
 /// A column leaf has at least this part of the rows or bytes that it could have.
 const FILL_MIN_SHARE: usize = 32;
 /// How often a column leaf is encoded anew before scans must pay for it.
 const FREE_REWRITE_COUNT: usize = 2;
+/// Leaves that are encoded in parallel, at most, and the bytes of the pool's budget that allow one.
+const PARALLEL_COUNT_MAX: usize = 8;
+const BUDGET_BYTES_PER_LEAF: usize = 32 << 20;
 
 /// What the pending rows become.
 #[derive(Clone, Copy, PartialEq)]
@@ -38,6 +41,9 @@ pub(super) struct LeafPlan {
     /// The rows, and their bytes, of a full leaf; and from how many on appended ones are many.
     full: (usize, usize),
     many: (usize, usize),
+    /// Leaves that are encoded at once. After one that did not turn out as planned it is 1, since the work on those after it is lost.
+    parallel_count: usize,
+    parallel_count_max: usize,
 }
 
 impl LeafPlan {
@@ -47,8 +53,9 @@ impl LeafPlan {
         let budget = usize::try_from(writer.store().pool_stats().budget_bytes).unwrap_or(usize::MAX);
         let mut full = (ROW_COUNT_MAX, (budget / 8).clamp(64 << 10, ROW_BYTES_MAX));
         let mut many = (AUTO_ROW_COUNT_MIN, AUTO_BYTES_MIN.min(4 * full.1));
+        let mut parallel_count_max = (budget / BUDGET_BYTES_PER_LEAF).clamp(1, PARALLEL_COUNT_MAX);
         if known.is_some() && buggify!(writer.cx().hooks(), "pages: small column leaves") {
-            (full.0, many.0) = (12, 4);
+            (full.0, many.0, parallel_count_max) = (12, 4, 3);
         } else if has_columns {
             many = (full.0 / 8, full.1 / 8);
         }
@@ -62,6 +69,8 @@ impl LeafPlan {
             is_from_columns: false,
             full,
             many,
+            parallel_count: 1,
+            parallel_count_max,
         }
     }
 
@@ -75,35 +84,38 @@ impl LeafPlan {
         };
     }
 
-    /// Whether leaves should be written before more rows are pushed. Some rows stay, so that the last leaf is not tiny.
+    /// Whether leaves should be written before more rows are pushed.
     #[inline]
     pub(super) fn is_overfull(&self, pending: &Assembler) -> bool {
         match self.target {
             Target::Rows => pending.is_overfull(),
             Target::ColumnsIfMany => reaches(pending, self.many),
-            Target::Columns => reaches(pending, (self.full.0 + self.full.0.div_ceil(4), self.full.1 / 4 * 5)),
+            Target::Columns => self.fills(pending, self.parallel_count),
         }
     }
 
-    /// The format and the rows of the next column leaf, if the first pending rows make one.
-    fn next_rows<'a>(&self, pending: &'a Assembler, is_last: bool) -> Option<(RowFormat, Vec<Row<'a>>)> {
-        let first = pending.inline_row(0)?.value;
-        if self.layout == Some(Layout::Auto) && pending.raw_bytes() / pending.len() > AUTO_ROW_BYTES_MAX {
+    /// Whether the pending rows fill so many column leaves. Some must stay, so that the last leaf is not tiny.
+    #[inline]
+    fn fills(&self, pending: &Assembler, leaf_count: usize) -> bool {
+        let with_rest = |full: usize| full * leaf_count + full.div_ceil(4);
+        reaches(pending, (with_rest(self.full.0), with_rest(self.full.1)))
+    }
+
+    /// The pending rows of the next column leaves, and how few rows still make one.
+    fn next_rows(&self, pending: &Assembler, is_last: bool) -> Option<(Vec<Range<usize>>, usize)> {
+        let len = pending.len();
+        if self.layout == Some(Layout::Auto) && pending.raw_bytes() / len > AUTO_ROW_BYTES_MAX {
             return None;
         }
-        let format = self.format.as_ref()?.of_row(first)?;
-        let by_bytes = self.full.1 as u64 * pending.len() as u64 / pending.raw_bytes() as u64;
+        let by_bytes = self.full.1 as u64 * len as u64 / pending.raw_bytes() as u64;
         let full = by_bytes.clamp(1, self.full.0 as u64) as usize;
-        let count = if is_last {
-            pending.len().div_ceil(pending.len().div_ceil(full))
-        } else {
-            full.min(pending.len())
+        let (row_count, leaf_count) = match is_last {
+            true => (len.div_ceil(len.div_ceil(full)), len.div_ceil(full)),
+            false => (full, len.saturating_sub(full.div_ceil(4)) / full),
         };
-        let rows =
-            (0..count).map_while(|it| pending.inline_row(it).filter(|it| format.accepts(first, it.value)));
-        let rows = Vec::from_iter(rows);
-        let is_asked_for = self.layout == Some(Layout::Column) && rows.len() == pending.len();
-        (rows.len() >= full / FILL_MIN_SHARE || is_asked_for).then_some((format, rows))
+        let starts = (0..len).step_by(row_count).take(leaf_count.clamp(1, self.parallel_count));
+        let asked_for = if self.layout == Some(Layout::Column) { len } else { usize::MAX };
+        Some((starts.map(|it| it..len.min(it + row_count)).collect(), asked_for.min(full / FILL_MIN_SHARE)))
     }
 }
 
@@ -178,8 +190,8 @@ impl TreeMerge<'_, '_> {
 
     /// Rows that fit no column leaf go into row leaves on the way.
     async fn emit_columns(&mut self, is_last: bool) -> Result<()> {
-        while !self.levels[0].is_empty() && (is_last || self.plan.is_overfull(&self.levels[0])) {
-            if !self.try_column_leaf(is_last).await? {
+        while !self.levels[0].is_empty() && (is_last || self.plan.fills(&self.levels[0], 1)) {
+            if !self.try_column_leaves(is_last).await? {
                 let cut = self.levels[0].cut_whole();
                 // The next leaf's separator is made of a row that stays.
                 if cut.count == self.levels[0].len() {
@@ -192,30 +204,55 @@ impl TreeMerge<'_, '_> {
         Ok(())
     }
 
-    /// Writes a column leaf, or makes later ones smaller. `false`: the first pending rows make none.
-    async fn try_column_leaf(&mut self, is_last: bool) -> Result<bool> {
-        let Some((format, rows)) = self.plan.next_rows(&self.levels[0], is_last) else { return Ok(false) };
-        let (block, count) = (orrery_column::encode(&format, &rows), rows.len());
-        let header = column::header(self.tree.0, &rows, &block, self.plan.rewrite_count);
+    /// Writes column leaves, or makes later ones smaller. `false`: the first pending rows make none.
+    async fn try_column_leaves(&mut self, is_last: bool) -> Result<bool> {
+        let planned = self.plan.next_rows(&self.levels[0], is_last).zip(self.plan.format.clone());
+        let Some(((ranges, row_count_min), format)) = planned else { return Ok(false) };
+        let encoder = LeafEncoder {
+            tree: self.tree,
+            format,
+            codec: self.writer.store().codec.clone(),
+            rewrite_count: self.plan.rewrite_count,
+            row_count_min,
+            always_packs: buggify!(self.writer.cx().hooks(), "pages: a small column leaf is packed"),
+        };
+        let leaves = encoder.encode_all(self.writer.cx(), &mut self.levels[0], &ranges).await?;
+        let pending_count = self.levels[0].len();
+        self.plan.parallel_count = 1;
+        for (leaf, range) in leaves.into_iter().zip(ranges) {
+            let Some(leaf) = leaf else { return Ok(false) };
+            let goes_on = self.try_column_leaf(leaf).await?;
+            if pending_count - self.levels[0].len() != range.end {
+                return Ok(goes_on);
+            }
+        }
+        self.plan.parallel_count = self.plan.parallel_count_max;
+        Ok(true)
+    }
+
+    /// The same for one leaf, which begins with the first pending row.
+    async fn try_column_leaf(&mut self, leaf: EncodedLeaf) -> Result<bool> {
+        let EncodedLeaf { header, payload, is_packed, block_bytes } = leaf;
+        let count = header.entry_count;
         self.writer.cx().charge(64 * count).await?;
-        if block.len() > LEAF_BYTES_MAX && count > 1 {
+        if block_bytes > LEAF_BYTES_MAX && count > 1 {
             self.plan.full.0 =
-                (count * (LEAF_BYTES_MAX / 1024) / block.len().div_ceil(1000)).clamp(1, count - 1);
+                (count * (LEAF_BYTES_MAX / 1024) / block_bytes.div_ceil(1000)).clamp(1, count - 1);
             return Ok(true);
         }
-        let extent = match self.writer.take_extent(block.len()).await {
+        let extent = match self.writer.take_extent(payload.len()).await {
             Ok(extent) => extent,
             // I6 reserves units, not contiguous ones.
             Err(error)
                 if error.code() == SqlState::DISK_FULL
-                    && self.writer.store().codec.units_for(block.len()) > 1 =>
+                    && self.writer.store().codec.units_for(payload.len()) > 1 =>
             {
                 self.plan.full.0 = (count / 2).max(1);
                 return Ok(count > 1);
             }
             Err(error) => return Err(error),
         };
-        let ptr = self.writer.write_extent_at(extent, header, [&block, &[]]).await?;
+        let ptr = self.writer.write_payload(extent, header, [&payload, &[]], is_packed).await?;
         probe!(self.writer.cx().hooks(), "merge: a column leaf is written");
         let lower = self.levels[0].lower_bound();
         self.levels[0].consume(count);
