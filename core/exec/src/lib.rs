@@ -35,6 +35,7 @@ mod probe;
 mod project;
 pub mod query;
 mod recursive;
+pub mod reservoir;
 pub mod row;
 mod row_widths;
 pub mod rows;

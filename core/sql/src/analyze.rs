@@ -5,61 +5,21 @@
 //! PostgreSQL), the most common values, an equi-depth histogram of the others, and the correlation with key order. And for the columns
 //! at the front of a key, the number of distinct tuples.
 
-use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink};
+use orrery_base::kv::{KeyRange, ReadMode};
 use orrery_base::rng::Rng;
 use orrery_base::{Cx, Result};
 use orrery_exec::ExecContext;
+use orrery_exec::reservoir::Sample;
 use orrery_types::catalog::Catalog;
 use orrery_types::catalog::{ColumnGroup, ColumnStatistics, Table, TableStatistics};
 use orrery_types::codec::{RowLayout, RowView};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
 
-/// Rows of the sample: PostgreSQL's 300 for each of 100 histogram buckets.
-const SAMPLE_ROW_COUNT: usize = 30_000;
-/// Bytes of the sample; a table of long rows gets a smaller one.
-const SAMPLE_BYTES_MAX: usize = 8 << 20;
 /// Most common values kept, and buckets of the histogram.
 const TARGET_COUNT: usize = 100;
 /// Longer values take no part in most common values and histograms.
 const VALUE_BYTES_MAX: usize = 1024;
-
-struct Sample {
-    rng: Rng,
-    capacity: usize,
-    /// Number of the row in key order, and its bytes.
-    rows: Vec<(u64, Vec<u8>)>,
-    held_bytes: usize,
-    row_count: u64,
-    byte_count: u64,
-}
-
-impl RowSink for Sample {
-    fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
-        for row in rows {
-            let number = self.row_count;
-            self.row_count += 1;
-            self.byte_count += row.value.len() as u64;
-            if self.rows.len() < self.capacity {
-                self.held_bytes += row.value.len();
-                self.rows.push((number, row.value.to_vec()));
-            } else {
-                let place = self.rng.below(self.row_count) as usize;
-                if let Some(slot) = self.rows.get_mut(place) {
-                    self.held_bytes = self.held_bytes - slot.1.len() + row.value.len();
-                    *slot = (number, row.value.to_vec());
-                }
-            }
-            // Dropping uniformly chosen rows leaves a uniform sample.
-            while self.held_bytes > SAMPLE_BYTES_MAX && self.rows.len() > 1 {
-                let dropped = self.rng.below(self.rows.len() as u64) as usize;
-                self.held_bytes -= self.rows.swap_remove(dropped).1.len();
-                self.capacity = self.rows.len();
-            }
-        }
-        Ok(Flow::More)
-    }
-}
 
 /// Collects a table's statistics. Suspends on pages and budget. Errors: XX001 for damaged rows.
 pub async fn analyze(
@@ -68,14 +28,7 @@ pub async fn analyze(
     catalog: &Catalog,
     table: &Table,
 ) -> Result<TableStatistics> {
-    let mut sample = Sample {
-        rng: Rng::fork(u64::from(table.id.0), "analyze"),
-        capacity: SAMPLE_ROW_COUNT,
-        rows: Vec::new(),
-        held_bytes: 0,
-        row_count: 0,
-        byte_count: 0,
-    };
+    let mut sample = Sample::new(Rng::fork(u64::from(table.id.0), "analyze"));
     let mut scan = context.txn.scan(table.tree, KeyRange::all(), ReadMode::Snapshot, false)?;
     while scan.next_batch(cx, &mut sample).await? {}
     sample.rows.sort_by_key(|row| row.0);
