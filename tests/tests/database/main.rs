@@ -20,6 +20,7 @@ mod index_entries;
 mod index_methods;
 mod input;
 mod join_order;
+mod loads;
 mod locks;
 mod mixed;
 mod online_index;

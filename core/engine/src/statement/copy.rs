@@ -19,8 +19,8 @@ use orrery_sql::bind::{Bound, Control, CopyFrom, CopyTo};
 use orrery_sql::copy::{self, CopyData};
 use std::sync::Arc;
 
-/// Bytes read from a file at once.
-const READ_BYTES: usize = 1 << 20;
+/// Bytes read from a file at once. The batches of one read are parsed in parallel.
+const READ_BYTES: usize = 2 << 20;
 /// Bytes gathered before they are written to a file.
 const WRITE_BYTES: usize = 256 << 10;
 
@@ -148,6 +148,10 @@ pub(crate) async fn to(
         }
     }
     .await;
+    if outcome.is_err() {
+        // Some of the rows could be taken for all of them. If this fails too, the first error is the one to tell.
+        drop(cx.disk(DiskOp::Truncate { file, len: 0 }).await);
+    }
     // `Remove` closes the stream.
     drop(cx.submit(DiskOp::Remove { file }));
     Ok(Execution::Done(Tag::rows("COPY", outcome?)))

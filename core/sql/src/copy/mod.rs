@@ -1,13 +1,16 @@
 //! COPY … FROM: text arriving in pieces becomes rows, inserted batch by batch by the same code as INSERT. COPY … TO is in `out.rs`.
 
+mod cells;
 mod out;
+mod parser;
 mod records;
 mod tuples;
 
 use crate::binary;
 use crate::bind::CopyFrom;
 
-use orrery_base::{Cx, Error, Result, SqlState, Subject, limits};
+use orrery_base::task::SubTaskQueue;
+use orrery_base::{Cx, Error, Result, SqlState, limits};
 use orrery_exec as exec;
 use orrery_exec::{Batch, ExecContext};
 use orrery_expr::Expr;
@@ -18,7 +21,8 @@ use orrery_types::columns::ColumnBuilder;
 use orrery_types::encodings::Charset;
 use orrery_types::text;
 pub use out::{CopyData, CopyOut};
-use records::{Cells, Records};
+use parser::{Lines, Parser};
+use records::Records;
 use std::sync::Arc;
 use tuples::Tuples;
 
@@ -29,7 +33,7 @@ pub struct CopyIn {
     /// INSERT of one row: what the text gives are its parameters.
     insert: Insert,
     records: Records,
-    cells: Cells,
+    parser: Arc<Parser>,
     tuples: Tuples,
     charset: Charset,
     catalog: Arc<Catalog>,
@@ -61,7 +65,7 @@ impl CopyIn {
         CopyIn {
             insert: insert_of(&copy),
             columns: builders_of(&copy),
-            cells: Cells::default(),
+            parser: Arc::new(Parser::new(&copy, context.settings())),
             tuples: Tuples::default(),
             charset,
             catalog,
@@ -82,7 +86,7 @@ impl CopyIn {
         if self.copy.format.binary {
             return self.take_tuples(cx, bytes).await;
         }
-        self.records.push(bytes).map_err(|error| self.in_line(error, self.records.line()))?;
+        self.records.push(bytes).map_err(|error| self.parser.in_line(error, self.records.line()))?;
         self.take_records(cx).await
     }
 
@@ -99,7 +103,7 @@ impl CopyIn {
     /// Takes rows that are columns already, instead of a text. Errors: those of INSERT.
     pub async fn write_batch(&mut self, cx: &Cx, batch: Batch) -> Result<()> {
         self.line += batch.row_count as u64;
-        self.insert_batch(cx, batch).await
+        self.insert_batch(cx, batch, self.line).await
     }
 
     /// Ends the text; answers how many rows were inserted.
@@ -107,14 +111,12 @@ impl CopyIn {
         if self.copy.format.binary {
             self.tuples.end()?;
         }
-        self.records.end().map_err(|error| self.in_line(error, self.records.line()))?;
+        self.records.end().map_err(|error| self.parser.in_line(error, self.records.line()))?;
         self.take_records(cx).await?;
         self.flush(cx).await?;
         if self.row_count == 0 && self.context.parts.is_some() {
             // Statement triggers fire for no rows too.
-            let columns =
-                builders_of(&self.copy).into_iter().map(ColumnBuilder::finish).collect::<Result<_>>()?;
-            self.insert_batch(cx, Batch { columns, row_count: 0 }).await?;
+            self.insert_batch(cx, batch_of(builders_of(&self.copy), 0)?, self.line).await?;
         }
         if let Some(parts) = &self.context.parts {
             parts.end(cx, &self.context).await?;
@@ -124,7 +126,7 @@ impl CopyIn {
 
     async fn take_tuples(&mut self, cx: &Cx, bytes: &[u8]) -> Result<()> {
         self.tuples.push(bytes)?;
-        while self.take_tuple().map_err(|error| self.in_line(error, self.line + 1))? {
+        while self.take_tuple().map_err(|error| self.parser.in_line(error, self.line + 1))? {
             self.line += 1;
             self.pending_count += 1;
             if self.pending_count >= limits::BATCH_ROW_COUNT {
@@ -152,87 +154,58 @@ impl CopyIn {
         Ok(true)
     }
 
+    /// Parses all whole records, and inserts the batches that they fill. Batches are parsed by sub-tasks and inserted in order, so the
+    /// error is that of the first bad one.
     async fn take_records(&mut self, cx: &Cx) -> Result<()> {
+        let mut parsing = SubTaskQueue::default();
         loop {
-            let first_line = self.records.line();
-            let read = self.records.next_record(&mut self.cells);
-            if !read.map_err(|error| self.in_line(error, first_line))? {
-                return Ok(());
+            let mut lines = Lines::default();
+            let gathered = self.gather(&mut lines);
+            if self.pending_count < limits::BATCH_ROW_COUNT {
+                self.insert_parsed(cx, &mut parsing, 0).await?;
+                return self.parser.parse(&lines, &mut self.columns).and(gathered);
             }
-            self.line = first_line;
-            if std::mem::take(&mut self.skip_header) {
-                self.check_header().map_err(|error| self.in_line(error, first_line))?;
-                continue;
-            }
-            self.take_row().map_err(|error| self.in_line(error, first_line))?;
-            if self.pending_count >= limits::BATCH_ROW_COUNT {
-                self.flush(cx).await?;
-            }
+            let mut columns = std::mem::replace(&mut self.columns, builders_of(&self.copy));
+            let (parser, row_count, line) =
+                (self.parser.clone(), std::mem::take(&mut self.pending_count), self.line);
+            let parse = async move {
+                parser.parse(&lines, &mut columns)?;
+                Ok((batch_of(columns, row_count)?, line))
+            };
+            parsing.push(cx, Box::new(|_| Box::pin(parse))).await;
+            self.insert_parsed(cx, &mut parsing, self.parser.batches_ahead()).await?;
         }
     }
 
-    /// Errors: 22P04 for other names than the columns', where HEADER MATCH asks.
-    fn check_header(&self) -> Result<()> {
-        if !self.copy.format.header_match {
-            return Ok(());
-        }
-        let (count, expected) = (self.cells.len(), self.copy.columns.len());
-        if count != expected {
-            let message = format!("wrong number of fields in header line: got {count}, expected {expected}");
-            return Err(bad_file(message));
-        }
-        for (at, &ordinal) in self.copy.columns.iter().enumerate() {
-            let name = &self.copy.table.columns[ordinal].name;
-            let got = match self.cells.get(at) {
-                Some(given) if given == name => continue,
-                Some(given) => format!("\"{given}\""),
-                None => format!("null value (\"{}\")", self.copy.format.null),
-            };
-            let field = at + 1;
-            let message =
-                format!("column name mismatch in header line field {field}: got {got}, expected \"{name}\"");
-            return Err(bad_file(message));
+    /// Takes records until the pending batch is full.
+    fn gather(&mut self, lines: &mut Lines) -> Result<()> {
+        while self.pending_count < limits::BATCH_ROW_COUNT {
+            let line = self.records.line();
+            let in_line = |error| self.parser.in_line(error, line);
+            let Some(record) = self.records.next_record().map_err(in_line)? else { break };
+            self.line = line;
+            if std::mem::take(&mut self.skip_header) {
+                self.parser.check_header(record).map_err(in_line)?;
+            } else {
+                lines.push(record, line);
+                self.pending_count += 1;
+            }
         }
         Ok(())
     }
 
-    fn take_row(&mut self) -> Result<()> {
-        let ordinals = &self.copy.columns;
-        // The row of a table without columns is an empty line.
-        let is_empty_line = || self.cells.len() == 1 && self.cells.get(0).is_none_or(str::is_empty);
-        if self.cells.len() > ordinals.len() && !is_empty_line() {
-            return Err(bad_file("extra data after last expected column"));
+    /// Inserts batches until so many are left.
+    async fn insert_parsed(
+        &mut self,
+        cx: &Cx,
+        parsing: &mut SubTaskQueue<(Batch, u64)>,
+        left: usize,
+    ) -> Result<()> {
+        while parsing.len() > left
+            && let Some((batch, line)) = parsing.pop(cx).await?
+        {
+            self.insert_batch(cx, batch, line).await?;
         }
-        if let Some(&missing) = ordinals.get(self.cells.len()) {
-            let name = &self.copy.table.columns[missing].name;
-            return Err(bad_file(format!("missing data for column \"{name}\"")));
-        }
-        let settings = self.context.settings();
-        for (at, (&ordinal, builder)) in ordinals.iter().zip(&mut self.columns).enumerate() {
-            let null = self.copy.format.null.as_str();
-            let forced = self.copy.forced.get(&at).copied().unwrap_or_default();
-            let cell = match self.cells.get(at) {
-                Some(cell) if forced.null && cell == null => None,
-                None if forced.not_null => Some(null),
-                cell => cell,
-            };
-            match (cell, self.copy.table.columns[ordinal].assigned()) {
-                (None, _) => builder.push_null(),
-                (Some(cell), _) if self.copy.read.contains_key(&at) => builder.push_bytes(cell.as_bytes())?,
-                (Some(cell), SqlType::Text | SqlType::Varchar(None)) => {
-                    builder.push_bytes(cell.as_bytes())?
-                }
-                (Some(cell), ty) => {
-                    let value = text::parse_with(cell, ty, settings);
-                    builder.push(
-                        &value.map_err(|error| {
-                            in_column(error, &self.copy.table.columns[ordinal].name, cell)
-                        })?,
-                    )?;
-                }
-            }
-        }
-        self.pending_count += 1;
         Ok(())
     }
 
@@ -243,44 +216,22 @@ impl CopyIn {
             return Ok(());
         }
         let columns = std::mem::replace(&mut self.columns, builders_of(&self.copy));
-        let columns = columns.into_iter().map(ColumnBuilder::finish).collect::<Result<_>>()?;
-        self.insert_batch(cx, Batch { columns, row_count }).await
+        self.insert_batch(cx, batch_of(columns, row_count)?, self.line).await
     }
 
-    async fn insert_batch(&mut self, cx: &Cx, batch: Batch) -> Result<()> {
+    /// `line` is that of the batch's last row.
+    async fn insert_batch(&mut self, cx: &Cx, batch: Batch, line: u64) -> Result<()> {
         // A later batch sees the rows of this one when it checks for duplicates, which current reads do.
         let inserted = exec::insert_many(cx, &self.context, &self.insert, &batch).await;
 
-        let inserted = inserted.map_err(|error| self.in_line(error, self.line))?;
+        let inserted = inserted.map_err(|error| self.parser.in_line(error, line))?;
         self.row_count += inserted.ok_or_else(|| Error::internal("COPY is an INSERT of one row"))?;
         Ok(())
     }
-
-    fn in_line(&self, error: Error, line: u64) -> Error {
-        let place = format!("COPY {}, line {line}", orrery_types::names::shown(&self.copy.table.name));
-        let (place, detail) = match error.detail() {
-            Some(column) if column.starts_with(COLUMN) => (format!("{place}, {column}"), None),
-            detail => (place, detail),
-        };
-        // Programs in the process see no context, so the detail says it too.
-        let detail = detail.map_or_else(|| place.clone(), |detail| format!("{detail} ({place})"));
-        error.moved_to(None).with_detail(detail).about(Subject::Context, place)
-    }
 }
 
-/// How the place of a value begins.
-const COLUMN: &str = "column ";
-/// Bytes of a value that an error shows.
-const SHOWN_BYTES_MAX: usize = 100;
-
-/// An error of one value says which, unless it has more to say.
-fn in_column(error: Error, column: &str, cell: &str) -> Error {
-    if error.detail().is_some() {
-        return error;
-    }
-    let end = (0..=SHOWN_BYTES_MAX.min(cell.len())).rev().find(|&at| cell.is_char_boundary(at)).unwrap_or(0);
-    let dots = if end < cell.len() { "..." } else { "" };
-    error.with_detail(format!("{COLUMN}{column}: \"{}{dots}\"", &cell[..end]))
+fn batch_of(columns: Vec<ColumnBuilder>, row_count: usize) -> Result<Batch> {
+    Ok(Batch { columns: columns.into_iter().map(ColumnBuilder::finish).collect::<Result<_>>()?, row_count })
 }
 
 fn builders_of(copy: &CopyFrom) -> Vec<ColumnBuilder> {

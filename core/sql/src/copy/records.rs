@@ -3,34 +3,8 @@
 
 use crate::bind::CopyFormat;
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::byte_search::find_any;
 use orrery_types::encodings::Reading;
-use orrery_types::text;
-
-/// The values' texts of one record. One lives through a whole COPY.
-#[derive(Default)]
-pub(super) struct Cells {
-    text: String,
-    /// Where in `text` each value begins, and whether it is NULL.
-    starts: Vec<(usize, bool)>,
-}
-
-impl Cells {
-    pub(super) fn len(&self) -> usize {
-        self.starts.len()
-    }
-
-    /// A value's text; `None` is NULL.
-    pub(super) fn get(&self, at: usize) -> Option<&str> {
-        let (start, is_null) = self.starts[at];
-        let end = self.starts.get(at + 1).map_or(self.text.len(), |next| next.0);
-        (!is_null).then(|| &self.text[start..end])
-    }
-
-    fn clear(&mut self) {
-        self.text.clear();
-        self.starts.clear();
-    }
-}
 
 /// The text so far, and where in it we are.
 pub(super) struct Records {
@@ -51,6 +25,7 @@ pub(super) struct Records {
 struct Searched {
     len: usize,
     in_quotes: bool,
+    may_span_lines: bool,
 }
 
 impl Records {
@@ -87,28 +62,24 @@ impl Records {
         self.reading.take(&[], true, &mut self.bytes)
     }
 
-    /// Reads the next whole record; `false` until there is one. Errors: 22P04, 22021.
-    pub(super) fn next_record(&mut self, into: &mut Cells) -> Result<bool> {
-        into.clear();
+    /// The next whole record, without its line end; `None` until there is one. Errors: 22P04.
+    pub(super) fn next_record(&mut self) -> Result<Option<&[u8]>> {
         if self.is_over {
-            return Ok(false);
+            return Ok(None);
         }
-        let Some((len, next)) = self.record_end()? else { return Ok(false) };
+        let Some((len, next)) = self.record_end()? else { return Ok(None) };
         let record = &self.bytes[self.start..self.start + len];
-        let line_end = self.line_end.unwrap_or(b'\n');
-        let line_count = record.iter().filter(|&&byte| byte == line_end).count() as u64 + 1;
         if record == b"\\." {
             self.is_over = true;
-            return Ok(false);
+            return Ok(None);
         }
-        let text = text::from_utf8(record)?;
-        match self.format.csv {
-            true => self.csv_cells(text, into),
-            false => self.text_cells(text, into)?,
+        if std::mem::take(&mut self.searched).may_span_lines {
+            let line_end = self.line_end.unwrap_or(b'\n');
+            self.line += record.iter().filter(|&&byte| byte == line_end).count() as u64;
         }
-        self.line += line_count;
+        self.line += 1;
         self.start = next;
-        Ok(true)
+        Ok(Some(record))
     }
 
     /// The record's length and where the next one begins (both relative: length from `start`, place in `bytes`). Errors: 22P04 for line
@@ -117,16 +88,21 @@ impl Records {
         let mut line_end = self.line_end;
         let mut searched = self.searched;
         let found = self.find_end(&mut line_end, &mut searched);
-        self.searched = if matches!(found, Ok(None)) { searched } else { Searched::default() };
+        self.searched = searched;
         self.line_end = line_end;
         found
     }
 
     fn find_end(&self, line_end: &mut Option<u8>, searched: &mut Searched) -> Result<Option<(usize, usize)>> {
         let rest = &self.bytes[self.start..];
-        let Searched { len: mut at, mut in_quotes } = *searched;
-        while at < rest.len() {
-            let byte = rest[at];
+        let Searched { len: mut at, mut in_quotes, .. } = *searched;
+        let [quote, escape] =
+            if self.format.csv { [self.format.quote, self.format.escape] } else { [b'\\'; 2] };
+        loop {
+            at = find_any(rest, at, [b'\n', b'\r', quote, escape]);
+            let Some(&byte) = rest.get(at) else { break };
+            searched.may_span_lines |=
+                if self.format.csv { in_quotes && byte != quote } else { byte == escape };
             if self.format.csv
                 && in_quotes
                 && byte == self.format.escape
@@ -150,7 +126,7 @@ impl Records {
                 return Ok(Some((end, self.start + at + 1)));
             } else if byte == b'\r' && !in_quotes && rest.get(at + 1) != Some(&b'\n') {
                 if at + 1 == rest.len() && !self.ended {
-                    *searched = Searched { len: at, in_quotes };
+                    *searched = Searched { len: at, in_quotes, ..*searched };
                     return Ok(None);
                 }
                 if *line_end == Some(b'\n') && at + 1 < rest.len() {
@@ -164,7 +140,7 @@ impl Records {
             at += 1;
         }
         if !self.ended || rest.is_empty() {
-            *searched = Searched { len: at, in_quotes };
+            *searched = Searched { len: at, in_quotes, ..*searched };
             return Ok(None);
         }
         if in_quotes {
@@ -182,117 +158,11 @@ impl Records {
         };
         Error::new(SqlState::BAD_COPY_FILE_FORMAT, format!("{how} {what} found in data")).with_hint(hint)
     }
-
-    fn csv_cells(&self, record: &str, into: &mut Cells) {
-        let format = &self.format;
-        let bytes = record.as_bytes();
-        let (mut start, mut quoted, mut at) = (0, false, 0);
-        loop {
-            let is_plain = |byte: &u8| *byte != format.quote && *byte != format.delimiter;
-            let plain = bytes[at..].iter().take_while(|byte| is_plain(byte)).count();
-            into.text.push_str(&record[at..at + plain]);
-            at += plain;
-            if bytes.get(at) == Some(&format.quote) {
-                quoted = true;
-                at = quoted_part(record, at + 1, format, &mut into.text);
-                continue;
-            }
-            let is_null = !std::mem::take(&mut quoted) && into.text[start..] == format.null;
-            into.starts.push((start, is_null));
-            start = into.text.len();
-            if at >= bytes.len() {
-                return;
-            }
-            at += 1;
-        }
-    }
-
-    fn text_cells(&self, record: &str, into: &mut Cells) -> Result<()> {
-        let bytes = record.as_bytes();
-        let mut start = 0;
-        let mut at = 0;
-        loop {
-            let ends = at >= bytes.len();
-            if ends || bytes[at] == self.format.delimiter {
-                let raw = &record[start..at.min(bytes.len())];
-                let is_null = raw == self.format.null;
-                into.starts.push((into.text.len(), is_null));
-                match raw.contains('\\') && !is_null {
-                    true => into.text.push_str(&unescape(raw)?),
-                    false => into.text.push_str(raw),
-                }
-                if ends {
-                    return Ok(());
-                }
-                start = at + 1;
-            }
-            at += if bytes[at] == b'\\' { 2 } else { 1 };
-        }
-    }
-}
-
-/// Copies a quoted part; gives the place after its closing quote.
-fn quoted_part(record: &str, mut at: usize, format: &CopyFormat, into: &mut String) -> usize {
-    let bytes = record.as_bytes();
-    while at < bytes.len() {
-        let is_plain = |byte: &u8| *byte != format.quote && *byte != format.escape;
-        let plain = bytes[at..].iter().take_while(|byte| is_plain(byte)).count();
-        into.push_str(&record[at..at + plain]);
-        at += plain;
-        let (Some(&byte), next) = (bytes.get(at), bytes.get(at + 1)) else { return at };
-        let is_escaped = |next: &u8| *next == format.quote || *next == format.escape;
-        if byte == format.escape && next.is_some_and(is_escaped) {
-            into.push_str(&record[at + 1..at + 2]);
-            at += 2;
-        } else if byte == format.quote {
-            return at + 1;
-        } else {
-            into.push_str(&record[at..at + 1]);
-            at += 1;
-        }
-    }
-    at
-}
-
-/// The text format's escapes (PostgreSQL documentation, COPY, "Text Format").
-fn unescape(raw: &str) -> Result<String> {
-    let mut out = Vec::with_capacity(raw.len());
-    let mut bytes = raw.bytes().peekable();
-    while let Some(byte) = bytes.next() {
-        if byte != b'\\' {
-            out.push(byte);
-            continue;
-        }
-        match bytes.next() {
-            None => out.push(b'\\'),
-            Some(b'b') => out.push(8),
-            Some(b'f') => out.push(12),
-            Some(b'n') => out.push(b'\n'),
-            Some(b'r') => out.push(b'\r'),
-            Some(b't') => out.push(b'\t'),
-            Some(b'v') => out.push(11),
-            Some(b'x') if bytes.peek().is_some_and(u8::is_ascii_hexdigit) => {
-                out.push(number(&mut bytes, 0, 16, 2));
-            }
-            Some(digit @ b'0'..=b'7') => out.push(number(&mut bytes, u32::from(digit - b'0'), 8, 2)),
-            Some(other) => out.push(other),
-        }
-    }
-    text::from_utf8(&out).map(str::to_owned)
-}
-
-fn number(bytes: &mut std::iter::Peekable<std::str::Bytes<'_>>, first: u32, radix: u32, more: usize) -> u8 {
-    let mut value = first;
-    for _ in 0..more {
-        let Some(digit) = bytes.peek().and_then(|&byte| (byte as char).to_digit(radix)) else { break };
-        value = value * radix + digit;
-        bytes.next();
-    }
-    value as u8
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::cells::Cells;
     use super::*;
 
     fn csv() -> CopyFormat {
@@ -317,8 +187,10 @@ mod tests {
             let mut records = Records::new(format.clone());
             let (mut all, mut cells) = (Vec::new(), Cells::default());
             let mut take = |records: &mut Records| {
-                while records.next_record(&mut cells).unwrap() {
-                    let owned = |at| cells.get(at).map(str::to_owned);
+                while let Some(record) = records.next_record().unwrap() {
+                    let record = std::str::from_utf8(record).unwrap();
+                    cells.split(record, format).unwrap();
+                    let owned = |at| cells.get(record, at).map(str::to_owned);
                     all.push((0..cells.len()).map(owned).collect::<Vec<_>>());
                 }
             };
@@ -345,10 +217,7 @@ mod tests {
         let mut records = Records::new(csv());
         records.push(b"\"open").unwrap();
         records.end().unwrap();
-        assert_eq!(
-            records.next_record(&mut Cells::default()).unwrap_err().code(),
-            SqlState::BAD_COPY_FILE_FORMAT
-        );
+        assert_eq!(records.next_record().unwrap_err().code(), SqlState::BAD_COPY_FILE_FORMAT);
     }
 
     #[test]
@@ -360,10 +229,10 @@ mod tests {
         );
         check(&csv(), "1\r2\r", &[&[Some("1")], &[Some("2")]]);
         for (text, what) in [(&b"1\n2\r3\n"[..], "carriage return"), (b"1\r2\n3\r", "newline")] {
-            let (mut records, mut cells) = (Records::new(csv()), Cells::default());
+            let mut records = Records::new(csv());
             records.push(text).unwrap();
-            assert!(records.next_record(&mut cells).unwrap());
-            let error = records.next_record(&mut cells).unwrap_err();
+            assert!(records.next_record().unwrap().is_some());
+            let error = records.next_record().unwrap_err();
             assert!(error.message().contains(what), "{error:?}");
         }
     }
