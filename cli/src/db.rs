@@ -17,9 +17,6 @@ use crate::format::{Column, Kind, RowSink};
 /// Stops the statement that runs; callable from another thread at any time.
 pub type Canceller = Arc<dyn Fn() + Send + Sync>;
 
-/// A row of an import: one text a column, `None` for NULL.
-pub type ImportRow = Vec<Option<String>>;
-
 /// An open session on a database.
 pub trait Session {
     /// Runs one statement and hands its result to `sink`.
@@ -34,23 +31,17 @@ pub trait Session {
     /// The database's own.
     fn execute_one(&mut self, statement: &str) -> orrerydb::Result<()>;
 
-    /// Loads rows into `columns` of `table` inside the transaction that is open, converting each text to the column's
-    /// type; `next` gives rows until `None`. Answers how many.
-    ///
-    /// # Errors
-    /// The first row that does not fit, or what `next` says.
-    fn load(
-        &mut self,
-        table: &str,
-        columns: &[String],
-        next: &mut dyn FnMut() -> Result<Option<ImportRow>>,
-    ) -> Result<u64>;
-
     /// Runs `COPY … FROM stdin`; `next` gives the lines after it, with their ends, until `None`. Answers how many rows came.
     ///
     /// # Errors
     /// The first row that does not fit, or what `next` says.
     fn copy_in(&mut self, statement: &str, next: &mut dyn FnMut() -> Result<Option<Vec<u8>>>) -> Result<u64>;
+
+    /// Folds the log into the file, without the upkeep that the statement CHECKPOINT adds.
+    ///
+    /// # Errors
+    /// What writing says.
+    fn checkpoint(&mut self) -> Result<()>;
 
     /// The statements that make the schema anew, and how rows travel; of the snapshot of the transaction that is open.
     ///
@@ -152,28 +143,6 @@ impl Session for Open {
         Ok(())
     }
 
-    fn load(
-        &mut self,
-        table: &str,
-        columns: &[String],
-        next: &mut dyn FnMut() -> Result<Option<ImportRow>>,
-    ) -> Result<u64> {
-        let names: Vec<String> =
-            columns.iter().map(|name| format!("\"{}\"", name.replace('"', "\"\""))).collect();
-        let sql = format!("COPY {table} ({}) FROM STDIN WITH (FORMAT csv)", names.join(", "));
-        let mut copy = self.connection().copy_in(&sql).map_err(from_database)?;
-        let mut piece = String::new();
-        while let Some(row) = next()? {
-            push_csv(&mut piece, &row);
-            if piece.len() >= COPY_PIECE_BYTES {
-                copy.write(piece.as_bytes()).map_err(from_database)?;
-                piece.clear();
-            }
-        }
-        copy.write(piece.as_bytes()).map_err(from_database)?;
-        copy.finish().map_err(from_database)
-    }
-
     fn copy_in(&mut self, statement: &str, next: &mut dyn FnMut() -> Result<Option<Vec<u8>>>) -> Result<u64> {
         let mut copy = self.connection().copy_in(statement).map_err(from_database)?;
         let mut piece = Vec::new();
@@ -190,6 +159,11 @@ impl Session for Open {
 
     fn schema_script(&mut self) -> Result<SchemaScript> {
         self.connection().schema_script().map_err(from_database)
+    }
+
+    fn checkpoint(&mut self) -> Result<()> {
+        let database = self.database.as_ref().expect("the database lives as long as the session");
+        database.checkpoint().map_err(from_database)
     }
 
     fn has_pairs(&mut self) -> Result<bool> {
@@ -222,21 +196,6 @@ impl Session for Open {
 
 /// Bytes handed to COPY at once.
 const COPY_PIECE_BYTES: usize = 256 << 10;
-
-/// A row as a line of CSV: everything but NULL in quotes.
-fn push_csv(into: &mut String, row: &[Option<String>]) {
-    for (index, cell) in row.iter().enumerate() {
-        if index > 0 {
-            into.push(',');
-        }
-        if let Some(cell) = cell {
-            into.push('"');
-            into.push_str(&cell.replace('"', "\"\""));
-            into.push('"');
-        }
-    }
-    into.push('\n');
-}
 
 /// Returns the tag of a statement that has no rows to show.
 fn run_statement(

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::db::{Canceller, ImportRow, Session};
+use crate::db::{Canceller, Session};
 use crate::error::{Result, ShellError, SqlError};
 use crate::format::{Column, Kind, RowSink};
 
@@ -12,7 +12,7 @@ pub struct FakeSession {
     /// Every statement, and `LOAD table (columns)` for a load.
     pub statements: Vec<String>,
     /// The rows of all loads.
-    pub loaded: Vec<ImportRow>,
+    pub loaded: Vec<String>,
 }
 
 impl Session for FakeSession {
@@ -39,33 +39,24 @@ impl Session for FakeSession {
         }
     }
 
-    fn load(
-        &mut self,
-        table: &str,
-        columns: &[String],
-        next: &mut dyn FnMut() -> Result<Option<ImportRow>>,
-    ) -> Result<u64> {
-        self.statements.push(format!("LOAD {table} ({})", columns.join(", ")));
-        let mut count = 0;
-        while let Some(row) = next()? {
-            self.loaded.push(row);
-            count += 1;
-        }
-        Ok(count)
-    }
-
     fn copy_in(&mut self, statement: &str, next: &mut dyn FnMut() -> Result<Option<Vec<u8>>>) -> Result<u64> {
         self.statements.push(statement.to_string());
         let mut count = 0;
-        while let Some(line) = next()? {
-            self.loaded.push(vec![Some(String::from_utf8(line).expect("UTF-8"))]);
-            count += 1;
+        while let Some(piece) = next()? {
+            for line in String::from_utf8(piece).expect("UTF-8").split_inclusive('\n') {
+                self.loaded.push(line.to_owned());
+                count += 1;
+            }
         }
         Ok(count)
     }
 
     fn schema_script(&mut self) -> Result<orrerydb::SchemaScript> {
         Ok(orrerydb::SchemaScript::default())
+    }
+
+    fn checkpoint(&mut self) -> Result<()> {
+        Ok(())
     }
 
     fn has_pairs(&mut self) -> Result<bool> {

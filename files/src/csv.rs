@@ -188,7 +188,9 @@ impl FileRows for CsvRows {
                 let value = self.rows.value(&record[place], is_text).filter(|it| is_text || !it.is_empty());
                 self.values.push(column, value, self.rows.line())?;
             }
-            if !self.values.end_row(record.iter().map(|it| it.text.len()).sum()) {
+            let has_room = self.values.end_row(record.iter().map(|it| it.text.len()).sum());
+            self.rows.recycle(record);
+            if !has_room {
                 break;
             }
         }

@@ -12,7 +12,7 @@ use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_plan::Field;
 use orrery_types::SqlType;
 use orrery_types::columns::{Batch, ColumnBuilder};
-use orrery_types::text::{self, FormatSettings};
+use orrery_types::text::FormatSettings;
 use std::fs::File;
 use std::io::{self, Read};
 use std::sync::Arc;
@@ -148,19 +148,17 @@ impl Values {
         }
         let placed =
             |error: Error, column: &str| in_place(&error, &format!("{}, line {line}, {column}", self.path));
-        let plain = self
-            .conversion
-            .convert(column, value.to_owned())
-            .map_err(|it| placed(ReadError::Data(it).into(), ""))?;
+        let plain =
+            self.conversion.convert(column, value).map_err(|it| placed(ReadError::Data(it).into(), ""))?;
         let parsed = match self.conversion.cut(column) {
             // A declared scale asks for rounding.
             Some(_) if ty.base() != SqlType::Numeric => Err(Error::new(
                 SqlState::INVALID_DATETIME_FORMAT,
                 format!("type {} would keep only a part of \"{value}\"", ty.name()),
             )),
-            _ => text::parse_with(&plain, ty, self.settings),
+            _ => builder.push_parsed(&plain, &ty, &self.settings),
         };
-        parsed.and_then(|it| builder.push(&it)).map_err(|error| {
+        parsed.map_err(|error| {
             let hint = "Types are detected from the first rows. sample_size = -1 looks at all, and types = {'name': 'text'} gives one.";
             placed(error, &format!("column {}: ", self.columns[column].name)).with_hint(hint)
         })

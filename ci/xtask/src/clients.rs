@@ -54,6 +54,7 @@ const COMPARISONS: &[&str] = &[
     "bench/encryption.py",
     "bench/tenants.py",
     "bench/routines.py",
+    "bench/loads.py",
     "bench/tpcc.py",
     "bench/tpcc_schema.py",
     "bench/tpcds.py",

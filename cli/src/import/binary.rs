@@ -39,12 +39,14 @@ impl Job<'_> {
         let mut number = 0u64;
         // The values are not written by people, so no option says how they are read.
         let conversion = Conversion::exact(&target.columns);
-        self.load(&source, &target, conversion, &mut || {
+        self.load(&source, &target, conversion, &mut |text| {
             number += 1;
             if number.is_multiple_of(4096) {
                 source.progress.set_position((length as f64 * (number as f64 / row_count).min(1.0)) as u64);
             }
-            Ok(rows.next_row().map_err(from_database)?.map(|row| (number, row)))
+            let Some(row) = rows.next_row().map_err(from_database)? else { return Ok(false) };
+            text.push_row(number, &row)?;
+            Ok(true)
         })
     }
 

@@ -85,12 +85,17 @@ impl Source {
         Ok(Source { name: name.to_string(), progress, bytes })
     }
 
+    /// Whether reading may wait for another program.
+    pub fn is_pipe(&self) -> bool {
+        matches!(self.bytes, Bytes::Once(_))
+    }
+
     /// A source of the same text that can be read twice; `text` is what was read of this one, still at its beginning.
     ///
     /// # Errors
     /// The system's.
     pub fn kept(self, mut text: Text) -> Result<Source> {
-        if !matches!(self.bytes, Bytes::Once(_)) {
+        if !self.is_pipe() {
             return Ok(self);
         }
         let mut kept = tempfile::tempfile().map_err(ShellError::io("a temporary file"))?;

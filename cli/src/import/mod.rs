@@ -7,6 +7,7 @@
 mod binary;
 mod input;
 mod options;
+mod pieces;
 mod places;
 mod table;
 
@@ -16,16 +17,17 @@ pub use orrery_files::text::options::Reading;
 use input::{Content, Source};
 use orrery_files::text::columns::{self, Target};
 use orrery_files::text::convert::Conversion;
+use orrery_files::text::copy_text::CopyText;
 use orrery_files::text::decode::Text;
-use orrery_files::text::error::in_place;
 use orrery_files::text::infer::Inference;
 use orrery_files::text::json::{self, Objects, Survey};
 use orrery_files::text::looks;
 use orrery_files::text::rows::Rows;
+use pieces::NextRow;
 use places::Places;
 
 use crate::args::ImportArguments;
-use crate::db::{ImportRow, Session, from_database};
+use crate::db::Session;
 use crate::error::{Result, ShellError};
 use crate::format::RowSink;
 
@@ -81,9 +83,6 @@ struct Job<'j> {
     is_new: bool,
 }
 
-/// Gives the next row with its line: one text for each column of the target.
-type NextRow<'n> = &'n mut dyn FnMut() -> Result<Option<(u64, ImportRow)>>;
-
 impl Job<'_> {
     fn import_text(&mut self, mut source: Source) -> Result<(u64, Vec<String>)> {
         let mut text = source.text(self.reading.encoding.as_deref())?;
@@ -107,14 +106,8 @@ impl Job<'_> {
         };
         let conversion =
             Conversion::new(&target.columns, reading, rows.may_have_decimal_commas(), &rows.sample);
-        let (count, notes) = self.load(&source, &target, conversion, &mut || {
-            let Some(record) = rows.next_record(target.columns.len())? else { return Ok(None) };
-            let cells = record.iter().zip(&target.columns);
-            Ok(Some((
-                rows.line(),
-                cells.map(|(field, column)| rows.value(field, column.is_text).map(str::to_string)).collect(),
-            )))
-        })?;
+        let (count, notes) =
+            self.load(&source, &target, conversion, &mut |text| Ok(text.push_record(&mut rows)?))?;
         Ok((count, [rows.notes(), notes].concat()))
     }
 
@@ -141,8 +134,8 @@ impl Job<'_> {
             };
             return is_empty.then(|| (0, Vec::new())).ok_or_else(refusal);
         }
-        self.load(&source, &target, Conversion::new(&target.columns, reading, false, &[]), &mut || {
-            let Some(object) = objects.next_object()? else { return Ok(None) };
+        self.load(&source, &target, Conversion::new(&target.columns, reading, false, &[]), &mut |text| {
+            let Some(object) = objects.next_object()? else { return Ok(false) };
             let mut row = vec![None; target.columns.len()];
             for (key, value) in &object {
                 let changed =
@@ -150,7 +143,8 @@ impl Job<'_> {
                 let place = *survey.places.get(key).ok_or_else(changed)?;
                 row[place] = objects.cell(value, &target.columns[place], reading.null.as_deref())?;
             }
-            Ok(Some((objects.line(), row)))
+            text.push_row(objects.line(), &row)?;
+            Ok(true)
         })
     }
 
@@ -159,17 +153,18 @@ impl Job<'_> {
         &mut self,
         source: &Source,
         target: &Target,
-        mut conversion: Conversion,
+        conversion: Conversion,
         next: NextRow<'_>,
     ) -> Result<(u64, Vec<String>)> {
         source.progress.set_message("");
         self.session.execute("BEGIN", &mut Silent)?;
-        let loaded = self.fill(&source.name, target, &mut conversion, next);
+        let mut text = CopyText::new(&source.name, &target.columns, conversion);
+        let loaded = self.fill(source, target, &mut text, next);
         source.progress.set_message("committing");
         match loaded.and_then(|count| self.session.execute("COMMIT", &mut Silent).map(|()| count)) {
             Ok(count) => {
                 source.progress.finish_and_clear();
-                Ok((count, [target.notes.clone(), conversion.notes(self.reading)].concat()))
+                Ok((count, [target.notes.clone(), text.conversion.notes(self.reading)].concat()))
             }
             Err(error) => {
                 source.progress.abandon();
@@ -182,34 +177,25 @@ impl Job<'_> {
 
     fn fill(
         &mut self,
-        file: &str,
+        source: &Source,
         target: &Target,
-        conversion: &mut Conversion,
+        text: &mut CopyText<'_>,
         next: NextRow<'_>,
     ) -> Result<u64> {
         if self.is_new {
             self.session.execute(&table::create_statement(target, &self.table), &mut Silent)?;
         }
-        let taken = target.columns.iter().filter(|column| !column.is_left_out);
-        let names: Vec<String> = taken.map(|column| column.name.clone()).collect();
-        let mut places = Places::default();
-        let loaded = self.session.load(&self.table, &names, &mut || {
-            let Some((line, cells)) = next()? else { return Ok(None) };
-            let cells =
-                cells.into_iter().enumerate().filter(|(index, _)| !target.columns[*index].is_left_out);
-            let row = cells.map(|(index, cell)| cell.map(|text| conversion.convert(index, text)).transpose());
-            let placed = |error| from_database(in_place(&error, &format!("{file}, line {line}, ")));
-            let row = row.collect::<std::result::Result<ImportRow, _>>().map_err(placed)?;
-            places.note(line, &row);
-            Ok(Some(row))
-        });
-        loaded.map_err(|error| places.place(error, file))
+        let statement = table::copy_statement(target, &self.table);
+        let loaded = pieces::copy(self.session, &statement, text, next, source.is_pipe());
+        loaded.map_err(|error| Places { shifts: std::mem::take(&mut text.shifts) }.place(error, &source.name))
     }
 }
 
 /// After the commit: statistics for the planner, and the log folded into the file. The rows are durable without either,
 /// so a failure is told and no error.
 fn settle(session: &mut dyn Session, table: &str) {
+    // ANALYZE is far quicker once the rows are in the tree. If this fails, so does the CHECKPOINT below.
+    let _ = session.checkpoint();
     for statement in [format!("ANALYZE {}", table::table_name(table)), "CHECKPOINT".to_string()] {
         if let Err(error) = session.execute(&statement, &mut Silent) {
             eprintln!("the rows are in, but {statement} failed: {error}");
@@ -233,7 +219,9 @@ fn infer(rows: &mut Rows, reading: &Reading) -> Result<Target> {
         let line = rows.line();
         let value = |field| rows.value(field, false).filter(|text| !text.is_empty());
         inference.observe(line, record.iter().map(value));
-        last = Some((line, record));
+        if let Some((_, earlier)) = last.replace((line, record)) {
+            rows.recycle(earlier);
+        }
     }
     if let Some((line, record)) = last
         && let Some(text) = record.iter().map(|field| field.text.trim()).find(|text| !text.is_empty())
@@ -279,11 +267,9 @@ mod tests {
         let (result, session) = import("a.csv", b"Id,name,\n1,x,NA\n2,\"\",2013-01-01\n", Some("NA"), true);
         assert_eq!(result.unwrap(), 2);
         let create = "CREATE TABLE \"t\" (\"id\" integer, \"name\" text, \"column3\" date)";
-        let load = "LOAD \"t\" (id, name, column3)";
+        let load = r#"COPY "t" ("id", "name", "column3") FROM STDIN WITH (FORMAT csv)"#;
         assert_eq!(session.statements, ["BEGIN", create, load, "COMMIT", "ANALYZE \"t\"", "CHECKPOINT"]);
-        let cell = |text: &str| Some(text.to_string());
-        assert_eq!(session.loaded[0], [cell("1"), cell("x"), None]);
-        assert_eq!(session.loaded[1], [cell("2"), cell(""), cell("2013-01-01")]);
+        assert_eq!(session.loaded, ["1,x,\n", "2,\"\",2013-01-01\n"]);
     }
 
     #[test]
@@ -292,7 +278,10 @@ mod tests {
         encoder.write_all(b"a\n1\n2\n").unwrap();
         let (result, session) = import("b.csv.gz", &encoder.finish().unwrap(), None, false);
         assert_eq!(result.unwrap(), 2);
-        assert_eq!(session.statements[1..4], ["BEGIN", "LOAD \"t\" (a)", "COMMIT"]);
+        assert_eq!(
+            session.statements[1..4],
+            ["BEGIN", r#"COPY "t" ("a") FROM STDIN WITH (FORMAT csv)"#, "COMMIT"]
+        );
     }
 
     #[test]

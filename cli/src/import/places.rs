@@ -3,23 +3,12 @@
 use crate::error::ShellError;
 
 /// Where in the file the lines came from that the database was given: it tells its own.
-#[derive(Default)]
 pub struct Places {
-    given: u64,
     /// From this line given on, this much is to be added.
-    shifts: Vec<(u64, i64)>,
+    pub shifts: Vec<(u64, i64)>,
 }
 
 impl Places {
-    /// Takes a row that is given, with the line on which it began.
-    pub fn note(&mut self, line: u64, row: &[Option<String>]) {
-        let shift = line as i64 - (self.given + 1) as i64;
-        if self.shifts.last().is_none_or(|(_, last)| *last != shift) {
-            self.shifts.push((self.given + 1, shift));
-        }
-        self.given += 1 + row.iter().flatten().map(|text| text.matches('\n').count() as u64).sum::<u64>();
-    }
-
     fn line(&self, given: u64) -> u64 {
         let at = self.shifts.partition_point(|(from, _)| *from <= given);
         at.checked_sub(1).map_or(given, |at| given.saturating_add_signed(self.shifts[at].1))
@@ -58,11 +47,7 @@ mod tests {
 
     #[test]
     fn lines_are_the_files_own() {
-        let mut places = Places::default();
-        // Two lines of a title and one of names are before; the second record has three lines, and an empty line follows.
-        for (line, text) in [(4, "a"), (5, "b\nc\nd"), (9, "e"), (10, "f")] {
-            places.note(line, &[Some(text.into())]);
-        }
+        let places = Places { shifts: vec![(1, 3), (5, 4)] };
         assert_eq!([1, 2, 5, 6].map(|given| places.line(given)), [4, 5, 9, 10]);
         for (detail, expected) in [
             ("COPY t, line 5, column qty: \"12a\"", "x.csv, line 9, column qty: \"12a\""),

@@ -59,6 +59,12 @@ pub fn create_statement(target: &Target, table: &str) -> String {
     )
 }
 
+/// The COPY that takes the file's columns as CSV.
+pub fn copy_statement(target: &Target, table: &str) -> String {
+    let names = Vec::from_iter(target.columns.iter().filter(|it| !it.is_left_out).map(|it| quote(&it.name)));
+    format!("COPY {table} ({}) FROM STDIN WITH (FORMAT csv)", names.join(", "))
+}
+
 /// A table's name from the command line as SQL: parts between points fold and are quoted, so that any word will do; one in quotes is taken
 /// as it is.
 pub fn table_name(name: &str) -> String {

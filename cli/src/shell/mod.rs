@@ -443,7 +443,7 @@ mod tests {
         let mut shell = Shell::new(&mut session, &mut out, &mut errors, Format::Csv, Interrupts::default());
         shell.run_script(&mut script.as_bytes(), "script").unwrap();
         assert_eq!(session.statements[..2], ["COPY t FROM stdin", "SELECT 1"]);
-        let lines: Vec<&str> = session.loaded.iter().map(|row| row[0].as_deref().unwrap()).collect();
+        let lines: Vec<&str> = session.loaded.iter().map(String::as_str).collect();
         assert_eq!(lines, ["1\ta;b\n", "\\N\t\\\\.\n", "last"]);
         assert_eq!(String::from_utf8(out).unwrap(), "a\n1\n");
         assert!(errors.is_empty());

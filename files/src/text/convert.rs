@@ -9,6 +9,7 @@ use super::infer::{ColumnType, digits_only};
 use super::numbers::{from_decimal_comma, has_decimal_comma, is_ambiguous};
 use super::options::Reading;
 use orrery_base::{Error, Result, SqlState};
+use std::borrow::Cow;
 
 /// The converters of a file's columns.
 pub struct Conversion(Vec<Converter>);
@@ -93,13 +94,19 @@ impl Conversion {
     ///
     /// # Errors
     /// The value contradicts how the column was read so far.
-    pub fn convert(&mut self, index: usize, text: String) -> Result<String> {
+    #[inline]
+    pub fn convert<'t>(&mut self, index: usize, text: &'t str) -> Result<Cow<'t, str>> {
         let converter = &mut self.0[index];
         match converter.kind {
-            Kind::Integer | Kind::Number(_) if !text.contains([',', '.']) => Ok(text),
-            Kind::Integer | Kind::Number(_) => converter.number(&text),
-            Kind::Date | Kind::Timestamp { .. } => converter.date(&text),
-            Kind::Other => Ok(text),
+            Kind::Integer | Kind::Number(_) if !text.bytes().any(|it| matches!(it, b',' | b'.')) => {
+                Ok(text.into())
+            }
+            Kind::Number(scale) if converter.has_decimal_commas == Some(false) && fits_scale(text, scale) => {
+                Ok(text.into())
+            }
+            Kind::Integer | Kind::Number(_) => converter.number(text).map(Cow::Owned),
+            Kind::Date | Kind::Timestamp { .. } => converter.date(text),
+            Kind::Other => Ok(text.into()),
         }
     }
 
@@ -133,6 +140,11 @@ impl Conversion {
         }
         notes
     }
+}
+
+/// Whether no more than `scale` characters follow a number's point.
+fn fits_scale(text: &str, scale: Option<usize>) -> bool {
+    scale.is_none_or(|scale| text.bytes().rev().take(scale + 1).any(|it| it == b'.'))
 }
 
 impl Kind {
@@ -200,9 +212,9 @@ impl Converter {
         Ok(number)
     }
 
-    fn date(&mut self, text: &str) -> Result<String> {
+    fn date<'t>(&mut self, text: &'t str) -> Result<Cow<'t, str>> {
         let iso = match LocalDate::parse(text) {
-            None => text.to_string(),
+            None => Cow::Borrowed(text),
             Some(date) => {
                 let evident = date.evident_order();
                 if !self.is_order_sure
@@ -217,7 +229,7 @@ impl Converter {
                 let order = *self.order.get_or_insert(date.usual_order());
                 let message =
                     || format!("{text} is no date with the {} first, as the column was read", order.first());
-                date.to_iso(order).ok_or_else(|| {
+                date.to_iso(order).map(Cow::Owned).ok_or_else(|| {
                     self.refuse(
                         SqlState::DATETIME_FIELD_OVERFLOW,
                         &message(),

@@ -7,6 +7,7 @@ use std::io::{self, BufRead, Read};
 
 use super::error::{ReadError, Result};
 use orrery_base::{Error, SqlState};
+use orrery_types::byte_search::find_any;
 
 /// How the fields of a file are kept apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +72,8 @@ pub struct Reader<R> {
     /// For messages.
     name: String,
     record_bytes_max: usize,
+    /// See [`Reader::recycle`].
+    spare: Vec<Field>,
 }
 
 impl<R: BufRead> Reader<R> {
@@ -85,7 +88,13 @@ impl<R: BufRead> Reader<R> {
             blank_count: 0,
             name: name.to_string(),
             record_bytes_max: usize::MAX,
+            spare: Vec::new(),
         }
+    }
+
+    /// Takes a record back, so that the next one needs no allocations.
+    pub fn recycle(&mut self, record: Vec<Field>) {
+        self.spare = record;
     }
 
     /// Makes a longer record an error.
@@ -133,7 +142,12 @@ impl<R: BufRead> Reader<R> {
         }
         self.blank_count += blank_count;
         self.record_line = self.line_number;
-        let mut fields = Vec::new();
+        let mut fields = std::mem::take(&mut self.spare);
+        if let Some(count) = self.split_simple_line(&mut fields) {
+            fields.truncate(count);
+            return Ok(Some(fields));
+        }
+        fields.clear();
         let mut at = 0;
         loop {
             if self.dialect.has_blanks && at > 0 {
@@ -149,6 +163,34 @@ impl<R: BufRead> Reader<R> {
                 Some(byte) if *byte == self.dialect.delimiter => at = next + 1,
                 _ => return self.check_lines(fields.len()).map(|()| Some(fields)),
             }
+        }
+    }
+
+    /// Overwrites the first fields with those of the line, and returns how many it has. `None` if a field needs more than cutting out:
+    /// it has an escape or an error, or goes on in the next line.
+    fn split_simple_line(&self, fields: &mut Vec<Field>) -> Option<usize> {
+        let Dialect { delimiter, quote, escape, has_blanks, .. } = self.dialect;
+        let bytes = self.trim_end(&self.line);
+        if find_any(bytes, 0, [0, b'\r', escape.unwrap_or(0)]) < bytes.len() {
+            return None;
+        }
+        let (line, mut at, mut count) = (std::str::from_utf8(bytes).ok()?, 0, 0);
+        loop {
+            let quote = quote.filter(|it| bytes.get(at) == Some(it));
+            let start = at + usize::from(quote.is_some());
+            let end = find_any(bytes, start, [quote.unwrap_or(delimiter)]);
+            if count == fields.len() {
+                fields.push(Field::default());
+            }
+            let field = &mut fields[count];
+            field.text.clear();
+            field.text.push_str(line.get(start..end)?);
+            field.is_quoted = quote.is_some();
+            (at, count) = (end + usize::from(quote.is_some()), count + 1);
+            if bytes.get(at) != Some(&delimiter) {
+                return (at == bytes.len()).then_some(count);
+            }
+            at += 1 + usize::from(has_blanks && bytes.get(at + 1) == Some(&b' '));
         }
     }
 

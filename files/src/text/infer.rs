@@ -56,15 +56,16 @@ impl ColumnType {
     /// The narrowest type of one value.
     pub fn of(value: &str) -> Self {
         match value {
-            "true" | "false" | "TRUE" | "FALSE" | "True" | "False" => ColumnType::Boolean,
             _ if is_integer(value) => integer_type(value),
+            _ if let Some(ty) = time_type(value) => ty,
+            "true" | "false" | "TRUE" | "FALSE" | "True" | "False" => ColumnType::Boolean,
             _ if is_decimal(value) => decimal_type(value),
             // As programs of numbers write what is none.
             "NaN" => ColumnType::Double,
             _ if is_bare_fraction(value) => decimal_type(value),
             _ if is_uuid(value) => ColumnType::Uuid,
             _ if is_time(value) => ColumnType::Time,
-            _ => time_type(value).unwrap_or(ColumnType::Text),
+            _ => ColumnType::Text,
         }
     }
 
@@ -114,11 +115,8 @@ struct Outliers {
 const OUTLIER_COUNT_MAX: u64 = 3;
 
 impl Outliers {
-    fn observe(&mut self, line: u64, value: &str) {
-        if self.count > OUTLIER_COUNT_MAX {
-            return;
-        }
-        match ColumnType::of(value) {
+    fn observe(&mut self, line: u64, value: &str, ty: ColumnType) {
+        match ty {
             ColumnType::Text if is_marker(value) => {
                 self.marker.get_or_insert_with(|| (line, value.to_string()));
             }
@@ -191,15 +189,18 @@ impl Inference {
     }
 
     fn observe_value(&mut self, line: u64, column: usize, value: &str) {
-        self.looks[column].observe(value);
         self.thousands[column].observe(value);
-        self.outliers[column].observe(line, value);
         // Text stays text: most of a file's columns need no second look.
+        if self.outliers[column].count > OUTLIER_COUNT_MAX {
+            return self.looks[column].observe(value);
+        }
+        let seen = ColumnType::of(value);
+        self.looks[column].observe_typed(value, seen);
+        self.outliers[column].observe(line, value, seen);
         let known = &mut self.types[column];
         if *known == Some(ColumnType::Text) {
             return;
         }
-        let seen = ColumnType::of(value);
         *known = Some(known.map_or(seen, |known| known.join(seen)));
         if matches!(seen, ColumnType::Double | ColumnType::Numeric) {
             self.codes[column].observe(value);
@@ -298,7 +299,7 @@ fn is_integer(value: &str) -> bool {
 }
 
 fn integer_type(value: &str) -> ColumnType {
-    if value.parse::<i32>().is_ok() {
+    if value.len() <= 9 || value.parse::<i32>().is_ok() {
         ColumnType::Integer
     } else if value.parse::<i64>().is_ok() {
         ColumnType::BigInt
@@ -324,6 +325,9 @@ fn is_decimal(value: &str) -> bool {
 }
 
 fn decimal_type(value: &str) -> ColumnType {
+    if value.len() <= 15 && !value.bytes().any(|it| matches!(it, b'e' | b'E')) {
+        return ColumnType::Double;
+    }
     let Ok(double) = value.parse::<f64>() else { return ColumnType::Numeric };
     // Up to 15 digits always come back; longer ones were written from a double if a double prints them: the shortest
     // text that reads back, or 17 digits.
@@ -347,9 +351,10 @@ fn significant_digits(value: &str) -> String {
 }
 
 fn is_uuid(value: &str) -> bool {
-    let groups: Vec<&str> = value.split('-').collect();
-    let is_hex = |group: &&str| group.bytes().all(|byte| byte.is_ascii_hexdigit());
-    groups.iter().map(|group| group.len()).eq([8, 4, 4, 4, 12]) && groups.iter().all(is_hex)
+    let fits = |(at, byte): (usize, u8)| {
+        if matches!(at, 8 | 13 | 18 | 23) { byte == b'-' } else { byte.is_ascii_hexdigit() }
+    };
+    value.len() == 36 && value.bytes().enumerate().all(fits)
 }
 
 /// `YYYY-MM-DD` or `YYYY/MM/DD`, then perhaps a blank or `T` and `HH:MM[:SS[.ffffff]]`, then perhaps `Z` or `±HH[[:]MM]`.
@@ -372,11 +377,16 @@ fn time_type(value: &str) -> Option<ColumnType> {
 }
 
 fn is_date(text: &str) -> bool {
-    let parts: Vec<&str> = text.split(if text.contains('/') { '/' } else { '-' }).collect();
-    let [year, month, day] = parts.as_slice() else { return false };
-    let is_shaped = year.len() == 4 && parts.iter().all(|part| digits_only(part));
-    let number = |part: &str| part.parse::<u32>().unwrap_or(0);
-    is_shaped && number(year) > 0 && (1..=days_in_month(number(year), number(month))).contains(&number(day))
+    let [a, b, c, d, separator @ (b'-' | b'/'), rest @ ..] = text.as_bytes() else { return false };
+    let Some(at) = rest.iter().position(|it| it == separator) else { return false };
+    let [year, month, day] =
+        [&[*a, *b, *c, *d], &rest[..at], &rest[at + 1..]].map(|it| small_number(it).unwrap_or(0));
+    year > 0 && (1..=days_in_month(year, month)).contains(&day)
+}
+
+/// The number that a few digits spell.
+fn small_number(digits: &[u8]) -> Option<u32> {
+    digits.iter().try_fold(0, |number, it| it.is_ascii_digit().then(|| 10 * number + u32::from(it - b'0')))
 }
 
 fn days_in_month(year: u32, month: u32) -> u32 {
@@ -390,18 +400,16 @@ fn days_in_month(year: u32, month: u32) -> u32 {
 }
 
 pub(super) fn is_time(text: &str) -> bool {
-    let (clock, fraction) = match text.split_once('.') {
-        Some((clock, fraction)) => (clock, Some(fraction)),
-        None => (text, None),
+    let is_below = |digits: [u8; 2], limit| small_number(&digits).is_some_and(|it| it < limit);
+    let [a, b, b':', c, d, ref rest @ ..] = *text.as_bytes() else { return false };
+    let has_seconds = match *rest {
+        [b':', e, f] => is_below([e, f], 60),
+        [b':', e, f, b'.', ref fraction @ ..] => {
+            is_below([e, f], 60) && (1..=6).contains(&fraction.len()) && small_number(fraction).is_some()
+        }
+        _ => false,
     };
-    let parts: Vec<&str> = clock.split(':').collect();
-    let limits = [24, 60, 60];
-    let in_range = |(part, limit): (&&str, u32)| {
-        part.len() == 2 && digits_only(part) && part.parse::<u32>().is_ok_and(|value| value < limit)
-    };
-    (2..=3).contains(&parts.len())
-        && parts.iter().zip(limits).all(in_range)
-        && fraction.is_none_or(|fraction| parts.len() == 3 && digits_only(fraction) && fraction.len() <= 6)
+    is_below([a, b], 24) && is_below([c, d], 60) && (rest.is_empty() || has_seconds)
 }
 
 fn is_zone(text: &str) -> bool {

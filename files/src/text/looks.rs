@@ -16,6 +16,17 @@ pub enum Looks {
 }
 
 impl Looks {
+    /// Takes the next value, whose type is known. Plain numbers and times look like nothing else.
+    pub fn observe_typed(&mut self, value: &str, ty: ColumnType) {
+        use ColumnType::{BigInt, Double, Integer, Numeric, Time, Timestamp, TimestampTz};
+        if !matches!(
+            (&*self, ty),
+            (Looks::Unknown, Integer | BigInt | Double | Numeric | Time | Timestamp | TimestampTz)
+        ) {
+            self.observe(value);
+        }
+    }
+
     /// Takes the next value.
     pub fn observe(&mut self, value: &str) {
         if *self == Looks::Nothing {
@@ -74,6 +85,10 @@ impl Thousands {
             return;
         }
         let digits = value.strip_prefix('-').unwrap_or(value);
+        if digits.len() <= 3 && digits_only(digits) {
+            self.has_whole = true;
+            return;
+        }
         let mut groups = digits.split('.');
         let is_first = groups.next().is_some_and(|first| digits_only(first) && first.len() <= 3);
         let count = groups.clone().count();

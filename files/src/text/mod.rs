@@ -3,6 +3,7 @@
 
 pub mod columns;
 pub mod convert;
+pub mod copy_text;
 pub mod csv;
 pub mod dates;
 pub mod decode;

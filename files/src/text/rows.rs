@@ -137,19 +137,28 @@ impl Rows {
         }
     }
 
+    /// See [`Reader::recycle`].
+    pub fn recycle(&mut self, record: Vec<Field>) {
+        self.reader.recycle(record);
+    }
+
     /// A field's text; `None` is NULL. Quotes around nothing are an empty text, where the column has texts: programs that put all fields
     /// in quotes mean NULL elsewhere.
+    #[inline]
     pub fn value<'f>(&self, field: &'f Field, is_text: bool) -> Option<&'f str> {
         let text = field.text.as_str();
         let is_null = match text.is_empty() {
             true => !field.is_quoted || !is_text || self.null.as_deref() == Some(""),
             // Where all fields stand in quotes, these tell nothing.
-            false => (!field.is_quoted || self.layout.all_quoted) && self.null.as_deref() == Some(text),
+            false => {
+                (!field.is_quoted || self.layout.all_quoted)
+                    && self.null.as_ref().is_some_and(|null| null.bytes().eq(text.bytes()))
+            }
         };
         match (is_null, is_text) {
             (true, _) => None,
             (false, true) => Some(text),
-            (false, false) => Some(text.trim()),
+            (false, false) => Some(trimmed(text)),
         }
     }
 
@@ -171,4 +180,11 @@ impl Rows {
         }
         notes
     }
+}
+
+/// Like [`str::trim`], which decodes characters even where there is nothing to cut.
+#[inline]
+fn trimmed(text: &str) -> &str {
+    let is_kept = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_graphic);
+    if is_kept(text.as_bytes().first()) && is_kept(text.as_bytes().last()) { text } else { text.trim() }
 }
