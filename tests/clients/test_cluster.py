@@ -58,6 +58,16 @@ def test_a_file_becomes_the_first_node_and_a_plain_file_again(unfounded: Cluster
     assert (cluster.home / "data3/aside-1/postgres.db").exists()
 
 
+def test_a_range_tombstone_reaches_every_node(cluster: Cluster) -> None:
+    def is_used() -> bool:
+        # Until the leader knows that all nodes read them, it deletes row by row.
+        cluster.value("INSERT INTO t SELECT generate_series(1, 11000) ON CONFLICT DO NOTHING")
+        return "Range Tombstones" in str(cluster.value("EXPLAIN (ANALYZE, FORMAT JSON) DELETE FROM t WHERE id > 3"))
+
+    until(is_used)
+    assert [cluster.value("SELECT sum(id) FROM t", node) for node in NODES] == [6, 6, 6]
+
+
 def test_tuning_settings_reach_every_node(cluster: Cluster) -> None:
     def is_everywhere() -> bool:
         # Until the leader knows that all nodes run this release, it keeps the setting to itself.

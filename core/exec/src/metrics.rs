@@ -15,6 +15,7 @@ pub struct Counters {
     lookups: AtomicU64,
     looked_up_rows: AtomicU64,
     scanned_rows: AtomicU64,
+    range_tombstones: AtomicU64,
     opens: AtomicU64,
     ends: AtomicU64,
 }
@@ -39,6 +40,11 @@ impl Counters {
     /// It read so many rows or entries of a tree.
     pub fn scanned(&self, row_count: usize) {
         self.scanned_rows.fetch_add(row_count as u64, Ordering::Relaxed);
+    }
+
+    /// The rows of a scan were deleted by so many range tombstones.
+    pub fn deleted_ranges(&self, count: usize) {
+        self.range_tombstones.fetch_add(count as u64, Ordering::Relaxed);
     }
 
     /// It holds `bytes` now.
@@ -82,6 +88,7 @@ impl Metrics {
             lookups: counters.lookups.load(Ordering::Relaxed),
             looked_up_rows: counters.looked_up_rows.load(Ordering::Relaxed),
             scanned_rows: counters.scanned_rows.load(Ordering::Relaxed),
+            range_tombstones: counters.range_tombstones.load(Ordering::Relaxed),
             is_complete: counters.ends.load(Ordering::Relaxed)
                 >= counters.opens.load(Ordering::Relaxed).max(1),
         };
@@ -106,6 +113,8 @@ pub struct NodeMetrics {
     pub looked_up_rows: u64,
     /// Rows or entries that a scan read, before its filter.
     pub scanned_rows: u64,
+    /// Range tombstones that deleted the rows of a scan, and their index entries.
+    pub range_tombstones: u64,
     /// It ran to its end, each time that it began.
     pub is_complete: bool,
 }

@@ -160,6 +160,14 @@ impl Query {
         }
     }
 
+    /// After [`Query::start`]: runs another tree of the same shape, with the subqueries' results so far.
+    pub(crate) fn replace_root(&mut self, node: &PlanNode) -> Result<()> {
+        if let State::Running { root, shared } = &mut self.state {
+            *root = build(node, shared, 0)?;
+        }
+        Ok(())
+    }
+
     /// After [`Query::start`]: the caller computes these over each batch, which is made small enough for their values.
     pub fn pace_for<'e>(&mut self, exprs: impl Iterator<Item = &'e Expr>) {
         self.state = match std::mem::replace(&mut self.state, State::Ended) {

@@ -482,6 +482,9 @@ impl<'a> Printer<'a> {
                 rows_given(metrics, shown.number).saturating_sub(rows_given(metrics, shown.outer_number));
             self.detail(depth, "Rows Removed by Filter", &removed.to_string());
         }
+        if let count @ 1.. = metrics.node(shown.number).range_tombstones {
+            self.detail(depth, "Range Tombstones", &count.to_string());
+        }
         if !self.options.buffers {
             return;
         }

@@ -10,6 +10,7 @@ use crate::log::format::{
     BATCH_HEADER_BYTES, ChunkHeader, CommitHeader, FrameKind, Operation, first_operation, frames,
 };
 use crate::options::{Durability, TxnOptions};
+use crate::range_tombstone::DeletedRange;
 use crate::replica::AllRows;
 use crate::store::Store;
 use crate::txn::Txn;
@@ -266,6 +267,9 @@ impl Partial {
                 }
                 Operation::Delete { tree, key } => self.txn.delete(tree, key)?,
                 Operation::DropTree { tree } => self.txn.drop_tree(tree)?,
+                Operation::DeleteRange { tree, start, end } => {
+                    self.txn.delete_range(DeletedRange::new(tree, start, end))?
+                }
             }
             left = after;
         }

@@ -219,7 +219,10 @@ impl Store {
         );
         let mut plan = self.history_plan(cx.now(), state.commit_timestamp);
         let mut run: Box<dyn RunCursor> = match layers {
-            [layer] if let Layer::Run { writes, timestamp } = &**layer => {
+            [layer]
+                if let Layer::Run { writes, timestamp } = &**layer
+                    && writes.deleted_ranges().is_empty() =>
+            {
                 plan.dropped_at =
                     BTreeMap::from_iter(writes.dropped().iter().map(|tree| (*tree, *timestamp)));
                 Box::new(AdoptedRun::new(writes.clone(), *timestamp))
@@ -230,6 +233,11 @@ impl Store {
                 Box::new(run)
             }
         };
+        for tree in run.trees_with_ranges() {
+            if Box::pin(self.needs_no_history(cx, tree)).await? {
+                plan.unkept_trees.push(tree);
+            }
+        }
         let dropped: Vec<TreeId> = plan.dropped_at.keys().copied().collect();
         let batch_no = state.log_position.batch_no;
         let skip_sync = injected_bug!(self.hooks, CheckpointWithoutLogSync);

@@ -20,6 +20,7 @@ use crate::mem::merge::MergedRun;
 use crate::mem::view::Layer;
 use crate::observe::CheckpointReason;
 use crate::pages::{CheckpointReport, HistoryPlan, PageStore, RunCursor, RunEntry, StoreState};
+use crate::range_tombstone::RangeTombstone;
 use crate::recovery::remove_segments;
 use crate::replica::group_state_for_part;
 use crate::store::Store;
@@ -62,6 +63,8 @@ impl Growth {
 struct PartOf<'r> {
     run: &'r mut MergedRun,
     left: u64,
+    /// Range tombstones go with the first part only: later they would delete what earlier parts put.
+    with_ranges: &'r [TreeId],
 }
 
 impl RunCursor for PartOf<'_> {
@@ -72,6 +75,14 @@ impl RunCursor for PartOf<'_> {
     fn advance(&mut self) {
         self.run.advance();
         self.left -= 1;
+    }
+
+    fn trees_with_ranges(&self) -> Vec<TreeId> {
+        self.with_ranges.to_vec()
+    }
+
+    fn range_tombstones(&self, tree: TreeId) -> Vec<RangeTombstone> {
+        if self.with_ranges.contains(&tree) { self.run.range_tombstones(tree) } else { Vec::new() }
     }
 
     fn needs_io(&self) -> bool {
@@ -337,12 +348,13 @@ impl Store {
         let mut run = MergedRun::new(layers.to_vec());
         self.skip(cx, &mut run, 0).await?;
         let mut dropped: Vec<TreeId> = run.dropped_trees().keys().copied().collect();
+        let mut with_ranges = run.trees_with_ranges();
         // The history goes first: it is what the disk can do without.
         let plan = HistoryPlan { to: state.commit_timestamp, ..HistoryPlan::default() };
         let is_small = buggify!(self.hooks, "checkpoint: small parts");
         let (mut done_count, mut part_count) = (0, if is_small { 3 } else { FIRST_PART_ENTRIES });
-        while run.entry().is_some() || !dropped.is_empty() {
-            let mut part = PartOf { run: &mut run, left: part_count };
+        while run.entry().is_some() || !dropped.is_empty() || !with_ranges.is_empty() {
+            let mut part = PartOf { run: &mut run, left: part_count, with_ranges: &with_ranges };
             let merged =
                 self.merge_part(cx, &mut part, (&dropped, &plan), part_state.clone(), batch_no).await;
             let taken_count = part_count - part.left;
@@ -351,6 +363,7 @@ impl Store {
                     self.show_merged(&[]);
                     self.level_generations(cx).await?;
                     dropped.clear();
+                    with_ranges.clear();
                     done_count += taken_count;
                     part_count *= 2;
                 }
@@ -363,7 +376,7 @@ impl Store {
             }
             cx.yield_now().await;
         }
-        let mut nothing = PartOf { run: &mut run, left: 0 };
+        let mut nothing = PartOf { run: &mut run, left: 0, with_ranges: &[] };
         let report = self.merge_part(cx, &mut nothing, (&[], &plan), state.clone(), batch_no).await?;
         self.show_merged(layers);
         Ok(CheckpointReport { entry_count: done_count, ..report })

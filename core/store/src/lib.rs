@@ -28,6 +28,7 @@ mod observe;
 mod options;
 pub mod pages;
 mod quota;
+mod range_tombstone;
 mod recovery;
 mod replica;
 mod salvage;
@@ -47,6 +48,7 @@ pub use lock::session::SessionLocks;
 pub use observe::{CheckpointReason, CheckpointRecord, CheckpointTotals, MemoryBudget};
 pub use options::{Durability, StoreOptions, StoreStats, TxnOptions};
 pub use pages::{CheckFinding, CheckSummary, CheckpointReport, FileSalvage, TreeShape};
+pub use range_tombstone::{DeletedRange, RangeTombstone};
 pub use replica::{
     ADDRESS_BYTES_MAX, Cluster, ClusterStatus, Envelope, MEMBER_COUNT_MAX, Member, MemberStatus, NodeNumber,
     NodeOptions, Observer, Placement,

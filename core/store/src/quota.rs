@@ -127,7 +127,9 @@ impl Store {
             match operation {
                 Operation::Put { tree, key, value } => add(tree, key, Some(value)),
                 Operation::PutBlock { .. } => unreachable!("only the log has blocks"),
-                Operation::Delete { tree, key } => add(tree, key, None),
+                Operation::Delete { tree, key } | Operation::DeleteRange { tree, start: key, .. } => {
+                    add(tree, key, None)
+                }
                 Operation::DropTree { .. } => {}
             }
         }

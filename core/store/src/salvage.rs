@@ -12,6 +12,7 @@ use crate::log::blocks::for_each_row;
 use crate::log::format::{BatchHeader, ChunkHeader, CommitHeader, FrameKind, Operation, frames, operations};
 use crate::log::read::{LogOwner, ReadBatch, Replay, read_log};
 use crate::pages::{FileSalvage, StoreState};
+use crate::range_tombstone::DeletedRange;
 use crate::store::database_hash;
 use orrery_base::hash::checksum_chain;
 use orrery_base::{BoxFuture, Cx, Result, SqlState, TreeId, TxnId};
@@ -26,6 +27,8 @@ pub enum SalvagedChange {
     Delete(TreeId, Vec<u8>),
     /// A whole tree is gone.
     DropTree(TreeId),
+    /// The rows that earlier commits left in a range are gone.
+    DeleteRange(DeletedRange),
 }
 
 /// What the log gave.
@@ -118,6 +121,9 @@ impl Collect {
                 })?,
                 Operation::Delete { tree, key } => changes.push(SalvagedChange::Delete(tree, key.to_vec())),
                 Operation::DropTree { tree } => changes.push(SalvagedChange::DropTree(tree)),
+                Operation::DeleteRange { tree, start, end } => {
+                    changes.push(SalvagedChange::DeleteRange(DeletedRange::new(tree, start, end)))
+                }
             }
         }
         self.found.commits.push(changes);

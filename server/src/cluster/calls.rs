@@ -3,7 +3,7 @@
 
 use super::ClusterNode;
 use super::admin::Request;
-use super::formats::PROTOCOL;
+use super::formats::{FORMAT_7_PROTOCOL, PROTOCOL};
 use super::forward::Origin;
 use super::keys::Keys;
 use super::links::Caller;
@@ -90,6 +90,7 @@ pub(crate) struct Call {
     pub(crate) stream: Box<dyn Stream>,
     /// It runs a release that knows [`PROTOCOL`].
     pub(super) is_current: bool,
+    pub(super) knows_format_7: bool,
     pub(super) public_key: Vec<u8>,
 }
 
@@ -98,7 +99,9 @@ impl Call {
         let state = stream.get_ref().1;
         let public_key =
             state.peer_certificates().and_then(|it| Some(it.first()?.to_vec())).unwrap_or_default();
-        Call { is_current: state.alpn_protocol() == Some(PROTOCOL), public_key, stream: Box::new(stream) }
+        let knows_format_7 = state.alpn_protocol() == Some(FORMAT_7_PROTOCOL);
+        let is_current = knows_format_7 || state.alpn_protocol() == Some(PROTOCOL);
+        Call { is_current, knows_format_7, public_key, stream: Box::new(stream) }
     }
 
     /// Tries each of a host's addresses in turn. For `may_stall`, see [`Platform::connect_for_bulk`]. Errors: 08006.

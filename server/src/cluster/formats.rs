@@ -5,6 +5,7 @@
 //! - FORMAT1: the engine may write format 4 only while every member is known to understand it.
 //! - FORMAT2: once the catalog has that format, nothing is taken from an older node or sent to it. So it is neither admitted nor given
 //!   entries that it would misread.
+//! - FORMAT3: range tombstones are logged only while every member is known to understand format 7.
 
 use super::ClusterNode;
 use crate::database::Database;
@@ -16,6 +17,8 @@ use std::sync::{Arc, Mutex, Weak};
 
 /// See the module.
 pub(super) const PROTOCOL: &[u8] = b"orrery/3";
+/// The same calls, from a release that also understands format 7.
+pub(super) const FORMAT_7_PROTOCOL: &[u8] = b"orrery/4";
 
 #[derive(Default)]
 pub(super) struct Formats(Mutex<Known>);
@@ -24,6 +27,7 @@ pub(super) struct Formats(Mutex<Known>);
 struct Known {
     /// What each node's latest handshake said.
     of_nodes: BTreeMap<NodeNumber, CatalogFormat>,
+    knows_format_7: BTreeMap<NodeNumber, bool>,
     /// That of the catalog, when it was last looked at.
     of_catalog: CatalogFormat,
     database: Weak<Database>,
@@ -45,11 +49,17 @@ impl Formats {
 
 impl ClusterNode {
     /// Records what a handshake with a node has negotiated. Errors: why no link with it may be used.
-    pub(super) async fn greet(&self, node: NodeNumber, is_current: bool) -> orrery_base::Result<()> {
+    pub(super) async fn greet(
+        &self,
+        node: NodeNumber,
+        is_current: bool,
+        knows_format_7: bool,
+    ) -> orrery_base::Result<()> {
         let format = if is_current { CatalogFormat::V4 } else { CatalogFormat::V3 };
         let database = {
             let mut known = lock(&self.formats.0);
             known.of_nodes.insert(node, format);
+            known.knows_format_7.insert(node, knows_format_7);
             known.database.upgrade()
         };
         if let Some(database) = database.filter(|_| format < CatalogFormat::NEWEST) {
@@ -72,11 +82,18 @@ impl ClusterNode {
         !status.members.is_empty() && status.members.iter().all(|it| is_current(it.number))
     }
 
-    /// FORMAT1. It is called at each tick.
+    fn all_know_format_7(&self, status: &ClusterStatus) -> bool {
+        let known = lock(&self.formats.0);
+        let knows = |number| number == self.number || known.knows_format_7.get(&number) == Some(&true);
+        !status.members.is_empty() && status.members.iter().all(|it| knows(it.number))
+    }
+
+    /// FORMAT1 and FORMAT3. It is called at each tick.
     pub(super) fn follow_members(&self, database: &Database, status: &ClusterStatus) {
         // An earlier release is in no other group than the first.
         let are_current = database.name != self.first.name || self.are_current(status);
         database.engine.set_members_are_current(are_current);
+        database.engine.store().set_members_read_ranges(self.all_know_format_7(status));
         // A schema change may have been under way when an older member came.
         if !are_current && let Some(format) = database.engine.last_known_format() {
             lock(&self.formats.0).of_catalog = format;

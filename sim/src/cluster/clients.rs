@@ -175,6 +175,13 @@ impl Client {
         if count.is_multiple_of(TREE_LIFE) {
             txn.drop_tree(TreeId(tree.0 - 1))?;
         }
+        if count.is_multiple_of(6) {
+            // The server says so once it has heard from all members.
+            self.store.set_members_read_ranges(true);
+            let [start, end] = [count % 40, count % 40 + count % 100]
+                .map(|it| std::ops::Bound::Included(it.to_be_bytes().to_vec()));
+            txn.try_delete_ranges(tree, &[(tree, orrery_base::kv::KeyRange { start, end })])?;
+        }
         for _ in 0..if is_large { self.rng.range(100..500) } else { self.rng.below(6) } {
             let key = self.rng.below(if is_large { 500 } else { 40 }).to_be_bytes();
             let len_max = if is_large { 6000 } else { *self.rng.pick(&[0, 50, 50, 2000, 9000]) };

@@ -1,5 +1,5 @@
 //! The workload `columns`: two tables get the same changes, beside checkpoints, changes of the layout and of the columns, and crashes. One has
-//! only row leaves. Every query must give the same rows, in the same order, from both.
+//! only row leaves, and has its ranges deleted row by row. Every query must give the same rows, in the same order, from both.
 
 use super::kv;
 use super::tuning::{Shared, note, query};
@@ -45,12 +45,18 @@ pub async fn user(cx: Cx, shared: Shared, mut rng: Rng) {
 
 async fn transaction(cx: &Cx, shared: &Shared, session: &Session, rng: &mut Rng) -> Result<()> {
     query(cx, session, "BEGIN ISOLATION LEVEL REPEATABLE READ").await?;
+    if rng.chance(1, 8) {
+        // Among several writers a range delete would seldom find its lock free.
+        query(cx, session, "LOCK TABLE by_row, by_column IN EXCLUSIVE MODE").await?;
+        delete_range(cx, session, rng).await?;
+    }
     for _ in 0..rng.range(1..5) {
         kv::pause(cx, rng.range(1..PAUSE_MICROS_MAX)).await;
         lock(&shared.findings).op_count += 1;
-        match rng.chance(1, 2) {
-            true => change_both(cx, session, &change(rng)).await?,
-            false => on_both(cx, session, &read(rng)).await?,
+        match rng.below(12) {
+            0 => delete_range(cx, session, rng).await?,
+            1..6 => change_both(cx, session, &change(rng)).await?,
+            _ => on_both(cx, session, &read(rng)).await?,
         }
     }
     query(cx, session, "COMMIT").await.map(drop)
@@ -83,6 +89,20 @@ async fn change_both(cx: &Cx, session: &Session, text: &str) -> Result<()> {
         Ok(())
     } else {
         Err(Error::internal(format!("{text}: it changes {counts:?} rows")))
+    }
+}
+
+/// Errors: XX000 if a range tombstone deletes another number of rows than RETURNING, which rules one out.
+async fn delete_range(cx: &Cx, session: &Session, rng: &mut Rng) -> Result<()> {
+    let first = rng.below(ID_COUNT);
+    let text = format!("DELETE FROM @ WHERE id >= {first} AND id < {}", first + rng.pick(&[5, 30, 120]));
+    // The row executor would take so few rows.
+    query(cx, session, "SET LOCAL orrery.executor = batch").await?;
+    let expected = query(cx, session, &format!("{} RETURNING id", text.replace('@', TABLES[0]))).await?.len();
+    let prepared = session.prepare(&text.replace('@', TABLES[1]))?;
+    match cx.run(session.execute(&prepared, vec![])).await? {
+        Execution::Done(tag) if tag.row_count == Some(expected as u64) => Ok(()),
+        _ => Err(Error::internal(format!("{text}: it does not delete {expected} rows"))),
     }
 }
 

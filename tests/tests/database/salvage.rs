@@ -261,6 +261,31 @@ fn the_log() {
 }
 
 #[test]
+fn a_range_tombstone_in_the_log() {
+    let folder = tempfile::tempdir().unwrap();
+    let [source, target] = ["source.db", "salvaged.db"].map(|it| folder.path().join(it));
+    let db = Database::open_with(&source, &Options { threads: false, ..Options::default() }).unwrap();
+    db.connect()
+        .run("create table t (id int primary key); insert into t select generate_series(1, 11000)")
+        .unwrap();
+    db.checkpoint().unwrap();
+    let data = fs::read(&source).unwrap();
+    db.connect()
+        .run("begin; lock table t; delete from t where id > 2; insert into t values (100); commit")
+        .unwrap();
+    // The data file as it was, so that only the log has the deletion.
+    let (copy, log) = (folder.path().join("copy.db"), folder.path().join("copy.db-log"));
+    fs::write(&copy, data).unwrap();
+    fs::create_dir(&log).unwrap();
+    for entry in fs::read_dir(folder.path().join("source.db-log")).unwrap().map(Result::unwrap) {
+        fs::copy(entry.path(), log.join(entry.file_name())).unwrap();
+    }
+    assert!(!Database::salvage(&copy, &target).unwrap().has_losses);
+    let db = Database::open(&target).unwrap();
+    assert_eq!(orrery_tests::sessions::number(&mut db.connect(), "select sum(id) from t"), 103);
+}
+
+#[test]
 fn what_cannot_be_salvaged() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name);

@@ -107,6 +107,7 @@ impl Database {
                     SalvagedChange::Put(tree, key, value) => txn.put(*tree, key, value)?,
                     SalvagedChange::Delete(tree, key) => txn.delete(*tree, key)?,
                     SalvagedChange::DropTree(tree) => txn.drop_tree(*tree)?,
+                    SalvagedChange::DeleteRange(range) => txn.delete_range(range.clone())?,
                 }
                 if txn.needs_spill_or_escalation() {
                     txn.spill_writes(&cx).await?;

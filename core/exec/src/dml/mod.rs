@@ -21,6 +21,7 @@ mod merge;
 mod partitioned;
 mod parts;
 mod past_cascade;
+mod range_delete;
 mod tables;
 mod target;
 mod triggers;
@@ -70,11 +71,15 @@ async fn run(cx: &Cx, context: &ExecContext, statement: &Statement) -> Result<Dm
     let by_row = named.has_ordered_effects(statement.relations());
     let mut source = Query::open(source.clone(), context.clone()).with_effects_above(by_row);
     let runtime = source.start(cx).await?;
+    let mut changed = Changed::default();
+    if let Statement::Delete(delete) = statement {
+        changed.row_count = Box::pin(range_delete::run(cx, &runtime, delete, &mut source)).await?;
+    }
     source.pace_for(named.computed());
     let mut source = crate::filter::OneByOne::new(Box::new(source), by_row);
     let mut writer = RowWriter::new(&runtime, statement.relations());
     let mut tables = Tables::new(context, named, statement.members().map(|it| &**it));
-    let (mut changed, mut touched) = (Changed::default(), merge::Touched::new());
+    let mut touched = merge::Touched::new();
     let operations = if writer.has_triggers() { named.operations(statement) } else { Vec::new() };
     for (operation, assigned) in &operations {
         writer.begin_operation(cx, named.table.id.0, Occasion::of_statement(*operation, assigned)).await?;

@@ -98,7 +98,8 @@ impl Store {
         self.watches.record(&commit.writes, commit.timestamp);
         self.notice_erasure(commit);
         let has_pieces = !commit.writes.pieces().0.is_empty();
-        if has_pieces || (commit.is_adopted && view.layers.len() < LAYER_COUNT_MAX) {
+        let has_ranges = !commit.writes.deleted_ranges().is_empty();
+        if has_pieces || has_ranges || (commit.is_adopted && view.layers.len() < LAYER_COUNT_MAX) {
             self.adopt(commit.writes.clone(), commit.timestamp);
         } else {
             let oldest = self.oldest_readable();

@@ -50,16 +50,21 @@ enum Sequenced {
     NeedsSpace(u64),
 }
 
-/// Returns the operations of a sealed write set in log order: dropped trees, then rows by tree and key.
+/// Returns the operations of a sealed write set in log order: dropped trees, deleted ranges, then rows by tree and key.
 pub(crate) fn operations(writes: &SealedWrites) -> impl Iterator<Item = Operation<'_>> {
     let dropped = writes.dropped().iter().map(|&tree| Operation::DropTree { tree });
+    let ranges = writes.deleted_ranges().iter().map(|it| Operation::DeleteRange {
+        tree: it.tree,
+        start: &it.start,
+        end: &it.end,
+    });
     let changed = writes.trees().iter().flat_map(|(&tree, sealed)| {
         (0..sealed.len()).map(move |index| match sealed.pair(index) {
             (key, Some(value)) => Operation::Put { tree, key, value },
             (key, None) => Operation::Delete { tree, key },
         })
     });
-    dropped.chain(changed)
+    dropped.chain(ranges).chain(changed)
 }
 
 fn operation_len(operation: &Operation<'_>) -> usize {
@@ -68,6 +73,7 @@ fn operation_len(operation: &Operation<'_>) -> usize {
         Operation::PutBlock { packed, .. } => Operation::encoded_len(0, packed.len()),
         Operation::Delete { key, .. } => Operation::encoded_len(key.len(), 0),
         Operation::DropTree { .. } => Operation::encoded_len(0, 0),
+        Operation::DeleteRange { start, end, .. } => Operation::encoded_len(start.len(), end.len()),
     }
 }
 
@@ -203,7 +209,7 @@ impl Store {
         Box::pin(async move {
             probe!(self.hooks, "log: commit of a spilled write set");
             let mut chunks = Chunks::new(self, txn, writes.footprint());
-            writes.dropped().iter().for_each(|&tree| chunks.push(&Operation::DropTree { tree }));
+            operations(writes).for_each(|it| chunks.push(&it));
             let mut run = MergedRun::new(Layer::of_commit(writes, Timestamp::ZERO));
             loop {
                 if run.needs_io() {
@@ -373,7 +379,10 @@ impl Store {
         is_emergency: bool,
     ) -> Result<Sequenced> {
         if let Some(prepared) = &prepared {
-            sequencer.definitions.check(&prepared.schema, prepared.writes.trees().keys().copied())?;
+            let of_ranges = prepared.writes.deleted_ranges().iter().map(|it| it.tree);
+            sequencer
+                .definitions
+                .check(&prepared.schema, prepared.writes.trees().keys().copied().chain(of_ranges))?;
         }
         let bytes = prepared.as_ref().map_or(0, |it| it.frame.log_bytes(self.cipher()));
         let now = appender.checked_time(cx.now());

@@ -83,6 +83,7 @@ impl KeyWatch {
         };
         log.byte_count += keys().map(held_bytes).sum::<usize>();
         if log.byte_count > self.bytes_max
+            || !writes.deleted_ranges_of(self.tree).is_empty()
             || writes.pieces().0.iter().any(|piece| piece.version().has_rows(self.tree))
         {
             *log = KeyLog { overflowed_at: Some(at), ..KeyLog::default() };

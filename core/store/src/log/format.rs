@@ -328,11 +328,14 @@ pub enum Operation<'a> {
     Delete { tree: TreeId, key: &'a [u8] },
     /// The whole tree goes.
     DropTree { tree: TreeId },
+    /// A range tombstone: see [`crate::DeletedRange`].
+    DeleteRange { tree: TreeId, start: &'a [u8], end: &'a [u8] },
 }
 
 const OPERATION_PUT: u8 = 0;
 const OPERATION_DELETE: u8 = 1;
 const OPERATION_DROP_TREE: u8 = 2;
+const OPERATION_DELETE_RANGE: u8 = 3;
 const OPERATION_PUT_BLOCK: u8 = 4;
 
 impl Operation<'_> {
@@ -349,6 +352,7 @@ impl Operation<'_> {
             Operation::PutBlock { tree, packed } => (OPERATION_PUT_BLOCK, tree, &[], packed),
             Operation::Delete { tree, key } => (OPERATION_DELETE, tree, key, &[]),
             Operation::DropTree { tree } => (OPERATION_DROP_TREE, tree, &[], &[]),
+            Operation::DeleteRange { tree, start, end } => (OPERATION_DELETE_RANGE, tree, start, end),
         };
         debug_assert!(u16::try_from(key.len()).is_ok(), "the key's length fits its field");
         debug_assert!(u32::try_from(value.len()).is_ok(), "the value's length fits its field");
@@ -421,6 +425,9 @@ fn split_operation(bytes: &[u8]) -> Option<(Operation<'_>, &[u8])> {
         OPERATION_PUT_BLOCK if key.is_empty() => Operation::PutBlock { tree, packed: value },
         OPERATION_DELETE if value.is_empty() => Operation::Delete { tree, key },
         OPERATION_DROP_TREE if end == OPERATION_HEADER_BYTES => Operation::DropTree { tree },
+        OPERATION_DELETE_RANGE if value.is_empty() || key < value => {
+            Operation::DeleteRange { tree, start: key, end: value }
+        }
         _ => return None,
     };
     Some((operation, &bytes[end..]))
@@ -585,6 +592,17 @@ mod tests {
     }
 
     /// The bytes are the format: a change here is a change of every file.
+    #[test]
+    fn golden_range_tombstone() {
+        let operation = Operation::DeleteRange { tree: TreeId(7), start: &[4], end: &[5, 6] };
+        let mut bytes = Vec::new();
+        operation.append(&mut bytes);
+        assert_eq!(bytes, [7, 0, 0, 0, 2, 0, 0, 0, 1, 0, 3, 0, 4, 5, 6]);
+        assert_eq!(first_operation(&bytes), Some((operation, &[][..])));
+        bytes[12] = 9;
+        assert_eq!(first_operation(&bytes), None, "it ends before it starts");
+    }
+
     #[test]
     fn golden_batch() {
         let golden = "4f724c6200000000d800000000000000\n\

@@ -7,6 +7,7 @@ use crate::commit::queue::Commit;
 use crate::mem::spill::SpilledPiece;
 use crate::mem::write_set::WriteSet;
 use crate::pages::is_history;
+use crate::range_tombstone::DeletedRange;
 use crate::recovery::ADOPT_BYTES_MIN;
 use crate::store::Store;
 use orrery_base::hash::checksum_chain;
@@ -39,7 +40,8 @@ impl Rebuilt {
         let (Operation::Put { tree, .. }
         | Operation::PutBlock { tree, .. }
         | Operation::Delete { tree, .. }
-        | Operation::DropTree { tree }) = operation;
+        | Operation::DropTree { tree }
+        | Operation::DeleteRange { tree, .. }) = operation;
         if is_history(tree) {
             return Err(Error::corrupt(format!(
                 "the log has a change of {tree}, which only checkpoints write"
@@ -52,6 +54,9 @@ impl Rebuilt {
             }
             Operation::Delete { tree, key } => self.writes.write(tree, key, None, 0),
             Operation::DropTree { tree } => self.writes.drop_tree(tree, 0),
+            Operation::DeleteRange { tree, start, end } => {
+                self.writes.delete_range(DeletedRange::new(tree, start, end), 0)
+            }
         }
         Ok(())
     }

@@ -254,6 +254,7 @@ impl Memtable {
             "a memtable holds only commits that are newer than the layers below it"
         );
         debug_assert!(writes.pieces().0.is_empty(), "a spilled commit becomes a layer of its own");
+        debug_assert!(writes.deleted_ranges().is_empty(), "a memtable has no range tombstones (RANGE2)");
         let mut trees = self.write();
         let written = writes.trees().keys().chain(writes.dropped());
         self.tree_bits.fetch_or(written.fold(0, |bits, &tree| bits | tree_bit(tree)), Ordering::Release);

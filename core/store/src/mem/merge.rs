@@ -8,6 +8,7 @@
 //! What a large transaction spilled is read from pages, through a [`MergeInput`] each. A page that is missing is an answer, as everywhere:
 //! whoever reads loads it and asks again; what the other inputs have read stays.
 
+mod ranges;
 mod runs;
 
 pub use runs::{AdoptedRun, MergedRun};
@@ -18,6 +19,7 @@ use super::view::Layer;
 use super::write_set::WriteSet;
 use super::{KeyBounds, Version, bounds_of};
 use crate::pages::{LongValue, PageStore, Pin};
+use crate::range_tombstone::{RangeTombstone, deletions};
 use orrery_base::kv::KeyRange;
 use orrery_base::{PagePtr, Result, Timestamp, TreeId};
 use std::cmp::Ordering;
@@ -59,6 +61,8 @@ pub struct Patches {
     hidden: Vec<Patch>,
     /// A long value read for an input.
     long: Option<LongValue>,
+    /// The range tombstones of the sources, newest first.
+    tombstones: Vec<RangeTombstone>,
 }
 
 /// What patches are read from, newest first.
@@ -87,6 +91,7 @@ impl Patches {
             inputs: Vec::new(),
             hidden: Vec::new(),
             long: None,
+            tombstones: Vec::new(),
         }
     }
 
@@ -128,9 +133,12 @@ impl Patches {
         (index + 1 < self.items.len()).then_some(index + 1)
     }
 
-    /// The first and the last key of the window when it is used up and more may come; `None`: not yet, or pieces are read.
+    /// The first and the last key of the window when it is used up and more may come; `None`: not yet, or pieces or range tombstones are read.
     pub fn used_up(&self) -> Option<(&[u8], &[u8])> {
-        let is_used_up = self.wants_refill() && !self.items.is_empty() && self.inputs.is_empty();
+        let is_used_up = self.wants_refill()
+            && !self.items.is_empty()
+            && self.inputs.is_empty()
+            && self.tombstones.is_empty();
         is_used_up.then(|| (self.key(0), self.key(self.items.len() - 1)))
     }
 
@@ -294,6 +302,9 @@ impl Patches {
             self.merge();
         }
         self.end_window(window.horizon);
+        if !self.tombstones.is_empty() {
+            self.apply_tombstones();
+        }
         debug_assert!(
             self.items.is_sorted_by(|a, b| self.order(a, b).is_lt()),
             "a window has each key once, in scan order"
@@ -447,11 +458,19 @@ impl Patches {
     pub fn replaced(&self, index: usize, layers: &[Arc<Layer>], each: &mut dyn FnMut(Version<'_>)) {
         // Of one commit's writes the last one counts.
         let mut last = self.version(index).timestamp;
-        let mut give = |version: Version<'_>| {
+        let mut give_once = |version: Version<'_>| {
             if version.timestamp < last {
                 last = version.timestamp;
                 each(version);
             }
+        };
+        let deleted = |timestamp| Version { timestamp, value: None, has_older: true };
+        let mut deletions = deletions(&self.tombstones, self.key(index)).peekable();
+        let mut give = |version: Version<'_>| {
+            while let Some(timestamp) = deletions.next_if(|it| *it > version.timestamp) {
+                give_once(deleted(timestamp));
+            }
+            give_once(version);
         };
         for (rank, layer) in layers.iter().enumerate() {
             match layer.piece() {
@@ -459,6 +478,7 @@ impl Patches {
                 None => layer.versions(self.tree, self.key(index), self.at, &mut give),
             }
         }
+        deletions.map(deleted).for_each(give_once);
     }
 
     /// What the source of this rank has for the key of entry `index`, when a newer source hides it.

@@ -7,6 +7,7 @@ use super::spill::{SpilledPiece, Undone};
 use super::write_set::{Entry, TOMBSTONE, sorted_span};
 use super::{Footprint, KeyBounds, key_hash};
 use crate::pages::{CHILD_FIXED_BYTES, HEADER_BYTES, ROW_FIXED_BYTES};
+use crate::range_tombstone::DeletedRange;
 use orrery_base::TreeId;
 use orrery_base::limits::PAGE_UNIT_BYTES;
 use std::collections::BTreeMap;
@@ -78,6 +79,7 @@ impl SealedTree {
 pub struct SealedWrites {
     pub(super) trees: BTreeMap<TreeId, SealedTree>,
     pub(super) dropped: Vec<TreeId>,
+    pub(super) ranges: Vec<DeletedRange>,
     pub(super) byte_count: usize,
     pub(super) long: Footprint,
     pub(super) filter: Option<Filter>,
@@ -134,6 +136,17 @@ impl SealedWrites {
     /// Trees it drops, sorted.
     pub fn dropped(&self) -> &[TreeId] {
         &self.dropped
+    }
+
+    /// Its range tombstones, sorted.
+    pub fn deleted_ranges(&self) -> &[DeletedRange] {
+        &self.ranges
+    }
+
+    /// Those of one tree.
+    pub fn deleted_ranges_of(&self, tree: TreeId) -> &[DeletedRange] {
+        let rest = &self.ranges[self.ranges.partition_point(|it| it.tree < tree)..];
+        &rest[..rest.partition_point(|it| it.tree == tree)]
     }
 
     /// Bytes of memory taken, about.

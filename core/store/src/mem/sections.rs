@@ -2,7 +2,7 @@
 //! nothing else gets a section of its own, so a checkpoint can adopt its leaves without rewriting them.
 
 use super::spill::Span;
-use super::view::Layer;
+use super::view::{Layer, range_tombstones};
 use crate::pages::LoneTree;
 use orrery_base::kv::KeyRange;
 use orrery_base::{Timestamp, TreeId};
@@ -62,6 +62,7 @@ fn lone_trees(tree: TreeId, layers: &[Arc<Layer>]) -> Vec<(usize, &Span, LoneTre
     spans.sort_by(|one, other| one.1.least.cmp(&other.1.least));
     let mut reach: Option<&[u8]> = None;
     let mut lone = Vec::new();
+    let tombstones = range_tombstones(layers, tree, Timestamp::MAX);
     for (at, &(index, span)) in spans.iter().enumerate() {
         let ends_before = spans.get(at + 1).is_none_or(|(_, next)| span.greatest < next.least);
         let is_apart = ends_before && reach.is_none_or(|reach| reach < span.least.as_slice());
@@ -70,8 +71,9 @@ fn lone_trees(tree: TreeId, layers: &[Arc<Layer>]) -> Vec<(usize, &Span, LoneTre
         let is_empty = |layer: &Arc<Layer>| {
             layer.piece().is_some() || layer.gather(tree, bounds, false, Timestamp::MAX, &mut |_, _| false)
         };
-        if is_apart && layers.iter().all(is_empty) {
-            let (piece, undone, timestamp) = layers[index].piece().expect("it has a span");
+        let (piece, undone, timestamp) = layers[index].piece().expect("it has a span");
+        let is_deleted = tombstones.iter().any(|it| it.timestamp > timestamp && it.range.overlaps(bounds));
+        if is_apart && !is_deleted && layers.iter().all(is_empty) {
             let tree = piece.lone_tree(tree, undone, timestamp);
             lone.extend(tree.map(|tree| (index, span, tree)));
         }

@@ -10,6 +10,7 @@ use super::sealed::SealedWrites;
 use super::spill::{SpilledPiece, Undone};
 use super::{Footprint, KeyBounds, Version};
 use crate::pages::TreeVersion;
+use crate::range_tombstone::{DeletedRange, RangeTombstone};
 use orrery_base::task::lock;
 use orrery_base::{Timestamp, TreeId};
 use std::collections::VecDeque;
@@ -20,7 +21,7 @@ use std::sync::{Arc, Mutex};
 pub enum Layer {
     /// Commits installed one by one.
     Memtable(Memtable),
-    /// One large commit, adopted whole.
+    /// One commit that is large or has range tombstones, adopted whole.
     Run {
         /// Its writes.
         writes: Arc<SealedWrites>,
@@ -95,6 +96,24 @@ impl Layer {
         }
     }
 
+    /// The ranges of a tree that are deleted beneath this layer as seen at `at`, and when. Of a commit's layers the lowest has them (RANGE1).
+    #[inline]
+    pub fn deleted_ranges(&self, tree: TreeId, at: Timestamp) -> Option<(&[DeletedRange], Timestamp)> {
+        let (writes, timestamp) = match self {
+            Layer::Run { writes, timestamp } if writes.pieces().0.is_empty() => (writes, *timestamp),
+            Layer::Spilled { writes, index: 0, timestamp } => (writes, *timestamp),
+            _ => return None,
+        };
+        (timestamp <= at).then(|| (writes.deleted_ranges_of(tree), timestamp))
+    }
+
+    /// When one of those deleted a key.
+    #[inline]
+    pub fn range_deleted(&self, tree: TreeId, key: &[u8], at: Timestamp) -> Option<Timestamp> {
+        let (ranges, timestamp) = self.deleted_ranges(tree, at)?;
+        ranges.iter().any(|it| it.contains(key)).then_some(timestamp)
+    }
+
     /// See [`Memtable::gather`]. Not for pieces.
     pub fn gather(
         &self,
@@ -158,12 +177,15 @@ impl Layer {
             Layer::Run { writes, .. } => {
                 let mut trees: Vec<TreeId> = writes.trees().keys().copied().collect();
                 trees.extend_from_slice(writes.dropped());
+                trees.extend(writes.deleted_ranges().iter().map(|it| it.tree));
                 trees.sort();
+                trees.dedup();
                 trees
             }
             Layer::Spilled { writes, index, .. } => {
                 let in_piece = writes.pieces().0[*index].version().trees();
                 let mut trees: Vec<TreeId> = in_piece.chain(writes.dropped().iter().copied()).collect();
+                trees.extend(writes.deleted_ranges().iter().map(|it| it.tree));
                 trees.sort();
                 trees.dedup();
                 trees
@@ -179,6 +201,16 @@ impl Layer {
             Layer::Spilled { .. } => self.piece().map_or(0, |(piece, ..)| piece.version().row_count(tree)),
         }
     }
+}
+
+/// The range tombstones that these layers have for a tree at `at`, newest first.
+#[inline]
+pub fn range_tombstones(layers: &[Arc<Layer>], tree: TreeId, at: Timestamp) -> Vec<RangeTombstone> {
+    let mut all = Vec::new();
+    for (ranges, timestamp) in layers.iter().filter_map(|it| it.deleted_ranges(tree, at)) {
+        all.extend(ranges.iter().map(|it| RangeTombstone { range: it.clone(), timestamp }));
+    }
+    all
 }
 
 /// See the file's head.

@@ -12,6 +12,7 @@
 mod appended;
 mod both;
 mod counted;
+mod ranges;
 
 use super::arena::{Arena, ArenaAt};
 use super::frozen::FrozenWrites;
@@ -20,6 +21,7 @@ use super::key_table::KeyTable;
 use super::sealed::{SealedTree, SealedWrites};
 use super::spill::{SpilledPiece, Undone};
 use super::{Footprint, KeyBounds};
+use crate::range_tombstone::DeletedRange;
 use both::Both;
 use counted::Counted;
 use orrery_base::TreeId;
@@ -66,6 +68,8 @@ pub(super) struct TreeWrites {
 pub struct WriteSet {
     trees: BTreeMap<TreeId, TreeWrites>,
     dropped: Vec<(TreeId, u32)>,
+    /// Range tombstones. They never spill, and are beneath all other writes (RANGE1).
+    ranges: Vec<(DeletedRange, u32)>,
     byte_count: usize,
     long: Footprint,
     /// Older writes, on their way out of the memory.
@@ -313,7 +317,7 @@ impl WriteSet {
 
     /// Whether nothing is to be committed.
     pub fn is_empty(&self) -> bool {
-        self.dropped.is_empty() && !self.has_spilled() && self.is_memory_empty()
+        self.dropped.is_empty() && self.ranges.is_empty() && !self.has_spilled() && self.is_memory_empty()
     }
 
     fn is_memory_empty(&self) -> bool {
@@ -419,7 +423,7 @@ impl WriteSet {
         self.dropped.iter().any(|&(it, sequence)| it == tree && sequence < limit)
     }
 
-    /// What the writes numbered below `limit` say of a key; the pieces must be asked apart, after the answer `None`.
+    /// What the writes numbered below `limit` say of a key; the pieces and the ranges must be asked apart, after the answer `None`.
     pub fn get(&self, tree: TreeId, key: &[u8], limit: u32) -> OwnWrite<'_> {
         if self.is_dropped(tree, limit) {
             return OwnWrite::Deleted;
@@ -445,6 +449,7 @@ impl WriteSet {
             while writes.undo_one(limit) {}
         }
         self.dropped.retain(|&(_, sequence)| sequence < limit);
+        self.ranges.retain(|(_, sequence)| *sequence < limit);
         if self.frozen.as_ref().is_some_and(|frozen| frozen.marks().0 >= limit) {
             self.frozen = None;
         }
@@ -517,6 +522,11 @@ impl WriteSet {
                 sealed.byte_count += writes.byte_count();
                 sealed.trees.insert(tree, writes);
             }
+        }
+        if !self.ranges.is_empty() {
+            let ranges = self.ranges.into_iter().map(|it| it.0);
+            sealed.ranges = ranges.filter(|it| dropped.binary_search(&it.tree).is_err()).collect();
+            sealed.ranges.sort();
         }
         sealed.dropped = dropped;
         if with_filter {

@@ -239,12 +239,17 @@ impl Attempt<'_, '_> {
         if run.needs_io() {
             run.load(writer.store(), writer.cx()).await?;
         }
-        while let Some(tree) = run.entry().map(|entry| entry.tree) {
+        let mut with_ranges = run.trees_with_ranges().into_iter().peekable();
+        while let Some(tree) =
+            run.entry().map(|it| it.tree).into_iter().chain(with_ranges.peek().copied()).min()
+        {
+            with_ranges.next_if_eq(&tree);
             if last.replace(tree).is_some_and(|last| last >= tree) || history::is_history(tree) {
                 return Err(Error::internal(format!("{tree} reached a merge out of order")));
             }
             let old = if changes.contains_key(&tree) { None } else { self.base.root(tree).copied() };
-            let merged = merge::merge_tree(writer, run, tree, old, replaced.as_deref_mut()).await?;
+            let replaced = replaced.as_deref_mut().filter(|_| !self.history.unkept_trees.contains(&tree));
+            let merged = merge::merge_tree(writer, run, tree, old, replaced).await?;
             self.report.entry_count += merged.taken_count;
             self.report.leaf_count += merged.leaf_count;
             self.report.adopted_leaf_count += merged.adopted_leaf_count;
@@ -322,6 +327,7 @@ impl Attempt<'_, '_> {
                 for (&tree, &at) in &plan.dropped_at {
                     new.dropped_at.insert(tree, at);
                 }
+                new.tree_since.extend(plan.unkept_trees.iter().map(|tree| (*tree, plan.to)));
                 replaced.is_over()
             }
             // A part of a checkpoint has versions of commits after the state's.

@@ -84,6 +84,8 @@ pub struct HistoryPlan {
     pub to: Timestamp,
     /// When trees were dropped.
     pub dropped_at: BTreeMap<TreeId, Timestamp>,
+    /// Trees whose replaced versions are not kept this time. No run may have a row of them.
+    pub unkept_trees: Vec<TreeId>,
     /// Runs that end before this expire.
     pub expire_before: Timestamp,
     /// Bytes of pages of all runs, at most; beyond, the oldest expire.

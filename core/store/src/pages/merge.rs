@@ -17,6 +17,7 @@
 mod adopt;
 mod columns;
 mod encode;
+mod ranges;
 mod root;
 
 pub use root::{ROOT_BYTES, TreeRoot, free_tree};
@@ -28,6 +29,7 @@ use super::leaf::{self, Leaf, LeafValue, LeafView};
 use super::page::{self, PageKind};
 use super::writer::{PageWriter, Stream};
 use super::{LostPage, RunCursor, RunEntry};
+use crate::range_tombstone::RangeTombstone;
 use orrery_base::disk::FileId;
 use orrery_base::limits::{INLINE_VALUE_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use orrery_base::{
@@ -113,6 +115,8 @@ pub struct TreeMerge<'a, 's> {
     tail_keys: VecDeque<Vec<u8>>,
     /// Lost pages that the walk has still to come by.
     holes: VecDeque<LostPage>,
+    /// Newest first.
+    tombstones: Vec<RangeTombstone>,
 }
 
 /// What a merge of one tree gave.
@@ -146,6 +150,7 @@ pub async fn merge_tree(
     let leaves = Assembler::new(0, capacity).with_item_count_max(if is_thin { 3 } else { usize::MAX });
     let column_unit_count = old.map_or(0, |root| root.column_unit_count);
     let merge = TreeMerge {
+        tombstones: run.range_tombstones(tree),
         plan: columns::LeafPlan::new(writer, tree, column_unit_count > 0 || run.follows_columns(tree)),
         column_unit_count,
         writer,
@@ -219,7 +224,8 @@ impl TreeMerge<'_, '_> {
             }
             let is_below = |hole: &LostPage| child.upper.as_ref().is_none_or(|upper| hole.lower < *upper);
             let must_go = self.leads_to_tail(&child) || self.holes.front().is_some_and(is_below);
-            let touched = must_go || self.entry_below(child.upper.as_deref()).is_some();
+            let touched =
+                must_go || self.meets_tombstone(&child) || self.entry_below(child.upper.as_deref()).is_some();
             if !touched && self.is_clean_up_to(child.level) {
                 node.was_touched = false;
                 self.adopt(&child)?;
@@ -344,6 +350,7 @@ impl TreeMerge<'_, '_> {
         self.choose_kind(&leaf, upper);
         let mut inserted_between = false;
         match leaf {
+            _ if self.is_dropped_whole(&leaf) => self.drop_leaf_rows(leaf, page.len()).await?,
             Leaf::Rows(rows) => inserted_between = self.merge_rows(rows, upper).await?,
             Leaf::Columns(columns) => {
                 let mut done = 0;
@@ -400,8 +407,11 @@ impl TreeMerge<'_, '_> {
 
     #[inline]
     async fn keep_rows(&mut self, leaf: &LeafView<'_>, rows: std::ops::Range<usize>) -> Result<()> {
-        let prefix = leaf.prefix();
+        let (prefix, mut key) = (leaf.prefix(), Vec::new());
         for row in rows {
+            if !self.tombstones.is_empty() && self.drop_if_covered(leaf, row, &mut key).await? {
+                continue;
+            }
             let (value, overflow) = leaf.raw_value(row);
             if overflow && self.writer.tail.has(&page::decode_ptr(value)) {
                 self.move_long_value(leaf, row).await?;

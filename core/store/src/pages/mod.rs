@@ -211,6 +211,14 @@ pub trait RunCursor: Send {
     fn follows_columns(&self, _tree: TreeId) -> bool {
         false
     }
+    /// The trees that have range tombstones in the run, in order. They may have no entry.
+    fn trees_with_ranges(&self) -> Vec<TreeId> {
+        Vec::new()
+    }
+    /// Those of one tree, newest first. They delete old rows; the entries have them applied already.
+    fn range_tombstones(&self, _tree: TreeId) -> Vec<crate::RangeTombstone> {
+        Vec::new()
+    }
     /// Whether pages must be read before the cursor stands anywhere: it is asked nothing else until
     /// [`RunCursor::load`] read them. To be asked after each [`RunCursor::advance`], and of a new cursor.
     #[inline]

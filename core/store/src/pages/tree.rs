@@ -27,6 +27,11 @@ pub struct TreeVersion {
 }
 
 impl TreeVersion {
+    /// Whether a tree has pages, and the same ones in both versions.
+    pub(crate) fn has_same_root(&self, other: &TreeVersion, tree: TreeId) -> bool {
+        self.root(tree).is_some_and(|root| other.root(tree) == Some(root))
+    }
+
     /// Its checkpoint's sequence number.
     pub fn sequence(&self) -> u64 {
         self.sequence

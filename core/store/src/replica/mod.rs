@@ -76,6 +76,8 @@ pub(crate) struct Replica {
     first_writer: AtomicU64,
     /// The batch number at the end of the log when the last checkpoint began.
     checkpointed_batch: AtomicU64,
+    /// See [`crate::Store::set_members_read_ranges`].
+    pub members_read_ranges: std::sync::atomic::AtomicBool,
     observer: OnceLock<Arc<dyn Observer>>,
 }
 

@@ -288,6 +288,7 @@ impl Store {
             first_writer: AtomicU64::new(u64::MAX),
             checkpointed_batch: AtomicU64::new(0),
             observer: Default::default(),
+            members_read_ranges: Default::default(),
         }
     }
 }

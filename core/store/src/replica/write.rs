@@ -391,7 +391,7 @@ fn adds_nothing(record: &Record) -> bool {
         (FrameKind::Commit, Ok((_, inline))) => {
             let all = || operations(inline).flatten();
             all().any(|it| matches!(it, Operation::DropTree { .. }))
-                || all().all(|it| matches!(it, Operation::Delete { .. }))
+                || all().all(|it| matches!(it, Operation::Delete { .. } | Operation::DeleteRange { .. }))
         }
         (kind, _) => kind != FrameKind::Chunk,
     }

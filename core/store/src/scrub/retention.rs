@@ -2,7 +2,8 @@
 //! shorter one.
 
 use crate::Store;
-use crate::pages::{HistoryRun, PurgeCursor, PurgeRules, TreeRule};
+use crate::pages::{CursorStep, HistoryRun, PurgeCursor, PurgeRules, TreeRule};
+use orrery_base::kv::KeyRange;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Result, Timestamp, TreeId};
@@ -27,6 +28,28 @@ impl Store {
 
     pub(crate) fn longest_retention(&self) -> Micros {
         lock(&self.scrub.retention.0).values().copied().fold(self.options.history_micros, Micros::max)
+    }
+
+    /// Whether a checkpoint may drop a tree's rows without a trace: they would expire at once, and no run has an older version, which
+    /// would look current without a tombstone after it. Errors: XX001, disk errors.
+    pub(crate) async fn needs_no_history(&self, cx: &Cx, tree: TreeId) -> Result<bool> {
+        if lock(&self.scrub.retention.0).get(&tree) != Some(&0) {
+            return Ok(false);
+        }
+        let (version, reader) = (self.pages.current(), self.pages.reader());
+        for run in &version.history().runs {
+            let keys = KeyRange::prefix(&tree.0.to_be_bytes());
+            let mut cursor = self.pages.cursor(version.clone(), run.tree, keys, false);
+            loop {
+                let missing = match cursor.next(&self.pages, &reader.pin())? {
+                    CursorStep::Leaf(_) => return Ok(false),
+                    CursorStep::End => break,
+                    CursorStep::Missing(page) => page,
+                };
+                self.pages.load(cx, missing).await?;
+            }
+        }
+        Ok(true)
     }
 
     /// Removes the checkpointed versions that have outlived their tree's retention. Errors: as [`Store::checkpoint`].

@@ -135,6 +135,18 @@ impl Transaction for Txn {
         self.write(tree, key, None)
     }
 
+    fn try_delete_ranges(&self, table: TreeId, ranges: &[(TreeId, KeyRange)]) -> Result<bool> {
+        self.lock_and_delete_ranges(table, ranges)
+    }
+
+    fn would_lock_table(&self, table: TreeId, row_count: u64) -> bool {
+        let held = lock(&self.held);
+        held.row_count() as u64 + row_count >= self.store.locks.many_rows() as u64
+            || [TableLock::Exclusive, TableLock::AccessExclusive]
+                .into_iter()
+                .any(|it| held.has_table_mode(table, table_mode(it)))
+    }
+
     fn drop_tree(&self, tree: TreeId) -> Result<()> {
         self.check_writable()?;
         self.record_write(Access::Tree(tree))?;
@@ -285,10 +297,14 @@ impl Txn {
 
     /// Whether this transaction itself deleted the key.
     pub fn has_deleted(&self, tree: TreeId, key: &[u8]) -> bool {
-        matches!(lock(&self.writes).get(tree, key, u32::MAX), OwnWrite::Deleted)
+        let writes = lock(&self.writes);
+        match writes.get(tree, key, u32::MAX) {
+            OwnWrite::None => writes.is_range_deleted(tree, key, u32::MAX),
+            own => own == OwnWrite::Deleted,
+        }
     }
 
-    fn check_writable(&self) -> Result<()> {
+    pub(super) fn check_writable(&self) -> Result<()> {
         self.check_open()?;
         if self.options.read_only {
             self.store.refuse_if_read_only()?;
@@ -302,7 +318,7 @@ impl Txn {
 
     /// Errors: 40001.
     #[inline]
-    fn record_write(&self, what: Access<'_>) -> Result<()> {
+    pub(super) fn record_write(&self, what: Access<'_>) -> Result<()> {
         if self.is_serializable() { self.store.conflicts.write(self.id, what) } else { Ok(()) }
     }
 

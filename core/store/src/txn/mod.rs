@@ -10,6 +10,7 @@ mod deferrable;
 mod gap;
 pub(crate) mod nested;
 mod pressure;
+mod range_delete;
 pub mod read;
 pub mod scan;
 mod sources;

@@ -42,6 +42,9 @@ impl Txn {
                     return Ok(Lookup::Found { newer: false });
                 }
             }
+            if writes.is_range_deleted(tree, key, limit) {
+                return Ok(Lookup::Absent { newer: false });
+            }
         }
         let reading = self.reading();
         let Some(reading) = reading.as_ref() else {
@@ -162,6 +165,9 @@ impl Txn {
                 }
                 match self.read_piece(piece, (tree, key, hash), (u32::MAX, undone), newer, found)? {
                     Some(lookup) => return Ok(lookup),
+                    None if layer.range_deleted(tree, key, at).is_some() => {
+                        return Ok(Lookup::Absent { newer });
+                    }
                     None => continue,
                 }
             }
@@ -178,7 +184,7 @@ impl Txn {
             if let Some(answer) = answer {
                 return Ok(answer);
             }
-            if let Some(dropped) = layer.dropped(tree, at) {
+            if let Some(dropped) = layer.dropped(tree, at).or_else(|| layer.range_deleted(tree, key, at)) {
                 return Ok(Lookup::Absent { newer: dropped > snapshot });
             }
         }

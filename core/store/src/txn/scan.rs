@@ -10,9 +10,10 @@ use super::Txn;
 use super::gap::Progress;
 use crate::commit::Access;
 use crate::mem::merge::{Patches, Sources};
-use crate::mem::view::View;
+use crate::mem::view::{View, range_tombstones};
 use crate::mem::write_set::WriteSet;
 use crate::pages::{CursorStep, LeafRows, LeafStep, LeafValue, PageStore, Pin, Reader, TreeCursor};
+use crate::range_tombstone::{RangeTombstone, uncovered};
 use crate::store::Store;
 use orrery_base::kv::ScanStep;
 use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink, SINK_ROW_COUNT_MAX, Scan};
@@ -42,8 +43,10 @@ pub struct StoreScan {
     own: Option<(Arc<Mutex<WriteSet>>, u32)>,
     range: KeyRange,
     reverse: bool,
-    /// `None`: a drop hides the tree.
+    /// `None`: a drop or a range tombstone hides the tree.
     cursor: Option<TreeCursor>,
+    /// What range tombstones leave of the range after the cursor's part, the next one last.
+    later_parts: Vec<KeyRange>,
     patches: Patches,
     last_key: LastKey,
     has_begun: bool,
@@ -148,13 +151,29 @@ impl Txn {
         let limit = self.own_limit(mode);
         let own = has_own.then(|| (self.writes.clone(), limit));
         let (mut depth, mut sees_tree) = view.depth(tree, timestamp);
-        if has_own && lock(&self.writes).is_dropped(tree, limit) {
-            (depth, sees_tree) = (0, false);
+        let mut tombstones = range_tombstones(&view.layers[..depth], tree, timestamp);
+        if has_own {
+            let writes = lock(&self.writes);
+            if writes.is_dropped(tree, limit) {
+                (depth, sees_tree) = (0, false);
+            }
+            for range in writes.deleted_ranges(tree, limit) {
+                tombstones.insert(0, RangeTombstone { range: range.clone(), timestamp: Timestamp::MAX });
+            }
         }
-        let cursor =
-            sees_tree.then(|| self.store.pages.cursor(view.tree.clone(), tree, range.clone(), reverse));
+        let mut later_parts = Vec::new();
+        let first_part = if sees_tree && !tombstones.is_empty() {
+            later_parts = uncovered(tree, &range, &tombstones);
+            if !reverse {
+                later_parts.reverse();
+            }
+            later_parts.pop()
+        } else {
+            sees_tree.then(|| range.clone())
+        };
+        let cursor = first_part.map(|part| self.store.pages.cursor(view.tree.clone(), tree, part, reverse));
         let own = if sees_tree || depth > 0 { own } else { None };
-        let mut patches = Patches::new(tree, range.clone(), reverse, timestamp);
+        let mut patches = Patches::new(tree, range.clone(), reverse, timestamp).under(tombstones);
         if buggify!(self.store.hooks, "scan: small windows at first") {
             patches.begin_with(2);
         }
@@ -169,6 +188,7 @@ impl Txn {
             range,
             reverse,
             cursor,
+            later_parts,
             last_key: LastKey::default(),
             has_begun: false,
             is_done: false,
@@ -213,7 +233,7 @@ impl Scan for StoreScan {
     }
 
     fn restart(&mut self, prefix: &[u8]) -> bool {
-        if self.reverse {
+        if self.reverse || !self.patches.tombstones().is_empty() {
             return false;
         }
         self.range.set_prefix(prefix);
@@ -258,6 +278,11 @@ impl StoreScan {
             LeafStep::Rows(CursorStep::Missing(page)) => {
                 self.scanned.missed_unit_count += u64::from(page.unit_count) * u64::from(page.unit_count > 1);
                 Ok(Step::Load(page))
+            }
+            LeafStep::Rows(CursorStep::End) if let Some(part) = self.later_parts.pop() => {
+                let (version, tree) = (self.view.tree.clone(), self.patches.tree());
+                self.cursor = Some(self.store.pages.cursor(version, tree, part, self.reverse));
+                Ok(Step::Leaf)
             }
             LeafStep::Rows(CursorStep::End) => self.finish(sink, &pin),
             LeafStep::Rows(CursorStep::Leaf(rows)) if self.patches.is_done() => {

@@ -8,8 +8,9 @@
 use super::Txn;
 use super::sources::{PageSources, Wanted, history_key};
 use crate::mem::merge::{Patches, Sources};
-use crate::mem::view::View;
+use crate::mem::view::{View, range_tombstones};
 use crate::pages::{LongValue, Reader, TreeGet, version_at};
+use crate::range_tombstone::deletions;
 use crate::store::Store;
 use orrery_base::kv::{Flow, KeyRange, Lookup, RowRef, RowSink, SINK_ROW_COUNT_MAX, Scan};
 use orrery_base::prefetch::Ahead;
@@ -207,6 +208,7 @@ impl Txn {
             }
             false => PageSources::none(Wanted { at, after: at, all: false }),
         };
+        let tombstones = range_tombstones(&view.layers[..depth], tree, at);
         self.store.views.hold(at);
         Ok(TimeTravelScan {
             reader: Some(self.store.take_reader()),
@@ -215,7 +217,7 @@ impl Txn {
             depth,
             view,
             reverse,
-            patches: Patches::new(tree, range, reverse, at),
+            patches: Patches::new(tree, range, reverse, at).under(tombstones),
             sources,
             out: Vec::new(),
             is_done: false,
@@ -313,7 +315,8 @@ impl TimeTravelScan {
             self.sources.take(&key, &mut |row| {
                 newest = newest.take().max_by_time(Some((row.timestamp, row.value)));
             });
-            if let Some((_, Some(value))) = newest {
+            let deleted = deletions(self.patches.tombstones(), &key).next().map(|at| (at, None));
+            if let Some((_, Some(value))) = newest.max_by_time(deleted) {
                 self.out.push((key, value));
             }
         }

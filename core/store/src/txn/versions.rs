@@ -6,7 +6,8 @@ use super::Txn;
 use super::sources::{HistoryRow, PageSources, Wanted};
 use super::time_travel::{dropped_before, too_old};
 use crate::mem::merge::{Patches, Sources};
-use crate::mem::view::View;
+use crate::mem::view::{View, range_tombstones};
+use crate::range_tombstone::deletions;
 use crate::store::Store;
 use orrery_base::kv::{KeyRange, Period, RowVersion, SINK_ROW_COUNT_MAX, Versions};
 use orrery_base::{BoxFuture, Cx, Error, PagePtr, Result, Timestamp, TreeId, probe};
@@ -52,6 +53,7 @@ impl Txn {
             true => PageSources::new(&self.store.pages, &view, (tree, &range, false), period.from, wanted),
             false => PageSources::none(wanted),
         };
+        let tombstones = range_tombstones(&view.layers[..depth], tree, at);
         self.store.views.hold(at);
         Ok(VersionScan {
             store: self.store.clone(),
@@ -59,7 +61,7 @@ impl Txn {
             period,
             depth,
             view,
-            patches: Patches::new(tree, range, false, at),
+            patches: Patches::new(tree, range, false, at).under(tombstones),
             sources,
             out: Vec::new(),
             out_bytes: 0,
@@ -137,6 +139,7 @@ impl VersionScan {
                 self.patches.advance();
             }
             self.sources.take(&key, &mut |row: HistoryRow| versions.push((row.timestamp, row.value)));
+            versions.extend(deletions(self.patches.tombstones(), &key).map(|at| (at, None)));
             self.give(&key, versions);
         }
         self.store.give_reader(reader);

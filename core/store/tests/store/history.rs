@@ -1,4 +1,4 @@
-//! Time travel: random commits, drops, checkpoints, crashes and clean closes with time passing, and reads at times
+//! Time travel: random commits, range deletes, drops, checkpoints, crashes and clean closes with time passing, and reads at times
 //! before all that, held against what was committed by then (HIST1 and HIST2).
 #![allow(clippy::unwrap_used, reason = "tests may unwrap")]
 
@@ -216,9 +216,17 @@ impl Test {
             writes.push((tree, key(self.rng.below(KEY_COUNT)), (!self.rng.chance(1, 4)).then_some(value)));
         }
         let drops = self.rng.chance(1, 60).then(|| self.rng.below(2) as usize);
+        let mut ranges = Vec::new();
+        while self.rng.chance(1, 5) {
+            let (tree, range) =
+                (self.rng.below(2) as usize, range_of(self.rng.below(KEY_COUNT), self.rng.below(KEY_COUNT)));
+            self.model.now[tree].retain(|key, _| !range.contains(key));
+            ranges.push((TREES[tree], range));
+        }
         let (store, planned) = (self.store.clone(), writes.clone());
         let answer = self.driver.block_on(|cx| async move {
             let txn = store.begin(TxnOptions::default()).unwrap();
+            assert!(txn.try_delete_ranges(TREES[0], &ranges).unwrap());
             if let Some(tree) = drops {
                 txn.drop_tree(TREES[tree]).unwrap();
             }

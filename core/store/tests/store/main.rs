@@ -13,6 +13,7 @@ mod pages_model;
 mod pages_shape;
 mod pages_shrink;
 mod queue;
+mod ranges;
 mod spill;
 mod txn_faults;
 mod txn_model;

@@ -82,6 +82,21 @@ async fn compare(cx: &Cx, txn: &Txn, state: &State, mode: ReadMode, rng: &mut Rn
     }
 }
 
+/// Tries a range tombstone, which is refused where the transaction has written.
+fn delete_range(txn: &Txn, state: &mut State, len_max: u64, rng: &mut Rng) {
+    let (tree, low) = (*rng.pick(&TREES), rng.below(KEY_COUNT));
+    let [start, end] = [low, low + rng.below(len_max)].map(|it| match rng.below(9) {
+        0 => Bound::Unbounded,
+        1..5 => Bound::Included(key_of(it)),
+        _ => Bound::Excluded(key_of(it)),
+    });
+    let (range, has_written) = (KeyRange { start, end }, txn.has_written());
+    match txn.try_delete_ranges(tree, &[(tree, range.clone())]).unwrap() {
+        true => state.entry(tree).or_default().retain(|key, _| !range.contains(key)),
+        false => assert!(has_written),
+    }
+}
+
 /// One large transaction. Gives what is committed then.
 async fn one_txn(
     cx: &Cx,
@@ -95,6 +110,10 @@ async fn one_txn(
     let mut at_statement = state.clone();
     let mut savepoints: Vec<(Savepoint, State)> = Vec::new();
     txn.begin_statement().unwrap();
+    for _ in 0..rng.below(3) {
+        savepoints.push((txn.savepoint(), state.clone()));
+        delete_range(&txn, &mut state, KEY_COUNT / 2, rng);
+    }
     let drops = rng.chance(1, 6);
     for _ in 0..rng.range(100..700) {
         let tree = *rng.pick(&TREES);
@@ -121,6 +140,11 @@ async fn one_txn(
                 state.remove(&tree);
                 // A dropped tree ends empty: nothing is written to it any more.
                 break;
+            }
+            15 => {
+                txn.begin_statement().unwrap();
+                at_statement = state.clone();
+                delete_range(&txn, &mut state, 12, rng);
             }
             7..15 => {
                 let key = key_of(rng.below(KEY_COUNT));

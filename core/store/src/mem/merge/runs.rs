@@ -3,8 +3,9 @@
 use super::{Patches, Sources};
 use crate::mem::sealed::SealedWrites;
 use crate::mem::sections::{Section, sections};
-use crate::mem::view::Layer;
+use crate::mem::view::{Layer, range_tombstones};
 use crate::pages::{LoneTree, PageStore, RunCursor, RunEntry};
+use crate::range_tombstone::RangeTombstone;
 use orrery_base::{BoxFuture, Cx, Error, Result, Timestamp, TreeId};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -87,7 +88,8 @@ impl MergedRun {
             }
             let tree = self.next_tree.checked_sub(1).map(|index| self.trees[index]);
             if let (Some(section), Some(tree)) = (self.sections.pop_front(), tree) {
-                self.patches = Some(Patches::new(tree, section.range, false, Timestamp::MAX));
+                let patches = Patches::new(tree, section.range, false, Timestamp::MAX);
+                self.patches = Some(patches.under(self.range_tombstones(tree)));
                 (self.read_from, self.lone) = (section.layers, section.lone);
                 continue;
             }
@@ -151,6 +153,14 @@ impl RunCursor for MergedRun {
                 self.settle();
             }
         }
+    }
+
+    fn trees_with_ranges(&self) -> Vec<TreeId> {
+        self.trees.iter().copied().filter(|tree| !self.range_tombstones(*tree).is_empty()).collect()
+    }
+
+    fn range_tombstones(&self, tree: TreeId) -> Vec<RangeTombstone> {
+        range_tombstones(self.layers_of(tree), tree, Timestamp::MAX)
     }
 
     fn lone_tree(&self) -> Option<&LoneTree> {

@@ -187,6 +187,7 @@ impl Store {
         let part_count = record::read(cx, &writer, name, |item| match item {
             Item::Write(tree, key, Some(value)) if commits => writer.put(tree, key, value),
             Item::Write(tree, key, None) if commits => writer.delete(tree, key),
+            Item::DeleteRange(range) if commits => writer.delete_range(range),
             _ => Ok(()),
         })
         .await?;
@@ -204,6 +205,7 @@ impl Store {
             record::read(cx, &reader, &txn.name, |item| {
                 match item {
                     Item::Write(tree, key, _) => writes.add(Access::Key(tree, key)),
+                    Item::DeleteRange(range) => writes.add(Access::Range(range.tree, &range.keys())),
                     Item::Lock(..) if injected_bug!(self.hooks, PreparedForgetsLocks) => {}
                     Item::Lock(id, mode) => match self.locks.attempt(id, txn.id, mode)? {
                         Attempt::Granted(before) => locks.record(id, mode, before, 0),

@@ -6,6 +6,7 @@ use crate::mem::merge::MergedRun;
 use crate::mem::sealed::SealedWrites;
 use crate::mem::view::Layer;
 use crate::pages::{RunCursor, RunEntry};
+use crate::range_tombstone::DeletedRange;
 use crate::txn::Txn;
 use orrery_base::kv::{self, KeyRange, ReadMode, Transaction};
 use orrery_base::{Cx, Error, Result, Timestamp, TreeId, TxnId};
@@ -21,6 +22,7 @@ pub(super) enum Item<'a> {
     Lock(LockId, u8),
     /// Without a value it is a delete.
     Write(TreeId, &'a [u8], Option<&'a [u8]>),
+    DeleteRange(DeletedRange),
 }
 
 impl<'a> Item<'a> {
@@ -34,13 +36,9 @@ impl<'a> Item<'a> {
             }
             Item::Lock(LockId::Advisory(_), _) => unreachable!("advisory locks belong to sessions"),
             Item::Write(tree, key, value) => {
-                into.push(2 + u8::from(value.is_some()));
-                into.extend(tree.0.to_le_bytes());
-                for bytes in [key].into_iter().chain(value) {
-                    into.extend((bytes.len() as u32).to_le_bytes());
-                    into.extend_from_slice(bytes);
-                }
+                encode_write(into, 2 + u8::from(value.is_some()), tree, key, value)
             }
+            Item::DeleteRange(ref range) => encode_write(into, 4, range.tree, &range.start, Some(&range.end)),
         }
     }
 
@@ -51,12 +49,25 @@ impl<'a> Item<'a> {
         Some(match take(input)? {
             [2] => Item::Write(TreeId(number(input)?), bytes(input)?, None),
             [3] => Item::Write(TreeId(number(input)?), bytes(input)?, Some(bytes(input)?)),
+            [4] => {
+                let range = DeletedRange::new(TreeId(number(input)?), bytes(input)?, bytes(input)?);
+                range.contains(&range.start).then_some(Item::DeleteRange(range))?
+            }
             [tag] => match (tag, take(input)?) {
                 (0, [mode @ 0..4]) => Item::Lock(LockId::Row(u64::from_le_bytes(take(input)?)), mode),
                 (1, [mode @ 0..8]) => Item::Lock(LockId::Table(TreeId(number(input)?)), mode),
                 _ => return None,
             },
         })
+    }
+}
+
+fn encode_write(into: &mut Vec<u8>, tag: u8, tree: TreeId, key: &[u8], value: Option<&[u8]>) {
+    into.push(tag);
+    into.extend(tree.0.to_le_bytes());
+    for bytes in [key].into_iter().chain(value) {
+        into.extend((bytes.len() as u32).to_le_bytes());
+        into.extend_from_slice(bytes);
     }
 }
 
@@ -83,6 +94,7 @@ pub(super) async fn write(
         return Err(Error::unsupported("PREPARE TRANSACTION after a schema change"));
     }
     let (mut locks, mut run) = (locks.iter(), MergedRun::new(Layer::of_commit(writes, Timestamp::ZERO)));
+    let mut ranges = writes.deleted_ranges().iter();
     let (mut part, mut part_count) = (Vec::new(), 0);
     loop {
         if run.needs_io() {
@@ -90,6 +102,8 @@ pub(super) async fn write(
         }
         if let Some(&(id, mode)) = locks.next() {
             Item::Lock(id, mode).encode(&mut part);
+        } else if let Some(range) = ranges.next() {
+            Item::DeleteRange(range.clone()).encode(&mut part);
         } else if let Some(RunEntry { tree, key, value, .. }) = run.entry() {
             Item::Write(tree, key, value).encode(&mut part);
             run.advance();
@@ -184,6 +198,10 @@ mod tests {
             (Item::Lock(LockId::Table(TreeId(7)), 2), &[1, 2, 7, 0, 0, 0]),
             (Item::Write(TreeId(7), &[5], None), &[2, 7, 0, 0, 0, 1, 0, 0, 0, 5]),
             (Item::Write(TreeId(7), &[], Some(&[6])), &[3, 7, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 6]),
+            (
+                Item::DeleteRange(DeletedRange::new(TreeId(7), &[5], &[])),
+                &[4, 7, 0, 0, 0, 1, 0, 0, 0, 5, 0, 0, 0, 0],
+            ),
         ];
         for (item, mut expected) in cases {
             let mut bytes = Vec::new();
