@@ -368,6 +368,15 @@ impl Change {
         let Some(ordinal) = table.column(&name.text) else {
             return if if_exists { Ok(()) } else { Alter::new(&self.catalog, table).column(name).map(drop) };
         };
+        if table.is_partitioned() {
+            // The partitions lose the column next. Their defaults must not hold on to a sequence that it owns.
+            let default_of = |it: &Arc<Table>| {
+                let own = it.column(&name.text).filter(|own| it.columns[*own].default.is_some())?;
+                Some(Node::Default(it.id.0, own))
+            };
+            let defaults = Vec::from_iter(self.catalog.descendants(table).iter().filter_map(default_of));
+            self.drop_nodes(at, &defaults, cascade).await?;
+        }
         self.drop_nodes(at, &[Node::Column(table.id.0, ordinal)], cascade).await
     }
 
