@@ -452,7 +452,8 @@ pub(crate) async fn in_transaction(
     match control {
         Control::Prepare { name, types, statement } => {
             // A parameter has no typmod, so numeric(5,1) means numeric.
-            let types = types.iter().map(SqlType::base).collect();
+            let types =
+                types.iter().map(|ty| if matches!(ty, SqlType::Reg(_)) { *ty } else { ty.base() }).collect();
             let prepared =
                 Arc::new(Prepared::new(statement.clone(), types).read_under(running.scope.settings.format));
             let (db, settings) = (&running.session.db, running.scope.settings);

@@ -1,4 +1,5 @@
-//! In JSON an `oid` is a string, and a `regclass` or the like is its object's name. Below the binder both are only numbers.
+//! In JSON an `oid` is a string, and a `regclass` or the like is its object's name, as it is in `format` and `concat`.
+//! Below the binder both are only numbers.
 
 use super::expr::Located;
 use crate::bind::binder::Binder;
@@ -32,6 +33,23 @@ impl Binder<'_> {
             return Ok(args);
         }
         args.into_iter().map(|(arg, at)| Ok((self.with_oids_as_text(arg)?, at))).collect()
+    }
+
+    /// If the function prints arguments of any type, casts those that print as names to text.
+    pub(super) fn printed_arguments(
+        &mut self,
+        function: &str,
+        mut args: Vec<Located>,
+    ) -> Result<Vec<Located>> {
+        let first = match function {
+            "concat" => 0,
+            "concat_ws" | "format" => 1,
+            _ => return Ok(args),
+        };
+        for (arg, _) in args.iter_mut().skip(first).filter(|it| matches!(it.0.ty(), SqlType::Reg(_))) {
+            *arg = self.coerce(arg.clone(), SqlType::Text, CastContext::Explicit, 0)?;
+        }
+        Ok(args)
     }
 
     fn with_oids_as_text(&mut self, mut value: Expr) -> Result<Expr> {

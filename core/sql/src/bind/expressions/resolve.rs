@@ -339,6 +339,7 @@ impl Binder<'_> {
             return Ok(None);
         }
         let args = self.json_arguments(name, args)?;
+        let args = self.printed_arguments(name, args)?;
         if let Some((function, args)) = self.polymorphic(all, &args)? {
             return self.call_as_is(function, args, at).map(Some);
         }
