@@ -20,6 +20,8 @@ pub struct PartitionedChange {
     pub tables: Vec<Member>,
     /// Where new rows belong; `None`: into the first table, and none moves.
     pub router: Option<Router>,
+    /// Of a hypertable: itself, in place of the chunks that are made after the plan (HYP1).
+    pub later_chunks: Option<Member>,
 }
 
 /// One of them.

@@ -36,13 +36,14 @@ struct Chunk {
 }
 
 impl ChunkWriter {
-    /// Errors: those of INSERT; 23502 for a row without a time.
+    /// `beside`: what RETURNING reads after a single row that an update moves. Errors: those of INSERT; 23502 for a row without a time.
     pub(super) async fn insert(
         &mut self,
         cx: &Cx,
         (context, named): (&ExecContext, TableChange<'_>),
         writer: &mut RowWriter<'_>,
         batch: &Batch,
+        beside: &[ArrayRef],
     ) -> Result<Changed> {
         let columns = batch.columns[..named.table.columns.len()].to_vec();
         let mut batch = Batch { columns, row_count: batch.row_count };
@@ -62,7 +63,7 @@ impl ChunkWriter {
             } else {
                 take(&batch, &UInt32Array::from(rows))?
             };
-            changed.add(chunk.insert(cx, (context, named), writer, &part).await?);
+            changed.add(chunk.insert(cx, (context, named), writer, &part, beside).await?);
         }
         Ok(changed)
     }
@@ -125,6 +126,7 @@ impl Chunk {
         (context, named): (&ExecContext, TableChange<'_>),
         writer: &mut RowWriter<'_>,
         batch: &Batch,
+        beside: &[ArrayRef],
     ) -> Result<Changed> {
         let change = TableChange { table: &self.table, skip: self.skip.as_ref(), ..named };
         let mut target = Target::for_writing(context, &self.table, change.rules.0);
@@ -133,7 +135,7 @@ impl Chunk {
         upsert.iter_mut().for_each(|it| std::mem::swap(&mut it.touched, &mut self.touched));
         let inserted = insert_batch(cx, &target, change, batch, writer, upsert.as_mut()).await?;
         upsert.iter_mut().for_each(|it| std::mem::swap(&mut it.touched, &mut self.touched));
-        let beside = Vec::from_iter(inserted.changed_by(context));
+        let beside = [beside, inserted.changed_by(context).as_slice()].concat();
         let rows =
             returned(cx, change.returning, &inserted.rows, &target.types, &beside, writer.runtime).await?;
         Ok(Changed { row_count: inserted.row_count, returning: rows.into_iter().collect() })

@@ -16,6 +16,9 @@ use orrery_types::datum::Datum;
 use orrery_types::text::{self, FormatSettings};
 use std::collections::BTreeMap;
 
+/// The place of a row whose chunk is not among the members.
+pub(super) const LATER_CHUNK: usize = usize::MAX;
+
 /// Rows that follow each other and are in one table (PRT1).
 pub(super) fn runs(members: &PartitionedChange, batch: &Batch) -> Result<Vec<(usize, Batch)>> {
     let numbers = batch.columns[members.types.len()].as_primitive::<Int64Type>().values();
@@ -60,6 +63,7 @@ pub(super) fn places(
             match next.and_then(|id| router.nodes[node].partitions.get(&id)) {
                 Some(Next::Member(place)) => places[row as usize] = *place,
                 Some(Next::Node(next)) => below.entry(*next).or_default().push(row),
+                None if members.later_chunks.is_some() => places[row as usize] = LATER_CHUNK,
                 None if lost.is_none_or(|known| row < known.0) => lost = Some((row, node)),
                 None => {}
             }
@@ -141,13 +145,10 @@ fn check_entry(
 /// 23514
 fn no_partition(node: &RouterNode, columns: &[ArrayRef], row: usize, context: &EvalContext<'_>) -> Error {
     let relation = orrery_types::names::last(&node.table.name);
-    let mut error = Error::new(
+    let error = Error::new(
         SqlState::CHECK_VIOLATION,
         format!("no partition of relation \"{relation}\" found for row"),
     );
-    if node.table.is_hypertable() {
-        error = error.with_hint("An update makes no chunk. Delete the row and insert it again.");
-    }
     let columns: Vec<ArrayRef> = columns.iter().map(|column| column.slice(row, 1)).collect();
     let mut values = Vec::with_capacity(node.key.len());
     for key in &node.key {

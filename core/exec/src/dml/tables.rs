@@ -229,7 +229,7 @@ impl<'a> Tables<'a> {
         batch: &Batch,
     ) -> Result<Changed> {
         if self.named.table.is_hypertable() {
-            return Box::pin(self.chunks.insert(cx, (self.context, self.named), writer, batch)).await;
+            return Box::pin(self.chunks.insert(cx, (self.context, self.named), writer, batch, &[])).await;
         }
         let mut changed = Changed::default();
         for rows in self.route(batch, writer)? {
@@ -396,7 +396,7 @@ impl<'a> Tables<'a> {
                 None => skipped.push(at),
             }
         }
-        let mut changed = Changed::default();
+        let (mut changed, mut chunks) = (Changed::default(), ChunkWriter::default());
         for (at, ((key, row), new_row)) in found.keys.into_iter().zip(found.rows).zip(new_rows).enumerate() {
             if skipped.contains(&at) {
                 continue;
@@ -405,6 +405,20 @@ impl<'a> Tables<'a> {
             changed.add(match self.members.filter(|_| places[at] != from) {
                 None => {
                     self.replace(cx, writer, from, &RowsToChange::one(key, row), vec![new_row], &beside)
+                        .await?
+                }
+                Some(members @ PartitionedChange { later_chunks: Some(whole), .. })
+                    if places[at] == partitioned::LATER_CHUNK =>
+                {
+                    let batch = Batch { columns: named_columns(members, from, &[new_row])?, row_count: 1 };
+                    chunks
+                        .insert(
+                            cx,
+                            (self.context, TableChange::of_insert(&whole.insert)),
+                            writer,
+                            &batch,
+                            &beside,
+                        )
                         .await?
                 }
                 Some(members) => {
@@ -449,6 +463,12 @@ impl<'a> Tables<'a> {
         )?;
         if places == [from] {
             return Ok(false);
+        }
+        if places == [partitioned::LATER_CHUNK] {
+            return Err(Error::new(
+                orrery_base::SqlState::CHECK_VIOLATION,
+                "a foreign key's action cannot move a row to a new chunk",
+            ));
         }
         self.replace_or_move(cx, writer, from, found.clone(), (new_rows, places), &[]).await.map(|_| true)
     }

@@ -152,7 +152,9 @@ impl DmlBinder<'_, '_> {
             tables.push(self.member_of(table, &member, change, may_move)?);
         }
         let types = table.columns.iter().map(|column| column.ty).collect();
-        Ok(Arc::new(PartitionedChange { types, tables, router }))
+        let later_chunks =
+            table.is_hypertable().then(|| self.member_of(table, table, change, false)).transpose()?;
+        Ok(Arc::new(PartitionedChange { types, tables, router, later_chunks }))
     }
 
     fn member_of(

@@ -80,7 +80,7 @@ impl DmlBinder<'_, '_> {
         tables.extend(
             members
                 .iter()
-                .flat_map(|it| &it.tables)
+                .flat_map(|it| it.tables.iter().chain(&it.later_chunks))
                 .map(|it| (it.table().id.0, (it.table().clone(), if leaves { any } else { operations }))),
         );
         let related = relations.iter().flat_map(|it| it.tables.values());
