@@ -5,7 +5,7 @@
 //! - B2: it is one snapshot: all of each transaction that was committed when it began, nothing of the others.
 
 use crate::Key;
-use crate::database::{Database, Engine, Options, attach, open_file};
+use crate::database::{Database, Engine, Options, attach, open_file, open_self_contained};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::run;
 use orrery_engine::BackupChunk;
@@ -91,7 +91,7 @@ impl Database {
         };
         // The copy of a write-protected file has to be written, too.
         part.make_file(permissions.map(|mode| mode | 0o600))?;
-        let copy = open_file(&part.path, &options, encryption)?;
+        let copy = open_self_contained(&part.path, &options, encryption)?;
         let mut summary = BackupSummary::default();
         self.each_piece(replaces, |piece| {
             summary.row_count += piece.row_count() as u64;

@@ -18,6 +18,7 @@ use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_drivers::{Birth, FileDriver, FileOptions};
 use orrery_drivers::{CooperativeDriver, Driver, MemoryDriver};
 use orrery_engine::{DatabaseOptions, Task};
+use orrery_store::pages::ObjectStore;
 use orrery_store::{CheckFinding, CheckSummary, Encryption, StoreOptions, StoreStats};
 use std::path::Path;
 use std::str::FromStr;
@@ -284,6 +285,7 @@ impl Database {
             &Options { durability: Durability::None, ..options.clone() },
             true,
             key.map(Key::encryption),
+            None,
         )
     }
 
@@ -303,7 +305,7 @@ impl Database {
         options: &Options,
         key: Option<&Key>,
     ) -> Result<Database> {
-        Database::start(Arc::new(Adapter(driver)), options, false, key.map(Key::encryption))
+        Database::start(Arc::new(Adapter(driver)), options, false, key.map(Key::encryption), None)
     }
 
     /// A database whose statements run in a simulation. No part of the interface.
@@ -318,6 +320,7 @@ impl Database {
         options: &Options,
         in_memory: bool,
         encryption: Option<Encryption>,
+        object_store: Option<Arc<dyn ObjectStore>>,
     ) -> Result<Database> {
         let driver: Arc<dyn Driver> = match options.now {
             Some(now) => Arc::new(FixedClock { inner: driver, now }),
@@ -325,7 +328,8 @@ impl Database {
         };
         let cooperative = (!options.threads).then(|| Arc::new(CooperativeDriver::new(driver.clone())));
         let driver: Arc<dyn Driver> = cooperative.clone().map_or(driver, |cooperative| cooperative);
-        let store = StoreOptions { in_memory, encryption, ..options.for_store(|| driver.entropy()) };
+        let store =
+            StoreOptions { in_memory, encryption, object_store, ..options.for_store(|| driver.entropy()) };
         let open = orrery_engine::Database::open(driver.hooks(), DatabaseOptions { store, name: None });
         let engine = orrery_drivers::run(&*driver, open)?;
         // A cooperative driver holds the housekeeping task, which holds the engine.
@@ -566,8 +570,30 @@ fn elsewhere(engine: Engine) -> Database {
 
 #[cfg(unix)]
 pub(crate) fn open_file(path: &Path, options: &Options, encryption: Option<Encryption>) -> Result<Database> {
-    let files = Arc::new(FileSlot::new(files(path, options)?));
-    let database = Database::start(files.clone(), options, false, encryption)?;
+    let files = files(path, options)?;
+    let object_store = crate::object_directory_beside(files.path());
+    start_on(files, options, encryption, object_store)
+}
+
+/// Opens a backup or a salvage that is being written. It keeps all its tables in its file, whatever their tiers.
+#[cfg(unix)]
+pub(crate) fn open_self_contained(
+    path: &Path,
+    options: &Options,
+    encryption: Option<Encryption>,
+) -> Result<Database> {
+    start_on(files(path, options)?, options, encryption, None)
+}
+
+#[cfg(unix)]
+fn start_on(
+    files: FileDriver,
+    options: &Options,
+    encryption: Option<Encryption>,
+    object_store: Option<Arc<dyn ObjectStore>>,
+) -> Result<Database> {
+    let files = Arc::new(FileSlot::new(files));
+    let database = Database::start(files.clone(), options, false, encryption, object_store)?;
     database.0.files.get_or_init(|| files);
     Ok(database.with_external_files())
 }

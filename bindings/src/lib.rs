@@ -49,6 +49,8 @@ mod lists;
 mod long_value;
 mod machine;
 mod many;
+#[cfg(unix)]
+mod object_directory;
 mod routines;
 mod row_ref;
 mod rows;
@@ -82,6 +84,9 @@ pub use key_value::{KeyValue, Reader, ValueVersion};
 pub use lease::Lease;
 pub use lists::{json_value, list_value};
 pub use long_value::{ValueReader, ValueWriter};
+#[cfg(unix)]
+#[doc(hidden)]
+pub use object_directory::object_directory_beside;
 pub use routines::Notice;
 pub use row_ref::RowRef;
 pub use rows::{FromValue, Row, Rows, format_value, value_at};

@@ -67,11 +67,13 @@ impl Database {
         let target = target.as_ref();
         let options = Options { create: false, read_only: true, threads: false, ..Options::default() };
         let driver = file_driver(source.as_ref(), &options)?;
-        let salvage = run(&*driver, Salvage::open(driver.hooks(), key.map(Key::encryption)))?;
+        let mut salvage = run(&*driver, Salvage::open(driver.hooks(), key.map(Key::encryption)))?;
+        salvage.set_object_store(driver.data_file().and_then(|it| crate::object_directory_beside(&it)));
         let part = Part::new(target)?;
         let options =
             Options { durability: Durability::None, create: true, history_seconds: 0, ..Options::default() };
-        let copy = crate::database::open_file(&part.path, &options, salvage.keyring().map(Into::into))?;
+        let copy =
+            crate::database::open_self_contained(&part.path, &options, salvage.keyring().map(Into::into))?;
         let report = fill(&*driver, salvage, &copy)?;
         copy.checkpoint()?;
         let (_, findings) = copy.check()?;

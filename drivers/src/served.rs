@@ -21,6 +21,9 @@ pub const ROLES_FILE: &str = "roles";
 /// See the module.
 pub const TOKEN_FILE: &str = "http.token";
 
+/// Object storage for the data files beside it, served or not: a directory, or a link to one.
+pub const OBJECTS_DIRECTORY: &str = "orrery-objects";
+
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'.');
 
 /// The name of a database's file.
@@ -38,6 +41,12 @@ pub fn database_name(file: &Path) -> Option<String> {
 /// What tells a file from all others of this machine, by whatever path it is reached.
 pub fn identity(file: &Path) -> io::Result<String> {
     std::fs::metadata(file).map(|found| format!("{}:{}", found.dev(), found.ino()))
+}
+
+/// Tells a file from its copies. It outlasts a rename, and a restart that numbers the devices anew.
+pub fn lasting_identity(file: &std::fs::Metadata) -> String {
+    let created = file.created().ok().and_then(|it| it.duration_since(std::time::UNIX_EPOCH).ok());
+    format!("inode {}, created {}", file.ino(), created.unwrap_or_default().as_nanos())
 }
 
 /// The databases of a directory, in order.

@@ -81,6 +81,8 @@ pub struct Config {
     pub election_timeout: Option<String>,
     /// The cluster's first database.
     pub database: String,
+    /// For tables of the tier `object`: `s3://BUCKET/PREFIX`.
+    pub object_store: Option<String>,
     /// Continuous backup, for any server: a directory, or `s3://BUCKET/PREFIX`.
     pub archive: Option<PathBuf>,
     /// How far back the archive can be restored, as `7d`.
@@ -134,6 +136,7 @@ impl Default for Config {
             log_level: "info".to_owned(),
             node: None,
             archive: None,
+            object_store: None,
             archive_retention: None,
             archive_base_interval: None,
             archive_verify_interval: None,
@@ -223,6 +226,7 @@ impl Config {
             tcp_user_timeout_seconds,
             options,
             log_format,
+            object_store,
             archive_retention,
             archive_base_interval,
             archive_verify_interval,

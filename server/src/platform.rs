@@ -171,6 +171,11 @@ pub trait Storage: Send + Sync {
         Err(Error::unsupported("renaming a database"))
     }
 
+    /// Where an open database keeps its tables of the tier `object`.
+    fn object_store(&self, _name: &str) -> Option<Arc<dyn orrery_store::pages::ObjectStore>> {
+        None
+    }
+
     /// Whether databases must retain their logs for an archive.
     fn is_archived(&self) -> bool {
         false

@@ -15,6 +15,7 @@ pub mod history;
 pub mod injure;
 pub mod knobs;
 pub mod network;
+mod objects;
 pub mod output;
 pub mod parallel;
 mod raft;

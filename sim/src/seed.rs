@@ -6,6 +6,7 @@
 mod archive;
 mod end;
 mod erasure;
+mod tiers;
 mod trouble;
 mod tuning;
 
@@ -87,6 +88,7 @@ pub fn disk_after(seed: u64, options: &SeedOptions, step_count: u64) -> Option<(
     run.sim.step_count_max = step_count;
     drop(catch_unwind(AssertUnwindSafe(|| run.run())));
     run.sim.kill();
+    run.knobs.store.object_store = Some(run.objects.clone());
     Some((run.sim.disk.clone(), run.knobs.store.clone()))
 }
 
@@ -119,6 +121,7 @@ struct Run {
     epoch: u64,
     log: Log,
     archive: Arc<Mutex<crate::archive::Archive>>,
+    objects: Arc<crate::objects::Objects>,
     counts: BTreeMap<&'static str, u64>,
     injured: bool,
     /// XX001 is a legal answer.
@@ -171,6 +174,7 @@ impl Run {
             epoch: 0,
             log: Log::default(),
             archive: Arc::default(),
+            objects: Arc::new(crate::objects::Objects::new(seed)),
             counts: BTreeMap::new(),
             injured: false,
             damaged: false,

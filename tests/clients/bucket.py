@@ -32,6 +32,7 @@ class Bucket(ThreadingHTTPServer):
         self.objects: dict[str, bytes] = {}
         self.lock = threading.Lock()
         self.is_down = False
+        self.range_count = 0
         # Called after each request has taken effect. If it returns true, the answer is lost.
         self.after: Callable[[], bool] = lambda: False
 
@@ -55,6 +56,9 @@ class Handler(BaseHTTPRequestHandler):
             return 503, b"<Error><Code>SlowDown</Code></Error>"
         if url.query:
             return 200, self.server.listing(dict(parse_qsl(url.query)))
+        if key in objects and (span := re.fullmatch(r"bytes=(\d+)-(\d+)", self.headers["Range"] or "")):
+            self.server.range_count += 1
+            return 206, objects[key][int(span[1]) : int(span[2]) + 1]
         if self.command == "GET":
             return (200, objects[key]) if key in objects else (404, b"<Error><Code>NoSuchKey</Code></Error>")
         if self.command == "DELETE":

@@ -79,10 +79,19 @@ fn convert_file(path: &Path, from: Option<Encryption>, to: Option<Encryption>) -
 
 /// Closes the database cleanly, so that it is one file.
 fn fold_log(path: &Path, encryption: Option<Encryption>) -> Result<()> {
-    let database = open_file(path, &Options { create: false, ..Options::default() }, encryption)?;
+    let database = crate::database::open_self_contained(
+        path,
+        &Options { create: false, ..Options::default() },
+        encryption,
+    )?;
     if database.0.engine("a conversion")?.store().refuse_if_read_only().is_err() {
         return Err(wrong_state("a node of a cluster cannot be converted")
             .with_hint("Start one node after another on an empty directory, with or without a key: it copies the data from the others."));
+    }
+    // The new file would not know the objects, and they would stay as they are.
+    if database.0.engine("a conversion")?.store().pages().has_objects() {
+        return Err(wrong_state("a database with tables in object storage cannot be converted")
+            .with_hint("Set their tier to cached, and run CHECKPOINT."));
     }
     database.close()
 }

@@ -46,6 +46,8 @@ pub enum Rule {
     QuietHour,
     /// Each: the `micros` that the same calls took in each pair of periods. The new value is the second alternative: it must win every pair.
     FasterSetting,
+    /// Known: how a table is used. The second alternative has thresholds under the same names, and wins if one is reached.
+    Layout,
 }
 stored!(
     enum Rule {
@@ -60,6 +62,7 @@ stored!(
         WarmUp,
         QuietHour,
         FasterSetting,
+        Layout,
     }
 );
 
@@ -165,6 +168,12 @@ impl Question {
             Rule::PredictedPlan => margin(value("nanos"), 25, 0),
             Rule::Trust => margin(value("error"), 15, 16),
             Rule::Forced => 0,
+            Rule::Layout => {
+                let is_due = |it: &Alternative| {
+                    it.facts.all.iter().any(|fact| known.value(&fact.name) >= it.facts.value(&fact.name))
+                };
+                (is_change != self.alternatives.iter().any(is_due)).into()
+            }
             Rule::WarmUp => (is_change != is_peak(known.value("calls_before"), known.value("calls"))).into(),
             Rule::QuietHour => margin(
                 i128::from(known.value("job_micros")) * value("load") / 1000 + value("waiting_micros"),

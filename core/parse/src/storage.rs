@@ -36,8 +36,13 @@ const NUMBERS: [(&str, i64, i64); 23] = [
 ];
 
 /// Those that are one of some words, with the words as an error lists them.
-const ENUMS: [(&str, &[&str], &str); 2] = [
+const ENUMS: [(&str, &[&str], &str); 3] = [
     ("layout", &["auto", "row", "column"], "\"auto\", \"row\", and \"column\""),
+    (
+        "tier",
+        &["memory", "cached", "uncached", "object"],
+        "\"memory\", \"cached\", \"uncached\", and \"object\"",
+    ),
     ("quantizer", &["rabitq", "pq"], "\"rabitq\" and \"pq\""),
 ];
 

@@ -6,7 +6,7 @@ use orrery_types::catalog::hypertable::EXTENSION;
 /// Each under the name that is stored, then under its other names.
 const SWITCHES: [&str; 4] =
     ["hypertable", "create_default_indexes", "migrate_data", "compress columnstore enable_columnstore"];
-const OTHERS: [&str; 13] = [
+const OTHERS: [&str; 15] = [
     "partition_column partitioning_column time_column",
     "chunk_interval chunk_time_interval",
     "integer_now_func",
@@ -20,6 +20,8 @@ const OTHERS: [&str; 13] = [
     "compress_after",
     "compress_created_before",
     "compression_schedule",
+    "move_after",
+    "tiering_schedule",
 ];
 
 /// The option as it is stored; `None` if it is not kept. Errors: 22023; 0A000 for those of continuous aggregates.

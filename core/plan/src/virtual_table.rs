@@ -162,6 +162,8 @@ pub enum SystemViewKind {
     TreeStatistics,
     /// `orrery.layouts`
     Layouts,
+    /// `orrery.tiers`
+    Tiers,
     /// What self-tuning tells.
     Tuning(TuningView),
     VectorIndexes,

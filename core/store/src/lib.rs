@@ -35,6 +35,7 @@ mod salvage;
 mod scrub;
 mod store;
 mod sync;
+mod tiering;
 mod txn;
 
 pub use archive::{Base, Block, Restorer};
@@ -57,6 +58,7 @@ pub use salvage::{LogSalvage, SalvagedChange, salvage_log};
 pub use scrub::ScrubState;
 pub use scrub::erasure::{DeleteLog, ERASURES_TREE, ErasedRows, Erasure};
 pub use store::Store;
+pub use tiering::TierProblems;
 pub use txn::Txn;
 pub use txn::nested::SuspendedStatement;
 pub use txn::timeline::{Phase, PhaseInterval, PhaseTimer, Timeline};

@@ -83,6 +83,8 @@ pub struct StoreOptions {
     pub cluster: crate::Cluster,
     /// With it a new database is encrypted, and an existing one must be.
     pub encryption: Option<crate::Encryption>,
+    /// Where the trees of [`crate::pages::Tier::Object`] go.
+    pub object_store: Option<std::sync::Arc<dyn crate::pages::ObjectStore>>,
 }
 
 impl StoreOptions {
@@ -123,6 +125,7 @@ impl Default for StoreOptions {
             is_archived: false,
             cluster: crate::Cluster::None,
             encryption: None,
+            object_store: None,
         }
     }
 }

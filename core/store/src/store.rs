@@ -104,6 +104,7 @@ pub struct Store {
     pub(crate) history_from: AtomicU64,
     pub(crate) budgets: Budgets,
     pub(crate) quota: crate::quota::Quota,
+    pub(crate) tiering: crate::tiering::Tiering,
     readers: Mutex<Vec<Reader>>,
 }
 
@@ -253,6 +254,7 @@ impl Store {
             history_from: AtomicU64::new(0),
             budgets: Budgets::new(&options),
             quota: Default::default(),
+            tiering: crate::tiering::Tiering::new(pages.has_objects()),
             readers: Mutex::default(),
             options,
             hooks,
@@ -483,6 +485,7 @@ pub(crate) fn page_options(options: &StoreOptions) -> PageStoreOptions {
         huge_pages: options.huge_pages,
         database_id,
         encryption: options.encryption.clone(),
+        object_store: options.object_store.clone(),
     }
 }
 

@@ -26,6 +26,7 @@ mod trial;
 mod writer;
 
 pub(crate) use objects::http::Client as HttpClient;
+pub(crate) use objects::{Bucket, Objects};
 pub use restore::{Restored, Selection, describe, is_archive, restore};
 pub(crate) use stream::Attachment;
 
@@ -34,7 +35,6 @@ use crate::platform::Platform;
 use crate::server::Server;
 use crate::system::Tokio;
 use health::Health;
-use objects::Objects;
 use orrery_base::Result;
 use orrery_base::codec::Bytes;
 use orrery_base::task::lock;

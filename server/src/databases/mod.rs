@@ -319,7 +319,9 @@ impl Databases {
         let disk = self.platform.blocking(|| self.storage.open(name))?;
         let store = self.options.for_store(|| u64::from_le_bytes(self.platform.random()));
         let encryption = self.platform.blocking(|| self.storage.encryption())?;
-        let store = StoreOptions { is_archived: self.storage.is_archived(), encryption, ..store };
+        let object_store = self.storage.object_store(name);
+        let store =
+            StoreOptions { is_archived: self.storage.is_archived(), encryption, object_store, ..store };
         let database =
             Database::open(self.platform.clone(), name, disk, StoreOptions { cluster, ..store }).await?;
         let platform = self.platform.clone();

@@ -1,6 +1,7 @@
 //! The data directory as the server's storage. Its layout is [`orrery_drivers::served`]'s.
 
 use super::failed;
+use super::object_store::ObjectStorage;
 use crate::archive::Archive;
 use crate::assist::ScratchCopy;
 use crate::http::Token;
@@ -27,6 +28,7 @@ pub(super) struct Directory {
     _lock: Arc<File>,
     archive: Option<Arc<Archive>>,
     keys: DirectoryKeys,
+    objects: Option<ObjectStorage>,
 }
 
 impl Directory {
@@ -46,6 +48,7 @@ impl Directory {
                 path,
                 _lock: Arc::new(handle),
                 archive: None,
+                objects: None,
             }),
             Err(TryLockError::WouldBlock) => Err(Error::new(
                 SqlState::OBJECT_IN_USE,
@@ -58,6 +61,13 @@ impl Directory {
     /// Errors: F0000.
     pub(super) fn with_archive(self, config: &Config) -> Result<Directory> {
         Ok(Directory { archive: Archive::new(config, &self.path, &self.keys)?, ..self })
+    }
+
+    /// Errors: F0000.
+    pub(super) fn with_object_storage(self, config: &Config) -> Result<Directory> {
+        let objects = ObjectStorage::new(config.object_store.as_deref())?;
+        objects.resume_drops(&self.path);
+        Ok(Directory { objects: Some(objects), ..self })
     }
 
     pub(super) fn start_archive(&self, server: &Arc<Server>) -> Result<()> {
@@ -192,6 +202,10 @@ impl Storage for Directory {
         super::usage_files::write(&self.path, hour, bytes).map_err(failed("write a file of usage"))
     }
 
+    fn object_store(&self, name: &str) -> Option<Arc<dyn orrery_store::pages::ObjectStore>> {
+        self.objects.as_ref()?.of(&self.file_of(name))
+    }
+
     fn is_archived(&self) -> bool {
         self.archive.is_some()
     }
@@ -203,7 +217,11 @@ impl Storage for Directory {
     fn remove(&self, name: &str) -> Result<()> {
         let file = self.file_of(name);
         // The file first: without its log it would be a database that has lost commits.
-        let removed = gone(std::fs::remove_file(&file))
+        let removed = self
+            .objects
+            .as_ref()
+            .map_or(Ok(()), |it| it.drop_database(&file))
+            .and_then(|()| gone(std::fs::remove_file(&file)))
             .and_then(|()| orrery_drivers::files::sync_dir(&self.path))
             .and_then(|()| gone(std::fs::remove_dir_all(orrery_drivers::files::log_dir_of(&file))));
         removed.map_err(failed(format!("remove {}", file.display())))

@@ -2,6 +2,7 @@
 
 mod directory;
 mod log;
+mod object_store;
 mod sockets;
 mod usage_files;
 
@@ -72,7 +73,8 @@ async fn serve(config: Config, key: Option<Key>, read: &dyn Fn() -> Result<Confi
     };
     let data =
         config.data.as_ref().ok_or_else(|| invalid("no directory for the databases: give --data DIR"))?;
-    let directory = Directory::lock(data, key.as_ref())?.with_archive(&config)?;
+    let directory =
+        Directory::lock(data, key.as_ref())?.with_archive(&config)?.with_object_storage(&config)?;
     let name = sockets::user_name(rustix::process::geteuid().as_raw());
     let owner = name.as_deref().unwrap_or(orrery_types::names::ROLE_NAME);
     let listeners = Listeners::bind(&config, &directory)?;
@@ -210,6 +212,7 @@ pub fn leave_cluster(file: &std::path::Path, key: Option<&Key>) -> Result<()> {
         orrerydb::Options::default().for_store(|| u64::from_le_bytes((&Tokio as &dyn Platform).random()));
     let store = orrery_store::StoreOptions {
         cluster: orrery_store::Cluster::Leave,
+        object_store: orrerydb::object_directory_beside(disk.path()),
         create: false,
         encryption: key.map(Key::encryption),
         ..store

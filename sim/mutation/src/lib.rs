@@ -61,6 +61,7 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
         ("Vector", Workload::Vectors),
         ("Columns", Workload::Columns),
         ("RangeDelete", Workload::Columns),
+        ("Tier", Workload::Columns),
         ("Erasure", Workload::Erasure),
         ("Monitor", Workload::Forecasts),
         ("Nonce", Workload::KeyValue),

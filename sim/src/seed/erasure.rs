@@ -1,4 +1,4 @@
-//! The checker of `--workload erasure`: searches the durable bytes of all files after a recovery.
+//! The checker of `--workload erasure`: searches the durable bytes of all files and objects after a recovery.
 
 use super::{Run, Slot, Stop};
 use crate::workload::erasure::{self, MARKER};
@@ -27,14 +27,18 @@ impl Run {
     }
 
     fn search_disk(&self, is_forbidden: impl Fn(u64) -> bool) -> Result<(), Stop> {
-        for file in self.sim.disk.file_ids() {
-            let bytes = self.sim.disk.durable(file).unwrap_or_default();
+        let disk = &self.sim.disk;
+        let files = disk
+            .file_ids()
+            .into_iter()
+            .map(|it| (format!("{it:?}"), disk.durable(it).unwrap_or_default().to_vec()));
+        for (file, bytes) in files.chain(lock(&self.objects.0).contents.clone()) {
             for (at, window) in
                 bytes.windows(MARKER.len() + 6).enumerate().filter(|it| it.1[0] == MARKER.as_bytes()[0])
             {
                 let person = str::from_utf8(window).ok().and_then(|it| it.strip_prefix(MARKER)?.parse().ok());
                 if let Some(person) = person.filter(|it| is_forbidden(*it)) {
-                    return Err(Stop::Wrong(format!("person {person} can be read in {file:?} at {at}")));
+                    return Err(Stop::Wrong(format!("person {person} can be read in {file} at {at}")));
                 }
             }
         }

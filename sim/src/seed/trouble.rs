@@ -74,6 +74,7 @@ impl Run {
             copies_on_write: self.knobs.faults.copies_on_write,
             ..Default::default()
         };
+        orrery_base::task::lock(&self.objects.0).error_per_mille = if self.legal(on).io { 20 } else { 0 };
         self.sim.disk.faults = if on { self.knobs.faults.clone() } else { quiet };
     }
 

@@ -47,6 +47,7 @@ impl Run {
             if self.knobs.workload == Workload::Erasure {
                 self.judge_erasures(&shared.db)?;
             }
+            self.judge_objects(&shared.db)?;
             self.count("sim: recoveries checked", u64::from(self.epoch > 0));
             if self.epoch == EPOCH_COUNT {
                 return Ok(());
@@ -62,6 +63,7 @@ impl Run {
         let (slot, findings): (Slot<_>, _) = (Arc::default(), findings.clone());
         let (into, is_new, mut store) = (slot.clone(), self.epoch == 0, self.knobs.store.clone());
         store.durability = Durability::Full;
+        store.object_store = Some(self.objects.clone());
         let workload = self.knobs.workload;
         if workload == Workload::Forecasts {
             // Sizes that are given are not tuned.
@@ -123,6 +125,7 @@ impl Run {
             _ => Task::new(self.hooks.clone(), |cx| tuning::operator(cx, own, rng)),
         };
         self.sim.spawn("operator", task);
+        self.start_tier_changes(shared);
         let background_tasks = shared.db.housekeeping();
         let task = Task::new(self.hooks.clone(), |cx| async move { drop(cx.run(background_tasks).await) });
         self.sim.spawn("housekeeping", task);

@@ -213,7 +213,7 @@ pub(super) async fn operate(cx: &Cx, shared: &Shared, session: &Session, rng: &m
     }
 }
 
-pub(super) fn note(shared: &Shared, who: &str, error: &Error, refusals: &[SqlState]) {
+pub(crate) fn note(shared: &Shared, who: &str, error: &Error, refusals: &[SqlState]) {
     let mut findings = lock(&shared.findings);
     let is_the_disks = findings.legal.allows(error) && !Legal::default().allows(error);
     if !is_the_disks && !refusals.contains(&error.code()) {

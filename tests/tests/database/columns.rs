@@ -59,4 +59,6 @@ fn reads_by_key_from_the_disk_turn_columns_into_rows_and_scans_turn_them_back() 
     }
     connection.run("checkpoint").unwrap();
     assert_eq!(value(connection, COLUMN_SHARE), "1");
+    let actions = "select string_agg(action, ', ' order by id) from orrery.decisions where kind = 'layout'";
+    assert_eq!(value(connection, actions), "convert to row leaves, convert to column leaves");
 }

@@ -33,6 +33,7 @@ mod schema_changes;
 mod schema_locks;
 mod serializable;
 mod system_views;
+mod tiers;
 mod tpch;
 mod trigger_copies;
 mod tuning;

@@ -10,7 +10,7 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-raft", &["orrery-base"]),
     ("orrery-cipher", &["orrery-base"]),
     ("orrery-column", &["orrery-base"]),
-    ("orrery-store", &["orrery-base", "orrery-cipher", "orrery-column", "orrery-raft"]),
+    ("orrery-store", &["orrery-base", "orrery-cipher", "orrery-column", "orrery-learn", "orrery-raft"]),
     ("orrery-learn", &["orrery-base"]),
     ("orrery-types", &["orrery-base"]),
     ("orrery-parse", &["orrery-base", "orrery-types"]),

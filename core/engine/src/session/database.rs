@@ -12,6 +12,8 @@ use orrery_base::{Result, SimHooks};
 use orrery_exec::methods::vector::Accelerator;
 use orrery_store::{Store, StoreStats};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
 
 /// An open database. Cheap to clone; sessions of it may live on different threads.
 #[derive(Clone)]
@@ -66,7 +68,7 @@ impl Database {
     /// Says whether every member of the cluster is known to understand the newest catalog format. Until then a node's schema
     /// changes keep the format that the catalog has.
     pub fn set_members_are_current(&self, are_current: bool) {
-        self.0.members_are_current.store(are_current, std::sync::atomic::Ordering::Relaxed);
+        self.0.members_are_current.store(are_current, Ordering::Relaxed);
     }
 
     /// The format of the catalog that was read last, without reading it again.
@@ -95,7 +97,9 @@ impl Database {
             let mut vectors = Box::pin(crate::state::vector_upkeep::run_in_background(&db, &cx));
             let mut audit = Box::pin(crate::state::audit::run_in_background(&db, &cx));
             let mut policies = Box::pin(super::retention_policies::run_in_background(&db, &cx));
-            std::future::poll_fn(|context| {
+            let is_moving = AtomicBool::new(false);
+            let mut tiers = Box::pin(crate::state::tiers::run_in_background(&db, &cx, &is_moving));
+            let end = std::future::poll_fn(|context| {
                 let end = background_tasks.as_mut().poll(context);
                 if end.is_pending() {
                     let _never_ready = (
@@ -103,11 +107,23 @@ impl Database {
                         vectors.as_mut().poll(context),
                         audit.as_mut().poll(context),
                         policies.as_mut().poll(context),
+                        tiers.as_mut().poll(context),
                     );
                 }
                 end
             })
-            .await
+            .await;
+            // These may hold a lock that the last round of moves waits for.
+            drop((tuning, vectors, audit, policies));
+            let is_moving = || is_moving.load(Ordering::Relaxed);
+            std::future::poll_fn(|context| {
+                match is_moving() && tiers.as_mut().poll(context).is_pending() && is_moving() {
+                    true => Poll::Pending,
+                    false => Poll::Ready(()),
+                }
+            })
+            .await;
+            end
         })
     }
 
@@ -117,7 +133,8 @@ impl Database {
         let db = self.0.clone();
         Task::new(self.0.hooks.clone(), move |cx| async move {
             crate::state::layouts::refresh(&db, &cx).await;
-            db.store.checkpoint(&cx).await.map(drop)
+            db.store.checkpoint(&cx).await?;
+            crate::state::tiers::run_round(&db, &cx, true).await.map(drop)
         })
     }
 

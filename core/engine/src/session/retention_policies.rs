@@ -1,6 +1,6 @@
-//! Runs the retention policies of hypertables, as part of the background task. In a cluster only the leader does.
+//! Runs the retention and tiering policies of hypertables, as part of the background task. In a cluster only the leader does.
 //!
-//! When a policy last ran is kept in memory, so after a start or an election each runs once early. That is harmless: a run drops only what
+//! When a policy last ran is kept in memory, so after a start or an election each runs once early. That is harmless: a run takes only what
 //! is past its age.
 
 use crate::session::Session;
@@ -29,6 +29,29 @@ const IDLE_TICK_MICROS: Micros = 5 * TICK_MICROS;
 const LOCK_TIMEOUT_MS: u64 = 100;
 const DOUBLING_COUNT_MAX: u32 = 6;
 
+/// A kind of policy: its options, and the function that runs it once.
+struct Policy {
+    ages: &'static [&'static str],
+    schedule: &'static str,
+    start: Option<&'static str>,
+    function: &'static str,
+}
+
+static POLICIES: [Policy; 2] = [
+    Policy {
+        ages: &[DROP_AFTER, DROP_CREATED_BEFORE],
+        schedule: RETENTION_SCHEDULE,
+        start: Some(RETENTION_START),
+        function: "_timescaledb_retain",
+    },
+    Policy {
+        ages: &["timescaledb.move_after"],
+        schedule: "timescaledb.tiering_schedule",
+        start: None,
+        function: "_timescaledb_tier",
+    },
+];
+
 #[derive(Clone, Copy, Default)]
 struct Job {
     succeeded_at: Option<Micros>,
@@ -37,8 +60,8 @@ struct Job {
 
 /// It never returns.
 pub(super) async fn run_in_background(db: &Arc<DatabaseState>, cx: &Cx) {
-    // By the id of the hypertable.
-    let mut jobs = BTreeMap::<u32, Job>::new();
+    // By the id of the hypertable and the policy's function.
+    let mut jobs = BTreeMap::<(u32, &str), Job>::new();
     loop {
         wait_for_tick(db, cx).await;
         if db.store.is_following() || db.store.refuse_if_read_only().is_err() {
@@ -46,19 +69,22 @@ pub(super) async fn run_in_background(db: &Arc<DatabaseState>, cx: &Cx) {
             continue;
         }
         let Ok(catalog) = catalog_cache::newest(db, cx).await else { continue };
-        let has_policy = |it: &&Arc<Table>| {
-            [DROP_AFTER, DROP_CREATED_BEFORE].iter().any(|name| it.declared.options.get(name).is_some())
-        };
+        let mut policies = Vec::from_iter(
+            catalog.hypertables().flat_map(|table| POLICIES.iter().map(move |it| (table, it))),
+        );
+        policies
+            .retain(|(table, policy)| policy.ages.iter().any(|it| table.declared.options.get(it).is_some()));
         let before = std::mem::take(&mut jobs);
-        for table in catalog.hypertables().filter(has_policy) {
-            let (mut job, now) = (before.get(&table.id.0).copied().unwrap_or_default(), cx.now());
-            if is_due(table, job, now) {
-                job = match Box::pin(run(db, cx, &catalog, table, job)).await {
+        for (table, policy) in policies {
+            let key = (table.id.0, policy.function);
+            let (mut job, now) = (before.get(&key).copied().unwrap_or_default(), cx.now());
+            if is_due(table, policy, job, now) {
+                job = match Box::pin(run(db, cx, &catalog, table, policy, job)).await {
                     Ok(()) => Job { succeeded_at: Some(now), failure_count: 0 },
                     Err(_) => Job { failure_count: job.failure_count.saturating_add(1), ..job },
                 };
             }
-            jobs.insert(table.id.0, job);
+            jobs.insert(key, job);
         }
     }
 }
@@ -82,13 +108,13 @@ async fn wait_for_tick(db: &DatabaseState, cx: &Cx) {
     .await
 }
 
-fn is_due(table: &Table, job: Job, now: Micros) -> bool {
+fn is_due(table: &Table, policy: &Policy, job: Job, now: Micros) -> bool {
     let option = |name, ty| table.declared.options.get(name).and_then(|it| text::parse(it, ty).ok());
-    if matches!(option(RETENTION_START, SqlType::Timestamptz), Some(Datum::Timestamptz(start)) if i128::from(now) < start.into())
-    {
+    let start = policy.start.and_then(|it| option(it, SqlType::Timestamptz));
+    if matches!(start, Some(Datum::Timestamptz(start)) if i128::from(now) < start.into()) {
         return false;
     }
-    let pause = match option(RETENTION_SCHEDULE, SqlType::Interval) {
+    let pause = match option(policy.schedule, SqlType::Interval) {
         Some(Datum::Interval(pause)) => civil::interval_key(pause),
         _ => civil::DAY.into(),
     };
@@ -96,7 +122,14 @@ fn is_due(table: &Table, job: Job, now: Micros) -> bool {
 }
 
 /// It logs in as the table's owner, because a policy on integer time calls a function of that user's.
-async fn run(db: &Arc<DatabaseState>, cx: &Cx, catalog: &Catalog, table: &Table, job: Job) -> Result<()> {
+async fn run(
+    db: &Arc<DatabaseState>,
+    cx: &Cx,
+    catalog: &Catalog,
+    table: &Table,
+    policy: &Policy,
+    job: Job,
+) -> Result<()> {
     let session = Session::new(db.clone(), INTERNAL_SESSION_ID);
     {
         let (mut state, owner) = (session.handle.slot.take()?, catalog.access.of(table.id.0).owner);
@@ -108,7 +141,8 @@ async fn run(db: &Arc<DatabaseState>, cx: &Cx, catalog: &Catalog, table: &Table,
         settings.deadlock_timeout_ms = 1;
     }
     let text = format!(
-        "DO 'BEGIN PERFORM timescaledb._timescaledb_retain({}::regclass); END'",
+        "DO 'BEGIN PERFORM timescaledb.{}({}::regclass); END'",
+        policy.function,
         orrery_sql::system::oids::of(table.id.0)
     );
     let statement = Arc::new(Prepared::new(Arc::new(parse_one(&text)?), Vec::new()));

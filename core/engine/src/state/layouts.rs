@@ -43,6 +43,19 @@ impl TableLayouts {
         layout_of(catalog, table).unwrap_or(lock(&self.state).default)
     }
 
+    /// The name of the table in this tree, committed or not, if it `counts`.
+    pub(crate) fn name_of(
+        &self,
+        tree: orrery_base::TreeId,
+        counts: impl Fn(&Table) -> bool,
+    ) -> Option<String> {
+        let uncommitted = Vec::from_iter(lock(&self.state).uncommitted.iter().filter_map(Weak::upgrade));
+        self.schema.last_known().into_iter().chain(uncommitted).find_map(|catalog| {
+            let table = catalog.tables.values().find(|it| it.tree == tree && counts(it))?;
+            Some(catalog.shown_name(&table.name).to_string())
+        })
+    }
+
     /// A transaction has made this catalog.
     pub(crate) fn add_uncommitted(&self, catalog: &Arc<Catalog>) {
         let all = &mut lock(&self.state).uncommitted;

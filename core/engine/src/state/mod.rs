@@ -39,6 +39,7 @@ pub(crate) mod spill_memory;
 pub(crate) mod statement_log;
 pub(crate) mod temp_files;
 pub(crate) mod temporary;
+pub(crate) mod tiers;
 pub(crate) mod transaction;
 pub(crate) mod tuning_hooks;
 pub(crate) mod vector_upkeep;

@@ -255,6 +255,7 @@ pub(crate) async fn commit(
     }
     if let Some(catalog) = own.catalog.as_ref().filter(|_| own.changed && outcome.is_ok()) {
         super::retention::apply(db, catalog);
+        super::tiers::apply(db, catalog);
     }
     if txn.has_erased() && outcome.is_ok() {
         // The commit stands whatever happens here. The background task does the rest, and `orrery.erasures` shows it.

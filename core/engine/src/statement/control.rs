@@ -153,7 +153,8 @@ async fn run_immediate(
             crate::state::layouts::refresh(&session.db, cx).await;
             session.db.store.checkpoint(cx).await?;
             session.db.tuning.refresh_statistics(&session.db, cx).await;
-            Tag::command("CHECKPOINT")
+            let notice = Box::pin(crate::state::tiers::run_round(&session.db, cx, true)).await?;
+            Tag { notice, ..Tag::command("CHECKPOINT") }
         }
         _ => return Err(Error::internal("a statement that needs a transaction was run without one")),
     };

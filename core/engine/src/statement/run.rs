@@ -725,7 +725,10 @@ impl Running<'_> {
         self.fire_truncate_triggers(&triggers, Timing::Before, ready).await?;
         self.change_schema(ddl, &ready.catalog).await?;
         self.fire_truncate_triggers(&triggers, Timing::After, ready).await?;
-        Ok(Execution::Done(Tag { notice: ddl.notice(), ..Tag::command(ddl.tag()) }))
+        let of_tiers = || {
+            crate::state::tiers::notice(&self.session.db, &ready.catalog, self.scope.own.catalog.as_ref()?)
+        };
+        Ok(Execution::Done(Tag { notice: ddl.notice().or_else(of_tiers), ..Tag::command(ddl.tag()) }))
     }
 
     /// Applies DDL that was bound under `catalog`. Errors: 55006 if a changed table has deferred checks

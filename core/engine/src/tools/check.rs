@@ -17,6 +17,7 @@ use orrery_store::{CheckFinding, CheckSummary, Store, TxnOptions};
 use orrery_types::catalog::{Catalog, Entries, Index, Table};
 use orrery_types::codec::RowLayout;
 use orrery_types::encode::{self, OldRows};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Findings of one table or index that are named one by one.
@@ -44,7 +45,8 @@ pub(crate) async fn tables(
             catalog.tables.values().flat_map(|table| table.indexes.iter().filter_map(|it| stale(table, it))),
         );
     }
-    all(cx, &*txn, &catalog, report).await?;
+    let unreadable = store.pages().check_objects(cx).await?;
+    all(cx, &*txn, &catalog, &unreadable, report).await?;
     txn.rollback();
     Ok(())
 }
@@ -82,9 +84,17 @@ async fn all(
     cx: &Cx,
     txn: &dyn Transaction,
     catalog: &Catalog,
+    unreadable: &BTreeMap<orrery_base::TreeId, String>,
     report: &mut Vec<CheckFinding>,
 ) -> Result<()> {
     for table in catalog.tables.values() {
+        if let Some(message) = crate::state::tiers::trees_of(table).find_map(|it| unreadable.get(&it)) {
+            report.push(CheckFinding {
+                place: format!("table {}", catalog.shown_name(&table.name)),
+                message: message.clone(),
+            });
+            continue;
+        }
         let due = vec![Tally::default(); table.indexes.len()];
         let computed = orrery_sql::ddl::virtual_columns(catalog, table)?;
         let mut look = TableCheck { cx, computed, txn, table, due, wrong_count: 0, report };

@@ -46,6 +46,11 @@ impl Salvage {
         Task::new(hooks, |cx| async move { FileSalvage::open(&cx, encryption.as_ref()).await.map(Salvage) })
     }
 
+    /// See [`FileSalvage::set_object_store`].
+    pub fn set_object_store(&mut self, store: Option<Arc<dyn orrery_store::pages::ObjectStore>>) {
+        self.0.set_object_store(store);
+    }
+
     /// The keys of the damaged file, if it is encrypted.
     pub fn keyring(&self) -> Option<Arc<orrery_cipher::Keyring>> {
         self.0.keyring()

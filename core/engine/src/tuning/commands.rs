@@ -60,7 +60,12 @@ fn replay(tuner: &Tuner, id: u64) -> Result<ViewRows> {
 }
 
 async fn revert(tuner: &Tuner, db: &Arc<DatabaseState>, cx: &Cx, id: u64) -> Result<()> {
-    let Decision { state, undo, .. } = tuner.state().decisions.get(id)?.clone();
+    let Decision { state, undo, question, .. } = tuner.state().decisions.get(id)?.clone();
+    if question.rule == orrery_learn::decision::Rule::Layout {
+        let message = format!("decision {id} cannot be reverted: it chose a layout");
+        return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .with_hint("Use ALTER TABLE with SET (layout = row) or SET (layout = column)."));
+    }
     if !matches!(state, DecisionState::Done | DecisionState::OnTrial) {
         let message = format!("decision {id} cannot be reverted: its state is \"{}\"", state.name());
         return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));

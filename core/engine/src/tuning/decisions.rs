@@ -160,6 +160,7 @@ impl Decision {
             (Rule::WarmUp, _) => "warm up",
             (Rule::QuietHour, _) => "postpone",
             (Rule::FasterSetting, _) => "setting",
+            (Rule::Layout, _) => "layout",
             (Rule::Forced, _) => "pin",
         }
     }

@@ -115,6 +115,7 @@ impl TuningHooks for Tuner {
         view: TuningView,
         overrides: Overrides,
     ) -> BoxFuture<'a, Result<Vec<Vec<Datum>>>> {
+        self.record_layout_decisions(db);
         Box::pin(views::rows(self, db, cx, view, overrides))
     }
 
@@ -158,6 +159,7 @@ impl TuningHooks for Tuner {
     }
 
     fn refresh_statistics<'a>(&'a self, db: &'a Arc<DatabaseState>, cx: &'a Cx) -> BoxFuture<'a, ()> {
+        self.record_layout_decisions(db);
         Box::pin(auto_analyze::refresh(db, cx))
     }
 
@@ -168,6 +170,7 @@ impl TuningHooks for Tuner {
             let mut monitor = Box::pin(self.monitor_in_background(db, cx));
             let mut directives = pin!(self.follow_directives(db, cx));
             std::future::poll_fn(|context| {
+                self.record_layout_decisions(db);
                 let _never_ready = (
                     statistics.as_mut().poll(context),
                     rounds.as_mut().poll(context),

@@ -19,6 +19,7 @@ mod decisions;
 mod directives;
 mod feedback;
 mod hooks;
+mod layouts;
 mod monitor;
 mod own_indexes;
 mod rounds;

@@ -191,7 +191,11 @@ impl Change {
         }
         // PostgreSQL refuses these, so a dump with them would not load. Our own options apply to the partitions.
         if table.is_partitioned() && !table.is_hypertable() {
-            table.declared.options.0.retain(|it| it.starts_with("history=") || it.starts_with("layout="));
+            table
+                .declared
+                .options
+                .0
+                .retain(|it| ["history=", "layout=", "tier="].iter().any(|name| it.starts_with(name)));
             table.declared.is_unlogged = false;
         }
         self.txn.put(TABLES, &table.id.0.to_be_bytes(), &codec::encode_table(&table))?;

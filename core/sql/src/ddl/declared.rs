@@ -131,7 +131,7 @@ impl Change {
     }
 }
 
-/// Errors: those of a vector index's method; 22023 if anything else has one of their options, or an index has a layout.
+/// Errors: those of a vector index's method; 22023 if anything else has one of their options, or an index has a layout or a tier.
 pub(super) fn check_vector_options(table: &Table) -> Result<()> {
     let (own, others): (Vec<_>, Vec<_>) = table.indexes.iter().partition(|it| it.kind.is_vector());
     let lists = others
@@ -140,9 +140,10 @@ pub(super) fn check_vector_options(table: &Table) -> Result<()> {
         .chain([&table.declared.options, &table.declared.key_options]);
     let mut names = lists.flat_map(|it| &it.0).filter_map(|it| it.split('=').next());
     let of_indexes = table.indexes.iter().map(|it| &it.declared.options).chain([&table.declared.key_options]);
-    let layout = of_indexes.flat_map(|it| &it.0).any(|it| it.starts_with("layout=")).then_some("layout");
+    let for_tables =
+        ["layout", "tier"].into_iter().find(|name| of_indexes.clone().any(|it| it.get(name).is_some()));
     if let Some(name) =
-        names.find(|it| matches!(*it, "m" | "ef_construction" | "lists" | "quantizer")).or(layout)
+        names.find(|it| matches!(*it, "m" | "ef_construction" | "lists" | "quantizer")).or(for_tables)
     {
         return Err(Error::new(
             SqlState::INVALID_PARAMETER_VALUE,

@@ -364,6 +364,8 @@ impl Change {
             (own::DROP_CREATED_BEFORE, SqlType::Interval),
             (own::RETENTION_SCHEDULE, SqlType::Interval),
             (own::RETENTION_START, SqlType::Timestamptz),
+            ("timescaledb.move_after", age),
+            ("timescaledb.tiering_schedule", SqlType::Interval),
             ("timescaledb.compress_after", age),
             ("timescaledb.compress_created_before", SqlType::Interval),
             ("timescaledb.compression_schedule", SqlType::Interval),

@@ -181,6 +181,21 @@ static SYSTEM_VIEWS: &[SystemView] = &[
         row_estimate: 100.0,
     },
     SystemView {
+        what: SystemViewKind::Tiers,
+        schema: SYSTEM_VIEW_SCHEMA,
+        name: "tiers",
+        columns: &[
+            ("relation", TEXT),
+            ("tier", TEXT),
+            ("file_bytes", INT8),
+            ("object_bytes", INT8),
+            ("cached_bytes", INT8),
+            ("pinned_bytes", INT8),
+            ("problem", TEXT),
+        ],
+        row_estimate: 100.0,
+    },
+    SystemView {
         what: SystemViewKind::Sequences,
         schema: "pg_catalog",
         name: "pg_sequences",

@@ -40,6 +40,7 @@ pub(super) const VIEWS: &[CatalogView] = &[
             ("range_start", TIME),
             ("range_end", TIME),
             ("created", TIME),
+            ("own_tier", TEXT),
         ],
         rows: chunks,
     },
@@ -108,6 +109,7 @@ fn chunks(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 shown(low),
                 shown(high),
                 created.map_or(Datum::Null, Datum::Timestamptz),
+                chunk.declared.options.get("tier").map_or(Datum::Null, text),
             ]);
         }
     }

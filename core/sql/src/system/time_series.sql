@@ -22,12 +22,13 @@ CREATE VIEW timescaledb_information.jobs AS SELECT 2 * id + p.number AS job_id,
     (p.title || ' Policy [' || 2 * id + p.number || ']')::name AS application_name,
     coalesce(options ->> (p.kind || '_schedule'), '1 day')::interval AS schedule_interval, interval '0' AS max_runtime, -1 AS max_retries,
     interval '1 minute' AS retry_period, '_timescaledb_functions'::name AS proc_schema, ('policy_' || p.kind)::name AS proc_name, owner,
-    p.number = 0 AS scheduled, false AS fixed_schedule,
+    p.kind <> 'compression' AS scheduled, false AS fixed_schedule,
     jsonb_strip_nulls(jsonb_build_object('hypertable_id', id, p.verb || '_created_before', options -> (p.verb || '_created_before'),
         p.verb || '_after', CASE WHEN is_integer THEN (options ->> (p.verb || '_after'))::jsonb ELSE options -> (p.verb || '_after') END)) AS config,
     NULL::timestamptz AS next_start, (options ->> (p.kind || '_start'))::timestamptz AS initial_start, schema_name AS hypertable_schema,
     table_name AS hypertable_name, NULL::name AS check_schema, NULL::name AS check_name
-    FROM pg_catalog.hypertables, (VALUES (0, 'Retention', 'retention', 'drop'), (1, 'Columnstore', 'compression', 'compress')) AS p (number, title, kind, verb)
+    FROM pg_catalog.hypertables, (VALUES (0, 'Retention', 'retention', 'drop'), (1, 'Columnstore', 'compression', 'compress'),
+        (1000000000, 'Tiering', 'tiering', 'move')) AS p (number, title, kind, verb)
     WHERE options ? (p.verb || '_after') OR options ? (p.verb || '_created_before');
 CREATE TABLE timescaledb_information.continuous_aggregates (hypertable_schema name, hypertable_name name, view_schema name, view_name name,
     view_owner name, materialized_only boolean, compression_enabled boolean, materialization_hypertable_schema name,
@@ -259,7 +260,8 @@ BEGIN
     END IF;
     EXECUTE format('ALTER TABLE %s SET (timescaledb.%s_schedule = %L%s)', target, kind, coalesce(schedule_interval, '1 day'),
         _timescaledb_clause(verb || '_after', age[2]) || _timescaledb_clause(verb || '_created_before', created_before::text) || more);
-    RETURN (SELECT 2 * id + (kind = 'compression')::integer FROM pg_catalog.hypertables WHERE relid = relation::oid);
+    RETURN (SELECT 2 * id + CASE kind WHEN 'retention' THEN 0 WHEN 'compression' THEN 1 ELSE 1000000000 END
+        FROM pg_catalog.hypertables WHERE relid = relation::oid);
 END $$;
 
 CREATE FUNCTION timescaledb._timescaledb_remove_policy(relation regclass, kind text, verb text, if_exists boolean, more text)
@@ -268,7 +270,7 @@ DECLARE
     target text := _timescaledb_name(relation);
 BEGIN
     IF coalesce(_timescaledb_option(relation, verb || '_after'), _timescaledb_option(relation, verb || '_created_before')) IS NOT NULL THEN
-        EXECUTE format('ALTER TABLE %s RESET (timescaledb.%s_schedule, timescaledb.%s_after, timescaledb.%s_created_before%s)', target, kind, verb, verb, more);
+        EXECUTE format('ALTER TABLE %s RESET (timescaledb.%s_schedule, timescaledb.%s_after%s)', target, kind, verb, more);
         RETURN true;
     ELSIF if_exists THEN
         RAISE NOTICE '% policy not found for hypertable "%", skipping', kind, relation;
@@ -283,7 +285,51 @@ CREATE FUNCTION timescaledb.add_retention_policy(relation regclass, drop_after t
     AS $$SELECT _timescaledb_add_policy($1, 'retention', 'drop', $2, $7, $3, $4, _timescaledb_clause('retention_start', $5::text))$$;
 
 CREATE FUNCTION timescaledb.remove_retention_policy(relation regclass, if_exists boolean DEFAULT false) RETURNS void LANGUAGE plpgsql STRICT
-    AS $$BEGIN PERFORM _timescaledb_remove_policy(relation, 'retention', 'drop', if_exists, ', timescaledb.retention_start'); END$$;
+    AS $$BEGIN PERFORM _timescaledb_remove_policy(relation, 'retention', 'drop', if_exists, ', timescaledb.drop_created_before, timescaledb.retention_start'); END$$;
+
+CREATE FUNCTION timescaledb._timescaledb_set_tier(chunk regclass, tier text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    target text := (SELECT full_name FROM pg_catalog.hypertable_chunks WHERE relid = chunk::oid);
+BEGIN
+    IF target IS NULL THEN
+        RAISE EXCEPTION '"%" is not a chunk', chunk USING ERRCODE = '22023';
+    END IF;
+    EXECUTE format('ALTER TABLE %s SET (tier = %L)', target, tier);
+END $$;
+
+CREATE FUNCTION timescaledb.tier_chunk(chunk regclass) RETURNS void LANGUAGE plpgsql STRICT
+    AS $$BEGIN PERFORM _timescaledb_set_tier(chunk, 'object'); END$$;
+
+CREATE PROCEDURE timescaledb.untier_chunk(chunk_name text) LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM _timescaledb_set_tier(coalesce(to_regclass('_timescaledb_internal.' || quote_ident(chunk_name)), chunk_name::regclass), 'cached');
+END $$;
+
+-- One run of a tiering policy. It leaves the chunks alone that name a tier.
+CREATE FUNCTION timescaledb._timescaledb_tier(relation regclass) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    age text := _timescaledb_option(relation, 'move_after');
+    present bigint;
+    chosen oid[];
+    chunk oid;
+BEGIN
+    IF (SELECT is_integer FROM pg_catalog.hypertables WHERE relid = relation::oid) THEN
+        EXECUTE format('SELECT %s()', _timescaledb_option(relation, 'integer_now_func')::regproc::text) INTO present;
+        chosen := ARRAY(SELECT s.it::oid FROM show_chunks(relation, present - age::bigint) AS s (it) WHERE present IS NOT NULL);
+    ELSE
+        chosen := ARRAY(SELECT s.it::oid FROM show_chunks(relation, age::interval) AS s (it));
+    END IF;
+    FOREACH chunk IN ARRAY ARRAY(SELECT c.relid FROM pg_catalog.hypertable_chunks c
+        WHERE age IS NOT NULL AND c.relid IN (SELECT unnest(chosen)) AND c.own_tier IS NULL ORDER BY c.low) LOOP
+        PERFORM _timescaledb_set_tier(chunk::regclass, 'object');
+    END LOOP;
+END $$;
+
+CREATE FUNCTION timescaledb.add_tiering_policy(hypertable regclass, move_after text[], if_not_exists boolean DEFAULT false)
+    RETURNS integer LANGUAGE sql AS $$SELECT _timescaledb_add_policy($1, 'tiering', 'move', $2, NULL, $3, interval '1 hour', '')$$;
+
+CREATE FUNCTION timescaledb.remove_tiering_policy(hypertable regclass, if_exists boolean DEFAULT false) RETURNS boolean LANGUAGE sql STRICT
+    AS $$SELECT _timescaledb_remove_policy($1, 'tiering', 'move', $2, '')$$;
 
 -- Storage chooses its own layout, so a compression policy is recorded and does nothing.
 CREATE FUNCTION timescaledb.add_compression_policy(hypertable regclass, compress_after text[] DEFAULT NULL, if_not_exists boolean DEFAULT false,
@@ -292,7 +338,7 @@ CREATE FUNCTION timescaledb.add_compression_policy(hypertable regclass, compress
     AS $$SELECT _timescaledb_add_policy($1, 'compression', 'compress', $2, $7, $3, $4, '')$$;
 
 CREATE FUNCTION timescaledb.remove_compression_policy(hypertable regclass, if_exists boolean DEFAULT false) RETURNS boolean LANGUAGE sql STRICT
-    AS $$SELECT _timescaledb_remove_policy($1, 'compression', 'compress', $2, '')$$;
+    AS $$SELECT _timescaledb_remove_policy($1, 'compression', 'compress', $2, ', timescaledb.compress_created_before')$$;
 
 CREATE PROCEDURE timescaledb.add_columnstore_policy(hypertable regclass, after text[] DEFAULT NULL, if_not_exists boolean DEFAULT false,
     schedule_interval interval DEFAULT NULL, initial_start timestamptz DEFAULT NULL, timezone text DEFAULT NULL,
@@ -320,6 +366,7 @@ BEGIN
         RAISE EXCEPTION 'job % not found', job_id USING ERRCODE = '42704';
     END IF;
     PERFORM _timescaledb_retain(relid::regclass) FROM pg_catalog.hypertables WHERE 2 * id = job_id;
+    PERFORM _timescaledb_tier(relid::regclass) FROM pg_catalog.hypertables WHERE 2 * id + 1000000000 = job_id;
 END $$;
 
 CREATE FUNCTION timescaledb.chunks_detailed_size(hypertable regclass) RETURNS TABLE (chunk_schema name, chunk_name name, table_bytes bigint,

@@ -167,7 +167,8 @@ impl<'c> Check<'c, '_> {
                 return Ok(vec![]);
             }
         };
-        for (tree, root) in &roots {
+        // `check_objects` reads the others, without holding up checkpoints.
+        for (tree, root) in roots.iter().filter(|it| !super::objects::is_remote(&it.1.ptr)) {
             self.tree(*tree, root).await?;
         }
         match loader.free_space(superblock).await {

@@ -12,6 +12,7 @@
 use super::free_space::{CHUNK_UNIT_COUNT, Extent};
 use super::history::{self, HISTORY_LIST, History, HistoryPlan, Replaced};
 use super::merge::{self, ROOT_BYTES, TreeRoot};
+use super::objects::{self, Move};
 use super::page::{self, Header, PTR_BYTES, PageKind};
 use super::superblock::{COPY_BYTES, MetaRoot, PLACES, Superblock};
 use super::writer::PageWriter;
@@ -149,6 +150,7 @@ impl Attempt<'_, '_> {
         let mut replaced = self.history.is_kept.then(|| Replaced::new(self.history.bytes_max));
         let mut changes = self.merge_trees(writer, run, dropped_trees, replaced.as_mut()).await?;
         self.keep_remains(writer, &mut changes).await?;
+        self.move_tree(writer, &mut changes).await?;
         let history = match self.rewrite.take() {
             Some(rewrite) => Box::pin(rewrite.history.apply(writer, self.base, &mut changes)).await?,
             None => self.write_history(writer, replaced, &mut changes).await?,
@@ -256,6 +258,22 @@ impl Attempt<'_, '_> {
             changes.insert(tree, merged.root);
         }
         Ok(changes)
+    }
+
+    /// Moves a tree between the data file and object storage.
+    async fn move_tree(
+        &mut self,
+        writer: &mut PageWriter<'_>,
+        changes: &mut BTreeMap<TreeId, Option<TreeRoot>>,
+    ) -> Result<()> {
+        let Some((tree, to)) = self.rewrite.as_mut().and_then(|it| it.moved.take()) else { return Ok(()) };
+        let old = *self.base.root(tree).expect("no checkpoint has run since the move was planned");
+        let new = match to {
+            Move::ToObject(new) => merge::free_tree(writer, old).await.map(|()| new)?,
+            Move::ToFile => Box::pin(objects::download(writer, old)).await?,
+        };
+        changes.insert(tree, Some(new));
+        Ok(())
     }
 
     /// After damage the meta tree begins again, and trees that the run has no rows for may have lost pages too.
@@ -465,6 +483,7 @@ impl Attempt<'_, '_> {
             let (taken, freed) = writer.taken_and_freed();
             let mut live = lock(&store.state).free.live_after(taken, freed)?;
             live.grow(unit_count);
+            writer.superseded.iter().for_each(|it| _ = live.clear(*it));
             live
         };
         debug_assert!(
@@ -641,6 +660,7 @@ pub(super) async fn seal(store: &PageStore, cx: &Cx, state: StoreState, amendmen
             parent_checksum: newest.checksum(),
             generation: 1 - newest.generation,
             state,
+            has_objects: amendment.has_objects.unwrap_or(newest.has_objects),
             erased_through: amendment.erased_through.unwrap_or(newest.erased_through),
             ..newest.clone()
         }

@@ -12,6 +12,7 @@
 //! so an earlier page from the same place is refused too.
 
 use super::leaf::packed;
+use super::objects::{ObjectStore, is_remote};
 use super::page;
 use crate::cipher::Cipher;
 use orrery_base::disk::FileId;
@@ -26,6 +27,7 @@ pub(super) struct PageCodec {
     pub unit_bytes: usize,
     pub database_id: [u8; 16],
     pub cipher: Option<Arc<Cipher>>,
+    pub object_store: Option<Arc<dyn ObjectStore>>,
 }
 
 impl PageCodec {
@@ -59,7 +61,7 @@ impl PageCodec {
         sealer.seal(&self.context(page_no, clear), rest);
     }
 
-    /// Turns stored bytes into the page that `ptr` names. Errors: XX001.
+    /// Turns stored bytes into the page that `ptr` names. Errors: XX001; 58030 for a remote page.
     pub fn decode(&self, cx: &Cx, stored: &mut AlignedBuf, ptr: &PagePtr) -> Result<()> {
         self.verify(cx, stored, ptr)?;
         if let Some(page) = packed::unpacked(stored, ptr)? {
@@ -70,6 +72,11 @@ impl PageCodec {
 
     /// Like [`PageCodec::decode`], but a packed leaf stays packed.
     pub fn verify(&self, cx: &Cx, stored: &mut [u8], ptr: &PagePtr) -> Result<()> {
+        self.decrypt_and_verify(cx, stored, ptr)
+            .map_err(|error| if is_remote(ptr) { self.damaged_object(ptr) } else { error })
+    }
+
+    fn decrypt_and_verify(&self, cx: &Cx, stored: &mut [u8], ptr: &PagePtr) -> Result<()> {
         let is_complete = stored.len() == ptr.unit_count as usize * self.unit_bytes;
         if is_complete && self.decrypt(ptr.page_no.0, stored).is_none() {
             return Err(page::damaged(ptr, "it fails authentication".into()));
@@ -79,6 +86,9 @@ impl PageCodec {
 
     /// The stored bytes of a page. Errors: XX001, disk errors.
     pub async fn read_stored(&self, cx: &Cx, ptr: &PagePtr, file_unit_count: u64) -> Result<AlignedBuf> {
+        if is_remote(ptr) {
+            return Box::pin(self.read_remote(cx, ptr)).await;
+        }
         page::verify_place(ptr, file_unit_count)?;
         let offset = ptr.page_no.0 * self.unit_bytes as u64;
         Ok(cx.read(FileId::Data, offset, ptr.unit_count as usize * self.unit_bytes).await?)

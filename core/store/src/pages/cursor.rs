@@ -155,6 +155,8 @@ pub struct TreeCursor {
     following: [Option<PagePtr>; 2],
     /// Going forward, the children of the path's lowest page before this one are before the range's end with all their rows.
     whole_until: usize,
+    /// Leaves after the first that were not in memory, since the last restart.
+    miss_count: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -184,6 +186,7 @@ impl TreeCursor {
             at_hand: (true, 0),
             following: [None; 2],
             whole_until: 0,
+            miss_count: 0,
         }
     }
 
@@ -191,7 +194,7 @@ impl TreeCursor {
     pub fn restart(&mut self, prefix: &[u8]) {
         assert!(!self.is_reverse, "a cursor that goes backward starts once");
         self.range.set_prefix(prefix);
-        self.whole_until = 0;
+        (self.whole_until, self.miss_count) = (0, 0);
         self.place = self.leaf.map_or(Position::Seek, Position::Near);
     }
 
@@ -325,6 +328,30 @@ impl TreeCursor {
             unit_count <= count + 1 && store.pool.lookup(pin, child).is_none()
         });
         children
+    }
+
+    /// If the page is the next leaf, and not the first: counts it, and returns how many were counted before.
+    pub(super) fn count_miss(&mut self, missing: &PagePtr) -> Option<u32> {
+        let before = (self.place == Position::At(*missing, false, 0)).then_some(self.miss_count)?;
+        self.miss_count = before.saturating_add(1);
+        Some(before)
+    }
+
+    /// The leaves of the range that follow the next one under the same parent, in scan order.
+    pub(super) fn later_leaves(&self, pool: &Pool, pin: &Pin<'_>) -> Vec<PagePtr> {
+        let Some((ptr, next)) = self.path.last() else { return vec![] };
+        let Some(inner) = pool.peek(pin, ptr).map(InnerView::new) else { return vec![] };
+        if !self.is_reverse {
+            return (*next..inner.len())
+                .take_while(|it| !self.ends_before(&inner, *it))
+                .map(|it| inner.child(it))
+                .collect();
+        }
+        let first = match &self.range.start {
+            Bound::Included(key) | Bound::Excluded(key) => inner.child_index(key),
+            Bound::Unbounded => 0,
+        };
+        (first..*next).rev().map(|it| inner.child(it)).collect()
     }
 
     /// Descends from the root to the leaf where the range begins. Answers a missing page.

@@ -66,6 +66,10 @@ impl PageStore {
         let (mut roots, mut lost, mut page_count) = (Vec::new(), Vec::new(), 0);
         let meta = version.meta.map(|it| (META_TREE, it.root()));
         for (tree, root) in version.roots.iter().copied().chain(meta) {
+            if version.is_remote(tree) {
+                roots.push((tree, root));
+                continue;
+            }
             let walked = walk(&loader, tree, root).await?;
             page_count += walked.lost.len() as u64;
             if is_history(tree) || expendable == Some(tree) && !walked.lost.is_empty() {

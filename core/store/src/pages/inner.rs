@@ -93,15 +93,20 @@ impl<'p> InnerView<'p> {
     #[inline]
     pub fn child(&self, index: usize) -> PagePtr {
         debug_assert!(index < self.count, "the page has this child");
-        let at = HEADER_BYTES + self.count * (HEAD_BYTES + 4) + index * PTR_BYTES;
+        let at = self.child_offset(index);
         page::decode_ptr(&self.page[at..at + PTR_BYTES])
+    }
+
+    /// Where the pointer to child `index` is in the page.
+    #[inline]
+    pub fn child_offset(&self, index: usize) -> usize {
+        HEADER_BYTES + self.count * (HEAD_BYTES + 4) + index * PTR_BYTES
     }
 
     /// Asks the processor for the pointer to child `index`.
     #[inline]
     pub fn prefetch_child(&self, index: usize) {
-        let at = HEADER_BYTES + self.count * (HEAD_BYTES + 4) + index * PTR_BYTES;
-        prefetch_bytes(&self.page[at..], PTR_BYTES);
+        prefetch_bytes(&self.page[self.child_offset(index)..], PTR_BYTES);
     }
 
     /// The child whose range holds `key`: the last whose separator is not above it.

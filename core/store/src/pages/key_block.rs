@@ -71,6 +71,11 @@ impl Chosen {
                 Some(Arc::new(Cipher::new(keyring, oldest.epoch)))
             }
         };
-        Ok(PageCodec { unit_bytes: self.newest.unit_bytes, database_id: self.newest.database_id, cipher })
+        Ok(PageCodec {
+            unit_bytes: self.newest.unit_bytes,
+            database_id: self.newest.database_id,
+            cipher,
+            object_store: None,
+        })
     }
 }

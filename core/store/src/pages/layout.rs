@@ -6,13 +6,17 @@
 //!
 //! - LAYOUT1: the layout changes no answer, and is not logged. Each node of a cluster chooses its own.
 
+mod decisions;
+
+pub use decisions::{LayoutCause, LayoutDecision};
+
 use super::leaf::Leaf;
 use super::merge::TreeRoot;
 use super::{PageStore, RewriteCursor, Stale};
-use orrery_base::TreeId;
 use orrery_base::task::lock;
+use orrery_base::{Cx, TreeId};
 use orrery_column::RowFormat;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -22,6 +26,8 @@ pub(super) const AUTO_ROW_COUNT_MIN: usize = 32 << 10;
 pub(super) const AUTO_BYTES_MIN: usize = 4 << 20;
 /// Nor if its rows are longer than this on average: a scan reads whole leaves, so it gains little, and a read by key loses much.
 pub(super) const AUTO_ROW_BYTES_MAX: usize = 512;
+/// Fewer bytes of row leaves move to object storage as they are.
+const OFFLOAD_BYTES_MIN: u64 = 256 << 10;
 /// Credit beyond so many rewrites of the whole table is forgotten, so that it follows a change of the workload.
 const CREDIT_REWRITE_COUNT_MAX: u64 = 4;
 
@@ -70,6 +76,7 @@ pub(super) struct Layouts {
     unfinished: Mutex<Option<(Stale, RewriteCursor)>>,
     /// No leaf changes its kind, which might take more space.
     is_disk_full: AtomicBool,
+    decisions: Mutex<VecDeque<LayoutDecision>>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -88,19 +95,25 @@ struct Usage {
     prefers_rows: bool,
 }
 
+/// [`PageStore::decide_layout`] for one tree and one input.
+type Decide<'a> = &'a dyn Fn(LayoutCause, (&str, u64, u64)) -> bool;
+
 impl Usage {
     fn is_scanned(&self, root: &TreeRoot) -> bool {
         self.scanned_as_rows / SCANS_PER_REWRITE >= root.entry_count
     }
 
-    fn weigh_misses(&mut self, root: &TreeRoot) {
+    fn weigh_misses(&mut self, root: &TreeRoot, decide: Decide<'_>) {
         let unit_count = u64::from(root.column_unit_count);
         let scanned = std::mem::take(&mut self.scanned_as_columns).saturating_mul(unit_count);
         self.missed_unit_count = self.missed_unit_count.saturating_sub(scanned / root.entry_count.max(1));
         if unit_count == 0 {
             self.missed_unit_count = 0;
             self.prefers_rows &= !self.is_scanned(root);
-        } else if self.missed_unit_count / SCANS_PER_REWRITE >= unit_count {
+        } else if decide(
+            LayoutCause::Misses,
+            ("missed_units", self.missed_unit_count, SCANS_PER_REWRITE * unit_count),
+        ) {
             *self = Usage { prefers_rows: true, ..Usage::default() };
         }
     }
@@ -128,7 +141,7 @@ impl TreeLayout {
         }
     }
 
-    fn needs_conversion(&self, root: &TreeRoot, usage: &Usage, unit_bytes: u64) -> bool {
+    fn needs_conversion(&self, root: &TreeRoot, usage: &Usage, unit_bytes: u64, decide: Decide<'_>) -> bool {
         let other_unit_count = other_unit_count(root);
         let is_scanned = usage.is_scanned(root);
         match self.layout {
@@ -140,7 +153,9 @@ impl TreeLayout {
             }
             Layout::Auto => {
                 let is_large = root.entry_count >= AUTO_ROW_COUNT_MIN as u64;
-                is_scanned && (is_large || other_unit_count * unit_bytes >= AUTO_BYTES_MIN as u64)
+                let threshold = root.entry_count.saturating_mul(SCANS_PER_REWRITE);
+                (is_large || other_unit_count * unit_bytes >= AUTO_BYTES_MIN as u64)
+                    && decide(LayoutCause::Scans, ("scanned_rows", usage.scanned_as_rows, threshold))
             }
         }
     }
@@ -177,12 +192,15 @@ impl PageStore {
     }
 
     /// Whether scans have paid for encoding so many rows anew. If so, they are charged.
-    pub(super) fn spend_credit(&self, tree: TreeId, row_count: usize) -> bool {
+    pub(super) fn spend_credit(&self, cx: &Cx, tree: TreeId, row_count: usize) -> bool {
         let mut all = lock(&self.layouts.usage);
-        let Some(usage) = all.get_mut(&tree) else { return false };
-        let rest = usage.credit.checked_sub(SCANS_PER_REWRITE * row_count as u64);
-        usage.credit = rest.unwrap_or(usage.credit);
-        rest.is_some()
+        let (usage, cost) = (all.entry(tree).or_default(), SCANS_PER_REWRITE * row_count as u64);
+        let inputs = [("rewrite_cost", cost, usage.credit.saturating_add(1))];
+        if self.decide_layout(cx, tree, LayoutCause::Rewrites, &inputs) {
+            return false;
+        }
+        usage.credit -= cost;
+        true
     }
 
     pub(crate) fn set_disk_full(&self, is_full: bool) {
@@ -202,32 +220,47 @@ impl PageStore {
     }
 
     /// The conversion that was left unfinished, or else one of the trees that need it now.
-    pub(crate) fn next_conversion(&self) -> Option<(Stale, RewriteCursor)> {
+    pub(crate) fn next_conversion(&self, cx: &Cx) -> Option<(Stale, RewriteCursor)> {
         if let Some(unfinished) = lock(&self.layouts.unfinished).take() {
             return Some(unfinished);
         }
         let version = self.current();
+        let before = self.tree_layouts();
         lock(&self.layouts.usage).retain(|tree, usage| {
-            if let Some(root) = version.root(*tree) {
-                usage.weigh_misses(root);
+            if let Some(root) = version.root(*tree).filter(|_| !version.is_remote(*tree)) {
+                let is_auto = before.get(tree).is_some_and(|it| it.layout == Layout::Auto);
+                usage.weigh_misses(root, &|cause, input| {
+                    is_auto && self.decide_layout(cx, *tree, cause, &[input])
+                });
             }
-            version.has_rows(*tree)
+            version.has_rows(*tree) && !version.is_remote(*tree)
         });
         let (layouts, mut stale) = (self.tree_layouts(), Stale::default());
         let mut all = lock(&self.layouts.usage);
         for (tree, root) in &version.roots {
-            let Some(layout) = layouts.get(tree) else { continue };
+            let Some(layout) = layouts.get(tree).filter(|_| !version.is_remote(*tree)) else { continue };
             let usage = all.entry(*tree).or_default();
             let credit_max = root.entry_count.saturating_mul(CREDIT_REWRITE_COUNT_MAX * SCANS_PER_REWRITE);
             usage.credit = usage.credit.min(credit_max);
             usage.tried_unit_count = usage.tried_unit_count.min(other_unit_count(root));
-            if layout.needs_conversion(root, usage, self.unit_bytes as u64) {
+            if layout.needs_conversion(root, usage, self.unit_bytes as u64, &|cause, input| {
+                self.decide_layout(cx, *tree, cause, &[input])
+            }) {
                 let tried_unit_count = if layout.layout == Layout::Row { 0 } else { other_unit_count(root) };
                 *usage = Usage { tried_unit_count, prefers_rows: usage.prefers_rows, ..Usage::default() };
                 stale.layouts.insert(*tree, layout.clone());
             }
         }
         (!stale.layouts.is_empty()).then(|| (stale, RewriteCursor::default()))
+    }
+
+    /// The conversion of a tree that is about to move to object storage.
+    pub(crate) fn last_conversion(&self, cx: &Cx, tree: TreeId) -> Option<Stale> {
+        let (layout, root) = (self.tree_layouts().get(&tree)?.clone(), *self.current().root(tree)?);
+        let inputs =
+            [("row_leaf_bytes", other_unit_count(&root) * self.unit_bytes as u64, OFFLOAD_BYTES_MIN)];
+        (layout.layout != Layout::Auto || self.decide_layout(cx, tree, LayoutCause::Offload, &inputs))
+            .then(|| Stale { layouts: [(tree, layout)].into(), ..Stale::default() })
     }
 
     pub(crate) fn postpone_conversion(&self, conversion: (Stale, RewriteCursor)) {

@@ -139,6 +139,13 @@ pub async fn merge_tree(
     old: Option<TreeRoot>,
     replaced: Option<&mut Replaced>,
 ) -> Result<Merged> {
+    let old = match old {
+        Some(root) if super::objects::is_remote(&root.ptr) => {
+            probe!(writer.cx().hooks(), "tiers: a merge meets a remote tree");
+            Some(Box::pin(super::objects::download(writer, root)).await?)
+        }
+        old => old,
+    };
     let capacity = writer.store().codec.capacity();
     let counts =
         old.map(|root| (root.entry_count, root.unit_count, root.overflow_unit_count, root.timestamp_max));

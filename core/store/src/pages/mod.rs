@@ -26,11 +26,13 @@ mod key_block;
 mod layout;
 mod leaf;
 mod merge;
+mod objects;
 mod open;
 mod page;
 mod pool;
 mod prefetch;
 mod purge;
+mod read_ahead;
 mod rewrite;
 mod salvage;
 mod shape;
@@ -38,6 +40,7 @@ mod size;
 mod spill;
 mod spilled_leaves;
 mod superblock;
+mod tier;
 mod tree;
 mod wipe;
 mod working_set;
@@ -51,9 +54,11 @@ pub(crate) use history::{
 };
 pub(crate) use inner::CHILD_FIXED_BYTES;
 pub use key_block::read_keyring;
-pub use layout::{Layout, LayoutSource, TreeLayout, TreeLayouts};
+pub use layout::{Layout, LayoutCause, LayoutDecision, LayoutSource, TreeLayout, TreeLayouts};
 pub use leaf::LeafValue;
 pub(crate) use leaf::ROW_FIXED_BYTES;
+pub(crate) use objects::ObjectId;
+pub use objects::{ObjectStore, read_object_folder, remove_object_folder};
 pub(crate) use page::HEADER_BYTES;
 pub(crate) use pool::SMALL_QUEUE_PER_MILLE;
 pub use pool::{Pin, Reader};
@@ -63,6 +68,7 @@ pub use salvage::{FileSalvage, Loss, TakeRow, TreeSalvage};
 pub use shape::TreeShape;
 pub use spill::{LoneTree, SpilledTrees};
 pub use superblock::GROUP_BYTES_MAX;
+pub use tier::{Residency, Tier, TreeTiers};
 pub use tree::TreeVersion;
 pub(crate) use wipe::{Unwiped, wipe_range};
 pub use working_set::WorkingSet;
@@ -91,6 +97,8 @@ pub struct PageStoreOptions {
     pub database_id: [u8; 16],
     /// As in [`crate::StoreOptions`].
     pub encryption: Option<crate::Encryption>,
+    /// As in [`crate::StoreOptions`].
+    pub object_store: Option<Arc<dyn ObjectStore>>,
 }
 
 /// A place in the log. The page store carries it and does not look inside.
@@ -174,6 +182,7 @@ pub struct CheckpointExtras<'a> {
 pub(crate) struct Amendment {
     pub keyring: Option<Arc<orrery_cipher::Keyring>>,
     pub erased_through: Option<u64>,
+    pub has_objects: Option<bool>,
 }
 
 /// One entry of a run.
@@ -712,12 +721,18 @@ impl PageStore {
     }
 
     fn decode(&self, cx: &Cx, page: &mut AlignedBuf, ptr: &PagePtr) -> Result<()> {
-        self.codec.decode(cx, page, ptr).inspect_err(|_| self.set_suspect(true))
+        self.codec.decode(cx, page, ptr).inspect_err(|_| self.note_damage(ptr))
+    }
+
+    fn note_damage(&self, ptr: &PagePtr) {
+        if !objects::is_remote(ptr) {
+            self.set_suspect(true);
+        }
     }
 
     fn decode_into_pool(&self, cx: &Cx, stored: &mut [u8], ptr: &PagePtr) -> Result<()> {
         let unpacked = self.codec.verify(cx, stored, ptr).and_then(|()| leaf::packed::unpacked(stored, ptr));
-        let unpacked = unpacked.inspect_err(|_| self.set_suspect(true))?;
+        let unpacked = unpacked.inspect_err(|_| self.note_damage(ptr))?;
         self.pool.insert(ptr, unpacked.as_deref().unwrap_or(stored), true);
         Ok(())
     }

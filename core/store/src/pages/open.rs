@@ -61,6 +61,7 @@ pub async fn create(cx: &Cx, options: PageStoreOptions, state: StoreState) -> Re
         state,
         erased_through: 0,
         has_columns: false,
+        has_objects: false,
         has_packed_leaves: false,
         keys: None,
     }
@@ -82,7 +83,12 @@ pub async fn create(cx: &Cx, options: PageStoreOptions, state: StoreState) -> Re
     let live = reserved(options.page_unit_bytes, file_unit_count);
     let free = FreeSpace::new(live, None, file_unit_count);
     let cipher = keyring.map(|it| Arc::new(Cipher::new(it, 1)));
-    let codec = PageCodec { unit_bytes: options.page_unit_bytes, database_id: options.database_id, cipher };
+    let codec = PageCodec {
+        unit_bytes: options.page_unit_bytes,
+        database_id: options.database_id,
+        cipher,
+        object_store: None,
+    };
     let chosen = Chosen { newest: second, older: Some(first), damaged: vec![] };
     Ok(store(&options, codec, chosen, free, vec![], vec![]))
 }
@@ -254,7 +260,7 @@ fn store(
     Arc::new(PageStore {
         pool: Arc::new(pool(options, unit_bytes)),
         unit_bytes,
-        codec,
+        codec: PageCodec { object_store: options.object_store.clone(), ..codec },
         damaged_copies,
         state: Mutex::new(state),
         resizing: Resizing::default(),

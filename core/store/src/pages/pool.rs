@@ -18,14 +18,17 @@
 //! - POOL3: a linked frame's bytes are never written again, except for its atomics.
 #![allow(unsafe_code, reason = "frames are plain memory, shared with readers that hold no lock")]
 
-use super::PoolStats;
+mod tiers;
+
 use super::epoch::{Epochs, Slot};
 use super::frame::{Frame, Frames};
+use super::objects::is_remote_page;
+use super::{PoolStats, Tier};
 use orrery_base::PagePtr;
 use orrery_base::prefetch::{MemoryHint, prefetch_line};
 use orrery_base::task::lock;
 use std::cell::OnceCell;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ptr::null_mut;
 use std::sync::atomic::{AtomicPtr, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -47,6 +50,8 @@ pub const SMALL_QUEUE_PER_MILLE: u64 = 100;
 /// The pool of one data file.
 pub struct Pool {
     chunks: [OnceLock<Box<[AtomicPtr<u8>]>>; CHUNK_COUNT],
+    /// The part of the table for pages in object storage, whose numbers are sparse. Their lookups take its lock.
+    remote: Mutex<BTreeMap<u64, Frame>>,
     epochs: Epochs,
     queues: Mutex<Queues>,
     budget_bytes: AtomicU64,
@@ -58,6 +63,7 @@ pub struct Pool {
 #[derive(Default)]
 struct Queues {
     frames: Frames,
+    tiers: tiers::Tiers,
     /// (page number, version) of frames, oldest first. An id whose frame is gone is skipped.
     small: VecDeque<(u64, u64)>,
     main: VecDeque<(u64, u64)>,
@@ -159,6 +165,7 @@ impl Pool {
     pub fn new(budget_bytes: u64, huge_pages: Option<MemoryHint>) -> Self {
         Pool {
             chunks: [const { OnceLock::new() }; CHUNK_COUNT],
+            remote: Mutex::default(),
             epochs: Epochs::default(),
             queues: Mutex::new(Queues { frames: Frames::new(huge_pages, budget_bytes), ..Queues::default() }),
             budget_bytes: AtomicU64::new(budget_bytes),
@@ -177,10 +184,7 @@ impl Pool {
     #[inline]
     pub fn lookup<'p>(&self, pin: &'p Pin<'_>, ptr: &PagePtr) -> Option<&'p [u8]> {
         assert!(std::ptr::eq(Arc::as_ptr(&pin.reader.pool), self), "a pin of another store");
-        let frame = Frame(self.entry(ptr.page_no.0)?.load(Ordering::SeqCst));
-        if frame.0.is_null() {
-            return None;
-        }
+        let frame = self.linked(ptr.page_no.0)?;
         // SAFETY: the frame was in the table while the pin was held, so it is not freed before the pin is given back
         // (module `epoch`), and the pin outlives 'p.
         let (head, page) = unsafe { (frame.head(), frame.page()) };
@@ -199,10 +203,7 @@ impl Pool {
     #[inline]
     pub fn peek<'p>(&self, pin: &'p Pin<'_>, ptr: &PagePtr) -> Option<&'p [u8]> {
         assert!(std::ptr::eq(Arc::as_ptr(&pin.reader.pool), self), "a pin of another store");
-        let frame = Frame(self.entry(ptr.page_no.0)?.load(Ordering::SeqCst));
-        if frame.0.is_null() {
-            return None;
-        }
+        let frame = self.linked(ptr.page_no.0)?;
         // SAFETY: as in `lookup`.
         let (head, page) = unsafe { (frame.head(), frame.page()) };
         (head.version == ptr.version && head.checksum == ptr.checksum).then_some(page)
@@ -281,6 +282,9 @@ impl Pool {
         }
         let bytes = page.len() as u64;
         let is_full = queues.used_bytes + bytes > budget;
+        if !loaded && queues.tiers.of(page) == Tier::Uncached {
+            return;
+        }
         if !loaded && is_full && self.recent_bytes(&queues) + bytes > budget {
             // Nobody asked for it yet, and those loaded last need the space.
             return;
@@ -299,13 +303,9 @@ impl Pool {
         queues.used_bytes += bytes;
         queues.peak_bytes = queues.peak_bytes.max(queues.used_bytes);
         queues.page_count += 1;
-        let (chunk, index) = place(ptr.page_no.0);
-        let entries = self.chunks[chunk].get_or_init(|| {
-            let count = FIRST_CHUNK << chunk;
-            (0..count).map(|_| AtomicPtr::new(null_mut())).collect()
-        });
-        let replaced = entries[index].swap(frame.0, Ordering::SeqCst);
-        assert!(replaced.is_null(), "a frame leaves the table only through limbo (POOL2)");
+        let replaced = self.swap(ptr.page_no.0, Some(frame));
+        assert!(replaced.is_none(), "a frame leaves the table only through limbo (POOL2)");
+        self.apply_tier(&mut queues, id);
         // A large page has displaced many bytes.
         self.collect(&mut queues, LIMBO_COUNT / ptr.unit_count as usize);
     }
@@ -319,10 +319,15 @@ impl Pool {
         }
     }
 
+    pub fn budget(&self) -> u64 {
+        self.budget_bytes.load(Ordering::Relaxed)
+    }
+
     /// Changes the budget; what is over it goes at once.
     pub fn set_budget(&self, bytes: u64) {
         self.budget_bytes.store(bytes, Ordering::Relaxed);
         let mut queues = lock(&self.queues);
+        queues.unpin_above(bytes);
         self.shrink(&mut queues, bytes);
         self.collect(&mut queues, 0);
         queues.frames.set_budget(bytes);
@@ -362,7 +367,7 @@ impl Pool {
         let queues = lock(&self.queues);
         assert!(queues.small_bytes <= queues.used_bytes, "the small queue is larger than the pool");
         assert!(
-            queues.page_count <= (queues.small.len() + queues.main.len()) as u64,
+            queues.page_count <= (queues.small.len() + queues.main.len() + queues.tiers.pinned.len()) as u64,
             "a page can never be evicted"
         );
         assert!(queues.ghost_set.len() <= queues.ghost.len(), "a ghost entry never expires");
@@ -383,20 +388,48 @@ impl Pool {
         }
     }
 
-    /// Under the mutex.
+    /// Under the mutex, or under a pin.
+    #[inline]
     fn linked(&self, page_no: u64) -> Option<Frame> {
-        let frame = Frame(self.entry(page_no)?.load(Ordering::SeqCst));
+        let Some(entry) = self.entry(page_no) else { return self.linked_remote(page_no) };
+        let frame = Frame(entry.load(Ordering::SeqCst));
         (!frame.0.is_null()).then_some(frame)
+    }
+
+    #[cold]
+    fn linked_remote(&self, page_no: u64) -> Option<Frame> {
+        lock(&self.remote).get(&page_no).copied()
+    }
+
+    /// Changes an entry of the table. Under the mutex.
+    fn swap(&self, page_no: u64, new: Option<Frame>) -> Option<Frame> {
+        if is_remote_page(page_no) {
+            let mut remote = lock(&self.remote);
+            return match new {
+                Some(frame) => remote.insert(page_no, frame),
+                None => remote.remove(&page_no),
+            };
+        }
+        let (chunk, index) = place(page_no);
+        let entries = self.chunks[chunk]
+            .get_or_init(|| (0..FIRST_CHUNK << chunk).map(|_| AtomicPtr::new(null_mut())).collect());
+        let old = entries[index].swap(new.map_or(null_mut(), |it| it.0), Ordering::SeqCst);
+        (!old.is_null()).then_some(Frame(old))
+    }
+
+    /// The page of a queue's id, unless it is gone.
+    fn page_of<'q>(&self, _locked: &'q Queues, id: (u64, u64)) -> Option<&'q [u8]> {
+        // SAFETY: freeing a frame takes the queues mutably, and they are borrowed for 'q.
+        self.frame_of(id).map(|frame| unsafe { frame.page() })
     }
 
     /// Takes a linked frame out of the table and into limbo.
     fn unlink(&self, queues: &mut Queues, page_no: u64) {
-        let entry = self.entry(page_no).expect("the page is linked");
-        let frame = Frame(entry.swap(null_mut(), Ordering::SeqCst));
-        assert!(!frame.0.is_null(), "only a linked frame is unlinked (POOL1)");
+        let frame = self.swap(page_no, None).expect("only a linked frame is unlinked (POOL1)");
         // SAFETY: under the mutex, as in `copy_into`.
         let head = unsafe { frame.head() };
         let bytes = head.page_bytes as u64;
+        queues.tiers.unpin((page_no, head.version));
         queues.used_bytes -= bytes;
         queues.page_count -= 1;
         if !head.in_main.load(Ordering::Relaxed) {
@@ -416,8 +449,11 @@ impl Pool {
     fn drop_stale_ids(&self, queues: &mut Queues) {
         let (ids, pages) = (queues.small.len() + queues.main.len(), queues.page_count as usize);
         if ids > 2 * pages + 1024 {
-            queues.small.retain(|&id| self.frame_of(id).is_some());
-            queues.main.retain(|&id| self.frame_of(id).is_some());
+            // A page that was removed and loaded again is named twice.
+            for queue in [&mut queues.small, &mut queues.main] {
+                let mut seen = BTreeSet::new();
+                queue.retain(|&id| self.frame_of(id).is_some() && seen.insert(id));
+            }
         }
     }
 
@@ -462,7 +498,7 @@ impl Pool {
             } else if main_looks > 0 {
                 self.evict_main(queues);
                 main_looks -= 1;
-            } else {
+            } else if !self.evict_pinned(queues) {
                 return;
             }
         }
@@ -502,7 +538,9 @@ impl Pool {
 
     /// The same for the main queue.
     fn evict_main(&self, queues: &mut Queues) {
-        let Some(id) = queues.main.pop_front() else { return };
+        let Some(id) = queues.main.pop_front().filter(|it| !queues.tiers.pinned.contains_key(it)) else {
+            return;
+        };
         let Some(frame) = self.frame_of(id) else { return };
         // SAFETY: under the mutex, as in `copy_into`.
         let head = unsafe { frame.head() };
@@ -531,8 +569,10 @@ impl Drop for Pool {
                 unsafe { queues.frames.free(frame) };
             }
         }
-        for (_, frame) in std::mem::take(&mut queues.limbo) {
-            // SAFETY: as above; what is in limbo is in no entry.
+        for (_, frame) in
+            std::mem::take(&mut queues.limbo).into_iter().chain(std::mem::take(&mut *lock(&self.remote)))
+        {
+            // SAFETY: as above; these are in none of those entries.
             unsafe { queues.frames.free(frame) };
         }
     }

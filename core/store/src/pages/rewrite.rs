@@ -22,6 +22,7 @@ pub(super) const STEP_BYTES: usize = 16 << 20;
 pub(crate) struct Rewrite {
     pub(super) pages: Tail,
     pub(super) history: HistoryEdit,
+    pub(super) moved: Option<(TreeId, super::objects::Move)>,
 }
 
 /// Which pages must go.
@@ -46,7 +47,7 @@ impl Default for RewriteCursor {
 
 impl Rewrite {
     pub fn is_empty(&self) -> bool {
-        self.pages.trees().is_empty() && self.history.is_empty()
+        self.pages.trees().is_empty() && self.history.is_empty() && self.moved.is_none()
     }
 }
 
@@ -79,6 +80,7 @@ impl PageStore {
         let meta = version.meta.map(|it| (META_TREE, it.root()));
         for (tree, root) in version.roots.iter().copied().chain(meta) {
             if tree >= from.0
+                && !version.is_remote(tree)
                 && (stale.epoch.is_some()
                     || stale.separators_of.contains(&tree)
                     || stale.layouts.contains_key(&tree))

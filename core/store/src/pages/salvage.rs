@@ -139,6 +139,11 @@ impl FileSalvage {
         Ok(salvage)
     }
 
+    /// Without it, the trees in object storage count as lost.
+    pub fn set_object_store(&mut self, store: Option<Arc<dyn super::ObjectStore>>) {
+        self.codec.object_store = store;
+    }
+
     /// The keys of an encrypted file.
     pub fn keyring(&self) -> Option<Arc<Keyring>> {
         self.cipher().map(Cipher::keyring)

@@ -29,7 +29,7 @@ pub(super) async fn shape(
     tree: TreeId,
 ) -> Result<TreeShape> {
     let mut shape = TreeShape::default();
-    let Some(root) = version.root(tree) else { return Ok(shape) };
+    let Some(root) = version.root(tree).filter(|_| !version.is_remote(tree)) else { return Ok(shape) };
     let loader = store.loader(cx);
     let mut stack = vec![(root.ptr, root.height.max(1) - 1)];
     while let Some((ptr, level)) = stack.pop() {

@@ -21,7 +21,7 @@
 //! | 44 | generation: 0 or 1 |
 //! | 45 | 1 after a clean close |
 //! | 46 | from version 6 on, 1 if the file is encrypted |
-//! | 47 | in version 7, flags: 1 column leaves, 4 packed ones |
+//! | 47 | in version 7, flags: 1 column leaves, 2 objects, 4 packed column leaves |
 //! | 48–71 | pointer to the meta tree's root; zero bytes: no tree |
 //! | 72–95 | pointer to the free-space root; zero bytes: all is free |
 //! | 96–103 | the last erasure that is complete in this file |
@@ -65,6 +65,7 @@ const COLUMNS_FORMAT_VERSION: u32 = 6;
 /// While the file uses something newer. It is version 6 with flags in byte 47.
 const FLAGS_FORMAT_VERSION: u32 = 7;
 const HAS_COLUMNS: u8 = 1;
+const HAS_OBJECTS: u8 = 2;
 const HAS_PACKED_LEAVES: u8 = 4;
 /// Bytes that a node may keep here.
 pub const GROUP_BYTES_MAX: usize = COPY_BYTES - FIELD_BYTES - 8;
@@ -100,6 +101,8 @@ pub struct Superblock {
     pub has_columns: bool,
     /// Whether one of them may be packed.
     pub has_packed_leaves: bool,
+    /// Whether object storage may have objects of this file.
+    pub has_objects: bool,
     /// Of an encrypted file.
     pub keys: Option<KeyBlock>,
 }
@@ -162,7 +165,8 @@ impl Superblock {
             put(188, &checksum(&key_block).to_le_bytes());
         }
         let flags = (u8::from(self.has_columns) * HAS_COLUMNS)
-            | (u8::from(self.has_packed_leaves) * HAS_PACKED_LEAVES);
+            | (u8::from(self.has_packed_leaves) * HAS_PACKED_LEAVES)
+            | (u8::from(self.has_objects) * HAS_OBJECTS);
         if flags > HAS_COLUMNS {
             put(8, &FLAGS_FORMAT_VERSION.to_le_bytes());
             put(46, &[u8::from(self.keys.is_some()), flags]);
@@ -282,6 +286,7 @@ impl Superblock {
             state,
             erased_through: u64_at(bytes, 96),
             has_columns: flags & HAS_COLUMNS != 0,
+            has_objects: flags & HAS_OBJECTS != 0,
             has_packed_leaves: flags & HAS_PACKED_LEAVES != 0,
             keys: None,
         }
@@ -411,6 +416,7 @@ mod tests {
         Superblock {
             erased_through: 0,
             has_columns: false,
+            has_objects: false,
             has_packed_leaves: false,
             keys: None,
             unit_bytes: 8192,

@@ -61,7 +61,10 @@ impl PageStore {
         let mut read_count = 0;
         self.pool.forget_uses();
         for (tree, spans) in &set.spans {
-            let Some(root) = version.root(TreeId(*tree)) else { continue };
+            let Some(root) = version.root(TreeId(*tree)).filter(|it| !super::objects::is_remote(&it.ptr))
+            else {
+                continue;
+            };
             let mut stack = vec![(root.ptr, WHOLE_TREE, root.height)];
             while let Some((ptr, span, height)) = stack.pop().filter(|_| room > 0) {
                 read_count += self.load_as_used(cx, &[ptr]).await? * u64::from(height == 1);

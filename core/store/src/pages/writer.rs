@@ -67,6 +67,8 @@ pub struct PageWriter<'s> {
     spare: Option<AlignedBuf>,
     taken: Vec<Extent>,
     freed: Vec<Extent>,
+    /// Pages that this attempt has both written and replaced: those of a remote tree that it changes.
+    pub superseded: Vec<Extent>,
     /// Pages of spilled trees that the new version reaches, last owner last.
     adopted: Vec<(Arc<SpilledUnits>, Vec<Extent>)>,
     /// Bytes written so far.
@@ -98,6 +100,7 @@ impl<'s> PageWriter<'s> {
             spare: None,
             taken: vec![],
             freed: vec![],
+            superseded: vec![],
             adopted: vec![],
             bytes_written: 0,
             tail: Tail::default(),
@@ -131,7 +134,8 @@ impl<'s> PageWriter<'s> {
         if injected_bug!(self.cx.hooks(), LeakReplacedPages) {
             return;
         }
-        self.freed.push(Extent::of(ptr));
+        let list = if ptr.version == self.version { &mut self.superseded } else { &mut self.freed };
+        list.push(Extent::of(ptr));
     }
 
     /// Frees whole extents of the old version.
@@ -356,9 +360,28 @@ impl<'s> PageWriter<'s> {
             packed::mark(&mut bytes);
             self.has_packed_leaves = true;
         }
+        self.write_page_at(extent, bytes).await
+    }
+
+    /// Writes a page of a tree that comes from elsewhere.
+    pub async fn write_copy(&mut self, page: AlignedBuf) -> Result<PagePtr> {
+        assert!(!self.is_pooled, "a packed leaf must not enter the pool (PACKED1)");
+        if page.len() > self.store.unit_bytes {
+            let extent = self.take((page.len() / self.store.unit_bytes) as u64, Need::All).await?;
+            return self.write_page_at(extent, page).await;
+        }
+        let stream =
+            if page::kind_byte(&page) == PageKind::Inner as u8 { Stream::Inner } else { Stream::Leaves };
+        self.reserve_page(stream).await?;
+        Ok(self.put(stream, |into| into.copy_from_slice(&page[..into.len()])).0)
+    }
+
+    async fn write_page_at(&mut self, extent: Extent, mut bytes: AlignedBuf) -> Result<PagePtr> {
+        let unit = self.store.unit_bytes;
         let ptr = page::finish(&mut bytes, PageNo(extent.start), extent.count as u32, self.version);
-        let is_of_tree = matches!(header.kind, PageKind::Overflow | PageKind::ColumnLeaf);
-        let is_loaded_in_bulk = self.is_spill && header.kind == PageKind::ColumnLeaf;
+        let is_of_tree =
+            [PageKind::Overflow as u8, PageKind::ColumnLeaf as u8].contains(&page::kind_byte(&bytes));
+        let is_loaded_in_bulk = self.is_spill && page::kind_byte(&bytes) == PageKind::ColumnLeaf as u8;
         if self.is_pooled && is_of_tree && !is_loaded_in_bulk && bytes.len() <= POOLED_OVERFLOW_BYTES_MAX {
             self.store.pool.insert(&ptr, packed::unpacked(&bytes, &ptr)?.as_deref().unwrap_or(&bytes), false);
         }
@@ -430,6 +453,7 @@ impl<'s> PageWriter<'s> {
         );
         self.is_settled = true;
         self.adopted.drain(..).for_each(|(units, extents)| units.hand_over(extents));
+        self.freed.append(&mut self.superseded);
         std::mem::take(&mut self.freed)
     }
 }

@@ -14,7 +14,7 @@ impl Store {
 
     /// The caller holds `checkpointing`. A full disk or damage ends a conversion, and is no error. Errors: as [`Store::checkpoint`].
     pub(crate) async fn convert_leaves(&self, cx: &Cx, is_requested: bool) -> Result<()> {
-        let mut next = self.pages.next_conversion();
+        let mut next = self.pages.next_conversion(cx);
         for _ in 0..if is_requested { usize::MAX } else { STEP_COUNT } {
             let Some((stale, cursor)) = next else { break };
             probe!(self.hooks, "checkpoint: leaves are converted");

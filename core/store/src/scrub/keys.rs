@@ -36,6 +36,6 @@ impl Store {
         if matches!(change, KeyChange::Rotate) {
             self.request_scrub();
         }
-        self.amend(cx, Amendment { keyring, erased_through: None }).await
+        self.amend(cx, Amendment { keyring, ..Amendment::default() }).await
     }
 }

@@ -71,7 +71,13 @@ enum Phase {
 impl Store {
     /// Scrubs until it is done or has to wait; the background task goes on from there. Errors: as [`Store::checkpoint`].
     pub async fn scrub(self: &Arc<Self>, cx: &Cx) -> Result<ScrubState> {
-        while self.scrub_state() != ScrubState::Done && self.scrub_step(cx).await? == ScrubState::Running {}
+        while self.scrub_state() != ScrubState::Done {
+            match self.scrub_step(cx).await? {
+                ScrubState::Running => {}
+                ScrubState::Waiting(_) if Box::pin(self.scrub_objects(cx)).await? => {}
+                _ => break,
+            }
+        }
         Ok(self.scrub_state())
     }
 
@@ -198,18 +204,22 @@ impl Store {
     }
 
     async fn complete_scrub(&self, cx: &Cx, job: &Job) -> Result<ScrubState> {
+        if let Some(waiting) = self.wait_for_objects() {
+            return Ok(waiting);
+        }
         // This syncs the zeros (SCRUB1).
         self.write_both_generations(cx, false).await?;
         let keyring = self
             .keyring()
             .filter(|it| Some(it.epoch()) == job.stale.epoch)
             .map(|it| Arc::new(it.without_older_keys()));
-        self.amend(cx, Amendment { keyring, erased_through: job.erasures.last_number() }).await?;
+        self.amend(cx, Amendment { keyring, erased_through: job.erasures.last_number(), has_objects: None })
+            .await?;
         probe!(self.hooks, "scrub: complete");
         Ok(ScrubState::Done)
     }
 
-    async fn rewrite(&self, cx: &Cx, rewrite: Rewrite) -> Result<()> {
+    pub(crate) async fn rewrite(&self, cx: &Cx, rewrite: Rewrite) -> Result<()> {
         assert!(
             self.checkpointing.is_taken(),
             "a rewrite is planned and written without a checkpoint between"
@@ -223,7 +233,7 @@ impl Store {
     }
 
     /// Changes all four copies of the superblock.
-    async fn amend(&self, cx: &Cx, amendment: Amendment) -> Result<()> {
+    pub(crate) async fn amend(&self, cx: &Cx, amendment: Amendment) -> Result<()> {
         assert!(self.checkpointing.is_taken(), "no checkpoint writes a superblock meanwhile");
         self.pages.amend(cx, amendment).await.inspect_err(|error| self.poison_if_pages_are(error))?;
         self.write_both_generations(cx, false).await

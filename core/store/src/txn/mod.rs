@@ -335,6 +335,9 @@ impl Txn {
         if let Some(limit_bytes) = self.store.quota.limit_bytes() {
             Box::pin(self.store.check_quota(cx, &writes, limit_bytes)).await?;
         }
+        if self.store.tiering.has_had_objects() {
+            Box::pin(self.store.recall_written(cx, &writes)).await?;
+        }
         let frame = self.store.encode(cx, self.id, &writes).await?;
         let durability = lock(&self.durability).unwrap_or_else(|| self.store.durability());
         let needs_sync = durability == Durability::Full;

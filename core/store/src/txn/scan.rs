@@ -209,7 +209,9 @@ impl Scan for StoreScan {
                     Step::Full => return Ok(true),
                     Step::Leaf => {}
                     Step::Gap(last_key) => self.pass_gap(last_key),
-                    Step::Load(page) => self.store.pages.load(cx, page).await?,
+                    Step::Load(page) => {
+                        self.store.pages.load_for_scan(cx, self.cursor.as_mut(), page).await?
+                    }
                     Step::End => self.is_done = true,
                 }
                 cx.charge(self.progress.byte_count).await?;

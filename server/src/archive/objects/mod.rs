@@ -8,6 +8,7 @@ mod signature;
 
 pub(super) use directory::{make_folder, write as write_file};
 pub(super) use encrypted::Encrypted;
+pub(crate) use s3::Bucket;
 
 use crate::config::invalid;
 use orrery_base::codec::Stored;
@@ -21,7 +22,7 @@ pub(super) type Version = String;
 pub(super) type Object = (Vec<u8>, Version);
 
 /// A write is atomic, and durable when it returns. One that fails or is dropped may still take effect.
-pub(super) trait Objects: Send + Sync {
+pub(crate) trait Objects: Send + Sync {
     fn get<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<Option<Object>>>;
 
     fn put<'a>(&'a self, key: &'a str, bytes: Vec<u8>) -> BoxFuture<'a, Result<()>>;
@@ -47,9 +48,8 @@ pub(super) fn is_bucket(location: &Path) -> bool {
 
 /// Errors: F0000.
 pub(super) fn open(location: &Path) -> Result<Arc<dyn Objects>> {
-    let variable = |name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
     match location.to_string_lossy().split_once("://") {
-        Some(("s3", path)) => Ok(Arc::new(s3::Bucket::new(path, &variable)?)),
+        Some(("s3", path)) => Ok(Arc::new(Bucket::from_environment(path)?)),
         Some((scheme, _)) => {
             Err(invalid(format!("an archive is a directory or s3://BUCKET/PREFIX, not {scheme}://")))
         }

@@ -25,7 +25,7 @@ const DELETE_COUNT_MAX: usize = 8;
 type Response = hyper::Response<Vec<u8>>;
 
 #[derive(Clone)]
-pub(super) struct Bucket {
+pub(crate) struct Bucket {
     client: Arc<Client>,
     signer: Arc<Signer>,
     name: String,
@@ -37,18 +37,19 @@ pub(super) struct Bucket {
 
 impl Bucket {
     /// `path` is `BUCKET/PREFIX`. Errors: F0000.
-    pub fn new(path: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Bucket> {
+    pub fn from_environment(path: &str) -> Result<Bucket> {
+        let variable = |name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
         let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
         let is_word = |text: &str| {
             !text.is_empty() && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it))
         };
         if !is_word(name) || path.split('/').any(|it| matches!(it, "." | "..")) {
-            return Err(invalid("an archive in a bucket is named s3://BUCKET/PREFIX"));
+            return Err(invalid("a location in a bucket is named s3://BUCKET/PREFIX"));
         }
         let required = |name| {
             variable(name)
                 .map(|it| it.trim().to_owned())
-                .ok_or_else(|| invalid(format!("an archive in a bucket needs {name}")))
+                .ok_or_else(|| invalid(format!("a bucket needs {name}")))
         };
         let either = |first, second| variable(first).or_else(|| variable(second));
         let signer = Signer {
@@ -74,6 +75,22 @@ impl Bucket {
             root,
             prefix: prefix.split('/').filter(|it| !it.is_empty()).flat_map(|it| [it, "/"]).collect(),
         })
+    }
+
+    /// Reads a range that is not empty. Errors: 58030.
+    pub async fn get_range(&self, key: &str, range: std::ops::Range<u64>) -> Result<Option<Vec<u8>>> {
+        let headers = [("range", format!("bytes={}-{}", range.start, range.end - 1))].into();
+        let Some(response) = self.request("GET", &self.target(key), headers, Vec::new()).await? else {
+            return Ok(None);
+        };
+        // HTTP allows a server to ignore the range.
+        let is_whole = response.status() != StatusCode::PARTIAL_CONTENT;
+        let mut bytes = response.into_body();
+        if is_whole {
+            bytes.truncate(range.end as usize);
+            bytes.drain(..bytes.len().min(range.start as usize));
+        }
+        Ok(Some(bytes))
     }
 
     fn target(&self, key: &str) -> String {

@@ -58,3 +58,16 @@ fn a_policy_waits_for_its_start_and_gives_way_to_a_reader() {
     pass(&mut bench, HOUR_MICROS);
     assert_eq!(bench.value(AGES), "0 1");
 }
+
+#[test]
+fn a_tiering_policy_runs_beside_retention() {
+    let mut bench = with_five_days();
+    let tiered = "select count(*) from orrery.tiers where tier = 'object'";
+    bench.run(
+        "select add_retention_policy('m', interval '50 hours'), add_tiering_policy('m', interval '26 hours')",
+    );
+    pass(&mut bench, HOUR_MICROS);
+    assert_eq!([AGES, tiered].map(|it| bench.value(it)), ["0 1 2 3", "1"]);
+    pass(&mut bench, 2 * HOUR_MICROS);
+    assert_eq!(bench.value(tiered), "2");
+}

@@ -12,6 +12,7 @@ pub(crate) mod sessions;
 mod settings;
 mod statements;
 mod tenants;
+mod tiers;
 mod vectors;
 
 use crate::state::database::DatabaseState;
@@ -79,6 +80,7 @@ pub(crate) async fn rows(
         SystemViewKind::Audit | SystemViewKind::AuditChain | SystemViewKind::AuditPolicy => {
             return Box::pin(audit::rows(environment, cx, what, part)).await;
         }
+        SystemViewKind::Tiers => return Ok((part == 0).then(|| tiers::rows(environment))),
         SystemViewKind::Layouts => return Ok((part == 0).then(|| layouts::rows(environment))),
         SystemViewKind::Usage => return tenants::usage(environment, part),
         SystemViewKind::Locks => {

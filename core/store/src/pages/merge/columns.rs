@@ -151,7 +151,7 @@ impl TreeMerge<'_, '_> {
             Some(Layout::Auto) => {
                 !is_changed
                     || count <= FREE_REWRITE_COUNT
-                    || self.writer.store().spend_credit(self.tree, row_count)
+                    || self.writer.store().spend_credit(self.writer.cx(), self.tree, row_count)
             }
             Some(layout) => layout == Layout::Column,
         };
@@ -166,8 +166,29 @@ impl TreeMerge<'_, '_> {
         if self.plan.target == Target::Rows {
             return self.emit_overfull(0).await;
         }
+        if self.plan.target == Target::ColumnsIfMany {
+            self.decide_for_appends();
+        }
         self.plan.target = Target::Columns;
         Box::pin(self.emit_columns(false)).await
+    }
+
+    /// Records what [`LeafPlan::is_overfull`] has found, unless the rows are too long for column leaves anyway.
+    fn decide_for_appends(&self) {
+        let (pending, (row_count, byte_count)) = (&self.levels[0], self.plan.many);
+        if pending.raw_bytes() <= pending.len() * AUTO_ROW_BYTES_MAX {
+            let inputs = [
+                ("appended_rows", pending.len() as u64, row_count as u64),
+                ("appended_bytes", pending.raw_bytes() as u64, byte_count as u64),
+            ];
+            let is_many = self.writer.store().decide_layout(
+                self.writer.cx(),
+                self.tree,
+                crate::pages::LayoutCause::Appends,
+                &inputs,
+            );
+            debug_assert!(is_many, "the recorded rule is the one that decided (L7)");
+        }
     }
 
     /// An old leaf has ended, or the tree has. Returns whether the pending rows wait for those of the next leaf. If not, what is left

@@ -77,6 +77,10 @@ impl MetaRoot {
 
 /// Frees all pages of a dropped tree. Leaves are read only when long values hang from them.
 pub async fn free_tree(writer: &mut PageWriter<'_>, root: TreeRoot) -> Result<()> {
+    // A sweep removes its object.
+    if crate::pages::objects::is_remote(&root.ptr) {
+        return Ok(());
+    }
     let store = writer.store();
     let mut stack = vec![(root.ptr, root.height - 1)];
     let mut unit_count = 0;

@@ -247,6 +247,7 @@ pub fn options() -> PageStoreOptions {
         page_unit_bytes: 8192,
         pool_budget_bytes: 4 << 20,
         huge_pages: None,
+        object_store: None,
         database_id: *b"a-test-database!",
     }
 }

@@ -1,0 +1,85 @@
+//! Tells the store the option `tier` of each table, and runs its rounds of moves in the background (`docs/tiers.md`).
+
+use super::catalog_cache::newest;
+use super::database::DatabaseState;
+use orrery_base::time::Micros;
+use orrery_base::{Cx, Result, TreeId};
+use orrery_store::pages::Tier;
+use orrery_types::catalog::{Catalog, CatalogFormat, Table};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::task::Poll;
+
+/// How often a round is repeated, for what failed or had to wait.
+const TICK_MICROS: Micros = 60_000_000;
+
+/// A partition that names no tier has its parent's.
+pub(crate) fn tier_of(catalog: &Catalog, table: &Table) -> Tier {
+    let of_parent = || Some(tier_of(catalog, catalog.table_by_id(*table.inheritance.parents.first()?)?));
+    table.declared.options.get("tier").and_then(Tier::named).or_else(of_parent).unwrap_or_default()
+}
+
+/// Indexes have the tier of their table.
+pub(crate) fn trees_of(table: &Table) -> impl Iterator<Item = TreeId> {
+    std::iter::once(table.tree).chain(table.indexes.iter().map(|it| it.tree))
+}
+
+pub(crate) fn apply(db: &DatabaseState, catalog: &Catalog) {
+    // A node must be able to go back to its old release until all have the new one.
+    let may_offload = db.store.member().is_none() || catalog.format >= CatalogFormat::V4;
+    let tables = catalog.tables.values().map(|it| (it, tier_of(catalog, it)));
+    let tables = tables.filter(|it| it.1 != Tier::Cached && (it.1 != Tier::Object || may_offload));
+    let trees = tables.flat_map(|(table, tier)| trees_of(table).map(move |tree| (tree, tier)));
+    db.store.set_tiers(Arc::new(trees.collect()));
+}
+
+/// The notice for a schema change that asks for object storage where there is none. It is no error, so that a dump can be restored anywhere.
+pub(crate) fn notice(db: &DatabaseState, before: &Catalog, after: &Catalog) -> Option<String> {
+    let count = |catalog: &Catalog| {
+        catalog.tables.values().filter(|it| it.declared.options.get("tier") == Some("object")).count()
+    };
+    (!db.store.has_object_store() && count(after) > count(before))
+        .then(|| "no object storage is configured, so the table stays in the data file".to_owned())
+}
+
+/// Runs a round, and returns its first problem. Errors: 57014, 57P03.
+pub(crate) async fn run_round(db: &DatabaseState, cx: &Cx, is_requested: bool) -> Result<Option<String>> {
+    if let Ok(catalog) = newest(db, cx).await {
+        apply(db, &catalog);
+    }
+    db.store.apply_tiers(cx, is_requested).await?;
+    Ok(db.store.tier_problems().into_values().next())
+}
+
+/// It never returns, and must not be dropped while `is_busy`: a superblock may be half written.
+pub(crate) async fn run_in_background(db: &DatabaseState, cx: &Cx, is_busy: &AtomicBool) {
+    let (mut applied, mut seen, mut ended_at) = (Weak::new(), None, cx.now());
+    loop {
+        std::future::poll_fn(|_| {
+            // A follower learns of a schema change only here.
+            if let Some(catalog) = db.schema.last_known().filter(|it| Arc::as_ptr(it) != applied.as_ptr()) {
+                applied = Arc::downgrade(&catalog);
+                apply(db, &catalog);
+            }
+            if !db.store.uses_tiers() {
+                return Poll::Pending;
+            }
+            if seen != Some((db.store.tier_change_count(), db.store.checkpoint_count()))
+                || cx.now().abs_diff(ended_at) >= TICK_MICROS
+            {
+                return Poll::Ready(());
+            }
+            if db.monitor_host.get().is_some_and(|it| it.has_timer) {
+                cx.wake_no_later_than(ended_at.saturating_add(TICK_MICROS));
+            }
+            Poll::Pending
+        })
+        .await;
+        let change_count = db.store.tier_change_count();
+        is_busy.store(true, Ordering::Relaxed);
+        drop(Box::pin(run_round(db, cx, false)).await);
+        is_busy.store(false, Ordering::Relaxed);
+        // A round's own checkpoints do not start another.
+        (seen, ended_at) = (Some((change_count, db.store.checkpoint_count())), cx.now());
+    }
+}
