@@ -231,6 +231,8 @@ struct FrozenRun {
     column_trees: Vec<TreeId>,
     tree: usize,
     index: usize,
+    /// A copy, since a merge asks for each entry several times.
+    key: Vec<u8>,
     value: Vec<u8>,
     /// Of a plain row.
     number: Timestamp,
@@ -246,6 +248,7 @@ impl FrozenRun {
             column_trees: Vec::new(),
             tree: 0,
             index: 0,
+            key: Vec::new(),
             value: Vec::new(),
             number: Timestamp::ZERO,
             value_bytes_max: 0,
@@ -271,7 +274,8 @@ impl FrozenRun {
                 }
             }) {
                 self.value_bytes_max = self.value_bytes_max.max(self.value.len() as u64);
-                self.key_bytes_max = self.key_bytes_max.max(self.frozen.key(tree, self.index).len() as u64);
+                self.frozen.key(tree, self.index).clone_into(&mut self.key);
+                self.key_bytes_max = self.key_bytes_max.max(self.key.len() as u64);
                 return;
             }
             (self.tree, self.index) = (self.tree + 1, 0);
@@ -282,8 +286,7 @@ impl FrozenRun {
 impl RunCursor for FrozenRun {
     fn entry(&self) -> Option<RunEntry<'_>> {
         let &(tree, _) = self.trees.get(self.tree)?;
-        let key = self.frozen.key(tree, self.index);
-        Some(RunEntry { tree, key, timestamp: self.number, value: Some(&self.value) })
+        Some(RunEntry { tree, key: &self.key, timestamp: self.number, value: Some(&self.value) })
     }
 
     fn advance(&mut self) {

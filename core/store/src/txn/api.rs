@@ -199,7 +199,6 @@ impl Transaction for Txn {
         if !self.has_appended_many() {
             return None;
         }
-        probe!(self.store.hooks, "spill: appended rows leave memory early");
         Some(Box::pin(async move { self.spill(cx).await.map(|_| self.record_written_anew()) }))
     }
 

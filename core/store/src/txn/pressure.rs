@@ -35,12 +35,11 @@ impl Txn {
     /// Whether a sorted load has enough rows in memory for its next piece.
     pub(super) fn has_appended_many(&self) -> bool {
         let bytes = self.pressure.written_bytes.load(Ordering::Relaxed);
-        let is_early = bytes > 0 && buggify!(self.store.hooks, "spill: few appended rows");
         // Judging takes a pass over the writes, so it is repeated only when they have doubled.
         let is_due =
             bytes >= APPENDED_BYTES_MIN && bytes / 2 >= self.pressure.unsorted_bytes.load(Ordering::Relaxed);
         let piece_bytes = || APPENDED_BYTES_PER_PIECE * lock(&self.writes).pieces().0.len();
-        if !(is_early || is_due && bytes - APPENDED_BYTES_MIN >= piece_bytes()) {
+        if !is_due || bytes - APPENDED_BYTES_MIN < piece_bytes() {
             return false;
         }
         let layouts = self.store.pages.tree_layouts();
