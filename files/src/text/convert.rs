@@ -110,6 +110,12 @@ impl Conversion {
         }
     }
 
+    /// Whether a value of this column stays as it is, if it has no point and no comma.
+    #[inline]
+    pub(super) fn keeps_plain_values(&self, index: usize) -> bool {
+        !matches!(self.0[index].kind, Kind::Date | Kind::Timestamp { .. })
+    }
+
     /// The first value of which a column keeps only a part.
     pub fn cut(&self, index: usize) -> Option<&str> {
         self.0[index].cut.as_deref()
@@ -254,7 +260,9 @@ impl Converter {
                     && is_not_zero(time)
             }
             Kind::Timestamp { has_zone: false } => {
-                time.split_once(['+', '-']).is_some_and(|(_, zone)| is_not_zero(zone))
+                time.bytes()
+                    .position(|it| matches!(it, b'+' | b'-'))
+                    .is_some_and(|at| is_not_zero(&time[at..]))
                     && ColumnType::of(iso) == ColumnType::TimestampTz
             }
             _ => false,

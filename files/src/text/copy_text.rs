@@ -2,8 +2,13 @@
 
 use super::columns::Column;
 use super::convert::Conversion;
+use super::csv::Dialect;
 use super::error::{Result, in_place};
 use super::rows::Rows;
+use orrery_types::byte_search::find_any;
+
+/// A field up to this long is copied by one move of so many bytes.
+const SHORT_BYTES: usize = 16;
 
 /// The text that is not sent yet.
 pub struct CopyText<'c> {
@@ -23,6 +28,13 @@ impl<'c> CopyText<'c> {
 
     /// Appends the next record of a CSV file; `false` at its end. Errors: the reader's, and as [`CopyText::push_row`].
     pub fn push_record(&mut self, rows: &mut Rows) -> Result<bool> {
+        let start = self.bytes.len();
+        if rows.peek_line()? && self.push_simple_line(rows).is_some() {
+            rows.reader.take_line();
+            self.count_line(rows.line());
+            return Ok(true);
+        }
+        self.bytes.truncate(start);
         let Some(record) = rows.next_record(self.columns.len())? else { return Ok(false) };
         let cells = record.iter().zip(self.columns).map(|(field, column)| rows.value(field, column.is_text));
         self.push(rows.line(), cells)?;
@@ -35,12 +47,64 @@ impl<'c> CopyText<'c> {
         self.push(line, row.iter().map(Option::as_deref))
     }
 
-    fn push<'v>(&mut self, line: u64, cells: impl Iterator<Item = Option<&'v str>>) -> Result<()> {
+    /// Appends the reader's line in one pass, without making a record of it. `None` if it is anything but one good row. Then it is
+    /// read again as a record, which raises the errors.
+    fn push_simple_line(&mut self, rows: &Rows) -> Option<()> {
+        let Dialect { delimiter, quote, has_blanks, .. } = rows.layout.dialect;
+        let line = rows.reader.simple_line().filter(|_| !has_blanks)?;
+        let (bytes, null) = (line.as_bytes(), rows.null.as_deref().unwrap_or_default().as_bytes());
+        let is_end = |at: usize| at == bytes.len() || bytes.get(at) == Some(&delimiter);
+        let (mut at, mut has_value) = (0, false);
+        for (index, column) in self.columns.iter().enumerate() {
+            let rest = bytes.get(at..).filter(|_| !column.is_left_out)?;
+            let quote = quote.filter(|it| rest.first() == Some(it));
+            let len = find_any(rest, 0, [delimiter, b',', b'"', b'.']);
+            let is_trimmed = len > 0 && rest[0].is_ascii_graphic() && rest[len - 1].is_ascii_graphic();
+            if is_trimmed
+                && quote.is_none()
+                && is_end(at + len)
+                && self.conversion.keeps_plain_values(index)
+                && (rest.first() != null.first() || rest[..len] != *null)
+            {
+                self.push_prefix(rest, len);
+                (at, has_value) = (at + len, true);
+            } else {
+                let start = at + usize::from(quote.is_some());
+                let end = find_any(bytes, start, [quote.unwrap_or(delimiter)]);
+                at = Some(end + usize::from(quote.is_some())).filter(|it| is_end(*it))?;
+                if let Some(text) = rows.value_of(line.get(start..end)?, quote.is_some(), column.is_text) {
+                    has_value = has_value || !text.trim().is_empty();
+                    let text = self.conversion.convert(index, text).ok()?;
+                    self.push_value(text.as_bytes());
+                }
+            }
+            self.bytes.push(if at < bytes.len() { b',' } else { b'\n' });
+            at += 1;
+        }
+        (has_value && at > bytes.len()).then_some(())
+    }
+
+    #[inline(always)]
+    fn push_prefix(&mut self, bytes: &[u8], len: usize) {
+        let end = self.bytes.len() + len;
+        match bytes.first_chunk::<SHORT_BYTES>().filter(|_| len <= SHORT_BYTES) {
+            Some(short) => self.bytes.extend_from_slice(short),
+            None => self.bytes.extend_from_slice(&bytes[..len]),
+        }
+        self.bytes.truncate(end);
+    }
+
+    /// The next line of the text is this one of the file.
+    fn count_line(&mut self, line: u64) {
         self.line_count += 1;
         let shift = line as i64 - self.line_count as i64;
         if self.shifts.last().is_none_or(|(_, last)| *last != shift) {
             self.shifts.push((self.line_count, shift));
         }
+    }
+
+    fn push<'v>(&mut self, line: u64, cells: impl Iterator<Item = Option<&'v str>>) -> Result<()> {
+        self.count_line(line);
         let (start, columns) = (self.bytes.len(), self.columns);
         for (index, cell) in cells.enumerate().filter(|it| !columns[it.0].is_left_out) {
             if let Some(text) = cell {
@@ -61,15 +125,10 @@ impl<'c> CopyText<'c> {
     #[inline]
     fn push_value(&mut self, text: &[u8]) {
         // Without quotes an empty text is NULL, and `\.` ends the data.
-        let start = self.bytes.len();
-        let mut needs_quotes = matches!(text, [] | [b'\\', ..]);
-        self.bytes.extend(text.iter().map(|&byte| {
-            needs_quotes |= (byte == b',') | (byte == b'"') | (byte <= b'\r');
-            byte
-        }));
-        if needs_quotes {
-            self.bytes.truncate(start);
+        if matches!(text, [] | [b'\\', ..]) || find_any(text, 0, *b",\"\r\n") < text.len() {
             self.push_quoted(text);
+        } else {
+            self.bytes.extend_from_slice(text);
         }
     }
 

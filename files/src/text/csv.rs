@@ -74,6 +74,8 @@ pub struct Reader<R> {
     record_bytes_max: usize,
     /// See [`Reader::recycle`].
     spare: Vec<Field>,
+    /// `line` begins a record that was not taken yet.
+    is_peeked: bool,
 }
 
 impl<R: BufRead> Reader<R> {
@@ -89,6 +91,7 @@ impl<R: BufRead> Reader<R> {
             name: name.to_string(),
             record_bytes_max: usize::MAX,
             spare: Vec::new(),
+            is_peeked: false,
         }
     }
 
@@ -128,20 +131,10 @@ impl<R: BufRead> Reader<R> {
     /// # Errors
     /// The input fails, is not in its encoding, has a zero byte, or ends inside a quoted field.
     pub fn next_record(&mut self) -> Result<Option<Vec<Field>>> {
-        let mut blank_count = 0;
-        loop {
-            self.line.clear();
-            if !self.append_line()? {
-                return Ok(None);
-            }
-            if self.trim_end(&self.line).iter().all(|byte| *byte == b' ') {
-                blank_count += u64::from(self.record_line > 0);
-            } else if self.line.first().copied() != self.dialect.comment {
-                break;
-            }
+        if !self.peek_line()? {
+            return Ok(None);
         }
-        self.blank_count += blank_count;
-        self.record_line = self.line_number;
+        self.take_line();
         let mut fields = std::mem::take(&mut self.spare);
         if let Some(count) = self.split_simple_line(&mut fields) {
             fields.truncate(count);
@@ -166,15 +159,48 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
+    /// Reads the first line of the next record, which is still the next one afterwards. `false` at the end. Errors: the input's.
+    pub(super) fn peek_line(&mut self) -> Result<bool> {
+        if self.is_peeked {
+            return Ok(true);
+        }
+        let mut blank_count = 0;
+        loop {
+            self.line.clear();
+            if !self.append_line()? {
+                return Ok(false);
+            }
+            if self.trim_end(&self.line).iter().all(|byte| *byte == b' ') {
+                blank_count += u64::from(self.record_line > 0);
+            } else if self.line.first().copied() != self.dialect.comment {
+                break;
+            }
+        }
+        self.blank_count += blank_count;
+        self.record_line = self.line_number;
+        self.is_peeked = true;
+        Ok(true)
+    }
+
+    /// That line without its end, unless it has an escape, a line break, or what no text may have.
+    pub(super) fn simple_line(&self) -> Option<&str> {
+        let bytes = self.trim_end(&self.line);
+        let is_simple =
+            find_any(bytes, 0, [0, b'\r', b'\n', self.dialect.escape.unwrap_or(0)]) == bytes.len();
+        std::str::from_utf8(bytes).ok().filter(|_| is_simple)
+    }
+
+    /// Goes on after that line.
+    pub(super) fn take_line(&mut self) {
+        self.is_peeked = false;
+    }
+
     /// Overwrites the first fields with those of the line, and returns how many it has. `None` if a field needs more than cutting out:
     /// it has an escape or an error, or goes on in the next line.
     fn split_simple_line(&self, fields: &mut Vec<Field>) -> Option<usize> {
-        let Dialect { delimiter, quote, escape, has_blanks, .. } = self.dialect;
-        let bytes = self.trim_end(&self.line);
-        if find_any(bytes, 0, [0, b'\r', escape.unwrap_or(0)]) < bytes.len() {
-            return None;
-        }
-        let (line, mut at, mut count) = (std::str::from_utf8(bytes).ok()?, 0, 0);
+        let Dialect { delimiter, quote, has_blanks, .. } = self.dialect;
+        let line = self.simple_line()?;
+        let (bytes, mut at, mut count) = (line.as_bytes(), 0, 0);
         loop {
             let quote = quote.filter(|it| bytes.get(at) == Some(it));
             let start = at + usize::from(quote.is_some());

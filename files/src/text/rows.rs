@@ -10,9 +10,9 @@ use orrery_base::{Error, SqlState};
 
 /// The file's rows.
 pub struct Rows {
-    reader: Reader<Text>,
+    pub(super) reader: Reader<Text>,
     pub layout: Layout,
-    null: Option<String>,
+    pub(super) null: Option<String>,
     pub name: String,
     /// The record of names, or the first row, read already.
     first: Option<Vec<Field>>,
@@ -137,6 +137,11 @@ impl Rows {
         }
     }
 
+    /// Whether the next record begins with the reader's line: see [`Reader::peek_line`].
+    pub(super) fn peek_line(&mut self) -> Result<bool> {
+        Ok(self.first.is_none() && self.reader.peek_line()?)
+    }
+
     /// See [`Reader::recycle`].
     pub fn recycle(&mut self, record: Vec<Field>) {
         self.reader.recycle(record);
@@ -144,14 +149,17 @@ impl Rows {
 
     /// A field's text; `None` is NULL. Quotes around nothing are an empty text, where the column has texts: programs that put all fields
     /// in quotes mean NULL elsewhere.
-    #[inline]
     pub fn value<'f>(&self, field: &'f Field, is_text: bool) -> Option<&'f str> {
-        let text = field.text.as_str();
+        self.value_of(&field.text, field.is_quoted, is_text)
+    }
+
+    #[inline]
+    pub(super) fn value_of<'f>(&self, text: &'f str, is_quoted: bool, is_text: bool) -> Option<&'f str> {
         let is_null = match text.is_empty() {
-            true => !field.is_quoted || !is_text || self.null.as_deref() == Some(""),
+            true => !is_quoted || !is_text || self.null.as_deref() == Some(""),
             // Where all fields stand in quotes, these tell nothing.
             false => {
-                (!field.is_quoted || self.layout.all_quoted)
+                (!is_quoted || self.layout.all_quoted)
                     && self.null.as_ref().is_some_and(|null| null.bytes().eq(text.bytes()))
             }
         };
