@@ -75,6 +75,11 @@ impl StatementEnvironment {
     }
 }
 
+/// Each reservation syncs the log. So a batch of this many rows reserves hidden row ids for the batches after it too: a gap in them
+/// after a crash does no harm.
+const LOAD_ROW_COUNT_MIN: u32 = 1024;
+const LOAD_ROW_ID_CACHE: u32 = 1 << 17;
+
 impl SequenceSource for StatementEnvironment {
     fn reserve<'a>(
         &'a self,
@@ -86,7 +91,9 @@ impl SequenceSource for StatementEnvironment {
             let of_chunk = self.calls.chunk_sequence(sequence);
             let sequence = of_chunk.as_ref().map_or_else(|| self.sequence(sequence), Ok)?;
             self.check_writable(sequence, "nextval")?;
-            sequences::reserve(&self.db, cx, sequence, count).await
+            let is_load = sequence.name.is_none() && count >= LOAD_ROW_COUNT_MIN;
+            let widened = is_load.then(|| Sequence { cache: LOAD_ROW_ID_CACHE, ..sequence.clone() });
+            sequences::reserve(&self.db, cx, widened.as_ref().unwrap_or(sequence), count).await
         })
     }
 
