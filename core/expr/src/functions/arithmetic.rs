@@ -100,12 +100,14 @@ fn by_call<A: ArrowPrimitiveType, B: ArrowPrimitiveType>(
 macro_rules! integer_entries {
     ($ty:ident, $arrow:ident, $native:ident, $shifted:ident) => {
         [
-            scalar!("+", [$ty, $ty] => $ty, |_, args, rows| binary::<$arrow, $arrow, $arrow>(args, rows, |a, b| {
-                a.checked_add(b).ok_or_else(|| out_of_range(SqlType::$ty))
-            })),
-            scalar!("-", [$ty, $ty] => $ty, |_, args, rows| binary::<$arrow, $arrow, $arrow>(args, rows, |a, b| {
-                a.checked_sub(b).ok_or_else(|| out_of_range(SqlType::$ty))
-            })),
+            scalar!("+", [$ty, $ty] => $ty, |_, args, rows| kernel::overflowing::<$arrow>(args, rows, |a, b| {
+                let sum = a.wrapping_add(b);
+                (sum, (a ^ sum) & (b ^ sum))
+            }, || out_of_range(SqlType::$ty))),
+            scalar!("-", [$ty, $ty] => $ty, |_, args, rows| kernel::overflowing::<$arrow>(args, rows, |a, b| {
+                let difference = a.wrapping_sub(b);
+                (difference, (a ^ b) & (a ^ difference))
+            }, || out_of_range(SqlType::$ty))),
             scalar!("*", [$ty, $ty] => $ty, |_, args, rows| binary::<$arrow, $arrow, $arrow>(args, rows, |a, b| {
                 a.checked_mul(b).ok_or_else(|| out_of_range(SqlType::$ty))
             })),

@@ -15,6 +15,7 @@ use orrery_types::array::ArrayValue;
 use orrery_types::columns::{self, ColumnBuilder};
 use orrery_types::datum::{Datum, Interval};
 use orrery_types::numeric::Numeric;
+use std::ops::BitOr;
 use std::sync::Arc;
 
 /// Where the rows of an argument are: a constant answers every row from its one value.
@@ -122,6 +123,37 @@ pub fn binary<A: ArrowPrimitiveType, B: ArrowPrimitiveType, O: ArrowPrimitiveTyp
         }
     }
     Ok(shape.value(columns::primitive::<O>(out, shape.nulls.clone())))
+}
+
+/// Like [`binary`], in a loop without branches. `f` gives the wrapped result, and a number that is negative if it overflowed.
+pub fn overflowing<T: ArrowPrimitiveType<Native: BitOr<Output = T::Native>>>(
+    args: &[Value],
+    row_count: usize,
+    f: impl Fn(T::Native, T::Native) -> (T::Native, T::Native),
+    error: fn() -> Error,
+) -> Result<Value> {
+    let (shape, zero) = (Shape::of(args, row_count), T::Native::default());
+    if !shape.all_null() {
+        let [left, right] = [0, 1].map(|at| &args[at].array().as_primitive::<T>().values()[..]);
+        let mut out = vec![zero; shape.rows];
+        let put = |signs, (into, (a, b)): (&mut T::Native, (&T::Native, &T::Native))| {
+            let (value, sign) = f(*a, *b);
+            *into = value;
+            signs | sign
+        };
+        let signs = match (left, right) {
+            (_, &[b]) => out.iter_mut().zip(left.iter().map(|a| (a, &b))).fold(zero, put),
+            (&[a], _) => out.iter_mut().zip(right.iter().map(|b| (&a, b))).fold(zero, put),
+            _ => out.iter_mut().zip(left.iter().zip(right)).fold(zero, put),
+        };
+        if signs >= zero {
+            return Ok(shape.value(columns::primitive::<T>(out, shape.nulls.clone())));
+        }
+    }
+    // What is under a NULL may overflow.
+    binary::<T, T, T>(args, row_count, |a, b| {
+        Some(f(a, b)).filter(|it| it.1 >= zero).map(|it| it.0).ok_or_else(error)
+    })
 }
 
 /// A predicate over two arguments whose values these are.

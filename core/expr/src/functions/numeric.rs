@@ -74,10 +74,10 @@ pub fn align_for_comparison(args: &[Value]) -> Result<Option<Vec<Value>>> {
     let types = [array_type(&args[0]), array_type(&args[1])];
     let aligned = match (decimal_parts(types[0]), decimal_parts(types[1])) {
         (Some((_, s)), Some((_, t))) if s == t => Some(args.to_vec()),
-        (Some((_, scale)), None) => {
+        (Some((_, scale)), _) if matches!(args[1], Value::Constant(_)) => {
             constant_at(&args[1], scale)?.map(|constant| vec![args[0].clone(), constant])
         }
-        (None, Some((_, scale))) => {
+        (_, Some((_, scale))) => {
             constant_at(&args[0], scale)?.map(|constant| vec![constant, args[1].clone()])
         }
         _ => None,
@@ -90,7 +90,7 @@ fn constant_at(value: &Value, scale: u8) -> Result<Option<Value>> {
     if array.is_null(0) {
         return Ok(Some(Value::Constant(Arc::new(Decimal128Array::new_null(1)))));
     }
-    let Datum::Numeric(constant) = columns::datum_at(array, SqlType::Numeric, 0)? else { return Ok(None) };
+    let Datum::Numeric(constant) = columns::datum_at(array, array_type(value), 0)? else { return Ok(None) };
     Ok(constant.to_decimal128(scale).map(|coefficient| {
         let array: Decimal128Array = vec![coefficient].into();
         Value::Constant(Arc::new(array))

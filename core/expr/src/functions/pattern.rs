@@ -3,7 +3,7 @@
 
 use super::kernel::{Arg, Shape, bools, predicate};
 use super::{Scalar, Value, scalar};
-use arrow_array::Array;
+use arrow_array::{Array, StringArray};
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType;
 
@@ -57,6 +57,24 @@ impl Pattern {
             pieces.push(Segment::Text(run));
         }
         Pattern { pieces, fold }
+    }
+
+    /// Which texts may match, by one search through all of them for the longest literal part. Empty if any may.
+    fn candidates(&self, texts: &StringArray) -> Vec<bool> {
+        let literals =
+            self.pieces.iter().filter_map(|it| if let Segment::Text(run) = it { Some(run) } else { None });
+        let pays = !self.fold && texts.len() >= 16 && self.pieces.last() != Some(&Segment::Dangling);
+        let Some(literal) = literals.max_by_key(|it| it.len()).filter(|_| pays) else { return Vec::new() };
+        let (finder, ends) = (memchr::memmem::Finder::new(literal), texts.value_offsets());
+        let bytes = &texts.value_data()[..ends[texts.len()] as usize];
+        let (mut candidates, mut row) = (vec![false; texts.len()], 0);
+        while let Some(found) = finder.find(&bytes[ends[row] as usize..]) {
+            let at = ends[row] + found as i32;
+            row += ends[row + 1..].iter().take_while(|end| **end <= at).count();
+            candidates[row] = true;
+            row += 1;
+        }
+        candidates
     }
 
     /// Whether the whole text matches. Errors: 22025 when the pattern ends in its escape character and the match comes
@@ -131,7 +149,12 @@ fn like(governor: &Governor, args: &[Value], rows: usize, fold: bool, negated: b
     {
         let pattern = Pattern::new(pattern_text.value(0), Some('\\'), fold);
         let (shape, mut outcome) = (Shape::of(args, rows), Ok(()));
-        let found = bools(&shape, |row| match pattern.matches(texts.value(row & mask), governor) {
+        let candidates = pattern.candidates(texts);
+        let matches = |row: usize| match candidates.get(row) {
+            Some(false) => Ok(false),
+            _ => pattern.matches(texts.value(row & mask), governor),
+        };
+        let found = bools(&shape, |row| match matches(row) {
             Ok(found) => found != negated,
             Err(error) => {
                 if !shape.is_null(row) {

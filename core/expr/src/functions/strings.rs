@@ -4,9 +4,11 @@
 use super::kernel::{self, Row, texts};
 use super::{ResultType, Scalar, TypedCall, TypedEval, Value, Volatility, scalar};
 use crate::eval::sizes;
+use arrow_array::types::Int32Type;
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::allocation;
+use orrery_types::columns::primitive;
 use orrery_types::datum::Datum;
 use orrery_types::text;
 use std::collections::BTreeSet;
@@ -24,6 +26,18 @@ fn bad_parameter(message: impl Into<String>) -> Error {
 
 fn int4(args: &[Value], rows: usize, f: impl Fn(&Row<'_>) -> Result<i32>) -> Result<Value> {
     kernel::datums(args, rows, SqlType::Int4, |row| f(row).map(Datum::Int4))
+}
+
+fn lengths(args: &[Value], rows: usize) -> Result<Value> {
+    if let kernel::Arg::Text(texts, _) = kernel::Arg::new(&args[0])?
+        && let ends = texts.value_offsets()
+        && texts.value_data()[ends[0] as usize..ends[ends.len() - 1] as usize].is_ascii()
+    {
+        let (shape, lengths) =
+            (kernel::Shape::of(args, rows), ends.iter().zip(&ends[1..]).map(|(start, end)| end - start));
+        return Ok(shape.value(primitive::<Int32Type>(lengths.collect(), shape.nulls.clone())));
+    }
+    int4(args, rows, |row| Ok(char_count(row.text(0)?)))
 }
 
 fn char_count(text: &str) -> i32 {
@@ -261,9 +275,9 @@ pub(super) static ENTRIES: &[Scalar] = &[
         out.push_str(a);
         out.push_str(b);
     }),
-    scalar!("length", [Text] => Int4, |_, args, rows| int4(args, rows, |row| Ok(char_count(row.text(0)?)))),
-    scalar!("char_length", [Text] => Int4, |_, args, rows| int4(args, rows, |row| Ok(char_count(row.text(0)?)))),
-    scalar!("character_length", [Text] => Int4, |_, args, rows| int4(args, rows, |row| Ok(char_count(row.text(0)?)))),
+    scalar!("length", [Text] => Int4, |_, args, rows| lengths(args, rows)),
+    scalar!("char_length", [Text] => Int4, |_, args, rows| lengths(args, rows)),
+    scalar!("character_length", [Text] => Int4, |_, args, rows| lengths(args, rows)),
     scalar!("octet_length", [Text] => Int4, |_, args, rows| int4(args, rows, |row| Ok(row.text(0)?.len() as i32))),
     Scalar {
         args: &[SqlType::Char(None)],

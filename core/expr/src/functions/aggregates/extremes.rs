@@ -3,6 +3,7 @@
 use super::{GroupedRows, State, take, wrong_argument};
 use crate::functions::kernel::Arg;
 use orrery_base::Result;
+use orrery_base::simd::simd;
 use orrery_types::SqlType;
 use orrery_types::columns;
 use orrery_types::datum::{Datum, float_order};
@@ -64,6 +65,17 @@ impl Extreme {
     }
 }
 
+fn best_of<T: Copy + Ord>(values: &[T], config: &ExtremeConfig) -> Option<T> {
+    let first = *values.first()?;
+    Some(simd(
+        #[inline(always)]
+        || match config.greatest {
+            true => values.iter().fold(first, |best, it| best.max(*it)),
+            false => values.iter().fold(first, |best, it| best.min(*it)),
+        },
+    ))
+}
+
 impl State for Extreme {
     type Config = ExtremeConfig;
     fn add(&mut self, config: &ExtremeConfig, args: &[Arg<'_>], row: usize) -> Result<()> {
@@ -85,6 +97,21 @@ impl State for Extreme {
         args: &[Arg<'_>],
         rows: GroupedRows<'_>,
     ) -> usize {
+        if let ([state], None) = (&mut *states, rows.counted) {
+            let best = match args[0] {
+                Arg::I32(values, mask) => {
+                    best_of(values, config).map(|it| datum(&Arg::I32(&[it], mask), 0, config.ty))
+                }
+                Arg::I64(values, mask) => {
+                    best_of(values, config).map(|it| datum(&Arg::I64(&[it], mask), 0, config.ty))
+                }
+                _ => None,
+            };
+            if let Some(Ok(best)) = best {
+                state.offer(best, config);
+                return rows.groups.len();
+            }
+        }
         let wanted = if config.greatest { Ordering::Greater } else { Ordering::Less };
         // Numbers are compared in place. A group's first value says which kind of datum it has.
         macro_rules! in_place {

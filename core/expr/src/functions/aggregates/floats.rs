@@ -1,7 +1,7 @@
 //! `sum`, `avg`, variances and standard deviations of floats, as PostgreSQL computes them: the same digits for rows in the same
 //! order.
 
-use super::{State, float, take};
+use super::{GroupedRows, State, float, take};
 use crate::functions::arithmetic::float_overflow;
 use crate::functions::kernel::Arg;
 use orrery_base::Result;
@@ -45,6 +45,13 @@ impl State for FloatSum {
     #[inline]
     fn add(&mut self, precision: &Precision, args: &[Arg<'_>], row: usize) -> Result<()> {
         self.put(*precision, float(&args[0], row)?)
+    }
+    fn add_grouped(states: &mut [Self], _: &Precision, args: &[Arg<'_>], rows: GroupedRows<'_>) -> usize {
+        let Arg::F64(values, _) = args[0] else { return 0 };
+        rows.each(states, values, |state, value| {
+            let sum = state.0.map_or(*value, |sum| sum + value);
+            sum.is_finite().then(|| state.0 = Some(sum)).is_some()
+        })
     }
     fn write(&self, into: &mut Vec<u8>) {
         into.push(u8::from(self.0.is_some()));
@@ -102,6 +109,14 @@ impl State for FloatSpread {
             self.squares = f64::NAN;
         }
         Ok(())
+    }
+    fn add_grouped(states: &mut [Self], kind: &SpreadKind, args: &[Arg<'_>], rows: GroupedRows<'_>) -> usize {
+        let (Arg::F64(values, _), SpreadKind::Average) = (&args[0], kind) else { return 0 };
+        // An average needs the squares only to fail where PostgreSQL's does, and these are far from overflowing.
+        rows.each(states, values, |state, value| {
+            let is_small = state.sum.abs() + value.abs() < 1e100;
+            is_small.then(|| (state.count, state.sum) = (state.count + 1.0, state.sum + value)).is_some()
+        })
     }
     fn write(&self, into: &mut Vec<u8>) {
         for value in [self.count, self.sum, self.squares] {

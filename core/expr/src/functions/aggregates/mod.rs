@@ -88,6 +88,35 @@ impl GroupedRows<'_> {
         };
         stopped.unwrap_or(self.groups.len())
     }
+
+    /// The count and the sum of each group, if the groups are few, all rows count, and all values fit 64 bits.
+    ///
+    /// An addition to memory waits for the one before it, so neighbouring rows add to different cells. A cell has the count in its top bits.
+    fn totals<V: Copy + Into<i128>>(self, group_count: usize, values: &[V]) -> Option<Vec<(i64, i128)>> {
+        const LANES: usize = 4;
+        const ONE_ROW: u128 = 1 << 96;
+        // Makes every value that fits positive.
+        const BIAS: u128 = 1 << 63;
+        if self.counted.is_some() || 16 * LANES * group_count > values.len() {
+            return None;
+        }
+        let (mut cells, mut high_bits) = (vec![[0_u128; LANES]; group_count], 0);
+        let mut add = |groups: &[u32], values: &[V]| {
+            for (lane, (group, value)) in groups.iter().zip(values).enumerate() {
+                let biased = ((*value).into() as u128).wrapping_add(BIAS);
+                high_bits |= biased >> 64;
+                cells[*group as usize][lane] += ONE_ROW | u128::from(biased as u64);
+            }
+        };
+        let (groups, values) = (self.groups.as_chunks::<LANES>(), values.as_chunks::<LANES>());
+        groups.0.iter().zip(values.0).for_each(|(groups, values)| add(groups, values));
+        add(groups.1, values.1);
+        let total = |lanes: &[u128; LANES]| {
+            let all: u128 = lanes.iter().sum();
+            ((all / ONE_ROW) as i64, (all % ONE_ROW) as i128 - (all / ONE_ROW * BIAS) as i128)
+        };
+        (high_bits == 0).then(|| cells.iter().map(total).collect())
+    }
 }
 
 struct Accumulator<S: State> {

@@ -7,6 +7,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef};
 use arrow_schema::DataType;
 use orrery_base::Result;
+use orrery_base::simd::simd;
 use orrery_types::SqlType;
 use orrery_types::columns;
 use orrery_types::datum::{Datum, Interval};
@@ -64,24 +65,28 @@ pub(super) struct IntegerSum {
     sum: i128,
 }
 
-/// Sums a slice without a branch per row; NULLs have been left out by the caller.
+/// Sums all values without a branch per row, then takes away those under NULLs.
 fn sum_all<T: Copy + Into<i64>>(values: &[T], array: &ArrayRef) -> i128 {
-    match array.nulls().filter(|nulls| nulls.null_count() > 0) {
+    let sum_run = |run: &[T]| {
         // The halves of 2^16 values add up in 64 bits, several at once.
-        None => {
-            let halves = |(high, low): (i64, u64), value: &T| {
-                let value: i64 = (*value).into();
-                (high + (value >> 32), low + u64::from(value as u32))
-            };
-            let sums = values.chunks(1 << 16).map(|run| run.iter().fold((0, 0), halves));
-            sums.map(|(high, low)| (i128::from(high) << 32) + i128::from(low)).sum()
-        }
-        Some(nulls) => nulls.valid_indices().map(|row| i128::from(values[row].into())).sum(),
-    }
-}
-
-fn sum_i32(values: &[i32]) -> i128 {
-    values.chunks(1 << 16).map(|run| i128::from(run.iter().map(|&value| i64::from(value)).sum::<i64>())).sum()
+        let (high, low) = simd(
+            #[inline(always)]
+            || {
+                let (mut high, mut low) = (0_i64, 0_i64);
+                for value in run {
+                    let value: i64 = (*value).into();
+                    let halves =
+                        if size_of::<T>() < 8 { (0, value) } else { (value >> 32, value & 0xffff_ffff) };
+                    (high, low) = (high + halves.0, low + halves.1);
+                }
+                (high, low)
+            },
+        );
+        (i128::from(high) << 32) + i128::from(low)
+    };
+    let nulls = array.nulls().map(|it| !it.inner());
+    let hidden = nulls.iter().flat_map(|it| it.set_indices()).map(|row| i128::from(values[row].into()));
+    values.chunks(1 << 16).map(sum_run).sum::<i128>() - hidden.sum::<i128>()
 }
 
 impl State for IntegerSum {
@@ -97,7 +102,6 @@ impl State for IntegerSum {
         let array = &args[0];
         self.sum += match array.data_type() {
             DataType::Int16 => sum_all(array.as_primitive::<Int16Type>().values(), array),
-            DataType::Int32 if array.null_count() == 0 => sum_i32(array.as_primitive::<Int32Type>().values()),
             DataType::Int32 => sum_all(array.as_primitive::<Int32Type>().values(), array),
             DataType::Int64 => sum_all(array.as_primitive::<Int64Type>().values(), array),
             _ => return None,
@@ -106,14 +110,26 @@ impl State for IntegerSum {
         Some(Ok(()))
     }
     fn add_grouped(states: &mut [Self], _: &SumKind, args: &[Arg<'_>], rows: GroupedRows<'_>) -> usize {
-        fn add<T: Copy + Into<i128>>(state: &mut IntegerSum, value: &T) -> bool {
-            (state.count, state.sum) = (state.count + 1, state.sum + (*value).into());
-            true
+        fn add<T: Copy + Into<i128>>(
+            states: &mut [IntegerSum],
+            values: &[T],
+            rows: GroupedRows<'_>,
+        ) -> usize {
+            let Some(totals) = rows.totals(states.len(), values) else {
+                return rows.each(states, values, |state, value| {
+                    (state.count, state.sum) = (state.count + 1, state.sum + (*value).into());
+                    true
+                });
+            };
+            for (state, (count, sum)) in states.iter_mut().zip(totals) {
+                (state.count, state.sum) = (state.count + count, state.sum + sum);
+            }
+            values.len()
         }
         match args[0] {
-            Arg::I16(values, _) => rows.each(states, values, add),
-            Arg::I32(values, _) => rows.each(states, values, add),
-            Arg::I64(values, _) => rows.each(states, values, add),
+            Arg::I16(values, _) => add(states, values, rows),
+            Arg::I32(values, _) => add(states, values, rows),
+            Arg::I64(values, _) => add(states, values, rows),
             _ => 0,
         }
     }
@@ -191,6 +207,14 @@ impl State for NumericSum {
     }
     fn add_grouped(states: &mut [Self], _: &SumKind, args: &[Arg<'_>], rows: GroupedRows<'_>) -> usize {
         let Arg::Decimal(values, scale, _) = args[0] else { return 0 };
+        if let Some(totals) = rows.totals(states.len(), values)
+            && states.iter().zip(&totals).all(|(state, total)| state.small.checked_add(total.1).is_some())
+        {
+            for (state, (count, sum)) in states.iter_mut().zip(totals).filter(|it| it.1.0 > 0) {
+                (state.count, state.small, state.scale) = (state.count + count, state.small + sum, scale);
+            }
+            return values.len();
+        }
         rows.each(states, values, |state, value| {
             let sum = state.small.checked_add(*value).filter(|_| *value != DECIMAL_NAN);
             sum.map(|sum| (state.count, state.small, state.scale) = (state.count + 1, sum, scale)).is_some()
