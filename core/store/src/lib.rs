@@ -24,6 +24,7 @@ pub mod kv;
 mod lock;
 mod log;
 mod mem;
+mod merge_debt;
 mod observe;
 mod options;
 pub mod pages;

@@ -25,6 +25,8 @@ pub enum CheckpointReason {
     Layer,
     /// The log reached its budget.
     Log,
+    /// Scans kept merging the memtable into column leaves.
+    Scans,
     /// Writers waited for space in memory.
     Backpressure,
     /// The disk was full.
@@ -43,6 +45,7 @@ impl CheckpointReason {
             CheckpointReason::Memtable => "memtable",
             CheckpointReason::Layer => "layer",
             CheckpointReason::Log => "log",
+            CheckpointReason::Scans => "scans",
             CheckpointReason::Backpressure => "room",
             CheckpointReason::Disk => "disk",
             CheckpointReason::Close => "close",

@@ -92,6 +92,7 @@ pub struct Store {
     pub(crate) starved_not_before: AtomicU64,
     pub(crate) housekeeping_waker: Mutex<Option<Waker>>,
     pub(crate) has_sync_timer: AtomicBool,
+    pub(crate) merge_debt: crate::merge_debt::MergeDebt,
     pub(crate) is_closed: AtomicBool,
     pub(crate) counters: Counters,
     pub(crate) checkpoint_log: CheckpointLog,
@@ -244,6 +245,7 @@ impl Store {
             starved_not_before: AtomicU64::new(0),
             housekeeping_waker: Mutex::default(),
             has_sync_timer: AtomicBool::new(false),
+            merge_debt: Default::default(),
             is_closed: AtomicBool::new(false),
             counters: Counters::default(),
             checkpoint_log: CheckpointLog::default(),
@@ -332,6 +334,8 @@ impl Store {
             Some(CheckpointReason::Layer)
         } else if has_writes && log_bytes >= self.log_budget() {
             Some(CheckpointReason::Log)
+        } else if has_writes && self.merge_debt.is_due() {
+            Some(CheckpointReason::Scans)
         } else {
             is_early.then_some(CheckpointReason::Early)
         }

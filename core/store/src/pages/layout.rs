@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
-const SCANS_PER_REWRITE: u64 = 16;
+pub(crate) const SCANS_PER_REWRITE: u64 = 16;
 /// A table gets column leaves by itself from so many rows on, or from so many bytes of them.
 pub(super) const AUTO_ROW_COUNT_MIN: usize = 32 << 10;
 pub(super) const AUTO_BYTES_MIN: usize = 4 << 20;

@@ -55,6 +55,7 @@ pub(crate) use history::{
 pub(crate) use inner::CHILD_FIXED_BYTES;
 pub use key_block::read_keyring;
 pub use layout::{Layout, LayoutCause, LayoutDecision, LayoutSource, TreeLayout, TreeLayouts};
+pub(crate) use layout::SCANS_PER_REWRITE;
 pub use leaf::LeafValue;
 pub(crate) use leaf::ROW_FIXED_BYTES;
 pub(crate) use objects::ObjectId;

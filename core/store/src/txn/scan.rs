@@ -64,6 +64,8 @@ struct Scanned {
     is_query: bool,
     as_rows: u64,
     as_columns: u64,
+    /// Newer entries among those.
+    change_count: u64,
     /// Of the large pages that it had to load, whatever its sink.
     missed_unit_count: u64,
 }
@@ -250,8 +252,12 @@ impl Scan for StoreScan {
 
 impl Drop for StoreScan {
     fn drop(&mut self) {
-        let Scanned { takes_columns, is_query, as_rows, as_columns, missed_unit_count } = self.scanned;
+        let Scanned { takes_columns, is_query, as_rows, as_columns, change_count, missed_unit_count } =
+            self.scanned;
         if takes_columns && is_query && as_rows + as_columns >= COUNTED_ROW_COUNT_MIN {
+            if change_count > 0 {
+                self.store.count_merged(self.patches.tree(), change_count, as_columns);
+            }
             self.store.pages.count_scan(self.patches.tree(), as_rows + as_columns, as_rows);
         } else if missed_unit_count > 0 {
             self.store.pages.count_miss(self.patches.tree(), missed_unit_count);

@@ -43,6 +43,7 @@ impl StoreScan {
         (0..taken).for_each(|_| self.patches.advance());
         self.progress.add(kept, ROW_BYTES * done + 16 * ROW_BYTES * taken);
         self.scanned.as_columns += done as u64;
+        self.scanned.change_count += taken as u64;
         if done < leaf.rows.len() {
             cursor.set_back(done);
         } else {
