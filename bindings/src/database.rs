@@ -239,7 +239,11 @@ impl Database {
     pub fn open_with_key(path: impl AsRef<Path>, options: &Options, key: Option<&Key>) -> Result<Database> {
         let path = path.as_ref();
         if path == Path::new(":memory:") {
-            let database = Database::start_in_memory(Arc::new(MemoryDriver::spilling()), options, key);
+            let driver: Arc<dyn Driver> = Arc::new(MemoryDriver::spilling());
+            #[cfg(unix)]
+            let driver: Arc<dyn Driver> =
+                if options.threads { Arc::new(orrery_drivers::ThreadedDriver::new(driver)) } else { driver };
+            let database = Database::start_in_memory(driver, options, key);
             #[cfg(unix)]
             let database = database.map(Database::with_external_files);
             return database;

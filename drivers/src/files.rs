@@ -75,7 +75,11 @@ impl FileDriver {
     /// `create` is off, or its directory is absent; 58030 when the system refuses.
     pub fn open(path: impl AsRef<Path>, options: &FileOptions) -> Result<FileDriver> {
         let disk = Arc::new(FileDisk::open(path.as_ref(), options)?);
-        Ok(FileDriver { pool: Pool::new(options.subtask_thread_count, disk.clone()), disk })
+        let shared = disk.clone();
+        Ok(FileDriver {
+            pool: Pool::new(options.subtask_thread_count, Arc::new(move |op| shared.perform(op))),
+            disk,
+        })
     }
 
     /// The data file's path.

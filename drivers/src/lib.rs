@@ -39,6 +39,8 @@ pub use files::{FileDriver, FileOptions};
 pub use fork::{Birth, PerProcess};
 pub use huge_pages::HUGE_PAGES;
 pub use memory::MemoryDriver;
+#[cfg(unix)]
+pub use pool::ThreadedDriver;
 pub use test::{Nastiness, TestDriver};
 
 use orrery_base::SimHooks;

@@ -2,15 +2,53 @@
 //! no thread.
 
 use crate::park::Parker;
-use crate::{files::FileDisk, wall_clock};
+use crate::{Birth, Driver, FileOptions, wall_clock};
+use orrery_base::disk::{DiskOp, DiskResult};
 use orrery_base::task::{SubTask, lock};
 use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Arc, Condvar, Mutex, OnceLock};
 use std::thread::JoinHandle;
+
+/// A sub-task evaluates expressions as deep as its statement does.
+const STACK_BYTES: usize = 8 << 20;
+
+/// Gives a driver that has no threads, such as a disk in memory, as many as a file has.
+pub struct ThreadedDriver {
+    inner: Arc<dyn Driver>,
+    /// Counting the cores reads files, so it waits for the first sub-task.
+    pool: OnceLock<Pool>,
+}
+
+impl ThreadedDriver {
+    pub fn new(inner: Arc<dyn Driver>) -> Self {
+        ThreadedDriver { inner, pool: OnceLock::new() }
+    }
+}
+
+impl Driver for ThreadedDriver {
+    fn perform(&self, op: DiskOp) -> DiskResult {
+        self.inner.perform(op)
+    }
+
+    fn inner(&self) -> Option<&dyn Driver> {
+        Some(&*self.inner)
+    }
+
+    fn offer(&self, subtask: SubTask) {
+        let inner = self.inner.clone();
+        let new =
+            || Pool::new(FileOptions::default().subtask_thread_count, Arc::new(move |op| inner.perform(op)));
+        self.pool.get_or_init(new).offer(subtask);
+    }
+}
+
+/// Performs a request.
+type Disk = dyn Fn(DiskOp) -> DiskResult + Send + Sync;
 
 pub(crate) struct Pool {
     thread_count: usize,
-    disk: Arc<FileDisk>,
+    birth: Birth,
+    disk: Arc<Disk>,
     shared: Arc<Shared>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -28,13 +66,13 @@ struct Queue {
 }
 
 impl Pool {
-    pub(crate) fn new(thread_count: usize, disk: Arc<FileDisk>) -> Self {
-        Pool { thread_count, disk, shared: Arc::default(), threads: Mutex::default() }
+    pub(crate) fn new(thread_count: usize, disk: Arc<Disk>) -> Self {
+        Pool { thread_count, birth: Birth::here(), disk, shared: Arc::default(), threads: Mutex::default() }
     }
 
     /// Queues a sub-task; with no threads it goes back to its parent at once.
     pub(crate) fn offer(&self, subtask: SubTask) {
-        if self.thread_count == 0 {
+        if self.thread_count == 0 || self.birth.is_inherited() {
             return;
         }
         self.start_threads();
@@ -48,7 +86,7 @@ impl Pool {
             let (shared, disk) = (self.shared.clone(), self.disk.clone());
             let named = std::thread::Builder::new().name(format!("orrery-subtask-{}", threads.len()));
             // A thread that the system refuses is no error: the parents run what nobody takes.
-            let Ok(thread) = named.spawn(move || shared.work(&disk)) else { return };
+            let Ok(thread) = named.stack_size(STACK_BYTES).spawn(move || shared.work(&*disk)) else { return };
             threads.push(thread);
         }
     }
@@ -56,7 +94,7 @@ impl Pool {
 
 impl Drop for Pool {
     fn drop(&mut self) {
-        if self.disk.is_inherited() {
+        if self.birth.is_inherited() {
             // The threads are the parent's: here nobody would end them.
             drop(std::mem::take(self.threads.get_mut().unwrap_or_else(std::sync::PoisonError::into_inner)));
             return;
@@ -71,7 +109,7 @@ impl Drop for Pool {
 }
 
 impl Shared {
-    fn work(&self, disk: &FileDisk) {
+    fn work(&self, disk: &Disk) {
         while let Some(subtask) = self.next() {
             run_subtask(disk, subtask);
         }
@@ -91,7 +129,7 @@ impl Shared {
     }
 }
 
-fn run_subtask(disk: &FileDisk, mut subtask: SubTask) {
+fn run_subtask(disk: &Disk, mut subtask: SubTask) {
     Parker::with_current(|parker| {
         while subtask.poll(parker.waker(), wall_clock()).is_pending() {
             let requests = subtask.take_requests();
@@ -100,12 +138,12 @@ fn run_subtask(disk: &FileDisk, mut subtask: SubTask) {
             }
             for request in requests {
                 let (op, completion) = request.split();
-                completion.complete(disk.perform(op));
+                completion.complete(disk(op));
             }
         }
         for request in subtask.take_requests() {
             let (op, completion) = request.split();
-            completion.complete(disk.perform(op));
+            completion.complete(disk(op));
         }
     });
 }

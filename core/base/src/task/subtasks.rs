@@ -147,7 +147,7 @@ enum PartState {
     Done,
     /// For a reply, or for another thread.
     Waits,
-    /// Its slice's budget is gone; it has seen to it that the parent is woken.
+    /// Its slice's budget is gone, or it has just made a request. Either wakes the parent.
     GaveWay,
 }
 
@@ -211,13 +211,17 @@ impl SubTaskShared {
         parent.0.budget.fetch_sub(spent, Ordering::Relaxed);
         // Nested sub-tasks are not offered on: their own parent runs them.
         let mut requests = std::mem::take(&mut lock(&self.cx.0.outbox).requests);
+        let has_requests = !requests.is_empty();
         lock(&parent.0.outbox).requests.append(&mut requests);
         if let Some(at) = self.cx.wake_at() {
             parent.wake_no_later_than(at);
         }
         match answer {
             Poll::Ready(()) => PartState::Done,
-            Poll::Pending if self.cx.0.budget.load(Ordering::Relaxed) < 0 => PartState::GaveWay,
+            // Beginning the next part at each read would make many scans compete for the pool.
+            Poll::Pending if has_requests || self.cx.0.budget.load(Ordering::Relaxed) < 0 => {
+                PartState::GaveWay
+            }
             Poll::Pending => PartState::Waits,
         }
     }
