@@ -169,6 +169,7 @@ injected_bugs! {
     ColumnsIgnoreDeletes = "a scan of a column leaf overlooks the deletions that are newer than it",
     RangeDeleteIgnoresNewer = "write a range tombstone over rows that were committed after the snapshot",
     RangeDeleteSparesEdges = "apply a range tombstone only to the leaves that it covers whole",
+    MorselsOutOfOrder = "gather the rows of a parallel scan in another order than that of its morsels",
     ForgetCommittedReads = "forget what a SERIALIZABLE transaction read as soon as it has committed",
     SkipRecheckAfterLock = "skip the newest-version check when the lock was granted without waiting",
     SnapshotReadUniqueCheck = "check uniqueness on the snapshot instead of the newest version",

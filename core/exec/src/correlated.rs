@@ -13,7 +13,6 @@ use super::subquery::{self, Demand};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{ArrayRef, Int64Array};
-use orrery_base::kv::KeyRange;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result};
 use orrery_expr::eval::sizes::{datum_bytes, is_wide};
@@ -283,11 +282,6 @@ impl Shared {
         Arc::new(Shared { working: all, ..self.copy() })
     }
 
-    /// What operators share for which a scan has these ranges only.
-    pub fn with_part(&self, scan: usize, ranges: Vec<KeyRange>) -> Arc<Shared> {
-        Arc::new(Shared { part: Some((scan, ranges)), ..self.copy() })
-    }
-
     pub fn with_query_batch(&self, batch: Arc<crate::nearest::QueryBatch>) -> Arc<Shared> {
         Arc::new(Shared { query_batch: Some(batch), ..self.copy() })
     }
@@ -300,7 +294,6 @@ impl Shared {
             memory: self.memory.clone(),
             working: self.working.clone(),
             runtime_filters: self.runtime_filters.clone(),
-            part: None,
             query_batch: None,
             correlated: self.correlated.clone(),
             splits_batches: self.splits_batches,

@@ -2,10 +2,12 @@
 //! frozen, rows that are not in it wait in partitions, and each partition is then the same problem again.
 
 use super::Batch;
+use super::dictionary::{plain, rows_of};
+use super::direct::DirectGroups;
 use super::hash_table::HashTable;
 use super::keys::KeyLayout;
 use super::memory::Reservation;
-use super::partition::{LEVEL_MAX, Partitions, Source, take};
+use super::partition::{LEVEL_MAX, Partitions, Source};
 use super::query::{BoxOperator, Operator, Place, batch_bytes};
 use super::spill::SpillReader;
 use arrow_array::UInt32Array;
@@ -16,6 +18,7 @@ use orrery_types::SqlType;
 pub struct Deduplicator {
     layout: KeyLayout,
     table: HashTable,
+    direct: DirectGroups,
     /// There when the set is frozen.
     strangers: Option<Partitions>,
     level: u32,
@@ -32,10 +35,10 @@ impl Deduplicator {
     /// An empty set of rows of these types, on a level of partitioning.
     pub fn new(types: &[SqlType], level: u32, place: &Place) -> Self {
         let layout = KeyLayout::new(types);
-        let table = HashTable::new(&layout);
         Deduplicator {
             layout,
-            table,
+            table: HashTable::default(),
+            direct: DirectGroups::default(),
             strangers: None,
             level,
             reservation: place.reserve(),
@@ -46,19 +49,26 @@ impl Deduplicator {
     /// The numbers of the batch's rows that were never seen before. Rows that the frozen set does not know are kept for
     /// [`Deduplicator::finish`].
     pub async fn offer(&mut self, cx: &Cx, batch: &Batch) -> Result<UInt32Array> {
-        let keys = self.layout.encode(&batch.columns, batch.row_count)?;
         if let Some(strangers) = &mut self.strangers {
-            let table = &self.table;
-            strangers.write(cx, batch, &keys.hashes, |row| table.find(&keys, row).is_none()).await?;
+            let columns = batch.columns.iter().map(|it| plain(it, None)).collect::<Result<_>>()?;
+            let (batch, table) = (Batch { columns, row_count: batch.row_count }, &self.table);
+            let keys = self.layout.encode(&batch.columns, batch.row_count)?;
+            strangers.write(cx, &batch, &keys.hashes, |row| table.find(&keys, row).is_none()).await?;
             return Ok(UInt32Array::from(Vec::<u32>::new()));
         }
-        let mut fresh = Vec::with_capacity(batch.row_count);
-        for row in 0..batch.row_count {
-            if self.table.insert(&keys, row)?.1 {
-                fresh.push(row as u32);
-            }
-        }
-        if self.reservation.set(self.table.memory_bytes()) && self.level < LEVEL_MAX {
+        let known_count = self.table.len();
+        let mut insert = |rows: Option<UInt32Array>| {
+            let row_count = rows.as_ref().map_or(batch.row_count, UInt32Array::len);
+            self.table.insert_all(&self.layout.encode(&rows_of(&batch.columns, rows.as_ref())?, row_count)?)
+        };
+        let numbers = match self.direct.numbers(&batch.columns, |rows| insert(Some(rows.into())))? {
+            Some(numbers) => numbers,
+            None => insert(None)?,
+        };
+        let fresh = self.table.first_rows(&numbers, known_count);
+        if self.reservation.set(self.table.memory_bytes() + self.direct.memory_bytes())
+            && self.level < LEVEL_MAX
+        {
             self.strangers = Some(Partitions::new(&self.place, self.level));
         }
         Ok(UInt32Array::from(fresh))
@@ -66,7 +76,7 @@ impl Deduplicator {
 
     /// Empties the set, and gives the rows that it did not know: each file stands for itself, on the next level.
     pub async fn finish(&mut self, cx: &Cx) -> Result<Vec<SpillReader>> {
-        self.table = HashTable::new(&self.layout);
+        (self.table, self.direct) = Default::default();
         self.reservation.set(0);
         match self.strangers.take() {
             Some(strangers) => Ok(strangers.finish(cx).await?.into_iter().flatten().collect()),
@@ -104,11 +114,10 @@ impl Distinct {
             };
             cx.charge(batch_bytes(&batch)).await?;
             let fresh = self.seen.offer(cx, &batch).await?;
-            if fresh.values().len() == batch.row_count && batch.row_count > 0 {
-                return Ok(Some(batch));
-            }
-            if !fresh.values().is_empty() {
-                return take(&batch, &fresh).map(Some);
+            if !fresh.is_empty() {
+                let rows = Some(&fresh).filter(|it| it.len() < batch.row_count);
+                let columns = batch.columns.iter().map(|it| plain(it, rows)).collect::<Result<_>>()?;
+                return Ok(Some(Batch { columns, row_count: fresh.len() }));
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Keeps the rows for which a predicate is true.
 
 use super::Batch;
+use super::parallel::{Split, split_under};
 use super::query::{BoxOperator, Operator, Place, batch_bytes};
 use arrow_array::BooleanArray;
 use orrery_base::{BoxFuture, Cx, Result};
@@ -23,7 +24,7 @@ pub struct Filter {
 /// An input whose rows are given one by one where what is done with them has effects: no row is asked about that a LIMIT above
 /// does not come to.
 pub struct OneByOne {
-    input: BoxOperator,
+    pub input: BoxOperator,
     by_row: bool,
     /// What is left to give, from this row on.
     rest: Option<(Batch, usize)>,
@@ -97,6 +98,16 @@ pub fn select(batch: &Batch, mask: &BooleanArray) -> Result<Batch> {
 }
 
 impl Operator for Filter {
+    fn split<'a>(&'a mut self, cx: &'a Cx) -> Split<'a> {
+        // A condition that is the same for all rows may keep the input from running at all.
+        if self.is_constant {
+            return Box::pin(std::future::ready(Ok(None)));
+        }
+        split_under(cx, &mut self.input.input, |it| {
+            Filter::new(it, self.predicate.clone(), self.place.clone())
+        })
+    }
+
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(self.step(cx))
     }

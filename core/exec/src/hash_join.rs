@@ -8,13 +8,15 @@ use super::Batch;
 use super::filter::select;
 use super::keys::KeyLayout;
 use super::memory::Reservation;
+use super::parallel::{Split, WAVE_COUNT_MAX, split_under};
 use super::partition::{LEVEL_MAX, Partitions, Source, take};
 use super::probe::{Matcher, Outer, empty, pair};
 use super::query::{BoxOperator, Operator, Place, batch_bytes};
+use super::reads::Read;
 use super::row_widths::RowWidths;
 use super::runtime_filters::KeySet;
 use super::spill::SpillReader;
-use arrow_array::{Array, BooleanArray, UInt32Array};
+use arrow_array::{Array, BooleanArray, NullArray, UInt32Array};
 use arrow_buffer::{BooleanBuffer, NullBuffer};
 use index::JoinIndex;
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
@@ -25,6 +27,8 @@ use orrery_plan::JoinKind;
 use orrery_types::SqlType;
 use orrery_types::columns;
 use orrery_types::kernels;
+use std::collections::VecDeque;
+use std::sync::Arc;
 
 /// What to join.
 pub struct Spec {
@@ -42,9 +46,13 @@ pub struct Spec {
     pub residual: Option<Expr>,
     /// The left side is expected to have fewer rows than the right.
     pub is_left_smaller: bool,
+    /// The left side may be cut into morsels.
+    pub is_left_piped: bool,
+    /// How the operator above reads the columns.
+    pub reads: Vec<Read>,
 }
 
-/// No row: the end of a chain, or a left row without a match.
+/// No row: the end of a key's entries, or a left row without a match.
 const NONE: u32 = u32::MAX;
 
 /// See the module.
@@ -61,18 +69,25 @@ pub struct HashJoin {
     waiting: Vec<(Option<SpillReader>, Option<SpillReader>, u32)>,
     reservation: Reservation,
     place: Place,
-    /// What of its right keys scans are told: places in the plan's list, and keys.
+    /// What of its keys scans are told: places in the plan's list, and keys.
     tells: Vec<(usize, usize)>,
-    /// The left side is asked first, so that no table is built if it is empty. Not with runtime filters, which it has to wait for (RTF2).
+    /// They are told the left keys, not the right ones.
+    is_reversed: bool,
+    is_left_piped: bool,
+    /// The left side is asked first, so that no table is built if it is empty. Not with runtime filters that it has to wait for (RTF2).
     peeks: bool,
-    peeked: Option<Batch>,
+    peeked: VecDeque<Batch>,
+    peeked_memory: Reservation,
+    /// The columns that neither the condition nor the operator above reads. They are not copied.
+    unread: Vec<usize>,
 }
 
 /// The right side in memory.
+#[derive(Clone)]
 struct Build {
-    index: JoinIndex,
+    index: Arc<JoinIndex>,
     rows: Batch,
-    widths: RowWidths,
+    widths: Arc<RowWidths>,
     /// FULL: which rows have a match, and the first not yet given if it has none.
     matched: Vec<bool>,
     alone: usize,
@@ -81,7 +96,7 @@ struct Build {
 /// A left batch on its way.
 struct Probe {
     outer: Outer,
-    /// For each row, the right row that comes next.
+    /// For each row, the entry of the index that comes next.
     rights: Vec<u32>,
     row: usize,
 }
@@ -89,10 +104,19 @@ struct Probe {
 impl HashJoin {
     /// Joins `left` and `right`.
     pub fn new(left: BoxOperator, right: BoxOperator, spec: Spec, place: Place) -> Self {
-        let tells = place.shared.runtime_filters.by_join(place.number);
+        let (tells, is_reversed) = place.shared.runtime_filters.by_join(place.number);
+        let mut unread = Vec::from_iter((0..spec.reads.len()).filter(|it| spec.reads[*it] == Read::Never));
+        spec.residual.iter().for_each(|it| it.each_column(&mut |id| unread.retain(|it| *it != id)));
+        // NULLs that stand in for a missing row must have the type of the others.
+        let mut types = [&spec.left_types[..], &spec.right_types].concat();
+        unread.iter().for_each(|it| types[*it] = SqlType::Unknown);
         HashJoin {
-            peeks: spec.is_left_smaller && spec.kind != JoinKind::Full && tells.is_empty(),
-            peeked: None,
+            unread,
+            is_reversed,
+            is_left_piped: spec.is_left_piped,
+            peeks: is_reversed || spec.is_left_smaller && spec.kind != JoinKind::Full && tells.is_empty(),
+            peeked: VecDeque::new(),
+            peeked_memory: place.reserve(),
             left: Source::Operator(left),
             right: Source::Operator(right),
             level: 0,
@@ -101,8 +125,8 @@ impl HashJoin {
             matcher: Matcher {
                 kind: spec.kind,
                 condition: spec.residual,
-                left_types: spec.left_types,
-                right_types: spec.right_types,
+                right_types: types.split_off(spec.left_types.len()),
+                left_types: types,
             },
             build: None,
             probe: None,
@@ -113,21 +137,85 @@ impl HashJoin {
         }
     }
 
+    /// Builds the table, which the morsels of the left side then share. A join that has spilled is not cut.
+    async fn morsels(&mut self, cx: &Cx) -> Result<Option<Vec<BoxOperator>>> {
+        if self.matcher.kind == JoinKind::Full || !self.peek(cx).await? || !self.open_build(cx).await? {
+            return Ok(None);
+        }
+        let probing = |left, peeked| HashJoin {
+            left,
+            is_left_piped: false,
+            right: Source::Empty,
+            level: 0,
+            left_keys: self.left_keys.clone(),
+            right_keys: Vec::new(),
+            matcher: self.matcher.clone(),
+            build: self.build.clone(),
+            probe: None,
+            waiting: Vec::new(),
+            reservation: self.place.reserve(),
+            place: self.place.clone(),
+            tells: Vec::new(),
+            peeks: false,
+            is_reversed: false,
+            peeked,
+            peeked_memory: self.place.reserve(),
+            unread: self.unread.clone(),
+        };
+        match &mut self.left {
+            Source::Operator(left) if self.peeked.is_empty() && self.is_left_piped => {
+                split_under(cx, left, |it| probing(Source::Operator(it), VecDeque::new())).await
+            }
+            Source::Empty if self.level == 0 => {
+                let len = self.peeked.len().div_ceil(WAVE_COUNT_MAX).max(1);
+                let over = |rows: &[Batch]| {
+                    Box::new(probing(Source::Empty, rows.iter().cloned().collect())) as BoxOperator
+                };
+                Ok(Some(std::mem::take(&mut self.peeked).make_contiguous().chunks(len).map(over).collect()))
+            }
+            _ => Ok(None),
+        }
+    }
+
     fn keeps_unmatched(&self) -> bool {
         matches!(self.matcher.kind, JoinKind::Left | JoinKind::Full | JoinKind::Anti)
     }
 
     async fn next_left(&mut self, cx: &Cx) -> Result<Option<Batch>> {
-        if self.peeked.is_some() { Ok(self.peeked.take()) } else { self.left.next(cx).await }
+        let Some(batch) = self.peeked.pop_front() else { return self.left.next(cx).await };
+        self.peeked_memory.set(self.peeked_memory.bytes().saturating_sub(batch_bytes(&batch)));
+        Ok(Some(batch))
+    }
+
+    /// Reads the left side up to its first row. For reversed runtime filters it reads all, unless that takes a quarter of the memory.
+    /// `false`: it has no row, so the join has ended.
+    async fn peek(&mut self, cx: &Cx) -> Result<bool> {
+        if !std::mem::take(&mut self.peeks) {
+            return Ok(true);
+        }
+        let bytes_max = if self.is_reversed { self.place.shared.memory.budget_bytes() / 4 } else { 0 };
+        self.tell(&[], &[])?;
+        while self.peeked_memory.bytes() <= bytes_max {
+            let Some(batch) = self.left.next(cx).await? else {
+                self.left = Source::Empty;
+                self.tell(&self.left_keys, &Vec::from_iter(&self.peeked))?;
+                break;
+            };
+            if batch.row_count > 0 {
+                self.peeked_memory.set(self.peeked_memory.bytes() + batch_bytes(&batch));
+                self.peeked.push_back(batch);
+            }
+        }
+        self.tells.clear();
+        if self.peeked.is_empty() {
+            self.right = Source::Empty;
+        }
+        Ok(!self.peeked.is_empty())
     }
 
     async fn step(&mut self, cx: &Cx) -> Result<Option<Batch>> {
-        while self.peeks {
-            let Some(batch) = self.left.next(cx).await? else {
-                self.left = Source::Empty;
-                return Ok(None);
-            };
-            (self.peeks, self.peeked) = (batch.row_count == 0, Some(batch));
+        if self.peeks && !self.peek(cx).await? {
+            return Ok(None);
         }
         loop {
             if self.build.is_none() && !self.open_build(cx).await? {
@@ -161,10 +249,16 @@ impl HashJoin {
     /// Makes the hash table, from this pair of sides or the first pair that has something to give. `false`: the end.
     async fn open_build(&mut self, cx: &Cx) -> Result<bool> {
         loop {
-            self.tell(None)?;
+            self.tell(&[], &[])?;
             self.build = self.read_right(cx).await?;
             if self.level == 0 {
-                self.tell(self.build.as_ref())?;
+                self.tell(
+                    &self.right_keys,
+                    self.build.as_ref().map(|it| &it.rows).filter(|it| it.row_count > 0).as_slice(),
+                )?;
+            }
+            if let Some(build) = &mut self.build {
+                drop_unread(&mut build.rows, &self.unread, self.matcher.left_types.len());
             }
             let gives =
                 self.build.as_ref().is_some_and(|build| build.rows.row_count > 0 || self.keeps_unmatched());
@@ -178,16 +272,19 @@ impl HashJoin {
         }
     }
 
-    /// Tells scans on the left what keys there are; `None`: they are not known (RTF2).
-    fn tell(&self, build: Option<&Build>) -> Result<()> {
-        for &(at, key) in &self.tells {
-            let keys = match build {
-                Some(build) if build.rows.row_count > 0 => {
-                    KeySet::of(&evaluate_all(&self.right_keys[key..=key], &build.rows, &self.place)?[0])?
-                }
-                _ => None,
+    /// Tells scans on the other side the keys of these rows. Without any: that they are not known (RTF2).
+    fn tell(&self, exprs: &[Expr], rows: &[&Batch]) -> Result<()> {
+        for filters in self.tells.chunk_by(|a, b| a.1 == b.1) {
+            let key = filters[0].1;
+            let parts = rows.iter().map(|it| evaluate_all(&exprs[key..=key], it, &self.place));
+            let parts = parts.collect::<Result<Vec<_>>>()?;
+            let set = match &parts[..] {
+                [] => None,
+                [one] => KeySet::of(&one[0])?,
+                _ => KeySet::of(&kernels::concat(&Vec::from_iter(parts.iter().map(|it| &*it[0])))?)?,
             };
-            self.place.shared.runtime_filters.tell(at, keys);
+            let set = set.map(Arc::new);
+            filters.iter().for_each(|it| self.place.shared.runtime_filters.tell(it.0, set.clone()));
         }
         Ok(())
     }
@@ -228,7 +325,13 @@ impl HashJoin {
         let index = JoinIndex::build(cx, self.layout()?, &rows, &self.right_keys, &self.place).await?;
         self.reservation.hold(bytes + index.memory_bytes())?;
         let matched = vec![false; if self.matcher.kind == JoinKind::Full { row_count } else { 0 }];
-        Ok(Some(Build { index, widths: RowWidths::of(&rows), rows, matched, alone: 0 }))
+        Ok(Some(Build {
+            index: Arc::new(index),
+            widths: Arc::new(RowWidths::of(&rows)),
+            rows,
+            matched,
+            alone: 0,
+        }))
     }
 
     /// The rows of a right batch that can match. FULL gives the others too.
@@ -280,12 +383,13 @@ impl HashJoin {
         Ok(())
     }
 
-    fn begin_probe(&mut self, batch: Batch) -> Result<()> {
+    fn begin_probe(&mut self, mut batch: Batch) -> Result<()> {
         let Some(build) = &self.build else {
             return Err(Error::internal("a join probed before it was built"));
         };
         let columns = evaluate_all(&self.left_keys, &batch, &self.place)?;
-        let rights = build.index.first_rows(&columns, batch.row_count)?;
+        let rights = build.index.first_entries(&columns, batch.row_count)?;
+        drop_unread(&mut batch, &self.unread, 0);
         self.probe = Some(Probe { outer: Outer::new(batch), rights, row: 0 });
         Ok(())
     }
@@ -373,14 +477,24 @@ impl Probe {
         while self.row < self.rights.len() && lefts.len() < BATCH_ROW_COUNT && bytes < BATCH_BYTES {
             let right = &mut self.rights[self.row];
             if *right != NONE || inline_nulls {
-                bytes += self.outer.widths.get(self.row) + build.widths.get(*right as usize);
+                let (row, next) = build.index.entry(*right);
+                bytes += self.outer.widths.get(self.row) + build.widths.get(row as usize);
                 lefts.push(self.row as u32);
-                rights.push(*right);
-                *right = build.index.after(*right);
+                rights.push(row);
+                *right = next;
             }
             self.row += usize::from(*right == NONE);
         }
         (lefts, rights)
+    }
+}
+
+/// `first`: the number of the batch's first column among those of the join.
+fn drop_unread(batch: &mut Batch, unread: &[usize], first: usize) {
+    for at in unread.iter().filter_map(|it| it.checked_sub(first)) {
+        if let Some(column) = batch.columns.get_mut(at) {
+            *column = Arc::new(NullArray::new(batch.row_count));
+        }
     }
 }
 
@@ -414,7 +528,7 @@ impl Build {
         if !rows.contains(&NONE) {
             return take(&self.rows, &UInt32Array::from(rows));
         }
-        let nulls = NullBuffer::from_iter(rows.iter().map(|&row| row != NONE));
+        let nulls = NullBuffer::new(BooleanBuffer::collect_bool(rows.len(), |at| rows[at] != NONE));
         let rows: Vec<u32> = rows.into_iter().map(|row| if row == NONE { 0 } else { row }).collect();
         take(&self.rows, &UInt32Array::new(rows.into(), Some(nulls)))
     }
@@ -430,6 +544,10 @@ pub(super) fn evaluate_all(
 }
 
 impl Operator for HashJoin {
+    fn split<'a>(&'a mut self, cx: &'a Cx) -> Split<'a> {
+        Box::pin(self.morsels(cx))
+    }
+
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(self.step(cx))
     }

@@ -3,7 +3,7 @@
 //!
 //! Invariant HSH1: numbers depend on the order of insertion only, never on the hash.
 
-use super::keys::{KeyLayout, Keys, Store};
+use super::keys::{Keys, Store};
 use orrery_base::prefetch::prefetch_line;
 use orrery_base::{Error, Result};
 
@@ -16,7 +16,8 @@ pub struct HashTable {
 }
 
 const SLOT_COUNT_MIN: usize = 64;
-/// In a loop over a batch, the slot of the row so far ahead is prefetched.
+const CACHED_SLOT_COUNT: usize = 32 << 10;
+/// In a loop over a batch, the slot of the row so far ahead is prefetched, and the key of the row half as far.
 const AHEAD: usize = 16;
 
 #[inline]
@@ -25,16 +26,17 @@ fn slot_value(hash: u64, number: u32) -> u64 {
     (hash << 8) & 0xffff_ffff_0000_0000 | u64::from(number + 1)
 }
 
-impl HashTable {
-    /// An empty table for keys of this layout.
-    pub fn new(layout: &KeyLayout) -> Self {
-        HashTable::with_capacity(layout, 0)
+impl Default for HashTable {
+    fn default() -> Self {
+        HashTable::with_capacity(0)
     }
+}
 
-    /// The same, for up to so many keys without growing.
-    pub fn with_capacity(layout: &KeyLayout, count: usize) -> Self {
+impl HashTable {
+    /// An empty table for up to so many keys without growing.
+    pub fn with_capacity(count: usize) -> Self {
         let slots = vec![0; (2 * count).next_power_of_two().max(SLOT_COUNT_MIN)];
-        HashTable { slots, keys: layout.store(), hashes: Vec::new() }
+        HashTable { slots, keys: Store::default(), hashes: Vec::new() }
     }
 
     /// The number of each key; `u32::MAX` for one that is not there, or has a NULL.
@@ -46,21 +48,37 @@ impl HashTable {
         (0..keys.hashes.len()).map(find).collect()
     }
 
-    /// The number of each key. Errors: as [`HashTable::insert`].
+    /// The number of each key. New ones are added. Errors: XX000 beyond 4 billion keys or 4 GB of them.
     pub fn insert_all(&mut self, keys: &Keys) -> Result<Vec<u32>> {
         let mut numbers = Vec::with_capacity(keys.hashes.len());
         for row in 0..keys.hashes.len() {
             self.prefetch(keys, row + AHEAD);
-            numbers.push(self.insert(keys, row)?.0);
+            numbers.push(match self.find(keys, row) {
+                Some(number) => number,
+                None => self.add(keys, row)?,
+            });
         }
         Ok(numbers)
     }
 
-    #[inline]
+    #[inline(always)]
     fn prefetch(&self, keys: &Keys, row: usize) {
-        if let Some(hash) = keys.hashes.get(row) {
-            prefetch_line(self.slots.as_ptr().wrapping_add(*hash as usize & (self.slots.len() - 1)).cast());
+        if self.hashes.len() > CACHED_SLOT_COUNT / 4 && row < keys.hashes.len() {
+            let slot = |row: usize| keys.hashes[row] as usize & (self.slots.len() - 1);
+            prefetch_line(self.slots.as_ptr().wrapping_add(slot(row)).cast());
+            self.keys.prefetch((self.slots[slot(row - AHEAD / 2)] as u32).saturating_sub(1) as usize);
         }
+    }
+
+    /// The first row of each key that is new, given the rows' numbers and how many keys it had before them.
+    pub fn first_rows(&self, numbers: &[u32], known_count: usize) -> Vec<u32> {
+        let mut rows = Vec::with_capacity(self.len() - known_count);
+        for (row, number) in (0..).zip(numbers).take_while(|_| known_count < self.len()) {
+            if *number as usize == known_count + rows.len() {
+                rows.push(row);
+            }
+        }
+        rows
     }
 
     /// How many keys it has.
@@ -69,7 +87,7 @@ impl HashTable {
     }
 
     /// The number of a key.
-    #[inline]
+    #[inline(always)]
     pub fn find(&self, keys: &Keys, row: usize) -> Option<u32> {
         let hash = keys.hashes[row];
         let mask = self.slots.len() - 1;
@@ -90,23 +108,19 @@ impl HashTable {
         }
     }
 
-    /// The number of a key, and whether it is new. Errors: XX000 beyond 4 billion keys or 4 GB of them.
-    #[inline]
-    pub fn insert(&mut self, keys: &Keys, row: usize) -> Result<(u32, bool)> {
-        if let Some(number) = self.find(keys, row) {
-            return Ok((number, false));
-        }
+    fn add(&mut self, keys: &Keys, row: usize) -> Result<u32> {
         let number = u32::try_from(self.hashes.len()).ok().filter(|&number| number < u32::MAX);
         let number = number.ok_or_else(|| Error::internal("a hash table of more than 4 billion keys"))?;
         self.keys.push(&keys.store, row)?;
         let hash = keys.hashes[row];
         self.hashes.push(hash);
-        if self.hashes.len() * 2 > self.slots.len() {
+        // A collision is a mispredicted branch, so a table that fits the cache anyway is kept sparse.
+        if self.hashes.len() * if self.slots.len() < CACHED_SLOT_COUNT { 4 } else { 2 } > self.slots.len() {
             self.grow();
         } else {
             self.place(hash, number);
         }
-        Ok((number, true))
+        Ok(number)
     }
 
     fn place(&mut self, hash: u64, number: u32) {
@@ -119,7 +133,7 @@ impl HashTable {
     }
 
     fn grow(&mut self) {
-        self.slots = vec![0; self.slots.len() * 4];
+        self.slots = vec![0; self.slots.len() * if self.slots.len() < CACHED_SLOT_COUNT { 2 } else { 4 }];
         for number in 0..self.hashes.len() {
             self.place(self.hashes[number], number as u32);
         }

@@ -2,6 +2,7 @@
 
 use super::entries::{EntryScan, may_have_long_keys};
 use super::metrics::Counters;
+use super::parallel::{Split, split_under};
 use super::query::{Operator, Place, Shared};
 use super::row_widths::RowWidths;
 use super::scan::{Ranges, RowDecoder, column_type, get};
@@ -699,6 +700,15 @@ impl IndexJoin {
 }
 
 impl Operator for IndexJoin {
+    fn split<'a>(&'a mut self, cx: &'a Cx) -> Split<'a> {
+        split_under(cx, &mut self.outer, |outer| {
+            let inner = Fetcher::new(self.table.clone(), self.columns.clone());
+            let (keys, residual, counters) =
+                (self.keys.clone(), self.residual.clone(), self.counters.clone());
+            IndexJoin::new(&self.shared, outer, inner, self.index, keys, self.kind, residual, counters)
+        })
+    }
+
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(async move {
             loop {

@@ -4,8 +4,13 @@
 //! NaN = NaN, numerics whatever their display scale, intervals by their length.
 //! Invariant GRP2: in sort form the order of the bytes is ORDER BY's.
 
+mod packed;
+
+use crate::dictionary::plain;
 use arrow_array::cast::AsArray;
-use arrow_array::types::{Date32Type, Int16Type, Int32Type, Int64Type, TimestampMicrosecondType};
+use arrow_array::types::{
+    Date32Type, Decimal128Type, Float64Type, Int16Type, Int32Type, Int64Type, TimestampMicrosecondType,
+};
 use arrow_array::{Array, ArrayRef};
 use arrow_buffer::{BooleanBuffer, NullBuffer};
 use arrow_schema::DataType;
@@ -18,6 +23,8 @@ use orrery_types::SqlType;
 use orrery_types::civil;
 use orrery_types::columns;
 use orrery_types::key::KeyWriter;
+use packed::LONG;
+use std::ops::RangeInclusive;
 
 /// The seed of the hash of keys.
 const HASH_SEED: u64 = 0x6f72_7265_7279;
@@ -94,8 +101,8 @@ fn form_of(ty: SqlType) -> Form {
 #[derive(Clone, Debug)]
 pub struct KeyLayout {
     forms: Vec<Form>,
-    /// All columns fit 15 bytes, with a byte of NULL bits: the key is a u128.
-    packed: bool,
+    /// If keys may be [`packed`]: the bytes of each column, or 0 for a text.
+    widths: Option<Vec<usize>>,
 }
 
 fn packed_width(ty: SqlType) -> Option<usize> {
@@ -113,11 +120,12 @@ fn packed_width(ty: SqlType) -> Option<usize> {
 impl KeyLayout {
     /// For columns of these types.
     pub fn new(types: &[SqlType]) -> Self {
-        let width = types.iter().try_fold(0, |sum, &ty| packed_width(ty).map(|width| sum + width));
-        KeyLayout {
-            forms: types.iter().map(|ty| form_of(*ty)).collect(),
-            packed: types.len() <= 8 && width.is_some_and(|width| width <= 15),
-        }
+        let width = |ty: &SqlType| {
+            packed_width(*ty)
+                .or(matches!(ty, SqlType::Text | SqlType::Varchar(_) | SqlType::Char(_)).then_some(0))
+        };
+        let widths = types.iter().map(width).collect::<Option<Vec<_>>>().filter(|it| packed::may_fit(it));
+        KeyLayout { forms: types.iter().map(|ty| form_of(*ty)).collect(), widths }
     }
 
     /// For the two sides of a join. Errors: XX000 when a pair of types cannot be compared.
@@ -134,28 +142,21 @@ impl KeyLayout {
         Ok(layout)
     }
 
-    /// Writes the keys of `row_count` rows.
+    /// Writes the keys of `row_count` rows. A column may be a dictionary array.
     pub fn encode(&self, columns: &[ArrayRef], row_count: usize) -> Result<Keys> {
-        let store = if self.packed {
-            Store::Packed(pack(columns, row_count)?)
-        } else {
-            let values: Vec<Value> = columns.iter().map(|column| Value::Array(column.clone())).collect();
-            let writers = values.iter().zip(&self.forms);
-            let writers =
-                writers.map(|(value, &form)| Column::new(value, form)).collect::<Result<Vec<_>>>()?;
-            let mut bytes = Bytes::with_capacity(row_count, row_count * 16);
-            for row in 0..row_count {
-                for column in &writers {
-                    column.write(row, &mut bytes.data)?;
-                }
-                bytes.end_row()?;
-            }
-            Store::Bytes(bytes)
+        let words = match &self.widths {
+            Some(widths) => packed::pack(columns, widths, &self.forms, row_count)?,
+            None => vec![LONG; row_count],
         };
-        let hashes = match &store {
-            Store::Packed(keys) => keys.iter().map(|key| hash_packed(*key)).collect(),
-            Store::Bytes(bytes) => (0..row_count).map(|row| hash64(HASH_SEED, bytes.row(row))).collect(),
+        let mut store = Store { words, long: Bytes::default() };
+        if store.words.iter().fold(0, |all, it| all | it) & LONG != 0 {
+            self.write_long(columns, &mut store)?;
+        }
+        let hash = |word: &u128| match word & LONG {
+            0 => hash_packed(*word),
+            _ => hash64(HASH_SEED, store.long.row(*word as usize)),
         };
+        let hashes = store.words.iter().map(hash).collect();
         let mut nulls: Option<NullBuffer> = None;
         for column in columns {
             nulls = NullBuffer::union(nulls.as_ref(), column.logical_nulls().as_ref());
@@ -163,9 +164,18 @@ impl KeyLayout {
         Ok(Keys { store, hashes, nulls: nulls.filter(|nulls| nulls.null_count() > 0) })
     }
 
-    /// An empty store for keys of this layout.
-    pub fn store(&self) -> Store {
-        if self.packed { Store::Packed(Vec::new()) } else { Store::Bytes(Bytes::with_capacity(0, 0)) }
+    fn write_long(&self, columns: &[ArrayRef], store: &mut Store) -> Result<()> {
+        let values =
+            columns.iter().map(|it| plain(it, None).map(Value::Array)).collect::<Result<Vec<_>>>()?;
+        let writers = values.iter().zip(&self.forms).map(|(value, &form)| Column::new(value, form));
+        let writers = writers.collect::<Result<Vec<_>>>()?;
+        store.long = Bytes::with_capacity(store.words.len(), 16 * store.words.len());
+        for (row, word) in store.words.iter_mut().enumerate().filter(|it| *it.1 & LONG != 0) {
+            *word = LONG | store.long.ends.len() as u128;
+            writers.iter().try_for_each(|it| it.write(row, &mut store.long.data))?;
+            store.long.end_row()?;
+        }
+        Ok(())
     }
 }
 
@@ -188,11 +198,11 @@ impl Keys {
 }
 
 /// Keys one after the other.
-pub enum Store {
-    /// Integers side by side.
-    Packed(Vec<u128>),
-    /// Strings of bytes.
-    Bytes(Bytes),
+#[derive(Default)]
+pub struct Store {
+    /// A [`packed`] key, or [`LONG`] and its number among the others.
+    words: Vec<u128>,
+    long: Bytes,
 }
 
 /// Strings of bytes, one after the other.
@@ -226,6 +236,18 @@ impl Bytes {
         &self.data[start..self.ends[row] as usize]
     }
 
+    /// 16 bytes of a string, from byte `at` on, as a big-endian number, padded with zeros.
+    #[inline]
+    pub fn word(&self, row: usize, at: usize) -> u128 {
+        let len = self.row(row).len().saturating_sub(at);
+        let rest = &self.data[self.ends[row] as usize - len..];
+        let bytes = rest
+            .first_chunk()
+            .copied()
+            .unwrap_or_else(|| std::array::from_fn(|at| *rest.get(at).unwrap_or(&0)));
+        u128::from_be_bytes(bytes) & !u128::MAX.checked_shr(8 * len.min(16) as u32).unwrap_or(0)
+    }
+
     /// Bytes of memory.
     pub fn memory_bytes(&self) -> usize {
         self.data.capacity() + 4 * self.ends.capacity()
@@ -234,72 +256,35 @@ impl Bytes {
 
 impl Store {
     /// Whether two rows of two stores of one layout are equal.
-    #[inline]
+    #[inline(always)]
     pub fn equal(&self, row: usize, other: &Store, other_row: usize) -> bool {
-        match (self, other) {
-            (Store::Packed(a), Store::Packed(b)) => a[row] == b[other_row],
-            (Store::Bytes(a), Store::Bytes(b)) => a.row(row) == b.row(other_row),
-            _ => false,
+        match (self.words[row], other.words[other_row]) {
+            (a, b) if a & b & LONG == 0 => a == b,
+            (a, b) => self.long.row(a as usize) == other.long.row(b as usize),
         }
     }
 
     /// Appends a row of another store of the same layout. Errors: XX000 beyond 4 GB.
     #[inline]
     pub fn push(&mut self, other: &Store, row: usize) -> Result<()> {
-        match (self, other) {
-            (Store::Packed(into), Store::Packed(from)) => into.push(from[row]),
-            (Store::Bytes(into), Store::Bytes(from)) => into.push(from.row(row))?,
-            _ => return Err(Error::internal("keys of two layouts")),
+        let mut word = other.words[row];
+        if word & LONG != 0 {
+            self.long.push(other.long.row(word as usize))?;
+            word = LONG | (self.long.ends.len() - 1) as u128;
         }
+        self.words.push(word);
         Ok(())
+    }
+
+    #[inline]
+    pub fn prefetch(&self, row: usize) {
+        orrery_base::prefetch::prefetch_line(self.words.as_ptr().wrapping_add(row).cast());
     }
 
     /// Bytes of memory.
     pub fn memory_bytes(&self) -> usize {
-        match self {
-            Store::Packed(keys) => 16 * keys.capacity(),
-            Store::Bytes(bytes) => bytes.memory_bytes(),
-        }
+        16 * self.words.capacity() + self.long.memory_bytes()
     }
-}
-
-/// Packs integer columns side by side, the NULL bits in the last byte; a NULL's value is zero.
-fn pack(columns: &[ArrayRef], row_count: usize) -> Result<Vec<u128>> {
-    let mut keys = vec![0u128; row_count];
-    let mut shift = 0;
-    for (index, column) in columns.iter().enumerate() {
-        let value = Value::Array(column.clone());
-        macro_rules! put {
-            ($values:expr, $bits:literal, $unsigned:ty) => {{
-                for (key, &value) in keys.iter_mut().zip($values.iter()) {
-                    *key |= u128::from(value as $unsigned) << shift;
-                }
-                $bits
-            }};
-        }
-        let width = match Arg::new(&value)? {
-            Arg::Bool(values, _) => {
-                for (row, key) in keys.iter_mut().enumerate() {
-                    *key |= u128::from(values.value(row)) << shift;
-                }
-                8
-            }
-            Arg::I16(values, _) => put!(values, 16, u16),
-            Arg::I32(values, _) => put!(values, 32, u32),
-            Arg::I64(values, _) => put!(values, 64, u64),
-            _ => return Err(Error::internal("a packed key of another type")),
-        };
-        if let Some(nulls) = column.nulls().filter(|nulls| nulls.null_count() > 0) {
-            let mask = !(((1u128 << width) - 1) << shift);
-            for (row, key) in keys.iter_mut().enumerate() {
-                if nulls.is_null(row) {
-                    *key = *key & mask | 1 << (120 + index);
-                }
-            }
-        }
-        shift += width;
-    }
-    Ok(keys)
 }
 
 /// A key column, ready to be written row by row.
@@ -402,22 +387,47 @@ pub fn encode_sort(columns: &[ArrayRef], forms: &[SortForm], row_count: usize) -
     Ok(bytes)
 }
 
-/// The rows that may sort before a key, by their first column alone. `None` if that is not of integers.
-pub fn may_sort_before(column: &ArrayRef, form: &SortForm, key: &[u8]) -> Option<BooleanBuffer> {
+/// The values that the first column of a row may have if the row sorts before `key`. `None` unless the column is stored as integers.
+pub fn values_before(form: &SortForm, key: &[u8]) -> Option<RangeInclusive<i128>> {
     let (&1, bytes) = key.split_first()? else { return None };
-    let passes = integers!(column, |values| {
-        let width = size_of_val(values.first()?);
-        let flip = if form.descending { 0xff } else { 0 };
-        let ordered = bytes.get(..width)?.iter().fold(0, |all, byte| all << 8 | u64::from(byte ^ flip));
-        let limit = ordered.wrapping_sub(1 << (8 * width - 1)) as i64;
-        let range = if form.descending { limit..=i64::MAX } else { i64::MIN..=limit };
-        BooleanBuffer::collect_bool(values.len(), |row| range.contains(&values[row].into()))
-    })?;
+    let width = match form.ty {
+        ty @ SqlType::Decimal { .. } if !is_short_decimal(ty) => 16,
+        // The limit may stand for NaN, whose coefficient is greater.
+        SqlType::Decimal { .. } if !form.descending && bytes.starts_with(&[0xff]) => return None,
+        SqlType::Decimal { .. } => 8,
+        ty => packed_width(ty).filter(|it| *it > 1)?,
+    };
+    let flip = if form.descending { 0xff } else { 0 };
+    let ordered = bytes.get(..width)?.iter().fold(0, |all, byte| all << 8 | u128::from(byte ^ flip));
+    let limit = ordered.wrapping_sub(1 << (8 * width - 1)) as i128;
+    Some(if form.descending { limit..=i128::MAX } else { i128::MIN..=limit })
+}
+
+/// The rows that may sort before a key, by their first column alone. `None` if that is not of numbers.
+pub fn may_sort_before(column: &ArrayRef, form: &SortForm, key: &[u8]) -> Option<BooleanBuffer> {
+    let count = column.len();
+    let passes = if let Some(floats) = column.as_primitive_opt::<Float64Type>() {
+        let limit = u64::from_be_bytes(*key.strip_prefix(&[1])?.first_chunk()?);
+        let flip = if form.descending { u64::MAX } else { 0 };
+        BooleanBuffer::collect_bool(count, |row| ordered_f64(floats.value(row)) ^ flip <= limit)
+    } else {
+        let range = values_before(form, key)?;
+        match column.as_primitive_opt::<Decimal128Type>() {
+            Some(values) => BooleanBuffer::collect_bool(count, |row| range.contains(&values.value(row))),
+            None => integers!(column, |values| BooleanBuffer::collect_bool(count, |row| range
+                .contains(&values[row].into())))?,
+        }
+    };
     Some(match column.nulls() {
         None => passes,
         Some(nulls) if form.nulls_first => &passes | &!nulls.inner(),
         Some(nulls) => &passes & nulls.inner(),
     })
+}
+
+/// Whether its coefficients fit 64 bits.
+fn is_short_decimal(ty: SqlType) -> bool {
+    matches!(ty, SqlType::Decimal { precision: ..=18, .. })
 }
 
 fn write_sort(column: &Column<'_>, form: &SortForm, row: usize, into: &mut Vec<u8>) -> Result<()> {
@@ -433,6 +443,10 @@ fn write_sort(column: &Column<'_>, form: &SortForm, row: usize, into: &mut Vec<u
         arg if column.form == Form::Numeric => KeyWriter::new(into).numeric(&arg.numeric(row)?, false),
         arg @ (Arg::Text(..) | Arg::Bytes(..)) if let Form::Keyed(ty) = column.form => {
             escape(&value_key(arg, row, ty)?, into);
+        }
+        // NaN stays the greatest.
+        Arg::Decimal(values, ..) if is_short_decimal(form.ty) => {
+            into.extend((i64::try_from(values[row]).unwrap_or(i64::MAX) ^ i64::MIN).to_be_bytes());
         }
         Arg::Text(array, _) => escape(array.value(row).as_bytes(), into),
         Arg::Bytes(array, _) => escape(array.value(row), into),

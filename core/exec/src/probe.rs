@@ -6,6 +6,7 @@ use super::partition::take;
 use super::query::Place;
 use super::row_widths::RowWidths;
 use arrow_array::{BooleanArray, UInt32Array};
+use arrow_buffer::BooleanBuffer;
 use orrery_base::{Cx, Result};
 use orrery_expr::Expr;
 use orrery_plan::JoinKind;
@@ -22,6 +23,7 @@ pub struct Outer {
 }
 
 /// The condition of a join and what it gives.
+#[derive(Clone)]
 pub struct Matcher {
     /// Which rows it gives.
     pub kind: JoinKind,
@@ -105,7 +107,9 @@ impl Matcher {
             JoinKind::Semi => true,
             JoinKind::Left | JoinKind::Full | JoinKind::Anti => false,
         };
-        let mask = BooleanArray::from_iter(outer.matched.iter().map(|&matched| Some(matched == wanted)));
+        let mask = BooleanArray::from(BooleanBuffer::collect_bool(outer.matched.len(), |row| {
+            outer.matched[row] == wanted
+        }));
         if mask.true_count() == 0 {
             return Ok(None);
         }

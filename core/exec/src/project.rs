@@ -1,7 +1,8 @@
 //! Computes columns.
 
 use super::filter::OneByOne;
-use super::query::{BoxOperator, Operator, Place, batch_bytes, reserve_sequences};
+use super::parallel::{Split, split_under};
+use super::query::{BoxOperator, Cutoff, Operator, Place, batch_bytes, reserve_sequences};
 use super::{Batch, Shared};
 use arrow_array::{Array, ArrayRef};
 use orrery_base::{BoxFuture, Cx, Result};
@@ -66,6 +67,18 @@ async fn compute(
 }
 
 impl Operator for Project {
+    fn narrow(&mut self, cutoff: &Cutoff) {
+        if let Expr::Column { id, .. } = self.exprs[cutoff.column]
+            && self.exprs.iter().all(|it| matches!(it, Expr::Column { .. } | Expr::Literal { .. }))
+        {
+            self.input.input.narrow(&Cutoff { column: id, ..cutoff.clone() });
+        }
+    }
+
+    fn split<'a>(&'a mut self, cx: &'a Cx) -> Split<'a> {
+        split_under(cx, &mut self.input.input, |it| Project::new(it, self.exprs.clone(), self.place.clone()))
+    }
+
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(self.step(cx))
     }

@@ -9,26 +9,27 @@ use super::file_scan::FileReader;
 use super::memory::{Memory, Reservation};
 use super::methods::SearchScan;
 use super::metrics::Counters;
+use super::parallel::{Gather, Split, split_under};
 use super::probe::Matcher;
+use super::reads::Reads;
 use super::runtime_filters::RuntimeFilters;
 use super::small_batches::Pace;
 use super::subquery::each_sequence;
 use super::{
     Batch, ExecContext, SubqueryResults, aggregate, append, apply, distinct, filter, function_scan,
-    hash_join, index, limit, lock_rows, merge_join, nested_loop, parallel, project, recursive, scan,
-    system_view_scan, values, versions, window,
+    hash_join, index, limit, lock_rows, merge_join, nested_loop, project, recursive, scan, system_view_scan,
+    values, versions, window,
 };
 use crate::nearest;
 use arrow_array::{Array, ArrayRef};
 use arrow_schema::DataType;
-use orrery_base::kv::KeyRange;
 use orrery_base::{BoxFuture, Cx, Error, Result, buggify};
 use orrery_expr::Expr;
 use orrery_expr::eval::sizes::is_wide;
 use orrery_expr::functions::{EvalContext, SequencePool};
 use orrery_plan::nodes::{inputs, node_count, own_exprs};
 use orrery_plan::virtual_table::VirtualTable;
-use orrery_plan::{Field, Op, Plan, PlanNode};
+use orrery_plan::{Field, Op, Parallelism, Plan, PlanNode};
 use orrery_types::SqlType;
 use std::sync::Arc;
 
@@ -36,6 +37,23 @@ use std::sync::Arc;
 pub trait Operator: Send {
     /// The next batch; it may be empty. `None`: no more. Suspends for the disk and the budget.
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>>;
+
+    /// Instead of the first [`Operator::next`]: operators whose rows, end to end, are this one's. It must be kept while they run, and has no
+    /// rows any more. `None`: it cannot be cut, and gives its rows itself.
+    fn split<'a>(&'a mut self, _cx: &'a Cx) -> Split<'a> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
+
+    /// A hint that from now on only some rows are of use. Each replaces the one before.
+    fn narrow(&mut self, _cutoff: &Cutoff) {}
+}
+
+/// The rows that may still come among the first of a sort, by a column that is stored as integers.
+#[derive(Clone)]
+pub struct Cutoff {
+    pub column: usize,
+    pub values: std::ops::RangeInclusive<i128>,
+    pub keeps_nulls: bool,
 }
 
 /// A boxed operator.
@@ -57,8 +75,6 @@ pub struct Shared {
     pub working: Vec<(usize, Arc<Vec<Batch>>)>,
     /// What joins have told scans.
     pub runtime_filters: Arc<RuntimeFilters>,
-    /// A scan by its number, and the ranges of its table that are its part here.
-    pub part: Option<(usize, Vec<KeyRange>)>,
     /// The queries of the outer rows, for an exact search on the inner side of a dependent join.
     pub query_batch: Option<Arc<nearest::QueryBatch>>,
     /// As in the plan, or a parameter is wide.
@@ -245,7 +261,6 @@ async fn open(
         sequences,
         memory,
         runtime_filters,
-        part: None,
         query_batch: None,
         splits_batches,
         interleaves_effects: has_effects_above || plan.has_effects && operators_with_effects(&plan.root) > 1,
@@ -260,32 +275,39 @@ async fn open(
 
 /// Builds the operator of a node and those below it. `number` is the node's number in the metrics.
 pub fn build(node: &PlanNode, shared: &Arc<Shared>, number: usize) -> Result<BoxOperator> {
-    build_for(node, shared, number, None)
+    build_for(node, shared, number, &Reads::default())
 }
 
-/// The same, for the operator of the node above it.
-pub fn build_for(
-    node: &PlanNode,
-    shared: &Arc<Shared>,
-    number: usize,
-    consumer: Option<&PlanNode>,
-) -> Result<BoxOperator> {
+/// The same, for a consumer that reads its rows in this way.
+fn build_for(node: &PlanNode, shared: &Arc<Shared>, number: usize, reads: &Reads) -> Result<BoxOperator> {
     let counters = shared.context.metrics.as_ref().map(|metrics| metrics.node(number));
-    let place = Place { shared: shared.clone(), counters: counters.clone(), number };
+    let place = Place { shared: shared.clone(), counters, number };
+    let mut operator = build_bare(node, place.clone(), reads)?;
+    if let Some(counters) = &place.counters {
+        operator = Box::new(Measured::new(operator, counters));
+    }
+    Ok(if node.parallelism == Parallelism::Gathered {
+        Box::new(Gather::new(operator, &place))
+    } else {
+        operator
+    })
+}
+
+fn build_bare(node: &PlanNode, place: Place, reads: &Reads) -> Result<BoxOperator> {
+    let (shared, number) = (&place.shared.clone(), place.number);
     // The inner side of an Apply and the step of a recursion are built for each run.
     let below: Vec<&PlanNode> = match &node.op {
         Op::Apply { left, .. } => vec![left],
         Op::Recursive { anchor, .. } => vec![anchor],
-        // Built for each part.
-        Op::Aggregate { parallel: true, .. } => Vec::new(),
         _ => inputs(node),
     };
     let mut next_number = number + 1;
     let mut operators = Vec::with_capacity(below.len());
+    let input_reads = reads.below(node);
     let is_pruned = append::pruned_inputs(node, shared);
     for (place, input) in below.iter().enumerate() {
         if !is_pruned(place) {
-            operators.push(build_for(input, shared, next_number, Some(node))?);
+            operators.push(build_for(input, shared, next_number, &input_reads)?);
         }
         next_number += node_count(input);
     }
@@ -294,7 +316,7 @@ pub fn build_for(
         own_exprs(node, &mut |expr| pace.add(expr, shared));
     }
     operators = operators.into_iter().map(|input| pace.apply(input, shared)).collect();
-    let operator: BoxOperator = match &node.op {
+    Ok(match &node.op {
         // A scan would ask its filter for all rows of a leaf at least.
         // That of the nearest rows keeps a filter that may protect its key.
         Op::TableScan { filter: Some(filter), bounds, .. }
@@ -306,7 +328,15 @@ pub fn build_for(
             if let Op::TableScan { filter, .. } | Op::IndexScan { filter, .. } = &mut bare.op {
                 *filter = None;
             }
-            let rows = pace.apply(assemble(&bare, Vec::new(), place.clone())?, shared);
+            let rows = pace.apply(
+                assemble(
+                    &bare,
+                    Vec::new(),
+                    place.clone(),
+                    &Reads { grouped_key_bytes: reads.grouped_key_bytes, ..Reads::default() },
+                )?,
+                shared,
+            );
             Box::new(filter::Filter::new(rows, filter.clone(), place))
         }
         Op::Apply { right, kind, on, args, unread, .. } => {
@@ -325,20 +355,12 @@ pub fn build_for(
             let step = (step.as_ref().clone(), next_number);
             Box::new(recursive::Recursive::new(anchor, step, *working, *distinct, &types(node), place))
         }
-        Op::TableScan { .. } => scan_of(&node.op, place, consumer)?,
-        _ => assemble(node, operators, place)?,
-    };
-    Ok(match counters {
-        None => operator,
-        Some(counters) => {
-            counters.opened();
-            Box::new(Measured { operator, counters })
-        }
+        _ => assemble(node, operators, place, reads)?,
     })
 }
 
-fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<BoxOperator> {
-    let mut inputs = inputs.into_iter();
+fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place, reads: &Reads) -> Result<BoxOperator> {
+    let (mut inputs, is_in_parts) = (inputs.into_iter(), node.parallelism == Parallelism::InParts);
     let mut input = || inputs.next().ok_or_else(|| Error::internal("an operator without its input"));
     Ok(match &node.op {
         Op::Values { rows } => Box::new(values::Values::new(rows.clone(), types(node), place)),
@@ -371,12 +393,22 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
             Box::new(limit::Limit::new(input()?, limit.clone(), offset.clone(), place))
         }
         Op::Append { .. } => Box::new(append::Append::new(inputs.collect())),
+        Op::Distinct { input: below } if is_in_parts => {
+            let groups = types(below).into_iter().enumerate().map(|(id, ty)| Expr::Column { id, ty });
+            aggregate::in_parts(input()?, node, groups.collect(), Vec::new(), place)
+        }
+        Op::Sort { keys, limit, .. } if is_in_parts => {
+            Box::new(crate::sort::Sort::in_parts(input()?, keys.clone(), *limit, types(node), place))
+        }
         Op::Distinct { input: below } => Box::new(distinct::Distinct::new(input()?, &types(below), place)),
         Op::Sort { keys, limit, presorted, input: below } => {
             crate::presorted::sort(input()?, keys, *presorted, *limit, types(below), place)
         }
-        Op::Aggregate { input: below, groups, aggregates, parallel: true, .. } => {
-            Box::new(parallel::Parallel::new(node, below, groups.clone(), aggregates.clone(), place))
+        Op::Aggregate { groups, aggregates, .. } if node.parallelism == Parallelism::Partitioned => {
+            Box::new(aggregate::Partitioned::new(input()?, groups, aggregates, place))
+        }
+        Op::Aggregate { groups, aggregates, .. } if is_in_parts => {
+            aggregate::in_parts(input()?, node, groups.clone(), aggregates.clone(), place)
         }
         Op::Aggregate { groups, aggregates, sorted, .. } => {
             aggregate::open(input()?, groups.clone(), aggregates.clone(), *sorted, place)
@@ -403,6 +435,8 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
                 right_keys: right_keys.clone(),
                 kind: *kind,
                 residual: residual.clone(),
+                reads: reads.columns.clone(),
+                is_left_piped: matches!(left.parallelism, Parallelism::Piped | Parallelism::Gathered),
                 is_left_smaller: left.row_estimate < right.row_estimate,
             };
             match sorted {
@@ -414,7 +448,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
             let types = (types(left), types(right));
             Box::new(nested_loop::NestedLoop::new(input()?, input()?, types, *kind, on.clone(), place))
         }
-        Op::TableScan { .. } | Op::IndexScan { .. } => scan_of(&node.op, place, None)?,
+        Op::TableScan { .. } | Op::IndexScan { .. } => scan_of(node, place, reads)?,
         Op::IndexJoin { table, index: number, keys, columns, kind, residual, .. } => {
             let rows = index::Fetcher::new(table.clone(), columns.clone());
             let (keys, residual) = (keys.clone(), residual.clone());
@@ -424,7 +458,8 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
     })
 }
 
-fn scan_of(op: &Op, place: Place, consumer: Option<&PlanNode>) -> Result<BoxOperator> {
+fn scan_of(node: &PlanNode, place: Place, reads: &Reads) -> Result<BoxOperator> {
+    let op = &node.op;
     if let Op::TableScan { table, columns, bounds, filter, .. }
     | Op::IndexScan { table, columns, bounds, filter, .. } = op
         && let Some(nearest) = bounds.nearest.clone()
@@ -449,8 +484,9 @@ fn scan_of(op: &Op, place: Place, consumer: Option<&PlanNode>) -> Result<BoxOper
                 bounds.clone(),
                 filter.clone(),
                 *reverse,
-            );
-            Box::new(consumer.into_iter().fold(scan, scan::TableScan::read_by))
+            )
+            .costing(node.cost_estimate);
+            Box::new(scan.read_as(reads))
         }
         Op::IndexScan { table, index, columns, bounds, filter, .. } if !bounds.searches.is_empty() => {
             Box::new(SearchScan::new(
@@ -481,7 +517,27 @@ struct Measured {
     counters: Arc<Counters>,
 }
 
+impl Measured {
+    fn new(operator: BoxOperator, counters: &Arc<Counters>) -> Self {
+        counters.opened();
+        Measured { operator, counters: counters.clone() }
+    }
+}
+
 impl Operator for Measured {
+    fn narrow(&mut self, cutoff: &Cutoff) {
+        // Its rows no longer say how many there are, so it must not count as complete.
+        self.counters.opened();
+        self.operator.narrow(cutoff);
+    }
+
+    fn split<'a>(&'a mut self, cx: &'a Cx) -> Split<'a> {
+        Box::pin(async move {
+            let morsels = split_under(cx, &mut self.operator, |it| Measured::new(it, &self.counters)).await?;
+            Ok(morsels.inspect(|_| self.counters.ended()))
+        })
+    }
+
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(async move {
             let batch = self.operator.next(cx).await?;
@@ -531,6 +587,7 @@ fn array_bytes(array: &ArrayRef) -> usize {
         DataType::Boolean => array.len() / 8 + 1,
         DataType::FixedSizeBinary(width) => *width as usize * array.len(),
         DataType::Null => 0,
+        DataType::Dictionary(..) => 2 * array.len() + array_bytes(array.as_any_dictionary().values()),
         other => other.primitive_width().unwrap_or(16) * array.len(),
     };
     values + array.nulls().map_or(0, |nulls| nulls.len() / 8 + 1)

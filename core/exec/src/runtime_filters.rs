@@ -1,4 +1,5 @@
-//! Runtime filters: the keys of a hash join's right side, as sets that scans below its left side hold their rows against.
+//! Runtime filters: the keys of a hash join's right side, as sets that scans below its left side hold their rows against. In a reversed
+//! filter the sides change places.
 //!
 //! Invariant RTF1: a set has every key of the right side, so a row that is left out would have found none. It may have others.
 //! Invariant RTF2: a join takes back what it told before it reads its right side anew, and its left side is not asked until then: no
@@ -40,15 +41,15 @@ impl RuntimeFilters {
         RuntimeFilters { plan, sets }
     }
 
-    /// What the join with this number is to tell: places in the list, and which of its keys.
-    pub fn by_join(&self, number: usize) -> Vec<(usize, usize)> {
-        let all = self.plan.runtime_filters.iter().enumerate();
-        all.filter(|it| it.1.join == number).map(|(at, it)| (at, it.key)).collect()
+    /// What the join with this number is to tell: places in the list, and which of its keys. And whether they are reversed.
+    pub fn by_join(&self, number: usize) -> (Vec<(usize, usize)>, bool) {
+        let mut own = self.plan.runtime_filters.iter().enumerate().filter(|it| it.1.join == number);
+        (own.clone().map(|(at, it)| (at, it.key)).collect(), own.any(|it| it.1.is_reversed))
     }
 
     /// Records the keys, or that there are none to go by.
-    pub fn tell(&self, at: usize, set: Option<KeySet>) {
-        lock(&self.sets)[at] = set.map(Arc::new);
+    pub fn tell(&self, at: usize, set: Option<Arc<KeySet>>) {
+        lock(&self.sets)[at] = set;
     }
 
     /// What the scan with this number may go by: output columns, and their keys.

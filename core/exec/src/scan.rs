@@ -3,11 +3,13 @@
 
 mod columns;
 mod decode;
+mod morsels;
 mod predicates;
-mod reads;
 
 use super::filter::select;
-use super::query::{Operator, Place};
+use super::parallel::Split;
+use super::query::{Cutoff, Operator, Place};
+use super::reads::{Read, Reads};
 use super::runtime_filters::{self, KeySet};
 use super::{Batch, ExecContext};
 use arrow_array::{BooleanArray, NullArray};
@@ -20,13 +22,12 @@ use orrery_expr::Expr;
 use orrery_expr::eval;
 use orrery_expr::eval::each_column;
 use orrery_expr::functions::EvalContext;
-use orrery_plan::{KeyBounds, Op, PlanNode, ROW_KEY};
+use orrery_plan::{KeyBounds, ROW_KEY};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use orrery_types::codec::RowLayout;
 use orrery_types::columns::ColumnBuilder;
 use orrery_types::encode::{self, OldRows, RowBytes};
-use reads::{Read, reads_of};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -289,6 +290,10 @@ struct Batches {
     reads: Vec<Read>,
     /// An aggregate takes batches of any length.
     is_aggregated: bool,
+    /// Rows of the first run of a column leaf.
+    first_row_count: usize,
+    /// On its way to the scan of column leaves.
+    cutoff: Option<Cutoff>,
     ready: VecDeque<Batch>,
 }
 
@@ -361,15 +366,17 @@ impl RowSink for DecodingSink<'_> {
         let mut scan = batches.columns.take().unwrap_or_else(|| {
             let sets = [&batches.late_sets[..], &batches.decoder.sets].concat();
             let output = (&batches.decoder.columns[..], &batches.reads[..]);
-            Box::new(ColumnScan::new(&batches.table, output, (batches.filter(), sets), &self.context))
+            let filters = (batches.filter(), sets);
+            Box::new(ColumnScan::new(&batches.table, output, filters, batches.first_row_count, &self.context))
         });
+        scan.cutoff = batches.cutoff.take().or(scan.cutoff.take());
         batches.push(scan.read(&run, &self.context)?);
         batches.columns = Some(scan);
         Ok(if batches.ready.is_empty() { Flow::More } else { Flow::Full })
     }
 
     fn wanted_column_rows(&self) -> usize {
-        self.batches.columns.as_ref().map_or(FIRST_BATCH_ROW_COUNT, |it| it.wanted_rows())
+        self.batches.columns.as_ref().map_or(self.batches.first_row_count, |it| it.wanted_rows)
     }
 
     fn wants_keys(&self) -> bool {
@@ -391,6 +398,10 @@ pub struct TableScan {
     bounds: KeyBounds,
     batches: Batches,
     ranges: Ranges,
+    /// The planner's, by which it is cut into morsels.
+    cost: f64,
+    /// Keys that agree in so many first bytes stay in one morsel.
+    grouped_key_bytes: Option<usize>,
 }
 
 /// The ranges of one tree that a scan goes through, one after the other.
@@ -476,16 +487,24 @@ impl TableScan {
             columns: None,
             reads: Vec::new(),
             is_aggregated: false,
+            first_row_count: FIRST_BATCH_ROW_COUNT,
+            cutoff: None,
             ready: VecDeque::new(),
         };
-        TableScan { place, bounds, batches, ranges: Ranges::new(reverse) }
+        TableScan { place, bounds, batches, ranges: Ranges::new(reverse), cost: 0.0, grouped_key_bytes: None }
+    }
+
+    #[must_use]
+    pub fn costing(self, cost: f64) -> Self {
+        TableScan { cost, ..self }
     }
 
     /// Says what the operator above does with the rows.
     #[must_use]
-    pub fn read_by(mut self, consumer: &PlanNode) -> Self {
-        self.batches.reads = reads_of(consumer);
-        self.batches.is_aggregated = matches!(consumer.op, Op::Aggregate { sorted: false, .. });
+    pub fn read_as(mut self, reads: &Reads) -> Self {
+        self.batches.reads = reads.columns.clone();
+        self.grouped_key_bytes = reads.grouped_key_bytes;
+        self.batches.is_aggregated = reads.is_aggregated;
         self
     }
 
@@ -504,10 +523,6 @@ impl TableScan {
         } else {
             batches.late_sets = sets;
         }
-        if let Some((_, ranges)) = self.place.shared.part.as_ref().filter(|it| it.0 == self.place.number) {
-            self.ranges.set(ranges.clone());
-            return Ok(());
-        }
         let (key, context) = (encode::primary_key_columns(&batches.table), self.place.shared.eval());
         self.ranges.set(super::key_ranges::key_ranges_under(&self.bounds, &key, batches.filter(), &context)?);
         Ok(())
@@ -515,6 +530,16 @@ impl TableScan {
 }
 
 impl Operator for TableScan {
+    fn narrow(&mut self, cutoff: &Cutoff) {
+        if self.batches.filter().is_none_or(predicates::is_pure) {
+            self.batches.cutoff = Some(cutoff.clone());
+        }
+    }
+
+    fn split<'a>(&'a mut self, cx: &'a Cx) -> Split<'a> {
+        Box::pin(self.morsels(cx))
+    }
+
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(async move {
             if self.ranges.is_new() {

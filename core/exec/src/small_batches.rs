@@ -3,6 +3,7 @@
 //! Nobody knows in advance how long a row takes or how wide it gets. So the pieces begin small, and grow or shrink by the time and the
 //! bytes that the last one took. Between two slow pieces the operator yields, and sees a cancellation.
 
+use super::parallel::{Split, split_under};
 use super::query::{BoxOperator, Operator, Shared};
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT, POLL_BUDGET_BYTES};
 use orrery_base::time::Micros;
@@ -94,6 +95,7 @@ struct Piece {
     produced_bytes: usize,
 }
 
+#[derive(Clone, Copy)]
 struct ByTime {
     row_count: usize,
     row_count_max: usize,
@@ -148,6 +150,18 @@ impl SmallBatches {
 }
 
 impl Operator for SmallBatches {
+    fn split<'a>(&'a mut self, cx: &'a Cx) -> Split<'a> {
+        let (by_time, governor, first_row_count) = (self.by_time, &self.governor, self.first_row_count);
+        split_under(cx, &mut self.input, move |input| SmallBatches {
+            input,
+            by_time,
+            governor: governor.clone(),
+            first_row_count,
+            last_piece: None,
+            rest: None,
+        })
+    }
+
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(self.step(cx))
     }

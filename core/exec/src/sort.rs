@@ -3,29 +3,31 @@
 //!
 //! Rows are compared by their encoded keys ([`super::keys`]); equal keys keep the order in which their rows came.
 
+mod held;
+
 use super::Batch;
 use super::filter::select;
-use super::keys::{Bytes, SortForm, encode_sort};
+use super::keys::{SortForm, encode_sort};
 use super::memory::Reservation;
+use super::parallel::InParts;
 use super::probe::empty;
-use super::query::{BoxOperator, Operator, Place, batch_bytes};
+use super::query::{BoxOperator, Cutoff, Operator, Place, batch_bytes};
 use super::sort_merge::{FAN_IN, Merge, reduce};
 use super::spill::{SpillFile, SpillReader, data_types};
-use arrow_array::{Array, ArrayRef, BinaryArray, BooleanArray};
-use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
-use orrery_base::{BoxFuture, Cx, Error, Result};
-use orrery_expr::eval;
+use arrow_array::{Array, ArrayRef, BooleanArray};
+use held::{Held, Shape};
+use orrery_base::{BoxFuture, Cx, Result};
+use orrery_expr::{Expr, eval};
 use orrery_plan::SortKey;
 use orrery_types::SqlType;
 use orrery_types::kernels;
-use std::cmp::Ordering;
-use std::sync::Arc;
 
 /// Rows in the blocks of a run, at most: a merge holds one block a run.
 pub const RUN_BLOCK_ROW_COUNT: usize = 1024;
 
-/// Rows sorted without giving way.
-const SEGMENT_ROW_COUNT: usize = 8192;
+/// Under a larger LIMIT the parts of a parallel sort would together keep too many rows.
+const PART_LIMIT_MAX: u64 = 1024;
+const PART_COUNT: usize = 8;
 
 /// See the module.
 pub struct Sort {
@@ -34,6 +36,7 @@ pub struct Sort {
     forms: Vec<SortForm>,
     limit: Option<usize>,
     types: Vec<SqlType>,
+    is_parallel: bool,
     held: Held,
     runs: Vec<SpillReader>,
     output: Output,
@@ -41,28 +44,10 @@ pub struct Sort {
     place: Place,
 }
 
-/// Rows in memory.
-#[derive(Default)]
-struct Held {
-    batches: Vec<(Batch, Bytes)>,
-    row_count: usize,
-    bytes: usize,
-    /// Top-N: rows with this key or a greater one cannot come among the first any more.
-    threshold: Option<Vec<u8>>,
-}
-
 enum Output {
     Nothing,
-    Memory { order: Vec<Item>, at: usize },
+    Memory(BoxOperator),
     Merge(Box<Merge>),
-}
-
-/// A row in memory: the first bytes of its key, and where it is.
-#[derive(Clone, Copy)]
-struct Item {
-    prefix: u64,
-    batch: u32,
-    row: u32,
 }
 
 impl Sort {
@@ -85,12 +70,40 @@ impl Sort {
             keys,
             limit: limit.and_then(|limit| usize::try_from(limit).ok()),
             types,
+            is_parallel: false,
             held: Held::default(),
             runs: Vec::new(),
             output: Output::Nothing,
             reservation: place.reserve(),
             place,
         }
+    }
+
+    /// The same on several threads. Under a small limit each part of the input first finds its own first rows.
+    pub fn in_parts(
+        mut input: BoxOperator,
+        keys: Vec<SortKey>,
+        limit: Option<u64>,
+        types: Vec<SqlType>,
+        place: Place,
+    ) -> Self {
+        if limit.is_some_and(|it| it <= PART_LIMIT_MAX) {
+            let (keys, types, own) = (keys.clone(), types.clone(), place.clone());
+            let first_rows = move |part, _| -> BoxOperator {
+                Box::new(Sort::new(part, keys.clone(), limit, types.clone(), own.clone()))
+            };
+            input = InParts::boxed(input, PART_COUNT, &place, Box::new(first_rows));
+        }
+        Sort { is_parallel: true, ..Sort::new(input, keys, limit, types, place) }
+    }
+
+    /// Takes the rows that are in memory, and gives them in order.
+    async fn sorted(&mut self, cx: &Cx, batch_row_count: usize, has_keys: bool) -> Result<BoxOperator> {
+        let mut held = std::mem::take(&mut self.held);
+        // A threshold holds for all rows that come, whatever run the rows below it are in.
+        self.held.threshold = held.threshold.take();
+        let shape = Shape { batch_row_count, has_keys, limit: self.limit.unwrap_or(usize::MAX) };
+        held.into_sorted(cx, shape, self.is_parallel.then_some(&self.place)).await
     }
 
     async fn step(&mut self, cx: &Cx) -> Result<Option<Batch>> {
@@ -102,12 +115,7 @@ impl Sort {
         }
         let batch = match &mut self.output {
             Output::Nothing => None,
-            Output::Memory { order, at } => {
-                let end = order.len().min(*at + self.held.batch_row_count());
-                let batch = self.held.gather(&order[*at..end], &self.types)?;
-                *at = end;
-                (batch.row_count > 0).then_some(batch)
-            }
+            Output::Memory(rows) => rows.next(cx).await?,
             Output::Merge(merge) => merge.next(cx).await?.map(|(batch, _)| batch),
         };
         match &batch {
@@ -125,9 +133,10 @@ impl Sort {
             cx.charge(2 * batch_bytes(&batch)).await?;
             self.take_in(batch)?;
             if let Some(limit) = self.limit
-                && self.held.row_count / 2 >= limit.max(self.held.batch_row_count())
+                && self.held.row_count / 2 >= limit.max(self.held.batch_row_count() / 16)
             {
-                self.held.keep_first(cx, limit, &self.types).await?;
+                self.held.keep_first(cx, limit).await?;
+                self.cutoff().inspect(|it| input.narrow(it));
             }
             if self.reservation.set(self.held.bytes) {
                 self.spill(cx).await?;
@@ -135,15 +144,19 @@ impl Sort {
         }
         drop(input);
         if self.runs.is_empty() {
-            let mut order = self.held.order(cx).await?;
-            order.truncate(self.limit.unwrap_or(usize::MAX));
-            self.output = Output::Memory { order, at: 0 };
+            self.output = Output::Memory(self.sorted(cx, self.held.batch_row_count(), false).await?);
             return Ok(());
         }
         self.spill(cx).await?;
         let runs = reduce(cx, std::mem::take(&mut self.runs), &self.types, self.limit, &self.place).await?;
         self.output = Output::Merge(Box::new(Merge::open(cx, runs, &self.types, self.limit).await?));
         Ok(())
+    }
+
+    fn cutoff(&self) -> Option<Cutoff> {
+        let Expr::Column { id: column, .. } = self.keys.first()?.expr else { return None };
+        let values = crate::keys::values_before(&self.forms[0], self.held.threshold.as_ref()?)?;
+        Some(Cutoff { column, values, keeps_nulls: self.forms[0].nulls_first })
     }
 
     fn take_in(&mut self, mut batch: Batch) -> Result<()> {
@@ -186,138 +199,23 @@ impl Sort {
 
     /// Writes what is in memory as a run: the rows, with their keys as a last column.
     async fn spill(&mut self, cx: &Cx) -> Result<()> {
-        let mut order = self.held.order(cx).await?;
-        order.truncate(self.limit.unwrap_or(usize::MAX));
         let mut file: Option<SpillFile> = None;
         // All blocks of a merge take half of the memory at most.
         let row_bytes = self.held.bytes / self.held.row_count.max(1) + 1;
         let block_bytes = self.place.shared.memory.budget_bytes() / (2 * FAN_IN);
-        for items in order.chunks((block_bytes / row_bytes).clamp(1, RUN_BLOCK_ROW_COUNT)) {
-            let mut block = self.held.gather(items, &self.types)?;
-            let keys = items.iter().map(|item| self.held.key(item));
-            block.columns.push(Arc::new(BinaryArray::from_iter_values(keys)));
+        let mut blocks =
+            self.sorted(cx, (block_bytes / row_bytes).clamp(1, RUN_BLOCK_ROW_COUNT), true).await?;
+        while let Some(block) = blocks.next(cx).await? {
             let file = file.get_or_insert_with(|| SpillFile::new(&self.place, data_types(&block), cx));
             file.write(cx, &block).await?;
         }
-        // A threshold holds for all rows that come, whatever run the rows below it are in.
-        let threshold = self.held.threshold.take();
-        self.held = Held { threshold, ..Held::default() };
+        drop(blocks);
         self.reservation.set(0);
         if let Some(file) = file {
             self.runs.push(file.into_reader(cx).await?);
         }
         Ok(())
     }
-}
-
-impl Held {
-    fn push(&mut self, batch: Batch, keys: Bytes) {
-        if batch.row_count > 0 {
-            self.row_count += batch.row_count;
-            self.bytes += batch_bytes(&batch) + keys.memory_bytes() + batch.row_count * size_of::<Item>();
-            self.batches.push((batch, keys));
-        }
-    }
-
-    /// How many rows of the average width make a batch.
-    fn batch_row_count(&self) -> usize {
-        (2 * BATCH_BYTES / (self.bytes / self.row_count.max(1) + 1)).clamp(1, BATCH_ROW_COUNT)
-    }
-
-    fn key(&self, item: &Item) -> &[u8] {
-        self.batches[item.batch as usize].1.row(item.row as usize)
-    }
-
-    fn compare(&self, a: &Item, b: &Item) -> Ordering {
-        a.prefix
-            .cmp(&b.prefix)
-            .then_with(|| self.key(a).cmp(self.key(b)))
-            .then_with(|| (a.batch, a.row).cmp(&(b.batch, b.row)))
-    }
-
-    /// All rows in order: segments are sorted, then merged pairwise, giving way in between.
-    async fn order(&self, cx: &Cx) -> Result<Vec<Item>> {
-        let mut items = Vec::with_capacity(self.row_count);
-        for (number, (batch, keys)) in self.batches.iter().enumerate() {
-            let batch_number =
-                u32::try_from(number).map_err(|_| Error::internal("a sort of 4 billion batches"))?;
-            for row in 0..batch.row_count {
-                items.push(Item { prefix: prefix(keys.row(row)), batch: batch_number, row: row as u32 });
-            }
-        }
-        for segment in items.chunks_mut(SEGMENT_ROW_COUNT) {
-            segment.sort_unstable_by(|a, b| self.compare(a, b));
-            cx.charge(64 * segment.len()).await?;
-        }
-        let mut width = SEGMENT_ROW_COUNT;
-        let mut spare = Vec::new();
-        while width < items.len() {
-            spare.clear();
-            spare.reserve(items.len());
-            for pair in items.chunks(2 * width) {
-                let (left, right) = pair.split_at(width.min(pair.len()));
-                self.merge(cx, left, right, &mut spare).await?;
-            }
-            std::mem::swap(&mut items, &mut spare);
-            width *= 2;
-        }
-        Ok(items)
-    }
-
-    async fn merge(
-        &self,
-        cx: &Cx,
-        mut left: &[Item],
-        mut right: &[Item],
-        into: &mut Vec<Item>,
-    ) -> Result<()> {
-        while let (Some(a), Some(b)) = (left.first(), right.first()) {
-            if self.compare(a, b) == Ordering::Less {
-                into.push(*a);
-                left = &left[1..];
-            } else {
-                into.push(*b);
-                right = &right[1..];
-            }
-            if into.len().is_multiple_of(SEGMENT_ROW_COUNT) {
-                cx.charge(32 * SEGMENT_ROW_COUNT).await?;
-            }
-        }
-        into.extend_from_slice(left);
-        into.extend_from_slice(right);
-        Ok(())
-    }
-
-    /// These rows, as a batch.
-    fn gather(&self, items: &[Item], types: &[SqlType]) -> Result<Batch> {
-        let picks: Vec<_> = items.iter().map(|item| (item.batch as usize, item.row as usize)).collect();
-        let batches: Vec<&Batch> = self.batches.iter().map(|(batch, _)| batch).collect();
-        interleave(&batches, &picks, types)
-    }
-
-    /// Forgets all rows but the first `limit`.
-    async fn keep_first(&mut self, cx: &Cx, limit: usize, types: &[SqlType]) -> Result<()> {
-        let mut order = self.order(cx).await?;
-        order.truncate(limit);
-        let threshold = order.last().filter(|_| order.len() == limit).map(|item| self.key(item).to_vec());
-        let mut kept = Held::default();
-        for items in order.chunks(self.batch_row_count()) {
-            let mut keys = Bytes::default();
-            items.iter().try_for_each(|item| keys.push(self.key(item)))?;
-            kept.push(self.gather(items, types)?, keys);
-        }
-        kept.threshold = threshold.or(self.threshold.take());
-        *self = kept;
-        Ok(())
-    }
-}
-
-/// The first eight bytes of a key, so that most comparisons are of two integers.
-fn prefix(key: &[u8]) -> u64 {
-    let mut bytes = [0; 8];
-    let len = key.len().min(8);
-    bytes[..len].copy_from_slice(&key[..len]);
-    u64::from_be_bytes(bytes)
 }
 
 /// Rows of several batches: by batch and row number.

@@ -32,7 +32,7 @@ pub enum Demand {
 pub fn demands(plan: &Plan) -> Vec<(Demand, bool)> {
     let mut demands = vec![(Demand::Nothing, true); plan.subqueries.len()];
     for node in plan.subqueries.iter().chain([&plan.root]) {
-        each_expr_waiting(node, false, &mut |expr, can_wait| {
+        each_expr_waiting(node, &mut |expr, can_wait| {
             visit(expr, &mut |expr| {
                 let Expr::Subquery { index, kind, .. } = expr else { return };
                 let demand = match kind {
@@ -58,13 +58,11 @@ pub fn demands(plan: &Plan) -> Vec<(Demand, bool)> {
     demands
 }
 
-/// Calls `f` with each expression of a tree, and whether its operator waits for what an evaluation asks. The parts of a parallel
-/// aggregate would each run what they ask for.
-fn each_expr_waiting(node: &PlanNode, in_parts: bool, f: &mut dyn FnMut(&Expr, bool)) {
-    let in_parts = in_parts || matches!(node.op, Op::Aggregate { parallel: true, .. });
+/// Calls `f` with each expression of a tree, and whether its operator waits for what an evaluation asks.
+fn each_expr_waiting(node: &PlanNode, f: &mut dyn FnMut(&Expr, bool)) {
     let waits = matches!(node.op, Op::Project { .. } | Op::Values { .. } | Op::Aggregate { .. });
-    own_exprs(node, &mut |expr| f(expr, waits && !in_parts));
-    inputs(node).into_iter().for_each(|input| each_expr_waiting(input, in_parts, f));
+    own_exprs(node, &mut |expr| f(expr, waits));
+    inputs(node).into_iter().for_each(|input| each_expr_waiting(input, f));
 }
 
 /// Whether a tree reads parameters beyond the statement's own that it does not set itself: those stand for columns of rows

@@ -313,6 +313,7 @@ pub fn run(root: PlanNode, budget: usize) -> Result<Outcome> {
 pub fn node(op: Op, types: &[SqlType]) -> PlanNode {
     let field = |(index, &ty): (usize, &SqlType)| Field { name: format!("c{index}"), ty };
     PlanNode {
+        parallelism: Default::default(),
         op,
         fields: types.iter().enumerate().map(field).collect(),
         row_estimate: 1.0,

@@ -231,8 +231,7 @@ fn naive_aggregate(rows: &[Vec<Datum>], groups: &[usize]) -> Vec<Vec<Datum>> {
 fn aggregate_node(input: PlanNode, groups: &[usize], sorted: bool) -> PlanNode {
     let exprs: Vec<Expr> = groups.iter().map(|&group| column(group, TYPES[group])).collect();
     let types: Vec<SqlType> = exprs.iter().map(Expr::ty).chain(calls().iter().map(|call| call.ty)).collect();
-    let op =
-        Op::Aggregate { input: Box::new(input), groups: exprs, aggregates: calls(), sorted, parallel: false };
+    let op = Op::Aggregate { input: Box::new(input), groups: exprs, aggregates: calls(), sorted };
     node(op, &types)
 }
 
@@ -287,8 +286,8 @@ fn a_filtered_aggregate_does_not_evaluate_other_rows() {
         let guarded = filter.is_some();
         let call = aggregate("max", vec![quotient.clone()], false, filter);
         let input = values(&random_rows(3, 5, 2), &TYPES);
-        let (input, sorted, parallel) = (Box::new(input), false, false);
-        let op = Op::Aggregate { input, groups: vec![], aggregates: vec![call], sorted, parallel };
+        let (input, sorted) = (Box::new(input), false);
+        let op = Op::Aggregate { input, groups: vec![], aggregates: vec![call], sorted };
         match run(node(op, &[SqlType::Int8]), AMPLE) {
             Ok(outcome) => assert!(guarded && outcome.rows == [[Datum::Int8(10)]]),
             Err(error) => {

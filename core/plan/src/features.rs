@@ -7,14 +7,14 @@
 //! | 16 to 19 | rows that it gives, that its first and its second input give, that it reads of a tree |
 //! | 20 to 23 | bytes of a row, its own cost times ten, parts of its expressions, columns of variable length |
 //! | 24, 25 | rows and columns of its table |
-//! | 26 to 30 | 64 if it runs in parts, keeps the first rows only, is the root, gets a runtime filter, is of a subquery |
+//! | 26 to 30 | 64 if it runs in parallel, keeps the first rows only, is the root, gets a runtime filter, is of a subquery |
 //!
 //! Counts are 4 log2(1 + n). Rows are those that are asked for: below a LIMIT, a share of the estimate.
 
 use crate::nodes::{inputs, own_exprs};
 use crate::optimize::width_of;
 use crate::reasons::log_of;
-use crate::{Op, Plan, PlanNode};
+use crate::{Op, Parallelism, Plan, PlanNode};
 use orrery_learn::fixed::ONE;
 use orrery_learn::{FEATURE_COUNT, Features};
 
@@ -77,7 +77,7 @@ fn add(node: &PlanNode, share: f64, all: &mut Vec<Features>) {
     for (feature, count) in features[16..].iter_mut().zip(counts) {
         *feature = (4 * log_of(1.0 + count) / ONE).clamp(0, 127) as i8;
     }
-    features[26] = flag(matches!(node.op, Op::Aggregate { parallel: true, .. }));
+    features[26] = flag(node.parallelism != Parallelism::Serial);
     features[27] = flag(matches!(node.op, Op::Sort { limit: Some(_), .. }));
     all.push(features);
     below.iter().enumerate().for_each(|(place, input)| add(input, share_of(place), all));

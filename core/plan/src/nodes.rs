@@ -2,6 +2,7 @@
 
 use super::{Op, PlanNode};
 use orrery_expr::Expr;
+use orrery_types::SqlType;
 
 /// Calls `f` with each expression of a tree of operators.
 pub fn each_expr(node: &PlanNode, f: &mut dyn FnMut(&Expr)) {
@@ -89,26 +90,55 @@ pub fn inputs(node: &PlanNode) -> Vec<&PlanNode> {
     }
 }
 
+/// The same, to change them.
+pub(crate) fn inputs_mut(node: &mut PlanNode) -> Vec<&mut PlanNode> {
+    match &mut node.op {
+        Op::Values { .. }
+        | Op::TableScan { .. }
+        | Op::IndexScan { .. }
+        | Op::GenerateSeries { .. }
+        | Op::SystemViewScan { .. }
+        | Op::Working { .. } => Vec::new(),
+        Op::Recursive { anchor, step, .. } => vec![anchor, step],
+        Op::Filter { input, .. }
+        | Op::Project { input, .. }
+        | Op::Aggregate { input, .. }
+        | Op::Sort { input, .. }
+        | Op::Window { input, .. }
+        | Op::Limit { input, .. }
+        | Op::LockRows { input, .. }
+        | Op::Distinct { input }
+        | Op::IndexJoin { outer: input, .. } => vec![input],
+        Op::NestedLoopJoin { left, right, .. }
+        | Op::EquiJoin { left, right, .. }
+        | Op::Apply { left, right, .. } => vec![left, right],
+        Op::Append { inputs, .. } => inputs.iter_mut().collect(),
+    }
+}
+
 /// How many nodes a tree has.
 pub fn node_count(node: &PlanNode) -> usize {
     1 + inputs(node).into_iter().map(node_count).sum::<usize>()
 }
 
-/// The scan that a chain of filters and projections is over, with its number.
-pub fn scan_below(node: &PlanNode, number: usize) -> Option<(&PlanNode, usize)> {
-    match &node.op {
-        Op::TableScan { .. } => Some((node, number)),
-        Op::Filter { input, .. } | Op::Project { input, .. } => scan_below(input, number + 1),
-        _ => None,
-    }
-}
-
-/// Whether a tree can be run in parts.
-pub fn runs_in_parts(node: &PlanNode) -> bool {
-    scan_below(node, 0).is_some()
-}
-
 /// Whether a tree locks rows.
 pub fn locks_rows(node: &PlanNode) -> bool {
     matches!(node.op, Op::LockRows { .. }) || inputs(node).into_iter().any(locks_rows)
+}
+
+impl PlanNode {
+    /// If it aggregates a table in key order, and no group spans two values of the key's first column: the bytes of that column in a key.
+    pub fn grouped_key_bytes(&self) -> Option<usize> {
+        let Op::Aggregate { input, groups, sorted: true, .. } = &self.op else { return None };
+        let Op::TableScan { table, columns, .. } = &input.op else { return None };
+        let first = *table.primary_key.first()?;
+        let value_bytes = match table.columns[first].ty {
+            SqlType::Int4 | SqlType::Date => 4,
+            SqlType::Int8 | SqlType::Timestamp | SqlType::Timestamptz => 8,
+            _ => return None,
+        };
+        let is_first = |it: &Expr| matches!(it, Expr::Column { id, .. } if columns[*id] == first);
+        // A tag comes before the value.
+        groups.iter().any(is_first).then_some(1 + value_bytes)
+    }
 }

@@ -60,6 +60,8 @@ pub struct Plan {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RuntimeFilter {
     pub join: usize,
+    /// The other way round: it reads a small left side first, and tells a scan below the right one.
+    pub is_reversed: bool,
     /// Which of its keys.
     pub key: usize,
     /// The scan.
@@ -111,6 +113,7 @@ impl Plan {
             row_estimate: 0.0,
             cost_estimate: 0.0,
             estimates: Default::default(),
+            parallelism: Parallelism::Serial,
         })
     }
 
@@ -160,6 +163,22 @@ pub struct PlanNode {
     pub cost_estimate: f64,
     /// What else was estimated, and how.
     pub estimates: Estimates,
+    pub parallelism: Parallelism,
+}
+
+/// How an operator uses several threads. A *pipeline* is a scan and the operators that its rows stream through.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Parallelism {
+    #[default]
+    Serial,
+    /// It is in a pipeline that runs once for each *morsel*, a range of the table's keys.
+    Piped,
+    /// It is the last operator of such a pipeline. The rows of the morsels are put end to end.
+    Gathered,
+    /// An aggregate or a sort that works on parts of its input, and combines their results.
+    InParts,
+    /// An aggregate that divides its groups among tasks by their hashes.
+    Partitioned,
 }
 
 /// What an operator does.
@@ -285,8 +304,6 @@ pub enum Op {
         aggregates: Vec<AggregateCall>,
         /// The input comes sorted by the groups: one group at a time, no hash table.
         sorted: bool,
-        /// The input is one table, and is aggregated in parts.
-        parallel: bool,
     },
     /// Adds columns computed over windows. The input comes sorted by partition, then order.
     Window {

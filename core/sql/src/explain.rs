@@ -325,7 +325,7 @@ impl<'a> Printer<'a> {
             JoinKind::Semi => " Semi",
             JoinKind::Anti => " Anti",
         };
-        match &shown.node.op {
+        let name = match &shown.node.op {
             Op::Values { rows } if rows.iter().all(Vec::is_empty) => "Result".to_owned(),
             Op::Values { .. } => "Values Scan on \"*VALUES*\"".to_owned(),
             Op::TableScan { table, bounds, reverse, .. } => {
@@ -364,11 +364,10 @@ impl<'a> Printer<'a> {
             Op::EquiJoin { kind, sorted, .. } => {
                 format!("{}{} Join", if *sorted { "Merge" } else { "Hash" }, kind_of(kind))
             }
-            Op::Aggregate { groups, sorted, aggregates, parallel, .. } => {
+            Op::Aggregate { groups, sorted, aggregates, .. } => {
                 let stage = match aggregates.first().map(|call| &call.stage) {
                     Some(Stage::Partial) => "Partial ",
                     Some(Stage::Final(_)) => "Finalize ",
-                    _ if *parallel => "Parallel ",
                     _ => "",
                 };
                 let kind = match (groups.is_empty(), sorted) {
@@ -384,6 +383,11 @@ impl<'a> Printer<'a> {
             Op::LockRows { .. } => "LockRows".to_owned(),
             Op::Distinct { .. } => "HashAggregate".to_owned(),
             Op::Append { .. } => "Append".to_owned(),
+        };
+        if shown.node.parallelism == orrery_plan::Parallelism::Serial {
+            name
+        } else {
+            format!("Parallel {name}")
         }
     }
 

@@ -62,6 +62,7 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
         ("Columns", Workload::Columns),
         ("RangeDelete", Workload::Columns),
         ("Tier", Workload::Columns),
+        ("Morsels", Workload::Columns),
         ("Erasure", Workload::Erasure),
         ("Monitor", Workload::Forecasts),
         ("Nonce", Workload::KeyValue),

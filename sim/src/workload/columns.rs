@@ -1,5 +1,6 @@
 //! The workload `columns`: two tables get the same changes, beside checkpoints, changes of the layout and of the columns, and crashes. One has
-//! only row leaves, and has its ranges deleted row by row. Every query must give the same rows, in the same order, from both.
+//! only row leaves, and has its ranges deleted row by row. Every query must give the same rows, in the same order, from both,
+//! also where it runs in parallel on the other.
 
 use super::kv;
 use super::tuning::{Shared, note, query};
@@ -56,15 +57,17 @@ async fn transaction(cx: &Cx, shared: &Shared, session: &Session, rng: &mut Rng)
         match rng.below(12) {
             0 => delete_range(cx, session, rng).await?,
             1..6 => change_both(cx, session, &change(rng)).await?,
-            _ => on_both(cx, session, &read(rng)).await?,
+            _ => on_both(cx, session, &read(rng), rng.chance(1, 2)).await?,
         }
     }
     query(cx, session, "COMMIT").await.map(drop)
 }
 
 /// Runs a statement on each table in place of `@`. Errors: XX000 if the rows differ.
-async fn on_both(cx: &Cx, session: &Session, text: &str) -> Result<()> {
+async fn on_both(cx: &Cx, session: &Session, text: &str, is_parallel: bool) -> Result<()> {
+    query(cx, session, "RESET orrery.plan_for_many").await?;
     let expected = query(cx, session, &text.replace('@', TABLES[0])).await?;
+    query(cx, session, &format!("SET orrery.plan_for_many = {is_parallel}")).await?;
     let found = query(cx, session, &text.replace('@', TABLES[1])).await?;
     let differing = (0..expected.len().max(found.len())).find(|at| found.get(*at) != expected.get(*at));
     differing.map_or(Ok(()), |at| {
@@ -140,12 +143,18 @@ fn read(rng: &mut Rng) -> String {
         format!("id IN (SELECT id + 1 FROM @ WHERE few = {few})"),
     ];
     let filter = format!("({}) AND ({})", rng.pick(&conditions), rng.pick(&conditions));
-    match rng.below(4) {
+    match rng.below(8) {
         0 => format!("SELECT count(*) FROM @ WHERE {filter}"),
         1 => format!(
             "SELECT tag, few, count(*), sum(price), max(share) FROM @ WHERE {filter} GROUP BY 1, 2 ORDER BY 1, 2"
         ),
         2 => format!("SELECT * FROM @ WHERE {filter} ORDER BY id DESC LIMIT 30"),
+        3 => format!("SELECT id, few FROM @ WHERE {filter} ORDER BY few DESC, id LIMIT 5"),
+        4 => format!("SELECT count(DISTINCT tag) FROM @ WHERE {filter}"),
+        5 => format!(
+            "SELECT a.id, count(b.id) FROM (SELECT * FROM @ WHERE {filter}) a {} JOIN @ b ON b.few = a.id GROUP BY 1 ORDER BY 1",
+            rng.pick(&["INNER", "LEFT"])
+        ),
         _ => format!("SELECT * FROM @ WHERE {filter} ORDER BY id"),
     }
 }
@@ -172,6 +181,7 @@ async fn operate(cx: &Cx, session: &Session, rng: &mut Rng) -> Result<()> {
                 cx,
                 session,
                 &format!("ALTER TABLE @ ADD IF NOT EXISTS added{} int DEFAULT 7", rng.below(2)),
+                false,
             )
             .await?;
             "COMMIT".to_owned()
@@ -183,5 +193,5 @@ async fn operate(cx: &Cx, session: &Session, rng: &mut Rng) -> Result<()> {
 
 /// After a recovery.
 pub async fn inspect(cx: &Cx, db: &Database) -> Result<()> {
-    on_both(cx, &db.session(), "SELECT * FROM @ ORDER BY id").await
+    on_both(cx, &db.session(), "SELECT * FROM @ ORDER BY id", false).await
 }

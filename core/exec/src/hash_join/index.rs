@@ -1,4 +1,4 @@
-//! Finds the rows of a join's build side by their keys. The rows of one key are a chain, in the order in which they came.
+//! Finds the rows of a join's build side by their keys. The rows of one key are neighbouring *entries*, in the order in which they came.
 //!
 //! One integer key whose values are not too far apart needs no hashing: a bitmap says whether a value is there, and its rank among the set
 //! bits is its number. That is a small part of a hash table's size, so it stays in the processor's cache.
@@ -21,10 +21,10 @@ const VALUES_PER_ROW: u64 = 192;
 
 pub(super) struct JoinIndex {
     keys: KeyNumbers,
-    /// The first row of each key.
+    /// The first entry of each key.
     first: Vec<u32>,
-    /// The next row of the same key; empty if no key has two.
-    next: Vec<u32>,
+    /// A row, and the next entry of its key. Empty if no key has two rows: an entry is then a row.
+    entries: Vec<(u32, u32)>,
 }
 
 enum KeyNumbers {
@@ -39,7 +39,7 @@ struct Ranks {
 }
 
 impl JoinIndex {
-    /// Rows with a NULL in their key are in no chain.
+    /// Rows with a NULL in their key have no entry.
     pub async fn build(
         cx: &Cx,
         layout: KeyLayout,
@@ -58,7 +58,7 @@ impl JoinIndex {
         }
         let mut keys = match Ranks::of(cx, &parts, rows.row_count).await? {
             Some(ranks) => KeyNumbers::Ranked(ranks),
-            None => KeyNumbers::Hashed(layout.clone(), HashTable::with_capacity(&layout, rows.row_count)),
+            None => KeyNumbers::Hashed(layout, HashTable::with_capacity(rows.row_count)),
         };
         let mut numbers = Vec::with_capacity(rows.row_count);
         for (columns, row_count) in parts {
@@ -72,17 +72,12 @@ impl JoinIndex {
                 }
             });
         }
-        let key_count = numbers.iter().map(|it| it.wrapping_add(1)).max().unwrap_or(0);
-        let mut first = vec![NONE; key_count as usize];
-        for (row, number) in numbers.iter_mut().enumerate().rev().filter(|it| *it.1 != NONE) {
-            *number = std::mem::replace(&mut first[*number as usize], row as u32);
-        }
-        let next = if numbers.iter().all(|it| *it == NONE) { Vec::new() } else { numbers };
-        Ok(JoinIndex { keys, first, next })
+        let (first, entries) = group_rows(&numbers);
+        Ok(JoinIndex { keys, first, entries })
     }
 
-    /// For each of these keys the first row that has it, or [`NONE`].
-    pub fn first_rows(&self, columns: &[ArrayRef], row_count: usize) -> Result<Vec<u32>> {
+    /// For each of these keys its first entry, or [`NONE`].
+    pub fn first_entries(&self, columns: &[ArrayRef], row_count: usize) -> Result<Vec<u32>> {
         let mut numbers = match &self.keys {
             KeyNumbers::Ranked(ranks) => ranks.numbers(&columns[0]),
             KeyNumbers::Hashed(layout, table) => table.find_all(&layout.encode(columns, row_count)?),
@@ -93,21 +88,47 @@ impl JoinIndex {
 
     /// Whether no two rows have one key.
     pub fn is_unique(&self) -> bool {
-        self.next.is_empty()
+        self.entries.is_empty()
     }
 
+    /// The row of an entry, and the next entry.
     #[inline]
-    pub fn after(&self, row: u32) -> u32 {
-        self.next.get(row as usize).copied().unwrap_or(NONE)
+    pub fn entry(&self, entry: u32) -> (u32, u32) {
+        self.entries.get(entry as usize).copied().unwrap_or((entry, NONE))
     }
 
     pub fn memory_bytes(&self) -> usize {
-        4 * (self.first.len() + self.next.len())
+        4 * (self.first.len() + 2 * self.entries.len())
             + match &self.keys {
                 KeyNumbers::Ranked(ranks) => 8 * ranks.words.len(),
                 KeyNumbers::Hashed(_, table) => table.memory_bytes(),
             }
     }
+}
+
+/// A counting sort of the rows by the numbers of their keys: the first entry of each key, and the entries.
+fn group_rows(numbers: &[u32]) -> (Vec<u32>, Vec<(u32, u32)>) {
+    let rows =
+        || (0..numbers.len() as u32).zip(numbers).filter(|it| *it.1 != NONE).map(|it| (it.0, *it.1 as usize));
+    let key_count = numbers.iter().map(|it| it.wrapping_add(1)).max().unwrap_or(0);
+    let mut places = vec![0; key_count as usize];
+    rows().for_each(|(_, key)| places[key] += 1);
+    if places.iter().all(|count| *count <= 1) {
+        places.fill(NONE);
+        rows().for_each(|(row, key)| places[key] = row);
+        return (places, Vec::new());
+    }
+    let (mut entries, mut end) = (Vec::from_iter((1..=numbers.len() as u32).map(|next| (0, next))), 0);
+    for place in &mut places {
+        end += *place;
+        *place = if *place == 0 { NONE } else { end };
+        entries[..end as usize].last_mut().into_iter().for_each(|last| last.1 = NONE);
+    }
+    for (row, key) in rows().rev() {
+        places[key] -= 1;
+        entries[places[key] as usize].0 = row;
+    }
+    (places, entries)
 }
 
 impl Ranks {

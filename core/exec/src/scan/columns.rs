@@ -3,9 +3,10 @@
 //! - SCAN1: it gives the rows that [`RowDecoder`] gives for the same keys, in the same order.
 
 use super::predicates::{self, Conjunct, Test};
-use super::reads::Read;
-use super::{FIRST_BATCH_ROW_COUNT, RowDecoder, decode};
+use super::{RowDecoder, decode};
 use crate::Batch;
+use crate::query::Cutoff;
+use crate::reads::Read;
 use crate::runtime_filters::KeySet;
 use arrow_array::{ArrayRef, NullArray};
 use orrery_base::Result;
@@ -29,10 +30,11 @@ pub(super) struct ColumnScan {
     /// The value of each column in rows from before it was added.
     missing: Vec<Datum>,
     conjuncts: Vec<Conjunct>,
+    pub cutoff: Option<Cutoff>,
     leaf: Option<LeafPlan>,
     mask: Vec<u8>,
     selection: Vec<u16>,
-    wanted_rows: usize,
+    pub wanted_rows: usize,
 }
 
 /// How the leaf under work is read.
@@ -41,8 +43,8 @@ struct LeafPlan {
     /// Whether its fields are the table's columns. If not, it was written with a wrong hint.
     fits: bool,
     tests: Vec<Test>,
-    /// What no test decides.
-    residual: Option<Expr>,
+    /// The conjuncts that no test decides.
+    residual: Vec<usize>,
     /// Of the group keys that have a dictionary.
     domains: Vec<Option<ArrayRef>>,
 }
@@ -58,6 +60,7 @@ impl ColumnScan {
         table: &Table,
         (ordinals, reads): (&[usize], &[Read]),
         (filter, sets): (Option<&Expr>, Vec<(usize, Arc<KeySet>)>),
+        wanted_rows: usize,
         context: &EvalContext<'_>,
     ) -> Self {
         let mut rows = RowDecoder::new(table, ordinals.to_vec(), filter.cloned());
@@ -71,15 +74,12 @@ impl ColumnScan {
             reads: (0..ordinals.len()).map(|id| reads.get(id).copied().unwrap_or(Read::AsValue)).collect(),
             conjuncts: predicates::conjuncts(filter, context),
             rows,
+            cutoff: None,
             leaf: None,
             mask: Vec::new(),
             selection: Vec::new(),
-            wanted_rows: FIRST_BATCH_ROW_COUNT,
+            wanted_rows,
         }
-    }
-
-    pub fn wanted_rows(&self) -> usize {
-        self.wanted_rows
     }
 
     /// The rows of a run that pass.
@@ -113,7 +113,7 @@ impl ColumnScan {
     }
 
     fn plan(
-        &self,
+        &mut self,
         source: &Source<'_>,
         id: (u64, u64),
         row_count: usize,
@@ -132,26 +132,26 @@ impl ColumnScan {
             for (id, set) in &self.rows.sets {
                 source.columns[*id].and_then(|it| predicates::add_range(*id, &it, set.range(), &mut tests));
             }
-            for conjunct in &self.conjuncts {
+            for (at, conjunct) in self.conjuncts.iter_mut().enumerate() {
                 if !tests.iter().any(|it| matches!(it, Test::Never))
                     && conjunct
                         .add_tests((&source.columns, &self.rows.types), row_count, context, &mut tests)
                         .is_none()
                 {
-                    residual.push(conjunct.expr.clone());
+                    residual.push(at);
                 }
+            }
+            if let Some(Cutoff { column: id, values, keeps_nulls }) = &self.cutoff {
+                let drops_nulls =
+                    !keeps_nulls || tests.iter().any(|it| matches!(it, Test::Null(of, false) if of == id));
+                let column = source.columns[*id].filter(|it| drops_nulls || it.validity().is_none());
+                column.and_then(|it| predicates::add_range(*id, &it, values.clone(), &mut tests));
             }
         }
         if tests.iter().any(|it| matches!(it, Test::Never)) {
             tests = vec![Test::Never];
         }
-        LeafPlan {
-            id,
-            fits,
-            tests,
-            residual: Expr::conjunction(residual),
-            domains: vec![None; source.columns.len()],
-        }
+        LeafPlan { id, fits, tests, residual, domains: vec![None; source.columns.len()] }
     }
 
     fn read_fitting(
@@ -169,10 +169,18 @@ impl ColumnScan {
             Rows::Range(run.rows.start..run.rows.start + row_count)
         };
         let has_new = run.changes.iter().any(|it| it.new.is_some());
+        if row_count == 0 && !has_new {
+            self.selection = selection;
+            return Ok(Batch { columns: Vec::new(), row_count });
+        }
         let mut columns = Vec::with_capacity(self.reads.len());
         for (id, read) in self.reads.iter().enumerate() {
-            let has_dictionary =
-                |it: &Column<'_>| it.has_strings() && it.shares_codes() && !has_new && row_count >= 64;
+            let has_dictionary = |it: &Column<'_>| {
+                it.has_strings()
+                    && it.shares_codes()
+                    && !has_new
+                    && row_count >= 64.max(it.code_max() as usize / 4)
+            };
             let coded = source.columns[id].filter(|it| *read == Read::AsGroupKey && has_dictionary(it));
             if let (Some(column), None) = (coded, &leaf.domains[id]) {
                 leaf.domains[id] = decode::domain(&column, self.rows.types[id]);
@@ -204,7 +212,7 @@ impl ColumnScan {
         if matches!(leaf.tests[..], [Test::Never]) {
             return Ok((0, false));
         }
-        let is_decided = leaf.residual.is_none() && self.rows.sets.is_empty();
+        let is_decided = leaf.residual.is_empty() && self.rows.sets.is_empty();
         if !leaf.tests.is_empty() || !run.changes.is_empty() {
             self.mask.clear();
             self.mask.resize(count, 1);
@@ -219,13 +227,15 @@ impl ColumnScan {
         if is_selected {
             kept_rows(&self.mask, first, selection);
         }
-        for step in 0..self.rows.sets.len() + usize::from(leaf.residual.is_some()) {
+        for step in 0..self.rows.sets.len() + leaf.residual.len() {
             let rows = if is_selected { Rows::Selected(selection) } else { Rows::Range(run.rows.clone()) };
-            let passes = match (self.rows.sets.get(step), &leaf.residual) {
+            let passes = match self.rows.sets.get(step) {
                 _ if rows.is_empty() => break,
-                (Some((id, set)), _) => set.test(&self.decode(source, *id, &rows)?)?,
-                (None, Some(residual)) => self.evaluate(source, residual, &rows, context)?,
-                (None, None) => break,
+                Some((id, set)) => set.test(&self.decode(source, *id, &rows)?)?,
+                None => {
+                    let conjunct = &self.conjuncts[leaf.residual[step - self.rows.sets.len()]];
+                    self.evaluate(source, &conjunct.expr, &rows, context)?
+                }
             };
             count = passes.count_set_bits();
             if count < rows.len() {

@@ -5,6 +5,7 @@
 //!   no error tells of another row's value.
 
 use super::decode;
+use arrow_array::{ArrayRef, BooleanArray};
 use orrery_column::Column;
 use orrery_expr::functions::compare::Comparison;
 use orrery_expr::functions::{EvalContext, Operator};
@@ -21,6 +22,8 @@ const ROWS_PER_CODE: u64 = 2;
 pub(super) struct Conjunct {
     pub expr: Expr,
     shape: Shape,
+    /// The values of the codes that it was last evaluated for, and which passed. Neighbouring leaves often have the same.
+    last: Option<(ArrayRef, BooleanArray)>,
 }
 
 enum Shape {
@@ -57,11 +60,11 @@ impl Test {
 pub(super) fn conjuncts(filter: Option<&Expr>, context: &EvalContext<'_>) -> Vec<Conjunct> {
     let mut exprs = Vec::new();
     filter.into_iter().for_each(|it| it.clone().into_conjuncts(&mut exprs));
-    exprs.into_iter().map(|expr| Conjunct { shape: shape_of(&expr, context), expr }).collect()
+    exprs.into_iter().map(|expr| Conjunct { shape: shape_of(&expr, context), expr, last: None }).collect()
 }
 
 /// Whether evaluating it more or less often changes nothing.
-fn is_pure(expr: &Expr) -> bool {
+pub(super) fn is_pure(expr: &Expr) -> bool {
     !expr.is_volatile()
         && !expr.any(&mut |it| matches!(it, Expr::Callee(_)) || it.has_effect())
         && !expr.has_correlated()
@@ -135,7 +138,7 @@ fn range_of(expr: &Expr, context: &EvalContext<'_>) -> Option<RangeInclusive<i12
 impl Conjunct {
     /// Adds its tests for a block of which so many rows are read. `None`: it must be evaluated over the rows.
     pub fn add_tests(
-        &self,
+        &mut self,
         (columns, types): (&[Option<Column<'_>>], &[SqlType]),
         row_count: usize,
         context: &EvalContext<'_>,
@@ -148,14 +151,18 @@ impl Conjunct {
             Shape::OfOne(id, expr) => {
                 let column = columns[*id]
                     .filter(|it| it.shares_codes() && it.code_max() < row_count as u64 / ROWS_PER_CODE)?;
-                let passing = |array: arrow_array::ArrayRef| {
+                let passing = |array: ArrayRef| {
                     let count = array.len();
                     eval::filter_mask(expr, &[array], count, context).ok()
                 };
                 if column.validity().is_some() && passing(nulls_of(types[*id], 1).ok()?)?.true_count() > 0 {
                     return None;
                 }
-                let passes = passing(decode::domain(&column, types[*id])?)?;
+                let domain = decode::domain(&column, types[*id])?;
+                if self.last.as_ref().is_none_or(|it| *it.0 != *domain) {
+                    self.last = Some((domain.clone(), passing(domain)?));
+                }
+                let passes = &self.last.as_ref()?.1;
                 let runs = Vec::from_iter(passes.values().set_slices().take(2));
                 match runs[..] {
                     [] => tests.push(Test::Never),

@@ -122,7 +122,7 @@ fn joined(leaves: Vec<Logical>, pool: Vec<Expr>) -> Option<Logical> {
 }
 
 /// Whether an aggregate can be computed in two steps, over rows that nobody might have asked for.
-pub(super) fn is_divisible(call: &AggregateCall) -> bool {
+fn is_divisible(call: &AggregateCall) -> bool {
     let is_known = call.function.is_decomposable();
     is_known
         && !call.distinct

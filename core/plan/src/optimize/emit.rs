@@ -3,18 +3,15 @@
 use super::access::Access;
 use super::corrected::JoinBasis;
 use super::paths::{EquiJoin, Lookup, Path, PathOp};
-use super::{ColumnSet, Planner, eager_aggregation};
+use super::{ColumnSet, Planner};
 use crate::logical::{ColumnId, LockRows, LogicalKey};
-use crate::nodes::{each_expr, runs_in_parts};
 use crate::{Estimates, Field, JoinKind, Op, PlanNode, ROW_KEY, SortKey};
 use orrery_expr::{AggregateCall, Expr};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 
-/// From this cost on a scan is worth several tasks.
-const PARALLEL_COST_MIN: f64 = 3000.0;
-/// So many rows must there be for a group.
-const PARALLEL_SHARE: f64 = 100.0;
+/// From this cost on, an input has too many rows to carry columns that nobody reads.
+const NARROWED_COST_MIN: f64 = 150.0;
 
 /// An operator and the ids of its output columns.
 struct Emitted {
@@ -159,7 +156,7 @@ impl Planner {
             PathOp::Sort { input, keys, limit, presorted } => {
                 let mut needed = required.clone();
                 keys.iter().for_each(|key| needed.insert(key.column));
-                let input = self.emit(input, &needed);
+                let input = self.emit_narrow(input, &needed);
                 let keys = keys.iter().map(|key| self.sort_key(key, &input.layout)).collect();
                 let fields = input.node.fields.clone();
                 let op = Op::Sort { input: Box::new(input.node), keys, limit: *limit, presorted: *presorted };
@@ -178,6 +175,21 @@ impl Planner {
         }
     }
 
+    /// The input of an operator that copies rows: without the columns that only its own filters and join keys needed.
+    fn emit_narrow(&self, path: &Path, required: &ColumnSet) -> Emitted {
+        let wide = self.emit(path, required);
+        if path.total < NARROWED_COST_MIN || wide.layout.iter().all(|it| required.contains(*it)) {
+            return wide;
+        }
+        let kept = wide.layout.iter().enumerate().filter(|it| required.contains(*it.1));
+        let (exprs, layout): (_, Vec<ColumnId>) =
+            kept.map(|(id, column)| (Expr::Column { id, ty: wide.node.fields[id].ty }, *column)).unzip();
+        Emitted {
+            node: node(Op::Project { input: Box::new(wide.node), exprs }, self.fields(&layout), path),
+            layout,
+        }
+    }
+
     fn emit_equi(&self, join: &EquiJoin, path: &Path, required: &ColumnSet) -> Emitted {
         let EquiJoin { left, right, keys, kind, residual, sorted, basis: _ } = join;
         let mut needed = with(required, residual);
@@ -185,7 +197,7 @@ impl Planner {
             a.each_column(&mut |id| needed.insert(id));
             b.each_column(&mut |id| needed.insert(id));
         }
-        let (left, right) = (self.emit(left, &needed), self.emit(right, &needed));
+        let (left, right) = (self.emit_narrow(left, &needed), self.emit_narrow(right, &needed));
         let both = concatenated(&left.layout, &right.layout);
         let residual = conjunction(residual, &both);
         let left_keys = keys.iter().map(|it| placed(it.0.clone(), &left.layout)).collect();
@@ -349,7 +361,7 @@ impl Planner {
     fn emit_lookup(&self, lookup: &Lookup, path: &Path, required: &ColumnSet) -> Emitted {
         let Lookup { outer, table, columns, index, keys, kind, residual, .. } = lookup;
         let needed = with(&with(required, residual), keys);
-        let outer = self.emit(outer, &needed);
+        let outer = self.emit_narrow(outer, &needed);
         // The inner side gives what is asked of it above, and what the rest of the condition looks at.
         let inner_needed = with(required, residual);
         let (ordinals, inner, _) = self.scan_columns(table, columns, &inner_needed);
@@ -396,22 +408,8 @@ impl Planner {
             call
         });
         let aggregates: Vec<AggregateCall> = calls.collect();
-        let parallel = !sorted && self.is_parallel(&input.node, path.rows, &groups, &aggregates);
-        let op = Op::Aggregate { input: Box::new(input.node), groups, aggregates, sorted, parallel };
+        let op = Op::Aggregate { input: Box::new(input.node), groups, aggregates, sorted };
         Emitted { node: node(op, self.fields(&layout), path), layout }
-    }
-
-    /// Whether rows are aggregated in parts: of one table, if they are many and their groups few.
-    fn is_parallel(&self, input: &PlanNode, rows: f64, groups: &[Expr], calls: &[AggregateCall]) -> bool {
-        let is_large =
-            input.cost_estimate >= PARALLEL_COST_MIN && rows * PARALLEL_SHARE <= input.row_estimate;
-        let mut is_alone = !groups.iter().any(waits);
-        each_expr(input, &mut |expr| is_alone &= !waits(expr));
-        (is_large || self.methods.for_many)
-            && is_alone
-            && runs_in_parts(input)
-            && !calls.is_empty()
-            && calls.iter().all(eager_aggregation::is_divisible)
     }
 
     fn emit_window(
@@ -455,11 +453,6 @@ impl Planner {
     }
 }
 
-/// Whether its value depends on more than the row.
-fn waits(expr: &Expr) -> bool {
-    expr.is_volatile() || expr.has_correlated()
-}
-
 fn node(op: Op, fields: Vec<Field>, path: &Path) -> PlanNode {
     PlanNode {
         op,
@@ -467,6 +460,7 @@ fn node(op: Op, fields: Vec<Field>, path: &Path) -> PlanNode {
         row_estimate: path.rows,
         cost_estimate: path.total,
         estimates: Estimates::default(),
+        parallelism: Default::default(),
     }
 }
 

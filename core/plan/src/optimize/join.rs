@@ -4,10 +4,11 @@ use super::access::prune;
 use super::lookup::LookupSubtree;
 
 use super::corrected::{JoinBasis, JoinParts, Relation};
-use super::cost::{Step, switched};
+use super::cost::{Size, Step, switched};
 use super::join_graph::Graph;
 use super::paths::{EquiJoin, Path, PathOp};
-use super::statistics::Tables;
+use super::runtime_filters::filtered_rows;
+use super::statistics::{Tables, table_rows};
 use super::steering::Steering;
 use super::{ColumnSet, Planner, Wanted, disjunct, rules};
 use crate::JoinKind;
@@ -62,6 +63,8 @@ pub(super) struct Sides<'a> {
     pub(super) on: Vec<Expr>,
     pub(super) kind: JoinKind,
     pub(super) rows: f64,
+    /// Pairs of rows for which the conditions hold.
+    matches: f64,
     pub(super) basis: Option<JoinBasis>,
 }
 
@@ -94,8 +97,9 @@ impl Planner {
             })
             .collect();
         // A condition that joins nothing (it names one relation, or none) holds for the result.
-        let (conditions, above): (Vec<_>, Vec<_>) =
+        let (mut conditions, above): (Vec<_>, Vec<_>) =
             conditions.into_iter().partition(|it| it.leaves.count_ones() > 1);
+        correlate_key_columns(&leaves, &mut conditions);
         let paths = if leaves.len() <= DYNAMIC_MAX {
             self.dynamic(&leaves, &conditions, self.parts_of(&leaves, &conditions, &tables).as_ref(), wanted)
         } else {
@@ -258,6 +262,7 @@ impl Planner {
             right_subtree: right.and_then(|it| it.subtree.as_ref()),
             on,
             kind: JoinKind::Inner,
+            matches: basis.as_ref().map_or(rows, JoinBasis::corrected),
             rows: basis.as_ref().map_or(rows, JoinBasis::corrected),
             basis,
         })
@@ -296,6 +301,7 @@ impl Planner {
             right_table: b.table.as_ref(),
             right_subtree: b.subtree.as_ref(),
             on: on.to_vec(),
+            matches,
             kind,
             rows: basis.as_ref().map_or(rows, JoinBasis::corrected),
             basis,
@@ -355,9 +361,10 @@ impl Planner {
         residual: &[Expr],
         sides: &Sides<'_>,
     ) -> Path {
+        let [probed, built] = filtered_rows(sides.kind, keys, [left.rows, right.rows], sides.matches);
         let work = self.costs.of(Step::HashJoin {
-            probe: left.size(),
-            build: right.size(),
+            probe: Size { rows: probed, ..left.size() },
+            build: Size { rows: built, ..right.size() },
             keys: keys.len(),
             residual: residual.len(),
             rows: sides.rows,
@@ -399,6 +406,34 @@ impl Planner {
                 on: sides.on.clone(),
                 basis: sides.basis.clone(),
             },
+        }
+    }
+}
+
+/// Where one relation is joined to all columns of another's primary key, each of its rows is expected to find one. The product of the
+/// columns' selectivities would be far less, because not all combinations of their values exist.
+fn correlate_key_columns(leaves: &[Leaf], conditions: &mut [Condition]) {
+    for (own, leaf) in leaves.iter().enumerate() {
+        let Some((table, columns, _)) = leaf.table.as_ref().filter(|it| it.0.primary_key.len() > 1) else {
+            continue;
+        };
+        for other in (0..leaves.len()).filter(|it| *it != own) {
+            let equating = |ordinal: &usize| {
+                let is_it =
+                    |it: &Expr| matches!(it, Expr::Column { id, .. } if columns.contains(&(*ordinal, *id)));
+                conditions.iter().position(|it| {
+                    it.leaves == 1 << own | 1 << other
+                        && matches!(&it.expr, Expr::Call { function, args, .. } if function.is_equality() && args.iter().any(is_it))
+                })
+            };
+            let Some(places) = table.primary_key.iter().map(equating).collect::<Option<Vec<_>>>() else {
+                continue;
+            };
+            let matches = places.iter().fold(table_rows(table), |rows, it| rows * conditions[*it].share);
+            if matches > 0.0 && matches < 1.0 {
+                let share = &mut conditions[places[places.len() - 1]].share;
+                *share = (*share / matches).min(1.0);
+            }
         }
     }
 }

@@ -29,6 +29,7 @@ mod merge;
 mod nearest;
 mod nullness;
 mod ordering;
+mod parallel;
 mod parameters;
 mod partial;
 mod partitions;
@@ -95,6 +96,8 @@ pub struct Methods {
     pub sort: bool,
     /// `orrery.decorrelate`: subqueries become joins where a rule allows it
     pub decorrelate: bool,
+    /// `max_parallel_workers_per_gather` is above 0
+    pub parallel: bool,
     /// `orrery.plan_for_many`: what pays for many rows only is done for few, too. For tests.
     pub for_many: bool,
 }
@@ -110,6 +113,7 @@ impl Default for Methods {
             hash_aggregate: true,
             sort: true,
             decorrelate: true,
+            parallel: true,
             for_many: false,
         }
     }
@@ -166,6 +170,9 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
     let mut root = planner.query(query);
     governor.check()?;
     planned.iter_mut().chain([&mut root]).for_each(unread::mark);
+    if methods.parallel {
+        planned.iter_mut().chain([&mut root]).for_each(|it| parallel::mark(it, methods.for_many));
+    }
 
     let mut tables = tables;
     tables.sort_by(|a, b| a.name.cmp(&b.name));

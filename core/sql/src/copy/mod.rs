@@ -258,6 +258,7 @@ fn insert_of(copy: &CopyFrom) -> Insert {
         row[ordinal] = copy.read.get(&index).cloned().unwrap_or_else(param);
     }
     let node = |op| PlanNode {
+        parallelism: Default::default(),
         op,
         fields: fields.clone(),
         row_estimate: 1.0,

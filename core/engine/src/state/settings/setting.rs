@@ -330,6 +330,13 @@ pub(super) fn set_ignored(settings: &mut Settings, to: Assignment<'_>) -> Result
     Ok(())
 }
 
+pub(super) fn set_parallel_workers(settings: &mut Settings, to: Assignment<'_>) -> Result<()> {
+    let (count, _) = number(to.setting, to.value())?;
+    set_ignored(settings, to)?;
+    settings.methods.parallel = count > 0.0;
+    Ok(())
+}
+
 /// Errors: 22023 for a value that is not one of the setting's words.
 pub(super) fn set_word(settings: &mut Settings, to: Assignment<'_>) -> Result<()> {
     let has = |word: &str| matches!(to.setting.kind, Kind::Enum(words) if words.contains(&word));

@@ -273,6 +273,9 @@ pub(super) static TABLE: &[Setting] = &[
         .about(PLANNER, "Whether subqueries may become joins.")
         .set(|s, to| to.parse(boolean).map(|on| s.methods.decorrelate = on))
         .show(|it| switch(it.session.methods.decorrelate)),
+    Setting::number("max_parallel_workers_per_gather", "2", Integer, (0.0, 1024.0))
+        .about(PLANNER, "0: a query runs on one thread. Otherwise it may use all cores.")
+        .set(super::setting::set_parallel_workers),
     Setting::new("orrery.plan_for_many", "off", Bool)
         .about(PLANNER, "For tests: whether optimizations for large inputs also apply to small ones.")
         .set(|s, to| to.parse(boolean).map(|on| s.methods.for_many = on))
@@ -406,7 +409,6 @@ pub(super) static TABLE: &[Setting] = &[
     Setting::ignored("log_duration", "off"),
     Setting::ignored("log_lock_waits", "off"),
     Setting::number("max_parallel_workers", "8", Integer, (0.0, 1024.0)),
-    Setting::number("max_parallel_workers_per_gather", "2", Integer, (0.0, 1024.0)),
     Setting::number("max_stack_depth", "2MB", Kilobytes, (100.0, INT_MAX)),
     Setting::number("min_parallel_index_scan_size", "512kB", Kilobytes, (0.0, f64::MAX)),
     Setting::number("min_parallel_table_scan_size", "8MB", Kilobytes, (0.0, f64::MAX)),

@@ -4,9 +4,9 @@
 use crate::keys::integers;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int16Type;
-use arrow_array::{Array, ArrayRef, UInt32Array};
+use arrow_array::{Array, ArrayRef};
 use orrery_base::Result;
-use orrery_types::kernels;
+use orrery_base::simd::simd;
 use std::sync::Arc;
 
 /// Places of the array, at most, and for each row that came so far.
@@ -48,8 +48,9 @@ impl DirectGroups {
         columns: &[ArrayRef],
         look_up: impl FnOnce(Vec<u32>) -> Result<Vec<u32>>,
     ) -> Result<Option<Vec<u32>>> {
-        self.row_count += columns[0].len() as u64;
-        if self.pause.0 > 0 || columns[0].len() < ROW_COUNT_MIN {
+        let row_count = columns.first().map_or(0, |it| it.len());
+        self.row_count += row_count as u64;
+        if self.pause.0 > 0 || row_count < ROW_COUNT_MIN {
             self.pause.0 = self.pause.0.saturating_sub(1);
             return Ok(None);
         }
@@ -61,11 +62,15 @@ impl DirectGroups {
         let (slots, places) = (&mut self.slots, &self.places);
         let mut numbers = Vec::from_iter(places.iter().map(|it| slots[*it as usize]));
         if numbers.iter().fold(false, |any, it| any | (*it == UNKNOWN)) {
-            let is_first = |row: &u32| {
-                let slot = &mut slots[places[*row as usize] as usize];
-                *slot == UNKNOWN && std::mem::replace(slot, ASKED) == UNKNOWN
-            };
-            let rows = Vec::from_iter((0..places.len() as u32).filter(is_first));
+            // Without a branch: with a new dictionary, whether a row is the first of its key is unpredictable.
+            let (mut rows, mut count) = (vec![0; places.len()], 0);
+            for (row, place) in (0..).zip(places) {
+                let slot = &mut slots[*place as usize];
+                rows[count] = row;
+                count += usize::from(*slot == UNKNOWN);
+                *slot = ASKED.min(*slot);
+            }
+            rows.truncate(count);
             for (row, number) in rows.iter().zip(look_up(rows.clone())?) {
                 slots[places[*row as usize] as usize] = number;
             }
@@ -95,18 +100,21 @@ impl DirectGroups {
         for (column, domain) in columns.iter().zip(&self.domains) {
             let column: &dyn Array = column.as_dictionary_opt::<Int16Type>().map_or(column, |it| it.keys());
             let (places, least, null) = (&mut self.places[..], domain.least as u32, domain.count as u32);
-            integers!(column, |values| {
-                let all = places.iter_mut().zip(values);
-                match column.nulls() {
-                    None => all.for_each(|(place, it)| {
-                        *place = *place * (null + 1) + (*it as u32).wrapping_sub(least)
-                    }),
-                    Some(nulls) => all.zip(nulls).for_each(|((place, it), is_valid)| {
-                        *place = *place * (null + 1)
-                            + if is_valid { (*it as u32).wrapping_sub(least) } else { null };
-                    }),
+            let nulls = column.nulls().map(|it| !it.inner());
+            let of_nulls = nulls
+                .iter()
+                .flat_map(|it| it.set_indices())
+                .map(|row| (row, places[row] * (null + 1) + null));
+            let of_nulls = Vec::from_iter(of_nulls);
+            integers!(column, |values| simd(
+                #[inline(always)]
+                || {
+                    for (place, it) in places.iter_mut().zip(values) {
+                        *place = (*place * (null + 1)).wrapping_add((*it as u32).wrapping_sub(least));
+                    }
                 }
-            })?;
+            ))?;
+            of_nulls.into_iter().for_each(|(row, place)| places[row] = place);
         }
         Some(())
     }
@@ -123,8 +131,10 @@ impl Domain {
         }
         // What is under a NULL only widens the range.
         let (least, greatest): (i64, i64) = integers!(column, |values| {
-            let (least, greatest) =
-                values.iter().fold((values[0], values[0]), |(min, max), it| (min.min(*it), max.max(*it)));
+            let (least, greatest) = simd(
+                #[inline(always)]
+                || values.iter().fold((values[0], values[0]), |(min, max), it| (min.min(*it), max.max(*it))),
+            );
             (least.into(), greatest.into())
         })?;
         Some(Domain { least, count: greatest.abs_diff(least).checked_add(1)?, dictionary: None })
@@ -159,15 +169,4 @@ impl Domain {
             dictionary: None,
         }
     }
-}
-
-/// The values of a column that may be a dictionary array, of all its rows or of these.
-pub(super) fn plain(column: &ArrayRef, rows: Option<&UInt32Array>) -> Result<ArrayRef> {
-    let some = |array: &dyn Array| {
-        rows.map_or_else(|| Ok(array.slice(0, array.len())), |rows| kernels::take(array, rows))
-    };
-    let Some(coded) = column.as_dictionary_opt::<Int16Type>() else { return some(column) };
-    let codes = some(coded.keys())?;
-    let numbers = codes.as_primitive::<Int16Type>().values().iter().map(|it| u32::from(*it as u16));
-    kernels::take(coded.values(), &UInt32Array::new(numbers.collect(), codes.nulls().cloned()))
 }
