@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Column leaves beside DuckDB: the same data and SQL in turns, answers compared, CPU time of all threads.
 
-python3 bench/columns.py target/dist/orrery [--only scans tpch flights points] [--scale 0.1] [--rounds 5]
+python3 bench/columns.py target/dist/orrery [--only scans tpch tpch-1 flights devops points mixed import] [--rounds 5]
 
-Orrery is a server, and DuckDB runs in this process on one thread. Both keep their data in a file. Needs duckdb, psycopg and
+Orrery is a server, and DuckDB runs in this process. Both keep their data in a file, and run a query on one thread. The last
+column is Orrery's elapsed time on one thread by that on all cores. Needs duckdb, psycopg and
 tpchgen-cli, and TPC-H's queries and nycflights13 in `../shared`. Linux only.
 """
 
@@ -15,54 +16,29 @@ import random
 import re
 import statistics
 import tempfile
+import threading
 import time
+import timeit
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
 from decimal import Decimal
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import duckdb
 import psycopg
 
+import tpcc_schema
+from column_queries import DEVOPS_ROWS, DEVOPS_TABLES, FLIGHT_QUERIES, FLIGHTS, REPORTS, SCANS, devops_queries
+from engines import ServedSession
 from server import Server, run
+from tpcc import Terminal
 
 ROOT = Path(__file__).resolve().parent.parent
 SHARED = ROOT.parent / "shared"
 Rows = Sequence[Sequence[Any]]
-
-SCANS = {
-    "sum": "SELECT sum(a) FROM t",
-    "filter and count": "SELECT count(*) FROM t WHERE a % 7 = 3",
-    "a range, and a sum": "SELECT sum(c) FROM t WHERE a BETWEEN 100 AND 199",
-    "1,000 groups": "SELECT max(s) FROM (SELECT sum(c) AS s FROM t GROUP BY a) g",
-}
-FLIGHTS = """CREATE TABLE flights (year int, month int, day int, dep_time int, sched_dep_time int, dep_delay int, arr_time int,
-    sched_arr_time int, arr_delay int, carrier text, flight int, tailnum text, origin text, dest text, air_time int, distance int,
-    hour int, minute int, time_hour timestamp)"""
-# Of the kinds that ClickBench has.
-FLIGHT_QUERIES = [
-    "count(*) FROM flights",
-    "count(*) FROM flights WHERE dep_delay <> 0",
-    "sum(distance), count(*), avg(air_time) FROM flights",
-    "count(DISTINCT flight) FROM flights",
-    "count(DISTINCT tailnum) FROM flights",
-    "min(time_hour), max(time_hour) FROM flights",
-    "hour, count(*) FROM flights WHERE arr_delay > 60 GROUP BY 1 ORDER BY 2 DESC, 1",
-    "carrier, count(DISTINCT flight) FROM flights GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT 10",
-    "dest, sum(distance), count(*), avg(arr_delay) FROM flights GROUP BY 1 ORDER BY 3 DESC, 1 LIMIT 10",
-    "tailnum, count(*) FROM flights WHERE tailnum <> '' GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT 10",
-    "origin, dest, carrier, count(*) FROM flights GROUP BY 1, 2, 3 ORDER BY 4 DESC, 1, 2, 3 LIMIT 10",
-    "flight, tailnum, count(*) FROM flights GROUP BY 1, 2 ORDER BY 3 DESC, 1, 2 LIMIT 10",
-    "count(*) FROM flights WHERE flight = 1545",
-    "count(*) FROM flights WHERE tailnum LIKE '%28%'",
-    "dest, min(tailnum), count(*) FROM flights WHERE tailnum LIKE 'N5%' GROUP BY 1 ORDER BY 3 DESC, 1 LIMIT 10",
-    "dep_delay, tailnum FROM flights WHERE dep_delay IS NOT NULL ORDER BY 1 DESC, 2 LIMIT 10",
-    "carrier, avg(length(tailnum)) FROM flights GROUP BY 1 HAVING count(*) > 100000 ORDER BY 1",
-    "sum(distance), sum(distance + 1), sum(distance + 2), sum(distance + 3) FROM flights",
-    "flight, flight - 1, count(*) FROM flights GROUP BY 1, 2 ORDER BY 3 DESC, 1 LIMIT 10",
-    "date_trunc('day', time_hour), count(*) FROM flights WHERE month = 7 AND origin = 'JFK' GROUP BY 1 ORDER BY 1",
-]
 
 
 def are_equal(ours: object, theirs: object) -> bool:
@@ -89,7 +65,7 @@ class Pair:
         size = sum(it.stat().st_size for it in (self.home / "data").rglob("*") if it.is_file())
         self.server.start()
         self.ours = psycopg.connect(host=str(self.home), port=self.server.port, user="orrery", dbname="postgres", autocommit=True)
-        self.ours.execute("SET orrery.tuning = off")
+        self.ours.execute("SET orrery.tuning = off; SET max_parallel_workers_per_gather = 0; SET work_mem = '1GB'")
         self.clock = ctypes.c_int()
         ctypes.CDLL(None).clock_getcpuclockid(self.server.process.pid, ctypes.byref(self.clock))
         return size
@@ -107,14 +83,26 @@ class Pair:
     def both(self, sql: str) -> tuple[float, float]:
         return self.on_ours(sql)[0], self.on_theirs(sql)[0]
 
-    def compare(self, name: str, sql: str) -> float:
-        """Prints the medians, and returns Orrery's by DuckDB's. The first round only warms up."""
+    def speedup(self, sql: str) -> float:
+        def elapsed(workers: int) -> float:
+            self.on_ours(f"SET max_parallel_workers_per_gather = {workers}")
+            before = time.perf_counter()
+            self.ours.execute(sql.encode(), prepare=False)
+            return time.perf_counter() - before
+
+        rounds = [(elapsed(2), elapsed(0)) for _ in range(self.rounds)]
+        return statistics.median(it[1] for it in rounds) / statistics.median(it[0] for it in rounds)
+
+    def compare(self, name: str, sql: str) -> tuple[float, float]:
+        """Prints the medians, and returns Orrery's by DuckDB's, and its speedup. The first round only warms up."""
         rounds = [(self.on_ours(sql), self.on_theirs(sql)) for _ in range(self.rounds + 1)]
         (_, found), (_, expected) = rounds[0]
         if len(found) != len(expected) or not all(all(map(are_equal, a, b)) for a, b in zip(found, expected, strict=True)):
             raise SystemExit(f"the answers differ: {sql}\n{found[:3]}\n{expected[:3]}")
         ours, theirs = (statistics.median(it[side][0] for it in rounds[1:]) for side in (0, 1))
-        return report(name, 1000 * ours, 1000 * theirs)
+        speedup = self.speedup(sql)
+        report(name, 1000 * ours, 1000 * theirs, f"{speedup:.2f}")
+        return ours / theirs, speedup
 
     def load(self, name: str, files: dict[str, Path], options: str) -> None:
         copies = [self.both(f"COPY {table} FROM '{path}' (FORMAT csv, HEADER{options})") for table, path in files.items()]
@@ -124,13 +112,13 @@ class Pair:
         report(f"{name}: the file, MB", self.restart() / 2**20, (self.home / "peer.duckdb").stat().st_size / 2**20)
 
 
-def report(name: str, ours: float, theirs: float) -> float:
-    print(f"| {name} | {ours:,.1f} | {theirs:,.1f} | {ours / theirs:.2f} |", flush=True)
-    return ours / theirs
+def report(name: str, ours: float, theirs: float, speedup: str = "") -> None:
+    print(f"| {name} | {ours:,.1f} | {theirs:,.1f} | {ours / theirs:.2f} | {speedup} |", flush=True)
 
 
-def summarise(name: str, ratios: list[float]) -> None:
-    print(f"| {name}: geometric mean; worst | | | {statistics.geometric_mean(ratios):.2f}; {max(ratios):.2f} |", flush=True)
+def summarise(name: str, results: list[tuple[float, float]]) -> None:
+    ratio, speedup = (statistics.geometric_mean(it) for it in zip(*results, strict=True))
+    print(f"| {name}: geometric mean; worst | | | {ratio:.2f}; {max(results)[0]:.2f} | {speedup:.2f} |", flush=True)
 
 
 def scans(pair: Pair, args: argparse.Namespace) -> None:
@@ -141,16 +129,24 @@ def scans(pair: Pair, args: argparse.Namespace) -> None:
     pair.on_ours("ANALYZE")
     for name, sql in SCANS.items():
         pair.compare(name, sql)
-    pair.both("UPDATE t SET c = c + 1 WHERE id % 20 = 0")
+    # In small commits, which stay in the memtable: a large one starts a checkpoint.
+    for first in range(0, args.rows, 100_000):
+        pair.both(f"UPDATE t SET c = c + 1 WHERE id % 20 = 0 AND id > {first} AND id <= {first + 100_000}")
     for name, sql in SCANS.items():
-        pair.compare(f"{name}, 5 % updated", sql)
+        report(f"{name}, the first time after 5 % were updated", *(1000 * it for it in pair.both(sql)))
+    # Scans that keep merging changes start a checkpoint.
+    for _ in range(40):
+        pair.on_ours(SCANS["sum"])
+    time.sleep(args.rows / 2e6)
+    for name, sql in SCANS.items():
+        pair.compare(f"{name}, 40 scans later", sql)
 
 
-def tpch(pair: Pair, args: argparse.Namespace) -> None:
-    run("tpchgen-cli", "csv", "-s", args.scale, f"--output-dir={pair.home}")
+def tpch(scale: float, pair: Pair, _: argparse.Namespace) -> None:
+    run("tpchgen-cli", "csv", "-s", scale, f"--output-dir={pair.home}")
     schema = re.findall(r'SCHEMA: &str = "(.*?)"', (ROOT / "tests/src/tpch.rs").read_text(), re.DOTALL)[0]
     pair.both(schema)
-    name = f"TPC-H {args.scale}"
+    name = f"TPC-H {scale}"
     pair.load(name, {it.stem: it for it in sorted(pair.home.glob("*.csv"))}, "")
     summarise(name, [pair.compare(it.stem, it.read_text()) for it in sorted((SHARED / "corpora/tpch").glob("q??.sql"))])
 
@@ -180,7 +176,54 @@ def points(pair: Pair, args: argparse.Namespace) -> None:
     report("50,000 reads by key: column leaves, row leaves", *(1000 * statistics.median(it) for it in seconds.values()))
 
 
-PARTS: dict[str, Callable[[Pair, argparse.Namespace], None]] = {"scans": scans, "tpch": tpch, "flights": flights, "points": points}
+def devops(pair: Pair, _: argparse.Namespace) -> None:
+    pair.both(DEVOPS_TABLES)
+    pair.on_ours("CREATE EXTENSION timescaledb")
+    pair.on_ours("SELECT create_hypertable('cpu', by_range('time', interval '12 hours'), create_default_indexes => false)")
+    pair.both(DEVOPS_ROWS)
+    pair.both("CHECKPOINT")
+    pair.on_ours("ANALYZE")
+    summarise("devops", [pair.compare(name, sql) for name, sql in devops_queries().items()])
+
+
+def mixed(pair: Pair, args: argparse.Namespace) -> None:
+    """One client runs TPC-C's transactions, alone and beside another that runs reports on all cores without a pause."""
+    size, is_done = tpcc_schema.Size(1, 100_000, 3000), threading.Event()
+    for sql in [*(tpcc_schema.script(size) + tpcc_schema.SECONDARY_INDEXES).split(";"), "ANALYZE", "CHECKPOINT"]:
+        pair.on_ours(sql)
+    pair.on_ours("RESET max_parallel_workers_per_gather")
+
+    def run_reports() -> None:
+        while not is_done.is_set():
+            for sql in REPORTS:
+                pair.on_ours(sql)
+
+    with closing(ServedSession(pair.server)) as session, ThreadPoolExecutor(1) as threads:
+        terminal = Terminal(session, 0, size)
+        timeit.timeit(terminal.step, number=200)
+        alone, beside = [], []
+        for _ in range(args.rounds):
+            alone += timeit.repeat(terminal.step, number=1, repeat=500)
+            is_done.clear()
+            reports = threads.submit(run_reports)
+            try:
+                beside += timeit.repeat(terminal.step, number=1, repeat=500)
+            finally:
+                is_done.set()
+            reports.result()
+    p99 = [1000 * statistics.quantiles(it, n=100)[-1] for it in (beside, alone)]
+    report("TPC-C's p99, elapsed: beside reports, alone", p99[0], p99[1])
+
+
+PARTS: dict[str, Callable[[Pair, argparse.Namespace], None]] = {
+    "scans": scans,
+    "tpch": lambda pair, args: tpch(args.scale, pair, args),
+    "tpch-1": partial(tpch, 1),
+    "flights": flights,
+    "devops": devops,
+    "points": points,
+    "mixed": mixed,
+}
 
 
 def main() -> None:
@@ -189,11 +232,11 @@ def main() -> None:
     parser.add_argument("--only", nargs="+", choices=list(PARTS), default=list(PARTS))
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--rows", type=int, default=10_000_000, help="of the scans")
-    parser.add_argument("--scale", type=float, default=0.1, help="of TPC-H")
+    parser.add_argument("--scale", type=float, default=0.1, help="of the part tpch")
     parser.add_argument("--years", type=int, default=15, help="of flights, 336,776 each")
     parser.add_argument("--folder", default="/var/tmp")
     args = parser.parse_args()
-    print(f"| CPU ms | Orrery | DuckDB {duckdb.__version__} | ratio |\n|---|---|---|---|")
+    print(f"| CPU ms | Orrery | DuckDB {duckdb.__version__} | ratio | speedup |\n|---|---|---|---|---|")
     for name in args.only:
         with ExitStack() as stack:
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=args.folder)))

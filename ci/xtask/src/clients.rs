@@ -50,6 +50,7 @@ const COMPARISONS: &[&str] = &[
     "bench/nab.py",
     "bench/online_index.py",
     "bench/audit.py",
+    "bench/column_queries.py",
     "bench/columns.py",
     "bench/encryption.py",
     "bench/tenants.py",
