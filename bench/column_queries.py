@@ -33,7 +33,8 @@ FLIGHT_QUERIES = [
     "date_trunc('day', time_hour), count(*) FROM flights WHERE month = 7 AND origin = 'JFK' GROUP BY 1 ORDER BY 1",
 ]
 
-# The cpu-only table of TSBS's devops use case: 100 hosts that report ten percentages every ten seconds. The values are not TSBS's random walks.
+# The cpu-only table of TSBS's devops use case: 100 hosts that report ten percentages every ten seconds.
+# The values are not TSBS's random walks.
 METRICS = [f"usage_{it}" for it in ["user", "system", "idle", "nice", "iowait", "irq", "softirq", "steal", "guest", "guest_nice"]]
 DEVOPS_TABLES = f"""CREATE TABLE tags (id int PRIMARY KEY, hostname text);
 INSERT INTO tags SELECT n, 'host_' || n FROM generate_series(0, 99) AS hosts (n);

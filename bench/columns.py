@@ -28,13 +28,14 @@ from pathlib import Path
 from typing import Any
 
 import duckdb
+import loads
 import psycopg
-
 import tpcc_schema
 from column_queries import DEVOPS_ROWS, DEVOPS_TABLES, FLIGHT_QUERIES, FLIGHTS, REPORTS, SCANS, devops_queries
 from engines import ServedSession
-from server import Server, run
 from tpcc import Terminal
+
+from server import Server, run
 
 ROOT = Path(__file__).resolve().parent.parent
 SHARED = ROOT.parent / "shared"
@@ -52,7 +53,7 @@ class Pair:
     """An empty database of each."""
 
     def __init__(self, home: Path, args: argparse.Namespace, stack: ExitStack) -> None:
-        self.home, self.rounds = home, args.rounds
+        self.home, self.rounds, self.program = home, args.rounds, args.orrery
         self.server = Server(home, args.orrery.resolve())
         stack.callback(lambda: self.server.stop())
         self.server.command.append("--option=memory=4GB")
@@ -101,7 +102,7 @@ class Pair:
             raise SystemExit(f"the answers differ: {sql}\n{found[:3]}\n{expected[:3]}")
         ours, theirs = (statistics.median(it[side][0] for it in rounds[1:]) for side in (0, 1))
         speedup = self.speedup(sql)
-        report(name, 1000 * ours, 1000 * theirs, f"{speedup:.2f}")
+        report(name, 1000 * ours, 1000 * theirs, speedup=f"{speedup:.2f}")
         return ours / theirs, speedup
 
     def load(self, name: str, files: dict[str, Path], options: str) -> None:
@@ -112,7 +113,7 @@ class Pair:
         report(f"{name}: the file, MB", self.restart() / 2**20, (self.home / "peer.duckdb").stat().st_size / 2**20)
 
 
-def report(name: str, ours: float, theirs: float, speedup: str = "") -> None:
+def report(name: str, ours: float, theirs: float, *, speedup: str = "") -> None:
     print(f"| {name} | {ours:,.1f} | {theirs:,.1f} | {ours / theirs:.2f} | {speedup} |", flush=True)
 
 
@@ -223,6 +224,7 @@ PARTS: dict[str, Callable[[Pair, argparse.Namespace], None]] = {
     "devops": devops,
     "points": points,
     "mixed": mixed,
+    "import": lambda pair, _: loads.compare(pair.program, pair.home, 300),
 }
 
 
