@@ -132,9 +132,12 @@ impl Column<'_> {
         let total: usize = spans.iter().map(|(from, to)| to - from).sum();
         bytes.resize(end + total + SHORT_BYTES, 0);
         ends.extend(spans.iter().map(|&(from, to)| {
-            match table.get(from..from + SHORT_BYTES).filter(|_| to - from <= SHORT_BYTES) {
-                Some(short) => bytes[end..end + SHORT_BYTES].copy_from_slice(short),
-                None => bytes[end..end + to - from].copy_from_slice(&table[from..to]),
+            // Not two arms of one branch: the compiler would make them one call of `memcpy`.
+            let short = table
+                .get(from..from + SHORT_BYTES)
+                .inspect(|it| bytes[end..end + SHORT_BYTES].copy_from_slice(it));
+            if short.is_none() || to - from > SHORT_BYTES {
+                bytes[end..end + to - from].copy_from_slice(&table[from..to]);
             }
             end += to - from;
             end as i32

@@ -186,7 +186,8 @@ impl<S: State> GroupedAccumulator for Accumulator<S> {
             state.write(&mut bytes);
             builder.push_bytes(&bytes)?;
         }
-        self.states.clear();
+        // A caller that is over its memory gives its states away to get below it.
+        self.states = Vec::new();
         self.extra_bytes = 0;
         builder.finish()
     }
