@@ -212,7 +212,10 @@ impl Planner {
             Some(index) => {
                 // Where the index order is the table's order, neighbours share pages.
                 let scattered = 1.0 - correlation(table, table.indexes[index].columns[0].ordinal);
-                Source::References { scattered: scattered.max(0.1) }
+                Source::References {
+                    scattered: scattered.max(0.1),
+                    in_columns: table.live_rows.are_in_columns(),
+                }
             }
         };
         let descents = self.range_count(&matched.bounds);

@@ -138,6 +138,8 @@ pub enum Source {
     References {
         /// How far neighbours in the index are apart in the table: 0 to 1.
         scattered: f64,
+        /// The rows are put together from column leaves.
+        in_columns: bool,
     },
 }
 
@@ -217,8 +219,9 @@ impl CostModel for FixedPrices {
                     Source::Rows { pages } => visited * CPU_TUPLE + pages * SEQ_PAGE,
                     // Decoded from keys.
                     Source::Entries { pages } => visited * CPU_TUPLE * 1.2 + pages * SEQ_PAGE,
-                    Source::References { scattered } => {
-                        visited * (CPU_INDEX_TUPLE + CPU_TUPLE) + visited * ROW_FETCH * scattered
+                    Source::References { scattered, in_columns } => {
+                        let assembly = if in_columns { ROW_ASSEMBLY } else { 0.0 };
+                        visited * (CPU_INDEX_TUPLE + CPU_TUPLE + assembly) + visited * ROW_FETCH * scattered
                     }
                 };
                 let startup = ROW_FETCH * descents;
@@ -297,7 +300,7 @@ mod tests {
             FixedPrices.of(Step::Scan { source, visited, descents, predicates: 1 }).total
         };
         let whole = scan(Source::Rows { pages: 100.0 }, 1e4, 0.0);
-        assert!(scan(Source::References { scattered: 1.0 }, 1.0, 1.0) < whole);
-        assert!(scan(Source::References { scattered: 1.0 }, 1e4, 1.0) > whole);
+        assert!(scan(Source::References { scattered: 1.0, in_columns: false }, 1.0, 1.0) < whole);
+        assert!(scan(Source::References { scattered: 1.0, in_columns: false }, 1e4, 1.0) > whole);
     }
 }

@@ -205,8 +205,9 @@ impl Planner {
     fn nearest_costs(&self, table: &Table, index: Option<usize>, predicates: usize, rows: f64) -> (f64, f64) {
         let cost =
             |source, visited| self.costs.of(Step::Scan { source, visited, descents: 1.0, predicates }).total;
-        let (all, fetched) =
-            (table_rows(table).max(1.0), |rows| cost(Source::References { scattered: 1.0 }, rows));
+        let (all, fetched) = (table_rows(table).max(1.0), |rows| {
+            cost(Source::References { scattered: 1.0, in_columns: false }, rows)
+        });
         let Some(index) = index else {
             let scan = cost(
                 Source::Rows { pages: table_pages(table) * (SKIP_SHARE + READ_SHARE * rows / all) },
