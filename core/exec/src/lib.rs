@@ -38,6 +38,7 @@ mod project;
 pub mod query;
 mod reads;
 mod recursive;
+mod repeated_values;
 pub mod reservoir;
 pub mod row;
 mod row_widths;

@@ -61,7 +61,11 @@ async fn compute(
 ) -> Result<Vec<ArrayRef>> {
     let mut columns = Vec::with_capacity(exprs.len());
     for expr in exprs {
-        columns.push(shared.array(cx, expr, input, row_count).await?);
+        let repeated = crate::repeated_values::evaluate(expr, input, row_count, shared)?;
+        columns.push(match repeated {
+            Some(values) => values,
+            None => shared.array(cx, expr, input, row_count).await?,
+        });
     }
     Ok(columns)
 }

@@ -28,6 +28,7 @@ use orrery_types::catalog::Table;
 use orrery_types::codec::RowLayout;
 use orrery_types::columns::ColumnBuilder;
 use orrery_types::encode::{self, OldRows, RowBytes};
+pub(crate) use predicates::is_pure;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -531,7 +532,7 @@ impl TableScan {
 
 impl Operator for TableScan {
     fn narrow(&mut self, cutoff: &Cutoff) {
-        if self.batches.filter().is_none_or(predicates::is_pure) {
+        if self.batches.filter().is_none_or(is_pure) {
             self.batches.cutoff = Some(cutoff.clone());
         }
     }

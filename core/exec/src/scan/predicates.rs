@@ -64,7 +64,7 @@ pub(super) fn conjuncts(filter: Option<&Expr>, context: &EvalContext<'_>) -> Vec
 }
 
 /// Whether evaluating it more or less often changes nothing.
-pub(super) fn is_pure(expr: &Expr) -> bool {
+pub fn is_pure(expr: &Expr) -> bool {
     !expr.is_volatile()
         && !expr.any(&mut |it| matches!(it, Expr::Callee(_)) || it.has_effect())
         && !expr.has_correlated()

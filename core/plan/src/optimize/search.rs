@@ -38,6 +38,7 @@ impl Planner {
         }
         let (PathOp::Access(access), false) = (&other.op, searches.is_empty()) else { return None };
         let visited = (table_rows(table) * self.selectivity(&answered, tables)).max(1.0);
+        // Without the cost of column leaves: a scan of those is not charged what these predicates cost either.
         let source = Source::References { scattered: SCATTERED, in_columns: false };
         let work = self.costs.of(Step::Scan {
             source,
