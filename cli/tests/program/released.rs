@@ -25,6 +25,7 @@ const FORMAT_3: &str = "released-432e227.tar.gz";
 const FORMAT_4: &str = "released-9bf7ff8.tar.gz";
 const FORMAT_5: &str = "released-88082ff.tar.gz";
 const FORMAT_6: &str = "released-8a1ca72.tar.gz";
+const FORMAT_7: &str = "released-22689f2.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -49,6 +50,7 @@ fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
         "tuned" => FORMAT_2,
         "resolved" => FORMAT_4,
         "columns" => FORMAT_6,
+        "tiered" => FORMAT_7,
         _ => FORMAT_0,
     };
     unpack(archive, name, home.path());
@@ -149,6 +151,12 @@ fn old_export_is_equal(name: &str) {
 #[test]
 fn column_leaves() {
     opens_whole("columns");
+}
+
+/// Packed leaves, a table in object storage, and a log with a range tombstone and column blocks.
+#[test]
+fn packed_leaves_and_objects() {
+    opens_whole("tiered");
 }
 
 #[test]

@@ -106,7 +106,7 @@ fn statistics_are_the_same_from_columns_and_from_rows() {
             insert into t select 2 * n, nullif(repeat('x', n % 7), 'x') from generate_series(1, 900) n; checkpoint;
             delete from t where id % 22 = 0; update t set tag = 'new' where id % 14 = 0; insert into t values (1), (23), (25), (5000); analyze t"
         );
-        script.split(';').for_each(|it| _ = connection.run(it).unwrap());
+        script.split(';').for_each(|it| connection.run(it).unwrap());
         value(connection, "select string_agg(s::text, ' ') from pg_stats s where tablename = 't'")
     });
     assert!(statistics[0].contains("new"), "{statistics:?}");
