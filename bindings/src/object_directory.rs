@@ -28,7 +28,11 @@ pub fn object_directory_beside(data_file: &Path) -> Option<Arc<dyn ObjectStore>>
     let path =
         Some(data_file.with_file_name(OBJECTS_DIRECTORY)).filter(|it| it.symlink_metadata().is_ok())?;
     let found = data_file.metadata().ok()?;
-    Some(Arc::new(ObjectDirectory { path, identity: lasting_identity(&found), mode: found.mode() & 0o777 }))
+    Some(Arc::new(ObjectDirectory {
+        path,
+        identity: lasting_identity(data_file).ok()?,
+        mode: found.mode() & 0o777,
+    }))
 }
 
 impl ObjectDirectory {

@@ -560,7 +560,7 @@ fn in_use(path: &Path, log_dir: &Path) -> Error {
         .with_hint("One process at a time can have a database file open.")
 }
 
-fn host_name() -> String {
+pub(crate) fn host_name() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname")
         .or_else(|_| std::fs::read_to_string("/etc/hostname"));
     name.ok()

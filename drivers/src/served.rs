@@ -43,10 +43,19 @@ pub fn identity(file: &Path) -> io::Result<String> {
     std::fs::metadata(file).map(|found| format!("{}:{}", found.dev(), found.ino()))
 }
 
-/// Tells a file from its copies. It outlasts a rename, and a restart that numbers the devices anew.
-pub fn lasting_identity(file: &std::fs::Metadata) -> String {
-    let created = file.created().ok().and_then(|it| it.duration_since(std::time::UNIX_EPOCH).ok());
-    format!("inode {}, created {}", file.ino(), created.unwrap_or_default().as_nanos())
+/// Tells a file from its copies. It outlasts a rename within its directory, and a restart that numbers the devices anew.
+///
+/// A snapshot of a volume keeps inodes and times, so the host and the directory count too.
+pub fn lasting_identity(file: &Path) -> io::Result<String> {
+    let (found, directory) = (file.metadata()?, file.canonicalize()?.with_file_name(""));
+    let created = found.created().ok().and_then(|it| it.duration_since(std::time::UNIX_EPOCH).ok());
+    Ok(format!(
+        "inode {}, created {}, directory {:016x}, host {}",
+        found.ino(),
+        created.unwrap_or_default().as_nanos(),
+        orrery_base::hash::hash64(0, directory.as_os_str().as_encoded_bytes()),
+        crate::files::host_name(),
+    ))
 }
 
 /// The databases of a directory, in order.

@@ -41,7 +41,7 @@ impl ObjectStorage {
         let runtime = self.runtime.clone();
         Some(match self.bucket.clone() {
             Some(bucket) => {
-                let identity = served::lasting_identity(&data_file.metadata().ok()?);
+                let identity = served::lasting_identity(data_file).ok()?;
                 Arc::new(Spawning { inner: Arc::new(InBucket { bucket, identity }), runtime, blocks: false })
             }
             None => Arc::new(Spawning {

@@ -138,3 +138,17 @@ fn pinned_pages_outlast_other_reads_and_uncached_ones_take_little_room() {
     assert_eq!(value(connection, "select relation from orrery.tiers where problem is not null"), "large");
     assert!(db.stats().pool.peak_bytes <= POOL_BYTES);
 }
+
+/// A hard link has the file's inode and times, as a snapshot of its volume does.
+#[test]
+fn a_snapshot_that_is_mounted_elsewhere_removes_no_object() {
+    let (folder, file) = tiered(100);
+    let (mount, before) = (folder.path().join("mount"), keys(&folder));
+    fs::create_dir(&mount).unwrap();
+    std::os::unix::fs::symlink("../orrery-objects", mount.join("orrery-objects")).unwrap();
+    fs::hard_link(&file, mount.join("db")).unwrap();
+    let connection = &mut open(&mount.join("db")).1;
+    assert_eq!(value(connection, SUM), "18003000");
+    run(connection, "drop table t; checkpoint; checkpoint");
+    assert_eq!(keys(&folder), before);
+}

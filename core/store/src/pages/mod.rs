@@ -54,8 +54,8 @@ pub(crate) use history::{
 };
 pub(crate) use inner::CHILD_FIXED_BYTES;
 pub use key_block::read_keyring;
-pub use layout::{Layout, LayoutCause, LayoutDecision, LayoutSource, TreeLayout, TreeLayouts};
 pub(crate) use layout::SCANS_PER_REWRITE;
+pub use layout::{Layout, LayoutCause, LayoutDecision, LayoutSource, TreeLayout, TreeLayouts};
 pub use leaf::LeafValue;
 pub(crate) use leaf::ROW_FIXED_BYTES;
 pub(crate) use objects::ObjectId;
