@@ -106,8 +106,15 @@ impl Buckets {
             return Ok(time);
         }
         let Some((zone, step)) = self.zone.zip(self.step) else { return self.local_start(time) };
-        let mut start = zone.to_utc(self.local_start(zone.to_local(time)?)?)?;
-        // Where clocks were set back, a local time names the later of two moments.
+        let local = self.local_start(zone.to_local(time)?)?;
+        let mut start = zone.to_utc(local)?;
+        // Where clocks were set back, a local time names the later of two moments. Only a bucket that fits between them begins at both.
+        let earlier = local.saturating_sub(i64::from(zone.offset_at(start.saturating_sub(DAY))) * 1_000_000);
+        let begins_twice = matches!(self.width, Width::Fixed(width) if width <= start - earlier);
+        if earlier < start && zone.to_local(earlier)? == local && (start > time || !begins_twice) {
+            start = earlier;
+        }
+        // A local time that was skipped names a moment after the change.
         while start > time {
             start = civil::add_interval(start, civil::negate(step)?)?;
         }

@@ -8,6 +8,9 @@ use orrery_types::SqlType;
 use orrery_types::catalog::hypertable::{time_as, time_of};
 use orrery_types::datum::Datum;
 
+/// The empty buckets beside a row are in memory together.
+const GAP_BUCKET_COUNT_MAX: usize = 4_000_000;
+
 const fn marker(name: &'static str) -> Scalar {
     typed_entry(name, &[], SqlType::Unknown, false, |call| Ok(call.args[0].clone()))
 }
@@ -75,6 +78,13 @@ fn filled_times(values: &[Datum], call: &SetCall<'_>) -> Result<Vec<Datum>> {
     let fill = |times: &mut Vec<Datum>, mut time: Option<i64>, end: Option<i64>| {
         let end = end.map_or(*finish, |it| it.min(*finish));
         while let Some(empty) = time.filter(|it| *it < end) {
+            if times.len() > GAP_BUCKET_COUNT_MAX {
+                let message = format!(
+                    "time_bucket_gapfill would fill more than {GAP_BUCKET_COUNT_MAX} buckets beside one row"
+                );
+                return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message)
+                    .with_hint("Use wider buckets, or a shorter range."));
+            }
             times.push(time_as(empty, ty));
             call.governor.spend(size_of::<Datum>())?;
             call.governor.check_held(times.len() * size_of::<Datum>())?;
