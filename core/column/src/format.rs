@@ -60,6 +60,10 @@ impl RowFormat {
         RowFormat { fields, ends_at, variable_at: at }
     }
 
+    pub fn field_count(&self) -> usize {
+        self.fields.len()
+    }
+
     /// The format of this row, which may have been written before the last fields were added.
     pub fn of_row(&self, row: &[u8]) -> Option<RowFormat> {
         let fields = self.fields.get(..u16_at(row.get(..ROW_HEAD_BYTES)?, 2))?;

@@ -25,7 +25,9 @@ pub(crate) const SCANS_PER_REWRITE: u64 = 16;
 pub(super) const AUTO_ROW_COUNT_MIN: usize = 32 << 10;
 pub(super) const AUTO_BYTES_MIN: usize = 4 << 20;
 /// Nor if its rows are longer than this on average: a scan reads whole leaves, so it gains little, and a read by key loses much.
-pub(super) const AUTO_ROW_BYTES_MAX: usize = 512;
+const AUTO_ROW_BYTES_MAX: usize = 512;
+/// A row may be longer if its fields have no more than this on average: many short fields compress well.
+const AUTO_FIELD_BYTES_MAX: usize = 16;
 /// Fewer bytes of row leaves move to object storage as they are.
 const OFFLOAD_BYTES_MIN: u64 = 256 << 10;
 /// Credit beyond so many rewrites of the whole table is forgotten, so that it follows a change of the workload.
@@ -123,7 +125,7 @@ impl TreeLayout {
     /// Whether so many appended rows become column leaves.
     pub(crate) fn appends_columns(&self, row_count: usize, byte_count: usize) -> bool {
         let is_many = row_count >= AUTO_ROW_COUNT_MIN || byte_count >= 2 * AUTO_BYTES_MIN;
-        let is_narrow = byte_count / row_count <= AUTO_ROW_BYTES_MAX;
+        let is_narrow = byte_count / row_count <= auto_row_bytes_max(&self.format);
         self.layout == Layout::Column || self.layout == Layout::Auto && is_many && is_narrow
     }
 
@@ -134,7 +136,7 @@ impl TreeLayout {
             Leaf::Rows(rows) => {
                 // A margin for the keys, so that no leaf is rewritten only to stay as it is.
                 let value_bytes: usize = (0..rows.len()).map(|row| rows.raw_value(row).0.len()).sum();
-                let is_narrow = value_bytes / rows.len() <= AUTO_ROW_BYTES_MAX / 8 * 7;
+                let is_narrow = value_bytes / rows.len() <= auto_row_bytes_max(&self.format) / 8 * 7;
                 (self.layout == Layout::Column || self.layout == Layout::Auto && is_narrow)
                     && self.format.of_row(rows.raw_value(0).0).is_some()
             }
@@ -159,6 +161,10 @@ impl TreeLayout {
             }
         }
     }
+}
+
+pub(super) fn auto_row_bytes_max(format: &RowFormat) -> usize {
+    AUTO_ROW_BYTES_MAX.max(AUTO_FIELD_BYTES_MAX * format.field_count())
 }
 
 fn other_unit_count(root: &TreeRoot) -> u64 {
@@ -246,7 +252,9 @@ impl PageStore {
             if layout.needs_conversion(root, usage, self.unit_bytes as u64, &|cause, input| {
                 self.decide_layout(cx, *tree, cause, &[input])
             }) {
-                let tried_unit_count = if layout.layout == Layout::Row { 0 } else { other_unit_count(root) };
+                // `Auto` leaves out rows that `Column` converts.
+                let tried_unit_count =
+                    if layout.layout == Layout::Column { other_unit_count(root) } else { 0 };
                 *usage = Usage { tried_unit_count, prefers_rows: usage.prefers_rows, ..Usage::default() };
                 stale.layouts.insert(*tree, layout.clone());
             }

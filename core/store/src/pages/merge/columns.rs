@@ -3,7 +3,7 @@
 use super::TreeMerge;
 use super::encode::{EncodedLeaf, LEAF_BYTES_MAX, LeafEncoder};
 use crate::pages::assemble::{Assembler, Next};
-use crate::pages::layout::{AUTO_BYTES_MIN, AUTO_ROW_BYTES_MAX, AUTO_ROW_COUNT_MIN, Layout};
+use crate::pages::layout::{AUTO_BYTES_MIN, AUTO_ROW_COUNT_MIN, Layout, auto_row_bytes_max};
 use crate::pages::leaf::{ColumnLeaf, Leaf};
 use crate::pages::page;
 use crate::pages::writer::PageWriter;
@@ -104,7 +104,9 @@ impl LeafPlan {
     /// The pending rows of the next column leaves, and how few rows still make one.
     fn next_rows(&self, pending: &Assembler, is_last: bool) -> Option<(Vec<Range<usize>>, usize)> {
         let len = pending.len();
-        if self.layout == Some(Layout::Auto) && pending.raw_bytes() / len > AUTO_ROW_BYTES_MAX {
+        if self.layout == Some(Layout::Auto)
+            && pending.raw_bytes() / len > auto_row_bytes_max(self.format.as_ref()?)
+        {
             return None;
         }
         let by_bytes = self.full.1 as u64 * len as u64 / pending.raw_bytes() as u64;
@@ -176,7 +178,7 @@ impl TreeMerge<'_, '_> {
     /// Records what [`LeafPlan::is_overfull`] has found, unless the rows are too long for column leaves anyway.
     fn decide_for_appends(&self) {
         let (pending, (row_count, byte_count)) = (&self.levels[0], self.plan.many);
-        if pending.raw_bytes() <= pending.len() * AUTO_ROW_BYTES_MAX {
+        if pending.raw_bytes() <= pending.len() * self.plan.format.as_ref().map_or(0, auto_row_bytes_max) {
             let inputs = [
                 ("appended_rows", pending.len() as u64, row_count as u64),
                 ("appended_bytes", pending.raw_bytes() as u64, byte_count as u64),
