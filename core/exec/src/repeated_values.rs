@@ -15,8 +15,6 @@ use orrery_types::{SqlType, kernels};
 const SAMPLE_ROW_COUNT: usize = 256;
 /// Longer results are computed for each row, under the limits on their sizes.
 const RESULT_BYTES_MAX: usize = 256;
-/// These take less than the hashing would.
-const VECTORISED: [&str; 4] = ["time_bucket", "length", "char_length", "character_length"];
 
 /// The values of `expr`; `None` if it should be evaluated for each row.
 pub fn evaluate(
@@ -53,7 +51,7 @@ fn only_input(expr: &Expr) -> Option<(usize, SqlType)> {
         Expr::Column { id, ty } => input.replace((*id, *ty)).is_some_and(|it| it.0 != *id),
         Expr::Subquery { .. } => true,
         Expr::Call { function, .. } => {
-            is_costly |= function.operator.is_none() && !VECTORISED.contains(&function.name);
+            is_costly |= !function.is_vectorised();
             it.as_shared_value().is_some()
         }
         _ => {

@@ -39,6 +39,12 @@ impl Scalar {
         }
     }
 
+    /// Whether it takes less for a row than finding the row's argument in a hash table would.
+    pub fn is_vectorised(&self) -> bool {
+        self.operator.is_some()
+            || matches!(self.name, "time_bucket" | "length" | "char_length" | "character_length")
+    }
+
     /// Whether it is worth carrying its arguments through a sort, to compute it only for the rows that LIMIT keeps.
     pub fn is_expensive(&self) -> bool {
         matches!(self.name, "ts_headline" | "ts_rank" | "ts_rank_cd" | "to_tsvector" | "crypt")
