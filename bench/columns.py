@@ -84,6 +84,13 @@ class Pair:
     def both(self, sql: str) -> tuple[float, float]:
         return self.on_ours(sql)[0], self.on_theirs(sql)[0]
 
+    def settle(self) -> None:
+        """Waits for the server's background work, which would count as a query's."""
+        before = 0.0
+        while (now := time.clock_gettime(self.clock.value)) > before + 0.005:
+            before = now
+            time.sleep(0.5)
+
     def speedup(self, sql: str) -> float:
         def elapsed(workers: int) -> float:
             self.on_ours(f"SET max_parallel_workers_per_gather = {workers}")
@@ -133,12 +140,13 @@ def scans(pair: Pair, args: argparse.Namespace) -> None:
     # In small commits, which stay in the memtable: a large one starts a checkpoint.
     for first in range(0, args.rows, 100_000):
         pair.both(f"UPDATE t SET c = c + 1 WHERE id % 20 = 0 AND id > {first} AND id <= {first + 100_000}")
+    pair.settle()
     for name, sql in SCANS.items():
         report(f"{name}, the first time after 5 % were updated", *(1000 * it for it in pair.both(sql)))
     # Scans that keep merging changes start a checkpoint.
     for _ in range(40):
         pair.on_ours(SCANS["sum"])
-    time.sleep(args.rows / 2e6)
+    pair.settle()
     for name, sql in SCANS.items():
         pair.compare(f"{name}, 40 scans later", sql)
 
@@ -188,11 +196,10 @@ def devops(pair: Pair, _: argparse.Namespace) -> None:
 
 
 def mixed(pair: Pair, args: argparse.Namespace) -> None:
-    """One client runs TPC-C's transactions, alone and beside another that runs reports on all cores without a pause."""
+    """One client runs TPC-C's transactions, alone and beside another that runs reports without a pause."""
     size, is_done = tpcc_schema.Size(1, 100_000, 3000), threading.Event()
     for sql in [*(tpcc_schema.script(size) + tpcc_schema.SECONDARY_INDEXES).split(";"), "ANALYZE", "CHECKPOINT"]:
         pair.on_ours(sql)
-    pair.on_ours("RESET max_parallel_workers_per_gather")
 
     def run_reports() -> None:
         while not is_done.is_set():
@@ -202,18 +209,21 @@ def mixed(pair: Pair, args: argparse.Namespace) -> None:
     with closing(ServedSession(pair.server)) as session, ThreadPoolExecutor(1) as threads:
         terminal = Terminal(session, 0, size)
         timeit.timeit(terminal.step, number=200)
-        alone, beside = [], []
+        alone, beside = [], dict[int, list[float]]()
         for _ in range(args.rounds):
             alone += timeit.repeat(terminal.step, number=1, repeat=500)
-            is_done.clear()
-            reports = threads.submit(run_reports)
-            try:
-                beside += timeit.repeat(terminal.step, number=1, repeat=500)
-            finally:
-                is_done.set()
-            reports.result()
-    p99 = [1000 * statistics.quantiles(it, n=100)[-1] for it in (beside, alone)]
-    report("TPC-C's p99, elapsed: beside reports, alone", p99[0], p99[1])
+            for workers in (0, 2):
+                pair.on_ours(f"SET max_parallel_workers_per_gather = {workers}")
+                is_done.clear()
+                reports = threads.submit(run_reports)
+                try:
+                    beside.setdefault(workers, []).extend(timeit.repeat(terminal.step, number=1, repeat=500))
+                finally:
+                    is_done.set()
+                reports.result()
+    for workers, seconds in beside.items():
+        name = f"TPC-C's p99, elapsed: beside reports on {'all cores' if workers else 'one thread'}, alone"
+        report(name, *(1000 * statistics.quantiles(it, n=100)[-1] for it in (seconds, alone)))
 
 
 PARTS: dict[str, Callable[[Pair, argparse.Namespace], None]] = {
