@@ -7,12 +7,10 @@
 //! Groups are numbered in the order of their first rows.
 
 mod folds;
-mod partitioned;
 mod parts;
 mod sorted;
 
 pub(crate) use folds::arguments;
-pub use partitioned::Partitioned;
 pub use parts::in_parts;
 
 use super::dictionary::{plain, rows_of};
@@ -45,7 +43,7 @@ pub fn open(
     if sorted && !groups.is_empty() {
         return Box::new(SortedAggregate::new(input, groups, folds, place));
     }
-    Box::new(HashAggregate::new(Source::Operator(input), groups, folds, place))
+    Box::new(HashAggregate::new(input, groups, folds, place))
 }
 
 fn types_of(exprs: &[Expr]) -> Vec<SqlType> {
@@ -85,23 +83,15 @@ struct HashAggregate {
     only_group: Vec<u32>,
     /// There when the table is frozen.
     strangers: Option<Partitions>,
-    overflow: Overflow,
+    /// A part of a parallel aggregate never spills, since timing would decide when (EXE1). Beyond so many bytes it gives its groups,
+    /// and starts anew.
+    flush_bytes: Option<usize>,
     level: u32,
     waiting: Vec<(SpillReader, u32)>,
     reservation: Reservation,
     output: Output,
     is_ended: bool,
     place: Place,
-}
-
-/// What a hash table does that grows large. One that runs beside others has a limit of its own, so that timing decides nothing (EXE1).
-#[derive(Clone, Copy)]
-enum Overflow {
-    /// When the statement is over its budget.
-    Spills,
-    SpillsBeyond(usize),
-    /// It gives its groups, and starts anew.
-    FlushesBeyond(usize),
 }
 
 /// The groups so far.
@@ -136,16 +126,16 @@ impl Groups {
 }
 
 impl HashAggregate {
-    fn new(source: Source, groups: Vec<Expr>, folds: Folds, place: Place) -> Self {
+    fn new(input: BoxOperator, groups: Vec<Expr>, folds: Folds, place: Place) -> Self {
         HashAggregate {
-            source,
+            source: Source::Operator(input),
             known: Groups::new(&groups),
             direct: Default::default(),
             groups,
             folds,
             only_group: Vec::new(),
             strangers: None,
-            overflow: Overflow::Spills,
+            flush_bytes: None,
             level: 0,
             waiting: Vec::new(),
             reservation: place.reserve(),
@@ -175,8 +165,7 @@ impl HashAggregate {
                     self.reservation.hold(self.folds.memory_bytes())?;
                 } else {
                     self.consume(cx, batch).await?;
-                    is_full =
-                        matches!(self.overflow, Overflow::FlushesBeyond(bytes) if self.held_bytes() > bytes);
+                    is_full = self.flush_bytes.is_some_and(|it| self.held_bytes() > it);
                 }
             }
             self.finish(cx).await?;
@@ -197,13 +186,7 @@ impl HashAggregate {
                 None => self.known.numbers(&columns, None)?,
             };
         self.folds.update(cx, &batch, &numbers, self.known.table.len()).await?;
-        let is_over = self.reservation.hold(self.held_bytes())?;
-        let spills = match self.overflow {
-            Overflow::Spills => is_over,
-            Overflow::SpillsBeyond(bytes) => self.held_bytes() > bytes,
-            Overflow::FlushesBeyond(_) => false,
-        };
-        if spills && self.level < LEVEL_MAX {
+        if self.reservation.hold(self.held_bytes())? && self.level < LEVEL_MAX && self.flush_bytes.is_none() {
             self.strangers = Some(Partitions::new(&self.place, self.level));
         }
         Ok(())

@@ -404,9 +404,6 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place, reads: &Rea
         Op::Sort { keys, limit, presorted, input: below } => {
             crate::presorted::sort(input()?, keys, *presorted, *limit, types(below), place)
         }
-        Op::Aggregate { groups, aggregates, .. } if node.parallelism == Parallelism::Partitioned => {
-            Box::new(aggregate::Partitioned::new(input()?, groups, aggregates, place))
-        }
         Op::Aggregate { groups, aggregates, .. } if is_in_parts => {
             aggregate::in_parts(input()?, node, groups.clone(), aggregates.clone(), place)
         }

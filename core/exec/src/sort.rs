@@ -27,7 +27,7 @@ pub const RUN_BLOCK_ROW_COUNT: usize = 1024;
 
 /// Under a larger LIMIT the parts of a parallel sort would together keep too many rows.
 const PART_LIMIT_MAX: u64 = 1024;
-const PART_COUNT: usize = 8;
+const PART_COUNT: usize = 4;
 
 /// See the module.
 pub struct Sort {

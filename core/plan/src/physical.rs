@@ -177,8 +177,6 @@ pub enum Parallelism {
     Gathered,
     /// An aggregate or a sort that works on parts of its input, and combines their results.
     InParts,
-    /// An aggregate that divides its groups among tasks by their hashes.
-    Partitioned,
 }
 
 /// What an operator does.

@@ -1,9 +1,8 @@
 //! Parallel aggregation. Each part of the input gets groups of its own, and a last step combines them in the order of the parts.
 
+use super::HashAggregate;
 use super::folds::{Folds, accumulated_types};
-use super::{HashAggregate, Overflow};
 use crate::parallel::{InParts, OverPart, WAVE_COUNT_MAX};
-use crate::partition::Source;
 use crate::query::{BoxOperator, Place};
 use orrery_expr::{AggregateCall, Expr, Stage};
 use orrery_plan::PlanNode;
@@ -44,17 +43,17 @@ pub fn in_parts(
     let states = InParts::boxed(input, part_count, &place, first_step(groups, calls, place.clone()));
     let mut folds = Folds::new(last_calls, &place);
     folds.gives_states = gives_states;
-    Box::new(HashAggregate::new(Source::Operator(states), last_groups, folds, place))
+    Box::new(HashAggregate::new(states, last_groups, folds, place))
 }
 
 fn first_step(groups: Vec<Expr>, calls: Vec<AggregateCall>, place: Place) -> OverPart {
     Box::new(move |input, part_count| {
         let mut folds = Folds::new(calls.clone(), &place);
         folds.gives_states = true;
-        let overflow = Overflow::FlushesBeyond(place.shared.memory.budget_bytes() / (2 * part_count));
+        let flush_bytes = Some(place.shared.memory.budget_bytes() / (2 * part_count));
         Box::new(HashAggregate {
-            overflow,
-            ..HashAggregate::new(Source::Operator(input), groups.clone(), folds, place.clone())
+            flush_bytes,
+            ..HashAggregate::new(input, groups.clone(), folds, place.clone())
         })
     })
 }

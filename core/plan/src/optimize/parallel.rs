@@ -1,16 +1,15 @@
 //! Marks the operators of a finished plan that run on several threads ([`Parallelism`]). It changes neither the plan's shape nor its cost.
 
-use crate::nodes::{inputs, inputs_mut, own_exprs, splits_batches};
+use crate::nodes::{inputs, inputs_mut, own_exprs};
 use crate::{JoinKind, Op, Parallelism, PlanNode};
 use orrery_expr::{AggregateCall, Expr};
 
 /// From this cost on, an operator's input is worth several tasks.
 const COST_MIN: f64 = 600.0;
 /// Each part of an aggregate finds most groups anew, so a group must have this many rows.
-const ROWS_PER_GROUP_MIN: f64 = 16.0;
+const ROWS_PER_GROUP_MIN: f64 = 8.0;
 /// From so many rows on, dividing them among tasks pays.
 const SORTED_ROW_COUNT_MIN: f64 = 32_000.0;
-const PARTITIONED_ROW_COUNT_MIN: f64 = 200_000.0;
 /// Gathered rows wait in memory. That pays if each has cost this much: a few times what scanning it does.
 const GATHERED_ROW_COST_MIN: f64 = 0.03;
 
@@ -53,8 +52,6 @@ impl Marker {
         }
         if self.runs_in_parts(node, consumer) {
             node.parallelism = Parallelism::InParts;
-        } else if self.is_partitioned(node) {
-            node.parallelism = Parallelism::Partitioned;
         }
         let passed_on = if consumer == Consumer::Limits { consumer } else { Consumer::Streams };
         let (first, others) = match &node.op {
@@ -87,16 +84,6 @@ impl Marker {
 
     fn is_large(&self, node: &PlanNode) -> bool {
         self.for_many || node.cost_estimate >= COST_MIN
-    }
-
-    fn is_partitioned(&self, node: &PlanNode) -> bool {
-        let Op::Aggregate { input, groups, sorted: false, .. } = &node.op else { return false };
-        (self.for_many || input.row_estimate >= PARTITIONED_ROW_COUNT_MIN)
-            && !groups.is_empty()
-            && is_thread_safe(node)
-            && is_pipeline(input)
-            // Its rows wait in memory, so their batches could not be paced.
-            && !splits_batches(node)
     }
 
     fn runs_in_parts(&self, node: &PlanNode, consumer: Consumer) -> bool {
