@@ -138,6 +138,7 @@ def scans(pair: Pair, args: argparse.Namespace) -> None:
     for name, sql in SCANS.items():
         pair.compare(name, sql)
     # In small commits, which stay in the memtable: a large one starts a checkpoint.
+    pair.on_ours("ALTER SYSTEM SET memory.memtables = '256MB'")
     for first in range(0, args.rows, 100_000):
         pair.both(f"UPDATE t SET c = c + 1 WHERE id % 20 = 0 AND id > {first} AND id <= {first + 100_000}")
     pair.settle()
