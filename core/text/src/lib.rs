@@ -10,6 +10,7 @@ pub mod parser;
 pub mod queries;
 pub mod rank;
 pub mod rewrite;
+pub mod substring;
 pub mod trigram;
 pub mod unaccent;
 pub mod vectors;

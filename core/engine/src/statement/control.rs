@@ -149,16 +149,18 @@ async fn run_immediate(
             state.channels.push(command.clone())?;
             Tag::command(command.tag())
         }
-        Control::Checkpoint => {
-            crate::state::layouts::refresh(&session.db, cx).await;
-            session.db.store.checkpoint(cx).await?;
-            session.db.tuning.refresh_statistics(&session.db, cx).await;
-            let notice = Box::pin(crate::state::tiers::run_round(&session.db, cx, true)).await?;
-            Tag { notice, ..Tag::command("CHECKPOINT") }
-        }
+        Control::Checkpoint => checkpoint(session, cx).await?,
         _ => return Err(Error::internal("a statement that needs a transaction was run without one")),
     };
     Ok(Execution::Done(tag))
+}
+
+async fn checkpoint(session: &SessionHandle, cx: &Cx) -> Result<Tag> {
+    crate::state::layouts::refresh(&session.db, cx).await;
+    session.db.store.checkpoint(cx).await?;
+    session.db.tuning.refresh_statistics(&session.db, cx).await;
+    let notice = Box::pin(crate::state::tiers::run_round(&session.db, cx, true)).await?;
+    Ok(Tag { notice, ..Tag::command("CHECKPOINT") })
 }
 
 fn begin(cx: &Cx, state: &mut StateGuard, modes: &TransactionModes) -> Result<Tag> {

@@ -65,16 +65,7 @@ impl Pattern {
             self.pieces.iter().filter_map(|it| if let Segment::Text(run) = it { Some(run) } else { None });
         let pays = !self.fold && texts.len() >= 16 && self.pieces.last() != Some(&Segment::Dangling);
         let Some(literal) = literals.max_by_key(|it| it.len()).filter(|_| pays) else { return Vec::new() };
-        let (finder, ends) = (memchr::memmem::Finder::new(literal), texts.value_offsets());
-        let bytes = &texts.value_data()[..ends[texts.len()] as usize];
-        let (mut candidates, mut row) = (vec![false; texts.len()], 0);
-        while let Some(found) = finder.find(&bytes[ends[row] as usize..]) {
-            let at = ends[row] + found as i32;
-            row += ends[row + 1..].iter().take_while(|end| **end <= at).count();
-            candidates[row] = true;
-            row += 1;
-        }
-        candidates
+        orrery_text::substring::begins_in(literal, texts.value_offsets(), texts.value_data())
     }
 
     /// Whether the whole text matches. Errors: 22025 when the pattern ends in its escape character and the match comes

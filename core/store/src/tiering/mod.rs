@@ -1,9 +1,9 @@
 //! Brings trees to their tiers (`docs/tiers.md`), in rounds that run beside checkpoints.
 //!
-//! - TIER1: a move changes no row and is not logged. Each node of a cluster moves its own trees, to objects of its own.
-//! - TIER2: a commit brings back the remote trees that it writes to before it is sequenced. So a failure of object storage fails that
+//! - TIERING1: a move changes no row and is not logged. Each node of a cluster moves its own trees, to objects of its own.
+//! - TIERING2: a commit brings back the remote trees that it writes to before it is sequenced. So a failure of object storage fails that
 //!   commit, and not the checkpoints of the whole database. A follower, and a commit that races with a move, leave it to the merge.
-//! - TIER3: an object is removed only by the file that owns it, when no superblock and no reader reaches it ([`sweep`]).
+//! - TIERING3: an object is removed only by the file that owns it, when no superblock and no reader reaches it ([`sweep`]).
 //!
 //! Lock order: `round`, then the store's `checkpointing`.
 

@@ -16,7 +16,7 @@ use std::sync::Arc;
 const QUIET_MICROS: Micros = 600_000_000;
 
 impl Store {
-    /// TIER2. Errors: 58030, and those of a checkpoint.
+    /// TIERING2. Errors: 58030, and those of a checkpoint.
     pub(crate) async fn recall_written(&self, cx: &Cx, writes: &Arc<SealedWrites>) -> Result<()> {
         let layers = Layer::of_commit(writes, Timestamp::ZERO);
         for tree in Vec::from_iter(layers.iter().flat_map(|it| it.trees())) {
@@ -100,7 +100,7 @@ impl Store {
 
     /// Copies a tree into a new object, which takes its place unless the tree has changed meanwhile.
     pub(super) async fn upload(&self, cx: &Cx, tree: TreeId) -> Result<()> {
-        assert!(self.tiering.round.is_taken(), "no sweep runs beside an upload (TIER3)");
+        assert!(self.tiering.round.is_taken(), "no sweep runs beside an upload (TIERING3)");
         self.own_objects(cx).await?;
         // The object is known before its rows are chosen, so an erasure either waits for it or precedes them.
         let object = self.new_object(cx);

@@ -77,7 +77,7 @@ impl Store {
             return Ok(());
         }
         {
-            // The other generation may point to them, and so may a superblock whose write failed there (TIER3).
+            // The other generation may point to them, and so may a superblock whose write failed there (TIERING3).
             let _guard = self.begin_own_checkpoint(cx).await?;
             self.write_both_generations(cx, false).await?;
         }
