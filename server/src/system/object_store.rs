@@ -8,7 +8,7 @@ use crate::config::invalid;
 use orrery_base::task::Task;
 use orrery_base::{BoxFuture, Error, Result, SimHooks};
 use orrery_drivers::{Driver, FileDriver, FileOptions, MemoryDriver, served};
-use orrery_store::pages::{ObjectStore, read_object_folder, remove_object_folder};
+use orrery_store::pages::{ObjectFolder, ObjectStore, read_object_folder, remove_object_folder};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -55,7 +55,7 @@ impl ObjectStorage {
     /// Takes the file of a dropped database away, if it has objects.
     pub fn drop_database(&self, file: &Path) -> std::io::Result<()> {
         let Some(folder) = folder_of(file) else { return Ok(()) };
-        let dropped = file.with_file_name(format!("{DROPPED_PREFIX}{folder}"));
+        let dropped = file.with_file_name(format!("{DROPPED_PREFIX}{}", folder.name));
         std::fs::rename(file, &dropped)?;
         // The database must not come back after a crash without its objects.
         file.parent().map_or(Ok(()), orrery_drivers::files::sync_dir)?;
@@ -67,14 +67,14 @@ impl ObjectStorage {
     pub fn resume_drops(&self, directory: &Path) {
         for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
             if let Some(named) = entry.file_name().to_str().and_then(|it| it.strip_prefix(DROPPED_PREFIX))
-                && let Some(folder) = folder_of(&entry.path()).filter(|it| it == named)
+                && let Some(folder) = folder_of(&entry.path()).filter(|it| it.name == named)
             {
                 self.finish_drop(entry.path(), folder);
             }
         }
     }
 
-    fn finish_drop(&self, file: PathBuf, folder: String) {
+    fn finish_drop(&self, file: PathBuf, folder: ObjectFolder) {
         let Some(store) = self.of(&file) else {
             return tracing::warn!(file = %file.display(), "a dropped database has objects, but no object storage is configured");
         };
@@ -96,7 +96,7 @@ impl ObjectStorage {
 }
 
 /// `None` also for a file that is absent or damaged, which must not keep it from being dropped.
-fn folder_of(file: &Path) -> Option<String> {
+fn folder_of(file: &Path) -> Option<ObjectFolder> {
     let disk =
         FileDriver::open(file, &FileOptions { create: false, subtask_thread_count: 0, read_only: true })
             .ok()?;

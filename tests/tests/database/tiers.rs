@@ -106,6 +106,19 @@ fn a_copy_of_the_file_reads_the_objects_and_changes_them_only_once_it_owns_them(
 }
 
 #[test]
+fn an_older_copy_written_over_the_file_removes_no_newer_object() {
+    let (folder, file) = tiered(100);
+    let older = fs::read(&file).unwrap();
+    run(&mut open(&file).1, "create table u with (tier = object) as select 7 n; checkpoint");
+    let (newer, objects) = (fs::read(&file).unwrap(), keys(&folder));
+    fs::write(&file, older).unwrap();
+    (0..3).for_each(|_| run(&mut open(&file).1, "checkpoint"));
+    assert_eq!(keys(&folder), objects);
+    fs::write(&file, newer).unwrap();
+    assert_eq!(value(&mut open(&file).1, "select n from u"), "7");
+}
+
+#[test]
 fn a_backup_and_a_salvage_need_no_objects() {
     let (folder, file) = tiered(100);
     let copies = ["backup", "salvaged"].map(|it| folder.path().join(it));

@@ -660,6 +660,7 @@ pub(super) async fn seal(store: &PageStore, cx: &Cx, state: StoreState, amendmen
             parent_checksum: newest.checksum(),
             generation: 1 - newest.generation,
             state,
+            object_epoch: newest.object_epoch + u64::from(amendment.advances_object_epoch),
             has_objects: amendment.has_objects.unwrap_or(newest.has_objects),
             erased_through: amendment.erased_through.unwrap_or(newest.erased_through),
             ..newest.clone()

@@ -59,7 +59,7 @@ pub use layout::{Layout, LayoutCause, LayoutDecision, LayoutSource, TreeLayout, 
 pub use leaf::LeafValue;
 pub(crate) use leaf::ROW_FIXED_BYTES;
 pub(crate) use objects::ObjectId;
-pub use objects::{ObjectStore, read_object_folder, remove_object_folder};
+pub use objects::{ObjectFolder, ObjectStore, read_object_folder, remove_object_folder};
 pub(crate) use page::HEADER_BYTES;
 pub(crate) use pool::SMALL_QUEUE_PER_MILLE;
 pub use pool::{Pin, Reader};
@@ -184,6 +184,7 @@ pub(crate) struct Amendment {
     pub keyring: Option<Arc<orrery_cipher::Keyring>>,
     pub erased_through: Option<u64>,
     pub has_objects: Option<bool>,
+    pub advances_object_epoch: bool,
 }
 
 /// One entry of a run.

@@ -60,6 +60,7 @@ pub async fn create(cx: &Cx, options: PageStoreOptions, state: StoreState) -> Re
         file_unit_count,
         state,
         erased_through: 0,
+        object_epoch: 0,
         has_columns: false,
         has_objects: false,
         has_packed_leaves: false,

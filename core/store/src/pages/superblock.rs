@@ -25,7 +25,8 @@
 //! | 48–71 | pointer to the meta tree's root; zero bytes: no tree |
 //! | 72–95 | pointer to the free-space root; zero bytes: all is free |
 //! | 96–103 | the last erasure that is complete in this file |
-//! | 104–119 | reserved, zero bytes (the list of history runs is a tree: `history.rs`) |
+//! | 104–111 | the object epoch, which tells the file from its older copies (`objects/client.rs`) |
+//! | 112–119 | reserved, zero bytes (the list of history runs is a tree: `history.rs`) |
 //! | 120–123 | levels of the meta tree |
 //! | 124–127 | epoch of the newest data key, or 0 |
 //! | 128–135 | the file's units at the time (a clean close may cut unused ones off after it) |
@@ -103,6 +104,8 @@ pub struct Superblock {
     pub has_packed_leaves: bool,
     /// Whether object storage may have objects of this file.
     pub has_objects: bool,
+    /// Grows before and after each upload.
+    pub object_epoch: u64,
     /// Of an encrypted file.
     pub keys: Option<KeyBlock>,
 }
@@ -157,6 +160,7 @@ impl Superblock {
             put(FIELD_BYTES, &(group.len() as u32).to_le_bytes());
             put(FIELD_BYTES + 4, group);
         }
+        put(104, &self.object_epoch.to_le_bytes());
         put(96, &self.erased_through.to_le_bytes());
         let key_block = self.keys.as_ref().map(KeyBlock::encode).unwrap_or_default();
         if let Some(keys) = &self.keys {
@@ -233,6 +237,7 @@ impl Superblock {
         let state = &self.state;
         let counters = [
             ("sequence", self.sequence),
+            ("object epoch", self.object_epoch),
             ("log salt", state.log_position.salt),
             ("log segment", state.log_position.segment),
             ("batch number", state.log_position.batch_no),
@@ -284,6 +289,7 @@ impl Superblock {
             free_space: page::decode_optional_ptr(&bytes[72..96]),
             file_unit_count: u64_at(bytes, 128),
             state,
+            object_epoch: u64_at(bytes, 104),
             erased_through: u64_at(bytes, 96),
             has_columns: flags & HAS_COLUMNS != 0,
             has_objects: flags & HAS_OBJECTS != 0,
@@ -415,6 +421,7 @@ mod tests {
     fn sample(sequence: u64, parent: Option<&Superblock>) -> Superblock {
         Superblock {
             erased_through: 0,
+            object_epoch: 0,
             has_columns: false,
             has_objects: false,
             has_packed_leaves: false,

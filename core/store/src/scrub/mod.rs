@@ -213,8 +213,11 @@ impl Store {
             .keyring()
             .filter(|it| Some(it.epoch()) == job.stale.epoch)
             .map(|it| Arc::new(it.without_older_keys()));
-        self.amend(cx, Amendment { keyring, erased_through: job.erasures.last_number(), has_objects: None })
-            .await?;
+        self.amend(
+            cx,
+            Amendment { keyring, erased_through: job.erasures.last_number(), ..Amendment::default() },
+        )
+        .await?;
         probe!(self.hooks, "scrub: complete");
         Ok(ScrubState::Done)
     }

@@ -43,7 +43,7 @@ impl Store {
         );
         // It is asked once, since storage that is out of reach takes long to fail.
         let access = match trees.iter().any(is_wanted) {
-            true => self.pages.objects().check_owner(cx).await.map(drop),
+            true => self.pages.objects().check_owner(cx, self.pages.object_epoch()).await.map(drop),
             false => Ok(()),
         };
         for tree in trees {
@@ -102,19 +102,23 @@ impl Store {
     pub(super) async fn upload(&self, cx: &Cx, tree: TreeId) -> Result<()> {
         assert!(self.tiering.round.is_taken(), "no sweep runs beside an upload (TIERING3)");
         self.own_objects(cx).await?;
+        self.advance_object_epoch(cx).await?;
         // The object is known before its rows are chosen, so an erasure either waits for it or precedes them.
         let object = self.new_object(cx);
         let version = self.pages.current();
         let Some(root) = version.root_ptr(tree) else { return Ok(()) };
         let rewrite = self.pages.upload(cx, (&version, tree), object, &|| self.refuse_if_closed()).await?;
         drop(version);
-        let _guard = self.begin_own_checkpoint(cx).await?;
+        let guard = self.begin_own_checkpoint(cx).await?;
         if self.pages.current().root_ptr(tree) != Some(root) || self.has_newer_rows(tree) {
             probe!(self.hooks, "tiers: a tree changed while it was uploaded");
             return Ok(());
         }
         probe!(self.hooks, "tiers: a tree is moved to an object");
-        self.rewrite(cx, rewrite).await.map(|()| self.measure_data())
+        self.rewrite(cx, rewrite).await?;
+        self.measure_data();
+        drop(guard);
+        self.advance_object_epoch(cx).await
     }
 
     fn new_object(&self, cx: &Cx) -> (ObjectId, Option<Sealer>) {

@@ -46,17 +46,25 @@ impl Store {
     /// Makes sure that this file may add and remove objects, and knows those that exist.
     pub(super) async fn own_objects(&self, cx: &Cx) -> Result<()> {
         let objects = self.pages.objects();
-        let is_owner = objects.check_owner(cx).await?;
+        let is_owner = objects.check_owner(cx, self.pages.object_epoch()).await?;
         self.tiering.has_had_objects.store(true, Ordering::Relaxed);
         self.set_has_objects(cx, true).await?;
         if !is_owner {
-            objects.claim().await?;
+            objects.claim(self.pages.object_epoch()).await?;
         }
         if lock(&self.tiering.state).stored.is_none() {
             let listed = objects.list(cx).await?;
             lock(&self.tiering.state).stored = Some(listed);
         }
         Ok(())
+    }
+
+    /// Takes the right to remove objects from the copies that were made of this file so far.
+    pub(super) async fn advance_object_epoch(&self, cx: &Cx) -> Result<()> {
+        let guard = self.begin_own_checkpoint(cx).await?;
+        self.amend(cx, Amendment { advances_object_epoch: true, ..Amendment::default() }).await?;
+        drop(guard);
+        self.pages.objects().claim(self.pages.object_epoch()).await
     }
 
     async fn sweep(&self, cx: &Cx) -> Result<()> {

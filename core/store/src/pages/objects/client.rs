@@ -3,7 +3,10 @@
 //! | key | content |
 //! |---|---|
 //! | `DATABASE/OBJECT/N` | part N of an object. Parts bound the memory of an upload, and the size of a request |
-//! | `DATABASE/owner` | the [`ObjectStore::identity`] of the one data file that may add and remove objects |
+//! | `DATABASE/owner` | the [`ObjectStore::identity`] of the one data file that may add and remove objects, a line feed, and its object epoch |
+//!
+//! A snapshot of the volume has the same identity. The epoch grows around each upload, first in the file and then in the key, so a copy
+//! that does not know every object has a lower one than the key.
 
 use super::address::{ObjectId, byte_range};
 use crate::pages::codec::PageCodec;
@@ -35,16 +38,29 @@ pub trait ObjectStore: std::fmt::Debug + Send + Sync {
     fn remove_folder<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<()>>;
 }
 
+/// The folder of a data file's objects, and the file's object epoch.
+#[derive(Clone, Debug)]
+pub struct ObjectFolder {
+    pub name: String,
+    epoch: u64,
+}
+
 /// The folder of a data file's objects; `None` if it has none. It needs no key. Errors: 58P01, 58000, XX001.
-pub async fn read_object_folder(cx: &Cx) -> Result<Option<String>> {
+pub async fn read_object_folder(cx: &Cx) -> Result<Option<ObjectFolder>> {
     let newest = superblock::choose(&superblock::read_copies(cx).await?)?.newest;
-    Ok(newest.has_objects.then(|| folder_of(newest.database_id)))
+    Ok(newest
+        .has_objects
+        .then(|| ObjectFolder { name: folder_of(newest.database_id), epoch: newest.object_epoch }))
 }
 
 /// Removes the objects of a database that was dropped, unless another copy of its file owns them. Errors: 58030.
-pub async fn remove_object_folder(cx: &Cx, store: &dyn ObjectStore, folder: String) -> Result<()> {
+pub async fn remove_object_folder(
+    cx: &Cx,
+    store: &dyn ObjectStore,
+    ObjectFolder { name: folder, epoch }: ObjectFolder,
+) -> Result<()> {
     let client = ObjectClient { store: Some(store), folder };
-    if client.is_owner(cx).await? == Some(false) {
+    if client.is_owner(cx, epoch).await? == Some(false) {
         return Ok(());
     }
     for id in client.list(cx).await? {
@@ -110,8 +126,8 @@ impl ObjectClient<'_> {
     }
 
     /// Fails if another file owns the folder. Returns whether this one does.
-    pub async fn check_owner(&self, cx: &Cx) -> Result<bool> {
-        match self.is_owner(cx).await? {
+    pub async fn check_owner(&self, cx: &Cx, epoch: u64) -> Result<bool> {
+        match self.is_owner(cx, epoch).await? {
             Some(false) => Err(failure(format!(
                 "the objects belong to another copy of the data file: if that no longer uses this object storage, remove {} from it",
                 self.owner_key()
@@ -120,9 +136,9 @@ impl ObjectClient<'_> {
         }
     }
 
-    pub async fn claim(&self) -> Result<()> {
+    pub async fn claim(&self, epoch: u64) -> Result<()> {
         let store = self.store()?;
-        store.put(&self.owner_key(), store.identity().into()).await.map_err(refused)
+        store.put(&self.owner_key(), format!("{}\n{epoch}", store.identity()).into()).await.map_err(refused)
     }
 
     /// Gives up a folder that has no object.
@@ -133,10 +149,14 @@ impl ObjectClient<'_> {
     }
 
     /// `None` if there is no owner.
-    async fn is_owner(&self, cx: &Cx) -> Result<Option<bool>> {
+    async fn is_owner(&self, cx: &Cx, epoch: u64) -> Result<Option<bool>> {
         let store = self.store()?;
         let owner = wait(cx, store.get(&self.owner_key(), 0..IDENTITY_BYTES_MAX)).await?;
-        Ok(owner.map(|it| it == store.identity().as_bytes()))
+        Ok(owner.map(|owner| {
+            let owner = String::from_utf8_lossy(&owner);
+            let (identity, claimed) = owner.rsplit_once('\n').unwrap_or((&owner, "0"));
+            identity == store.identity() && claimed.parse().is_ok_and(|it: u64| it <= epoch)
+        }))
     }
 
     fn store(&self) -> Result<&dyn ObjectStore> {

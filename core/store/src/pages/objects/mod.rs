@@ -14,7 +14,7 @@ mod copy;
 pub(crate) use address::ObjectId;
 pub(super) use address::{is_remote, is_remote_page};
 pub(crate) use client::ObjectClient;
-pub use client::{ObjectStore, read_object_folder, remove_object_folder};
+pub use client::{ObjectFolder, ObjectStore, read_object_folder, remove_object_folder};
 pub(super) use copy::{download, pointer_offsets};
 
 use super::merge::TreeRoot;
@@ -60,6 +60,10 @@ impl PageStore {
     /// Whether object storage may have objects of this file, in use or not.
     pub fn has_objects(&self) -> bool {
         lock(&self.state).newest.has_objects
+    }
+
+    pub(crate) fn object_epoch(&self) -> u64 {
+        lock(&self.state).newest.object_epoch
     }
 
     /// The objects that the newest version or a reader of an older one can reach.
