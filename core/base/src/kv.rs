@@ -405,6 +405,12 @@ pub trait Transaction: Send + Sync {
     /// Deletes in the private write set. A key that does not exist is no error.
     fn delete(&self, tree: TreeId, key: &[u8]) -> Result<()>;
 
+    /// Appends to what the commit adds to the change log. Savepoints undo it like a write. Errors: those of [`Transaction::put`].
+    fn log_change(&self, write: &mut dyn FnMut(&mut Vec<u8>)) -> Result<()> {
+        let _ = write;
+        Err(Error::unsupported("a change log"))
+    }
+
     /// Deletes all rows in these ranges of a table's trees by one range tombstone each, under an `Exclusive` lock on the table. They are
     /// exactly the rows that the statement's snapshot sees there. `false`: nothing was done or locked, and the caller deletes row by
     /// row. That is so if the lock would take a wait, or if the ranges may have changed since the snapshot. Errors: 25006, 40001.

@@ -298,7 +298,7 @@ fn check(name: &Name, value: Option<&str>) -> Result<()> {
         let message = format!("value {shown} out of bounds for option \"{name}\"");
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_detail(detail));
     }
-    if name == "history" {
+    if name == "history" || name == "changes" {
         return match value.and_then(history_micros) {
             Some(_) => Ok(()),
             None => invalid(format!("invalid value for option \"{name}\": {}", value.unwrap_or("true")))
@@ -330,7 +330,7 @@ fn check(name: &Name, value: Option<&str>) -> Result<()> {
     invalid(format!("invalid value for boolean option \"{name}\": {value}"))
 }
 
-/// The value of a table's option `history`.
+/// The value of a table's option `history` or `changes`.
 pub fn history_micros(value: &str) -> Option<u64> {
     let (number, unit) = value.split_at(value.find(|it: char| !it.is_ascii_digit()).unwrap_or(value.len()));
     let seconds = match unit.trim() {

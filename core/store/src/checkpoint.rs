@@ -234,6 +234,7 @@ impl Store {
                 Box::new(run)
             }
         };
+        plan.unkept_trees.extend(crate::CHANGE_TREES);
         for tree in run.trees_with_ranges() {
             if Box::pin(self.needs_no_history(cx, tree)).await? {
                 plan.unkept_trees.push(tree);
@@ -330,6 +331,7 @@ impl Store {
     pub fn close<'a>(self: &'a Arc<Self>, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             self.is_closed.store(true, Ordering::Release);
+            self.tree_watches.close();
             self.wake_housekeeping();
             if self.options.read_only {
                 return Ok(());

@@ -15,6 +15,7 @@
 
 mod archive;
 mod budgets;
+mod changes;
 mod checkpoint;
 mod checkpoint_metadata;
 mod cipher;
@@ -41,10 +42,12 @@ mod txn;
 
 pub use archive::{Base, Block, Restorer};
 pub use budgets::Parameter;
+pub use changes::{CHANGE_TREES, ChangeBlock, ChangeCursor, LoggedCommit, Lsn};
 pub use checkpoint_metadata::CheckpointMetadata;
 pub use cipher::Encryption;
 pub use commit::async_mutex::AsyncMutex;
 pub use commit::commit_log::{Tail, TailPosition};
+pub use commit::tree_watch::TreeWatch;
 pub use lock::list::{LockInfo, LockMode};
 pub use lock::session::SessionLocks;
 pub use observe::{CheckpointReason, CheckpointRecord, CheckpointTotals, MemoryBudget};

@@ -5,6 +5,7 @@ pub mod array;
 pub mod blanks;
 pub mod byte_search;
 pub mod catalog;
+pub mod changes;
 pub mod civil;
 pub mod codec;
 mod column_input;

@@ -3,6 +3,7 @@
 
 pub(crate) mod attached;
 pub(crate) mod audit;
+mod change_upkeep;
 pub(crate) mod database;
 pub(crate) mod describe;
 pub(crate) mod login;

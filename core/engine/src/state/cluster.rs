@@ -6,8 +6,8 @@ use crate::state::database::DatabaseState;
 use orrery_base::{Error, SqlState, TreeId};
 use orrery_store::Observer;
 use orrery_types::catalog::CatalogFormat;
-use orrery_types::catalog::trees::SEQUENCE_VALUES;
 use orrery_types::catalog::trees::TUNING_DIRECTIVES;
+use orrery_types::catalog::trees::{CHANGE_READERS, CHANGE_RELATIONS, SEQUENCE_VALUES};
 use std::sync::Weak;
 use std::sync::atomic::Ordering;
 
@@ -17,7 +17,10 @@ pub(crate) struct Caches(pub(crate) Weak<DatabaseState>);
 impl Observer for Caches {
     fn install(&self, trees: &[TreeId], install: &mut dyn FnMut()) {
         let is_of_schema = trees.iter().any(|tree| {
-            *tree < TreeId::FIRST_USER && ![SEQUENCE_VALUES, audit::BLOCKS, audit::AUTHORS].contains(tree)
+            *tree < TreeId::FIRST_USER
+                && ![SEQUENCE_VALUES, audit::BLOCKS, audit::AUTHORS, CHANGE_READERS, CHANGE_RELATIONS]
+                    .contains(tree)
+                && !orrery_store::CHANGE_TREES.contains(tree)
         });
         let db = self.0.upgrade();
         let change = db.as_ref().filter(|_| is_of_schema).map(|db| db.schema.begin_change());

@@ -32,6 +32,7 @@ pub(crate) struct DatabaseState {
     pub(crate) schema: Arc<SchemaCache>,
     pub(crate) layouts: Arc<super::layouts::TableLayouts>,
     pub(crate) audit: AuditLog,
+    pub(crate) changes: super::changes::ChangeLog,
     pub(crate) sequences: Sequences,
     /// The catalog as each role and `search_path` sees it, each view with its plan cache.
     pub(crate) views: CatalogViews,
@@ -84,6 +85,7 @@ impl DatabaseState {
             store,
             name,
             schema,
+            changes: Default::default(),
             sequences: Sequences::default(),
             views: CatalogViews::default(),
             sessions: Sessions::default(),

@@ -10,6 +10,7 @@ pub(crate) mod calls;
 pub(crate) mod catalog_cache;
 pub(crate) mod catalog_view;
 pub(crate) mod changed_rows;
+pub(crate) mod changes;
 pub(crate) mod cluster;
 pub(crate) mod cursors;
 pub(crate) mod custom_plans;

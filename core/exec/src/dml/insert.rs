@@ -23,6 +23,7 @@ use orrery_expr::key_columns::KeyColumns;
 use orrery_plan::{Arbiters, Insert, Op, Plan, Written};
 use orrery_types::SqlType;
 use orrery_types::catalog::triggers::Operation;
+use orrery_types::changes::Record;
 use orrery_types::columns::{self, datum_at};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
@@ -190,6 +191,8 @@ fn is_plain(target: &Target<'_>, statement: TableChange<'_>, batch: &Batch) -> b
         && is_laid_out
 }
 
+const RECORD_BYTES: usize = 60 << 10;
+
 /// Inserts the rows of a plain batch. A row that does not surely
 /// succeed at once is the general path's, which waits for it or raises its error.
 async fn insert_plain(
@@ -203,7 +206,7 @@ async fn insert_plain(
     let may_lack =
         |it: &usize| target.table.columns[*it].not_null && batch.columns[*it].logical_null_count() > 0;
     let doubtful = Vec::from_iter((0..target.table.columns.len()).filter(may_lack));
-    let (mut key, mut bytes) = (Vec::new(), Vec::new());
+    let (mut key, mut bytes, mut records) = (Vec::new(), Vec::new(), Vec::new());
     for row in 0..batch.row_count {
         key.clear();
         match ids {
@@ -218,13 +221,20 @@ async fn insert_plain(
             cx.charge(64).await?;
             columns.row(&target.layout, row, &mut bytes);
             target.context.txn.put(target.table.tree, &key, &bytes)?;
-            continue;
+        } else {
+            cx.charge(256).await?;
+            let value = |(column, &ty): (&ArrayRef, &SqlType)| datum_at(&**column, ty, row);
+            let datums = batch.columns.iter().zip(&target.types).map(value).collect::<Result<Vec<_>>>()?;
+            Checks::none().row(target, row, &datums)?;
+            put_new_row(cx, target, &key, &datums, ids.is_some(), None, &mut bytes).await?;
         }
-        cx.charge(256).await?;
-        let value = |(column, &ty): (&ArrayRef, &SqlType)| datum_at(&**column, ty, row);
-        let datums = batch.columns.iter().zip(&target.types).map(value).collect::<Result<Vec<_>>>()?;
-        Checks::none().row(target, row, &datums)?;
-        put_new_row(cx, target, &key, &datums, ids.is_some(), None, &mut bytes).await?;
+        if target.table.declared.is_captured {
+            Record::of_row(target.table, &key, &[], &bytes).put(&mut records);
+            // Many records share a row of the change log.
+            if records.len() >= RECORD_BYTES || row + 1 == batch.row_count {
+                target.context.txn.log_change(&mut |out| out.append(&mut records))?;
+            }
+        }
     }
     Ok(Inserted { row_count: batch.row_count as u64, ..Inserted::default() })
 }

@@ -131,6 +131,7 @@ impl RangeDeleter<'_> {
         };
         let txn = &self.runtime.context.txn;
         if !columns.contains(&ROW_KEY)
+            || table.declared.is_captured
             || !self.is_worthwhile(table, txn.estimated_row_count(table.tree))
             || self.is_referenced(table)
             || !table.indexes.iter().all(|it| it.kind.is_ordered())

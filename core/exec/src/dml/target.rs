@@ -11,6 +11,7 @@ use orrery_base::{Cx, Result, TreeId};
 use orrery_expr::Expr;
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
+use orrery_types::changes::Record;
 use orrery_types::codec::RowLayout;
 use orrery_types::datum::Datum;
 use orrery_types::encode::{self, OldRows};
@@ -156,6 +157,18 @@ impl<'a> Target<'a> {
     pub(super) fn delete_key(&self, key: &[u8]) -> Result<()> {
         self.touch(key);
         self.context.txn.delete(self.table.tree, key)
+    }
+
+    /// Adds a change to the change log, if the table is captured.
+    pub(super) fn capture(&self, key: &[u8], old: Option<&[Datum]>, new: Option<&[Datum]>) -> Result<()> {
+        if !self.table.declared.is_captured {
+            return Ok(());
+        }
+        let encoded = |row: Option<&[Datum]>| {
+            let mut bytes = Vec::new();
+            row.map_or(Ok(()), |row| encode::row(&self.layout, &self.types, row, &mut bytes)).map(|()| bytes)
+        };
+        Record::of_row(self.table, key, &encoded(old)?, &encoded(new)?).log(&*self.context.txn)
     }
 
     /// Writes a row under its key.

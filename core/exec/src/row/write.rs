@@ -79,7 +79,7 @@ impl Write {
                     self.insert(change, conflict.as_deref(), &mut touched, frame)?
                 }
                 Action::Change(target, change) => match self.lock(target, frame)? {
-                    Some((key, _)) => self.change(change, key, frame).map(|()| true)?,
+                    Some(row) => self.change(change, row, frame).map(|()| true)?,
                     None => false,
                 },
                 Action::Lock(target, wait) => self.lock_for_query(target, *wait, frame)?,
@@ -155,7 +155,7 @@ impl Write {
         if !table.primary_key.is_empty() {
             claim(table.tree, frame)?;
         }
-        self.write(change, key, frame).map(|()| true)
+        self.write(change, (key, Span::default()), frame).map(|()| true)
     }
 
     /// Finds an arbiter's key that is taken, and leaves it the current key. Returns its tree, and the key of the row that has it.
@@ -205,7 +205,7 @@ impl Write {
         if !frame.passes(&update.filter)? {
             return Ok(false);
         }
-        self.change(&update.change, holder, frame)?;
+        self.change(&update.change, (holder, row), frame)?;
         touched.push(holder);
         update.set_returned(
             update.change.new.as_deref().unwrap_or_default(),
@@ -216,13 +216,13 @@ impl Write {
     }
 
     /// Updates or deletes a locked row.
-    fn change(&self, change: &Change, key: Span, frame: &mut Frame<'_>) -> Step {
+    fn change(&self, change: &Change, (key, old): (Span, Span), frame: &mut Frame<'_>) -> Step {
         self.prepare(change, frame)?;
         if let Some(new) = change.new.as_ref().filter(|_| change.assigns_key) {
             self.codec.primary_key(new, frame)?;
             require(frame.scratch.key == frame.scratch.arena.get(key))?;
         }
-        self.write(change, key, frame)
+        self.write(change, (key, old), frame)
     }
 
     /// Computes, checks and encodes the new row.
@@ -239,11 +239,16 @@ impl Write {
     }
 
     #[inline]
-    fn write(&self, change: &Change, key: Span, frame: &mut Frame<'_>) -> Step {
+    fn write(&self, change: &Change, (key, old): (Span, Span), frame: &mut Frame<'_>) -> Step {
         let (table, RowScratch { arena, row, .. }) = (&self.codec.table, &*frame.scratch);
         match change.new {
             Some(_) => frame.context.txn.put(table.tree, arena.get(key), row)?,
             None => frame.context.txn.delete(table.tree, arena.get(key))?,
+        }
+        if table.declared.is_captured {
+            let new = if change.new.is_some() { &row[..] } else { &[] };
+            orrery_types::changes::Record::of_row(table, arena.get(key), arena.get(old), new)
+                .log(frame.context.txn)?;
         }
         for &index in &change.indexes {
             write_entry(&table.indexes[index], change, key, frame)?;

@@ -51,6 +51,7 @@ pub async fn execute(
         }
         change.keep_extensions()?;
         change.keep_hypertables(At { cx, ctx }).await?;
+        change.keep_capture(cx, ddl).await?;
         change.keep_comments()?;
         change.check_new_types()?;
         change.check_row_types()?;
@@ -191,11 +192,9 @@ impl Change {
         }
         // PostgreSQL refuses these, so a dump with them would not load. Our own options apply to the partitions.
         if table.is_partitioned() && !table.is_hypertable() {
-            table
-                .declared
-                .options
-                .0
-                .retain(|it| ["history=", "layout=", "tier="].iter().any(|name| it.starts_with(name)));
+            table.declared.options.0.retain(|it| {
+                ["history=", "changes=", "layout=", "tier="].iter().any(|name| it.starts_with(name))
+            });
             table.declared.is_unlogged = false;
         }
         self.txn.put(TABLES, &table.id.0.to_be_bytes(), &codec::encode_table(&table))?;

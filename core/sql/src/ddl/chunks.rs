@@ -44,6 +44,7 @@ pub async fn add_chunk(
     if let Some(security) = change.catalog.access.objects.get(&id) {
         change.txn.put(SECURITY, &id.to_be_bytes(), &codec::encode_security(security))?;
     }
+    change.store_relation(&change.newest(id)?)?;
     count_change(cx, &*change.txn, &mut change.catalog).await?;
     Ok(Some(change.catalog))
 }
@@ -109,6 +110,7 @@ impl Change {
         chunk.primary_key_name =
             parent.primary_key_name.as_ref().map(|_| free_name(&chunk.name, &[], "pkey", |_| false));
         chunk.declared.options.0.retain(|it| !is_own_option(it));
+        chunk.declared.options.set(orrery_types::changes::RETENTION_OPTION, None);
         chunk.declared.options.set(CREATED, Some(&ctx.statement_start.to_string()));
         if parent.row_id_sequence.is_some() {
             chunk.row_id_sequence =

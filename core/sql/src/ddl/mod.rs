@@ -29,6 +29,7 @@ pub use type_values::{TypeRewrite, ValueChange};
 mod access;
 mod alter;
 mod apply;
+mod capture;
 mod change;
 mod chunks;
 mod comments;

@@ -80,13 +80,16 @@ impl Store {
         &self,
         commits: impl IntoIterator<Item = &'a Commit>,
     ) -> Option<Timestamp> {
-        let mut newest = None;
+        let (mut newest, mut wakers) = (None, Vec::new());
         for commit in commits {
             assert!(newest < Some(commit.timestamp), "commits are installed in timestamp order (I2)");
             self.install_commit(commit);
+            self.tree_watches.record(commit, &mut wakers);
             newest = Some(commit.timestamp);
         }
-        newest.inspect(|timestamp| self.views.publish(*timestamp))
+        newest.inspect(|timestamp| self.views.publish(*timestamp));
+        wakers.into_iter().for_each(Waker::wake);
+        newest
     }
 
     fn install_commit(&self, commit: &Commit) {
@@ -97,6 +100,10 @@ impl Store {
         );
         self.watches.record(&commit.writes, commit.timestamp);
         self.notice_erasure(commit);
+        self.change_order.notice(&commit.writes);
+        if let Some(entry) = &commit.change_entry {
+            view.active().install(entry, commit.timestamp, self.oldest_readable(), &self.hooks);
+        }
         let has_pieces = !commit.writes.pieces().0.is_empty();
         let has_ranges = !commit.writes.deleted_ranges().is_empty();
         if has_pieces || has_ranges || (commit.is_adopted && view.layers.len() < LAYER_COUNT_MAX) {

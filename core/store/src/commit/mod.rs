@@ -23,6 +23,7 @@ pub mod prepare;
 pub mod queue;
 pub mod schema;
 pub mod slot;
+pub mod tree_watch;
 pub mod verify;
 pub mod watch;
 

@@ -34,6 +34,7 @@ pub(crate) const EMERGENCY_BYTES_MAX: u64 = 16 << 10;
 pub(crate) struct Prepared {
     pub txn: TxnId,
     pub writes: Arc<SealedWrites>,
+    pub change_entry: Option<Box<SealedWrites>>,
     pub frame: EncodedFrame,
     pub is_adopted: bool,
     pub needs_sync: bool,
@@ -78,14 +79,14 @@ fn operation_len(operation: &Operation<'_>) -> usize {
 }
 
 /// Whether a commit may use the log's reserve: it is small, and it only deletes rows or it drops a tree.
-/// (TRUNCATE and DROP TABLE also write a few catalog rows.)
+/// (TRUNCATE and DROP TABLE also write a few catalog rows, and the change log records deletions.)
 fn frees_space(writes: &SealedWrites, log_bytes: u64) -> bool {
-    let is_delete = |operation: Operation<'_>| !matches!(operation, Operation::Put { .. });
+    let is_delete = |operation: Operation<'_>| !matches!(operation, Operation::Put { tree, .. } if !crate::CHANGE_TREES.contains(&tree));
     log_bytes <= EMERGENCY_BYTES_MAX && (!writes.dropped().is_empty() || operations(writes).all(is_delete))
 }
 
 /// Buffers operations and writes them as chunk frames.
-struct Chunks<'s> {
+pub(crate) struct Chunks<'s> {
     store: &'s Arc<Store>,
     /// The space that the commit will need in the data file.
     unfolded: Footprint,
@@ -161,17 +162,57 @@ impl<'s> Chunks<'s> {
     }
 }
 
-impl Store {
-    /// Returns the commit frame of `writes`, which is empty if there is no log. A large write set is first
-    /// written as chunks, and only then does this suspend.
-    pub(crate) async fn encode(
-        self: &Arc<Self>,
+/// A commit whose frame is still open for its entry in the change log.
+pub(crate) enum Encoding<'s> {
+    /// There is no log.
+    Nothing,
+    Inline(CommitHeader),
+    Chunks(Box<Chunks<'s>>),
+}
+
+impl Encoding<'_> {
+    /// Returns the commit frame. It suspends only for the last chunk. Errors: as [`Store::encode`].
+    pub async fn finish(
+        self,
         cx: &Cx,
-        txn: TxnId,
-        writes: &Arc<SealedWrites>,
+        writes: &SealedWrites,
+        change_entry: Option<&SealedWrites>,
     ) -> Result<EncodedFrame> {
+        let entry = change_entry.and_then(|it| operations(it).next());
+        match self {
+            Encoding::Nothing => Ok(EncodedFrame { bytes: AlignedBuf::default(), is_commit: true }),
+            Encoding::Chunks(mut chunks) => {
+                entry.iter().for_each(|it| chunks.push(it));
+                Box::pin(chunks.finish(cx)).await
+            }
+            Encoding::Inline(mut header) => {
+                if let Some(entry) = &entry {
+                    header.operations_length += operation_len(entry) as u64;
+                    header.operation_count += 1;
+                }
+                let length = header.operations_length as usize;
+                Ok(EncodedFrame::commit(&header, length, |into| {
+                    let mut at = 0;
+                    for operation in operations(writes).chain(entry) {
+                        at += operation.encode(&mut into[at..]);
+                    }
+                    assert_eq!(at, length, "operations are as long as was reckoned");
+                }))
+            }
+        }
+    }
+}
+
+impl Store {
+    /// Begins the commit frame of `writes`. A large write set is first written as chunks, and only then does this suspend.
+    pub(crate) async fn encode<'a>(
+        self: &'a Arc<Self>,
+        cx: &'a Cx,
+        txn: TxnId,
+        writes: &'a Arc<SealedWrites>,
+    ) -> Result<Encoding<'a>> {
         if self.options.in_memory {
-            return Ok(EncodedFrame { bytes: AlignedBuf::default(), is_commit: true });
+            return Ok(Encoding::Nothing);
         }
         if !writes.pieces().0.is_empty() {
             return self.encode_pieces(cx, txn, writes).await;
@@ -184,17 +225,13 @@ impl Store {
                 return self.encode_in_chunks(cx, txn, writes).await;
             }
         }
-        let header =
-            CommitHeader { operations_length: length as u64, operation_count, ..CommitHeader::of(txn) };
         if buggify!(self.hooks, "commit: a small one in chunks") {
             return self.encode_in_chunks(cx, txn, writes).await;
         }
-        Ok(EncodedFrame::commit(&header, length, |into| {
-            let mut at = 0;
-            for operation in operations(writes) {
-                at += operation.encode(&mut into[at..]);
-            }
-            assert_eq!(at, length, "operations are as long as was reckoned");
+        Ok(Encoding::Inline(CommitHeader {
+            operations_length: length as u64,
+            operation_count,
+            ..CommitHeader::of(txn)
         }))
     }
 
@@ -204,7 +241,7 @@ impl Store {
         cx: &'a Cx,
         txn: TxnId,
         writes: &'a Arc<SealedWrites>,
-    ) -> BoxFuture<'a, Result<EncodedFrame>> {
+    ) -> BoxFuture<'a, Result<Encoding<'a>>> {
         debug_assert!(writes.trees().is_empty(), "a commit is either in memory or in pieces");
         Box::pin(async move {
             probe!(self.hooks, "log: commit of a spilled write set");
@@ -233,7 +270,7 @@ impl Store {
                     chunks.flush_full(cx).await?;
                 }
             }
-            chunks.finish(cx).await
+            Ok(Encoding::Chunks(Box::new(chunks)))
         })
     }
 
@@ -243,7 +280,7 @@ impl Store {
         cx: &'a Cx,
         txn: TxnId,
         writes: &'a SealedWrites,
-    ) -> BoxFuture<'a, Result<EncodedFrame>> {
+    ) -> BoxFuture<'a, Result<Encoding<'a>>> {
         Box::pin(async move {
             probe!(self.hooks, "log: commit in chunks");
             let mut chunks = Chunks::new(self, txn, writes.footprint());
@@ -253,7 +290,7 @@ impl Store {
                     chunks.flush_full(cx).await?;
                 }
             }
-            chunks.finish(cx).await
+            Ok(Encoding::Chunks(Box::new(chunks)))
         })
     }
 
@@ -400,7 +437,7 @@ impl Store {
         if !is_planned {
             return Ok(Sequenced::NeedsSpace(missing.unwrap_or(bytes)));
         }
-        let Prepared { txn, writes, mut frame, is_adopted, needs_sync, schema, .. } =
+        let Prepared { txn, writes, change_entry, mut frame, is_adopted, needs_sync, schema, .. } =
             prepared.take().expect("a commit is sequenced once");
         self.schema_version.store(sequencer.definitions.change(&schema), Ordering::Release);
         assert!(timestamp > sequencer.last_timestamp, "each commit has a timestamp of its own");
@@ -410,7 +447,7 @@ impl Store {
         );
         sequencer.last_timestamp = timestamp;
         let hand_over = hand_over.take().expect("a commit is sequenced once");
-        let commit = Some(Commit { timestamp, writes, locks: hand_over(), is_adopted });
+        let commit = Some(Commit { timestamp, writes, change_entry, locks: hand_over(), is_adopted });
         if sequencer.log.is_some() {
             frame.stamp(timestamp, now);
             appender.push(sequencer, Item { txn, frame, commit, slot: slot.clone(), needs_sync });

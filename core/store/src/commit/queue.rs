@@ -44,6 +44,8 @@ pub struct Commit {
     /// The commit timestamp.
     pub timestamp: Timestamp,
     pub writes: Arc<SealedWrites>,
+    /// Its row in the change log, which is made after the others are sealed. In the WAL it is one of them.
+    pub change_entry: Option<Box<SealedWrites>>,
     /// The locks to release once the commit is installed.
     pub locks: HeldLocks,
     /// Whether its writes become a layer of their own.
@@ -187,7 +189,10 @@ impl Sequencer {
     pub fn uninstalled(&self) -> Footprint {
         let commits = self.items().filter_map(|item| item.commit.as_ref());
         let mut all = Footprint::default();
-        commits.for_each(|commit| all += commit.writes.footprint());
+        commits.for_each(|commit| {
+            all += commit.writes.footprint();
+            commit.change_entry.iter().for_each(|it| all += it.footprint());
+        });
         all
     }
 

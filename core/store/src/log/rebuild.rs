@@ -97,6 +97,7 @@ impl Rebuilt {
         Commit {
             timestamp,
             writes: Arc::new(self.writes.seal(is_adopted)),
+            change_entry: None,
             locks: Default::default(),
             is_adopted,
         }

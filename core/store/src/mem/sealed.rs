@@ -133,6 +133,21 @@ impl SealedWrites {
         &self.trees
     }
 
+    /// The trees that it changes in any way, some perhaps twice.
+    pub fn written_trees(&self) -> impl Iterator<Item = TreeId> {
+        let of_pieces = self.pieces.iter().flat_map(|it| it.version().trees());
+        self.trees
+            .keys()
+            .chain(&self.dropped)
+            .copied()
+            .chain(self.ranges.iter().map(|it| it.tree))
+            .chain(of_pieces)
+    }
+
+    pub fn may_write(&self, tree: TreeId) -> bool {
+        self.written_trees().any(|it| it == tree)
+    }
+
     /// Trees it drops, sorted.
     pub fn dropped(&self) -> &[TreeId] {
         &self.dropped

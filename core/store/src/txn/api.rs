@@ -135,6 +135,10 @@ impl Transaction for Txn {
         self.write(tree, key, None)
     }
 
+    fn log_change(&self, write: &mut dyn FnMut(&mut Vec<u8>)) -> Result<()> {
+        self.append_change(write)
+    }
+
     fn try_delete_ranges(&self, table: TreeId, ranges: &[(TreeId, KeyRange)]) -> Result<bool> {
         self.lock_and_delete_ranges(table, ranges)
     }
@@ -230,6 +234,7 @@ impl Transaction for Txn {
 
     fn undo_writes_to(&self, savepoint: Savepoint) {
         if !injected_bug!(self.store.hooks, RollbackKeepsWrites) {
+            self.undo_changes_from(mark_of(savepoint));
             let keeps_some = lock(&self.writes).rollback_to(mark_of(savepoint));
             self.record_written_anew();
             if keeps_some {
@@ -303,7 +308,7 @@ impl Txn {
         }
     }
 
-    pub(super) fn check_writable(&self) -> Result<()> {
+    pub(crate) fn check_writable(&self) -> Result<()> {
         self.check_open()?;
         if self.options.read_only {
             self.store.refuse_if_read_only()?;

@@ -72,6 +72,7 @@ pub struct Txn {
     pub(crate) mark: AtomicU32,
     pub(crate) statement_start: AtomicU32,
     pub(crate) writes: Arc<Mutex<WriteSet>>,
+    pub(crate) changes: OnceLock<Box<Mutex<crate::changes::ChangeBuffer>>>,
     pub(crate) has_writes: AtomicBool,
     pub(crate) held: Mutex<HeldLocks>,
     /// What a SERIALIZABLE one has read in its newest version, under locks.
@@ -148,6 +149,7 @@ impl Txn {
             mark: AtomicU32::new(1),
             statement_start: AtomicU32::new(1),
             writes,
+            changes: OnceLock::new(),
             has_writes: AtomicBool::new(false),
             held: Mutex::default(),
             read_under_locks: Mutex::default(),
@@ -308,7 +310,7 @@ impl Txn {
         }
         let ending = Ending(self);
         let snapshot = self.reading().as_ref().map_or(Timestamp::ZERO, |it| it.timestamp);
-        if lock(&self.writes).is_empty() {
+        if !self.has_logged_changes() && lock(&self.writes).is_empty() {
             if self.is_serializable() {
                 self.commit_reads()?;
             }
@@ -338,7 +340,12 @@ impl Txn {
         if self.store.tiering.has_had_objects() {
             Box::pin(self.store.recall_written(cx, &writes)).await?;
         }
-        let frame = self.store.encode(cx, self.id, &writes).await?;
+        let encoding = self.store.encode(cx, self.id, &writes).await?;
+        let (change_entry, turn) = match self.has_logged_changes() {
+            true => Some(self.take_change_position(cx).await?).unzip(),
+            false => (None, None),
+        };
+        let frame = encoding.finish(cx, &writes, change_entry.as_deref()).await?;
         let durability = lock(&self.durability).unwrap_or_else(|| self.store.durability());
         let needs_sync = durability == Durability::Full;
         let member = self
@@ -347,11 +354,12 @@ impl Txn {
             .or_else(|| lock(&self.held).transition.as_ref()?.member);
         let schema =
             WrittenUnder { version: self.schema_version, changes: std::mem::take(&mut *lock(&self.schema)) };
-        let prepared = Prepared { txn: self.id, writes, frame, is_adopted, needs_sync, member, schema };
+        let prepared =
+            Prepared { txn: self.id, writes, change_entry, frame, is_adopted, needs_sync, member, schema };
         let hand_over = || std::mem::take(&mut *lock(&self.held));
         let slot = self.store.sequence(cx, prepared, hand_over).await?;
         // The point of no return: what is left to end here is the snapshot.
-        drop(ending);
+        drop((turn, ending));
         let _replication = self.store.replica.get().and_then(|_| self.time(crate::Phase::Replication));
         self.store.wait_for_commit(cx, slot).await
     }

@@ -91,6 +91,8 @@ const VERSION_3: u8 = 3;
 const VERSION_4: u8 = 4;
 /// Of tables with declarations that change nothing, or with foreign keys that are switched off.
 const VERSION_5: u8 = 5;
+/// The fields of version 5, of a captured table. An earlier release would write to it without logging the changes.
+const VERSION_6: u8 = 6;
 
 /// Encodes a table. Its statistics are stored in a row of their own.
 pub fn encode_table(table: &Table) -> Vec<u8> {
@@ -113,6 +115,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
         declared: _,
     } = table;
     let version = match () {
+        () if table.declared.is_captured => VERSION_6,
         () if declared::is_needed(table) => VERSION_5,
         () if !placeholder_indexes.is_empty() => VERSION_4,
         () if *inheritance != Inheritance::default() => VERSION_3,
@@ -221,7 +224,7 @@ fn encode_index(out: &mut Writer, index: &Index) {
 /// The other way round; XX001 for bytes that are no table.
 pub fn decode_table(bytes: &[u8]) -> Result<Table> {
     let (mut input, version) = match bytes.split_first() {
-        Some((&version @ (VERSION_3..=VERSION_5), rest)) => (Reader(rest), version),
+        Some((&version @ (VERSION_3..=VERSION_6), rest)) => (Reader(rest), version),
         _ => Reader::versioned(bytes)?,
     };
     let mut table = Table {
@@ -264,6 +267,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
     }
     if version >= VERSION_5 {
         declared::decode(&mut input, &mut table)?;
+        table.declared.is_captured = version == VERSION_6;
     }
     input.end()?;
     if table.primary_key.is_empty() {

@@ -99,6 +99,8 @@ pub struct DeclaredTable {
     pub key_include: Vec<usize>,
     /// WITH of its primary key.
     pub key_options: StorageOptions,
+    /// Its writers add to the change log. Schema changes derive it: see [`super::Catalog::needs_changes_of`].
+    pub is_captured: bool,
 }
 
 /// An extension that was created. What it brings is built in.

@@ -39,6 +39,11 @@ pub const EXTENSIONS: TreeId = TreeId(25);
 /// Self-tuning's settings, pins and reverted decisions. They change no answer, so they are no part of the logical state.
 pub const TUNING_DIRECTIVES: TreeId = TreeId(26);
 
+/// The definitions under which the change log's rows were written: see [`crate::changes::Relation`].
+pub const CHANGE_RELATIONS: TreeId = TreeId(44);
+/// The readers for which the change log is kept. A key begins with `s` for a slot or `v` for a view, a value with the position.
+pub const CHANGE_READERS: TreeId = TreeId(45);
+
 /// The catalogue's trees that are part of a database's logical state (statistics are not: they are derived).
 pub const STATE_TREES: [TreeId; 12] = [
     TABLES,

@@ -106,6 +106,7 @@ impl Txn {
             is_serializable: self.is_serializable(),
         };
         let (writer, locks) = (self.store.begin_phase()?, lock(&self.held).all());
+        self.move_changes_to_parts()?;
         self.park(&txn)?;
         writer.carry(name, None);
         self.store.conflicts.prepare(self.id)?;
@@ -185,6 +186,9 @@ impl Store {
         // The snapshot must not be older than the record.
         writer.begin_statement()?;
         let part_count = record::read(cx, &writer, name, |item| match item {
+            Item::Write(crate::changes::PARTS, key, Some(records)) if commits => {
+                writer.adopt_change_part(key, records)
+            }
             Item::Write(tree, key, Some(value)) if commits => writer.put(tree, key, value),
             Item::Write(tree, key, None) if commits => writer.delete(tree, key),
             Item::DeleteRange(range) if commits => writer.delete_range(range),

@@ -47,6 +47,7 @@ pub(super) fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
         replica_identity: input.opt(Reader::str)?,
         key_include: input.ordinals()?,
         key_options: options(input)?,
+        is_captured: false,
     };
     if table.declared.key_include.iter().any(|ordinal| *ordinal >= table.columns.len()) {
         return Err(damaged());

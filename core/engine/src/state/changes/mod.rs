@@ -1,0 +1,79 @@
+//! The engine's side of the change log (`core/store/src/changes`): one reader for replication, change streams and maintained views, and
+//! the trimming of what none of them needs.
+
+pub(crate) mod reader;
+pub(crate) mod trim;
+
+use crate::state::database::DatabaseState;
+use orrery_base::kv::Isolation;
+use orrery_base::task::lock;
+use orrery_base::time::Micros;
+use orrery_base::{Cx, Result, Timestamp};
+use orrery_store::{Lsn, TreeWatch, Txn, TxnOptions};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, Weak};
+use std::task::Poll;
+
+const KEPT_BYTES_DEFAULT: u64 = 1 << 30;
+
+pub(crate) struct ChangeLog {
+    /// Readers that lag by more lose their place.
+    pub(crate) kept_bytes_max: AtomicU64,
+    holds: Mutex<Vec<Weak<AtomicU64>>>,
+}
+
+/// Keeps this node from trimming the log beyond a position, for a reader that stores none.
+pub(crate) struct Hold(Arc<AtomicU64>);
+
+impl Default for ChangeLog {
+    fn default() -> Self {
+        ChangeLog { kept_bytes_max: KEPT_BYTES_DEFAULT.into(), holds: Mutex::default() }
+    }
+}
+
+impl ChangeLog {
+    /// It holds everything until it is moved. Take it before the snapshot whose position it will get.
+    pub(crate) fn hold(&self) -> Hold {
+        let (hold, mut holds) = (Arc::default(), lock(&self.holds));
+        holds.retain(|it| it.strong_count() > 0);
+        holds.push(Arc::downgrade(&hold));
+        Hold(hold)
+    }
+
+    fn oldest_hold(&self) -> Option<Lsn> {
+        lock(&self.holds).iter().filter_map(Weak::upgrade).map(|it| Lsn(it.load(Ordering::SeqCst))).min()
+    }
+}
+
+impl Hold {
+    pub(crate) fn move_to(&self, position: Lsn) {
+        self.0.store(position.0, Ordering::SeqCst);
+    }
+}
+
+impl DatabaseState {
+    /// A read-only transaction on the newest snapshot. Errors: 57P03.
+    pub(crate) fn snapshot(&self) -> Result<Arc<Txn>> {
+        self.store.begin(TxnOptions { isolation: Isolation::RepeatableRead, read_only: true })
+    }
+}
+
+/// Waits for a commit after `snapshot` to the watched trees. Returns `false` at `until`. Errors: 57014.
+pub(crate) async fn wait_for_commit(
+    cx: &Cx,
+    watch: &TreeWatch,
+    snapshot: Timestamp,
+    until: Option<Micros>,
+) -> Result<bool> {
+    std::future::poll_fn(|context| {
+        cx.wake_on_cancel(context.waker());
+        cx.check_cancel()?;
+        let is_written = watch.poll_after(snapshot, context.waker());
+        if is_written || until.is_some_and(|it| cx.now() >= it) {
+            return Poll::Ready(Ok(is_written));
+        }
+        until.inspect(|it| cx.wake_no_later_than(*it));
+        Poll::Pending
+    })
+    .await
+}

@@ -1,0 +1,111 @@
+//! Decodes the change log.
+
+use orrery_base::kv::{self, ReadMode};
+use orrery_base::{Cx, Error, Result};
+use orrery_store::{ChangeCursor, LoggedCommit, Lsn, Txn};
+use orrery_types::catalog::trees::CHANGE_RELATIONS;
+use orrery_types::changes::{ChangeKind, Record, Relation, RelationId};
+use orrery_types::datum::Datum;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Each TRUNCATE makes a new one.
+const RELATION_COUNT_MAX: usize = 1024;
+
+/// Rows have a value for each column of `relation.table`, hidden ones too.
+pub(crate) struct Change {
+    pub(crate) kind: ChangeKind,
+    pub(crate) relation: Arc<Relation>,
+    /// The row's key, in a table without a primary key.
+    pub(crate) row_id: Vec<u8>,
+    pub(crate) old: Option<Vec<Datum>>,
+    pub(crate) new: Option<Vec<Datum>>,
+}
+
+/// Changes of one commit, in the order in which they were made; perhaps none. A large commit has several batches.
+pub(crate) struct ChangeBatch {
+    pub(crate) commit: LoggedCommit,
+    pub(crate) changes: Vec<Change>,
+    pub(crate) is_first: bool,
+    pub(crate) is_last: bool,
+}
+
+/// Chooses the tables whose changes are decoded.
+pub(crate) type Wanted<'a> = &'a (dyn Fn(&Relation) -> bool + Sync);
+
+pub(crate) struct ChangeReader {
+    cursor: ChangeCursor,
+    relations: BTreeMap<RelationId, Arc<Relation>>,
+}
+
+impl ChangeReader {
+    /// Before the first commit that ends after `position`.
+    pub(crate) fn after(position: Lsn) -> ChangeReader {
+        ChangeReader { cursor: ChangeCursor::after(position), relations: BTreeMap::new() }
+    }
+
+    /// The end of the last commit that was read whole.
+    pub(crate) fn position(&self) -> Lsn {
+        self.cursor.position()
+    }
+
+    /// Reads a few hundred KB, and no batch at the end of what `txn` sees. Each call may have a newer snapshot. It moves only if it
+    /// succeeds. Errors: 72000 if the position is too old; XX001.
+    pub(crate) async fn read(
+        &mut self,
+        cx: &Cx,
+        txn: &Txn,
+        is_wanted: Wanted<'_>,
+    ) -> Result<Vec<ChangeBatch>> {
+        let (mut cursor, mut batches) = (self.cursor.clone(), Vec::new());
+        for block in cursor.read(cx, txn).await? {
+            let changes = self.decode(cx, txn, &block.records, is_wanted).await?;
+            batches.push(ChangeBatch {
+                commit: block.commit,
+                changes,
+                is_first: block.is_first,
+                is_last: block.is_last,
+            });
+        }
+        self.cursor = cursor;
+        Ok(batches)
+    }
+
+    pub(crate) async fn decode(
+        &mut self,
+        cx: &Cx,
+        txn: &Txn,
+        mut records: &[u8],
+        is_wanted: Wanted<'_>,
+    ) -> Result<Vec<Change>> {
+        cx.charge(records.len()).await?;
+        let mut changes = Vec::new();
+        while let Some(record) = Record::take(&mut records)? {
+            let relation = match self.relations.get(&record.relation) {
+                Some(known) => known.clone(),
+                None => Box::pin(self.load(cx, txn, record.relation)).await?,
+            };
+            if is_wanted(&relation) {
+                let (old, new) = (relation.decode(record.old)?, relation.decode(record.new)?);
+                changes.push(Change {
+                    kind: record.kind,
+                    relation,
+                    row_id: record.row_id.to_vec(),
+                    old,
+                    new,
+                });
+            }
+        }
+        Ok(changes)
+    }
+
+    async fn load(&mut self, cx: &Cx, txn: &Txn, id: RelationId) -> Result<Arc<Relation>> {
+        if self.relations.len() >= RELATION_COUNT_MAX {
+            self.relations.clear();
+        }
+        let bytes = kv::value_of(cx, txn, CHANGE_RELATIONS, &id.to_key(), ReadMode::Snapshot).await?;
+        let bytes =
+            bytes.ok_or_else(|| Error::corrupt(format!("the change log lacks a definition of {}", id.0)))?;
+        Ok(self.relations.entry(id).or_insert(Arc::new(Relation::from_bytes(&bytes)?)).clone())
+    }
+}

@@ -1,0 +1,218 @@
+//! The records of the change log (docs/format.md), and the table definitions that they refer to.
+
+use crate::catalog::{Catalog, Table, codec, is_temporary};
+use crate::codec::RowLayout;
+use crate::datum::Datum;
+use crate::encode::{self, OldRows};
+use orrery_base::codec::Stored;
+use orrery_base::kv::Transaction;
+use orrery_base::{Error, Result, TreeId, stored};
+use std::sync::Arc;
+
+/// A table's option: for how long its changes are kept for change streams.
+pub const RETENTION_OPTION: &str = "changes";
+/// The option of a materialized view that is maintained.
+pub const INCREMENTAL_OPTION: &str = "incremental";
+
+/// The order of the variants is part of the file format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChangeKind {
+    Insert,
+    Update,
+    Delete,
+    /// A partitioned table and each of its partitions have their own.
+    Truncate,
+    /// The table's changes are logged from here on. Earlier ones may be missing.
+    Start,
+    /// Rows changed without records: the table was rewritten, or it gained or lost a partition.
+    Reset,
+    /// A hypertable lost a chunk.
+    DropChunk,
+    /// A change of a row that was erased. Its old row, if any, is deleted and has only its key columns. Its new row, if any, is inserted.
+    Erased,
+}
+
+stored!(
+    enum ChangeKind {
+        Insert,
+        Update,
+        Delete,
+        Truncate,
+        Start,
+        Reset,
+        DropChunk,
+        Erased,
+    }
+);
+
+/// Fills the space between records that an erasure has freed.
+pub const PADDING: u8 = 0xff;
+
+/// Names a [`Relation`]: the table's tree and schema version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RelationId(pub TreeId, pub u32);
+
+impl RelationId {
+    pub fn of(table: &Table) -> RelationId {
+        RelationId(table.tree, table.schema_version)
+    }
+
+    pub fn to_key(self) -> [u8; 8] {
+        (u64::from(self.0.0) << 32 | u64::from(self.1)).to_be_bytes()
+    }
+}
+
+/// One change. Rows are as the table stores them, and empty if there is none.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Record<'a> {
+    pub kind: ChangeKind,
+    pub relation: RelationId,
+    /// The row's key, in a table without a primary key.
+    pub row_id: &'a [u8],
+    pub old: &'a [u8],
+    pub new: &'a [u8],
+}
+
+impl<'a> Record<'a> {
+    pub fn of_table(kind: ChangeKind, table: &Table) -> Self {
+        Record { kind, relation: RelationId::of(table), row_id: &[], old: &[], new: &[] }
+    }
+
+    pub fn of_row(table: &Table, key: &'a [u8], old: &'a [u8], new: &'a [u8]) -> Self {
+        let kind = match (old, new) {
+            ([], _) => ChangeKind::Insert,
+            (_, []) => ChangeKind::Delete,
+            _ => ChangeKind::Update,
+        };
+        Record {
+            row_id: if table.primary_key.is_empty() { key } else { &[] },
+            old,
+            new,
+            ..Record::of_table(kind, table)
+        }
+    }
+
+    /// Errors: those of a write.
+    pub fn log(&self, txn: &dyn Transaction) -> Result<()> {
+        txn.log_change(&mut |out| self.put(out))
+    }
+
+    pub fn put(&self, out: &mut Vec<u8>) {
+        out.reserve(32 + self.old.len() + self.new.len());
+        (self.kind, (self.relation.0.0, self.relation.1)).put(out);
+        for bytes in [self.row_id, self.old, self.new] {
+            bytes.len().put(out);
+            out.extend_from_slice(bytes);
+        }
+    }
+
+    /// Takes the next record off `input`. Errors: XX001.
+    pub fn take(input: &mut &'a [u8]) -> Result<Option<Self>> {
+        *input = &input[input.iter().take_while(|it| **it == PADDING).count()..];
+        if input.is_empty() {
+            return Ok(None);
+        }
+        let (kind, (tree, version)) = Stored::take(input).ok_or_else(damaged)?;
+        let mut bytes = || usize::take(input).and_then(|len| input.split_off(..len)).ok_or_else(damaged);
+        Ok(Some(Record {
+            kind,
+            relation: RelationId(TreeId(tree), version),
+            row_id: bytes()?,
+            old: bytes()?,
+            new: bytes()?,
+        }))
+    }
+}
+
+/// A table as it was defined when a change was made. It outlives the table for as long as the log has such changes.
+pub struct Relation {
+    pub table: Arc<Table>,
+    pub schema: String,
+    /// The id of the table, then those of the partitioned tables above it.
+    pub lineage: Vec<u32>,
+    layout: RowLayout,
+    old_rows: OldRows,
+}
+
+impl Relation {
+    pub fn of(catalog: &Catalog, table: &Arc<Table>) -> Relation {
+        let lineage = catalog.partition_line(table).iter().map(|it| it.id.0).collect();
+        Relation::new(table.clone(), catalog.schema_name(&table.name).to_owned(), lineage)
+    }
+
+    fn new(table: Arc<Table>, schema: String, lineage: Vec<u32>) -> Relation {
+        Relation { layout: encode::layout(&table), old_rows: OldRows::of(&table), table, schema, lineage }
+    }
+
+    pub fn to_bytes(&self) -> Vec<u8> {
+        [self.schema.to_bytes(), self.lineage.to_bytes(), codec::encode_table(&self.table)].concat()
+    }
+
+    /// Errors: XX001.
+    pub fn from_bytes(mut bytes: &[u8]) -> Result<Relation> {
+        let (schema, lineage) = Stored::take(&mut bytes).ok_or_else(damaged)?;
+        Ok(Relation::new(Arc::new(codec::decode_table(bytes)?), schema, lineage))
+    }
+
+    /// A value for each column, hidden ones too; `None` for no bytes. Errors: XX001.
+    pub fn decode(&self, row: &[u8]) -> Result<Option<Vec<Datum>>> {
+        (!row.is_empty()).then(|| self.old_rows.decode(&self.layout, row)).transpose()
+    }
+
+    pub fn encode(&self, row: &[Datum]) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        encode::row(&self.layout, &encode::types(&self.table), row, &mut bytes).map(|()| bytes)
+    }
+}
+
+impl Table {
+    /// Whether it has the rows of an incrementally maintained view.
+    pub fn is_maintained(&self) -> bool {
+        self.declared.options.get(INCREMENTAL_OPTION).is_some()
+    }
+
+    /// The columns by which subscribers find a row that was erased.
+    pub fn identity_key(&self) -> Vec<usize> {
+        self.primary_key.clone()
+    }
+}
+
+impl Catalog {
+    /// Whether a change stream, a publication or a maintained view reads the changes of a table, or of one that it is a partition of.
+    pub fn needs_changes_of(&self, table: &Table) -> bool {
+        let is_read = |table: &Arc<Table>| {
+            table.declared.options.get(RETENTION_OPTION).is_some()
+                || self.maintained_views_on(table.id.0).next().is_some()
+        };
+        !is_temporary(&table.name) && self.partition_line(table).iter().any(is_read)
+    }
+
+    pub fn maintained_views(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.materialized.keys().filter_map(|id| self.table_by_id(*id)).filter(|it| it.is_maintained())
+    }
+
+    /// Those whose query names the table.
+    pub fn maintained_views_on(&self, table: u32) -> impl Iterator<Item = &Arc<Table>> {
+        self.maintained_views()
+            .filter(move |it| self.materialized.get(&it.id.0).is_some_and(|it| it.depends.contains(&table)))
+    }
+}
+
+fn damaged() -> Error {
+    Error::corrupt("a record of the change log is damaged")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn golden_bytes_of_a_record() {
+        let table = Table { tree: TreeId(1000), schema_version: 2, ..Table::default() };
+        let (record, mut bytes) = (Record::of_row(&table, b"k", b"o", b"nn"), vec![PADDING]);
+        record.put(&mut bytes);
+        assert_eq!(bytes, [0xff, 1, 0xe8, 7, 2, 1, b'k', 1, b'o', 2, b'n', b'n']);
+        assert_eq!(Record::take(&mut &bytes[..]).unwrap(), Some(record));
+        assert!(Record::take(&mut &bytes[..11]).is_err());
+    }
+}
