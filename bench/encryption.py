@@ -23,7 +23,9 @@ KEY = bytes(range(32))
 
 def connect(engine: str, path: Path, is_encrypted: bool) -> Any:
     if engine == "Orrery":
-        return orrerydb.connect(path, autocommit=True, memory="4GB", key=KEY if is_encrypted else None)
+        ours = orrerydb.connect(path, autocommit=True, memory="4GB", key=KEY if is_encrypted else None)
+        ours.execute("SET orrery.result_cache = off")
+        return ours
     db = sqlcipher3.connect(path, isolation_level=None)
     for pragma in [f"key = \"x'{KEY.hex()}'\""] * is_encrypted + ["journal_mode = wal", "synchronous = full", "cache_size = -1000000"]:
         db.execute(f"PRAGMA {pragma}")

@@ -51,6 +51,7 @@ class EmbeddedSession:
         self.error = orrerydb.Error
         self.connection = orrerydb.connect(str(path), autocommit=True, memory=MEMORY, durability="interval" if async_commit else "full")
         self.cursor = self.connection.cursor()
+        self.cursor.execute("SET orrery.result_cache = off")
         self.has_rows: dict[str, bool] = {}
 
     def run(self, sql: str, *values: object) -> Rows:

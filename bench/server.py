@@ -58,6 +58,9 @@ class Server:
             shutil.chown(home, self.user)
         if orrery:
             self.command = [str(orrery), "serve", "--data=data", "--socket=.", f"--listen=127.0.0.1:{self.port}", "--trust"]
+            # The peers compute every result, so Orrery must too.
+            (home / "orrery.toml").write_text('[settings]\n"orrery.result_cache" = "off"\n')
+            self.command.append("--config=orrery.toml")
         else:
             run(PROGRAMS / "initdb", "-A", "trust", "-U", "orrery", "--locale=C", "-E", "UTF8", home / "data", user=self.user)
             self.command = [str(PROGRAMS / "postgres"), "-Ddata", f"-k{home}", "-h127.0.0.1", f"-p{self.port}"]

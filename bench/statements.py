@@ -107,7 +107,7 @@ def embedded(args: argparse.Namespace, statements: dict[str, str]) -> None:
     workload = Workload(args.customers)
     # Imported here, since the served half needs neither module.
     orrery, sqlite = import_module("orrerydb").connect(autocommit=True), import_module("apsw").Connection(":memory:")
-    orrery.executescript(workload.script() + "ANALYZE")
+    orrery.executescript(workload.script() + "ANALYZE; SET orrery.result_cache = off")
     sqlite.execute(f"PRAGMA foreign_keys = on; {workload.script(is_sqlite=True)} ANALYZE")
     cursors, ratios = [orrery.cursor(), sqlite.cursor()], []
     print("| statement | Orrery, µs | SQLite, µs | Orrery's time / SQLite's |\n|---|---|---|---|")

@@ -70,6 +70,7 @@ def serve(program: Path, home: Path) -> Iterator[Server]:
 
 def flood(server: Server, sql: str) -> None:
     with server.connect("noisy") as connection:
+        connection.execute("SET orrery.result_cache = off")
         while True:
             with suppress(psycopg.errors.ConfigurationLimitExceeded):
                 connection.execute(sql)

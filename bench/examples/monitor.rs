@@ -100,6 +100,7 @@ impl Bench {
         let machine = Arc::new(Machine { offset: files.now().into(), files, read_micros: self.read_micros });
         let options = Options { threads: false, durability: Durability::None, history_seconds: 0, ..options };
         let mut connection = Database::with_driver(machine.clone(), &options)?.connect();
+        connection.set("orrery.result_cache", "off")?;
         let (row_count, repeat_count) = (table.row_count, table.body_bytes / 32);
         let script = format!(
             "CREATE TABLE t (id int PRIMARY KEY, n int, body text) WITH (layout = row);

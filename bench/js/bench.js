@@ -37,6 +37,7 @@ const params = Array.from({ length: ROWS }, (_, id) => [id, id * 3, `row ${id}`]
 async function orrery() {
   const { open } = await import(index);
   const db = await open("memory");
+  await db.query("set orrery.result_cache = off");
   await db.exec(TABLE);
   const clear = () => db.exec("delete from t");
   const insert = await db.prepare(INSERT);

@@ -38,6 +38,7 @@ class Orrery:
 
     def open(self):
         self.con = orrerydb.connect()
+        self.con.execute("set orrery.result_cache = off")
         self.con.execute(TABLE)
         self.con.commit()
 

@@ -47,6 +47,7 @@ def main() -> None:
         connection.execute(FILL.format(ids=(SQLITE_SERIES if name == "SQLite" else SERIES).format(rows=rows)))
         connection.commit()
     peers["Orrery"].execute("checkpoint")
+    peers["Orrery"].execute("set orrery.result_cache = off")
     print(f"{rows} rows; DuckDB {duckdb.__version__}, SQLite {sqlite3.sqlite_version}; CPU ms, median of {ROUND_COUNT}")
     for sql in QUERIES:
         rounds = [{name: measure(connection, sql) for name, connection in peers.items()} for _ in range(ROUND_COUNT)]

@@ -53,6 +53,7 @@ fn analysis(folder: &Path) {
     let inserts = format!("begin; {}; commit", inserts.join("; "));
     let orrery = Database::open(folder.join("analysis.orrery")).expect("orrery opens");
     let mut connection = orrery.connect();
+    connection.set("orrery.result_cache", "off").expect("a setting");
     connection.run("set max_parallel_workers_per_gather = 0").ok();
     connection.run(SCHEMA).expect("schema");
     connection.run(&inserts).expect("rows");
@@ -85,6 +86,7 @@ fn planning() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/plans/joins");
     let read = |name: &str| std::fs::read_to_string(folder.join(name)).expect("the join-order set");
     let mut connection = Database::in_memory().expect("a database").connect();
+    connection.set("orrery.result_cache", "off").expect("a setting");
     connection.run(&read("schema.sql")).expect("schema");
     let queries = read("queries.sql");
     let queries = queries.split("\n\n").filter_map(|query| query.trim().split_once('\n'));

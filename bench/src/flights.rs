@@ -27,6 +27,7 @@ pub fn run(folder: &Path) {
         std::env::var("ORRERY_FLIGHTS").map_or_else(|_| PathBuf::from("data/nycflights13"), PathBuf::from);
     let orrery = Database::open(folder.join("flights.orrery")).expect("orrery opens");
     let mut connection = orrery.connect();
+    connection.set("orrery.result_cache", "off").expect("a setting");
     connection.run(SCHEMA).expect("schema");
     let sqlite = rusqlite::Connection::open(folder.join("flights.sqlite")).expect("sqlite opens");
     sqlite.execute_batch("pragma journal_mode = wal; pragma cache_size = -262144;").expect("pragmas");

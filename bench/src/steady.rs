@@ -288,6 +288,7 @@ fn open_ours(path: &Path, workload: &Workload) -> Ours {
     };
     let db = Database::open_with(path, &options).expect("orrery opens");
     let mut connection = db.connect();
+    connection.set("orrery.result_cache", "off").expect("a setting");
     connection.run(workload.schema).expect("table");
     Ours(db, connection)
 }

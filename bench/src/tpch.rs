@@ -21,6 +21,7 @@ pub fn run(folder: &Path, scale: f64) {
     let options = Options { memory_bytes: 512 << 20, ..Options::default() };
     let orrery = Database::open_with(folder.join("tpch.orrery"), &options).expect("orrery opens");
     let mut connection = orrery.connect();
+    connection.set("orrery.result_cache", "off").expect("a setting");
     connection.run("set max_parallel_workers_per_gather = 0").ok();
     let load = per_unit(1, || tpch::load(&mut connection, scale).expect("the load"));
     connection.run(INDEXES).expect("indexes");

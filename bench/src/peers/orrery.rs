@@ -35,6 +35,7 @@ impl Orrery {
         };
         let db = Database::open_with(path, &options).expect("orrery opens");
         let mut connection = db.connect();
+        connection.set("orrery.result_cache", "off").expect("a setting");
         connection
             .run("create table if not exists t(id bigint primary key, a integer not null, b text not null)")
             .expect("table");

@@ -62,6 +62,7 @@ impl Contender {
         let database = Database::in_memory_with(driver, &options).expect("a database");
         let mut contender = Contender { connection: database.connect(), database };
         contender.run("alter system set orrery.tuning = off");
+        contender.run("set orrery.result_cache = off");
         fill(&mut contender.connection);
         contender.run(&format!("checkpoint; analyze; alter system set orrery.tuning = {mode}"));
         contender

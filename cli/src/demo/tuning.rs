@@ -82,6 +82,8 @@ impl Shop {
         let workload = Workload::new(Schema::Shop, 7, SCALE).expect("the scale is in range");
         // Commits that waited for the disk would hide what plans take.
         let mut session = db::open_as_told(path, &["durability=interval:1000".to_owned()], false)?;
+        // It compares plans, so each call must run one.
+        session.execute_one("SET orrery.result_cache = off").map_err(db::from_database)?;
         quiet(session.as_mut(), &workload.definitions().join(";"))?;
         for table in workload.tables() {
             let mut lines = workload.rows(table).map(|row| copy_line(&row).into_bytes());

@@ -81,6 +81,8 @@ pub fn run(folder: &Path) -> Result<()> {
         draw_count: 0,
         shown: ["0".into(), "0".into()],
     };
+    // The week is about the buffer pool, which cached results would not read.
+    shop.connection.set("orrery.result_cache", "off").map_err(from_database)?;
     SCHEMA.split(';').try_for_each(|it| shop.rows(it).map(drop))?;
     say(format_args!(
         "A week on a slow, simulated machine. Customers come from 09:00 to 17:00 UTC, and invoices are checked at night."

@@ -48,6 +48,8 @@ pub enum Rule {
     FasterSetting,
     /// Known: how a table is used. The second alternative has thresholds under the same names, and wins if one is reached.
     Layout,
+    /// Known: the `calls` of a statement, and the `micros` of computing one. Each: its `hits`. To cache is the second alternative.
+    CacheResults,
 }
 stored!(
     enum Rule {
@@ -63,6 +65,7 @@ stored!(
         QuietHour,
         FasterSetting,
         Layout,
+        CacheResults,
     }
 );
 
@@ -168,6 +171,10 @@ impl Question {
             Rule::PredictedPlan => margin(value("nanos"), 25, 0),
             Rule::Trust => margin(value("error"), 15, 16),
             Rule::Forced => 0,
+            Rule::CacheResults => {
+                let misses = i128::from(known.value("calls")) - value("hits");
+                margin(misses * i128::from(known.value("micros")), 10, 0)
+            }
             Rule::Layout => {
                 let is_due = |it: &Alternative| {
                     it.facts.all.iter().any(|fact| known.value(&fact.name) >= it.facts.value(&fact.name))

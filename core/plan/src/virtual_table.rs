@@ -160,6 +160,8 @@ pub enum SystemViewKind {
     TimeZones,
     /// What the trees of tables and indexes are made of.
     TreeStatistics,
+    /// `orrery.result_cache`
+    ResultCache,
     /// `orrery.layouts`
     Layouts,
     /// `orrery.tiers`

@@ -55,6 +55,8 @@ pub(crate) struct Budgets {
     memtable_share_bytes: AtomicU64,
     levels: [AtomicI8; Parameter::ALL.len()],
     /// Keeps a stale size from overwriting a newer one.
+    /// What the pool has given up for the result cache.
+    result_cache_bytes: AtomicU64,
     resizing: Mutex<()>,
 }
 
@@ -66,6 +68,7 @@ impl Budgets {
             pool_share_bytes: options.pool_budget_bytes.into(),
             memtable_share_bytes: u64::MAX.into(),
             levels: Default::default(),
+            result_cache_bytes: 0.into(),
             resizing: Mutex::default(),
         }
     }
@@ -101,6 +104,19 @@ impl Store {
         self.budgets.own_memtable_bytes.store(bytes.unwrap_or(self.options.memtable_budget_bytes), Relaxed);
         self.follow_memtable_budget();
         self.nudge_housekeeping();
+    }
+
+    /// How much the engine's result cache may take.
+    pub fn result_cache_budget(&self) -> u64 {
+        (self.budgets.pool_share_bytes.load(Relaxed) / 8).max(256 << 10)
+    }
+
+    /// Takes what the result cache uses out of the pool's budget, in whole mebibytes.
+    pub fn set_result_cache_bytes(&self, bytes: u64) {
+        let bytes = bytes >> 20 << 20;
+        if self.budgets.result_cache_bytes.swap(bytes, Relaxed) != bytes {
+            self.resize_pool();
+        }
     }
 
     /// Whether a parameter's level has an effect (BUDGET2).
@@ -174,7 +190,9 @@ impl Store {
         self.pages.set_pool_budget(match self.budgets.own_pool_bytes.load(Relaxed) {
             0 if injected_bug!(self.hooks, MonitorKeepsPool) => share,
             0 => {
-                let others = self.memtable_budget() + self.value_of(Parameter::SpillMemory);
+                let others = self.memtable_budget()
+                    + self.value_of(Parameter::SpillMemory)
+                    + self.budgets.result_cache_bytes.load(Relaxed).min(share / 8);
                 share.saturating_add(self.default_memtable_budget()).saturating_sub(others)
             }
             own => own,

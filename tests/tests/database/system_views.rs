@@ -157,7 +157,15 @@ fn memory_and_its_budgets_while_it_runs() {
     let names = lines(&mut connection, "select name from orrery.memory");
     assert_eq!(
         names,
-        ["pool", "memtables", "write sets", "locks", "sorts and hash tables", "statement figures"]
+        [
+            "pool",
+            "memtables",
+            "write sets",
+            "locks",
+            "sorts and hash tables",
+            "statement figures",
+            "result cache"
+        ]
     );
     assert_eq!(lines(&mut connection, "show memory").len(), names.len());
     let memtables =
@@ -232,5 +240,5 @@ fn they_are_read_only_relations_of_a_schema() {
     assert_eq!(value(&mut connection, "select 'orrery.memory'::regclass::text"), "orrery.memory");
     connection.run("create view busy as select name from orrery.memory where used_bytes > 0").unwrap();
     assert!(!lines(&mut connection, "select * from busy").is_empty());
-    assert_eq!(orrerydb::system_views().len(), 26);
+    assert_eq!(orrerydb::system_views().len(), 27);
 }

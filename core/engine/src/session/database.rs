@@ -94,6 +94,7 @@ impl Database {
         Task::new(self.0.hooks.clone(), move |cx| async move {
             let mut background_tasks = db.store.housekeeping(&cx);
             let mut tuning = db.tuning.run_in_background(&db, &cx);
+            let mut results = Box::pin(crate::state::result_cache::run_in_background(&db, &cx));
             let mut vectors = Box::pin(crate::state::vector_upkeep::run_in_background(&db, &cx));
             let mut audit = Box::pin(crate::state::audit::run_in_background(&db, &cx));
             let mut policies = Box::pin(super::retention_policies::run_in_background(&db, &cx));
@@ -105,6 +106,7 @@ impl Database {
                 if end.is_pending() {
                     let _never_ready = (
                         tuning.as_mut().poll(context),
+                        results.as_mut().poll(context),
                         vectors.as_mut().poll(context),
                         audit.as_mut().poll(context),
                         policies.as_mut().poll(context),

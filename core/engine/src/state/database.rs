@@ -65,6 +65,7 @@ pub(crate) struct DatabaseState {
     pub(crate) temporary: TemporaryNumbers,
     pub(crate) changed_rows: Arc<ChangedRows>,
     pub(crate) vectors: VectorRuntime,
+    pub(crate) results: super::result_cache::ResultCache,
 }
 
 impl DatabaseState {
@@ -81,6 +82,7 @@ impl DatabaseState {
         DatabaseState {
             layouts: super::layouts::TableLayouts::install(&store, schema.clone()),
             audit: AuditLog::new(&store, opened),
+            results: super::result_cache::ResultCache::new(&store),
             vectors: VectorRuntime::new(store.memory_bytes()),
             store,
             name,

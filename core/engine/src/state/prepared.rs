@@ -31,7 +31,7 @@ type FirstVerdict = OnceLock<(SqlType, bool)>;
 /// A parsed statement with its latest plan.
 pub struct Prepared {
     /// See [`Prepared::read_under`].
-    format: Option<orrery_types::text::FormatSettings>,
+    pub(crate) format: Option<orrery_types::text::FormatSettings>,
     pub(crate) parsed: Arc<Parsed>,
     declared: Vec<SqlType>,
     planned: Mutex<Option<Planned>>,
@@ -87,6 +87,7 @@ pub(crate) struct Planned {
     /// Set if the planner had a choice of access paths.
     pub(crate) profile: Option<Arc<Profile>>,
     stamp: Stamp,
+    pub(crate) cached_query: super::result_cache::key::QuerySlot,
 }
 
 /// What planning a statement takes beside the things that its plan is cached by.
@@ -743,6 +744,7 @@ impl Prepared {
             is_exact: false,
             profile,
             stamp,
+            cached_query: Arc::default(),
         })
     }
 }

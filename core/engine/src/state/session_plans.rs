@@ -51,7 +51,7 @@ pub(crate) struct Entry {
     /// The settings under which it was planned, or equivalent ones. This reference makes SET copy them instead of changing them in place.
     settings: Arc<Settings>,
     view: Arc<CatalogView>,
-    guided: Option<Guided>,
+    pub(crate) guided: Option<Guided>,
     pub(crate) catalog: Arc<Catalog>,
     /// The generic plan.
     pub(crate) planned: Planned,
@@ -70,6 +70,8 @@ pub(crate) struct Entry {
 #[derive(Default)]
 pub(crate) struct Counts {
     pub(crate) calls: u64,
+    /// The calls that the result cache answered. They are not among `calls`.
+    pub(crate) hits: u64,
     pub(crate) rows: u64,
     pub(crate) scanned_rows: u64,
     /// The durations of the timed calls.
@@ -127,11 +129,15 @@ impl SessionPlans {
         else {
             return;
         };
-        for (prepared, entry) in self.entries.iter_mut().filter(|it| it.1.counts.calls > 0) {
-            let Counts { calls, rows, scanned_rows, times, calls_by_plan } =
+        for (prepared, entry) in self.entries.iter_mut().filter(|it| it.1.counts.calls + it.1.counts.hits > 0)
+        {
+            let Counts { calls, hits, rows, scanned_rows, times, calls_by_plan } =
                 std::mem::take(&mut entry.counts);
             let statement = entry.planned.statement();
             shared.statements.add_calls((prepared, statement), calls, rows, scanned_rows, &times);
+            if hits > 0 {
+                shared.statements.of(prepared).add_hits(hits);
+            }
             if let Some(table) = statement.and_then(|it| it.target()) {
                 shared.changed_rows.add(table.id, rows);
             }

@@ -61,6 +61,9 @@ pub(crate) trait TuningHooks: Send + Sync {
     /// Called when a watched execution has ended.
     fn after_run(&self, watch: &Watch, logged: &LoggedStatement, measured: Measured);
 
+    /// Decides, after a slow miss, whether the result cache keeps the results of this statement.
+    fn admits_results(&self, logged: &LoggedStatement, now: Micros) -> bool;
+
     /// Records that a statement dropped automatic indexes that were in its way.
     fn record_dropped_indexes(
         &self,

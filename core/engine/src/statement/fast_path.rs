@@ -15,6 +15,8 @@ use crate::state::custom_plans::PlanCacheMode;
 use crate::state::database::DatabaseState;
 use crate::state::prepared::Planned;
 use crate::state::prepared::Prepared;
+use crate::state::result_cache::CacheMode;
+use crate::state::result_cache::entry::CachedResult;
 use crate::state::sequences::Reserved;
 use crate::state::session::{SessionHandle, SessionState};
 use crate::state::session_plans::Entry;
@@ -23,7 +25,7 @@ use crate::state::transaction::TransactionBlock;
 use crate::state::transaction::{self, OwnCatalog};
 use crate::statement::privileges;
 use crate::statement::run::LOAD_COUNT_MAX;
-use crate::statement::{audit, bind};
+use crate::statement::{audit, bind, cached};
 use orrery_base::kv::{Isolation, TableLock, Transaction};
 use orrery_base::task::Task;
 use orrery_base::time::Micros;
@@ -241,6 +243,17 @@ fn run(
     let entry = &mut *plans.entries[index].1;
     audit::admit_fast(db, entry, prepared, (audit, &view.from.identity, activity))?;
     let params = fitting(entry.planned.statement()?.param_types(), given, &mut plans.params)?;
+    if cached::is_wanted(entry, settings) && prepared.is_query() {
+        let may_hit =
+            admits == Admits::All && (std::ptr::eq(params, given) || prepared.reads(&entry.planned, given));
+        if may_hit && let Some(result) = cached::find_fast(db, (prepared, params), entry, &view.from) {
+            return run_cached(db, state, index, &result, clock, take);
+        }
+        // Only the general path fills the cache.
+        if settings.result_cache == CacheMode::Always {
+            return None;
+        }
+    }
     let planned =
         plan_for(&entry.planned, params, settings).filter(|_| entry.unobserved_rows < UNOBSERVED_ROWS_MAX)?;
     let plan = planned.rows.as_deref()?;
@@ -256,7 +269,7 @@ fn run(
         plans.begun = is_timed.then(|| clock.now());
     }
     let (own_txn, start) = match explicit {
-        Some(block) => (None, enter_block(db, block, entry, plan)?),
+        Some(block) => (None, enter_block(db, block, entry, plan.takes_locks())?),
         None => begin(db, prepared, plan, settings, clock).map(|(txn, start)| (Some(txn), start))?,
     };
     let txn = &**own_txn.as_ref().or_else(|| explicit.as_ref()?.txn.as_ref())?;
@@ -264,7 +277,7 @@ fn run(
         activity.since.store(start, Ordering::Relaxed);
         activity.txn.store(txn.id().0, Ordering::Relaxed);
     }
-    begin_statement(db, txn, entry, plan)?;
+    begin_statement(db, txn, entry, plan.takes_locks())?;
     let context = RowContext {
         hooks: &db.hooks,
         txn,
@@ -300,6 +313,46 @@ fn run(
         }
     }
     Some((outcome, own_txn))
+}
+
+/// As [`run`], with a result from the cache.
+#[inline(never)]
+fn run_cached(
+    db: &Arc<DatabaseState>,
+    state: &mut SessionState,
+    index: usize,
+    result: &CachedResult,
+    clock: Clock<'_>,
+    take: TakeRows<'_>,
+) -> Option<(RowOutcome, Option<Arc<Txn>>)> {
+    let SessionState { settings, plans, explicit, activity, .. } = state;
+    let (entry, rows) = (&mut *plans.entries[index].1, result.rows()?.view());
+    let own_txn = match explicit {
+        Some(block) => {
+            activity.since.store(enter_block(db, block, entry, false)?, Ordering::Relaxed);
+            activity.txn.store(block.txn.as_ref()?.id().0, Ordering::Relaxed);
+            None
+        }
+        None => {
+            let options =
+                TxnOptions { isolation: settings.isolation.isolation(), read_only: settings.read_only };
+            Some(db.store.begin(options).ok()?)
+        }
+    };
+    let txn = &**own_txn.as_ref().or_else(|| explicit.as_ref()?.txn.as_ref())?;
+    begin_statement(db, txn, entry, false)?;
+    if !(cached::may_use_cache(txn) && result.is_valid_at(txn.snapshot_timestamp(), &db.hooks) && take(&rows))
+    {
+        return None;
+    }
+    let row_count = rows.row_count() as u64;
+    // The monitor and the TTL need the time even if all statements are hits.
+    plans.begun =
+        result.hits.fetch_add(1, Ordering::Relaxed).is_multiple_of(TIMED_ONE_IN).then(|| clock.now());
+    entry.counts.hits += 1;
+    entry.counts.rows += row_count;
+    audit::ran_fast(db, &mut entry.audit, txn.id().0, row_count, || clock.now());
+    Some((RowOutcome::Done(row_count), own_txn))
 }
 
 /// The cached plan for these values, unless the general path must make or observe it.
@@ -339,13 +392,13 @@ fn enter_block(
     db: &Arc<DatabaseState>,
     block: &mut TransactionBlock,
     entry: &Entry,
-    plan: &RowPlan,
+    takes_locks: bool,
 ) -> Option<Micros> {
     let is_refused = block.failed
         || block.only_locked
         || block.has_open_rows()
         || block.own.changed
-        || block.read_only && plan.takes_locks();
+        || block.read_only && takes_locks;
     let is_planned_for_it = block.level.isolation() == Isolation::ReadCommitted
         || block.own.catalog.as_ref().is_some_and(|own| Arc::ptr_eq(own, &entry.catalog));
     if is_refused || !is_planned_for_it {
@@ -355,7 +408,7 @@ fn enter_block(
         block.txn(db).ok()?;
     }
     // A deferred check may fail at the commit, and quote a value.
-    if plan.takes_locks() {
+    if takes_locks {
         block.own.hides_values |= *entry
             .hides_values
             .get_or_init(|| privileges::hides_values(&entry.planned.catalog, &entry.planned.bound));
@@ -365,8 +418,8 @@ fn enter_block(
 
 /// Takes the snapshot and the table locks, and checks the schema (FAST2).
 #[inline]
-fn begin_statement(db: &DatabaseState, txn: &Txn, entry: &Entry, plan: &RowPlan) -> Option<()> {
-    txn.begin_statement().ok().filter(|()| !(plan.takes_locks() && txn.is_on_follower()))?;
+fn begin_statement(db: &DatabaseState, txn: &Txn, entry: &Entry, takes_locks: bool) -> Option<()> {
+    txn.begin_statement().ok().filter(|()| !(takes_locks && txn.is_on_follower()))?;
     if txn.isolation() == Isolation::Serializable
         && super::chunks::has_accesses(&entry.catalog, &entry.planned.bound)
     {

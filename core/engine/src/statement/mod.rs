@@ -19,6 +19,7 @@ pub(crate) mod execute_many;
 pub(crate) mod explain;
 pub(crate) mod fast_path;
 
+mod cached;
 pub(crate) mod on_commit;
 pub(crate) mod online_index;
 pub(crate) mod privileges;

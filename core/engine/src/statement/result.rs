@@ -1,6 +1,7 @@
 //! The result of a statement: rows, or a command tag.
 
 use crate::state::database::DatabaseState;
+use crate::state::result_cache::fill::Fill;
 use crate::state::session::{SessionHandle, StateSlot};
 use crate::state::statement_log::StatementRun;
 use crate::statement::spool::SpoolReader;
@@ -28,6 +29,15 @@ pub enum Execution {
     Rows(Rows),
     /// The statement has finished and returns no rows.
     Done(Tag),
+}
+
+impl Execution {
+    pub(crate) fn with_fill(mut self, fill: Option<Box<Fill>>) -> Self {
+        if let (Execution::Rows(rows), Some(fill)) = (&mut self, fill) {
+            rows.fill = Some(fill);
+        }
+        self
+    }
 }
 
 /// PostgreSQL's command tag.
@@ -87,6 +97,8 @@ pub struct Rows {
     link: Link,
     /// The encoder, if the rows are the source of COPY … TO STDOUT.
     copy: Option<Box<CopyOut>>,
+    /// Keeps the rows for the result cache.
+    fill: Option<Box<Fill>>,
 }
 
 enum Source {
@@ -122,7 +134,7 @@ impl Link {
 impl Rows {
     pub(crate) fn of_query(query: Query, fields: Vec<Field>, link: Link) -> Self {
         let source = Some(Source::Query(Box::new(query)));
-        Rows { fields, tag: Tag::rows("SELECT", 0), source, row_count: 0, link, copy: None }
+        Rows { fields, tag: Tag::rows("SELECT", 0), source, row_count: 0, link, copy: None, fill: None }
     }
 
     pub(crate) fn with_copy(self, copy: CopyOut) -> Self {
@@ -143,7 +155,15 @@ impl Rows {
     }
 
     pub(crate) fn of_batches(batches: Vec<Batch>, fields: Vec<Field>, tag: Tag, link: Link) -> Self {
-        Rows { fields, tag, source: Some(Source::Batches(batches.into())), row_count: 0, link, copy: None }
+        Rows {
+            fields,
+            tag,
+            source: Some(Source::Batches(batches.into())),
+            row_count: 0,
+            link,
+            copy: None,
+            fill: None,
+        }
     }
 
     /// All rows of a SELECT.
@@ -156,7 +176,15 @@ impl Rows {
     }
 
     pub(crate) fn of_spool_reader(reader: SpoolReader, fields: Vec<Field>, tag: Tag, link: Link) -> Self {
-        Rows { fields, tag, source: Some(Source::Spooled(Box::new(reader))), row_count: 0, link, copy: None }
+        Rows {
+            fields,
+            tag,
+            source: Some(Source::Spooled(Box::new(reader))),
+            row_count: 0,
+            link,
+            copy: None,
+            fill: None,
+        }
     }
 
     /// One text column.
@@ -296,6 +324,9 @@ impl Rows {
                 }
             },
         };
+        if let (Some(fill), Some(run)) = (Fill::push(&mut self.fill, batch.as_ref()), &self.link.run) {
+            run.fill.get_or_init(|| fill);
+        }
         match &batch {
             Some(batch) => {
                 self.row_count += batch.row_count as u64;

@@ -11,6 +11,7 @@ use crate::state::server::SHORT_TEXT_BYTES;
 use crate::state::session::{SessionHandle, StateGuard};
 use crate::state::statement_log::StatementRun;
 use crate::state::transaction::{self, OwnCatalog, Scope, TransactionBlock};
+use crate::statement::cached::Lookup;
 use crate::statement::environment::StatementEnvironment;
 use crate::statement::errors::{shown_error, with_schema};
 use crate::statement::result::{Execution, Link, Rows, Tag};
@@ -356,6 +357,10 @@ impl Running<'_> {
             }
         };
         self.state.plans.observed(prepared, &ready);
+        let fill = match self.look_up_result(prepared, &ready, &params)? {
+            Lookup::Hit(result) => return Ok(self.cached_rows(&result)),
+            Lookup::Miss(fill) => fill,
+        };
         let ready = self.plan_for_values(prepared, ready, params.values())?;
         if let Some(profile) = &ready.profile {
             profile.observed_runs.fetch_add(1, Ordering::Relaxed);
@@ -366,11 +371,13 @@ impl Running<'_> {
             db.tuning.before_run(db, run, self.scope, prepared, &ready);
         }
         if chunks::uses_hypertables(&ready.catalog, &ready.bound) {
-            return Box::pin(self.run_with_chunks(prepared, ready, &params)).await;
+            return Box::pin(self.run_with_chunks(prepared, ready, &params))
+                .await
+                .map(|it| it.with_fill(fill));
         }
         let start = self.scope.txn.savepoint();
         let error = match self.ready(prepared, &ready, &params).await {
-            Ok(execution) => return Ok(execution),
+            Ok(execution) => return Ok(execution.with_fill(fill)),
             Err(error) => error,
         };
         if !matches!(&*ready.bound, Bound::Ddl(_)) {

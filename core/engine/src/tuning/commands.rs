@@ -10,7 +10,7 @@ use crate::state::tuning_hooks::CommandOutput;
 use crate::statement::system_views::{ViewRows, int, text};
 
 use orrery_base::{Cx, Error, Result, SqlState};
-use orrery_learn::decision::REFUSED;
+use orrery_learn::decision::{REFUSED, Rule};
 use orrery_parse::ast::TuningCommand;
 use orrery_plan::Outline;
 use orrery_types::datum::Datum;
@@ -60,8 +60,8 @@ fn replay(tuner: &Tuner, id: u64) -> Result<ViewRows> {
 }
 
 async fn revert(tuner: &Tuner, db: &Arc<DatabaseState>, cx: &Cx, id: u64) -> Result<()> {
-    let Decision { state, undo, question, .. } = tuner.state().decisions.get(id)?.clone();
-    if question.rule == orrery_learn::decision::Rule::Layout {
+    let Decision { state, undo, question, chosen, .. } = tuner.state().decisions.get(id)?.clone();
+    if question.rule == Rule::Layout {
         let message = format!("decision {id} cannot be reverted: it chose a layout");
         return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
             .with_hint("Use ALTER TABLE with SET (layout = row) or SET (layout = column)."));
@@ -89,6 +89,11 @@ async fn revert(tuner: &Tuner, db: &Arc<DatabaseState>, cx: &Cx, id: u64) -> Res
             tuner.direct(db, cx, vec![Directive::Trust { feature, is_trusted: Some(is_trusted) }]).await?
         }
         Undo::Monitor(action) => tuner.revert_action(db, action, cx.now()),
+        Undo::Nothing if question.rule == Rule::CacheResults => {
+            let logged = tuner.statement(question.known.value("statement").unsigned_abs())?;
+            logged.admission.figures().is_fixed = true;
+            logged.admission.set_admitted(chosen == 0);
+        }
         Undo::Nothing => {}
     }
     tuner.state().decisions.get(id)?.state = DecisionState::Reverted;

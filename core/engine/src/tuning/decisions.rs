@@ -160,6 +160,7 @@ impl Decision {
             (Rule::WarmUp, _) => "warm up",
             (Rule::QuietHour, _) => "postpone",
             (Rule::FasterSetting, _) => "setting",
+            (Rule::CacheResults, _) => "result cache",
             (Rule::Layout, _) => "layout",
             (Rule::Forced, _) => "pin",
         }
@@ -188,6 +189,15 @@ impl Decisions {
         self.last_id += 1;
         self.all.push_back(Decision { id: self.last_id, ..decision });
         self.last_id
+    }
+
+    /// Records a decision, and keeps only the latest `count_max` of its rule.
+    pub(super) fn add_frequent(&mut self, decision: Decision, count_max: usize) {
+        let earlier = self.all.iter().enumerate().filter(|it| it.1.question.rule == decision.question.rule);
+        if let Some((oldest, _)) = earlier.rev().nth(count_max - 1) {
+            self.all.remove(oldest);
+        }
+        self.add(decision);
     }
 
     /// Errors: 42704.

@@ -64,6 +64,10 @@ impl TuningHooks for Tuner {
         self.finish_watch(watch, logged, measured);
     }
 
+    fn admits_results(&self, logged: &LoggedStatement, now: Micros) -> bool {
+        self.decide_admission(logged, now)
+    }
+
     fn record_dropped_indexes(
         &self,
         catalog: &Catalog,

@@ -22,6 +22,7 @@ mod hooks;
 mod layouts;
 mod monitor;
 mod own_indexes;
+mod result_cache;
 mod rounds;
 mod saved;
 mod schema_advice;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use orrery_base::Result;
 use orrery_plan::Field;
-use orrery_types::columns::{Batch, ColumnBuilder};
+use orrery_types::columns::{Batch, ColumnBuilder, datum_at};
 use orrery_types::value_ref::ValueRef;
 
 use super::cell::{Arena, Cell, is_integer, is_string};
@@ -101,6 +101,21 @@ impl<'a> RowSet<'a> {
 }
 
 impl OwnedRows {
+    /// Copies a result of the batch executor. Errors: XX000 for a type that rows cannot hold.
+    pub fn of_batches(fields: &Arc<[Field]>, batches: &[Batch]) -> Result<OwnedRows> {
+        let row_count = batches.iter().map(|it| it.row_count).sum::<usize>();
+        let (mut cells, mut arena) = (Vec::with_capacity(row_count * fields.len()), Arena::default());
+        for batch in batches {
+            for row in 0..batch.row_count {
+                for (column, field) in batch.columns.iter().zip(&**fields) {
+                    cells.push(arena.store(&datum_at(&**column, field.ty, row)?, field.ty)?);
+                }
+            }
+        }
+        arena.0.shrink_to_fit();
+        Ok(OwnedRows { fields: Some(fields.clone()), cells, arena, row_count, is_point: false })
+    }
+
     #[inline]
     pub fn view(&self) -> RowSet<'_> {
         RowSet {

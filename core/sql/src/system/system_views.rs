@@ -117,6 +117,23 @@ static SYSTEM_VIEWS: &[SystemView] = &[
         row_estimate: 100.0,
     },
     SystemView {
+        what: SystemViewKind::ResultCache,
+        schema: SYSTEM_VIEW_SCHEMA,
+        name: "result_cache",
+        columns: &[
+            ("statement", TEXT),
+            ("id", INT8),
+            ("admitted", BOOL),
+            ("hits", INT8),
+            ("misses", INT8),
+            ("invalidations", INT8),
+            ("results", INT8),
+            ("bytes", INT8),
+            ("expires", TIMESTAMP),
+        ],
+        row_estimate: 100.0,
+    },
+    SystemView {
         what: SystemViewKind::Settings,
         schema: SYSTEM_VIEW_SCHEMA,
         name: "settings",

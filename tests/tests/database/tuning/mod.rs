@@ -9,6 +9,7 @@ mod host;
 mod indexes;
 mod log;
 mod plans;
+mod result_cache;
 mod retention;
 mod schema_advice;
 
@@ -74,7 +75,10 @@ impl Bench {
     fn open(driver: Arc<Scripted>, options: Options) -> Bench {
         let options = Options { threads: false, seed: Some(1), ..options };
         let db = Database::with_driver(driver.clone(), &options).unwrap();
-        Bench { connection: db.connect(), db, driver, options }
+        let mut connection = db.connect();
+        // Most of these tests repeat a statement to have its plan measured.
+        connection.set("orrery.result_cache", "off").unwrap();
+        Bench { connection, db, driver, options }
     }
 
     /// `city` decides `country`; one order in two hundred is open.

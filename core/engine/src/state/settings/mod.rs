@@ -13,6 +13,7 @@ pub(crate) mod values;
 use crate::state::custom_plans::PlanCacheMode;
 use crate::state::database::DatabaseState;
 use crate::state::identity::Assumed;
+use crate::state::result_cache::{CacheMode, TTL_MS_DEFAULT};
 use crate::state::settings::tuning::Overrides;
 use orrery_base::{Error, Result, SqlState};
 use orrery_exec::row::ExecutorChoice;
@@ -60,6 +61,10 @@ pub struct Settings {
     pub methods: Methods,
     /// `orrery.executor`
     pub(crate) executor: ExecutorChoice,
+    /// `orrery.result_cache`
+    pub(crate) result_cache: CacheMode,
+    /// `orrery.result_cache_ttl`
+    pub(crate) result_cache_ttl_ms: u64,
     /// `plan_cache_mode`
     pub(crate) plan_cache_mode: PlanCacheMode,
     /// `orrery.tuning` and the switches of its parts, as far as they are not the database's.
@@ -125,6 +130,8 @@ impl Default for Settings {
             format: FormatSettings::default(),
             methods: Methods::default(),
             executor: ExecutorChoice::Auto,
+            result_cache: CacheMode::Auto,
+            result_cache_ttl_ms: TTL_MS_DEFAULT,
             plan_cache_mode: PlanCacheMode::Auto,
             tuning: Default::default(),
             vectors: Default::default(),

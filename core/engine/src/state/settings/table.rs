@@ -12,6 +12,7 @@ use super::setting::{
 use super::tuning::{Feature, MODES, MonitorPart, TuningSetting};
 use super::values::{self, boolean, bytes, invalid, milliseconds};
 use crate::state::custom_plans::PlanCacheMode;
+use crate::state::result_cache::CacheMode;
 use orrery_base::Result;
 use orrery_exec::row::ExecutorChoice;
 use orrery_sql::system::text_search;
@@ -287,6 +288,17 @@ pub(super) static TABLE: &[Setting] = &[
                 .map(|at| s.executor = [ExecutorChoice::Auto, ExecutorChoice::Row, ExecutorChoice::Batch][at])
         })
         .show(|it| text(EXECUTORS[it.session.executor as usize])),
+    Setting::new("orrery.result_cache", "auto", Enum(CacheMode::NAMES))
+        .about(PLANNER, "Which results of queries are cached.")
+        .set(|s, to| {
+            to.one_of(CacheMode::NAMES)
+                .map(|at| s.result_cache = [CacheMode::Off, CacheMode::Auto, CacheMode::Always][at])
+        })
+        .show(|it| text(*CacheMode::NAMES.get(it.session.result_cache as usize)?)),
+    Setting::new("orrery.result_cache_ttl", "5min", Milliseconds)
+        .about(PLANNER, "How long the cache keeps a statement's result.")
+        .set(|s, to| to.parse(milliseconds).map(|ms| s.result_cache_ttl_ms = ms))
+        .show(|it| Some(Value::Milliseconds(it.session.result_cache_ttl_ms))),
     Setting::new("plan_cache_mode", "auto", Enum(PLAN_CACHE_MODES))
         .about(PLANNER, "Whether the planner sees the values of parameters.")
         .set(|s, to| {

@@ -16,6 +16,8 @@ pub(crate) mod plan_history;
 pub(crate) mod usage;
 
 use crate::state::prepared::Prepared;
+use crate::state::result_cache::admission::Admission;
+use crate::state::result_cache::fill::Fill;
 use crate::state::statement_log::days::Days;
 use crate::state::statement_log::plan_history::{PlanHistory, Writes};
 use crate::state::tuning_hooks::Watch;
@@ -59,6 +61,7 @@ pub(crate) struct LoggedStatement {
     pub(crate) id: u64,
     /// Incrementing it invalidates the statement's cached plans.
     pub(crate) generation: AtomicU32,
+    pub(crate) admission: Admission,
     is_listed: AtomicBool,
     used: AtomicU64,
     record: Mutex<Record>,
@@ -74,8 +77,11 @@ pub(crate) struct Record {
     /// The counters at the monitor's last sample.
     sampled: Counters,
     tables: Option<Vec<u32>>,
+    /// The calls that the result cache answered. The counters leave them out, since self-tuning takes those for runs of a plan.
+    pub(crate) hits: u64,
+    sampled_hits: u64,
 }
-stored!(Record { counters, times, days, history; sampled, tables });
+stored!(Record { counters, times, days, history; sampled, tables, hits, sampled_hits });
 
 /// A statement's totals, minima and maxima.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -141,12 +147,17 @@ impl Record {
 impl LoggedStatement {
     fn new(text: Arc<str>, record: Record) -> Arc<LoggedStatement> {
         let (id, record) = (hash64(0, text.as_bytes()) >> 33, Mutex::new(record));
-        let (generation, is_listed, used) = Default::default();
-        Arc::new(LoggedStatement { text, id, generation, is_listed, used, record })
+        let (generation, admission, is_listed, used) = Default::default();
+        Arc::new(LoggedStatement { text, id, generation, admission, is_listed, used, record })
     }
 
     pub(crate) fn record(&self) -> MutexGuard<'_, Record> {
         lock(&self.record)
+    }
+
+    pub(crate) fn add_hits(&self, count: u64) {
+        self.record().hits += count;
+        self.admission.figures().window.hits += count;
     }
 
     /// Invalidates the statement's cached plans.
@@ -160,7 +171,7 @@ impl StatementLog {
     pub(crate) fn begin(self: &Arc<Self>, prepared: &Prepared, now: Micros) -> Arc<StatementRun> {
         self.set_clock(now);
         let (micros, is_timed, rows, spilled_bytes, scanned_rows, memory_bytes) = Default::default();
-        let (has_failed, is_being_read, watch) = Default::default();
+        let (has_failed, is_being_read, watch, is_hit, fill) = Default::default();
         Arc::new(StatementRun {
             logged: self.of(prepared),
             begun: now,
@@ -174,6 +185,8 @@ impl StatementLog {
             has_failed,
             is_being_read,
             watch,
+            is_hit,
+            fill,
         })
     }
 
@@ -295,6 +308,10 @@ pub(crate) struct StatementRun {
     is_being_read: AtomicBool,
     /// Self-tuning's observation of the first plan that the statement runs.
     pub(crate) watch: OnceLock<Watch>,
+    /// The result cache answered it.
+    pub(crate) is_hit: AtomicBool,
+    /// Its whole result, for the cache.
+    pub(crate) fill: OnceLock<Box<Fill>>,
 }
 
 /// The measurements of a finished execution.
@@ -355,6 +372,10 @@ impl StatementRun {
 
 impl Drop for StatementRun {
     fn drop(&mut self) {
+        if *self.is_hit.get_mut() {
+            self.logged.record().add_calls(0, *self.rows.get_mut(), self.begun);
+            return self.logged.add_hits(1);
+        }
         let measured = Measured {
             begun: self.begun,
             micros: self.is_timed.get_mut().then_some(*self.micros.get_mut()),
@@ -370,6 +391,11 @@ impl Drop for StatementRun {
         counters.scanned_rows += measured.scanned_rows;
         counters.memory_bytes_max = counters.memory_bytes_max.max(*self.memory_bytes.get_mut());
         drop(record);
+        let micros = measured.micros.unwrap_or(0);
+        self.logged.admission.record_time(micros);
+        if let Some(fill) = self.fill.take().filter(|_| !*self.has_failed.get_mut()) {
+            fill.finish(&self.logged, self.begun, micros);
+        }
         if let Some(watch) = self.watch.take() {
             watch.tuning.after_run(&watch, &self.logged, measured);
         }

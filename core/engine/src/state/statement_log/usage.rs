@@ -89,7 +89,7 @@ impl Record {
             calls => Usage { calls, micros: now.micros - then.micros, ..Usage::default() },
         };
         Usage {
-            calls: now.calls - then.calls,
+            calls: now.calls - then.calls + self.hits - std::mem::replace(&mut self.sampled_hits, self.hits),
             errors: now.errors - then.errors,
             micros: timed.micros_of(now.calls - then.calls),
             spilled_bytes: now.spilled_bytes - then.spilled_bytes,

@@ -7,6 +7,7 @@ mod cluster;
 mod layouts;
 mod process;
 mod protection;
+mod result_cache;
 mod session;
 pub(crate) mod sessions;
 mod settings;
@@ -137,6 +138,7 @@ pub(crate) async fn rows(
         SystemViewKind::CurrentSettings => settings::shown_settings(environment)?,
         SystemViewKind::Memory => budgets(environment).iter().map(budget_row).collect(),
         SystemViewKind::RelationSizes => sizes(environment),
+        SystemViewKind::ResultCache => result_cache::rows(environment, cx.now()),
         SystemViewKind::Statements => statements::rows(environment),
         SystemViewKind::TimeZones => zones(cx.now()),
         _ => settings::setting_rows(environment),
@@ -309,7 +311,7 @@ pub(crate) fn memory(db: &DatabaseState, work_memory_bytes: usize) -> Vec<Memory
         peak: None,
         scope: "database",
     };
-    all.extend([work, texts]);
+    all.extend([work, texts, db.results.budget()]);
     all
 }
 

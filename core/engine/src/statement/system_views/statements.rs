@@ -12,7 +12,7 @@ use std::sync::Arc;
 pub(crate) fn rows(environment: &StatementEnvironment) -> ViewRows {
     let sees_all = sees_all_sessions(environment);
     let row = |logged: Arc<LoggedStatement>| {
-        let Record { counters: it, times, history, .. } = logged.record().clone();
+        let Record { counters: it, times, history, hits, .. } = logged.record().clone();
         let timed = |micros| if it.timed_calls > 0 { milliseconds(micros) } else { Datum::Null };
         let mut indexes: Vec<&String> = history.plans.iter().flat_map(|plan| &plan.indexes).collect();
         indexes.sort();
@@ -20,7 +20,7 @@ pub(crate) fn rows(environment: &StatementEnvironment) -> ViewRows {
         let shown = |value| if sees_all { value } else { Datum::Null };
         vec![
             text(if sees_all { &logged.text } else { HIDDEN }),
-            int(it.calls),
+            int(it.calls + hits),
             int(it.errors),
             int(it.rows),
             int(it.timed_calls),
@@ -30,7 +30,9 @@ pub(crate) fn rows(environment: &StatementEnvironment) -> ViewRows {
             int(it.spilled_bytes),
             shown(int(logged.id)),
             if it.timed_calls > 0 {
-                Datum::Float8(it.micros as f64 / 1e3 / it.timed_calls as f64)
+                // A hit of the result cache counts as taking no time.
+                let computed_share = it.calls as f64 / (it.calls + hits) as f64;
+                Datum::Float8(it.micros as f64 / 1e3 / it.timed_calls as f64 * computed_share)
             } else {
                 Datum::Null
             },

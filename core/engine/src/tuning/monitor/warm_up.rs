@@ -10,11 +10,13 @@ use crate::state::settings::tuning::MonitorPart;
 use crate::state::statement_log::usage::STEP_MICROS;
 use crate::tuning::Tuner;
 use crate::tuning::decisions::{Decision, Undo};
+use crate::tuning::result_cache::refresh;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Result, stored};
 use orrery_learn::decision::{Alternative, Facts, Question, Rule, is_peak};
 use orrery_store::pages::WorkingSet;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The peaks that keep their working sets: the latest ones.
 const PEAK_COUNT_MAX: usize = 6;
@@ -96,7 +98,7 @@ impl Tuner {
     }
 
     /// Errors: those of reading.
-    pub(super) async fn warm_up_before_peak(&self, db: &DatabaseState, cx: &Cx) -> Result<()> {
+    pub(super) async fn warm_up_before_peak(&self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
         let (hour, is_last_step) =
             (cx.now() / HOUR_MICROS, cx.now() % HOUR_MICROS >= HOUR_MICROS - STEP_MICROS);
         let Some((pages, calls)) = is_last_step.then(|| self.monitor().next_peak(hour)).flatten() else {
@@ -106,7 +108,7 @@ impl Tuner {
     }
 
     /// Errors: those of reading.
-    pub(super) async fn warm_up_after_restart(&self, db: &DatabaseState, cx: &Cx) -> Result<()> {
+    pub(super) async fn warm_up_after_restart(&self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
         let pages = self.monitor().warm_up.latest.clone();
         let hour = cx.now() / HOUR_MICROS;
         let calls =
@@ -116,7 +118,7 @@ impl Tuner {
 
     async fn warm_up(
         &self,
-        db: &DatabaseState,
+        db: &Arc<DatabaseState>,
         cx: &Cx,
         hour: Option<u64>,
         pages: &WorkingSet,
@@ -136,6 +138,12 @@ impl Tuner {
         let saved = self.monitor().warm_up.statements.clone();
         let plan_count = self.warm_plans(db, cx, &saved).await?;
         let page_count = db.store.pages().warm_up(cx, pages).await?;
+        let result_count = match hour {
+            Some(hour) => refresh::before_hour(db, cx, hour).await,
+            None => 0,
+        };
+        let results =
+            if result_count > 0 { format!(", computed {result_count} results") } else { String::new() };
         let (subject, cause) = match hour {
             Some(hour) => (
                 format!("the peak at {}", clock_time(hour)),
@@ -143,9 +151,11 @@ impl Tuner {
             ),
             None => ("restart".to_owned(), format!("{calls} statements ran in the last two hours before it")),
         };
-        if page_count + plan_count > 0 {
+        if page_count + plan_count + result_count > 0 {
             self.state().decisions.add(Decision {
-                reason: format!("{cause}; it read {page_count} pages and planned {plan_count} statements"),
+                reason: format!(
+                    "{cause}; it read {page_count} pages{results} and planned {plan_count} statements"
+                ),
                 undo: Undo::Monitor(Action::WarmUp { hour }),
                 ..Decision::new(cx.now(), &subject, question)
             });
