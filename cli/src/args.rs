@@ -86,6 +86,9 @@ pub enum Verb {
     /// Let an AI assistant read a database: the Model Context Protocol on standard input and output
     #[cfg(unix)]
     Mcp(crate::mcp::McpArguments),
+    /// Take over a running PostgreSQL database: copy it, follow its changes, and switch
+    #[cfg(unix)]
+    Migrate(crate::migrate::MigrateArguments),
     /// Load a CSV, TSV or JSON file into a table, in one transaction
     Import(ImportArguments),
     /// Verify the audit log, or write it as JSON lines

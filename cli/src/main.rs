@@ -21,6 +21,8 @@ mod keys;
 mod lists;
 #[cfg(unix)]
 mod mcp;
+#[cfg(unix)]
+mod migrate;
 mod model;
 mod output;
 mod replay;
@@ -141,6 +143,10 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         }
         #[cfg(unix)]
         Verb::Mcp(arguments) => mcp::run(&arguments).map(|()| ExitCode::SUCCESS).map_err(db::from_database),
+        #[cfg(unix)]
+        Verb::Migrate(arguments) => {
+            migrate::run(&arguments).map(|()| ExitCode::SUCCESS).map_err(db::from_database)
+        }
         Verb::Encrypt { database } => print_lines(keys::encrypt(&database)),
         Verb::Decrypt { database } => print_lines(keys::decrypt(&database)),
         Verb::Key { verb } => print_lines(keys::run(verb)),

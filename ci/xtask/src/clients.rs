@@ -55,6 +55,8 @@ const COMPARISONS: &[&str] = &[
     "bench/encryption.py",
     "bench/tenants.py",
     "bench/routines.py",
+    "bench/result_cache.py",
+    "bench/migrate.py",
     "bench/loads.py",
     "bench/tpcc.py",
     "bench/tpcc_schema.py",
