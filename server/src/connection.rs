@@ -88,6 +88,9 @@ async fn enter(
                 return channel.into_transport().into_stream().shutdown().await.map(|()| None).map_err(lost);
             }
             Ok(Opening::Login(login)) => {
+                if login.is_replication {
+                    attempt.protocol = "replication";
+                }
                 attempt.name(&login.user, &login.database);
                 break server.log_in(&mut channel, login, tls.zip(encryption), &mut attempt).await;
             }

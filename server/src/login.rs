@@ -117,6 +117,9 @@ impl Server {
         let connections = quotas.connections.filter(|_| is_own).and_then(|it| u32::try_from(it).ok());
         role.database.connection_limit = role.database.connection_limit.into_iter().chain(connections).min();
         refuse_superuser_settings(&role, &settings)?;
+        if login.is_replication && !role.can_replicate {
+            return Err(Error::denied("must be superuser or replication role to start walsender"));
+        }
         let shown = |it: &std::net::SocketAddr| Some((it.ip().to_canonical().to_string(), it.port()));
         let (address, server_address) =
             if let Peer::Remote(from, to) = peer { (shown(from), shown(to)) } else { (None, None) };
@@ -125,6 +128,7 @@ impl Server {
             server_address,
             started: self.platform.now(),
             encryption: encryption.clone(),
+            is_replication: login.is_replication,
         };
         let brought = key
             .as_ref()

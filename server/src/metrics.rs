@@ -215,6 +215,13 @@ fn register_databases(registry: &mut Registry, server: &Server, is_shown: impl F
     }
     registry.register("writable", "0 after a failed write or sync, until the server is restarted", writable);
     registry.register("disk_bytes", "The file and its log", sizes);
+    let lags = Family::<[(&'static str, String); 2], Gauge>::default();
+    for database in &shown {
+        for (slot, bytes) in database.engine.slot_lags() {
+            lags.get_or_create(&[("database", database.name.to_string()), ("slot", slot)]).set(bytes as i64);
+        }
+    }
+    registry.register("replication_slot_lag_bytes", "Changes that a subscriber has not confirmed", lags);
 }
 
 /// The formats differ in one thing here: OpenMetrics describes a counter by its name without `_total`.

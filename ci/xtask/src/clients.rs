@@ -64,6 +64,7 @@ const COMPARISONS: &[&str] = &[
     "bench/cost_model.py",
     "bench/plan_samples.py",
     "bench/random_queries.py",
+    "bench/replication.py",
     "bench/ycsb.py",
     "tests/plans_on_postgres.py",
     "tests/plan_generator",
@@ -190,6 +191,17 @@ pub fn sdks() -> Result<Outcome, Failure> {
     python::pip(&python, &["-r", "tests/clients/sdks/requirements.txt"])?;
     let tests = program(&python.to_string_lossy()).args(["-B", "-m", "pytest", "test_sdks.py"]);
     tests.folder(TESTS).env("ORRERY", server()?).env("SDKS", node).run()
+}
+
+/// Debezium, and logical replication under kills and failovers.
+pub fn changes(orrery: &Path) -> Result<Outcome, Failure> {
+    if let skipped @ Outcome::Skipped(_) = install_packages()? {
+        return Ok(skipped);
+    }
+    let python = python_environment()?;
+    python::pip(&python, &["-r", "tests/clients/changes/requirements.txt"])?;
+    let tests = program(&python.to_string_lossy()).args(["-B", "-m", "pytest", "--timeout=900", "changes"]);
+    tests.folder(TESTS).env("ORRERY", orrery).run()
 }
 
 /// Files that DuckDB, pyarrow and openpyxl write and read.

@@ -37,6 +37,7 @@ impl Database {
                 Arc::new(DatabaseState::new(store, name, seed, statements, tuner.clone(), hooks, cx.now()));
             // Damage to them must not keep anybody from the data; `check` reports it.
             drop(tuner.load_directives(&db, &cx).await);
+            drop(crate::state::replication::refresh(&db, &cx).await);
             // Before the first checkpoint, which would apply the database's retention to all tables.
             crate::state::retention::expire(&db, &cx).await;
             match db.store.member() {

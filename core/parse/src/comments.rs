@@ -26,6 +26,8 @@ impl Parser<'_> {
             Commented::Domain(self.table_name()?)
         } else if let Some(kind) = self.text_kind()? {
             Commented::Text(kind, self.table_name()?)
+        } else if self.accept("publication")? {
+            Commented::Publication(self.name()?)
         } else if self.accept("schema")? {
             Commented::Schema(self.name()?)
         } else if self.accept("column")? {

@@ -136,7 +136,7 @@ impl Parser<'_> {
         Ok(all.into_iter().flatten().collect())
     }
 
-    fn storage_value(&mut self) -> Result<String> {
+    pub(super) fn storage_value(&mut self) -> Result<String> {
         let sign = if self.accept_operator("-")? { "-" } else { "" };
         let token = self.peek()?;
         match token.kind {
@@ -155,12 +155,13 @@ impl Parser<'_> {
         if let Some(action) = self.trigger_firing()? {
             return Ok(Some(action));
         }
-        // Rows are stored in the order of the primary key, and the log has them whole.
-        if self.accept_all(&["cluster", "on"])?
-            || self.accept_all(&["replica", "identity", "using", "index"])?
-        {
+        // Rows are stored in the order of the primary key.
+        if self.accept_all(&["cluster", "on"])? {
             self.name()?;
             return of_table(StorageChange::Nothing);
+        }
+        if self.accept_all(&["replica", "identity", "using", "index"])? {
+            return of_table(StorageChange::IdentityIndex(self.name()?.text));
         }
         for word in ["default", "full", "nothing"] {
             if self.accept_all(&["replica", "identity", word])? {

@@ -112,6 +112,11 @@ pub enum SystemViewKind {
     Blockers,
     /// When the database was opened, and how far its log is.
     Process,
+    /// The rows behind `pg_replication_slots` and `pg_stat_replication`.
+    Slots,
+    Senders,
+    /// The messages that `pg_slot_decode` has just read.
+    Decoded,
     /// The rows behind `pg_database_size`.
     DatabaseSizes,
     /// The channels that the session listens to.

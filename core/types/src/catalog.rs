@@ -17,6 +17,7 @@ mod inheritance;
 mod lookups;
 mod memo;
 mod nested_types;
+pub mod publications;
 mod statistics;
 pub mod text_objects;
 pub mod trees;
@@ -67,6 +68,8 @@ pub struct Catalog {
     pub schemas: SharedMap<u32, String>,
     /// Users' collations, text search configurations and dictionaries, by id.
     pub text_objects: SharedMap<u32, Arc<text_objects::TextObject>>,
+    /// By id.
+    pub publications: SharedMap<u32, Arc<publications::Publication>>,
     /// The extensions that were created, by name.
     pub extensions: SharedMap<String, declared::Extension>,
     /// The schema `public` was dropped, or has another name now.

@@ -1,5 +1,6 @@
 //! The records of the change log (docs/format.md), and the table definitions that they refer to.
 
+use crate::catalog::publications::Route;
 use crate::catalog::{Catalog, Table, codec, is_temporary};
 use crate::codec::RowLayout;
 use crate::datum::Datum;
@@ -130,6 +131,8 @@ pub struct Relation {
     pub schema: String,
     /// The id of the table, then those of the partitioned tables above it.
     pub lineage: Vec<u32>,
+    /// How it was published.
+    pub routes: Vec<Route>,
     layout: RowLayout,
     old_rows: OldRows,
 }
@@ -137,21 +140,46 @@ pub struct Relation {
 impl Relation {
     pub fn of(catalog: &Catalog, table: &Arc<Table>) -> Relation {
         let lineage = catalog.partition_line(table).iter().map(|it| it.id.0).collect();
-        Relation::new(table.clone(), catalog.schema_name(&table.name).to_owned(), lineage)
+        Relation::new(
+            table.clone(),
+            catalog.schema_name(&table.name).to_owned(),
+            lineage,
+            catalog.routes_of(table),
+        )
     }
 
-    fn new(table: Arc<Table>, schema: String, lineage: Vec<u32>) -> Relation {
-        Relation { layout: encode::layout(&table), old_rows: OldRows::of(&table), table, schema, lineage }
+    fn new(table: Arc<Table>, schema: String, lineage: Vec<u32>, routes: Vec<Route>) -> Relation {
+        Relation {
+            layout: encode::layout(&table),
+            old_rows: OldRows::of(&table),
+            table,
+            schema,
+            lineage,
+            routes,
+        }
     }
 
     pub fn to_bytes(&self) -> Vec<u8> {
-        [self.schema.to_bytes(), self.lineage.to_bytes(), codec::encode_table(&self.table)].concat()
+        [
+            self.schema.to_bytes(),
+            self.lineage.to_bytes(),
+            self.routes.to_bytes(),
+            codec::encode_table(&self.table),
+        ]
+        .concat()
     }
 
     /// Errors: XX001.
     pub fn from_bytes(mut bytes: &[u8]) -> Result<Relation> {
-        let (schema, lineage) = Stored::take(&mut bytes).ok_or_else(damaged)?;
-        Ok(Relation::new(Arc::new(codec::decode_table(bytes)?), schema, lineage))
+        let (schema, (lineage, routes)): (_, (Vec<u32>, Vec<Route>)) =
+            Stored::take(&mut bytes).ok_or_else(damaged)?;
+        let table = codec::decode_table(bytes)?;
+        if routes.iter().any(|it| {
+            it.level >= lineage.len() || it.columns.iter().chain(&it.key).any(|it| *it >= table.columns.len())
+        }) {
+            return Err(damaged());
+        }
+        Ok(Relation::new(Arc::new(table), schema, lineage, routes))
     }
 
     /// A value for each column, hidden ones too; `None` for no bytes. Errors: XX001.
@@ -173,7 +201,8 @@ impl Table {
 
     /// The columns by which subscribers find a row that was erased.
     pub fn identity_key(&self) -> Vec<usize> {
-        self.primary_key.clone()
+        let of_index = self.identity_index().into_iter().flat_map(|_| self.replica_identity().1);
+        self.primary_key.iter().copied().chain(of_index.filter(|it| !self.primary_key.contains(it))).collect()
     }
 }
 
@@ -185,6 +214,7 @@ impl Catalog {
                 || self.maintained_views_on(table.id.0).next().is_some()
         };
         !is_temporary(&table.name) && self.partition_line(table).iter().any(is_read)
+            || self.is_published(table)
     }
 
     pub fn maintained_views(&self) -> impl Iterator<Item = &Arc<Table>> {

@@ -33,3 +33,9 @@ use orrery_base::{Error, SqlState};
 fn violation(message: impl Into<String>) -> Error {
     Error::new(SqlState::PROTOCOL_VIOLATION, message)
 }
+
+/// 0A000
+fn physical_replication() -> Error {
+    Error::unsupported("physical replication")
+        .with_hint("Connect with replication=database, and use a logical slot.")
+}

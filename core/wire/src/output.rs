@@ -200,6 +200,10 @@ impl Output {
         self.copy_response(b'H', layout);
     }
 
+    pub(crate) fn copy_both_response(&mut self) {
+        self.copy_response(b'W', CopyLayout { is_binary: false, column_count: 0 });
+    }
+
     fn copy_response(&mut self, tag: u8, layout: CopyLayout) {
         self.message(tag, |out| {
             out.bytes.push(layout.is_binary.into());
@@ -210,6 +214,11 @@ impl Output {
 
     pub(crate) fn copy_data(&mut self, row: &[u8]) {
         self.message(b'd', |out| out.bytes.extend(row));
+    }
+
+    /// One CopyData.
+    pub(crate) fn copy_parts(&mut self, parts: &[&[u8]]) {
+        self.message(b'd', |out| parts.iter().for_each(|it| out.bytes.extend_from_slice(it)));
     }
 
     pub(crate) fn notification(&mut self, notification: &Notification) {

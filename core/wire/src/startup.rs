@@ -34,6 +34,8 @@ pub struct Login {
     pub settings: Vec<(String, String)>,
     /// How long a secret its version of the protocol takes for a [`CancelKey`].
     pub secret_bytes: usize,
+    /// `replication=database`
+    pub is_replication: bool,
 }
 
 /// The longest token, as in PostgreSQL.
@@ -107,7 +109,8 @@ fn login(version: u32, mut reader: Reader<'_>) -> Result<(Opening, Vec<String>)>
             "database" => login.database = names::cut(value, limits::IDENTIFIER_BYTES_MAX).to_owned(),
             "options" => drop(login.settings.splice(..0, options(value)?)),
             "replication" if matches!(value, "0" | "false" | "off" | "no") => {}
-            "replication" => return Err(Error::unsupported("a replication connection")),
+            "replication" if value == "database" => login.is_replication = true,
+            "replication" => return Err(crate::physical_replication()),
             attach::OPTION => attach_option = Some(value.to_owned()),
             _ if name.starts_with("_pq_.") => unknown.push(name.to_owned()),
             _ => login.settings.push((name.to_owned(), value.to_owned())),

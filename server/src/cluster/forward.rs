@@ -238,6 +238,7 @@ impl ClusterNode {
             database: origin.database,
             settings: origin.settings,
             secret_bytes: 0,
+            is_replication: false,
         };
         server.start_session(database, login, (&peer, encryption), origin.grant, Some(key)).await
     }

@@ -133,7 +133,7 @@ async fn log_in(visit: &Visit, bearer: Bearer, work: &Work, attempt: &mut Attemp
     }
     let found = server.find_database(&database).await?;
     let settings = [&[("application_name".to_owned(), "http".to_owned())], &work.settings[..]].concat();
-    let login = Login { user, database, settings, secret_bytes: SECRET_BYTES };
+    let login = Login { user, database, settings, secret_bytes: SECRET_BYTES, is_replication: false };
     let encryption = secured.as_ref().map(|it| it.encryption.clone());
     let (session, client) = server.let_in(found, login, (peer, encryption), bearer.grant).await?;
     client.refuse_if_expired()?;

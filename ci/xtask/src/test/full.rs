@@ -34,6 +34,10 @@ pub const SLICES: &[Step] = &[
     Step::optional("operations", crate::clients::operations),
     Step::required("madsim", || chaos(&["madsim", "--seeds", "20"])),
     Step::optional("corpora", || given(&[Need::Shared("corpora/postgres")], corpora)),
+    Step::optional("changes", || {
+        Checked::build("orrery-cli", &[])?;
+        crate::clients::changes(&target_folder().join("checked/orrery"))
+    }),
     Step::optional("sdks", crate::clients::sdks),
     Step::required("differential", differential),
     Step::optional("plans", || {

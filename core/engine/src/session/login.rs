@@ -32,6 +32,7 @@ pub struct Credentials {
     /// This database's own limits.
     pub database: DatabaseFlags,
     pub can_create_database: bool,
+    pub can_replicate: bool,
     /// It owns this database, or is a member of the role that does.
     pub owns_database: bool,
     pub connection_limit: Option<u32>,
@@ -54,6 +55,7 @@ impl Credentials {
             has_expired: !is_valid,
             database: access.of(DATABASE).database,
             can_create_database: access.may(role.id, Attribute::CreateDb),
+            can_replicate: access.may(role.id, Attribute::Replication),
             owns_database: access.owns(role.id, DATABASE),
             connection_limit: role.connection_limit,
             verifier: role.verifier.clone().filter(|it| is_valid && it.starts_with(scram::PREFIX)),

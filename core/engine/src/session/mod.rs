@@ -9,6 +9,7 @@ pub(crate) mod describe;
 pub(crate) mod login;
 pub(crate) mod mirror;
 pub(crate) mod portals;
+pub(crate) mod replication;
 mod retention_policies;
 pub(crate) mod routing;
 pub(crate) mod runner;

@@ -24,6 +24,7 @@ pub(crate) struct SessionActivity {
     pub(crate) mailbox: Arc<Mailbox>,
     /// Set for a server's client.
     pub(crate) connection: OnceLock<Connection>,
+    pub(crate) slots: Mutex<super::replication::SessionSlots>,
 }
 
 /// How a server's client is connected.
@@ -35,6 +36,8 @@ pub struct Connection {
     pub server_address: Option<(String, u16)>,
     pub started: Micros,
     pub encryption: Option<Encryption>,
+    /// It came with `replication=database`.
+    pub is_replication: bool,
 }
 
 /// What TLS has negotiated, as `pg_stat_ssl` shows it.

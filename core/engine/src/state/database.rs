@@ -40,6 +40,7 @@ pub(crate) struct DatabaseState {
     pub(crate) listeners: Arc<Listeners>,
     pub(crate) server: ServerLink,
     pub(crate) snapshots: Snapshots,
+    pub(crate) replication: super::replication::Replication,
     pub(crate) statements: Arc<StatementLog>,
     pub(crate) tuning: Arc<dyn TuningHooks>,
     /// The memory that sorts and hash tables use.
@@ -94,6 +95,7 @@ impl DatabaseState {
             listeners: Arc::default(),
             server: ServerLink::default(),
             snapshots: Snapshots::default(),
+            replication: Default::default(),
             statements,
             tuning,
             work: Arc::default(),

@@ -29,6 +29,7 @@ pub(crate) mod params;
 pub(crate) mod plan_cache;
 pub(crate) mod prepared;
 pub(crate) mod quotas;
+pub(crate) mod replication;
 pub(crate) mod result_cache;
 pub(crate) mod retention;
 pub(crate) mod sequences;

@@ -199,6 +199,7 @@ impl Drop for SessionState {
         self.explicit = None;
         self.advisory.end();
         self.channels.end();
+        *lock(&self.activity.slots) = Default::default();
         self.plans.flush_counts();
     }
 }

@@ -279,6 +279,11 @@ impl StatementEnvironment {
             Signal::MergePending(oid) => {
                 return Box::pin(gin_upkeep::clean(&self.db, cx, &self.catalog, oid)).await;
             }
+            Signal::Slot(name, action) => {
+                return Box::pin(super::slot_functions::call(self, cx, &name, action))
+                    .await
+                    .map(|it| it.0 as i64);
+            }
             Signal::Cancel(id) => (id, Mailbox::cancel),
             Signal::Terminate(_) if !self.settings.is_served => {
                 return Err(Error::unsupported("pg_terminate_backend without a server"));

@@ -29,6 +29,7 @@ pub(crate) mod routines;
 mod row_path;
 pub(crate) mod run;
 pub(crate) mod show;
+pub(crate) mod slot_functions;
 pub(crate) mod spool;
 pub(crate) mod system_views;
 pub(crate) mod temporary;

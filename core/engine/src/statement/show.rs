@@ -192,7 +192,7 @@ fn show_memory(session: &SessionHandle, state: &StateGuard, link: Link) -> Rows 
     Rows::of_batches(vec![batch], fields(Some("memory")), Tag::command("SHOW"), link)
 }
 
-/// Runs ALTER SYSTEM, which affects all sessions at once. Self-tuning's settings are stored in the file; the
+/// Runs ALTER SYSTEM, which affects all sessions at once. Self-tuning's settings and the slots' limit are stored in the file; the
 /// others last until the database closes. Errors: 25001, 42704, 22023.
 pub(crate) async fn alter_system(
     session: &SessionHandle,
@@ -215,6 +215,15 @@ pub(crate) async fn alter_system(
     match setting.system {
         Some(System::Tuning(setting)) => {
             session.db.tuning.alter_system(&session.db, cx, setting, value.as_deref()).await?
+        }
+        Some(System::SlotLimit) => {
+            let bytes = value.map(|value| match value.parse::<i64>() {
+                Ok(-1) => Ok(u64::MAX),
+                // PostgreSQL's unit for it.
+                Ok(_) => values::any_bytes(name, &format!("{value}MB")),
+                Err(_) => values::any_bytes(name, &value),
+            });
+            Box::pin(crate::state::replication::set_limit(&session.db, cx, bytes.transpose()?)).await?;
         }
         Some(System::Budget(set_budget)) => {
             let bytes = value.map(|value| values::bytes(name, &value)).transpose()?;

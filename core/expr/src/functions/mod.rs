@@ -83,7 +83,7 @@ pub use sequence::{
     Effect, SequencePool, SequenceRange, SessionSequences, asks_sequence, nextval, not_yet_defined,
     sequence_function,
 };
-pub use signals::Signal;
+pub use signals::{Signal, SlotAction, SlotRead, snapshot_name};
 pub use spread::{not_an_array, spread_name};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -179,7 +179,7 @@ pub type TypedEval = fn(&TypedCall<'_>) -> Result<Value>;
 impl Scalar {
     /// Whether its empty text stands for PostgreSQL's `void`.
     pub fn is_void(&self) -> bool {
-        matches!(self.name, "pg_notify" | "setseed" | "pg_advisory_unlock_all")
+        matches!(self.name, "pg_notify" | "setseed" | "pg_drop_replication_slot" | "pg_advisory_unlock_all")
             || ["pg_sleep", "pg_advisory_lock", "pg_advisory_xact_lock"]
                 .iter()
                 .any(|it| self.name.starts_with(it))

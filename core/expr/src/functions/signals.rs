@@ -1,5 +1,5 @@
 //! Functions that reach other sessions: `pg_notify`, `pg_cancel_backend`, `pg_terminate_backend`, `pg_reload_conf`, `pg_export_snapshot`,
-//! `gin_clean_pending_list`. They ask the engine, as sequence
+//! `gin_clean_pending_list`, and those of replication slots. They ask the engine, as sequence
 //! functions do (see `sequence.rs`), in the order of the rows.
 
 use super::{Effect, EvalContext, Scalar, Value, volatile};
@@ -23,9 +23,40 @@ pub enum Signal {
     ExportSnapshot,
     /// The pending entries of the GIN index with this OID are merged. The answer is how many pages they took.
     MergePending(i64),
+    /// About the replication slot of this name. The answer is its position.
+    Slot(String, SlotAction),
 }
 
-pub(super) static ENTRIES: [Scalar; 6] = [
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SlotAction {
+    Create { plugin: String, is_temporary: bool, is_two_phase: bool },
+    Advance(String),
+    Drop,
+    Read(SlotRead),
+}
+
+/// The arguments of `pg_logical_slot_get_binary_changes`, or of `…_peek_…`, which does not consume.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SlotRead {
+    pub up_to: String,
+    pub count_max: i32,
+    pub options: Vec<String>,
+    pub consumes: bool,
+}
+
+const SLOT_CREATE: &[SqlType] = &[SqlType::Text, SqlType::Text, SqlType::Bool, SqlType::Bool];
+const SLOT_DECODE: &[SqlType] = &[SqlType::Text, SqlType::Text, SqlType::Int4, TEXTS, SqlType::Bool];
+const TEXTS: SqlType =
+    SqlType::Array(orrery_types::Element::new(SqlType::Text).expect("there are arrays of text"));
+
+pub(super) static ENTRIES: [Scalar; 10] = [
+    volatile("pg_slot_decode", SLOT_DECODE, SqlType::Int8, change_slots),
+    volatile("pg_slot_create", SLOT_CREATE, SqlType::Int8, change_slots),
+    volatile("pg_slot_advance", &[SqlType::Text, SqlType::Text], SqlType::Int8, change_slots),
+    volatile("pg_drop_replication_slot", &[SqlType::Text], SqlType::Text, |context, args, row_count| {
+        change_slots(context, args, row_count)?;
+        array_of(&vec![Datum::Text("".into()); row_count], SqlType::Text).map(Value::Array)
+    }),
     volatile("gin_clean_pending_list", &[SqlType::Reg(Reg::Class)], SqlType::Int8, merge_pending),
     Scalar { strict: false, ..volatile("pg_notify", &[SqlType::Text, SqlType::Text], SqlType::Text, notify) },
     volatile("pg_cancel_backend", &[SqlType::Int4], SqlType::Bool, |context, args, row_count| {
@@ -36,8 +67,7 @@ pub(super) static ENTRIES: [Scalar; 6] = [
     }),
     volatile("pg_export_snapshot", &[], SqlType::Text, |context, _, row_count| {
         let numbers = send(context, vec![Signal::ExportSnapshot; row_count])?;
-        let name =
-            |number: &i64| Datum::Text(format!("{:08X}-{:08X}-1", number >> 32, number & 0xffff_ffff).into());
+        let name = |number: &i64| Datum::Text(snapshot_name(*number as u64).into());
         array_of(&Vec::from_iter(numbers.iter().map(name)), SqlType::Text).map(Value::Array)
     }),
     volatile("pg_reload_conf", &[], SqlType::Bool, |context, _, row_count| {
@@ -46,6 +76,11 @@ pub(super) static ENTRIES: [Scalar; 6] = [
             .map(Value::Array)
     }),
 ];
+
+/// What SET TRANSACTION SNAPSHOT calls an exported snapshot.
+pub fn snapshot_name(number: u64) -> String {
+    format!("{:08X}-{:08X}-1", number >> 32, number & 0xffff_ffff)
+}
 
 /// Whether it is one of them.
 pub(super) fn sends_signal(function: &Scalar) -> bool {
@@ -85,6 +120,40 @@ fn merge_pending(context: &EvalContext<'_>, args: &[Value], row_count: usize) ->
     let answers = send(context, signals.collect())?;
     rows.iter_mut().filter(|row| !row.is_null()).zip(answers).for_each(|(row, count)| *row = count.into());
     array_of(&rows, SqlType::Int8).map(Value::Array)
+}
+
+/// The functions of slots differ in the number of their arguments.
+fn change_slots(context: &EvalContext<'_>, args: &[Value], row_count: usize) -> Result<Value> {
+    let typed = args.iter().zip(if args.len() == SLOT_DECODE.len() { SLOT_DECODE } else { SLOT_CREATE });
+    let columns = typed.map(|(arg, ty)| values(arg, *ty, row_count)).collect::<Result<Vec<_>>>()?;
+    let signal = |row: usize| {
+        let Datum::Text(name) = &columns[0][row] else { return None };
+        let action = match Vec::from_iter(columns[1..].iter().map(|it| &it[row]))[..] {
+            [] => SlotAction::Drop,
+            [Datum::Text(to)] => SlotAction::Advance(to.to_string()),
+            [Datum::Text(plugin), &Datum::Bool(is_temporary), &Datum::Bool(is_two_phase)] => {
+                SlotAction::Create { plugin: plugin.to_string(), is_temporary, is_two_phase }
+            }
+            [Datum::Text(up_to), &Datum::Int4(count_max), Datum::Array(options), &Datum::Bool(consumes)] => {
+                let options = options
+                    .items
+                    .iter()
+                    .map(|it| if let Datum::Text(it) = it { it.to_string() } else { String::new() });
+                SlotAction::Read(SlotRead {
+                    up_to: up_to.to_string(),
+                    count_max,
+                    options: options.collect(),
+                    consumes,
+                })
+            }
+            _ => return None,
+        };
+        Some((row, Signal::Slot(name.to_string(), action)))
+    };
+    let (rows, signals): (Vec<_>, Vec<_>) = (0..row_count).filter_map(signal).unzip();
+    let mut positions = vec![Datum::Null; row_count];
+    rows.into_iter().zip(send(context, signals)?).for_each(|(row, it)| positions[row] = it.into());
+    array_of(&positions, SqlType::Int8).map(Value::Array)
 }
 
 fn values(arg: &Value, ty: SqlType, row_count: usize) -> Result<Vec<Datum>> {

@@ -51,10 +51,10 @@ const SPECIALISED: &str = "
     lo_truncate64 lo_unlink loread lowrite makeaclitem pg_available_extension_versions pg_backup_*
     pg_collation_actual_version pg_collation_for pg_column_compression pg_column_is_updatable
     pg_conf_load_time pg_config pg_control_* pg_copy_* pg_create_* pg_current_logfile pg_cursor
-    pg_database_collation_actual_version pg_drop_replication_slot pg_encoding_max_length pg_event_trigger_*
+    pg_database_collation_actual_version pg_encoding_max_length pg_event_trigger_*
     pg_extension_config_dump pg_extension_update_paths pg_filenode_relation pg_get_backend_memory_contexts
     pg_get_catalog_foreign_keys pg_get_function_arg_default pg_get_multixact_members pg_get_object_address
-    pg_get_publication_tables pg_get_replica_identity_index pg_get_replication_slots pg_get_shmem_allocations
+    pg_get_replication_slots pg_get_shmem_allocations
     pg_get_statisticsobjdef pg_get_statisticsobjdef_expressions pg_get_wal_resource_managers pg_hba_file_rules
     pg_ident_file_mappings pg_identify_object pg_identify_object_as_address pg_import_system_collations
     pg_index_has_property pg_indexam_has_property pg_indexam_progress_phasename

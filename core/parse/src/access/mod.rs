@@ -1,6 +1,7 @@
 //! Statements about who may do what: which they are, and those about owners and policies.
 
 mod grants;
+mod publications;
 mod roles;
 
 use crate::ast::{
@@ -31,6 +32,7 @@ impl Parser<'_> {
             "grant" | "revoke" => self.grant(word == "revoke")?,
             "create" | "alter" | "drop" if self.is_about_role()? => self.role_statement(word)?,
             "create" | "alter" | "drop" if self.accept("policy")? => self.policy(word)?,
+            "create" | "alter" | "drop" if self.accept("publication")? => self.publication(word)?,
             "create" | "alter" | "drop" | "comment"
                 if let Some(statement) = self.trigger_statement(word)? =>
             {

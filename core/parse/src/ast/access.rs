@@ -50,6 +50,7 @@ pub enum AccessStatement {
         table: Name,
         change: super::TriggerChange,
     },
+    Publication(super::PublicationStatement),
     /// Owners or privileges of a kind of object that there is none of here.
     Unsupported(String),
 }
@@ -72,6 +73,7 @@ impl AccessStatement {
             Self::Owner { tag, .. } => tag,
             Self::ReassignOwned(..) => "REASSIGN OWNED",
             Self::DropOwned { .. } => "DROP OWNED",
+            Self::Publication(it) => it.tag(),
             Self::Trigger { change, .. } => change.tag(),
             Self::Policy { change, .. } => match **change {
                 PolicyChange::Create { .. } => "CREATE POLICY",
@@ -159,6 +161,7 @@ pub struct PrivilegeName {
 /// What a statement is about.
 #[derive(Clone, Debug)]
 pub enum Objects {
+    Publication(Name),
     Text(orrery_types::catalog::text_objects::TextKind, Name),
     Named(ObjectKind, Vec<Name>),
     Functions(Vec<FunctionName>),

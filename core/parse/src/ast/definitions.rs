@@ -310,6 +310,8 @@ pub enum StorageChange {
     IndexOptions(String, OptionChanges),
     Unlogged(bool),
     ReplicaIdentity(Option<String>),
+    /// REPLICA IDENTITY USING INDEX
+    IdentityIndex(String),
     /// SET STORAGE
     Storage(String),
     /// SET STATISTICS

@@ -192,6 +192,7 @@ pub struct Comment {
 #[derive(Clone, Debug)]
 pub enum Commented {
     Text(orrery_types::catalog::text_objects::TextKind, Name),
+    Publication(Name),
     Table(Name),
     View(Name),
     Index(Name),

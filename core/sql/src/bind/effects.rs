@@ -7,7 +7,15 @@ use orrery_parse::Parsed;
 use orrery_parse::ast::{Query, SetExpr, Statement};
 
 /// Built-in functions whose work outlasts the session.
-const LASTING: [&str; 3] = ["nextval", "pg_notify", "setval"];
+const LASTING: [&str; 7] = [
+    "nextval",
+    "pg_notify",
+    "setval",
+    "pg_create_logical_replication_slot",
+    "pg_drop_replication_slot",
+    "pg_logical_slot_get_binary_changes",
+    "pg_replication_slot_advance",
+];
 
 /// Whether a statement may leave a lasting effect. A query does by a change in WITH, by one of a few built-in functions, and for all that
 /// is known here by any function of a user's. What views call is not seen.

@@ -52,6 +52,9 @@ impl LogicalPlan {
         if !binder.whole_rows.is_empty() {
             return Err(Error::unsupported("a table's row as a value in this place"));
         }
+        if !binder.reading.defines {
+            super::replica_identity::check(binder.catalog, &action, relations.as_deref())?;
+        }
         binder.check_orders(match &mut action {
             Action::Query(source)
             | Action::Insert(BoundInsert { source, .. })

@@ -25,7 +25,9 @@ mod logical;
 mod names;
 
 mod queries;
+mod replica_identity;
 mod routines;
+mod row_filter;
 mod set_config;
 mod signature;
 mod state;
@@ -66,6 +68,7 @@ use orrery_types::encodings::Charset;
 use orrery_types::text::FormatSettings;
 pub use queries::row_marks::KEY_OF;
 pub use routines::{RoutineResolver, host_function};
+pub use row_filter::RowFilter;
 pub use set_config::{SetConfig, SetConfigItem};
 pub use signature::{ColumnSource, Signature, TextOf, is_passed_as_text};
 pub use statement::{bind, bind_with_uses, defines, execute_arguments};

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The functions of [`Binder::catalog_call`].
-pub(super) const FUNCTIONS: [&str; 34] = [
+pub(super) const FUNCTIONS: [&str; 33] = [
     "col_description",
     "current_setting",
     "format_type",
@@ -48,7 +48,6 @@ pub(super) const FUNCTIONS: [&str; 34] = [
     "pg_get_viewdef",
     "pg_is_other_temp_schema",
     "pg_my_temp_schema",
-    "pg_relation_is_publishable",
     "pg_table_is_visible",
     "pg_type_is_visible",
     "shobj_description",
@@ -422,7 +421,7 @@ impl Binder<'_> {
                 None => return Ok(null(SqlType::Text)),
             },
             ("col_description", 1) => return self.column_comment((first, at_first), rest, at),
-            ("pg_relation_is_publishable" | "pg_is_other_temp_schema", 0) => return Ok(Expr::bool(false)),
+            ("pg_is_other_temp_schema", 0) => return Ok(Expr::bool(false)),
             ("format_type", 1) => {
                 let number = self.coerce(first, SqlType::Int8, CastContext::Implicit, at_first)?;
                 let (modifier, at_second) = rest.into_iter().next().ok_or_else(wrong)?;

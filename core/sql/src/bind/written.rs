@@ -145,7 +145,9 @@ impl NameResolver<'_> {
         let parameter = |it: &ast::Parameter| {
             let name = it.name.as_ref().map(|name| name.text.clone());
             let default = it.default.as_ref().map(|it| Definition::text(&it.0));
-            Ok(FunctionParameter { name, mode: it.mode, ty: self.value_type(&it.ty)?, default })
+            // A subscriber reads a column list in the text form of `int2vector`.
+            let ty = if it.ty.ty.is_vector() { ValueType::Plain(it.ty.ty) } else { self.value_type(&it.ty)? };
+            Ok(FunctionParameter { name, mode: it.mode, ty, default })
         };
         let returns = create.returns.as_ref().map(|ty| self.value_type(ty)).transpose()?;
         Ok(Function {

@@ -24,11 +24,11 @@ use std::sync::Arc;
 
 impl Change {
     pub(super) async fn change_access(&mut self, at: At<'_>, statement: &AccessStatement) -> Result<()> {
-        let (access, takes_id, dropped, merged, redefined) = {
+        let (access, takes_id, dropped, merged, redefined, publication) = {
             let mut edit = Edit::new(&self.catalog, at.ctx.format);
             edit.random = Some(&at.ctx.random);
             edit.apply(statement)?;
-            (edit.access, edit.takes_id, edit.dropped, edit.merged, edit.redefined)
+            (edit.access, edit.takes_id, edit.dropped, edit.merged, edit.redefined, edit.publication)
         };
         self.catalog.access = access;
         for id in redefined {
@@ -48,8 +48,10 @@ impl Change {
             let assumed = self.catalog.next_tree;
             self.is_outdated |= self.next_id()? != assumed;
         }
+        publication.map_or(Ok(()), |it| self.put_publication(it))?;
         match statement {
             AccessStatement::DropOwned { cascade, .. } => self.drop_ids(at, dropped, *cascade).await,
+            AccessStatement::Publication(_) if !dropped.is_empty() => self.drop_ids(at, dropped, false).await,
             _ => Ok(()),
         }
     }

@@ -476,6 +476,7 @@ impl Change {
                 Node::Object(id) if self.catalog.functions.contains_key(id) => "by a function or procedure",
                 Node::Object(id) if self.catalog.view_by_id(*id).is_some() => "by a view or rule",
                 Node::Trigger(..) => "in a trigger definition",
+                Node::Published(..) => "by a publication",
                 Node::Policy(..) => "in a policy definition",
                 Node::Column(..) => "by a generated column",
                 _ => continue,

@@ -51,6 +51,7 @@ pub async fn execute(
         }
         change.keep_extensions()?;
         change.keep_hypertables(At { cx, ctx }).await?;
+        change.keep_publications()?;
         change.keep_capture(cx, ddl).await?;
         change.keep_comments()?;
         change.check_new_types()?;

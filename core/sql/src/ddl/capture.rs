@@ -52,6 +52,9 @@ impl Change {
             self.txn.redefined().into_iter().flat_map(|id| [(id, &self.before), (id, &self.catalog)])
         {
             ids.extend(catalog.materialized.get(&id).into_iter().flat_map(|it| &it.depends));
+            if catalog.publications.contains_key(&id) {
+                ids.extend(catalog.tables.values().filter(|it| catalog.is_published(it)).map(|it| it.id.0));
+            }
             if catalog.schemas.contains_key(&id) {
                 ids.extend(catalog.tables.values().filter(|it| it.declared.is_captured).map(|it| it.id.0));
             }
@@ -66,14 +69,14 @@ impl Change {
         ids
     }
 
-    /// Whether its schema's name or the tables above it have changed. Readers cache a relation by its id, so that needs a new version.
+    /// Whether its schema's name, its publications or the tables above it have changed. Readers cache a relation by its id, so that needs a new version.
     fn has_moved(&self, table: &Arc<Table>) -> bool {
         self.before
             .table_by_id(table.id.0)
             .filter(|old| RelationId::of(old) == RelationId::of(table))
             .is_some_and(|old| {
                 let (old, new) = (Relation::of(&self.before, old), Relation::of(&self.catalog, table));
-                (old.schema, old.lineage) != (new.schema, new.lineage)
+                (old.schema, old.lineage, old.routes) != (new.schema, new.lineage, new.routes)
             })
     }
 

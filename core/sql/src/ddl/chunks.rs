@@ -13,6 +13,7 @@ use orrery_base::kv::{RowLock, Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::ExecContext;
 use orrery_types::catalog::hypertable::{self, CHUNK_SCHEMA, CREATED, is_own_option};
+use orrery_types::catalog::publications::USING_INDEX;
 use orrery_types::catalog::trees::SECURITY;
 use orrery_types::catalog::{Catalog, Inheritance, Sequence, Table};
 use orrery_types::names;
@@ -120,6 +121,9 @@ impl Change {
             // Each gets a name that those before it have left free.
             self.catalog.insert_table(chunk.clone());
             let name = index_name(&self.catalog, &chunk, &index_words(parent, index)?, index.is_constraint);
+            if parent.identity_index() == Some(&index.name) {
+                chunk.declared.replica_identity = Some(format!("{USING_INDEX}{name}"));
+            }
             chunk.indexes.push(orrery_types::catalog::Index {
                 name,
                 tree: TreeId(self.next_id()?),

@@ -68,7 +68,7 @@ impl Change {
 }
 
 /// What an index or a constraint is called now, if it is called otherwise.
-fn new_name(part: &CommentedPart, before: &Table, after: &Table) -> Option<CommentedPart> {
+pub(super) fn new_name(part: &CommentedPart, before: &Table, after: &Table) -> Option<CommentedPart> {
     let (name, is_index) = match part {
         CommentedPart::Index(name) => (name, true),
         CommentedPart::Constraint(name) => (name, false),
@@ -116,6 +116,7 @@ fn is_there(catalog: &Catalog, on: &Commented) -> bool {
                 || catalog.relation_name(*object).is_some()
                 || catalog.types.contains_key(object)
                 || catalog.schemas.contains_key(object)
+                || catalog.publications.contains_key(object)
                 || catalog.text_objects.contains_key(object)
                 || catalog.functions.contains_key(object)
         }

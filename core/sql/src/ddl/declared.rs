@@ -36,6 +36,9 @@ impl Change {
             }
             (StorageChange::Unlogged(is_unlogged), _) => new.declared.is_unlogged = *is_unlogged,
             (StorageChange::ReplicaIdentity(word), _) => new.declared.replica_identity.clone_from(word),
+            (StorageChange::IdentityIndex(name), _) => {
+                new.declared.replica_identity = Some(self.identity_using(table, name)?)
+            }
             // PostgreSQL has one way to store a value of fixed length.
             (StorageChange::Storage(word), Some(column)) if type_length(column.ty) < 0 => {
                 column.declared.storage = Some(word.clone());

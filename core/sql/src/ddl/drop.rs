@@ -65,6 +65,9 @@ impl Change {
         if let Node::Object(_) = node {
             return self.remove_object(id);
         }
+        if let Node::Published(_, member) = node {
+            return self.unpublish(id, *member);
+        }
         if let Some(ty) = self.catalog.types.get(&id).cloned() {
             return self.remove_part_of_type((*ty).clone(), node);
         }
@@ -85,7 +88,7 @@ impl Change {
             Node::Default(_, ordinal) => new.columns[*ordinal].default = None,
             Node::Check(_, name) => new.checks.retain(|it| it.name != *name),
             Node::ForeignKey(_, name) => new.foreign_keys.retain(|it| it.name != *name),
-            Node::Object(_) | Node::Trigger(..) => {}
+            Node::Object(_) | Node::Trigger(..) | Node::Published(..) => {}
         }
         self.put_altered(new)
     }
@@ -112,6 +115,8 @@ impl Change {
         } else if self.catalog.types.remove(&id).is_some() || self.catalog.text_objects.remove(&id).is_some()
         {
             self.txn.delete(TYPES, &key)
+        } else if self.catalog.publications.remove(&id).is_some() {
+            self.txn.delete(orrery_types::catalog::trees::PUBLICATIONS, &key)
         } else if self.catalog.sequences.contains_key(&id) {
             self.drop_sequence(id)
         } else if let Some(table) = self.catalog.table_by_id(id).cloned() {

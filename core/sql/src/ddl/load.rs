@@ -7,7 +7,7 @@ use orrery_base::kv;
 use orrery_base::kv::{KeyRange, ReadMode, Transaction};
 use orrery_base::{Cx, Error, Result, TreeId};
 use orrery_types::catalog::access::{Access, PUBLIC_SCHEMA};
-use orrery_types::catalog::trees::{EXTENSIONS, ROLES, SECURITY};
+use orrery_types::catalog::trees::{EXTENSIONS, PUBLICATIONS, ROLES, SECURITY};
 use orrery_types::catalog::{Catalog, CatalogFormat, Table, TableStatistics};
 use orrery_types::catalog::{Entries, Index};
 use std::collections::BTreeMap;
@@ -56,7 +56,9 @@ pub fn newest_for_snapshot(newest: &Catalog, snapshot: &Catalog) -> Catalog {
 
 /// The newest catalog, if it differs from the snapshot's only in statistics and automatic indexes.
 pub(super) async fn load_if_only_tuned(cx: &Cx, txn: &dyn Transaction) -> Result<Option<Catalog>> {
-    for tree in [SEQUENCES, VIEWS, SCHEMAS, TYPES, FUNCTIONS, COMMENTS, EXTENSIONS, ROLES, SECURITY] {
+    for tree in
+        [SEQUENCES, VIEWS, SCHEMAS, TYPES, FUNCTIONS, COMMENTS, EXTENSIONS, ROLES, SECURITY, PUBLICATIONS]
+    {
         if rows(cx, txn, tree, ReadMode::Snapshot).await? != rows(cx, txn, tree, ReadMode::Current).await? {
             return Ok(None);
         }
@@ -141,6 +143,10 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
     for (_, value) in rows(cx, txn, EXTENSIONS, mode).await? {
         let extension = codec::decode_extension(&value)?;
         catalog.extensions.insert(extension.name.clone(), extension);
+    }
+    for (_, value) in rows(cx, txn, PUBLICATIONS, mode).await? {
+        let publication = orrery_types::catalog::publications::Publication::decode(&value)?;
+        catalog.publications.insert(publication.id, Arc::new(publication));
     }
     catalog.access = load_access(cx, txn, mode).await?;
     if format == CatalogFormat::V3 {

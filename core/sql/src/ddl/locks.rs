@@ -12,12 +12,12 @@ use orrery_base::task::lock;
 use orrery_base::{Cx, Result, TreeId};
 use orrery_types::catalog::Catalog;
 use orrery_types::catalog::access::Access;
-use orrery_types::catalog::trees::{EXTENSIONS, ROLES, SECURITY};
+use orrery_types::catalog::trees::{EXTENSIONS, PUBLICATIONS, ROLES, SECURITY};
 
 use super::{COMMENTS, Ddl, FUNCTIONS, SCHEMAS, SEQUENCES, STATE, STATISTICS, TABLES, TYPES, VIEWS};
 
 /// The trees with one row for each object, by its id.
-const DEFINITIONS: [TreeId; 6] = [TABLES, SEQUENCES, VIEWS, TYPES, SCHEMAS, FUNCTIONS];
+const DEFINITIONS: [TreeId; 7] = [TABLES, SEQUENCES, VIEWS, TYPES, SCHEMAS, FUNCTIONS, PUBLICATIONS];
 
 /// A transaction that records which rows of the catalog are written through it.
 pub(super) struct CatalogWriter {
@@ -30,6 +30,8 @@ pub(super) struct CatalogWriter {
 enum Resource {
     /// Memberships and names are checked over all roles, so roles are changed one transaction at a time.
     AllRoles,
+    /// Which tables exist in which schema. A publication of all tables or of a schema must not miss one that is being created.
+    AllTables,
     Role(u32),
     Object(u32),
     Name(String),
@@ -99,6 +101,7 @@ impl SchemaLocks {
                 .difference(&names_of(before, id))
                 .for_each(|name| locks.add(name.clone(), true));
             locks.add_new_dependencies(before, after, id);
+            locks.add_for_publications(before, after, id);
         }
         for (tree, key) in lock(&writer.written).iter() {
             let id = id_of(key);
@@ -174,6 +177,20 @@ impl SchemaLocks {
         }
     }
 
+    fn add_for_publications(&mut self, before: &Catalog, after: &Catalog, id: u32) {
+        if [before, after].iter().filter_map(|it| it.publications.get(&id)).any(|it| it.is_open_ended()) {
+            self.add(Resource::AllTables, true);
+        } else if let Some(new) = after.table_by_id(id)
+            && !orrery_types::catalog::is_temporary(&new.name)
+            && after.hypertable_of(new).is_none()
+            && before.table_by_id(id).is_none_or(|old| {
+                old.name != new.name || old.declared.is_unlogged != new.declared.is_unlogged
+            })
+        {
+            self.add(Resource::AllTables, false);
+        }
+    }
+
     /// On a server, roles and the privileges on databases need not be among the rows that were written.
     fn add_roles(&mut self, before: &Access, after: &Access) {
         for (id, role) in before.roles.difference(&after.roles).chain(after.roles.difference(&before.roles)) {
@@ -198,6 +215,7 @@ impl Resource {
     fn key(&self) -> Vec<u8> {
         match self {
             Resource::AllRoles => b"a".to_vec(),
+            Resource::AllTables => b"t".to_vec(),
             Resource::Role(id) => [b"r", &id.to_be_bytes()[..]].concat(),
             Resource::Object(id) => [b"o", &id.to_be_bytes()[..]].concat(),
             Resource::Name(name) => [b"n", name.as_bytes()].concat(),

@@ -46,6 +46,7 @@ mod index_expressions;
 mod inheritance;
 mod load;
 pub mod online;
+mod publications;
 mod rename;
 mod rewrite;
 mod schemas;

@@ -113,6 +113,10 @@ impl Change {
         for (function, name) in old.functions.values().filter_map(|it| Some((it, moved(&it.name)?))) {
             self.put_function(Function { name, ..(**function).clone() })?;
         }
+        self.edit_publications_of(from, |it| {
+            it.schemas.remove(&from);
+            it.schemas.insert(to);
+        })?;
         let (owner, acl) = (old.access.of(from).owner, old.access.of(from).acl_of(ObjectKind::Schema));
         self.catalog.access.update(to, |it| (it.owner, it.acl) = (owner, Some(acl)));
         self.catalog.access.update_roles(|role| {

@@ -237,7 +237,7 @@ fn grants(catalog: &Catalog) -> Rows {
     let is_own = |it: &&Grant| {
         [it.grantor, it.grantee].iter().any(|role| access.inherits(catalog.viewer.current, *role))
     };
-    for object in catalog.objects().filter(|it| relations::is_seen(catalog, it.name)) {
+    for object in catalog.grantable_objects().filter(|it| relations::is_seen(catalog, it.name)) {
         let security = access.of(object.id);
         let whole = security.acl_of(object.kind);
         let columns = catalog.columns_of(&object).into_iter();

@@ -116,15 +116,7 @@ CREATE TABLE pg_catalog.pg_init_privs (objoid oid, classoid oid, objsubid intege
 CREATE TABLE pg_catalog.pg_largeobject (loid oid, pageno integer, data bytea);
 CREATE TABLE pg_catalog.pg_largeobject_metadata (oid oid, lomowner oid, lomacl text[]);
 CREATE TABLE pg_catalog.pg_parameter_acl (oid oid, parname text, paracl text[]);
-CREATE TABLE pg_catalog.pg_publication (oid oid, pubname name, pubowner oid, puballtables boolean, pubinsert boolean, pubupdate boolean,
-    pubdelete boolean, pubtruncate boolean, pubviaroot boolean);
-CREATE TABLE pg_catalog.pg_publication_namespace (oid oid, pnpubid oid, pnnspid oid);
-CREATE TABLE pg_catalog.pg_publication_rel (oid oid, prpubid oid, prrelid oid, prqual text, prattrs smallint[]);
-CREATE TABLE pg_catalog.pg_publication_tables (pubname name, schemaname name, tablename name, attnames text[], rowfilter text);
 CREATE TABLE pg_catalog.pg_replication_origin (roident oid, roname text);
-CREATE TABLE pg_catalog.pg_replication_slots (slot_name name, plugin name, slot_type text, datoid oid, database name, temporary boolean,
-    active boolean, active_pid integer, xmin bigint, catalog_xmin bigint, restart_lsn text, confirmed_flush_lsn text, wal_status text,
-    safe_wal_size bigint, two_phase boolean);
 CREATE TABLE pg_catalog.pg_rules (schemaname name, tablename name, rulename name, definition text);
 CREATE TABLE pg_catalog.pg_seclabel (objoid oid, classoid oid, objsubid integer, provider text, label text);
 CREATE TABLE pg_catalog.pg_seclabels (objoid oid, classoid oid, objsubid integer, objtype text, objnamespace oid, objname text,
@@ -132,17 +124,6 @@ CREATE TABLE pg_catalog.pg_seclabels (objoid oid, classoid oid, objsubid integer
 CREATE TABLE pg_catalog.pg_shdepend (dbid oid, classid oid, objid oid, objsubid integer, refclassid oid, refobjid oid, deptype text);
 CREATE TABLE pg_catalog.pg_shdescription (objoid oid, classoid oid, description text);
 CREATE TABLE pg_catalog.pg_shseclabel (objoid oid, classoid oid, provider text, label text);
-CREATE VIEW pg_catalog.pg_stat_replication AS SELECT node AS pid, NULL::oid AS usesysid, NULL::name AS usename,
-    'node' || node::text AS application_name, substring(address FROM '^([0-9]+(?:[.][0-9]+){3}):')::inet AS client_addr,
-    substring(address FROM '^(.*):') AS client_hostname, substring(address FROM '[0-9]+$')::integer AS client_port,
-    NULL::timestamptz AS backend_start, NULL::bigint AS backend_xmin,
-    CASE flow WHEN 'replicate' THEN 'streaming' WHEN 'snapshot' THEN 'backup' ELSE 'catchup' END AS state,
-    lsn AS sent_lsn, lsn AS write_lsn, lsn AS flush_lsn, lsn AS replay_lsn,
-    NULL::interval AS write_lag, NULL::interval AS flush_lag, NULL::interval AS replay_lag, (role = 'follower')::integer AS sync_priority,
-    CASE role WHEN 'follower' THEN 'quorum' ELSE 'async' END AS sync_state, NULL::timestamptz AS reply_time
-    FROM (SELECT *, upper(lpad(to_hex(micros >> 32), 6, '0') || '/' || lpad(to_hex(micros & 4294967295), 8, '0')) AS lsn
-        FROM (SELECT *, (extract(epoch FROM applied_time) * 1000000)::bigint AS micros FROM orrery.cluster) AS timed) AS members
-    WHERE flow IS NOT NULL AND is_heard AND NOT is_this;
 CREATE TABLE pg_catalog.pg_stat_user_functions (funcid oid, schemaname name, funcname name, calls bigint, total_time double precision,
     self_time double precision);
 CREATE TABLE pg_catalog.pg_statistic_ext (oid oid, stxrelid oid, stxname name, stxnamespace oid, stxowner oid, stxstattarget integer,

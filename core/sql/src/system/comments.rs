@@ -57,6 +57,9 @@ fn place(catalog: &Catalog, on: &Commented) -> Option<(i64, i64, i64)> {
     Some(match part {
         CommentedPart::Whole if *object == 0 => (oids::PUBLIC, NAMESPACE, 0),
         CommentedPart::Whole if catalog.schemas.contains_key(object) => (oids::of(*object), NAMESPACE, 0),
+        CommentedPart::Whole if catalog.publications.contains_key(object) => {
+            (oids::of(*object), super::publications::CLASS, 0)
+        }
         CommentedPart::Whole if let Some(ty) = catalog.types.get(object) => (oids::user_type(ty).0, TYPE, 0),
         CommentedPart::Whole if let Some(it) = catalog.text_objects.get(object) => {
             (oids::of(it.id), super::text_search::class(it.kind), 0)

@@ -135,7 +135,7 @@ fn address(catalog: &Catalog, node: &Node) -> Option<Address> {
         Node::Policy(_, name) => {
             (POLICY, oids::of(catalog.access.of(id).policies.iter().find(|it| it.name == *name)?.id))
         }
-        Node::ForeignKey(..) => return None,
+        Node::ForeignKey(..) | Node::Published(..) => return None,
     };
     Some((class, number, 0))
 }

@@ -2,8 +2,8 @@
 //! snapshot has, and a plan that has them is as old as its catalog.
 //!
 //! Numbers of objects (oids) are `bigint` here. They are made of the ids of the catalog ([`oids`]), so they stay as long as the object.
-//! What can be said in SQL over the rest is said in `catalog.sql`, and so is what this database has none of (triggers,
-//! publications): it is there without rows, because programs ask for it.
+//! What can be said in SQL over the rest is said in `catalog.sql`, and so is what this database has none of (rules,
+//! subscriptions): it is there without rows, because programs ask for it.
 
 mod access;
 mod activity;
@@ -25,6 +25,7 @@ mod operators;
 mod partition_rules;
 mod partitions;
 mod placeholder_indexes;
+mod publications;
 mod relations;
 mod routines;
 mod statistics;
@@ -87,6 +88,7 @@ fn all() -> impl Iterator<Item = &'static CatalogView> {
         types::VIEWS,
         constraints::VIEWS,
         depend::VIEWS,
+        publications::VIEWS,
         triggers::VIEWS,
         functions::VIEWS,
         info::VIEWS,

@@ -52,9 +52,8 @@ CREATE FUNCTION pg_catalog.pg_is_wal_replay_paused() RETURNS boolean LANGUAGE sq
 
 CREATE FUNCTION pg_catalog.pg_get_wal_replay_pause_state() RETURNS text LANGUAGE sql STABLE AS $$SELECT 'not paused'$$;
 
--- A position in the log is a text here. Both halves have a fixed width, so the texts order as the positions do.
 CREATE FUNCTION pg_catalog.pg_current_wal_lsn() RETURNS text LANGUAGE sql STABLE
-    AS $$SELECT upper(lpad(to_hex(log_position >> 32), 6, '0') || '/' || lpad(to_hex(log_position & 4294967295), 8, '0')) FROM pg_catalog.pg_process$$;
+    AS 'SELECT pg_lsn_text(coalesce(change_position, log_position)) FROM pg_catalog.pg_process';
 
 CREATE FUNCTION pg_catalog.pg_current_wal_flush_lsn() RETURNS text LANGUAGE sql STABLE AS 'SELECT pg_current_wal_lsn()';
 

@@ -335,6 +335,7 @@ fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum
         ),
         text(match replica_identity {
             Some("full") => "f",
+            Some(it) if it.starts_with(orrery_types::catalog::publications::USING_INDEX) => "i",
             None if matches!(kind, "r" | "m" | "p") => "d",
             _ => "n",
         }),
@@ -628,7 +629,9 @@ fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 no(),
                 yes(),
                 yes(),
-                no(),
+                Datum::Bool(
+                    table.identity_index() == of.map(|it| &*it.name).or(table.primary_key_name.as_deref()),
+                ),
                 vector(keys.iter().map(|it| shown(it.ordinal)).chain(include.iter().map(|&it| shown(it)))),
                 oid_vector(parts.clone().map(|(column, key)| {
                     types::collation_of(

@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 const TEXT: &str = concat!(
     include_str!("catalog.sql"),
     include_str!("monitoring.sql"),
+    include_str!("replication.sql"),
     include_str!("text_search.sql"),
     include_str!("extensions.sql"),
     include_str!("time_series.sql")

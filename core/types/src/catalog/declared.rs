@@ -93,7 +93,7 @@ pub struct DeclaredTable {
     pub options: StorageOptions,
     /// UNLOGGED. It is logged all the same.
     pub is_unlogged: bool,
-    /// REPLICA IDENTITY: `full` or `nothing`.
+    /// REPLICA IDENTITY: `full`, `nothing`, or [`super::publications::USING_INDEX`] and a name.
     pub replica_identity: Option<String>,
     /// INCLUDE of its primary key: ordinals.
     pub key_include: Vec<usize>,

@@ -333,6 +333,7 @@ impl Catalog {
             .or_else(|| self.types.get(&id).map(|it| it.name.as_str()))
             .or_else(|| self.relation_name(id))
             .or_else(|| self.text_objects.get(&id).map(|it| it.name.as_str()))
+            .or_else(|| self.publications.get(&id).map(|it| it.name.as_str()))
     }
 
     /// The view or materialized view with this id.

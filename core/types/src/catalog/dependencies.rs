@@ -3,6 +3,7 @@
 //! It is computed from the catalog and never stored, so it cannot be out of date.
 
 use super::access::PUBLIC_SCHEMA;
+use super::publications::Publication;
 use super::text_objects::{DictionaryRef, TextObject};
 use super::triggers::{Trigger, TriggerFunction};
 use super::{Catalog, Definition, Table, Use, UserTypeKind, ValueType, is_temporary, visible_name};
@@ -26,6 +27,8 @@ pub enum Node {
     Index(u32, String),
     Policy(u32, String),
     Trigger(u32, String),
+    /// A publication's entry for a table or a schema.
+    Published(u32, u32),
 }
 
 /// `dependent` cannot exist without `on`.
@@ -55,6 +58,7 @@ impl Node {
             | Node::ForeignKey(id, _)
             | Node::Index(id, _)
             | Node::Policy(id, _)
+            | Node::Published(id, _)
             | Node::Trigger(id, _) => *id,
         }
     }
@@ -169,6 +173,21 @@ impl Edges<'_> {
         trigger.condition.iter().for_each(|it| self.on_uses(&node, it, None));
     }
 
+    fn of_publication(&mut self, publication: &Publication) {
+        for member in publication.tables.keys().chain(&publication.schemas) {
+            let node = Node::Published(publication.id, *member);
+            self.add(&node, Node::Object(*member), true);
+            if let Some((listed, table)) = publication.tables.get(member).zip(self.1.table_by_id(*member)) {
+                listed
+                    .columns
+                    .iter()
+                    .flatten()
+                    .for_each(|it| self.add(&node, Node::Column(*member, *it), false));
+                listed.filter.iter().for_each(|it| self.on_uses(&node, it, Some((table, false))));
+            }
+        }
+    }
+
     fn of_type(&mut self, ty: &UserType) {
         let whole = Node::Object(ty.id);
         self.on_schema(ty.id, &ty.name);
@@ -246,6 +265,7 @@ impl Edges<'_> {
     /// Of all types, functions and views.
     fn of_others(&mut self, catalog: &Catalog) {
         catalog.triggers().for_each(|(id, it)| self.of_trigger(id, it));
+        catalog.publications.values().for_each(|it| self.of_publication(it));
         catalog.types.values().for_each(|it| self.of_type(it));
         catalog.text_objects.values().for_each(|it| self.of_text_object(it));
         catalog.functions.values().for_each(|it| self.of_function(it));
@@ -283,6 +303,7 @@ impl Catalog {
     pub fn dependencies_of(&self, id: u32) -> Vec<Dependency> {
         let mut edges = Edges(Vec::new(), self);
         self.table_by_id(id).into_iter().for_each(|it| edges.of_table(self, it));
+        self.publications.get(&id).into_iter().for_each(|it| edges.of_publication(it));
         self.types.get(&id).into_iter().for_each(|it| edges.of_type(it));
         self.text_objects.get(&id).into_iter().for_each(|it| edges.of_text_object(it));
         self.access
@@ -392,6 +413,9 @@ impl Catalog {
             }
             Node::Index(_, name) => format!("index {}", visible_name(self, name)),
             Node::Trigger(_, name) => format!("trigger {name} on {}", whole()),
+            Node::Published(_, member) => {
+                format!("publication of {} in {}", self.describe_object(*member), whole())
+            }
             Node::Policy(_, name) => format!("policy {name} on {}", whole()),
         }
     }
@@ -405,6 +429,7 @@ impl Catalog {
             return format!("schema {}", self.schemas.get(&id).map_or("public", String::as_str));
         };
         let word = match () {
+            () if self.publications.contains_key(&id) => return format!("publication {stored}"),
             () if self.types.contains_key(&id) => "type",
             () if self.sequences.contains_key(&id) => "sequence",
             () if self.materialized.contains_key(&id) => "materialized view",

@@ -43,9 +43,13 @@ pub const TUNING_DIRECTIVES: TreeId = TreeId(26);
 pub const CHANGE_RELATIONS: TreeId = TreeId(44);
 /// The readers for which the change log is kept. A key begins with `s` for a slot or `v` for a view, a value with the position.
 pub const CHANGE_READERS: TreeId = TreeId(45);
+/// Publications, by their ids.
+pub const PUBLICATIONS: TreeId = TreeId(46);
+/// At most one row at [`STATE_KEY`]: `max_slot_wal_keep_size`.
+pub const CHANGE_LIMIT: TreeId = TreeId(47);
 
 /// The catalogue's trees that are part of a database's logical state (statistics are not: they are derived).
-pub const STATE_TREES: [TreeId; 12] = [
+pub const STATE_TREES: [TreeId; 13] = [
     TABLES,
     SEQUENCES,
     STATE,
@@ -58,4 +62,5 @@ pub const STATE_TREES: [TreeId; 12] = [
     ROLES,
     SECURITY,
     EXTENSIONS,
+    PUBLICATIONS,
 ];

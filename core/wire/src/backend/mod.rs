@@ -9,6 +9,7 @@ mod copy;
 mod extended;
 mod forward;
 mod portals;
+mod replication;
 mod results;
 mod statement;
 
@@ -118,6 +119,7 @@ pub struct Backend<T, H> {
     reported_standby: Option<bool>,
     forwarding: Option<Box<forward::Forwarding>>,
     counterpart: Option<Box<forward::Counterpart>>,
+    replication: Option<Box<replication::Replication>>,
     session: Session,
     host: H,
 }
@@ -137,6 +139,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             reported_standby: None,
             forwarding: None,
             counterpart: None,
+            replication: session.is_for_replication().then(Box::default),
             session,
             host,
         }

@@ -31,6 +31,12 @@ impl<T: Transport, H: Host> Backend<T, H> {
     pub(super) async fn query(&mut self, text: &str) -> Step {
         self.unnamed_statement = None;
         self.portals.remove("");
+        if let Some(replication) = &mut self.replication {
+            replication.created = None;
+            if let Some(command) = super::replication::Command::parse(text)? {
+                return Box::pin(self.replicate(command)).await;
+            }
+        }
         self.host.trace(TraceEvent::Text(text));
         let statements = self.session.off_thread(text.len(), || self.session.prepare_script(text))?;
         self.host.trace(TraceEvent::Parsed);

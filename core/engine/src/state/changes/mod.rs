@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::task::Poll;
 
-const KEPT_BYTES_DEFAULT: u64 = 1 << 30;
+pub(crate) const KEPT_BYTES_DEFAULT: u64 = 1 << 30;
 
 pub(crate) struct ChangeLog {
     /// Readers that lag by more lose their place.

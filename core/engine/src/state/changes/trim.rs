@@ -39,6 +39,7 @@ async fn trim_once(db: &DatabaseState, cx: &Cx, count_max: usize) -> Result<Opti
     if !txn.lock_change_floor(cx, RowLock::Update, Wait::Skip).await? {
         return Ok(Some(true));
     }
+    crate::state::replication::refresh(db, cx).await?;
     let (floor, end) = (txn.change_floor(cx).await?, txn.change_position(cx).await?);
     if floor == end {
         return Ok(Some(false));

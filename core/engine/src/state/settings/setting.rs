@@ -61,6 +61,8 @@ pub(crate) enum System {
     /// A memory budget of the store, in bytes. It lasts until the database closes.
     Budget(fn(&Store, Option<u64>)),
     Tuning(TuningSetting),
+    /// `max_slot_wal_keep_size`, which is stored in the file.
+    SlotLimit,
 }
 
 /// The input of a row's `set`.
@@ -221,6 +223,16 @@ impl Setting {
     pub(super) const fn budget(name: &'static str, alter: fn(&Store, Option<u64>)) -> Setting {
         let row = Setting::new(name, "", Kind::Kilobytes).set(refuse_in_session).show(show_budget);
         Setting { system: Some(System::Budget(alter)), ..row.context(Context::Database) }
+    }
+
+    pub(super) const fn slot_limit(name: &'static str, default: &'static str) -> Setting {
+        let row = Setting::new(name, default, Kind::Kilobytes).set(refuse_in_session).show(|it| {
+            match it.db?.changes.kept_bytes_max.load(std::sync::atomic::Ordering::Relaxed) {
+                u64::MAX => text("-1"),
+                bytes => Some(Value::Bytes(bytes)),
+            }
+        });
+        Setting { system: Some(System::SlotLimit), ..row.context(Context::Database) }
     }
 
     /// One of self-tuning's settings.

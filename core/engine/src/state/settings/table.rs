@@ -21,6 +21,7 @@ use orrery_types::civil::Zone;
 use orrery_types::encodings::Charset;
 use orrery_types::text::Similarity;
 
+const REPLICATION: &str = "Replication / Sending Servers";
 const EXECUTORS: &[&str] = &["auto", "row", "batch"];
 const PLAN_CACHE_MODES: &[&str] = &["auto", "force_generic_plan", "force_custom_plan"];
 
@@ -121,6 +122,15 @@ pub(super) static TABLE: &[Setting] = &[
     Setting::budget("memory.pool", Store::set_pool_budget).about(MEMORY, "The size of the buffer pool."),
     Setting::budget("memory.memtables", Store::set_memtable_budget)
         .about(MEMORY, "The size of the memtables at which a checkpoint starts."),
+    // Logical replication.
+    Setting::slot_limit("max_slot_wal_keep_size", "1GB")
+        .about(REPLICATION, "How far a slot may fall behind before it is lost; -1: no limit."),
+    Setting::number("wal_sender_timeout", "1min", Milliseconds, (0.0, i32::MAX as f64))
+        .about(REPLICATION, "How long a subscriber may stay silent; 0: no limit."),
+    Setting::preset("wal_level", "logical").about(REPLICATION, "Logical replication is always available."),
+    Setting::preset("max_replication_slots", "64").kind(Integer).about(REPLICATION, "Slots per database."),
+    Setting::preset("max_wal_senders", "64").kind(Integer).about(REPLICATION, "One for each slot."),
+    Setting::preset("data_directory_mode", "0700").about(PRESET, "pg_recvlogical asks for it."),
     // Names and roles.
     Setting::new("search_path", SEARCH_PATH, Text)
         .about(CLIENT, "The schemas that are searched for unqualified names.")

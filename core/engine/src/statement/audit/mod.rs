@@ -36,7 +36,11 @@ fn kind_of(prepared: &Prepared) -> Kind {
         Ast::PrepareTransaction(_) | Ast::FinishPrepared { .. } => Kind::Write,
         Ast::Audit(_) => Kind::Audit,
         Ast::Erase(_) => Kind::Erase,
-        Ast::Access(it) if !matches!(**it, AccessStatement::Trigger { .. }) => Kind::Role,
+        Ast::Access(it)
+            if !matches!(**it, AccessStatement::Trigger { .. } | AccessStatement::Publication(_)) =>
+        {
+            Kind::Role
+        }
         Ast::ApiKey(_) => Kind::Role,
         Ast::AlterSystem { .. } => Kind::Ddl,
         Ast::Call(_) | Ast::Do { .. } | Ast::Execute { .. } | Ast::Prepare { .. } | Ast::Explain { .. } => {

@@ -7,6 +7,7 @@ mod cluster;
 mod layouts;
 mod process;
 mod protection;
+mod replication;
 mod result_cache;
 mod session;
 pub(crate) mod sessions;
@@ -127,7 +128,10 @@ pub(crate) async fn rows(
         SystemViewKind::EncryptionKeys => protection::keys(environment),
         SystemViewKind::Blockers => process::blockers(environment),
         SystemViewKind::DatabaseSizes => database_sizes(environment),
-        SystemViewKind::Process => process::rows(environment),
+        SystemViewKind::Process => Box::pin(process::rows(environment, cx)).await?,
+        SystemViewKind::Slots => Box::pin(replication::slots(environment, cx)).await?,
+        SystemViewKind::Senders => replication::senders(environment),
+        SystemViewKind::Decoded => replication::decoded(environment)?,
         SystemViewKind::Channels => session::channels(environment),
         SystemViewKind::Cursors => session::cursors(environment),
         SystemViewKind::Encryption => sessions::encryption(environment),

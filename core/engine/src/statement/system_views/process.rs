@@ -22,13 +22,17 @@ pub(super) fn blockers(environment: &StatementEnvironment) -> ViewRows {
 }
 
 /// The log has no byte positions that outlast a checkpoint, so the time of the newest commit stands for its end.
-pub(super) fn rows(environment: &StatementEnvironment) -> ViewRows {
+pub(super) async fn rows(
+    environment: &StatementEnvironment,
+    cx: &orrery_base::Cx,
+) -> orrery_base::Result<ViewRows> {
     let db = &environment.db;
+    let change_position = crate::state::replication::current_position(db, cx, &environment.catalog).await?;
     let own = db.sessions.list().into_iter().find(|it| it.id == environment.session_id);
     let reached = own.and_then(|it| it.connection.get()?.server_address.clone());
     let port = reached.as_ref().map_or(Datum::Null, |it| Datum::Int4(it.1.into()));
     let checkpoints = db.store.checkpoint_totals();
-    vec![vec![
+    Ok(vec![vec![
         timestamp(db.opened),
         int(db.store.published().micros()),
         opt(reached.map(|it| it.0)),
@@ -36,5 +40,6 @@ pub(super) fn rows(environment: &StatementEnvironment) -> ViewRows {
         int(checkpoints.count),
         int(checkpoints.duration),
         int(checkpoints.bytes_written),
-    ]]
+        change_position.map_or(Datum::Null, |it| int(it.0)),
+    ]])
 }

@@ -84,6 +84,7 @@ fn named(catalog: &Catalog, object: &Object<'_>) -> String {
         Some(function) => {
             format!("ROUTINE {shown}({})", list(function.inputs().iter().map(|it| type_text(catalog, it.ty))))
         }
+        None if catalog.publications.contains_key(&object.id) => format!("PUBLICATION {}", name(object.name)),
         None if let Some(it) = catalog.text_objects.get(&object.id) => text_object(catalog, it),
         None => format!("{} {shown}", object.kind.word().to_ascii_uppercase()),
     }

@@ -28,6 +28,9 @@ fn target(catalog: &Catalog, on: &Commented) -> Option<String> {
         let types = signature.find('(').map_or("()", |start| &signature[start..]);
         return Some(format!("{kind} {}{types}", path(catalog, &function.name)));
     }
+    if let Some(it) = catalog.publications.get(&on.object) {
+        return Some(format!("PUBLICATION {}", name(&it.name)));
+    }
     if let Some(object) = catalog.text_objects.get(&on.object) {
         return Some(text_object(catalog, object));
     }

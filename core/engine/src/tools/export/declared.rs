@@ -33,7 +33,12 @@ pub(super) fn alterations(catalog: &Catalog, tables: &[&Table]) -> Vec<String> {
             }
         }
         if let Some(identity) = &table.declared.replica_identity {
-            alter(format!("REPLICA IDENTITY {}", identity.to_ascii_uppercase()));
+            let words = match table.identity_index() {
+                None => identity.to_ascii_uppercase(),
+                Some("") => "NOTHING".to_owned(),
+                Some(index) => format!("USING INDEX {}", super::syntax::own(index)),
+            };
+            alter(format!("REPLICA IDENTITY {words}"));
         }
         if idle_targets.contains(&table.id.0) || table.foreign_keys.iter().any(|key| key.skips_check) {
             alter("DISABLE TRIGGER ALL".to_owned());

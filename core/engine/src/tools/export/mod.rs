@@ -17,6 +17,7 @@ mod comments;
 mod declared;
 mod deferred;
 mod order;
+mod publications;
 mod relations;
 mod roles;
 mod routines;
@@ -95,6 +96,7 @@ async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
     script.remaining_objects();
     script.out.after.extend(broken);
     script.out.after.extend(routines::trigger_statements(&catalog));
+    script.out.after.extend(catalog.publications.values().map(|it| publications::statement(&catalog, it)));
     script.out.after.extend(comments::statements(&catalog));
     script.positions(&positions);
     script.out.after.extend(access::statements(&catalog));

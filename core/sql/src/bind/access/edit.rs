@@ -25,10 +25,12 @@ pub(crate) struct Edit<'c> {
     pub(crate) access: Access,
     /// It has given the catalog's next free id to a role or a policy.
     pub(crate) takes_id: bool,
-    /// The objects that DROP OWNED drops.
+    /// The objects that DROP OWNED or DROP PUBLICATION drops.
     pub(crate) dropped: Vec<u32>,
     /// The relations whose triggers change.
     pub(crate) redefined: Vec<u32>,
+    /// The publication that it creates or alters.
+    pub(crate) publication: Option<orrery_types::catalog::publications::Publication>,
     /// The role of ALTER ROLE … MERGE.
     pub(crate) merged: Option<RoleId>,
     pub(super) notices: Vec<String>,
@@ -80,6 +82,7 @@ impl<'c> Edit<'c> {
             takes_id: false,
             dropped: Vec::new(),
             redefined: Vec::new(),
+            publication: None,
             merged: None,
             notices: Vec::new(),
         }
@@ -111,6 +114,7 @@ impl<'c> Edit<'c> {
             AccessStatement::DropOwned { roles, cascade: _ } => self.drop_owned(roles),
             AccessStatement::Trigger { name, table, change } => self.trigger(name, table, change),
             AccessStatement::Policy { name, table, change } => self.policy(name, table, change),
+            AccessStatement::Publication(statement) => self.publication(statement),
             AccessStatement::Unsupported(what) => Err(Error::unsupported(what)),
         }
     }
@@ -181,6 +185,7 @@ impl<'c> Edit<'c> {
             Objects::Named(kind, names) => {
                 names.iter().map(|it| self.object_id(*kind, it)).collect::<Result<_>>()?
             }
+            Objects::Publication(name) => vec![catalog.publication(&name.text)?.id],
             Objects::Text(kind, name) => vec![self.context().binder().names().text_object(*kind, name)?.id],
             Objects::Functions(names) => names
                 .iter()

@@ -157,7 +157,7 @@ impl Binder<'_> {
             return self.coerce(given, SqlType::Int8, CastContext::Implicit, at);
         }
         let mut known = Vec::new();
-        for object in self.catalog.objects() {
+        for object in self.catalog.grantable_objects() {
             let columns = self.catalog.columns_of(&object).into_iter();
             known.extend(columns.map(|(ordinal, name)| {
                 (
@@ -232,7 +232,7 @@ impl Subject {
         }
         // Indexes, on which nothing is granted, are among them.
         oids::relations(catalog).into_keys().for_each(|number| add(number, 0, None));
-        for object in catalog.objects() {
+        for object in catalog.grantable_objects() {
             let number = oids::object(object.id);
             add(number, 0, Some(&access.effective_acl(object.id, object.kind)));
             if self == Subject::Object(ObjectKind::Type) {

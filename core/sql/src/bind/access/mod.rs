@@ -8,6 +8,7 @@ mod grants;
 mod inquiry;
 mod owners;
 mod policies;
+mod publications;
 mod rights;
 mod roles;
 mod row_security;

@@ -66,6 +66,9 @@ impl Edit<'_> {
         catalog.require_member(to)?;
         match object.kind {
             _ if self.access.is_superuser(self.user) => {}
+            _ if let Some(it) = catalog.publications.get(&object.id) => {
+                self.check_publication_owner(it, to)?
+            }
             ObjectKind::Database if self.access.may(self.user, Attribute::CreateDb) => {}
             ObjectKind::Database => {
                 return Err(Error::denied("permission denied to change owner of database"));

@@ -40,6 +40,7 @@ impl DdlBinder<'_, '_> {
                 let owner = owner.ok_or_else(|| wrong_kind(name, "an index"))?;
                 Commented { object: owner.id.0, part: CommentedPart::Index(stored) }
             }
+            ast::Commented::Publication(name) => whole(self.catalog.publication(&name.text)?.id),
             ast::Commented::Text(kind, name) => whole(self.names.text_object(*kind, name)?.id),
             ast::Commented::Type(name) => whole(self.commented_type(name, false)?),
             ast::Commented::Domain(name) => whole(self.commented_type(name, true)?),

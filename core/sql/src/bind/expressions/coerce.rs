@@ -296,7 +296,7 @@ pub(crate) fn common_type(catalog: &Catalog, what: &str, types: &[(SqlType, u32)
     let mut known = types.iter().filter(|(ty, _)| *ty != SqlType::Unknown);
     let Some(&(first, _)) = known.next() else { return Ok(SqlType::Text) };
     let has_literals = types.iter().any(|it| it.0 == SqlType::Unknown);
-    let mut common = if has_literals { first.base_of_value() } else { first };
+    let mut common = if has_literals && !first.is_vector() { first.base_of_value() } else { first };
     for &(ty, at) in known {
         if ty == common {
             continue;

@@ -19,7 +19,12 @@ impl Binder<'_> {
         }
         let column = &self.shared.statement.columns[id];
         match definition(root, id) {
-            _ if column.origin.is_some() || column.ty == column.ty.base_of_value() => column.ty,
+            _ if column.origin.is_some()
+                || column.ty.is_vector()
+                || column.ty == column.ty.base_of_value() =>
+            {
+                column.ty
+            }
             Some(Definition::Expr(input, expr)) => self.declared(input, expr),
             Some(Definition::Arms(arms)) => {
                 common(column.ty, arms.iter().map(|(arm, id)| self.declared_column(arm, *id)))

@@ -113,6 +113,18 @@ impl Catalog {
                 }),
             )
             .chain(functions)
+            // Like a schema, a publication belongs to the database directly.
+            .chain(
+                self.publications.values().map(move |it| Object {
+                    word: "publication",
+                    ..new(it.id, ObjectKind::Schema, &it.name)
+                }),
+            )
+    }
+
+    /// Those on which privileges can be granted.
+    pub fn grantable_objects(&self) -> impl Iterator<Item = Object<'_>> {
+        self.objects().filter(|it| !self.publications.contains_key(&it.id))
     }
 
     pub fn object(&self, id: u32) -> Option<Object<'_>> {
