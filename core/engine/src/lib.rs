@@ -34,12 +34,14 @@ pub use session::describe::{
     CheckDescription, ColumnDescription, IdentityDescription, IndexDescription, TableDescription,
     describe_system_views,
 };
+pub use session::live::{LiveQuery, LiveUpdate};
 pub use session::login::Credentials;
 pub use session::mirror::{BlockImage, Mirrored, SessionChanges, StatementImage};
 pub use session::portals::PortalRows;
 pub use session::replication::{CreatedSlot, SlotSnapshot};
 pub use session::routing::Need;
 pub use session::runner::{Answer, DirectOutput, Host, Request, TaskRunner, TraceEvent};
+pub use session::subscription;
 pub use state::activity::{Connection, Encryption};
 pub use state::api_keys::ApiKey;
 pub use state::auto_parameters::{ForText, Places};

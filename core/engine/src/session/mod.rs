@@ -6,6 +6,7 @@ pub(crate) mod audit;
 mod change_upkeep;
 pub(crate) mod database;
 pub(crate) mod describe;
+pub(crate) mod live;
 pub(crate) mod login;
 pub(crate) mod mirror;
 pub(crate) mod portals;
@@ -14,6 +15,7 @@ mod retention_policies;
 pub(crate) mod routing;
 pub(crate) mod runner;
 pub(crate) mod served;
+pub mod subscription;
 mod tenants;
 
 use crate::session::describe::TableDescription;

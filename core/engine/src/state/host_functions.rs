@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 pub type HostCallback = Box<dyn Fn(Vec<Datum>) -> Result<Datum> + Send + Sync>;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Registered {
     pub(crate) signatures: HostFunctions,
-    callbacks: Vec<HostCallback>,
+    callbacks: Vec<Arc<HostCallback>>,
 }
 
 impl Registered {
@@ -25,7 +25,7 @@ impl Registered {
             drop(self.callbacks.remove(place));
         }
         self.signatures.0.push(Arc::new(function));
-        self.callbacks.push(callback);
+        self.callbacks.push(Arc::new(callback));
     }
 
     pub(crate) fn call(&self, function: &Arc<Function>, args: Vec<Datum>) -> Result<Datum> {

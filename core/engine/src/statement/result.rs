@@ -283,7 +283,7 @@ impl Rows {
         task
     }
 
-    async fn read_into(&mut self, cx: &Cx, mut spool: SpoolWriter) -> Result<()> {
+    pub(crate) async fn read_into(&mut self, cx: &Cx, mut spool: SpoolWriter) -> Result<()> {
         if let Some(run) = &self.link.run {
             run.measure(cx);
         }

@@ -216,7 +216,7 @@ pub(crate) fn scope(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) ->
 }
 
 /// `isolation` overrides the session's default outside a block.
-fn scope_at(
+pub(crate) fn scope_at(
     session: &SessionHandle,
     cx: &Cx,
     state: &mut StateGuard,

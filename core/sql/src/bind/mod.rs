@@ -17,6 +17,7 @@
 
 mod access;
 mod binder;
+pub mod change_stream;
 mod definitions;
 mod effects;
 mod expressions;

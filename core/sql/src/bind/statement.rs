@@ -374,7 +374,7 @@ pub fn defines(statement: &ast::Statement) -> bool {
     ) || matches!(statement, ast::Statement::CreateTableAs(create) if create.materialized.is_some())
 }
 
-fn with_result(
+pub(super) fn with_result(
     binder: &mut Binder<'_>,
     mut query: orrery_plan::logical::Query,
     is_cursor: bool,

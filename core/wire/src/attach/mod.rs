@@ -14,11 +14,13 @@
 
 pub mod client;
 mod codec;
+mod polled;
 #[cfg(test)]
 mod tests;
 mod values;
 
 pub use codec::Codec;
+pub use polled::Polled;
 pub use values::{Columns, Values};
 
 use bincode::{Decode, Encode};
@@ -33,7 +35,7 @@ use orrery_types::text::FormatSettings;
 pub const OPTION: &str = "_pq_.orrery_join";
 
 /// The package's version, and after the slash a number that grows with each change of the encoding (ATTACH1).
-pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "/4");
+pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "/5");
 
 pub(crate) const CALL: u8 = b'F';
 const ANSWER: u8 = b'V';
@@ -98,6 +100,25 @@ pub enum Call {
         name: String,
     },
     RotateKey,
+    /// Returns the bytes for [`Call::RestoreSettings`].
+    SaveSettings,
+    RestoreSettings {
+        saved: Vec<u8>,
+    },
+    /// Takes stored `StreamOptions`. Returns the position at which it starts, if any, and a handle that lasts until it is closed.
+    Subscribe {
+        options: Vec<u8>,
+    },
+    /// Returns the same.
+    LiveQuery {
+        statement: Source,
+        params: Values,
+    },
+    /// Returns [`Polled`]. It may wait for less.
+    Poll {
+        handle: u64,
+        wait_micros: u64,
+    },
 }
 
 impl Call {
@@ -111,6 +132,7 @@ impl Call {
                 | Call::Close { .. }
                 | Call::FailTransaction
                 | Call::TakeNotices
+                | Call::Poll { .. }
         )
     }
 }

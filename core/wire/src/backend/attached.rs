@@ -2,18 +2,25 @@
 //! [`crate::attach`]).
 
 use super::{Backend, Host, Phase};
-use crate::attach::{CALL, Call, Columns, Executed, Received, Source, encoded, write_answer};
+use crate::attach::{CALL, Call, Columns, Executed, Polled, Received, Source, encoded, write_answer};
 use crate::channel::Transport;
 use crate::violation;
+use orrery_base::codec::Stored;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result};
 use orrery_cipher::{KeyChange, Secret};
-use orrery_engine::{BackupSource, CopyIn, CopyOut, Execution, Prepared, Request, Rows, Session, Task};
+use orrery_engine::subscription::Subscription;
+use orrery_engine::{
+    BackupSource, CopyIn, CopyOut, Execution, Mailbox, Prepared, Request, Rows, Session, Task,
+};
 
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// A poll waits no longer, so that the server notices when it should stop or the client has left.
+const POLL_MICROS_MAX: Micros = 500_000;
 
 impl<T: Transport, H: Host> Backend<T, H> {
     /// Errors: why the connection ended; the client just hangs up.
@@ -48,7 +55,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
             }
             write_answer(&mut self.channel.output.bytes, block, answer)?;
             // An open result holds a snapshot, as a transaction block does.
-            self.phase = if block.is_none() && open.is_empty() { Phase::Idle } else { Phase::IdleInBlock };
+            let holds_nothing = open.values().all(|it| matches!(it.0, Operation::Subscription(_)));
+            self.phase = if block.is_none() && holds_nothing { Phase::Idle } else { Phase::IdleInBlock };
             if self.phase == Phase::Idle {
                 self.host.release();
                 is_admitted = false;
@@ -65,6 +73,7 @@ enum Operation {
     CopyIn(Box<CopyIn>),
     CopyOut(Box<CopyOut>),
     Backup(BackupSource),
+    Subscription(Subscription),
 }
 
 /// The statement that an open operation belongs to.
@@ -150,6 +159,17 @@ impl<H: Host> Callee<'_, H> {
                 self.close(handles).await;
                 Ok(Vec::new())
             }
+            Call::SaveSettings => session.save_settings().map(encoded),
+            Call::RestoreSettings { saved } => session.restore_settings(&saved).map(encoded),
+            Call::Subscribe { options } => {
+                let options =
+                    Stored::from_bytes(&options).ok_or_else(|| violation("invalid options of a stream"))?;
+                self.run(session.subscribe(options)).await.map(|it| self.keep_subscription(it))
+            }
+            Call::LiveQuery { statement, params } => Ok(self.keep_subscription(
+                session.subscribe_to_query(&prepare(session, &statement)?, params.datums()?),
+            )),
+            Call::Poll { handle, wait_micros } => self.poll(handle, wait_micros).await.map(encoded),
             Call::TakeNotices => Ok(encoded(session.take_notices())),
             Call::FailTransaction => {
                 session.fail_transaction();
@@ -200,6 +220,7 @@ impl<H: Host> Callee<'_, H> {
                 let (tag, rest) = (copy.tag(), data.is_some().then(|| Operation::CopyOut(copy.into())));
                 (encoded((data.map(|data| data.bytes), tag)), rest)
             }
+            Operation::Subscription(_) => return Err(violation("a subscription must be polled")),
             Operation::Backup(source) => {
                 let (chunk, rest) = self.run(source.next()).await?.unzip();
                 (encoded(chunk), rest.map(Operation::Backup))
@@ -209,6 +230,23 @@ impl<H: Host> Callee<'_, H> {
             self.keep(rest);
         }
         Ok(answer)
+    }
+
+    fn keep_subscription(&mut self, subscription: Subscription) -> Vec<u8> {
+        encoded((subscription.start.clone(), self.keep(Operation::Subscription(subscription))))
+    }
+
+    async fn poll(&mut self, handle: u64, wait_micros: Micros) -> Result<Polled> {
+        let Some((Operation::Subscription(subscription), _)) = self.open.get(&handle) else {
+            return Err(violation("no subscription has this handle"));
+        };
+        if self.session.mailbox().is_draining() {
+            return Err(Mailbox::shutdown());
+        }
+        // The client repeats an interrupt that is still meant.
+        self.session.cancel_handle().reset();
+        let next = subscription.next(Some(self.host.now() + wait_micros.min(POLL_MICROS_MAX)));
+        Polled::new(self.run(next).await?, self.session.format())
     }
 
     async fn close(&mut self, handles: Vec<u64>) {

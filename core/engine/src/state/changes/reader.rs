@@ -33,6 +33,7 @@ pub(crate) struct ChangeBatch {
 /// Chooses the tables whose changes are decoded.
 pub(crate) type Wanted<'a> = &'a (dyn Fn(&Relation) -> bool + Sync);
 
+#[derive(Clone)]
 pub(crate) struct ChangeReader {
     cursor: ChangeCursor,
     relations: BTreeMap<RelationId, Arc<Relation>>,
