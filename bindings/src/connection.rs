@@ -56,7 +56,7 @@ impl Watch {
 
 /// Cancels the statement a connection is running, from any thread; the statement answers 57014.
 #[derive(Clone)]
-pub struct Interrupt(Cancel);
+pub struct Interrupt(pub(crate) Cancel);
 
 impl Interrupt {
     /// Asks.

@@ -173,7 +173,7 @@ pub(crate) struct Shared {
     pub(crate) driver: Arc<dyn Driver>,
     housekeeping: Housekeeping,
     pub(crate) is_closed: AtomicBool,
-    is_read_only: bool,
+    pub(crate) is_read_only: bool,
     /// Results whose rows are still to be read.
     pub(crate) results: OpenResults,
     /// The files, where the driver is ours.

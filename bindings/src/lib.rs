@@ -64,6 +64,7 @@ pub mod simulated;
 mod slot;
 mod small_result;
 mod stream;
+mod subscription;
 mod timestamps;
 mod types;
 
@@ -94,6 +95,7 @@ pub use rows::{FromValue, Row, Rows, format_value, value_at};
 pub use salvage::{SalvageReport, SalvagedTable};
 pub use small_result::SmallResult;
 pub use stream::RowStream;
+pub use subscription::{Change, ChangeStream, LiveQuery, LiveUpdate, Operation};
 
 #[cfg(unix)]
 pub use driver::FileDriver;
@@ -128,6 +130,8 @@ pub use gpu::shared_gpu;
 pub use orrery_drivers::Birth;
 #[doc(hidden)]
 pub use orrery_engine::{number_named_placeholders, number_percent_placeholders};
+#[doc(hidden)]
+pub use subscription::{Events, KnownSettings, Subscription};
 
 /// The ten-minute page, followed literally.
 #[cfg(doctest)]
@@ -144,5 +148,7 @@ const _: () = {
     send_and_sync::<KeyValue>();
     send::<Connection>();
     send::<RowStream>();
+    send::<ChangeStream>();
+    send::<LiveQuery>();
     send::<ArrowReader>();
 };

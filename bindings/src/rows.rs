@@ -68,6 +68,11 @@ impl Row {
         Row { fields, batch, index, format }
     }
 
+    /// Its columns.
+    pub fn fields(&self) -> &Arc<[Field]> {
+        &self.fields
+    }
+
     /// How many columns it has.
     pub fn len(&self) -> usize {
         self.fields.len()

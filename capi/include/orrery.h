@@ -151,6 +151,40 @@ typedef enum {
 } orrery_type;
 
 /**
+ * What an event says.
+ */
+typedef enum {
+    /**
+     * It has a new row.
+     */
+    ORRERY_EVENT_INSERT = 1,
+    /**
+     * It has an old and a new row.
+     */
+    ORRERY_EVENT_UPDATE = 2,
+    /**
+     * It has an old row.
+     */
+    ORRERY_EVENT_DELETE = 3,
+    /**
+     * All rows were deleted.
+     */
+    ORRERY_EVENT_TRUNCATE = 4,
+    /**
+     * Forget all rows. In a live query, or with `snapshot`, the current ones follow.
+     */
+    ORRERY_EVENT_RESET = 5,
+    /**
+     * Its new row is a row of a snapshot.
+     */
+    ORRERY_EVENT_READ = 6,
+    /**
+     * The snapshot is complete.
+     */
+    ORRERY_EVENT_READY = 7,
+} orrery_operation;
+
+/**
  * A connection: one transaction at a time. Threads may share it; a call waits for the one before.
  */
 typedef struct orrery_connection orrery_connection;
@@ -164,6 +198,11 @@ typedef struct orrery_database orrery_database;
  * A prepared statement with what is bound to it and the result it gives.
  */
 typedef struct orrery_statement orrery_statement;
+
+/**
+ * A change stream or a live query. It has a session of its own, with the role and settings of the connection that made it.
+ */
+typedef struct orrery_subscription orrery_subscription;
 
 /**
  * Called while a statement runs; anything but 0 cancels it.
@@ -236,6 +275,36 @@ typedef struct {
  * Receives a notice, which is valid until it returns.
  */
 typedef void (*orrery_notice_receiver)(void *context, const orrery_notice *notice);
+
+/**
+ * Its pointers belong to the subscription, and are valid until its next `orrery_next_event`.
+ */
+typedef struct {
+    /**
+     * What happened.
+     */
+    orrery_operation operation;
+    /**
+     * NULL, or a row for the `orrery_column_*` functions.
+     */
+    orrery_statement *old_row;
+    /**
+     * The same.
+     */
+    orrery_statement *new_row;
+    /**
+     * Microseconds since 1970; 0 in a snapshot and in a live query.
+     */
+    int64_t commit_time;
+    /**
+     * In a live query: the index of a deleted row in the previous result, or of an inserted one in the new result.
+     */
+    uintptr_t index;
+    /**
+     * In a live query: whether it completes an update.
+     */
+    bool is_last;
+} orrery_event;
 
 #ifdef __cplusplus
 extern "C" {
@@ -677,6 +746,50 @@ orrery_status orrery_result_error(const char *message);
  * `receiver` is NULL or a function that may be called with `context`.
  */
 orrery_status orrery_take_notices(orrery_connection *connection, orrery_notice_receiver receiver, void *context);
+
+/**
+ * Follows a table's changes after the position `from`, or from now if that is NULL. With `snapshot`, the table's rows follow each
+ * reset, and without `from` it starts with one.
+ *
+ * # Safety
+ * `table` and `from` are NULL or texts that end with a NUL byte; `out` is NULL or a place for a pointer.
+ */
+orrery_status orrery_subscribe(orrery_connection *connection,
+                               const char *table,
+                               const char *from,
+                               bool snapshot,
+                               orrery_subscription **out);
+
+/**
+ * Follows the result of a query, with the values that are bound now. The statement may be finalized afterwards. The first update is a
+ * reset and an insert for each row; a later one has deletes, then inserts, each by ascending index.
+ *
+ * # Safety
+ * `out` is NULL or a place for a pointer.
+ */
+orrery_status orrery_live_query(orrery_statement *statement,
+                                orrery_subscription **out);
+
+/**
+ * Gives the next event: `ORRERY_ROW`, or `ORRERY_DONE` if none comes within the timeout. A negative timeout never passes.
+ *
+ * # Safety
+ * `out` is NULL or a place for an event.
+ */
+orrery_status orrery_next_event(orrery_subscription *subscription,
+                                int64_t timeout_millis,
+                                orrery_event *out);
+
+/**
+ * Where a change stream resumes after the events taken so far; NULL until its first snapshot is complete. Valid until the next
+ * `orrery_next_event`.
+ */
+const char *orrery_subscription_position(const orrery_subscription *subscription);
+
+/**
+ * Closes it. An `orrery_next_event` that waits in another thread fails with 57014.
+ */
+orrery_status orrery_unsubscribe(orrery_subscription *subscription);
 
 #ifdef __cplusplus
 }  // extern "C"

@@ -181,6 +181,45 @@ impl State {
     }
 }
 
+/// A statement handle that only shows a row of a subscription's event.
+pub(crate) struct RowHandle(usize);
+
+impl RowHandle {
+    pub(crate) fn new(connection: &Arc<Connection>) -> Result<RowHandle, Stop> {
+        let state = State { result: Run::Ended, ..State::new(connection.with(|it| it.prepare("select"))?) };
+        as_pointer::<orrery_statement>(STATEMENTS.insert(Statement { connection: connection.clone(), state }))
+            .map(|it| RowHandle(it.addr()))
+    }
+
+    /// NULL for no row.
+    pub(crate) fn show(&self, row: Option<orrerydb::Row>) -> Result<*mut orrery_statement, Stop> {
+        let Some(row) = row else { return Ok(std::ptr::null_mut()) };
+        let (handle, values) = (as_pointer(Some(self.0))?, row.values()?);
+        with(handle, |state, _| {
+            state.describe(row.fields().clone());
+            state.texts.clear();
+            state.row.set(values);
+            handle
+        })
+    }
+}
+
+impl Drop for RowHandle {
+    fn drop(&mut self) {
+        STATEMENTS.remove(self.0);
+    }
+}
+
+/// A statement's connection, its query, and the values that are bound to it.
+pub(crate) fn bound(
+    handle: *const orrery_statement,
+) -> Result<(Arc<Connection>, orrerydb::Statement, Vec<Value>), Stop> {
+    let found = STATEMENTS.with(handle.addr(), |it| {
+        (it.connection.clone(), it.state.statement.clone(), it.state.params.clone())
+    });
+    found.ok_or(Stop::Misuse("no such statement: NULL or closed"))
+}
+
 /// Hands a statement to `work`; other calls with it wait.
 pub(crate) fn with<R>(
     handle: *const orrery_statement,

@@ -14,6 +14,7 @@ mod api_connection;
 mod api_key_value;
 mod api_routines;
 mod api_statement;
+mod api_subscription;
 mod error;
 mod handle;
 mod lock;

@@ -91,6 +91,8 @@ pub enum Verb {
     Migrate(crate::migrate::MigrateArguments),
     /// Load a CSV, TSV or JSON file into a table, in one transaction
     Import(ImportArguments),
+    /// Print a table's changes, or a query's differences, as they are committed
+    Watch(crate::watch::WatchArguments),
     /// Verify the audit log, or write it as JSON lines
     Audit {
         #[command(subcommand)]

@@ -241,7 +241,7 @@ fn show(mut rows: Rows<'_>, sink: &mut dyn RowSink) -> Result<()> {
     sink.end().map_err(output())
 }
 
-fn kind(ty: SqlType) -> Kind {
+pub fn kind(ty: SqlType) -> Kind {
     match ty {
         SqlType::Bool => Kind::Boolean,
         ty if ty.is_numeric() => Kind::Number,

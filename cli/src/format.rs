@@ -348,7 +348,7 @@ pub fn write_csv_line(out: &mut impl Write, cells: &[Option<&str>]) -> io::Resul
 }
 
 /// Column names as keys of one object: a second `a` becomes `a_2`.
-fn distinct_names(columns: &[Column]) -> Vec<String> {
+pub fn distinct_names(columns: &[Column]) -> Vec<String> {
     let (mut names, mut seen) = (Vec::with_capacity(columns.len()), BTreeSet::new());
     // The number that the next column of a name gets, so that a thousand of one name cost a thousand steps.
     let mut next: BTreeMap<&str, u64> = BTreeMap::new();
@@ -364,7 +364,7 @@ fn distinct_names(columns: &[Column]) -> Vec<String> {
     names
 }
 
-fn json_value(cell: Option<&str>, kind: Kind) -> String {
+pub fn json_value(cell: Option<&str>, kind: Kind) -> String {
     match (cell, kind) {
         (None, _) => "null".to_string(),
         (Some("t" | "true"), Kind::Boolean) => "true".to_string(),

@@ -36,6 +36,7 @@ mod split;
 #[cfg(test)]
 mod testing;
 mod variables;
+mod watch;
 mod workload;
 
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -153,6 +154,7 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         Verb::Kv { database, verb } => run_key_value(&database, &verb),
         Verb::Audit { verb } => audit::run(&verb).map(|()| ExitCode::SUCCESS),
         Verb::Model { verb } => print_lines(Ok(vec![model::run(&verb)?])),
+        Verb::Watch(arguments) => watch::run(&arguments).map(|()| ExitCode::SUCCESS),
         Verb::Workload(arguments) => workload::run(&arguments).map(|()| ExitCode::SUCCESS),
         Verb::Sim { seed, seeds, trace } => sim::run(seed, seeds, trace),
         Verb::Replay(arguments) => replay::run(&arguments),

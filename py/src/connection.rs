@@ -5,7 +5,7 @@ use crate::error;
 use crate::key_value::KeyValue;
 use crate::params::{Placeholders, Prepared};
 use crate::routines;
-use crate::{arrow, copy};
+use crate::{arrow, copy, subscription};
 use orrerydb::{Birth, Lease, Options, SqlState, Value};
 use orrerydb::{Key, KeyChange, KeySource};
 use pyo3::prelude::*;
@@ -365,6 +365,28 @@ impl Connection {
         let open = inner.open(py)?;
         let autocommit = autocommit.unwrap_or_else(|| open.connection.autocommit());
         Connection::new(py, open.lease.clone(), autocommit, false, open.is_read_only)
+    }
+
+    /// A `ChangeStream` of a table's changes after the position `from_`, or from now. With `snapshot`, the table's rows follow each
+    /// reset, and without `from_` it starts with one.
+    #[pyo3(signature = (table, from_=None, *, snapshot=false))]
+    fn subscribe<'py>(
+        slf: Bound<'py, Self>,
+        table: &str,
+        from_: Option<&str>,
+        snapshot: bool,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        subscription::of_table(&slf, table, from_, snapshot)
+    }
+
+    /// A `LiveQuery`: the query's result, and then its differences after each commit that changes it.
+    #[pyo3(signature = (query, parameters=None))]
+    fn live_query<'py>(
+        slf: Bound<'py, Self>,
+        query: &Bound<'py, PyString>,
+        parameters: Option<&Bound<'py, PyAny>>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        subscription::of_query(&slf, query, parameters)
     }
 
     /// Whether it was made with `read_only`.

@@ -14,6 +14,7 @@ mod many;
 mod params;
 mod routines;
 mod rows;
+mod subscription;
 mod testing;
 mod value;
 

@@ -60,7 +60,8 @@ def test_the_description_matches_the_routes_and_the_manual(site, description, ca
             line = f"{method.upper()} {path.removeprefix('/api/v1')}"
             assert (call(line, user=None).status == 401) == ("security" not in operation), line
             if method == "get":
-                assert call(line).status == (503 if key.endswith("replica") else 200), line
+                lacks_argument = any(it["required"] for it in operation["parameters"])
+                assert call(line).status == (400 if lacks_argument else 503 if key.endswith("replica") else 200), line
     assert call("POST /transaction", statements=[{"sql": "DO 'BEGIN RAISE NOTICE ''x''; END'"}]).body["results"][0]["notices"]
     assert call("GET /metrics/history?metric=errors&step_seconds=3600&since=2020-01-01+12:00").status == 200
 

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import asyncpg
 import psycopg
 import pytest
-from nodes import HOST, NODES, cluster_in, free_ports, until
+from nodes import HOST, NODES, Cluster, cluster_in, free_ports, until
 from psycopg import errors
 
 HERE = "SELECT pg_is_in_recovery()"
@@ -178,6 +178,21 @@ def test_http(cluster):
     assert web(cluster, follower, "/api/v1/query", insert)[1]["rows"] == [{"id": 5}]
     code, answer = web(cluster, follower, "/api/v1/query", insert)
     assert (code, answer["error"]["constraint"]) == (409, "t_pkey")
+
+
+def test_a_change_stream_moves_between_nodes(cluster: Cluster) -> None:
+    def first_change(node: int, position: str, statement: str) -> tuple[int, str]:
+        token = (cluster.home / f"data{node}/http.token").read_text().strip()
+        url = f"http://{HOST}:{cluster.web[node]}/api/v1/changes?database=postgres&table=streamed"
+        request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}", "Last-Event-ID": position})
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as lines:
+            cluster.value(statement)
+            change = next(json.loads(line[5:]) for line in lines if line.startswith(b"data:"))
+        return change["new"]["id"], change["position"]
+
+    cluster.value("CREATE TABLE streamed (id int) WITH (changes = '1h')")
+    first, position = first_change(cluster.follower(), "", "INSERT INTO streamed VALUES (1), (2)")
+    assert [first, *(first_change(node, position, "SELECT 1")[0] for node in NODES)] == [1, 2, 2, 2]
 
 
 def test_read_committed_on_a_follower_sees_each_commit(cluster, client):

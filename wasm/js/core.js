@@ -1,10 +1,11 @@
 // The database in this thread: every call is synchronous, and takes and gives plain data, so that a worker may stand between.
 
 import { FRAME_DONE, FRAME_ROWS, readArguments, readFrame, readRows, writeManyParams, writeParams } from "./codec.js";
-import { OrreryError } from "./error.js";
+import { OrreryError, plain } from "./error.js";
 import { KEY_OPTIONS, keyOf } from "./keys.js";
 import * as host from "./host.js";
 import init, { Database as WasmDatabase, initSync, resultRoom } from "./orrerydb_wasm.js";
+import { Poller } from "./poller.js";
 
 const isNode = typeof process !== "undefined" && process.versions?.node !== undefined;
 const STATEMENTS_MAX = 256;
@@ -32,7 +33,7 @@ function load() {
 function optionWords(options) {
   const words = [];
   for (const [name, value] of Object.entries(options)) {
-    if (value === undefined || name === "import" || name === "worker" || KEY_OPTIONS.includes(name)) continue;
+    if (value === undefined || name === "import" || name === "worker" || name === "shared" || KEY_OPTIONS.includes(name)) continue;
     words.push(`${name}=${typeof value === "boolean" ? (value ? "on" : "off") : value}`);
   }
   if (options.memory === undefined) words.push(`memory=${DEFAULT_MEMORY}`);
@@ -67,6 +68,11 @@ class Session {
     return known;
   }
 
+  /** Its role and settings: the same object as long as they stay. */
+  settings() {
+    return (this.saved = this.wasm.saveSettings() ?? this.saved);
+  }
+
   free() {
     for (const { wasm } of this.statements.values()) wasm.free();
     this.wasm.free();
@@ -80,7 +86,13 @@ export class Core {
   #diskNumber = 0;
   #sessions = [];
   #cursors = new Map();
-  #nextCursor = 1;
+  /** For cursors and subscriptions. A tab may still use those that it got from an earlier owner. */
+  #nextId = Math.floor(Math.random() * 2 ** 52);
+  #poller = null;
+  /** The tabs that share the database, by name: `{ sessions, settings }`. */
+  #tabs = new Map();
+  /** The one whose call runs. */
+  #tab = null;
   #timer = null;
   #isReleased = false;
   /** The signatures of the program's functions, by number. */
@@ -92,6 +104,7 @@ export class Core {
     const key = await keyOf(options);
     const [{ memory }, disk] = await Promise.all([load(), openDisk(target, options)]);
     core.#memory = memory;
+    core.#poller = new Poller(memory, (error) => core.#disk?.lost ?? core.#problem(error));
     core.#disk = disk;
     core.#diskNumber = disk === null ? 0 : host.attach(disk);
     let isImport = false;
@@ -124,8 +137,14 @@ export class Core {
   #start() {
     this.#database.open();
     // One for single statements, one for the transaction that is open.
-    this.#sessions = [0, 1].map(() => new Session(this.#database.session()));
-    for (const [number, signature] of this.#functions) this.#declare(number, signature);
+    this.#sessions = [0, 1].map(() => this.#newSession());
+  }
+
+  #newSession(settings = undefined) {
+    const session = new Session(this.#database.session());
+    for (const [number, signature] of this.#functions) session.wasm.createFunction(signature, number);
+    if (settings !== undefined) session.wasm.restoreSettings(settings);
+    return session;
   }
 
   #declare(number, signature) {
@@ -174,7 +193,73 @@ export class Core {
       return this[method](...args);
     } catch (error) {
       throw this.#disk?.lost ?? this.#problem(error);
+    } finally {
+      // After a panic their next poll gets the error.
+      if (host.panic !== null) this.#poller.remove(() => true, false);
+      if (method !== "poll") this.#poller.schedule();
     }
+  }
+
+  addTab(name, settings) {
+    this.#tabs.set(name, { sessions: null, settings });
+  }
+
+  /** Runs a call in a tab's own sessions: `{ value, error, isInTransaction }`, and their `settings` if those have changed. */
+  forTab(name, method, args) {
+    if (method === "leave") return this.#removeTab(name);
+    const [tab, own, answer] = [this.#tabs.get(name), this.#sessions, {}];
+    const sessions = () => (tab.sessions ??= [0, 1].map((number) => this.#newSession(tab.settings[number])));
+    // An export replaces all sessions.
+    if (method !== "export") [this.#tab, this.#sessions] = [name, sessions()];
+    try {
+      answer.value = this.call(method, args);
+    } catch (error) {
+      if (host.panic !== null) throw error;
+      answer.error = plain(error);
+    } finally {
+      if (method !== "export") [this.#tab, this.#sessions] = [null, own];
+    }
+    const [single, transaction] = sessions();
+    // At the next owner, the rest of such a transaction would commit statement by statement.
+    if (single.wasm.inTransaction()) {
+      single.wasm.rollback();
+      answer.error ??= plain(new OrreryError("25000", "in a shared database, begin a transaction with transaction() or begin()"));
+    }
+    answer.isInTransaction = transaction.wasm.inTransaction();
+    const settings = [single.settings(), answer.isInTransaction ? tab.settings[1] : transaction.settings()];
+    if (settings.some((it, number) => it !== tab.settings[number])) answer.settings = tab.settings = settings;
+    return answer;
+  }
+
+  #removeTab(name) {
+    this.#poller.remove((_, tab) => tab === name);
+    for (const [id, { tab }] of this.#cursors) if (tab === name) this.closeCursor(id);
+    for (const session of this.#tabs.get(name)?.sessions ?? []) session.free();
+    this.#tabs.delete(name);
+    return {};
+  }
+
+  /** A subscription that resumes passes the `settings` that it began with. */
+  subscribe({ table, from, snapshot, sql, params, settings = this.#sessions[0].settings() }) {
+    const session = this.#newSession(settings);
+    try {
+      const wasm = sql === undefined
+        ? session.wasm.subscribe(table, from, snapshot)
+        : session.wasm.liveQuery(session.statement(sql).wasm, writeParams(this.#memory, session.wasm, params));
+      this.#poller.add(this.#nextId, wasm, this.#tab);
+      this.#housekeep();
+      return { id: this.#nextId++, position: wasm.position(), settings };
+    } finally {
+      if (host.panic === null) session.free();
+    }
+  }
+
+  poll(id, waits) {
+    return this.#poller.poll(id, waits);
+  }
+
+  unsubscribe(id) {
+    this.#poller.remove((other) => other === id);
   }
 
   #problem(error) {
@@ -286,13 +371,13 @@ export class Core {
     const [statement, frame] = this.#run(session, sql, params);
     if (frame.kind === FRAME_DONE) throw new OrreryError("42601", "the statement gives no rows");
     const { columns, names } = statement;
-    const id = this.#nextCursor++;
+    const id = this.#nextId++;
     if (frame.kind === FRAME_ROWS) {
       const rows = [];
       readRows(frame, names, true, rows);
-      this.#cursors.set(id, { rows, names });
+      this.#cursors.set(id, { rows, names, tab: this.#tab });
     } else {
-      this.#cursors.set(id, { wasm: session.wasm.take(), names });
+      this.#cursors.set(id, { wasm: session.wasm.take(), names, tab: this.#tab });
     }
     return { id, columns };
   }
@@ -385,7 +470,8 @@ export class Core {
 
   /** The bytes of the file, as a clean close leaves them. */
   export() {
-    if (this.#cursors.size > 0 || this.#sessions[1].wasm.inTransaction()) {
+    const all = [this.#sessions, ...[...this.#tabs.values()].map((tab) => tab.sessions)];
+    if (this.#cursors.size > 0 || all.some((sessions) => sessions?.[1].wasm.inTransaction())) {
       throw new OrreryError("55006", "end the open transaction and cursors before exporting");
     }
     this.#database.checkpoint();
@@ -403,6 +489,11 @@ export class Core {
 
   /** Sessions end, the database closes; the disk stays. */
   #stop() {
+    this.#poller.remove(() => true);
+    for (const tab of this.#tabs.values()) {
+      for (const session of tab.sessions ?? []) session.free();
+      tab.sessions = null;
+    }
     for (const id of [...this.#cursors.keys()]) this.closeCursor(id);
     for (const session of this.#sessions) session.free();
     this.#sessions = [];
@@ -424,6 +515,7 @@ export class Core {
   /** The disk is free for others when this answers. */
   async #release() {
     this.#isReleased = true;
+    this.#poller.remove(() => true, false);
     for (const number of this.#functions.keys()) host.functions.delete(number);
     this.#sessions = [];
     if (host.panic === null) this.#database?.free();
@@ -440,6 +532,7 @@ export class Core {
     this.#timer = setTimeout(() => {
       this.#timer = null;
       if (this.#sessions.length > 0 && host.panic === null) this.#housekeep();
+      this.#poller.schedule();
     }, millis);
     this.#timer.unref?.();
   }

@@ -2,6 +2,7 @@
 
 import { OrreryError } from "./error.js";
 import { keyOf } from "./keys.js";
+import { ChangeStream, LiveQuery } from "./subscriptions.js";
 
 const FETCH_ROWS = 1024;
 
@@ -90,6 +91,7 @@ export class Database extends Session {
   #call;
   // Transactions take turns: each waits for the one before.
   #last = Promise.resolve();
+  #subscriptions = new Set();
 
   constructor(call) {
     super(call, 0);
@@ -124,6 +126,16 @@ export class Database extends Session {
     }
     if (transaction.isOpen) await transaction.commit();
     return answer;
+  }
+
+  /** Follows a table's changes: iterate the stream, or pass `onChange`. */
+  async subscribe(table, options = {}) {
+    return new ChangeStream(this.#call, this.#subscriptions, table, options).start(options.onChange, options.onError);
+  }
+
+  /** Follows a query's result: iterate it, or pass `onUpdate`. */
+  async liveQuery(sql, params = [], options = {}) {
+    return new LiveQuery(this.#call, this.#subscriptions, sql, params).start(options.onUpdate, options.onError);
   }
 
   /** The key-value interface: keys and values are Uint8Arrays, or texts that go as UTF-8. */
@@ -186,6 +198,7 @@ export class Database extends Session {
   }
 
   async close() {
+    this.#subscriptions.clear();
     return this.#call("close");
   }
 

@@ -24,6 +24,16 @@ export class OrreryError extends Error {
 
 /** Another process, tab or handle has the database open. */
 export function inUse(name, by) {
-  const hint = "One program or tab at a time can have a database open.";
+  const hint = "One program or tab at a time can have a database open, unless all tabs pass `shared: true`.";
   return new OrreryError("55006", `database ${name} is in use by ${by}`, { hint });
+}
+
+/** Any error, for another thread or tab. */
+export function plain(error) {
+  return error instanceof OrreryError ? error.toPlain() : new OrreryError("XX000", String(error?.stack ?? error)).toPlain();
+}
+
+/** Whether a statement gave up because, without threads, it cannot wait for a lock. NOWAIT has the same code. */
+export function isBlocked(error) {
+  return error?.code === "55P03" && error.message.startsWith("the lock is held by another transaction");
 }

@@ -52,6 +52,8 @@ export interface OpenOptions extends KeyOptions {
   import?: Uint8Array;
   /** `false`: no worker where a page would start one. For databases in memory. */
   worker?: boolean;
+  /** Several tabs use the "opfs:" database at once. All of them must pass it. */
+  shared?: boolean;
 }
 
 /** At most one of these. With one, a new database is encrypted, and an existing one must be. */
@@ -111,6 +113,8 @@ export interface Database extends Session {
   /** Committed when `body` answers, rolled back when it throws. Transactions take turns: do not begin one inside another. */
   transaction<T>(body: (transaction: Transaction) => Promise<T>): Promise<T>;
   begin(): Promise<Transaction>;
+  subscribe<R = Row>(table: string, options?: StreamOptions<R>): Promise<ChangeStream<R>>;
+  liveQuery<R = Row>(sql: string, params?: readonly Param[], options?: LiveOptions<R>): Promise<LiveQuery<R>>;
   readonly keyValue: KeyValue;
   /** The database must run in this thread, and `body` must not be async. */
   createFunction(signature: string, body: (...args: never[]) => unknown): Promise<void>;
@@ -154,4 +158,60 @@ export interface KeyValue {
   set(key: string | Uint8Array, value: string | Uint8Array): Promise<void>;
   delete(key: string | Uint8Array): Promise<boolean>;
   list(prefix: string | Uint8Array, limit?: number): Promise<[Uint8Array, Uint8Array][]>;
+}
+
+export interface Change<R = Row> {
+  /** After "reset", forget all rows. "read" is a row of a snapshot, and "ready" its end. */
+  operation: "insert" | "update" | "delete" | "truncate" | "reset" | "read" | "ready";
+  old: R | null;
+  new: R | null;
+  /** `null` in a snapshot. */
+  commitTime: Date | null;
+  /** Where to resume after this event. A snapshot has one only at its end. */
+  position: string | null;
+}
+
+export interface LiveUpdate<R = Row> {
+  /** The whole new result. Unchanged rows are the same objects as before. */
+  rows: readonly R[];
+  columns: Column[];
+  /** `added` is the whole result. */
+  isFirst: boolean;
+  /** With indexes into the previous result, ascending. */
+  removed: { index: number; row: R }[];
+  /** With indexes into `rows`, ascending. */
+  added: { index: number; row: R }[];
+}
+
+export interface StreamOptions<R = Row> {
+  /** Resume after this position. Default: now. */
+  from?: string | null;
+  /** The table's rows follow each reset. Without `from`, the stream starts with one. */
+  snapshot?: boolean;
+  /** Instead of a loop. If it returns a promise, the next call waits for that. */
+  onChange?: (change: Change<R>) => unknown;
+  /** Gets the error that ended the subscription, also one that the callback threw. */
+  onError?: (error: unknown) => void;
+}
+
+export interface LiveOptions<R = Row> extends Pick<StreamOptions, "onError"> {
+  /** Instead of a loop. If it returns a promise, the next call waits for that. */
+  onUpdate?: (update: LiveUpdate<R>) => unknown;
+}
+
+/** Leaving a loop over it closes it. */
+interface Subscription<T> extends AsyncIterable<T> {
+  readonly closed: boolean;
+  close(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+export interface ChangeStream<R = Row> extends Subscription<Change<R>> {
+  /** Where to resume after the changes taken so far; `null` until the first snapshot is complete. */
+  readonly position: string | null;
+}
+
+export interface LiveQuery<R = Row> extends Subscription<LiveUpdate<R>> {
+  /** The result as of the last update that was taken. */
+  readonly rows: readonly R[];
 }

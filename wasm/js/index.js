@@ -8,14 +8,21 @@ export { OrreryError };
 /**
  * Opens a database: "memory"; "opfs:NAME" in a browser; a path in Node. It is made when it is absent.
  * Options: `seed`, `now`, `create`, `durability`, `memory`, `pool`, `memtable`, `import` (the bytes of a database file),
- * `worker` (false: in this thread, where a page would start a worker; for databases in memory).
+ * `worker` (false: in this thread, where a page would start a worker; for databases in memory), `shared` (among tabs).
  */
 export async function open(target, options = {}) {
+  if (!options.shared) return new Database(await connect(target, options));
+  const { share } = await import("./shared.js");
+  return new Database(await share(target, options, (options) => connect(target, options)));
+}
+
+/** What calls a database that this page or thread opens. */
+async function connect(target, options) {
   const isPage = typeof document !== "undefined";
-  if (isPage && options.worker !== false) return new Database(await remote(target, options));
+  if (isPage && options.worker !== false) return remote(target, options);
   const { Core } = await import("./core.js");
   const core = await Core.open(target, options);
-  return new Database((method, ...args) => core.call(method, args));
+  return (method, ...args) => core.call(method, args);
 }
 
 /** What calls a database in a worker. */

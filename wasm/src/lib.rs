@@ -12,9 +12,11 @@ mod driver;
 mod functions;
 mod host;
 mod session;
+mod subscription;
 
 pub use database::Database;
 pub use session::{Cursor, Session, Statement};
+pub use subscription::Subscription;
 use wasm_bindgen::prelude::*;
 
 /// Called by the module's loader, once.

@@ -10,12 +10,14 @@
 
 use crate::codec::{self, Reader};
 use crate::host::{self, thrown};
+use crate::subscription::Subscription;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int16Type, Int32Type, Int64Type};
 use arrow_array::{Array, RecordBatchReader};
 use arrow_ipc::writer::StreamWriter;
 use orrerydb::{
-    Answer, Batch, Connection, Error, Field, Result, RowStream, SqlState, SqlType, Tag, Value, ValueRef,
+    Answer, Batch, Connection, Error, Field, KnownSettings, Result, RowStream, SqlState, SqlType, Tag, Value,
+    ValueRef,
 };
 use wasm_bindgen::prelude::*;
 
@@ -69,11 +71,18 @@ pub struct Session {
     buffer: Vec<u8>,
     params: Vec<Value>,
     open: Option<RowStream>,
+    settings: KnownSettings,
 }
 
 impl Session {
     pub(crate) fn new(connection: Connection) -> Session {
-        Session { connection, buffer: Vec::new(), params: Vec::new(), open: None }
+        Session {
+            connection,
+            buffer: Vec::new(),
+            params: Vec::new(),
+            open: None,
+            settings: KnownSettings::default(),
+        }
     }
 
     fn read_params(&mut self, len: usize) -> Result<()> {
@@ -230,6 +239,39 @@ impl Session {
     /// Runs `COPY … FROM STDIN` with what JavaScript reads; how many rows came.
     pub fn copy(&mut self, sql: &str) -> Result<f64, JsValue> {
         self.copy_inner(sql).map(|count| count as f64).map_err(thrown)
+    }
+
+    /// Starts a change stream.
+    pub fn subscribe(
+        &self,
+        table: &str,
+        from: Option<String>,
+        snapshot: bool,
+    ) -> Result<Subscription, JsValue> {
+        orrerydb::Subscription::of_table(&self.connection, table, from.as_deref(), snapshot)
+            .map(Subscription::new)
+            .map_err(thrown)
+    }
+
+    /// Starts a live query with the parameters in the buffer.
+    #[wasm_bindgen(js_name = liveQuery)]
+    pub fn live_query(&mut self, statement: &Statement, len: usize) -> Result<Subscription, JsValue> {
+        self.read_params(len).map_err(thrown)?;
+        orrerydb::Subscription::of_query(&self.connection, &statement.inner, &self.params)
+            .map(Subscription::new)
+            .map_err(thrown)
+    }
+
+    /// Its role and settings, unless they are what the last call returned.
+    #[wasm_bindgen(js_name = saveSettings)]
+    pub fn save_settings(&mut self) -> Option<Vec<u8>> {
+        self.settings.save(&self.connection)
+    }
+
+    /// Takes those of another session.
+    #[wasm_bindgen(js_name = restoreSettings)]
+    pub fn restore_settings(&self, saved: &[u8]) -> Result<(), JsValue> {
+        KnownSettings::restore(&self.connection, saved).map_err(thrown)
     }
 
     /// Begins a transaction.

@@ -1,7 +1,7 @@
 // The package in headless Chromium: `browser.js PART SITE CHROMIUM [ARGUMENTS]`. SITE is a folder of static files: the package in
 // `orrerydb/`, Arrow in `arrow.js`, this folder in `tests/`, the demo page in `demo/`. Parts: `conformance STEPS` prints the transcript;
 // `walk SHELL PYTHON FILES_PY SCREENSHOT` tries what only a browser has; SHELL is the native `orrery`, PYTHON an interpreter with the
-// module, or "". `cluster` and `replay` walk the pages in those folders, and take the same arguments.
+// module, or "". `cluster` and `replay` walk the pages in those folders, and take the same arguments. `shared` runs `shared-tabs.js`.
 
 import assert from "node:assert";
 import { execFileSync } from "node:child_process";
@@ -10,6 +10,7 @@ import http from "node:http";
 import os from "node:os";
 import path from "node:path";
 import puppeteer from "puppeteer-core";
+import { sharedTabs } from "./shared-tabs.js";
 
 const [part, site, chromium, ...more] = process.argv.slice(2);
 const TYPES = { ".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".wasm": "application/wasm" };
@@ -393,6 +394,8 @@ try {
   const page = await newPage(browser, `${url}tests/blank.html`);
   if (part === "conformance") {
     await conformance(page);
+  } else if (part === "shared") {
+    await sharedTabs(() => newPage(browser, `${url}tests/blank.html`));
   } else if (part === "replay") {
     await replay(browser, url, profile);
   } else if (part === "cluster") {

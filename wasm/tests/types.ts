@@ -33,3 +33,7 @@ await simulate({ clients: [client], faults: ["flood"] });
 await db.query("select $1", [{}]);
 // @ts-expect-error: there is no such option.
 await open("memory", { durable: true });
+
+const shared = await open("opfs:shop.orrery", { shared: true });
+for await (const change of await shared.subscribe<{ id: number }>("t", { snapshot: true })) console.log(change.new?.id.toFixed());
+await (await shared.liveQuery("select $1", [1], { onUpdate: (update) => update.added[0].index, onError: console.error })).close();

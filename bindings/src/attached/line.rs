@@ -11,7 +11,7 @@ use orrery_base::task::{Cancel, lock};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::Birth;
 use orrery_wire::attach::client::{self, Inbox};
-use orrery_wire::attach::{Call, Codec};
+use orrery_wire::attach::{Call, Codec, Polled};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
@@ -219,6 +219,11 @@ impl Handle {
         let answer: (Option<T>, U) = self.line.call(&Call::Next { handle: self.number }, watch)?;
         self.is_open = answer.0.is_some();
         Ok(answer)
+    }
+
+    /// The next events of a subscription.
+    pub(crate) fn poll(&self, wait_micros: u64, watch: Option<&Watch>) -> Result<Polled> {
+        self.line.call(&Call::Poll { handle: self.number, wait_micros }, watch)
     }
 
     /// Feeds a COPY FROM.

@@ -78,6 +78,12 @@ impl Session {
         Ok((self.line()?.handle(number), tag))
     }
 
+    /// Also returns the position at which it starts.
+    pub(crate) fn subscribe<T>(&self, link: &Link, call: &Call) -> Result<(Option<String>, Work<T>)> {
+        let (position, number) = self.call(link, call)?;
+        Ok((position, Work::Attached(self.line()?.handle(number))))
+    }
+
     /// A call that commits nothing.
     pub(crate) fn call<T: Codec>(&self, link: &Link, call: &Call) -> Result<T> {
         self.line()?.call(call, link.watch.as_ref())

@@ -34,6 +34,7 @@ from ._orrerydb import (
     connect,
 )
 from ._row import Row
+from ._subscriptions import Change, ChangeStream, LiveQuery, LiveUpdate
 from ._types import BINARY, DATETIME, NUMBER, ROWID, STRING, Interval
 
 apilevel = "2.0"
@@ -67,6 +68,8 @@ def dict_row(cursor, row):
 __all__ = [
     "BINARY",
     "Binary",
+    "Change",
+    "ChangeStream",
     "Connection",
     "Cursor",
     "DATETIME",
@@ -81,6 +84,8 @@ __all__ = [
     "Interval",
     "Json",
     "KeyValue",
+    "LiveQuery",
+    "LiveUpdate",
     "NUMBER",
     "NotSupportedError",
     "Notice",

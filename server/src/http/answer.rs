@@ -14,7 +14,7 @@ use orrery_engine::{Field, Quotas, Rows, Tag};
 use orrery_expr::functions::write_json;
 use orrery_types::columns::{Batch, datum_at};
 use orrery_types::json::quote;
-use orrery_types::text;
+use orrery_types::text::{self, FormatSettings};
 use orrery_types::vector::VectorKind;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -43,7 +43,7 @@ impl From<Error> for Failure {
 }
 
 impl Failure {
-    fn line(&self) -> String {
+    pub(super) fn line(&self) -> String {
         let error = &self.error;
         let mut fields = json!({
             "code": error.code().as_str(),
@@ -110,11 +110,13 @@ pub(super) async fn response(
 ) -> Result<Response, Failure> {
     let first = first_chunk(&mut chunks).await?;
     Ok(match framing {
-        Framing::Lines => {
-            ([(CONTENT_TYPE, NDJSON)], Body::new(Lines { first: Some(first), chunks })).into_response()
-        }
+        Framing::Lines => ([(CONTENT_TYPE, NDJSON)], streamed(first, chunks)).into_response(),
         Framing::One | Framing::List => ([(CONTENT_TYPE, JSON)], first).into_response(),
     })
+}
+
+pub(super) fn streamed(first: String, chunks: mpsc::Receiver<Chunk>) -> Body {
+    Body::new(Lines { first: Some(first), chunks })
 }
 
 /// A body that is made as fast as it is read.
@@ -184,7 +186,7 @@ impl<'a> Writer<'a> {
             if self.framing != Framing::Lines {
                 let start = self.text.len();
                 self.separate();
-                self.row(of, batch, row)?;
+                self.row(of.fields(), of.format(), batch, row)?;
                 self.row_count += 1;
                 if self
                     .limits
@@ -202,7 +204,7 @@ impl<'a> Writer<'a> {
                 continue;
             }
             self.text.push_str(r#"{"row":"#);
-            self.row(of, batch, row)?;
+            self.row(of.fields(), of.format(), batch, row)?;
             self.text.push_str("}\n");
             if self.text.len() >= CHUNK_BYTES {
                 self.chunks.send(Ok(std::mem::take(&mut self.text))).await.map_err(|_| gone())?;
@@ -237,10 +239,22 @@ impl<'a> Writer<'a> {
         self.text + if self.framing == Framing::List { "]}\n" } else { "\n" }
     }
 
-    fn row(&mut self, of: &Rows, batch: &Batch, row: usize) -> Result<()> {
+    /// A row's JSON, apart from the answer.
+    pub(super) fn single_row(
+        &mut self,
+        fields: &[Field],
+        format: FormatSettings,
+        batch: &Batch,
+        row: usize,
+    ) -> Result<String> {
+        let start = self.text.len();
+        self.row(fields, format, batch, row).map(|()| self.text.split_off(start))
+    }
+
+    fn row(&mut self, fields: &[Field], format: FormatSettings, batch: &Batch, row: usize) -> Result<()> {
         let (start, is_object) = (self.text.len(), self.form == RowForm::Objects);
         self.text.push(if is_object { '{' } else { '[' });
-        for (field, column) in of.fields().iter().zip(&batch.columns) {
+        for (field, column) in fields.iter().zip(&batch.columns) {
             self.separate();
             if is_object {
                 quote(&mut self.text, &field.name);
@@ -249,15 +263,15 @@ impl<'a> Writer<'a> {
             let value = datum_at(&**column, field.ty, row)?;
             match self.form {
                 RowForm::Texts if !value.is_null() => {
-                    quote(&mut self.text, &text::format(&value, field.ty, of.format()))
+                    quote(&mut self.text, &text::format(&value, field.ty, format))
                 }
                 // A dense vector's text is a JSON list.
                 _ if matches!(field.ty.vector(), Some((VectorKind::Full | VectorKind::Half, _)))
                     && !value.is_null() =>
                 {
-                    text::format_into(&mut self.text, &value, field.ty, of.format())
+                    text::format_into(&mut self.text, &value, field.ty, format)
                 }
-                _ => write_json(&mut self.text, &value, field.ty, of.format()),
+                _ => write_json(&mut self.text, &value, field.ty, format),
             }
         }
         self.text.push(if is_object { '}' } else { ']' });

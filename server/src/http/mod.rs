@@ -5,6 +5,7 @@
 mod actions;
 mod answer;
 mod arguments;
+mod events;
 mod files;
 mod forward;
 mod health;
@@ -116,6 +117,7 @@ async fn dispatch(route: &Route, visit: &Visit, request: Request) -> Result<Resp
         Handler::OpenApi => Ok(document(&openapi::description())),
         Handler::Login => login::answer(visit, request).await,
         Handler::Mcp => Box::pin(mcp::answer(route, visit, request)).await,
+        Handler::Events => Box::pin(events::answer(route, visit, request)).await,
         Handler::Metrics => all_metrics(visit, request.headers()).await,
         Handler::Status => Ok(document(&status(visit, request.headers()).await?)),
         Handler::Backups => {

@@ -2,6 +2,7 @@
 
 use super::JSON;
 use super::arguments::{Argument, Kind};
+use super::events::EVENT_STREAM;
 use super::request::NDJSON;
 use super::routes::{Handler, PREFIX, ROUTES, Route};
 use serde_json::{Value, json};
@@ -25,7 +26,7 @@ fn operation(route: &Route) -> Value {
         Handler::Health(_) => (None, "Health"),
         Handler::Login => (Some("Login"), "Tokens"),
         Handler::Mcp => (Some("JsonRpc"), "JsonRpc"),
-        Handler::Metrics | Handler::OpenApi => (None, "Document"),
+        Handler::Events | Handler::Metrics | Handler::OpenApi => (None, "Document"),
         Handler::Query => (Some("Query"), "Result"),
         Handler::Status => (None, "Status"),
         Handler::Transaction => (Some("Transaction"), "Results"),
@@ -40,6 +41,7 @@ fn operation(route: &Route) -> Value {
         Handler::Metrics => {
             responses["200"]["content"] = json!({ "text/plain": text, "application/openmetrics-text": text })
         }
+        Handler::Events => responses["200"]["content"] = json!({ EVENT_STREAM: text }),
         Handler::Query => responses["200"]["content"][NDJSON] = text,
         Handler::Mcp => {
             responses["202"] = json!({ "description": "A notification was accepted" });

@@ -24,6 +24,7 @@ pub(super) enum Handler {
     Apply,
     Ask,
     Backups,
+    Events,
     Explain,
     Health(health::Check),
     Login,
@@ -43,7 +44,9 @@ impl Route {
     /// Its own arguments, and those that all routes of its kind take.
     pub(super) fn all_arguments(&self) -> impl Iterator<Item = &'static Argument> + use<> {
         let shared: &'static [Argument] = match self.handler {
-            Handler::Sql(_) | Handler::Command(_) | Handler::Apply | Handler::Explain => &[DATABASE, ROWS],
+            Handler::Sql(_) | Handler::Command(_) | Handler::Apply | Handler::Explain | Handler::Events => {
+                &[DATABASE, ROWS]
+            }
             Handler::Ask | Handler::Mcp => &[DATABASE],
             _ => &[],
         };
@@ -101,6 +104,26 @@ pub(super) static ROUTES: &[Route] = {
             optional("analyze", Kind::Boolean, "Run it, and measure."),
             optional("why", Kind::Boolean, "Show the plans that lost."),
             optional("format", Kind::OneOf(&["text", "json"]), "By default text."),
+        ]),
+        route("GET /changes", "streamChanges", "A table's changes, as server-sent events", Handler::Events)
+            .taking(&[
+                required("table", Kind::Text, "As SQL writes it."),
+                optional(
+                    "from",
+                    Kind::Text,
+                    "Resume after this position. The header Last-Event-ID overrides it.",
+                ),
+                optional("snapshot", Kind::Boolean, "Send the table's rows first, and after each reset."),
+            ]),
+        route(
+            "GET /live",
+            "liveQuery",
+            "A query's result and its differences, as server-sent events",
+            Handler::Events,
+        )
+        .taking(&[
+            required("sql", Kind::Text, "A query."),
+            optional("params", Kind::Text, "Its parameters, as a JSON list."),
         ]),
         route("POST /ask", "ask", "Turn a question into a query, without running it", Handler::Ask)
             .taking(&[required("question", Kind::Text, "In words.")]),

@@ -239,7 +239,11 @@ impl RequestSession {
         Ok(())
     }
 
-    async fn parameters(&mut self, prepared: &Arc<Prepared>, statement: &Statement) -> Result<Vec<Datum>> {
+    pub(super) async fn parameters(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        statement: &Statement,
+    ) -> Result<Vec<Datum>> {
         if statement.params.is_empty() {
             return Ok(Vec::new());
         }

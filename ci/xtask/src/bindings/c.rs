@@ -82,6 +82,7 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
     gcc("capi/examples/shop.cpp", "shop-cpp", &[], &shared)?;
     gcc("capi/tests/conformance.c", "conformance-asan", &["-fsanitize=address"], &shared)?;
     gcc("capi/tests/misuse.c", "misuse-asan", &["-fsanitize=address"], &shared)?;
+    gcc("capi/tests/subscriptions.c", "subscriptions-asan", &["-fsanitize=address"], &shared)?;
     let archive = library.join("liborrery.a").to_string_lossy().into_owned();
     let private = flags(prefix, true)?.into_iter().filter(|flag| flag != "-lorrery");
     let link: Vec<String> = std::iter::once(archive).chain(private).collect();
@@ -100,6 +101,7 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
     hold("C, a program of release 0.1", &run(&[&built("release")])?, "capi/tests/release_0_1.txt")?;
     served::with_database(|file| run(&[&built("joined"), file]))?;
     run(&[&built("misuse-asan")])?;
+    run(&[&built("subscriptions-asan")])?;
     let misuse = built("misuse");
     run(&[&["valgrind"], VALGRIND, &[&misuse]].concat())?;
     page(&run(&[&built("shop")])?, &run(&[&built("shop-static")])?)?;

@@ -5,8 +5,16 @@ use crate::command::{Failure, Outcome};
 use std::path::Path;
 
 const HEADER: &str = "capi/include/orrery.h";
-const SOURCES: &[&str] =
-    &["error", "api_connection", "api_statement", "api_column", "api_key_value", "api_arrow", "api_routines"];
+const SOURCES: &[&str] = &[
+    "error",
+    "api_connection",
+    "api_statement",
+    "api_column",
+    "api_key_value",
+    "api_arrow",
+    "api_routines",
+    "api_subscription",
+];
 
 fn made() -> Result<String, Failure> {
     let config = cbindgen::Config::from_file("capi/cbindgen.toml").map_err(Failure::new)?;

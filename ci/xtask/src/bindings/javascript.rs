@@ -62,7 +62,14 @@ pub fn bench() -> Result<Outcome, Failure> {
     };
     let peers = npm::install("bench/js", "node-peers")?;
     copy(Path::new("bench/js/bench.js"), &peers.join("bench.js"))?;
-    run_node(&peers, &["bench.js".into(), text(&built)])
+    run_node(&peers, &["bench.js".into(), text(&built)])?;
+    let browser = match chromium()? {
+        Ok(browser) => browser,
+        Err(why) => return Ok(Outcome::Skipped(format!("live queries in a tab: {why}"))),
+    };
+    link(&npm::tools()?.join("node_modules/puppeteer-core"), &peers.join("node_modules/puppeteer-core"))?;
+    copy(Path::new("bench/js/live.js"), &peers.join("live.js"))?;
+    run_node(&peers, &["live.js".into(), text(&built), browser.into()])
 }
 
 /// Node with an absolute script and arguments, in a folder.
@@ -101,6 +108,7 @@ fn walk_node(built: &Path) -> Result<Outcome, Failure> {
     hold("Node, a program of release 0.1", &released, "wasm/tests/release-0.1.txt")?;
     let native = native_shell()?;
     run_node(&project, &["tests/node.js".into(), text(&native)])?;
+    run_node(&project, &["tests/subscriptions.js".into()])?;
     let manual = text(root.join("docs/testing-your-application.md"));
     run_node(&project, &["tests/testing.js".into(), text(&native), manual])?;
     let vectors = text(root.join("tests/conformance/encrypted_columns.json"));
@@ -139,6 +147,7 @@ fn walk_browser(built: &Path, how: Build) -> Result<Outcome, Failure> {
     link(&tools.join("node_modules"), &scripts.join("node_modules"))?;
     write(scripts.join("package.json"), "{ \"private\": true, \"type\": \"module\" }\n")?;
     copy(Path::new("wasm/tests/browser.js"), &scripts.join("browser.js"))?;
+    copy(Path::new("wasm/tests/shared-tabs.js"), &scripts.join("shared-tabs.js"))?;
     let steps = text(repository_root().join(STEPS));
     let script =
         |part: &str| program("node").args(["browser.js", part, &text(&site), chromium]).folder(&scripts);
@@ -155,6 +164,7 @@ fn walk_browser(built: &Path, how: Build) -> Result<Outcome, Failure> {
     let (native, files) = (native_shell()?, repository_root().join("py/tests/files.py"));
     let arguments = [text(&native), python, text(files), text(scripts.join("demo.png"))];
     script("walk").args(&arguments).run()?;
+    script("shared").run()?;
     script("replay").args(&arguments).run()?;
     script("cluster").args(&arguments).run()
 }

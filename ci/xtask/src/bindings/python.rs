@@ -12,6 +12,7 @@ const PYTEST_FILES: &[&str] = &[
     "py/tests/test_testing.py",
     "py/tests/test_connections.py",
     "py/tests/test_functions.py",
+    "py/tests/test_subscriptions.py",
     "py/tests/test_vectors.py",
     "py/tests/test_encrypted_files.py",
     "py/tests/test_encryption.py",

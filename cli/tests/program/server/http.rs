@@ -6,7 +6,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 impl Server {
-    fn send(&self, request: &str, headers: &str, body: &str) -> TcpStream {
+    pub(super) fn send(&self, request: &str, headers: &str, body: &str) -> TcpStream {
         let address = self.told("browser:").trim_start_matches("http://").trim_end_matches('/');
         let mut stream = TcpStream::connect(address).expect("the port");
         let whole =
@@ -16,7 +16,7 @@ impl Server {
     }
 
     /// The status and the body.
-    fn http(&self, request: &str, headers: &str, body: &str) -> (u16, String) {
+    pub(super) fn http(&self, request: &str, headers: &str, body: &str) -> (u16, String) {
         let mut response = String::new();
         self.send(request, headers, body).read_to_string(&mut response).expect("text");
         (
@@ -25,12 +25,12 @@ impl Server {
         )
     }
 
-    fn bearer(&self) -> String {
+    pub(super) fn bearer(&self) -> String {
         let token = std::fs::read_to_string(self.home.path().join("data/http.token")).expect("the token");
         format!("Authorization: Bearer {}", token.trim())
     }
 
-    fn post(&self, route: &str, body: Value) -> (u16, Value) {
+    pub(super) fn post(&self, route: &str, body: Value) -> (u16, Value) {
         let (status, text) = self.http(&format!("POST /api/v1/{route}"), &self.bearer(), &body.to_string());
         (status, serde_json::from_str(&text).expect("JSON"))
     }

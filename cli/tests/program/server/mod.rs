@@ -11,6 +11,7 @@ mod portals;
 mod protocol;
 mod reload;
 mod roles;
+mod subscriptions;
 
 use crate::common::orrery;
 use client::Client;
