@@ -69,6 +69,16 @@ pub trait SystemViews: Send + Sync {
         Ok(false)
     }
 
+    /// The transaction in which the maintained views among `tables` are up to date. Suspends. Errors: those of the views' queries.
+    fn with_current_views<'a>(
+        &'a self,
+        _cx: &'a Cx,
+        _context: &'a crate::ExecContext,
+        _tables: &'a [Arc<orrery_types::catalog::Table>],
+    ) -> BoxFuture<'a, Result<Arc<dyn orrery_base::kv::Transaction>>> {
+        Box::pin(async { Err(Error::unsupported("a maintained view in this place")) })
+    }
+
     /// The role and the transaction of the commit at this timestamp; NULL unless the audit log has it. Suspends.
     fn author<'a>(&'a self, _cx: &'a Cx, _at: orrery_base::Timestamp) -> BoxFuture<'a, Result<[Datum; 2]>> {
         Box::pin(async { Ok([Datum::Null, Datum::Null]) })

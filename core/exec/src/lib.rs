@@ -18,6 +18,7 @@ mod filter;
 mod function_scan;
 mod hash_join;
 mod hash_table;
+pub mod incremental;
 mod index;
 mod key_ranges;
 mod keys;
@@ -65,7 +66,7 @@ mod window;
 pub use build::{CopiedRows, build_index, duplicated, refuse_newer_rows};
 pub use calls::{CallChannel, CallRequest, CallResult, ChunkRequest};
 pub use dml::{ConstraintModes, Deferred, Parts, change, check_foreign_key, insert_many, repeated};
-pub use dml::{fire_truncate_triggers, past_referrers, violated_domain};
+pub use dml::{fire_truncate_triggers, past_referrers, rows_of, violated_domain};
 pub use environment::{
     AdvisoryLocks, Environment, Routines, SequenceSource, Signals, SystemViews, Vectors, WorkSpace,
 };

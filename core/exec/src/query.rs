@@ -237,10 +237,13 @@ fn operators_with_effects(node: &PlanNode) -> usize {
 
 async fn open(
     plan: &Arc<Plan>,
-    context: ExecContext,
+    mut context: ExecContext,
     has_effects_above: bool,
     cx: &Cx,
 ) -> Result<(BoxOperator, Arc<Shared>)> {
+    if plan.tables.iter().any(|it| it.is_maintained()) {
+        context.txn = context.environment.with_current_views(cx, &context, &plan.tables).await?;
+    }
     let is_short = buggify!(cx.hooks(), "exec: next to no memory");
     let work_memory_bytes = if is_short { 1 } else { context.work_memory_bytes };
     let memory = Memory::new(

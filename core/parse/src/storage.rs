@@ -47,7 +47,8 @@ const ENUMS: [(&str, &[&str], &str); 3] = [
 ];
 
 /// Those that are on or off (or `auto`).
-const SWITCHES: [&str; 7] = [
+const SWITCHES: [&str; 8] = [
+    "incremental",
     "autovacuum_enabled",
     "deduplicate_items",
     "fastupdate",

@@ -4,8 +4,13 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::hypertable::EXTENSION;
 
 /// Each under the name that is stored, then under its other names.
-const SWITCHES: [&str; 4] =
-    ["hypertable", "create_default_indexes", "migrate_data", "compress columnstore enable_columnstore"];
+const SWITCHES: [&str; 5] = [
+    "continuous",
+    "hypertable",
+    "create_default_indexes",
+    "migrate_data",
+    "compress columnstore enable_columnstore",
+];
 const OTHERS: [&str; 15] = [
     "partition_column partitioning_column time_column",
     "chunk_interval chunk_time_interval",
@@ -24,16 +29,14 @@ const OTHERS: [&str; 15] = [
     "tiering_schedule",
 ];
 
-/// The option as it is stored; `None` if it is not kept. Errors: 22023; 0A000 for those of continuous aggregates.
+/// The option as it is stored; `None` if it is not kept. Errors: 22023.
 pub(super) fn option(name: &str, mut value: Option<String>) -> Result<Option<(String, Option<String>)>> {
     let invalid = |message: String| Error::new(SqlState::INVALID_PARAMETER_VALUE, message);
     let find =
         |all: &[&'static str]| all.iter().find(|it| it.split(' ').any(|it| it == name))?.split(' ').next();
     let stored = match (name, find(&SWITCHES)) {
-        ("continuous" | "materialized_only" | "create_group_indexes" | "finalized", _) => {
-            return Err(Error::unsupported("a continuous aggregate")
-                .with_hint("Use a view, or a materialized view with REFRESH MATERIALIZED VIEW."));
-        }
+        // A continuous aggregate is always up to date, and has the indexes that are created on it.
+        ("materialized_only" | "create_group_indexes" | "finalized", _) => return Ok(None),
         // It only says how an index is built.
         ("transaction_per_chunk", _) => return Ok(None),
         (_, Some(stored)) => {

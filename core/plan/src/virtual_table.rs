@@ -169,6 +169,8 @@ pub enum SystemViewKind {
     ResultCache,
     /// `orrery.layouts`
     Layouts,
+    /// `orrery.maintained_views`
+    MaintainedViews,
     /// `orrery.tiers`
     Tiers,
     /// What self-tuning tells.

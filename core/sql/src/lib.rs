@@ -19,3 +19,5 @@ pub mod copy;
 pub mod ddl;
 pub mod explain;
 pub mod system;
+
+pub use bind::maintain;

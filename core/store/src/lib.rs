@@ -42,7 +42,7 @@ mod txn;
 
 pub use archive::{Base, Block, Restorer};
 pub use budgets::Parameter;
-pub use changes::{CHANGE_TREES, ChangeBlock, ChangeCursor, LoggedCommit, Lsn};
+pub use changes::{CHANGE_TREES, ChangeBlock, ChangeCursor, LoggedCommit, Lsn, read_rows};
 pub use checkpoint_metadata::CheckpointMetadata;
 pub use cipher::Encryption;
 pub use commit::async_mutex::AsyncMutex;

@@ -14,6 +14,7 @@ use std::sync::Arc;
 pub const RETENTION_OPTION: &str = "changes";
 /// The option of a materialized view that is maintained.
 pub const INCREMENTAL_OPTION: &str = "incremental";
+pub const CONTINUOUS_OPTION: &str = "timescaledb.continuous";
 
 /// The order of the variants is part of the file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +28,7 @@ pub enum ChangeKind {
     Start,
     /// Rows changed without records: the table was rewritten, or it gained or lost a partition.
     Reset,
-    /// A hypertable lost a chunk.
+    /// A hypertable lost its oldest chunks.
     DropChunk,
     /// A change of a row that was erased. Its old row, if any, is deleted and has only its key columns. Its new row, if any, is inserted.
     Erased,
@@ -187,16 +188,51 @@ impl Relation {
         (!row.is_empty()).then(|| self.old_rows.decode(&self.layout, row)).transpose()
     }
 
-    pub fn encode(&self, row: &[Datum]) -> Result<Vec<u8>> {
-        let mut bytes = Vec::new();
-        encode::row(&self.layout, &encode::types(&self.table), row, &mut bytes).map(|()| bytes)
+    /// The row with NULL outside of [`Table::identity_key`]. It is no longer than before. Errors: XX001.
+    pub fn key_only(&self, row: &[u8]) -> Result<Vec<u8>> {
+        let (Some(mut values), [_, _, low, high, ..]) = (self.decode(row)?, row) else {
+            return Ok(Vec::new());
+        };
+        let (mut table, key, mut bytes) = ((*self.table).clone(), self.table.identity_key(), Vec::new());
+        // It may lack the columns that were added since it was written.
+        table.columns.truncate(u16::from_le_bytes([*low, *high]).into());
+        values.truncate(table.columns.len());
+        values.iter_mut().enumerate().filter(|it| !key.contains(&it.0)).for_each(|it| *it.1 = Datum::Null);
+        encode::row(&encode::layout(&table), &encode::types(&table), &values, &mut bytes).map(|()| bytes)
+    }
+
+    /// Makes a decoded row one of a later definition with the same types, to which columns may have been added.
+    pub fn upgrade(&self, mut row: Vec<Datum>, table: &Table) -> Vec<Datum> {
+        row.resize(table.columns.len(), Datum::Null);
+        for (ordinal, column) in table.columns.iter().enumerate() {
+            if column.hidden || self.table.columns.get(ordinal).is_none_or(|it| it.hidden) {
+                row[ordinal] = column.missing.clone();
+            }
+        }
+        row
     }
 }
 
 impl Table {
     /// Whether it has the rows of an incrementally maintained view.
     pub fn is_maintained(&self) -> bool {
-        self.declared.options.get(INCREMENTAL_OPTION).is_some()
+        self.is_continuous()
+            || self.declared.options.get(INCREMENTAL_OPTION).and_then(crate::text::parse_bool) == Some(true)
+    }
+
+    /// Whether that view is a continuous aggregate, which keeps the buckets of dropped chunks.
+    pub fn is_continuous(&self) -> bool {
+        self.declared.options.get(CONTINUOUS_OPTION) == Some("true")
+    }
+
+    /// The tree with the groups of a maintained view. It has the number of the sequence of row ids, which no other tree has.
+    pub fn group_tree(&self) -> Option<TreeId> {
+        self.row_id_sequence.filter(|_| self.is_maintained()).map(TreeId)
+    }
+
+    /// The keys of a maintained view among the change log's readers: of its progress, and of the time before which chunks were dropped.
+    pub fn reader_keys(&self) -> [Vec<u8>; 2] {
+        [0, 1].map(|kind| [b"v", &self.id.0.to_be_bytes()[..], &[kind]].concat())
     }
 
     /// The columns by which subscribers find a row that was erased.

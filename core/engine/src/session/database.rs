@@ -98,7 +98,7 @@ impl Database {
             let mut vectors = Box::pin(crate::state::vector_upkeep::run_in_background(&db, &cx));
             let mut audit = Box::pin(crate::state::audit::run_in_background(&db, &cx));
             let mut policies = Box::pin(super::retention_policies::run_in_background(&db, &cx));
-            let mut trimming = Box::pin(super::change_upkeep::trim_in_background(&db, &cx));
+            let mut changes = Box::pin(super::change_upkeep::run_in_background(&db, &cx));
             let is_moving = AtomicBool::new(false);
             let mut tiers = Box::pin(crate::state::tiers::run_in_background(&db, &cx, &is_moving));
             let end = std::future::poll_fn(|context| {
@@ -110,7 +110,7 @@ impl Database {
                         vectors.as_mut().poll(context),
                         audit.as_mut().poll(context),
                         policies.as_mut().poll(context),
-                        trimming.as_mut().poll(context),
+                        changes.as_mut().poll(context),
                         tiers.as_mut().poll(context),
                     );
                 }
@@ -118,7 +118,7 @@ impl Database {
             })
             .await;
             // These may hold a lock that the last round of moves waits for.
-            drop((tuning, vectors, audit, policies, trimming));
+            drop((tuning, vectors, audit, policies, changes));
             let is_moving = || is_moving.load(Ordering::Relaxed);
             std::future::poll_fn(|context| {
                 match is_moving() && tiers.as_mut().poll(context).is_pending() && is_moving() {

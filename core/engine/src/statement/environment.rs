@@ -183,6 +183,15 @@ impl SystemViews for StatementEnvironment {
         Ok(self.settings.is_replica)
     }
 
+    fn with_current_views<'a>(
+        &'a self,
+        cx: &'a Cx,
+        context: &'a orrery_exec::ExecContext,
+        tables: &'a [Arc<orrery_types::catalog::Table>],
+    ) -> BoxFuture<'a, Result<Arc<dyn orrery_base::kv::Transaction>>> {
+        Box::pin(super::maintained::with_current_views(self, cx, context, tables))
+    }
+
     fn author<'a>(&'a self, cx: &'a Cx, at: orrery_base::Timestamp) -> BoxFuture<'a, Result<[Datum; 2]>> {
         Box::pin(system_views::audit::author(self, cx, at))
     }

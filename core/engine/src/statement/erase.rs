@@ -5,7 +5,7 @@ use crate::state::params::Params;
 use crate::state::prepared::{Prepared, Ready};
 use crate::statement::result::{Execution, Tag};
 use crate::statement::run::Running;
-use crate::statement::{bind, control};
+use crate::statement::{bind, control, erase_changes};
 use orrery_base::codec::Stored;
 use orrery_base::hash::hash64;
 use orrery_base::kv::{self, KeyRange, Period, ReadMode, TableLock, Transaction, Wait};
@@ -47,10 +47,11 @@ pub(super) async fn run(
     let mut tables = vec![target.clone()];
     tables.extend(catalog.descendants(target).into_iter().filter(|_| !erase.only));
 
-    let mut versions = BTreeMap::new();
+    let (mut versions, mut logged) = (BTreeMap::new(), erase_changes::Matches::new());
     for table in tables.iter().filter(|it| !it.is_partitioned()) {
         let query = versions_query(prepared, erase, table, statement);
         find_versions(running, &query, params.values(), table.tree, &mut versions).await?;
+        Box::pin(erase_changes::find(running, &query, ready, params.values(), table, &mut logged)).await?;
     }
     let log = txn.log_deletes(catalog.tables.values().map(|it| it.tree).collect())?;
     running.change(statement, ready, params.values()).await?;
@@ -74,6 +75,7 @@ pub(super) async fn run(
     for table in renew_derived(running, &tables, keeps_deleted_values).await? {
         rows.add(STATISTICS, &table.id.0.to_be_bytes(), Timestamp::MAX);
     }
+    Box::pin(erase_changes::remove(running, &mut rows, &logged)).await?;
     erase_past_statistics(running, &mut rows).await?;
     let tag = Tag::rows("ERASE", rows.erasure.row_count);
     txn.record_erasure(cx, rows).await.map(|_| Execution::Done(tag))
@@ -240,7 +242,7 @@ fn keeps_deleted_values(index: &Index) -> bool {
     matches!(index.kind, IndexKind::Gin) || index.kind.is_vector()
 }
 
-async fn current_catalog(running: &mut Running<'_>) -> Result<Arc<Catalog>> {
+pub(super) async fn current_catalog(running: &mut Running<'_>) -> Result<Arc<Catalog>> {
     running.scope.txn.begin_statement()?;
     let catalog = bind::catalog(&running.session.db, running.cx, running.scope).await?;
     Ok(running.scope.view.of(&catalog))

@@ -14,12 +14,14 @@ pub(crate) mod cursors;
 pub(crate) mod describe;
 pub(crate) mod environment;
 pub(crate) mod erase;
+pub(crate) mod erase_changes;
 pub(crate) mod errors;
 pub(crate) mod execute_many;
 pub(crate) mod explain;
 pub(crate) mod fast_path;
 
 mod cached;
+pub(crate) mod maintained;
 pub(crate) mod on_commit;
 pub(crate) mod online_index;
 pub(crate) mod privileges;

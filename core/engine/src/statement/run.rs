@@ -27,7 +27,7 @@ use orrery_types::catalog::triggers::Timing;
 
 use orrery_exec::{DmlOutcome, ExecContext, Parts, Query};
 
-use orrery_parse::ast::{Level, Statement as Ast};
+use orrery_parse::ast::{CreateTableAs, Level, Statement as Ast};
 use orrery_plan::{Change, Field, Plan, Statement};
 use orrery_sql::bind::{Bound, Control};
 use orrery_sql::ddl::{self, Ddl};
@@ -86,6 +86,11 @@ pub(crate) async fn statement(
     };
     if outcome.is_ok() && state.explicit.is_none() {
         state.channels.commit();
+        if let Ast::Refresh { .. } | Ast::CreateTableAs(CreateTableAs { materialized: Some(_), .. }) =
+            &*prepared.parsed.statement
+        {
+            Box::pin(super::maintained::fold_all(&session.db, cx, |_| true)).await;
+        }
     }
     if let (Err(_), Some(temporary)) = (&outcome, &state.temporary) {
         let temporary = temporary.clone();
@@ -751,6 +756,7 @@ impl Running<'_> {
             self.scope.txn.redefine(table.tree);
         }
         self.refuse_tables_in_use(ddl)?;
+        Box::pin(super::maintained::fold_before_drop(&self.session.db, self.cx, catalog, ddl)).await?;
         let host = self.session.db.ddl_host();
         let catalog =
             self.serve_calls(&context, pin!(ddl::execute(self.cx, &context, catalog, ddl, &host))).await?;

@@ -3,11 +3,12 @@
 use crate::session::database::Database;
 use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::statement::run::Running;
-use crate::statement::{bind, erase};
+use crate::statement::{bind, erase, erase_changes};
 use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{Cx, Result, Timestamp, TreeId};
 use orrery_store::ErasedRows;
+use orrery_types::changes::{ChangeKind, Record};
 
 /// Collects the keys of the erased rows in one tree.
 struct Matches<'a> {
@@ -57,7 +58,11 @@ async fn delete_erased(
         changed.push(table.clone());
     }
     erase::renew_derived(&mut running, &changed, |_| true).await?;
-    for rows in erasures {
+    for table in changed.iter().filter(|it| it.declared.is_captured) {
+        Record::of_table(ChangeKind::Reset, table).log(&*txn)?;
+    }
+    for mut rows in erasures {
+        Box::pin(erase_changes::remove(&mut running, &mut rows, &Default::default())).await?;
         txn.record_erasure(cx, rows).await?;
     }
     running.autocommit().await.map(|()| row_count)

@@ -141,14 +141,14 @@ pub fn insert_many<'a>(
 }
 
 /// The rows of some columns, as values.
-fn rows_of(columns: &[ArrayRef], types: &[SqlType], row_count: usize) -> Result<Vec<Vec<Datum>>> {
+pub fn rows_of(columns: &[ArrayRef], types: &[SqlType], row_count: usize) -> Result<Vec<Vec<Datum>>> {
     let row =
         |row: usize| columns.iter().zip(types).map(|(column, &ty)| datum_at(&**column, ty, row)).collect();
     (0..row_count).map(row).collect()
 }
 
 /// The columns of some rows.
-fn columns_of(rows: &[Vec<Datum>], types: &[SqlType]) -> Result<Vec<ArrayRef>> {
+pub(crate) fn columns_of(rows: &[Vec<Datum>], types: &[SqlType]) -> Result<Vec<ArrayRef>> {
     let column = |(at, &ty): (usize, &SqlType)| array_of(rows.iter().map(|row| &row[at]), ty);
     types.iter().enumerate().map(column).collect()
 }

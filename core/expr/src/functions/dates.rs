@@ -89,7 +89,7 @@ fn interval_times(interval: Interval, factor: f64) -> Result<Interval> {
     scaled(interval, |part| part * factor)
 }
 
-pub(super) fn interval_over(interval: Interval, divisor: f64) -> Result<Interval> {
+pub fn interval_over(interval: Interval, divisor: f64) -> Result<Interval> {
     if divisor == 0.0 {
         return Err(division_by_zero());
     }

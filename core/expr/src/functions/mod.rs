@@ -4,6 +4,7 @@
 //!
 //! Argument type [`SqlType::Unknown`] in a signature means "any type, passed as it is".
 
+pub use dates::interval_over;
 pub use orrery_types::CastContext;
 pub use orrery_types::catalog::Volatility;
 mod advisory;

@@ -82,6 +82,23 @@ impl LogicalPlan {
         }
     }
 
+    /// `None` unless it is a query that runs as one plan.
+    pub(super) fn into_query(self) -> Option<(optimize::Input, Query)> {
+        let (Action::Query(query), true) = (self.action, self.changes.is_empty()) else { return None };
+        let (methods, guide, governor) = Default::default();
+        Some((
+            optimize::Input {
+                statement: self.statement,
+                param_types: self.param_types,
+                methods,
+                costs: &optimize::cost::FixedPrices,
+                guide,
+                governor,
+            },
+            query,
+        ))
+    }
+
     /// Chooses the physical plan. `guide` applies to the main statement only, not to the changes in its WITH.
     pub(super) fn optimize(
         self,

@@ -23,6 +23,7 @@ mod effects;
 mod expressions;
 mod limits;
 mod logical;
+pub mod maintain;
 mod names;
 
 mod queries;

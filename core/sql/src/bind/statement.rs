@@ -54,6 +54,19 @@ pub fn bind_with_uses(
     Ok((bound, attempt.param_uses.all(parsed.param_count as usize), signature))
 }
 
+/// Binds a statement that has been admitted, without optimizing it. `None` if it reads and changes no rows.
+pub(super) fn bind_logical(
+    parsed: &Parsed,
+    catalog: &Catalog,
+    param_types: &[SqlType],
+    settings: BindSettings,
+) -> Result<Option<LogicalPlan>> {
+    match bind_in_attempts(parsed, catalog, param_types, settings, &mut Attempt::default())? {
+        Unoptimized::Rows(plan) => Ok(Some(plan)),
+        Unoptimized::Other(_) => Ok(None),
+    }
+}
+
 /// Binds a statement of a definition, only for what the recorder learns of it.
 pub(super) fn bind_recorded(
     parsed: &Parsed,

@@ -52,6 +52,7 @@ pub async fn execute(
         change.keep_extensions()?;
         change.keep_hypertables(At { cx, ctx }).await?;
         change.keep_publications()?;
+        change.keep_maintained_views(cx, ddl).await?;
         change.keep_capture(cx, ddl).await?;
         change.keep_comments()?;
         change.check_new_types()?;
@@ -187,6 +188,11 @@ impl Change {
         }
         if !table.declared.key_include.is_empty() {
             self.catalog.format.require_v4("INCLUDE in a primary key")?;
+        }
+        if table.is_maintained()
+            || table.declared.options.get(orrery_types::changes::RETENTION_OPTION).is_some()
+        {
+            self.catalog.format.require_v4("logging the changes of a table")?;
         }
         if self.catalog.format < CatalogFormat::V4 {
             table.forget_declarations();

@@ -98,7 +98,7 @@ impl Change {
         if parents[0] != parents[1] && !is_truncate {
             for parent in parents.into_iter().flatten().filter_map(|id| self.catalog.table_by_id(id)) {
                 add(
-                    if parent.is_hypertable() { ChangeKind::DropChunk } else { ChangeKind::Reset },
+                    if self.is_expired_chunk(old) { ChangeKind::DropChunk } else { ChangeKind::Reset },
                     Some(parent),
                 );
             }

@@ -88,9 +88,11 @@ impl Change {
         let is_chunk =
             |id| self.before.table_by_id(id).is_some_and(|it| self.before.hypertable_of(it).is_some());
         let parent = table.and_then(|it| self.catalog.hypertable_of(it));
-        if let Some(table) =
-            table.filter(|it| parent.is_none() && it.declared.options.0.iter().any(|it| is_own_option(it)))
-            && !is_chunk(id)
+        if let Some(table) = table.filter(|it| {
+            parent.is_none()
+                && !it.is_continuous()
+                && it.declared.options.0.iter().any(|it| is_own_option(it))
+        }) && !is_chunk(id)
         {
             return Err(Error::new(
                 SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,

@@ -34,6 +34,7 @@ mod change;
 mod chunks;
 mod comments;
 mod locks;
+mod maintained;
 mod meaning;
 mod state;
 pub(crate) use comments::has_constraint;

@@ -185,6 +185,13 @@ static SYSTEM_VIEWS: &[SystemView] = &[
         row_estimate: 100.0,
     },
     SystemView {
+        what: SystemViewKind::MaintainedViews,
+        schema: SYSTEM_VIEW_SCHEMA,
+        name: "maintained_views",
+        columns: &[("relation", TEXT), ("pending_bytes", INT8), ("rebuilds", INT8), ("problem", TEXT)],
+        row_estimate: 10.0,
+    },
+    SystemView {
         what: SystemViewKind::Layouts,
         schema: SYSTEM_VIEW_SCHEMA,
         name: "layouts",

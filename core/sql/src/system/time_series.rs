@@ -44,6 +44,18 @@ pub(super) const VIEWS: &[CatalogView] = &[
         ],
         rows: chunks,
     },
+    CatalogView {
+        schema: "pg_catalog",
+        name: "hypertable_aggregates",
+        columns: &[
+            ("relid", OID),
+            ("hypertable", OID),
+            ("view_schema", NAME),
+            ("view_name", NAME),
+            ("view_owner", NAME),
+        ],
+        rows: aggregates,
+    },
 ];
 
 /// Whether a relation lists chunks.
@@ -68,6 +80,21 @@ fn hypertables(catalog: &Catalog) -> Vec<Vec<Datum>> {
         ])
     };
     catalog.hypertables().filter_map(|it| row(it)).collect()
+}
+
+fn aggregates(catalog: &Catalog) -> Vec<Vec<Datum>> {
+    let mut rows = Vec::new();
+    for table in catalog.hypertables() {
+        rows.extend(catalog.maintained_views_on(table.id.0).filter(|it| it.is_continuous()).map(|view| {
+            let names = [
+                catalog.schema_name(&view.name),
+                names::last(&view.name),
+                catalog.access.name_of(catalog.access.of(view.id.0).owner),
+            ];
+            [view, table].map(|it| oid(oids::of(it.id.0))).into_iter().chain(names.map(text)).collect()
+        }));
+    }
+    rows
 }
 
 /// The extension's options without their namespace, as an object.

@@ -30,9 +30,30 @@ CREATE VIEW timescaledb_information.jobs AS SELECT 2 * id + p.number AS job_id,
     FROM pg_catalog.hypertables, (VALUES (0, 'Retention', 'retention', 'drop'), (1, 'Columnstore', 'compression', 'compress'),
         (1000000000, 'Tiering', 'tiering', 'move')) AS p (number, title, kind, verb)
     WHERE options ? (p.verb || '_after') OR options ? (p.verb || '_created_before');
-CREATE TABLE timescaledb_information.continuous_aggregates (hypertable_schema name, hypertable_name name, view_schema name, view_name name,
-    view_owner name, materialized_only boolean, compression_enabled boolean, materialization_hypertable_schema name,
-    materialization_hypertable_name name, view_definition text);
+CREATE VIEW timescaledb_information.continuous_aggregates AS SELECT h.schema_name AS hypertable_schema, h.table_name AS hypertable_name,
+    view_schema, view_name, view_owner, false AS materialized_only, false AS compression_enabled,
+    view_schema AS materialization_hypertable_schema, view_name AS materialization_hypertable_name,
+    pg_catalog.pg_get_viewdef(a.relid) AS view_definition
+    FROM pg_catalog.hypertable_aggregates a JOIN pg_catalog.hypertables h ON h.relid = a.hypertable;
+
+-- A continuous aggregate is always up to date, so refreshing it and its policies only check that it is one.
+CREATE FUNCTION timescaledb._timescaledb_aggregate(relation regclass) RETURNS integer LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF NOT EXISTS (SELECT FROM pg_catalog.hypertable_aggregates WHERE relid = relation::oid) THEN
+        RAISE EXCEPTION 'relation "%" is not a continuous aggregate', relation USING ERRCODE = '22023';
+    END IF;
+    RETURN relation::oid::bigint;
+END $$;
+
+CREATE PROCEDURE timescaledb.refresh_continuous_aggregate(continuous_aggregate regclass, window_start text[], window_end text[],
+    force boolean DEFAULT false) LANGUAGE plpgsql AS $$BEGIN PERFORM _timescaledb_aggregate(continuous_aggregate); END$$;
+
+CREATE FUNCTION timescaledb.add_continuous_aggregate_policy(continuous_aggregate regclass, start_offset text[], end_offset text[],
+    schedule_interval interval, if_not_exists boolean DEFAULT false, initial_start timestamptz DEFAULT NULL, timezone text DEFAULT NULL)
+    RETURNS integer LANGUAGE sql AS 'SELECT _timescaledb_aggregate($1)';
+
+CREATE FUNCTION timescaledb.remove_continuous_aggregate_policy(continuous_aggregate regclass, if_not_exists boolean DEFAULT false,
+    if_exists boolean DEFAULT NULL) RETURNS void LANGUAGE plpgsql AS $$BEGIN PERFORM _timescaledb_aggregate(continuous_aggregate); END$$;
 
 -- The name of a hypertable, as it is written in a statement.
 CREATE FUNCTION timescaledb._timescaledb_name(relation regclass) RETURNS text LANGUAGE plpgsql STABLE AS $$

@@ -10,7 +10,7 @@ mod read;
 mod trim;
 mod write;
 
-pub use read::{ChangeBlock, ChangeCursor};
+pub use read::{ChangeBlock, ChangeCursor, read_rows};
 pub(crate) use write::{ChangeBuffer, ChangeOrder};
 
 use orrery_base::codec::Stored;

@@ -127,8 +127,8 @@ async fn read_parts(cx: &Cx, txn: &Txn, parts: &mut KeyRange) -> Result<Vec<u8>>
     Ok(Vec::from_iter(rows.into_iter().map(|it| it.1)).concat())
 }
 
-/// Takes the first rows off a range.
-pub(super) async fn read_rows(
+/// Takes the first rows off a range of any tree, a few hundred KB of them.
+pub async fn read_rows(
     cx: &Cx,
     txn: &Txn,
     tree: TreeId,

@@ -191,7 +191,9 @@ impl Transaction for Txn {
 
     fn spill_writes<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            if lock(&self.writes).byte_count() >= self.store.spill_bytes_min() {
+            if lock(&self.writes).byte_count() >= self.store.spill_bytes_min()
+                && !self.store.options.read_only
+            {
                 self.spill(cx).await?;
             }
             self.record_written_anew();
@@ -293,7 +295,7 @@ fn mark_of(savepoint: Savepoint) -> u32 {
 impl Txn {
     /// Makes own writes so far visible to snapshot reads, without renewing the snapshot: for the key-value interface,
     /// whose every write is a statement of its own.
-    pub(crate) fn begin_own_statement(&self) -> Result<()> {
+    pub fn begin_own_statement(&self) -> Result<()> {
         let mark = self.mark.fetch_add(1, Ordering::Relaxed) + 1;
         self.statement_start.store(mark, Ordering::Relaxed);
         Ok(())

@@ -16,6 +16,15 @@ pub struct SuspendedStatement {
 }
 
 impl Txn {
+    /// A transaction on the same snapshot, for writes that are read and never committed. It takes them on a follower too. Errors: 25000.
+    pub fn scratch(&self) -> orrery_base::Result<Arc<Txn>> {
+        let scratch = Txn::begin(
+            self.store.clone(),
+            crate::TxnOptions { isolation: Isolation::RepeatableRead, read_only: false },
+        );
+        scratch.adopt_snapshot(self).map(|()| scratch)
+    }
+
     pub fn suspend_statement(self: &Arc<Self>) -> SuspendedStatement {
         let reading =
             self.reading().as_ref().filter(|_| self.options.isolation == Isolation::ReadCommitted).map(

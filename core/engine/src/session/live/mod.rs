@@ -1,9 +1,11 @@
 //! Live queries: a first result, then its differences. Each is that of one snapshot, under the privileges of that moment. Commits that come
 //! faster than the client reads are taken together.
 //!
-//! The query runs again after each commit to its tables.
+//! A query that a view could maintain is evaluated over the changed rows. Any other runs again after each commit to its tables.
 
+mod incremental;
 mod refresh;
+mod result_list;
 
 use crate::session::Session;
 use crate::state::changes::wait_for_commit;
@@ -45,7 +47,7 @@ pub struct LiveUpdate {
 impl Session {
     /// The query runs in this session, outside a transaction block. Nothing happens before [`LiveQuery::next`].
     pub fn live_query(&self, prepared: &Arc<Prepared>, params: Vec<Datum>) -> LiveQuery {
-        let state = LiveState::new(prepared.clone(), Params::One(params));
+        let state = LiveState::new(&self.handle.db, prepared.clone(), Params::One(params));
         LiveQuery { session: self.handle.clone(), state: Arc::new(state) }
     }
 }

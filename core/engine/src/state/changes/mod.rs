@@ -1,6 +1,7 @@
 //! The engine's side of the change log (`core/store/src/changes`): one reader for replication, change streams and maintained views, and
 //! the trimming of what none of them needs.
 
+pub(crate) mod baselines;
 pub(crate) mod reader;
 pub(crate) mod trim;
 
@@ -20,6 +21,10 @@ pub(crate) struct ChangeLog {
     /// Readers that lag by more lose their place.
     pub(crate) kept_bytes_max: AtomicU64,
     holds: Mutex<Vec<Weak<AtomicU64>>>,
+    /// When and why the last fold of a maintained view failed.
+    pub(crate) view_problems:
+        Mutex<std::collections::BTreeMap<orrery_base::TreeId, (Micros, orrery_base::Error)>>,
+    pub(crate) baselines: baselines::Baselines,
 }
 
 /// Keeps this node from trimming the log beyond a position, for a reader that stores none.
@@ -27,7 +32,12 @@ pub(crate) struct Hold(Arc<AtomicU64>);
 
 impl Default for ChangeLog {
     fn default() -> Self {
-        ChangeLog { kept_bytes_max: KEPT_BYTES_DEFAULT.into(), holds: Mutex::default() }
+        ChangeLog {
+            kept_bytes_max: KEPT_BYTES_DEFAULT.into(),
+            holds: Mutex::default(),
+            view_problems: Mutex::default(),
+            baselines: Default::default(),
+        }
     }
 }
 
@@ -76,4 +86,19 @@ pub(crate) async fn wait_for_commit(
         Poll::Pending
     })
     .await
+}
+
+/// Whether an expression failed. Over changes it may do so for rows that are in no snapshot together, so only the whole query tells.
+pub(crate) fn is_of_values(error: &orrery_base::Error) -> bool {
+    error.code().0.starts_with(b"22")
+}
+
+/// Has the changes of a join planned again once a table has grown fourfold.
+pub(crate) fn follow_sizes(
+    query: &orrery_plan::incremental::IncrementalQuery,
+    txn: &dyn orrery_base::kv::Transaction,
+) {
+    if !query.is_linear() {
+        query.follow_sizes(&|table| txn.estimated_row_count(table.tree));
+    }
 }

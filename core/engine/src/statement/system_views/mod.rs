@@ -84,6 +84,10 @@ pub(crate) async fn rows(
         }
         SystemViewKind::Tiers => return Ok((part == 0).then(|| tiers::rows(environment))),
         SystemViewKind::Layouts => return Ok((part == 0).then(|| layouts::rows(environment))),
+        SystemViewKind::MaintainedViews if part > 0 => return Ok(None),
+        SystemViewKind::MaintainedViews => {
+            return Box::pin(super::maintained::status(environment, cx)).await.map(Some);
+        }
         SystemViewKind::Usage => return tenants::usage(environment, part),
         SystemViewKind::Locks => {
             return Ok(environment.db.store.locks(part).map(|locks| lock_rows(environment, &locks)));

@@ -60,7 +60,11 @@ pub(super) fn view(catalog: &Catalog, view: &View) -> String {
             };
             format!("CREATE VIEW {shown}{columns} AS {text}{check}")
         }
-        Some(_) => format!("CREATE MATERIALIZED VIEW {shown}{columns} AS {text} WITH NO DATA"),
+        Some(_) => {
+            let options =
+                catalog.table_by_id(view.id).map(|it| it.declared.options.clause()).unwrap_or_default();
+            format!("CREATE MATERIALIZED VIEW {shown}{columns}{options} AS {text} WITH NO DATA")
+        }
     }
 }
 

@@ -44,6 +44,7 @@ pub(super) fn statement(statement: &Statement, choice: ExecutorChoice) -> Option
     let (plan, is_point) = (statement.source(), statement.is_point());
     let checks_estimates = choice == ExecutorChoice::Auto && !is_point;
     if choice == ExecutorChoice::Batch
+        || plan.tables.iter().any(|it| it.is_maintained())
         || statement.members().is_some()
         || statement.target().is_some_and(|it| it.is_hypertable())
         || !super::triggers::are_supported(statement)

@@ -7,7 +7,7 @@ use crate::ddl::{Ddl, NewTable};
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_parse::Parsed;
 use orrery_parse::ast::{self, CreateTableAs, InsertSource, Name};
-use orrery_types::catalog::Column;
+use orrery_types::catalog::{Column, Table};
 use orrery_types::{SqlType, names};
 use std::sync::Arc;
 
@@ -73,9 +73,11 @@ impl DdlBinder<'_, '_> {
                 self.binder.collation_name(&self.binder.column_expr(bound.output[ordinal]))?;
             table.columns.push(column);
         }
+        // Such a view can always be read, and gets its rows after the commit.
+        let is_maintained = Table { declared: declared.clone(), ..Table::default() }.is_maintained();
         if materialized.is_some() {
             let view = self.materialized(&table, fields, query)?;
-            table.materialized = Some((view, *with_data));
+            table.materialized = Some((view, *with_data || is_maintained));
         }
         let target = match names::prefix_of(&name.text) {
             "" => Name { text: names::written("public", &name.text), at: name.at },
@@ -95,7 +97,7 @@ impl DdlBinder<'_, '_> {
             on_conflict: None,
             returning: None,
         };
-        let insert = with_data.then(|| {
+        let insert = (*with_data && !is_maintained).then(|| {
             Arc::new(Parsed { statement: Arc::new(ast::Statement::Insert(insert)), ..parsed.clone() })
         });
         Ok(Control::TableAs(TableAs { table: Ddl::CreateTable(Box::new(table)), insert }))

@@ -53,6 +53,15 @@ impl DdlBinder<'_, '_> {
             let message = format!("\"{}\" is not a materialized view", name.own().text);
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         };
+        if table.is_maintained() {
+            self.catalog.require_owner(table.id.0)?;
+            if !with_data {
+                return Err(Error::unsupported("REFRESH of a maintained view WITH NO DATA"));
+            }
+            // The engine folds the pending changes in after any REFRESH.
+            let table = Ddl::Truncate { tables: Vec::new(), restart_identity: false, refreshes: Some(true) };
+            return Ok(Control::TableAs(TableAs { table, insert: None }));
+        }
         if concurrently {
             check_concurrently(&table, view.materialized == Some(true), with_data, name)?;
         }

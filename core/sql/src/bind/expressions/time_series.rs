@@ -21,9 +21,9 @@ use orrery_types::names;
 use std::sync::Arc;
 
 /// Functions of the extension that are not built.
-const UNBUILT: &str = "add_continuous_aggregate_policy add_job add_reorder_policy alter_job attach_tablespace \
+const UNBUILT: &str = "add_job add_reorder_policy alter_job attach_tablespace \
     chunk_compression_stats delete_job enable_chunk_skipping histogram hypertable_compression_stats hypertable_index_size merge_chunks move_chunk \
-    refresh_continuous_aggregate remove_continuous_aggregate_policy reorder_chunk split_chunk";
+    reorder_chunk split_chunk";
 
 /// The arguments of a call in the places of its parameters.
 type Placed<const N: usize> = [Option<Located>; N];

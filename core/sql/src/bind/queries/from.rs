@@ -259,7 +259,7 @@ impl FromBinder<'_, '_> {
                 scope.of_object(0, std::iter::empty()).of_relation(SYSTEM_RELATION, &name.text),
             ));
         }
-        if let Some(view) = self.binder.catalog.view(&self.binder.names().stored(&name.text)).cloned() {
+        if let Some(view) = self.binder.expanded_view(name) {
             let is_locked = self.binder.shared.keys.lock_of(shown).is_some();
             self.binder.access().require_usage(&view.name)?;
             self.binder.access().open_relation(view.id, is_locked)?;
@@ -283,6 +283,7 @@ impl FromBinder<'_, '_> {
         }
         let table = self.binder.names().table(name)?;
         self.binder.check_populated(&table)?;
+        self.binder.add_base_tables(&table);
         let ids = self.binder.table_columns(&table);
         let columns =
             table.visible().map(|(ordinal, column)| (column.name.as_str(), ids[ordinal], column.ty));

@@ -38,6 +38,9 @@ impl FromBinder<'_, '_> {
             let what = "FOR SYSTEM_TIME of a table whose rows are stored in several";
             return Err(Error::unsupported(what).at(name.at));
         }
+        if table.is_maintained() {
+            return Err(Error::unsupported("FOR SYSTEM_TIME of a maintained view").at(name.at));
+        }
         self.binder.check_populated(&table)?;
         let ends = match &time.ends {
             Some(ends) => Some((self.period_end(&ends.0)?, self.period_end(&ends.1)?)),

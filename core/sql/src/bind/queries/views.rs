@@ -12,6 +12,28 @@ use orrery_types::catalog::{Table, View, ViewColumn};
 use std::sync::Arc;
 
 impl Binder<'_> {
+    /// The view whose query takes the place of this name. In time travel a maintained view is one, since the change log has no history.
+    pub(crate) fn expanded_view(&self, name: &Name) -> Option<Arc<View>> {
+        let (catalog, stored) = (self.catalog, self.names().stored(&name.text));
+        let maintained =
+            catalog.viewer.is_past.then(|| catalog.table(&stored)).flatten().filter(|it| it.is_maintained());
+        catalog.view(&stored).or_else(|| catalog.materialized.get(&maintained?.id.0)).cloned()
+    }
+
+    /// Whoever reads a maintained view reads and locks its tables too.
+    pub(crate) fn add_base_tables(&mut self, table: &Table) {
+        if table.is_maintained() {
+            for base in
+                self.catalog.depends_of(table.id.0).iter().filter_map(|id| self.catalog.table_by_id(*id))
+            {
+                self.shared
+                    .statement
+                    .tables
+                    .extend(self.catalog.descendants(base).into_iter().chain([base.clone()]));
+            }
+        }
+    }
+
     /// Errors: 55000 for a materialized view without its rows, where rows are wanted.
     pub(crate) fn check_populated(&self, table: &Table) -> Result<()> {
         let Some(view) = self.catalog.materialized.get(&table.id.0) else { return Ok(()) };
