@@ -89,6 +89,7 @@ pub(crate) trait TuningHooks: Send + Sync {
     /// The rows of `orrery.schema_advice` for the catalog's viewer. Errors: 57014, those of reading.
     fn schema_advice<'a>(
         &'a self,
+        db: &'a DatabaseState,
         cx: &'a Cx,
         catalog: &'a Catalog,
         txn: &'a dyn Transaction,

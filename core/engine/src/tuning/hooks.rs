@@ -96,11 +96,16 @@ impl TuningHooks for Tuner {
 
     fn schema_advice<'a>(
         &'a self,
+        db: &'a DatabaseState,
         cx: &'a Cx,
         catalog: &'a Catalog,
         txn: &'a dyn Transaction,
     ) -> BoxFuture<'a, Result<Vec<Vec<Datum>>>> {
-        Box::pin(super::schema_advice::rows(&self.statements, cx, catalog, txn))
+        Box::pin(async move {
+            let mut rows = super::schema_advice::rows(&self.statements, cx, catalog, txn).await?;
+            rows.extend(super::result_cache::advice::rows(&db.results, cx, catalog).await?);
+            Ok(rows)
+        })
     }
 
     fn run_command<'a>(

@@ -51,6 +51,28 @@ fn a_statement_that_is_always_invalidated_is_given_up() {
 }
 
 #[test]
+fn a_maintained_view_is_advised_where_writes_defeat_the_cache() {
+    const ADVICE: &str = "select statement from orrery.schema_advice where kind = 'maintained view'";
+    let mut bench = with_cache("auto");
+    for _ in 0..12 {
+        bench.run(WRITE);
+        bench.timed(SLOW, &format!("{REPORT} order by city"));
+        bench.timed(SLOW, "select count(distinct city) from orders");
+        bench.repeat(4, SLOW, "select sum(total) from orders");
+    }
+    let [advice] = &bench.lines(ADVICE)[..] else { panic!("{}", bench.value(ADVICE)) };
+    bench.run(advice);
+    assert_eq!(bench.value(ADVICE), "");
+
+    // A cached result of the view follows the view's table.
+    let read = format!("select * from {} order by city", advice.split(' ').nth(3).unwrap());
+    bench.repeat(5, SLOW, &read);
+    assert_eq!(bench.value(&format!("{FIGURES} where statement like '%orders_view%'")), "t|2|1");
+    bench.run(WRITE);
+    assert_eq!(bench.lines(&read), bench.lines(&format!("{REPORT} order by city")));
+}
+
+#[test]
 fn the_ttl_and_an_erasure_free_memory() {
     let mut bench = with_cache("always");
     bench.run(&format!(

@@ -111,7 +111,7 @@ pub(crate) async fn rows(
         }
         SystemViewKind::Tuning(TuningView::SchemaAdvice) => {
             let StatementEnvironment { db, catalog, txn, .. } = environment;
-            return db.tuning.schema_advice(cx, catalog, &**txn).await.map(Some);
+            return db.tuning.schema_advice(db, cx, catalog, &**txn).await.map(Some);
         }
         SystemViewKind::Tuning(view) => {
             let db = &environment.db;

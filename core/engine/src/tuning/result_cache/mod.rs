@@ -1,5 +1,6 @@
 //! Self-tuning's part in the result cache. Here it decides which statements are admitted.
 
+pub(super) mod advice;
 pub(super) mod refresh;
 
 use super::Tuner;
