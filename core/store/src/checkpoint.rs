@@ -241,7 +241,7 @@ impl Store {
             }
         }
         let dropped: Vec<TreeId> = plan.dropped_at.keys().copied().collect();
-        let batch_no = state.log_position.batch_no;
+        let batch_no = self.log_end_to_sync(&state);
         let skip_sync = injected_bug!(self.hooks, CheckpointWithoutLogSync);
         let before_superblock: BoxFuture<'_, Result<()>> =
             Box::pin(async move { if skip_sync { Ok(()) } else { self.sync_log(cx, batch_no).await } });
@@ -250,6 +250,15 @@ impl Store {
         let report = self.pages.checkpoint(cx, &mut *run, extras, state, before_superblock).await?;
         self.show_merged(layers);
         Ok(report)
+    }
+
+    /// The batch before which the log must be durable when a superblock with this state is written. The chunks of an open commit hold the
+    /// replay position back, and the trees have commits from after it. If a crash took those from the log, the archive would never get them.
+    fn log_end_to_sync(&self, state: &StoreState) -> u64 {
+        match self.replica.get() {
+            Some(_) => state.log_position.batch_no,
+            None => lock(&self.sequencer).installed.batch_no,
+        }
     }
 
     /// A view of the trees as they are now, without the layers that they hold.
