@@ -198,7 +198,6 @@ fn chunks_stream_as_one_table() -> Result<()> {
 }
 
 #[test]
-#[ignore = "ERASE does not rewrite the change log yet"]
 fn an_erased_row_leaves_only_its_key() -> Result<()> {
     let (_db, mut connection) = start(&format!(
         "{TABLE}; insert into t values (1, 'secret'); create role clerk; grant select on t to clerk; alter table t enable row level security"

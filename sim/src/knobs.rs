@@ -64,6 +64,8 @@ pub enum Workload {
     Vectors,
     /// A table of column leaves beside its twin of row leaves.
     Columns,
+    /// Change streams, live queries, maintained views and the result cache.
+    Changes,
     /// ERASE, after which the disk is searched.
     Erasure,
     /// Days with peaks, under the monitor.
@@ -83,6 +85,7 @@ impl Workload {
         (Workload::Bookings, "bookings"),
         (Workload::Vectors, "vectors"),
         (Workload::Columns, "columns"),
+        (Workload::Changes, "changes"),
         (Workload::Erasure, "erasure"),
         (Workload::Forecasts, "forecasts"),
         (Workload::Raft, "raft"),

@@ -150,6 +150,7 @@ impl Run {
                 | Workload::Bookings
                 | Workload::Vectors
                 | Workload::Columns
+                | Workload::Changes
                 | Workload::Erasure
                 | Workload::Forecasts
         ) {
@@ -189,6 +190,7 @@ impl Run {
                 | Workload::Bookings
                 | Workload::Vectors
                 | Workload::Columns
+                | Workload::Changes
                 | Workload::Erasure
                 | Workload::Forecasts
         ) {

@@ -6,7 +6,7 @@ use crate::knobs::Workload;
 use crate::simulator::Step;
 use crate::workload::erasure;
 use crate::workload::tuning::{self, Findings, Shared};
-use crate::workload::{bookings, columns, forecasts, vectors};
+use crate::workload::{bookings, changes, columns, forecasts, vectors};
 use orrery_base::rng::Rng;
 use orrery_base::task::{Task, lock};
 use orrery_base::{Cx, Result};
@@ -64,7 +64,7 @@ impl Run {
         let (into, is_new, mut store) = (slot.clone(), self.epoch == 0, self.knobs.store.clone());
         store.durability = Durability::Full;
         store.object_store = Some(self.objects.clone());
-        let workload = self.knobs.workload;
+        let (workload, seed) = (self.knobs.workload, self.seed);
         if workload == Workload::Forecasts {
             // Sizes that are given are not tuned.
             (store.pool_budget_bytes, store.memtable_budget_bytes) = (forecasts::POOL_BYTES, 0);
@@ -78,6 +78,8 @@ impl Run {
                 (true, Workload::Vectors) => vectors::prepare(cx, &shared.db).await?,
                 (true, Workload::Columns) => columns::prepare(cx, &shared.db).await?,
                 (false, Workload::Columns) => columns::inspect(cx, &shared.db).await?,
+                (true, Workload::Changes) => changes::prepare(cx, &shared.db, seed).await?,
+                (false, Workload::Changes) => changes::inspect(cx, &shared.db, seed).await?,
                 (true, Workload::Erasure) => erasure::prepare(cx, &shared.db).await?,
                 (true, Workload::Forecasts) => forecasts::prepare(cx, &shared.db).await?,
                 (false, Workload::Forecasts) => forecasts::inspect(cx, &shared).await?,
@@ -109,17 +111,30 @@ impl Run {
                 Workload::Bookings => Task::new(self.hooks.clone(), |cx| bookings::user(cx, shared, rng)),
                 Workload::Vectors => Task::new(self.hooks.clone(), |cx| vectors::user(cx, shared, rng)),
                 Workload::Columns => Task::new(self.hooks.clone(), |cx| columns::user(cx, shared, rng)),
+                Workload::Changes => {
+                    Task::new(self.hooks.clone(), move |cx| changes::user(cx, shared, seed, rng))
+                }
                 Workload::Erasure => Task::new(self.hooks.clone(), |cx| erasure::user(cx, shared, rng)),
                 Workload::Forecasts => Task::new(self.hooks.clone(), |cx| forecasts::user(cx, shared, rng)),
                 _ => Task::new(self.hooks.clone(), move |cx| tuning::user(cx, shared, (place, count), rng)),
             };
             self.sim.spawn(name, task);
         }
+        if self.knobs.workload == Workload::Changes {
+            let (shared, rng) = (shared.clone(), rng("subscriber"));
+            self.sim.spawn(
+                "subscriber",
+                Task::new(self.hooks.clone(), |cx| changes::subscriber(cx, shared, rng)),
+            );
+        }
         let (own, rng) = (shared.clone(), rng("operator"));
         let task = match self.knobs.workload {
             Workload::Bookings => Task::new(self.hooks.clone(), |cx| bookings::operator(cx, own, rng)),
             Workload::Vectors => Task::new(self.hooks.clone(), |cx| vectors::operator(cx, own, rng)),
             Workload::Columns => Task::new(self.hooks.clone(), |cx| columns::operator(cx, own, rng)),
+            Workload::Changes => {
+                Task::new(self.hooks.clone(), move |cx| changes::operator(cx, own, seed, rng))
+            }
             Workload::Erasure => Task::new(self.hooks.clone(), |cx| erasure::operator(cx, own, rng)),
             Workload::Forecasts => Task::new(self.hooks.clone(), |cx| forecasts::operator(cx, own, rng)),
             _ => Task::new(self.hooks.clone(), |cx| tuning::operator(cx, own, rng)),

@@ -3,6 +3,7 @@
 
 pub mod advisory;
 pub mod bookings;
+pub mod changes;
 pub mod columns;
 pub mod erasure;
 pub mod forecasts;

@@ -36,6 +36,8 @@ pub struct Findings {
     pub(crate) clock_range: Option<(u64, u64)>,
     /// Of the workload `bookings`.
     pub(super) two_phase: std::collections::BTreeMap<u64, super::bookings::Progress>,
+    /// Of the workload `changes`.
+    pub(super) replica: super::changes::Replica,
 }
 
 /// What the tasks of one epoch share.

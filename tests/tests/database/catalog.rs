@@ -5,7 +5,10 @@
 use orrerydb::Database;
 use std::collections::BTreeSet;
 
-const TEXT: &str = include_str!("../../../core/sql/src/system/catalog.sql");
+const TEXT: &str = concat!(
+    include_str!("../../../core/sql/src/system/catalog.sql"),
+    include_str!("../../../core/sql/src/system/replication.sql")
+);
 
 #[test]
 fn every_relation_can_be_read() {

@@ -54,6 +54,7 @@ fn reads_by_key_from_the_disk_turn_columns_into_rows_and_scans_turn_them_back() 
     }
     connection.run("checkpoint").unwrap();
     assert_eq!(value(connection, COLUMN_SHARE), "0");
+    connection.run("set orrery.result_cache = off").unwrap();
     for _ in 0..17 {
         assert_eq!(value(connection, "select count(body) from t"), "32000");
     }

@@ -49,12 +49,13 @@ fn clippy() -> Result<Outcome, Failure> {
 
 /// The first seeds of each workload run twice, and the two traces must be equal.
 fn simulate() -> Result<Outcome, Failure> {
-    let workloads: [(&[&str], u32, u32); 9] = [
+    let workloads: [(&[&str], u32, u32); 10] = [
         (&["--workload", "forecasts"], 1, 2),
         (&["--workload", "tuning"], 2, 3),
         (&["--workload", "bookings"], 2, 5),
         (&["--workload", "vectors"], 1, 2),
         (&["--workload", "columns"], 1, 3),
+        (&["--workload", "changes"], 1, 5),
         (&["--workload", "erasure"], 1, 3),
         (&["--workload", "raft"], 100, 200),
         (&["--workload", "cluster"], 10, 30),

@@ -20,6 +20,7 @@ pub const SLICES: &[Step] = &[
     Step::required("sim-bookings", || simulate("bookings", 0, 500, "bookings-probes")),
     Step::required("sim-vectors", || simulate("vectors", 0, 100, "vectors-probes")),
     Step::required("sim-columns", || simulate("columns", 0, 300, "columns-probes")),
+    Step::required("sim-changes", || simulate("changes", 0, 10_000, "changes-probes")),
     Step::required("sim-erasure", || simulate("erasure", 0, 400, "erasure-probes")),
     Step::required("sim-raft", || simulate("raft", 0, 20_000, "raft-probes")),
     Step::required("sim-cluster-1", || simulate("cluster", 0, 2500, "cluster-probes")),

@@ -9,7 +9,7 @@ use crate::statement::run::Running;
 use crate::statement::{erase, maintained};
 use orrery_base::hash::hash64;
 use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, RowLock, Wait};
-use orrery_base::{Error, Result, Timestamp, TreeId};
+use orrery_base::{Error, Result, SqlState, Timestamp, TreeId};
 use orrery_exec::ExecContext;
 use orrery_exec::incremental::{batches, row_bytes};
 use orrery_plan::Statement;
@@ -86,6 +86,14 @@ pub(crate) async fn remove(
     let relations = lock_relations(running, &tables.iter().map(|it| it.id).collect()).await?;
     if relations.is_empty() {
         return Ok(());
+    }
+    if let Some(table) = tables.iter().find(|it| catalog.is_published(it) && it.identity_key().is_empty()) {
+        let message = format!(
+            "cannot erase from table \"{}\" because it is published and has no key",
+            catalog.shown_name(&table.name)
+        );
+        return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .with_hint("Subscribers find an erased row by its key. Add a primary key, or take the table out of its publications."));
     }
     running
         .scope

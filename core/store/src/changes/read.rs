@@ -15,7 +15,6 @@ const READ_BYTES: usize = 256 << 10;
 pub struct ChangeBlock {
     pub commit: LoggedCommit,
     pub records: Vec<u8>,
-    pub is_first: bool,
     pub is_last: bool,
 }
 
@@ -54,7 +53,7 @@ impl ChangeCursor {
             } else {
                 ChangeCursor { after: self.after, within: Some((commit, parts)) }
             };
-            return Ok(vec![ChangeBlock { commit, records, is_first: false, is_last }]);
+            return Ok(vec![ChangeBlock { commit, records, is_last }]);
         }
         let (mut blocks, mut next) = (Vec::new(), self.clone());
         for (key, value) in read_rows(cx, txn, ENTRIES, &mut entries_after(self.after)).await? {
@@ -65,12 +64,7 @@ impl ChangeCursor {
                 txn: header.txn,
                 time: header.time,
             };
-            blocks.push(ChangeBlock {
-                commit,
-                records: records.to_vec(),
-                is_first: true,
-                is_last: header.parts.is_none(),
-            });
+            blocks.push(ChangeBlock { commit, records: records.to_vec(), is_last: header.parts.is_none() });
             if let Some(prefix) = header.parts {
                 next.within = Some((commit, KeyRange::prefix(&prefix)));
                 break;

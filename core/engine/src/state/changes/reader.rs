@@ -16,8 +16,6 @@ const RELATION_COUNT_MAX: usize = 1024;
 pub(crate) struct Change {
     pub(crate) kind: ChangeKind,
     pub(crate) relation: Arc<Relation>,
-    /// The row's key, in a table without a primary key.
-    pub(crate) row_id: Vec<u8>,
     pub(crate) old: Option<Vec<Datum>>,
     pub(crate) new: Option<Vec<Datum>>,
 }
@@ -26,7 +24,6 @@ pub(crate) struct Change {
 pub(crate) struct ChangeBatch {
     pub(crate) commit: LoggedCommit,
     pub(crate) changes: Vec<Change>,
-    pub(crate) is_first: bool,
     pub(crate) is_last: bool,
 }
 
@@ -61,12 +58,7 @@ impl ChangeReader {
         let (mut cursor, mut batches) = (self.cursor.clone(), Vec::new());
         for block in cursor.read(cx, txn).await? {
             let changes = self.decode(cx, txn, &block.records, is_wanted).await?;
-            batches.push(ChangeBatch {
-                commit: block.commit,
-                changes,
-                is_first: block.is_first,
-                is_last: block.is_last,
-            });
+            batches.push(ChangeBatch { commit: block.commit, changes, is_last: block.is_last });
         }
         self.cursor = cursor;
         Ok(batches)
@@ -88,13 +80,7 @@ impl ChangeReader {
             };
             if is_wanted(&relation) {
                 let (old, new) = (relation.decode(record.old)?, relation.decode(record.new)?);
-                changes.push(Change {
-                    kind: record.kind,
-                    relation,
-                    row_id: record.row_id.to_vec(),
-                    old,
-                    new,
-                });
+                changes.push(Change { kind: record.kind, relation, old, new });
             }
         }
         Ok(changes)
@@ -104,7 +90,11 @@ impl ChangeReader {
         if self.relations.len() >= RELATION_COUNT_MAX {
             self.relations.clear();
         }
-        let bytes = kv::value_of(cx, txn, CHANGE_RELATIONS, &id.to_key(), ReadMode::Snapshot).await?;
+        let mut bytes = kv::value_of(cx, txn, CHANGE_RELATIONS, &id.to_key(), ReadMode::Snapshot).await?;
+        if bytes.is_none() {
+            // A transaction writes under the newest definition, which its snapshot may lack.
+            bytes = kv::value_of(cx, txn, CHANGE_RELATIONS, &id.to_key(), ReadMode::Current).await?;
+        }
         let bytes =
             bytes.ok_or_else(|| Error::corrupt(format!("the change log lacks a definition of {}", id.0)))?;
         Ok(self.relations.entry(id).or_insert(Arc::new(Relation::from_bytes(&bytes)?)).clone())
