@@ -217,6 +217,7 @@ injected_bugs! {
     ErasureKeepsObjects = "call an erasure complete while object storage has a replaced copy of the table",
     TierRemovesHeldObject = "remove an object that an older snapshot still reads",
     ChangeLogKeepsUndone = "keep in the change log what a rollback to a savepoint undid",
+    ChangeLogSendsUnsynced = "send a subscriber commits that a crash may take back",
     ViewIgnoresPending = "read a maintained view without the changes that are not folded into it yet",
     LiveQueryMissesDeletes = "a live query overlooks the rows that were deleted",
     CacheIgnoresCommits = "answer from the result cache after a commit to one of the statement's tables",

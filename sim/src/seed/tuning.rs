@@ -62,7 +62,9 @@ impl Run {
     fn open_tuned(&mut self, findings: &Arc<Mutex<Findings>>) -> Result<(Shared, Vec<[String; 3]>), Stop> {
         let (slot, findings): (Slot<_>, _) = (Arc::default(), findings.clone());
         let (into, is_new, mut store) = (slot.clone(), self.epoch == 0, self.knobs.store.clone());
-        store.durability = Durability::Full;
+        if self.knobs.workload != Workload::Changes {
+            store.durability = Durability::Full;
+        }
         store.object_store = Some(self.objects.clone());
         let (workload, seed) = (self.knobs.workload, self.seed);
         if workload == Workload::Forecasts {

@@ -112,7 +112,7 @@ impl Txn {
 
     pub(super) fn rewrite_own_entry(
         &self,
-        rewrite: &mut dyn FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
+        rewrite: &mut impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<()> {
         let Some(mut buffer) = self.changes.get().map(|it| lock(it)) else { return Ok(()) };
         if let Some(new) = rewrite(&buffer.records)? {

@@ -58,7 +58,7 @@ pub async fn prepare(cx: &Cx, db: &Database, seed: u64) -> Result<()> {
     for view in 0..VIEW_COUNT {
         query(cx, &session, &create_view(seed, view)).await?;
     }
-    Ok(())
+    run_all(cx, &session, "CHECKPOINT").await
 }
 
 fn definition(seed: u64, view: u64) -> &'static str {

@@ -4,6 +4,7 @@ use super::StreamOptions;
 use super::position::Position;
 use super::stream::{ChangeStream, NOT_CAPTURED, TRIMMED};
 use crate::state::catalog_cache;
+use crate::state::changes::make_durable;
 use crate::state::params::Params;
 use crate::state::prepared::Prepared;
 use crate::state::session::{SessionHandle, StateGuard};
@@ -19,7 +20,7 @@ use orrery_types::changes::RETENTION_OPTION;
 use orrery_types::names;
 use std::sync::Arc;
 
-/// A read-only transaction of the session on the newest snapshot.
+/// A read-only transaction of the session on the newest snapshot, which is durable.
 pub(super) struct Reading<'a> {
     session: &'a SessionHandle,
     pub(super) cx: &'a Cx,
@@ -37,6 +38,7 @@ impl<'a> Reading<'a> {
         let mut scope = run::scope_at(session, cx, &mut state, Some(Isolation::RepeatableRead))?;
         scope.read_only = true;
         scope.txn.begin_statement()?;
+        make_durable(&session.db, cx).await?;
         let base = bind::catalog(&session.db, cx, &mut scope).await?;
         let catalog = privileges::current(&session.db, cx, &scope, &base).await?;
         state.identity().viewer(&catalog.access)?;

@@ -102,3 +102,12 @@ pub(crate) fn follow_sizes(
         query.follow_sizes(&|table| txn.estimated_row_count(table.tree));
     }
 }
+
+/// Waits until the visible commits are durable; a cluster shows no others. No position may reach a client before that: after a crash, it
+/// would name other changes.
+pub(crate) async fn make_durable(db: &DatabaseState, cx: &Cx) -> Result<()> {
+    if db.store.member().is_none() && !orrery_base::injected_bug!(db.hooks, ChangeLogSendsUnsynced) {
+        db.store.durable_through(cx).await?;
+    }
+    Ok(())
+}

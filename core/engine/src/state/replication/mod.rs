@@ -82,14 +82,6 @@ pub(crate) async fn current_position(db: &DatabaseState, cx: &Cx, catalog: &Cata
     txn.change_position(cx).await.map(Some)
 }
 
-/// SLOT1, for the commits that are visible now. A cluster shows none before a majority has it.
-async fn make_durable(db: &DatabaseState, cx: &Cx) -> Result<()> {
-    if db.store.member().is_none() {
-        db.store.durable_through(cx).await?;
-    }
-    Ok(())
-}
-
 fn begin_write(db: &DatabaseState) -> Result<Arc<Txn>> {
     db.store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: false })
 }

@@ -1,11 +1,12 @@
 //! Reads a slot's changes for its subscriber, and tracks what the subscriber has done with them.
 
+use super::authorize;
 use super::options::Options;
 use super::pgoutput::{ChangeMessage, Encoder};
 use super::slots::{self, Claim};
-use super::{authorize, make_durable};
 use crate::state::activity::SessionActivity;
 use crate::state::catalog_cache;
+use crate::state::changes::make_durable;
 use crate::state::changes::reader::ChangeReader;
 use crate::state::database::DatabaseState;
 use crate::state::settings::Settings;

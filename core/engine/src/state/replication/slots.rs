@@ -1,9 +1,10 @@
 //! Replication slots. A lasting one is a row among the change log's readers; a temporary one is a hold that its session owns.
 
+use super::begin_write;
 use super::sender::Progress;
-use super::{begin_write, make_durable};
 use crate::state::activity::SessionActivity;
 use crate::state::changes::Hold;
+use crate::state::changes::make_durable;
 use crate::state::database::DatabaseState;
 use orrery_base::kv::{self, KeyRange, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::limits::IDENTIFIER_BYTES_MAX;
