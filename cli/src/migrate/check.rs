@@ -153,3 +153,14 @@ impl Plan {
         Ok(())
     }
 }
+
+/// For the switch: the source may have gained such objects since the check.
+pub fn refuse_losses(source: &mut Source<'_>) -> Result<()> {
+    for query in SOURCE_LOSSES {
+        if let Some(loss) = source.client.values(query)?.pop() {
+            return Err(refused(format!("{loss} cannot be taken over, so the switch was not made"))
+                .with_hint("--skip-unsupported leaves them out."));
+        }
+    }
+    Ok(())
+}

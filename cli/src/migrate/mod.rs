@@ -149,6 +149,9 @@ impl Run<'_> {
                 ));
                 return migration.follow(None).map(drop);
             }
+            if !arguments.skip_unsupported {
+                check::refuse_losses(&mut migration.source)?;
+            }
             migration.switch()?;
         }
         migration.source.unpublish(&migration.name)?;

@@ -95,11 +95,7 @@ pub(crate) async fn remove(
         return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
             .with_hint("Subscribers find an erased row by its key. Add a primary key, or take the table out of its publications."));
     }
-    running
-        .scope
-        .txn
-        .rewrite_changes(running.cx, |records| redact(records, &relations, rows, matches))
-        .await?;
+    redact_log(running, &relations, rows, matches).await?;
     rows.erasure.indexes.extend(CHANGE_TREES.map(|it| it.0));
     let views = tables
         .iter()
@@ -138,28 +134,54 @@ async fn lock_relations(
     Ok(relations)
 }
 
+/// A row that this transaction has written loses its past but stays in its table, so subscribers must still get it. A first pass finds those.
+async fn redact_log(
+    running: &Running<'_>,
+    relations: &BTreeMap<Vec<u8>, Relation>,
+    rows: &ErasedRows,
+    matches: &Matches,
+) -> Result<()> {
+    let (cx, txn) = (running.cx, &running.scope.txn);
+    let (mut candidates, mut stored) = (BTreeSet::new(), BTreeMap::new());
+    let mut collect = |id, _: &[u8]| {
+        candidates.insert(id);
+        false
+    };
+    txn.rewrite_changes(cx, |records| redact(records, relations, rows, matches, &mut collect).map(|_| None))
+        .await?;
+    for (tree, key) in candidates {
+        if let Some(row) = kv::value_of(cx, &**txn, tree, &key, ReadMode::Current).await? {
+            stored.insert((tree, key), hash64(0, &row));
+        }
+    }
+    let is_stored = |id, row: &[u8]| stored.get(&id) == Some(&hash64(0, row));
+    txn.rewrite_changes(cx, |records| redact(records, relations, rows, matches, is_stored)).await
+}
+
 /// Each record keeps its length, so positions stay as they are. `None`: no row is erased.
 fn redact(
     records: &[u8],
     relations: &BTreeMap<Vec<u8>, Relation>,
     rows: &ErasedRows,
     matches: &Matches,
+    mut is_stored: impl FnMut((TreeId, Vec<u8>), &[u8]) -> bool,
 ) -> Result<Option<Vec<u8>>> {
     let (mut rest, mut redacted) = (records, None::<Vec<u8>>);
     while let Some(record) = Record::take(&mut rest)? {
         let Some(relation) = relations.get(&record.relation.to_key()[..]) else { continue };
-        let is_erased = |row: &[u8]| -> Result<bool> {
+        let erased_id = |row: &[u8]| -> Result<Option<_>> {
             let (Some(row), mut key) = (relation.decode(row)?, record.row_id.to_vec()) else {
-                return Ok(false);
+                return Ok(None);
             };
             if key.is_empty() {
                 encode::primary_key(&relation.table, &row, &mut key)?;
             }
-            Ok(rows.until(record.relation.0, &key) == Some(Timestamp::MAX)
-                || matches.contains(&hash_of(relation, &row)))
+            let is_erased = rows.until(record.relation.0, &key) == Some(Timestamp::MAX)
+                || matches.contains(&hash_of(relation, &row));
+            Ok(is_erased.then_some((record.relation.0, key)))
         };
-        let loses_new = is_erased(record.new)?;
-        if loses_new || is_erased(record.old)? {
+        let loses_new = erased_id(record.new)?.is_some_and(|id| !is_stored(id, record.new));
+        if loses_new || erased_id(record.old)?.is_some() {
             let (mut before, mut after) = (Vec::new(), Vec::new());
             record.put(&mut before);
             let (old, new) = (&relation.key_only(record.old)?, if loses_new { &[] } else { record.new });

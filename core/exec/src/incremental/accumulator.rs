@@ -234,8 +234,7 @@ impl Sum {
             }
             _ if special.is_some() => Datum::Numeric(Numeric::from_f64(float)),
             _ => {
-                let sum =
-                    exact(0).with_scale(self.counts.keys().next_back().map_or(0, |it| it.unsigned_abs()));
+                let sum = exact(0).round(self.counts.keys().next_back().copied().unwrap_or(0));
                 Datum::Numeric(divisor.map_or(Ok(sum.clone()), |it| sum.div(&Numeric::from_i64(it)))?)
             }
         })

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 impl Change {
     pub(super) fn put_publication(&mut self, publication: Publication) -> Result<()> {
+        self.catalog.format.require_v4("a publication")?;
         self.txn.put(PUBLICATIONS, &publication.id.to_be_bytes(), &publication.to_bytes())?;
         self.catalog.publications.insert(publication.id, Arc::new(publication));
         Ok(())

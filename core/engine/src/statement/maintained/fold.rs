@@ -25,6 +25,8 @@ pub(super) struct Fold<'a> {
     deltas: Deltas,
     /// Groups to compute again once all changes are in.
     stale: Groups,
+    /// It changes only the buckets of dropped chunks, which a rebuild cannot compute.
+    is_before_rebuild: bool,
 }
 
 type Tables<'a> = BTreeMap<TreeId, &'a Table>;
@@ -45,29 +47,38 @@ impl<'a> Fold<'a> {
             storage,
             deltas: Deltas::default(),
             stale: Groups::new(),
+            is_before_rebuild: false,
         }
     }
 
     /// Errors: those of the view's query.
     pub(super) async fn run(mut self) -> Result<Storage<'a>> {
-        let (Evaluator { cx, query, .. }, txn) = (self.evaluator, self.storage.txn);
-        if let Some(position) = self
-            .storage
-            .progress
-            .position()
-            .filter(|_| self.storage.progress.fingerprint == query.fingerprint)
-        {
-            let start = txn.savepoint();
-            match Box::pin(self.apply_log(position)).await {
-                Ok(true) => return Ok(self.storage),
-                Err(error) if error.code() != SqlState::SNAPSHOT_TOO_OLD && !is_of_values(&error) => {
-                    return Err(error);
-                }
-                _ => txn.undo_writes_to(start),
-            }
+        let Evaluator { cx, query, .. } = self.evaluator;
+        if self.storage.progress.fingerprint == query.fingerprint && self.try_log().await? {
+            return Ok(self.storage);
+        }
+        if self.storage.horizon.is_some() {
+            (self.deltas, self.stale, self.is_before_rebuild) = (Deltas::default(), Groups::new(), true);
+            self.try_log().await?;
         }
         probe!(cx.hooks(), "views: built from the tables");
         Box::pin(self.rebuild()).await.map(|()| self.storage)
+    }
+
+    /// Applies all changes or none, and says which.
+    async fn try_log(&mut self) -> Result<bool> {
+        let Some(position) = self.storage.progress.position() else { return Ok(false) };
+        let (txn, progress) = (self.storage.txn, self.storage.progress.clone());
+        let start = txn.savepoint();
+        match Box::pin(self.apply_log(position)).await {
+            Ok(true) => Ok(true),
+            Err(error) if error.code() != SqlState::SNAPSHOT_TOO_OLD && !is_of_values(&error) => Err(error),
+            _ => {
+                txn.undo_writes_to(start);
+                self.storage.progress = progress;
+                Ok(false)
+            }
+        }
     }
 
     /// Returns `false` if the changes do not suffice.
@@ -103,9 +114,15 @@ impl<'a> Fold<'a> {
     async fn add(&mut self, tables: &Tables<'_>, changes: Vec<Change>) -> Result<bool> {
         for Change { kind, relation, old, new, .. } in changes {
             let table = tables[&relation.table.id];
+            let has_same_types = || {
+                relation
+                    .table
+                    .visible()
+                    .all(|(at, it)| table.columns.get(at).is_some_and(|new| new.ty == it.ty))
+            };
             match kind {
                 ChangeKind::Insert | ChangeKind::Update | ChangeKind::Delete
-                    if table.tree == relation.table.tree =>
+                    if table.tree == relation.table.tree || self.is_before_rebuild && has_same_types() =>
                 {
                     let rows = old.map(|it| (it, -1)).into_iter().chain(new.map(|it| (it, 1)));
                     rows.for_each(|(row, weight)| {
@@ -113,6 +130,7 @@ impl<'a> Fold<'a> {
                     });
                 }
                 ChangeKind::DropChunk if self.storage.table.is_continuous() => {}
+                _ if self.is_before_rebuild => {}
                 _ => return Ok(false),
             }
         }
@@ -130,6 +148,9 @@ impl<'a> Fold<'a> {
         probe!(self.evaluator.cx.hooks(), "views: changes are folded in");
         let mut changed = Vec::with_capacity(changes.len());
         for (key, change) in changes {
+            if self.is_before_rebuild && !self.storage.outlives_rows(query, &change)? {
+                continue;
+            }
             let mut stored = self.storage.group(key).await?;
             if !stored.group.merge(&change)? && !self.storage.outlives_rows(query, &change)? {
                 self.stale.insert(stored.key.clone(), change);

@@ -8,6 +8,7 @@ mod fold;
 mod storage;
 
 use crate::state::catalog_cache;
+use crate::state::changes::reader::ChangeReader;
 use crate::state::database::DatabaseState;
 use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::statement::environment::StatementEnvironment;
@@ -21,10 +22,11 @@ use orrery_base::{Cx, Result, SqlState, TreeId, injected_bug};
 use orrery_exec::ExecContext;
 use orrery_exec::incremental::Overlay;
 use orrery_sql::ddl::Ddl;
-use orrery_store::{Durability, Txn};
+use orrery_store::{Durability, Lsn, Txn};
 use orrery_types::catalog::trees::CHANGE_READERS;
 use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use storage::{Progress, Storage};
 
@@ -89,6 +91,7 @@ pub(crate) async fn fold_all(db: &Arc<DatabaseState>, cx: &Cx, is_due: impl Fn(&
 pub(super) async fn fold_before_drop(
     db: &Arc<DatabaseState>,
     cx: &Cx,
+    txn: &Txn,
     catalog: &Catalog,
     ddl: &Ddl,
 ) -> Result<()> {
@@ -103,6 +106,7 @@ pub(super) async fn fold_before_drop(
     views.sort_by_key(|it| it.id);
     views.dedup_by_key(|it| it.id);
     for view in views {
+        refuse_own_changes(db, cx, txn, catalog, view).await?;
         if !Box::pin(fold_and_commit(db, cx, view)).await? {
             return Err(orrery_base::Error::unsupported(
                 "dropping chunks in the transaction that created their continuous aggregate",
@@ -110,6 +114,30 @@ pub(super) async fn fold_before_drop(
         }
     }
     Ok(())
+}
+
+/// A fold sees only what is committed, and the dropped chunks would take the rest with them. Errors: 0A000.
+async fn refuse_own_changes(
+    db: &DatabaseState,
+    cx: &Cx,
+    txn: &Txn,
+    catalog: &Catalog,
+    view: &Table,
+) -> Result<()> {
+    let tables =
+        BTreeSet::from_iter(orrery_sql::maintain::of_view(catalog, view)?.tables().iter().map(|it| it.id));
+    if let Some(own) = txn.own_changes(cx, db.store.memory_bytes() / 8).await? {
+        let changes = ChangeReader::after(Lsn::FIRST)
+            .decode(cx, txn, &own, &|it| tables.contains(&it.table.id))
+            .await?;
+        if changes.iter().all(|it| it.old.is_none() && it.new.is_none()) {
+            return Ok(());
+        }
+    }
+    Err(orrery_base::Error::unsupported(
+        "dropping chunks in a transaction that has changed the rows of their continuous aggregate",
+    )
+    .with_hint("Commit first."))
 }
 
 /// Returns whether the view exists.
@@ -153,6 +181,8 @@ pub(super) async fn clear(running: &mut Running<'_>, view: &Table) -> Result<Vec
     let mut storage = Storage::open(cx, &txn, &txn, view).await?;
     let query = view.is_continuous().then(|| orrery_sql::maintain::of_view(&catalog, view)).transpose()?;
     storage.clear(query.as_deref()).await?;
+    // A message may quote a value.
+    lock(&running.session.db.changes.view_problems).remove(&view.id);
     storage.save_progress().map(|()| trees_of(view).collect())
 }
 

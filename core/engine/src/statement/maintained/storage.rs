@@ -59,7 +59,7 @@ pub(super) struct Storage<'a> {
     pub(super) progress: Progress,
     saved: Progress,
     /// Of a continuous aggregate: the time before which chunks were dropped.
-    horizon: Option<i64>,
+    pub(super) horizon: Option<i64>,
     pub(super) written_count: u64,
 }
 
@@ -190,7 +190,11 @@ impl<'a> Storage<'a> {
 
     /// Makes the view unbuilt, and removes all groups but those that outlive their rows under `query`.
     pub(super) async fn clear(&mut self, query: Option<&IncrementalQuery>) -> Result<()> {
-        self.progress.position = Default::default();
+        self.progress.fingerprint = 0;
+        // Groups that stay still need the changes after the position.
+        if self.horizon.is_none() {
+            self.progress.position = Default::default();
+        }
         let mut unread = Storage::all_groups();
         while let groups = self.next_groups(&mut unread).await?
             && !groups.is_empty()

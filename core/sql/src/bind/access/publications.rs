@@ -17,7 +17,6 @@ use std::sync::Arc;
 impl Edit<'_> {
     /// Errors: 42501, 42704, 42710, 22023, 55000, and those of names and row filters.
     pub(super) fn publication(&mut self, statement: &PublicationStatement) -> Result<()> {
-        self.catalog.format.require_v4("a publication")?;
         let new = match statement {
             PublicationStatement::Create { name, has_all_tables, members, options } => {
                 self.catalog.require(self.user, DATABASE, ObjectKind::Database, Privileges::CREATE)?;
