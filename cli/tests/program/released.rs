@@ -26,6 +26,7 @@ const FORMAT_4: &str = "released-9bf7ff8.tar.gz";
 const FORMAT_5: &str = "released-88082ff.tar.gz";
 const FORMAT_6: &str = "released-8a1ca72.tar.gz";
 const FORMAT_7: &str = "released-22689f2.tar.gz";
+const FORMAT_8: &str = "released-a29b6f6.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -51,6 +52,7 @@ fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
         "resolved" => FORMAT_4,
         "columns" => FORMAT_6,
         "tiered" => FORMAT_7,
+        "changes" => FORMAT_8,
         _ => FORMAT_0,
     };
     unpack(archive, name, home.path());
@@ -157,6 +159,12 @@ fn column_leaves() {
 #[test]
 fn packed_leaves_and_objects() {
     opens_whole("tiered");
+}
+
+/// A change log that a slot, a maintained view and a continuous aggregate have not read to its end.
+#[test]
+fn the_change_log_and_its_readers() {
+    opens_whole("changes");
 }
 
 #[test]
