@@ -105,7 +105,7 @@ impl ResultList {
     }
 }
 
-/// The longest subsequence whose first numbers increase, by patience sorting.
+/// The longest subsequence whose first numbers increase, in O(n log n).
 fn longest_increasing(pairs: &[[usize; 2]]) -> Vec<[usize; 2]> {
     let (mut ends, mut previous) = (Vec::<usize>::new(), Vec::new());
     for (at, pair) in pairs.iter().enumerate() {
