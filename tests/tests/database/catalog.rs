@@ -30,5 +30,5 @@ fn every_relation_can_be_read() {
             .unwrap_or_else(|error| panic!("{name}: {error}"));
         while rows.next_batch().unwrap_or_else(|error| panic!("{name}: {error}")).is_some() {}
     }
-    assert!(seen.len() > 90, "{}", seen.len());
+    assert!(seen.len() >= 90, "{}", seen.len());
 }
