@@ -135,7 +135,7 @@ class Statements(unittest.TestCase):
             ("select * from nowhere", orrerydb.ProgrammingError, "42P01", 15),
             ("insert into t values (1, 1, 'x')", orrerydb.IntegrityError, "23505", None),
             ("select 1 / 0", orrerydb.DataError, "22012", 10),
-            ("create publication p for all tables", orrerydb.NotSupportedError, "0A000", 1),
+            ("create subscription s", orrerydb.NotSupportedError, "0A000", 1),
         ]
         for sql, kind, code, position in cases:
             with self.assertRaises(kind) as caught:
