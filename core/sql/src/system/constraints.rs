@@ -6,7 +6,7 @@ use super::{
 };
 use crate::bind::print::{self, Style};
 use orrery_types::SqlType;
-use orrery_types::catalog::{Action, Catalog};
+use orrery_types::catalog::{Action, Catalog, Check, Index, Table};
 use orrery_types::datum::Datum;
 use orrery_types::names;
 
@@ -66,15 +66,13 @@ fn constraint_rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
         for Constraint { number, name, kind, index, columns, check, timing, key, .. } in
             constraints(catalog, table)
         {
-            let is_inherited = |parent: &std::sync::Arc<orrery_types::catalog::Table>| {
-                let like = |it: &orrery_types::catalog::Check| {
-                    !it.no_inherit && names::last(&it.name) == names::last(&name)
-                };
-                kind == "c" && parent.checks.iter().any(like)
-                    || kind != "c" && table.inheritance.bound.is_some() && has_like(parent, table, &name)
-            };
+            let is_like = |it: &Check| !it.no_inherit && names::last(&it.name) == names::last(&name);
             let parents = table.inheritance.parents.iter().filter_map(|id| catalog.table_by_id(*id));
-            let parent_count = parents.filter(|it| is_inherited(it)).count();
+            let parent = (kind != "c").then(|| parent_constraint(catalog, table, &name)).flatten();
+            let parent_count = match kind {
+                "c" => parents.filter(|it| it.checks.iter().any(is_like)).count(),
+                _ => usize::from(parent.is_some()),
+            };
             let check_is_local =
                 table.checks.iter().find(|it| kind == "c" && it.name == name).is_none_or(|it| !it.inherited);
             let is_local = check_is_local && (kind == "c" || parent_count == 0);
@@ -91,7 +89,7 @@ fn constraint_rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 oid(oids::of(table.id.0)),
                 oid(0),
                 oid(index),
-                oid(0),
+                oid(parent.unwrap_or(0)),
                 oid(key.map_or(0, |it| oids::of(it.target))),
                 text(key.map_or(" ", |it| letter(it.on_update))),
                 text(key.map_or(" ", |it| letter(it.on_delete))),
@@ -142,14 +140,19 @@ fn domain_row(catalog: &Catalog, check: DomainCheck<'_>) -> Vec<Datum> {
     ]
 }
 
-/// Whether a partition has a key or a foreign key for its table's sake.
-fn has_like(parent: &orrery_types::catalog::Table, table: &orrery_types::catalog::Table, name: &str) -> bool {
-    let is_index = |of: &orrery_types::catalog::Index| {
+/// The OID of the partitioned table's key or foreign key for whose sake a partition has the one of this name.
+fn parent_constraint(catalog: &Catalog, table: &Table, name: &str) -> Option<i64> {
+    let parent = catalog.partition_parent(table)?;
+    let is_like = |of: &&Index| {
         of.is_constraint && table.index_like(parent, of).is_some_and(|at| table.indexes[at].name == name)
     };
-    parent.primary_key_name.is_some() && table.primary_key_name.as_deref() == Some(name)
-        || parent.indexes.iter().any(is_index)
-        || parent.foreign_keys.iter().any(|key| names::last(&key.name) == names::last(name))
+    let primary_key =
+        parent.primary_key_name.as_ref().filter(|_| table.primary_key_name.as_deref() == Some(name));
+    let found =
+        primary_key.or_else(|| parent.indexes.iter().find(is_like).map(|it| &it.name)).or_else(|| {
+            parent.foreign_keys.iter().map(|it| &it.name).find(|it| names::last(it) == names::last(name))
+        })?;
+    constraints(catalog, parent).into_iter().find(|it| it.name == *found).map(|it| it.number)
 }
 
 fn defaults(catalog: &Catalog) -> Vec<Vec<Datum>> {
