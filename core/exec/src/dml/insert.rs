@@ -191,8 +191,6 @@ fn is_plain(target: &Target<'_>, statement: TableChange<'_>, batch: &Batch) -> b
         && is_laid_out
 }
 
-const RECORD_BYTES: usize = 60 << 10;
-
 /// Inserts the rows of a plain batch. A row that does not surely
 /// succeed at once is the general path's, which waits for it or raises its error.
 async fn insert_plain(
@@ -206,7 +204,7 @@ async fn insert_plain(
     let may_lack =
         |it: &usize| target.table.columns[*it].not_null && batch.columns[*it].logical_null_count() > 0;
     let doubtful = Vec::from_iter((0..target.table.columns.len()).filter(may_lack));
-    let (mut key, mut bytes, mut records) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut key, mut bytes) = (Vec::new(), Vec::new());
     for row in 0..batch.row_count {
         key.clear();
         match ids {
@@ -229,11 +227,7 @@ async fn insert_plain(
             put_new_row(cx, target, &key, &datums, ids.is_some(), None, &mut bytes).await?;
         }
         if target.table.declared.is_captured {
-            Record::of_row(target.table, &key, &[], &bytes).put(&mut records);
-            // Many records share a row of the change log.
-            if records.len() >= RECORD_BYTES || row + 1 == batch.row_count {
-                target.context.txn.log_change(&mut |out| out.append(&mut records))?;
-            }
+            Record::of_row(target.table, &key, &[], &bytes).log(&*target.context.txn)?;
         }
     }
     Ok(Inserted { row_count: batch.row_count as u64, ..Inserted::default() })

@@ -159,19 +159,20 @@ impl<'a> Target<'a> {
         self.context.txn.delete(self.table.tree, key)
     }
 
-    /// Adds a change to the change log, if the table is captured.
-    pub(super) fn capture(&self, key: &[u8], old: Option<&[Datum]>, new: Option<&[Datum]>) -> Result<()> {
+    /// Adds a change to the change log, if the table is captured. `new` is what [`Target::put_row`] has encoded, or empty.
+    pub(super) fn capture(&self, key: &[u8], old: Option<&[Datum]>, new: &[u8]) -> Result<()> {
         if !self.table.declared.is_captured {
             return Ok(());
         }
-        let encoded = |row: Option<&[Datum]>| {
-            let mut bytes = Vec::new();
-            row.map_or(Ok(()), |row| encode::row(&self.layout, &self.types, row, &mut bytes)).map(|()| bytes)
-        };
-        Record::of_row(self.table, key, &encoded(old)?, &encoded(new)?).log(&*self.context.txn)
+        let mut bytes = Vec::new();
+        if let Some(old) = old {
+            bytes.reserve(new.len());
+            encode::row(&self.layout, &self.types, old, &mut bytes)?;
+        }
+        Record::of_row(self.table, key, &bytes, new).log(&*self.context.txn)
     }
 
-    /// Writes a row under its key.
+    /// Writes a row under its key, and leaves its bytes in `scratch`.
     pub(super) fn put_row(&self, key: &[u8], row: &[Datum], scratch: &mut Vec<u8>) -> Result<()> {
         encode::row(&self.layout, &self.types, row, scratch)?;
         self.touch(key);

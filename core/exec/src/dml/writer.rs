@@ -138,7 +138,7 @@ impl<'a> RowWriter<'a> {
         let conflict =
             put_new_row(cx, target, key, row, target.table.primary_key.is_empty(), arbiters, scratch).await?;
         if conflict.is_none() {
-            target.capture(key, None, Some(row))?;
+            target.capture(key, None, scratch)?;
             self.after(cx, target, RowEvent::Inserted(row)).await?;
         }
         Ok(conflict)
@@ -169,7 +169,7 @@ impl<'a> RowWriter<'a> {
             new_keys.push(
                 put_changed_row(cx, target, (&found.keys[at], &found.rows[at]), new, &mut scratch).await?,
             );
-            target.capture(&found.keys[at], Some(&found.rows[at]), Some(new))?;
+            target.capture(&found.keys[at], Some(&found.rows[at]), &scratch)?;
             self.after(cx, target, RowEvent::Updated { old: &found.rows[at], new }).await?;
         }
         Ok(new_keys)
@@ -186,7 +186,7 @@ impl<'a> RowWriter<'a> {
         cx.charge(256).await?;
         target.check_unchanged(cx, key, old).await?;
         target.delete_row(cx, key, old).await?;
-        target.capture(key, Some(old), None)?;
+        target.capture(key, Some(old), &[])?;
         self.after(cx, target, moved.map_or(RowEvent::Deleted(old), |new| RowEvent::Moved { old, new })).await
     }
 }

@@ -13,6 +13,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Records beyond these become parts, which spill with the write set.
 const ENTRY_BYTES_MAX: usize = 8 << 10;
+/// Records of one mark share a part until it has this size.
+const PART_BYTES: usize = 60 << 10;
 /// What a commit counts beside its records: about the space of an empty entry.
 const COMMIT_BYTES: u64 = 48;
 
@@ -25,11 +27,18 @@ pub(crate) struct ChangeBuffer {
     marks: Vec<(u32, u64)>,
     pub(super) parts: Option<PartPrefix>,
     last_part: u64,
+    /// Records of the current mark that are in no part yet.
+    unwritten: Vec<u8>,
     /// What `records` was before each rewrite, with the mark of that.
     replaced: Vec<(u32, Vec<u8>)>,
 }
 
 impl ChangeBuffer {
+    fn next_part_key(&mut self) -> Vec<u8> {
+        self.last_part += 1;
+        part_key(self.parts.as_ref().expect("unwritten records have a prefix"), self.last_part)
+    }
+
     fn bytes_before(&self, mark: u32) -> u64 {
         self.marks.get(self.marks.partition_point(|it| it.0 < mark)).map_or(self.byte_count, |it| it.1)
     }
@@ -71,11 +80,15 @@ impl Txn {
             || buffer.records.len() > ENTRY_BYTES_MAX
             || buggify!(self.store.hooks, "changes: parts for few records")
         {
-            buffer.last_part += 1;
-            let key = part_key(buffer.parts.get_or_insert_with(|| self.part_prefix()), buffer.last_part);
-            let outcome = self.put(PARTS, &key, &buffer.records[start..]);
+            buffer.parts.get_or_insert_with(|| self.part_prefix());
+            let earlier = buffer.unwritten.len();
+            buffer.unwritten.extend_from_slice(&buffer.records[start..]);
             buffer.records.truncate(start);
-            outcome?;
+            if buffer.unwritten.len() >= PART_BYTES || buggify!(self.store.hooks, "changes: small parts") {
+                let outcome = self.put(PARTS, &buffer.next_part_key(), &buffer.unwritten);
+                buffer.unwritten.truncate(if outcome.is_ok() { 0 } else { earlier });
+                outcome?;
+            }
         }
         if buffer.marks.last().is_none_or(|it| it.0 != mark) {
             buffer.marks.push((mark, buffer.byte_count));
@@ -83,6 +96,17 @@ impl Txn {
         buffer.byte_count += length;
         self.has_writes.store(true, Ordering::Release);
         Ok(())
+    }
+
+    /// Ends the current part. That must precede a new mark, so that savepoints and statements treat the records as they do the rows.
+    #[inline]
+    pub(crate) fn flush_changes(&self) {
+        let Some(mut buffer) = self.changes.get().map(|it| lock(it)) else { return };
+        if !buffer.unwritten.is_empty() {
+            let (key, mark) = (buffer.next_part_key(), self.mark.load(Ordering::Relaxed));
+            lock(&self.writes).write(PARTS, &key, Some(&buffer.unwritten), mark);
+            buffer.unwritten.clear();
+        }
     }
 
     /// Transaction numbers alone repeat on other nodes and after a restore.
@@ -102,6 +126,7 @@ impl Txn {
             return;
         };
         let buffer = &mut *lock(buffer);
+        buffer.unwritten.clear();
         while let Some((_, records)) = buffer.replaced.pop_if(|it| it.0 >= mark) {
             buffer.records = records;
         }
@@ -125,6 +150,7 @@ impl Txn {
 
     /// Leaves all its records in the write set, for two-phase commit.
     pub(crate) fn move_changes_to_parts(&self) -> Result<()> {
+        self.flush_changes();
         let Some(buffer) =
             self.changes.get().map(|it| std::mem::take(&mut *lock(it))).filter(|it| !it.records.is_empty())
         else {

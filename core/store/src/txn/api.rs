@@ -36,7 +36,7 @@ impl Transaction for Txn {
 
     fn begin_statement(&self) -> Result<()> {
         self.check_open()?;
-        let mark = self.mark.fetch_add(1, Ordering::Relaxed) + 1;
+        let mark = self.next_mark();
         self.statement_start.store(mark, Ordering::Relaxed);
         if self.options.isolation == Isolation::ReadCommitted {
             self.renew_snapshot();
@@ -213,7 +213,7 @@ impl Transaction for Txn {
     }
 
     fn savepoint(&self) -> Savepoint {
-        Savepoint(u64::from(self.mark.fetch_add(1, Ordering::Relaxed) + 1))
+        Savepoint(u64::from(self.next_mark()))
     }
 
     fn rollback_to(&self, savepoint: Savepoint) {
@@ -242,7 +242,7 @@ impl Transaction for Txn {
             if keeps_some {
                 probe!(self.store.hooks, "spill: rolled back to a savepoint within a piece");
                 // What comes next must not be taken for what was undone.
-                self.mark.fetch_add(1, Ordering::Relaxed);
+                self.next_mark();
             }
         }
     }
@@ -293,10 +293,16 @@ fn mark_of(savepoint: Savepoint) -> u32 {
 }
 
 impl Txn {
+    #[inline]
+    pub(super) fn next_mark(&self) -> u32 {
+        self.flush_changes();
+        self.mark.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
     /// Makes own writes so far visible to snapshot reads, without renewing the snapshot: for the key-value interface,
     /// whose every write is a statement of its own.
     pub fn begin_own_statement(&self) -> Result<()> {
-        let mark = self.mark.fetch_add(1, Ordering::Relaxed) + 1;
+        let mark = self.next_mark();
         self.statement_start.store(mark, Ordering::Relaxed);
         Ok(())
     }

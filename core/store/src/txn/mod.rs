@@ -319,6 +319,7 @@ impl Txn {
         debug_assert!(!self.options.read_only, "a read-only transaction has no writes");
         probe!(self.store.hooks, "commit: asked for");
         let _commit = self.time(crate::Phase::Commit);
+        self.flush_changes();
         self.store.wait_for_memory(cx).await?;
         // A commit is in memory or in pieces, never in both.
         while lock(&self.writes).has_spilled() && self.spill(cx).await? {}

@@ -45,7 +45,7 @@ impl Txn {
         if !self.may_write_ranges(&ranges) {
             return Ok(false);
         }
-        let before_lock = self.mark.fetch_add(1, Ordering::Relaxed) + 1;
+        let before_lock = self.next_mark();
         if !self.try_lock_table(table, TableLock::Exclusive)? {
             return Ok(false);
         }
