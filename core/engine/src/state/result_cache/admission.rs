@@ -49,6 +49,11 @@ impl Admission {
         self.was_slow.load(Relaxed) || self.is_admitted()
     }
 
+    /// The limit is lower once it is admitted: a statement that takes about as long would else be cached only after its slower calls.
+    pub(crate) fn is_worth_keeping(&self, micros: u64) -> bool {
+        micros >= if self.is_admitted() { SLOW_MICROS / 4 } else { SLOW_MICROS }
+    }
+
     pub(crate) fn record_time(&self, micros: u64) {
         self.was_slow.store(micros >= SLOW_MICROS, Relaxed);
     }

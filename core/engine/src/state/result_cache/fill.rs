@@ -1,6 +1,5 @@
 //! A miss: it keeps the batches as the client reads them, and offers them to the cache once the statement's duration is known.
 
-use super::admission::SLOW_MICROS;
 use super::entry::{CacheEntry, CachedResult, allocated_bytes};
 use super::key::CachedQuery;
 use super::{CacheMode, Entries};
@@ -78,7 +77,7 @@ impl Fill {
     }
 
     pub(crate) fn finish(mut self, logged: &Arc<LoggedStatement>, begun: Micros, micros: u64) {
-        if self.mode == CacheMode::Auto && micros < SLOW_MICROS {
+        if self.mode == CacheMode::Auto && !logged.admission.is_worth_keeping(micros) {
             return;
         }
         let (miss, now) = (self.classify(), begun.saturating_add(micros));
