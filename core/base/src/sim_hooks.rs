@@ -219,6 +219,7 @@ injected_bugs! {
     ChangeLogKeepsUndone = "keep in the change log what a rollback to a savepoint undid",
     ChangeLogSendsUnsynced = "send a subscriber commits that a crash may take back",
     ViewIgnoresPending = "read a maintained view without the changes that are not folded into it yet",
+    ViewForgetsExpired = "compute a bucket of a continuous aggregate again without the rows of dropped chunks",
     LiveQueryMissesDeletes = "a live query overlooks the rows that were deleted",
     CacheIgnoresCommits = "answer from the result cache after a commit to one of the statement's tables",
     MonitorCountsTwice = "add the calls from before a restart to the metrics history again",

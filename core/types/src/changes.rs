@@ -2,7 +2,7 @@
 
 use crate::catalog::publications::Route;
 use crate::catalog::{Catalog, Table, codec, is_temporary};
-use crate::codec::RowLayout;
+use crate::codec::{RowLayout, RowView};
 use crate::datum::Datum;
 use crate::encode::{self, OldRows};
 use orrery_base::codec::Stored;
@@ -188,6 +188,27 @@ impl Relation {
         (!row.is_empty()).then(|| self.old_rows.decode(&self.layout, row)).transpose()
     }
 
+    /// Decodes some columns of a later definition with the same types, to which columns may have been added. Errors: XX001.
+    pub fn decode_columns(
+        &self,
+        row: &[u8],
+        table: &Table,
+        ordinals: &[usize],
+        into: &mut Vec<Datum>,
+    ) -> Result<()> {
+        let upgraded =
+            (!self.layout.fits(row)).then(|| self.old_rows.upgrade(&self.layout, row)).transpose()?;
+        let view = RowView::new(&self.layout, upgraded.as_deref().unwrap_or(row))?;
+        into.clear();
+        for &ordinal in ordinals {
+            into.push(match self.table.columns.get(ordinal) {
+                Some(column) if !column.hidden => encode::decode_column(&view, ordinal, column.ty)?,
+                _ => table.columns[ordinal].missing.clone(),
+            });
+        }
+        Ok(())
+    }
+
     /// The row with NULL outside of [`Table::identity_key`]. It is no longer than before. Errors: XX001.
     pub fn key_only(&self, row: &[u8]) -> Result<Vec<u8>> {
         let (Some(mut values), [_, _, low, high, ..]) = (self.decode(row)?, row) else {
@@ -230,9 +251,9 @@ impl Table {
         self.row_id_sequence.filter(|_| self.is_maintained()).map(TreeId)
     }
 
-    /// The keys of a maintained view among the change log's readers: of its progress, and of the time before which chunks were dropped.
-    pub fn reader_keys(&self) -> [Vec<u8>; 2] {
-        [0, 1].map(|kind| [b"v", &self.id.0.to_be_bytes()[..], &[kind]].concat())
+    /// The key of a maintained view's progress among the change log's readers.
+    pub fn reader_key(&self) -> Vec<u8> {
+        [b"v", &self.id.0.to_be_bytes()[..], &[0]].concat()
     }
 
     /// The columns by which subscribers find a row that was erased.

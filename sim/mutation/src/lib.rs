@@ -65,6 +65,7 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
         ("Morsels", Workload::Columns),
         ("ChangeLog", Workload::Changes),
         ("ViewIgnores", Workload::Changes),
+        ("ViewForgets", Workload::Changes),
         ("LiveQuery", Workload::Changes),
         ("CacheIgnores", Workload::Changes),
         ("Erasure", Workload::Erasure),

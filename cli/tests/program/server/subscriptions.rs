@@ -96,6 +96,23 @@ fn an_attached_process_subscribes_with_its_role() -> orrerydb::Result<()> {
 }
 
 #[test]
+fn a_live_query_follows_its_role() -> orrerydb::Result<()> {
+    let server = shop("");
+    server.connect().ok("alter table t enable row level security");
+    let db = join(&server);
+    let mut connection = db.connect();
+    connection.run("set role clerk")?;
+    let mut live = connection.live_query("select count(id) from t", &[])?;
+    live.next().unwrap()?;
+    for (attribute, count) in [("bypassrls", 1), ("nobypassrls", 0)].repeat(5) {
+        server.connect().ok(&format!("alter role clerk {attribute}"));
+        let update = live.next_timeout(std::time::Duration::from_secs(60))?.expect("an update");
+        assert_eq!(update.added[0].1.get::<i64>(0)?, count);
+    }
+    Ok(())
+}
+
+#[test]
 fn the_shell_watches_a_table_or_a_query() {
     let mut server = shop("");
     let home = server.home.path().to_owned();

@@ -756,14 +756,8 @@ impl Running<'_> {
             self.scope.txn.redefine(table.tree);
         }
         self.refuse_tables_in_use(ddl)?;
-        Box::pin(super::maintained::fold_before_drop(
-            &self.session.db,
-            self.cx,
-            &self.scope.txn,
-            catalog,
-            ddl,
-        ))
-        .await?;
+        let (db, txn) = (&self.session.db, &self.scope.txn);
+        Box::pin(super::maintained::expired::before_ddl(db, self.cx, txn, &context, catalog, ddl)).await?;
         let host = self.session.db.ddl_host();
         let catalog =
             self.serve_calls(&context, pin!(ddl::execute(self.cx, &context, catalog, ddl, &host))).await?;

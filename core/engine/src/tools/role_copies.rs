@@ -16,7 +16,7 @@ use orrery_parse::ast::AccessStatement;
 use orrery_sql::ddl::Ddl;
 use orrery_store::TxnOptions;
 use orrery_types::catalog::Catalog;
-use orrery_types::catalog::trees::{SERVER_MARK, STATE, STATE_KEY};
+use orrery_types::catalog::trees::{ROLES, SERVER_MARK, STATE, STATE_KEY};
 use std::sync::Arc;
 
 impl Database {
@@ -62,6 +62,8 @@ impl Database {
     /// Puts the keeper's newest list in force for every session's next statement.
     pub fn follow_roles(&self) {
         self.0.schema.follow_roles();
+        // Live queries must not wait for a next statement.
+        self.0.store.expire_watches(ROLES);
     }
 
     /// Brings the file's copies up to date, and gives it `first_mark` if it has none of this server's yet. It waits for no lock: `false`

@@ -2,8 +2,10 @@
 //! in a tree, and live queries in memory.
 
 mod accumulator;
+mod deltas;
 mod overlay;
 
+pub use deltas::Deltas;
 pub use overlay::Overlay;
 
 use crate::dml::{columns_of, rows_of};
@@ -11,11 +13,10 @@ use crate::{Batch, ExecContext, Query};
 use accumulator::Accumulator;
 use orrery_base::codec::{Bytes, Stored};
 use orrery_base::limits::BATCH_ROW_COUNT;
-use orrery_base::{Cx, Error, Result, TreeId, stored};
+use orrery_base::{Cx, Error, Result, stored};
 use orrery_expr::eval::sizes::datum_bytes;
 use orrery_plan::Plan;
 use orrery_plan::incremental::IncrementalQuery;
-use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
 use orrery_types::value_bytes::{read_datum, write_datum};
 use orrery_types::{SqlType, encode};
@@ -27,53 +28,6 @@ use std::sync::Arc;
 const KEY_BYTES_MAX: usize = 64;
 /// About what a row or an accumulator takes beside its values.
 const OVERHEAD_BYTES: usize = 160;
-
-/// The net changes of tables: rows with the number of copies that came or went.
-#[derive(Default)]
-pub struct Deltas {
-    tables: BTreeMap<TreeId, TableDelta>,
-    pub byte_count: usize,
-}
-
-struct TableDelta {
-    types: Vec<SqlType>,
-    weights: BTreeMap<Vec<u8>, i64>,
-}
-
-impl Deltas {
-    /// The row has a value for each of the table's columns.
-    pub fn add(&mut self, table: &Table, row: &[Datum], weight: i64) {
-        let delta = self
-            .tables
-            .entry(table.id)
-            .or_insert_with(|| TableDelta { types: encode::types(table), weights: BTreeMap::new() });
-        let bytes = row_bytes(
-            row.iter()
-                .zip(&table.columns)
-                .map(|(value, column)| if column.hidden { &Datum::Null } else { value }),
-        );
-        let (old, size) = (delta.weights.remove(&bytes), 2 * bytes.len() + OVERHEAD_BYTES);
-        self.byte_count -= old.map_or(0, |_| size);
-        if old != Some(-weight) {
-            self.byte_count += size;
-            delta.weights.insert(bytes, old.unwrap_or(0) + weight);
-        }
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.byte_count == 0
-    }
-}
-
-impl TableDelta {
-    fn batches(&self) -> Result<Arc<Vec<Batch>>> {
-        let rows = self
-            .weights
-            .iter()
-            .map(|(bytes, weight)| Ok([read_row(bytes, &self.types)?, vec![Datum::Int8(*weight)]].concat()));
-        batches(rows, &[&self.types[..], &[SqlType::Int8]].concat())
-    }
-}
 
 /// A group of the core's rows, or a change of one.
 #[derive(Clone, Default)]
@@ -149,13 +103,8 @@ impl Evaluator<'_> {
 
     /// How the groups have changed. A query with joins needs all changes up to the snapshot at once. `None`: they are too many.
     pub async fn changes(self, deltas: &Deltas) -> Result<Option<Groups>> {
-        let has_changed = |table| deltas.tables.get(&table).is_some_and(|it| !it.weights.is_empty());
-        let Some(terms) = self.query.plan_delta(&has_changed)? else { return Ok(None) };
-        let working = deltas
-            .tables
-            .iter()
-            .map(|(table, it)| Ok((table.0 as usize, it.batches()?)))
-            .collect::<Result<Vec<_>>>()?;
+        let Some(terms) = self.query.plan_delta(&|it| deltas.has_changed(it))? else { return Ok(None) };
+        let working = deltas.working_tables(self.query)?;
         let mut gathered = Gathered::default();
         for term in terms {
             let mut rows = self.open(term.plan, working.clone());

@@ -11,12 +11,12 @@ use crate::logical::{ColumnId, ColumnInfo, Logical, LogicalKey, Query};
 use crate::optimize::{self, Input};
 use crate::{Field, JoinKind, Plan, ROW_KEY};
 use orrery_base::hash::hash64;
-use orrery_base::{Error, Result};
+use orrery_base::{Error, Result, TreeId};
 use orrery_expr::{AggregateCall, Expr};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +56,8 @@ pub struct IncrementalQuery {
     pub bucket: Option<(usize, ColumnId)>,
     /// Differs when the same text is bound to other expressions, as after a change of an enum.
     pub fingerprint: u64,
+    /// For each table, the ordinals of the columns that the core depends on.
+    read_columns: BTreeMap<TreeId, Vec<usize>>,
     delta_plans: Mutex<BTreeMap<Vec<ColumnId>, DeltaPlan>>,
     size_magnitudes: std::sync::atomic::AtomicU32,
 }
@@ -77,15 +79,16 @@ impl IncrementalQuery {
             Some(place) => place,
             None => &mut root,
         };
-        let (rows, keys, calls) = match std::mem::replace(place, Logical::one_row()) {
+        let (rows, mut keys, calls) = match std::mem::replace(place, Logical::one_row()) {
             Logical::Aggregate { input, groups, aggregates } => (*input, groups, aggregates),
             Logical::Distinct { input, columns: keys } => (*input, as_keys(columns, keys), Vec::new()),
             rows => (rows, as_keys(columns, output.clone()), Vec::new()),
         };
         check_core(&rows)?;
         let number = new_column(columns, SqlType::Int8);
-        let finished =
-            Vec::from_iter(keys.iter().map(|it| it.0).chain(calls.iter().map(|it| it.0)).chain([number]));
+        let spellings = if is_grouped { take_spellings(&mut keys, columns) } else { Vec::new() };
+        let results = calls.iter().map(|it| it.0).chain(spellings.iter().map(|it| it.0));
+        let finished = Vec::from_iter(keys.iter().map(|it| it.0).chain(results).chain([number]));
         *place = Logical::Working { working: 0, columns: finished.clone() };
         output.push(number);
 
@@ -94,7 +97,8 @@ impl IncrementalQuery {
             exprs.len(),
             exprs.iter().enumerate().find_map(|(at, it)| Some((at, bucketed_time(&input, it)?))),
         );
-        let aggregates = calls.into_iter().map(|it| aggregate(it.1, &mut exprs)).collect::<Result<_>>()?;
+        let aggregates = calls.into_iter().map(|it| aggregate(it.1, &mut exprs));
+        let aggregates = aggregates.chain(spellings.into_iter().map(|it| Ok(it.1))).collect::<Result<_>>()?;
         let core_types = exprs.iter().map(Expr::ty).collect();
         let exprs = Vec::from_iter(
             exprs.into_iter().map(|it| (new_column(&mut input.statement.columns, it.ty()), it)),
@@ -102,7 +106,8 @@ impl IncrementalQuery {
         let core_output = exprs.iter().map(|it| it.0).collect();
         let core = Logical::Extend { input: Box::new(rows), exprs };
         let finish = plan(without_origins(input.clone(), &finished), root, output)?;
-        let (delta_plans, size_magnitudes) = Default::default();
+        let (mut read_columns, delta_plans, size_magnitudes) = Default::default();
+        find_read_columns(&core, &mut BTreeSet::new(), &mut read_columns);
         Ok(IncrementalQuery {
             input,
             core,
@@ -116,6 +121,7 @@ impl IncrementalQuery {
             order,
             bucket,
             fingerprint,
+            read_columns,
             delta_plans,
             size_magnitudes,
         })
@@ -126,12 +132,32 @@ impl IncrementalQuery {
         &self.input.statement.tables
     }
 
+    /// The ordinals of a table's columns that can change the result.
+    pub fn read_columns(&self, table: TreeId) -> &[usize] {
+        self.read_columns.get(&table).map_or(&[], Vec::as_slice)
+    }
+
     /// Whether it has no join, so that changes can be applied a few at a time.
     pub fn is_linear(&self) -> bool {
         fn has_join(node: &Logical) -> bool {
             matches!(node, Logical::Join { .. }) || node.inputs().into_iter().any(has_join)
         }
         !has_join(&self.core)
+    }
+
+    /// How many of the relations that it joins are hypertables.
+    pub fn hypertable_count(&self) -> usize {
+        let (statement, mut unvisited, mut count) = (&self.input.statement, vec![&self.core], 0);
+        while let Some(node) = unvisited.pop() {
+            let is_relation = matches!(node, Logical::Append { .. }) || node.inputs().is_empty();
+            let origin = node.columns().first().and_then(|id| statement.columns[*id].origin);
+            if is_relation && origin.is_some_and(|it| statement.tables[it.0].is_hypertable()) {
+                count += 1;
+            } else {
+                unvisited.extend(node.inputs());
+            }
+        }
+        count
     }
 
     /// An aggregate without GROUP BY has a row even of no rows.
@@ -145,6 +171,30 @@ impl IncrementalQuery {
         let predicates = groups.map_or_else(Vec::new, |it| self.conditions_for(it));
         if !predicates.is_empty() {
             root = Logical::Filter { input: Box::new(root), predicates };
+        }
+        plan(self.input.clone(), root, self.core_output.clone())
+    }
+
+    /// Plans the rows of the core that come from some chunks of its one hypertable.
+    pub fn plan_core_of_chunks(&self, chunks: &BTreeSet<TreeId>) -> Result<Arc<Plan>> {
+        fn scans_any(node: &Logical, chunks: &BTreeSet<TreeId>) -> bool {
+            matches!(node, Logical::Scan { table, .. } if chunks.contains(&table.id))
+                || node.inputs().into_iter().any(|it| scans_any(it, chunks))
+        }
+        fn restrict(node: &mut Logical, chunks: &BTreeSet<TreeId>) {
+            if scans_any(node, chunks)
+                && let Logical::Append { inputs, partitions, .. } = node
+            {
+                inputs.retain(|it| scans_any(&it.0, chunks));
+                *partitions = None;
+            }
+            node.inputs_mut().into_iter().for_each(|it| restrict(it, chunks));
+        }
+        let mut root = self.core.clone();
+        if scans_any(&root, chunks) {
+            restrict(&mut root, chunks);
+        } else {
+            root = Logical::no_row(self.core_output.clone());
         }
         plan(self.input.clone(), root, self.core_output.clone())
     }
@@ -202,6 +252,59 @@ fn as_keys(columns: &[ColumnInfo], mut ids: Vec<ColumnId>) -> Vec<(ColumnId, Exp
     ids.sort_unstable();
     ids.dedup();
     ids.into_iter().map(|id| (id, Expr::Column { id, ty: columns[id].ty })).collect()
+}
+
+/// Equal values may differ in their text, as 1.0 and 1.00 do, and a group must show one that a present row has. So the finish gets such a key
+/// from an aggregate, which is returned with the key's column.
+fn take_spellings(
+    keys: &mut [(ColumnId, Expr)],
+    columns: &mut Vec<ColumnInfo>,
+) -> Vec<(ColumnId, Aggregate)> {
+    use SqlType::{
+        Bool, Bytea, Date, Decimal, Int2, Int4, Int8, Text, Timestamp, Timestamptz, Uuid, Varchar,
+    };
+    let mut spellings = Vec::new();
+    for (at, (id, key)) in keys.iter_mut().enumerate() {
+        match key.ty() {
+            Bool | Int2 | Int4 | Int8 | Decimal { .. } | Date | Timestamp | Timestamptz => {}
+            Text | Varchar(_) | Bytea | Uuid => {}
+            ty => spellings.push((
+                std::mem::replace(id, new_column(columns, ty)),
+                Aggregate { kind: AggregateKind::Min, args: [at, at], ty },
+            )),
+        }
+    }
+    spellings
+}
+
+/// `used` has the columns that the nodes above read.
+fn find_read_columns(
+    node: &Logical,
+    used: &mut BTreeSet<ColumnId>,
+    found: &mut BTreeMap<TreeId, Vec<usize>>,
+) {
+    for expr in node.exprs() {
+        expr.columns_all(|id| {
+            used.insert(id);
+            true
+        });
+    }
+    match node {
+        Logical::Append { inputs, columns, .. } => {
+            let pairs = inputs.iter().flat_map(|it| columns.iter().zip(&it.1));
+            let given = Vec::from_iter(pairs.filter(|it| used.contains(it.0)).map(|it| *it.1));
+            used.extend(given);
+        }
+        Logical::Scan { table, columns } => {
+            let ordinals = found.entry(table.id).or_default();
+            let read = columns.iter().filter(|it| used.contains(&it.1) && !table.columns[it.0].hidden);
+            ordinals.extend(read.map(|it| it.0));
+            ordinals.sort_unstable();
+            ordinals.dedup();
+        }
+        _ => {}
+    }
+    node.inputs().into_iter().for_each(|it| find_read_columns(it, used, found));
 }
 
 /// Removes the sorts at the top, and returns the keys of the last.

@@ -52,8 +52,8 @@ pub async fn execute(
         change.keep_extensions()?;
         change.keep_hypertables(At { cx, ctx }).await?;
         change.keep_publications()?;
-        change.keep_maintained_views(cx, ddl).await?;
-        change.keep_capture(cx, ddl).await?;
+        change.keep_maintained_views(cx).await?;
+        change.keep_capture(cx, ddl, &ddl.expired_chunks(catalog)).await?;
         change.keep_comments()?;
         change.check_new_types()?;
         change.check_row_types()?;

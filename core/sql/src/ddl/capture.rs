@@ -4,7 +4,7 @@
 use super::Ddl;
 use super::change::Change;
 use orrery_base::kv::{TableLock, Wait};
-use orrery_base::{Cx, Result};
+use orrery_base::{Cx, Result, TreeId};
 use orrery_types::catalog::Table;
 use orrery_types::catalog::trees::CHANGE_RELATIONS;
 use orrery_types::changes::{ChangeKind, Record, Relation, RelationId};
@@ -12,7 +12,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Change {
-    pub(super) async fn keep_capture(&mut self, cx: &Cx, ddl: &Ddl) -> Result<()> {
+    pub(super) async fn keep_capture(
+        &mut self,
+        cx: &Cx,
+        ddl: &Ddl,
+        expired: &BTreeSet<TreeId>,
+    ) -> Result<()> {
         for id in self.capture_candidates() {
             let Some(table) = self.catalog.table_by_id(id).cloned() else { continue };
             let is_needed = self.catalog.needs_changes_of(&table);
@@ -28,7 +33,12 @@ impl Change {
         let mut events = Vec::new();
         for id in self.txn.redefined() {
             self.catalog.table_by_id(id).map_or(Ok(()), |it| self.store_relation(it))?;
-            self.add_events(id, matches!(ddl, Ddl::Truncate { .. }), &mut events);
+            self.add_events(
+                id,
+                matches!(ddl, Ddl::Truncate { .. }),
+                expired.contains(&TreeId(id)),
+                &mut events,
+            );
         }
         events.dedup();
         events.iter().try_for_each(|it| it.log(&*self.txn))
@@ -80,7 +90,7 @@ impl Change {
             })
     }
 
-    fn add_events(&self, id: u32, is_truncate: bool, events: &mut Vec<Record<'static>>) {
+    fn add_events(&self, id: u32, is_truncate: bool, is_expired: bool, events: &mut Vec<Record<'static>>) {
         let (old, new) = (self.before.table_by_id(id), self.catalog.table_by_id(id));
         let mut add = |kind, table: Option<&Arc<Table>>| {
             events.extend(table.filter(|it| it.declared.is_captured).map(|it| Record::of_table(kind, it)));
@@ -97,10 +107,7 @@ impl Change {
                 .map(|it| it.map(|it| it.id.0));
         if parents[0] != parents[1] && !is_truncate {
             for parent in parents.into_iter().flatten().filter_map(|id| self.catalog.table_by_id(id)) {
-                add(
-                    if self.is_expired_chunk(old) { ChangeKind::DropChunk } else { ChangeKind::Reset },
-                    Some(parent),
-                );
+                add(if is_expired { ChangeKind::DropChunk } else { ChangeKind::Reset }, Some(parent));
             }
         }
     }

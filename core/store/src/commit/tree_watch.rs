@@ -46,10 +46,19 @@ impl Store {
         self.tree_watches.is_used.store(true, Ordering::Relaxed);
         watch
     }
+
+    /// Ends the present watches of a tree as closing the store would, for a change that is no commit of this store.
+    pub fn expire_watches(&self, tree: TreeId) {
+        let (watches, mut wakers) = (lock(&self.tree_watches.state).by_tree.remove(&tree), Vec::new());
+        for watch in watches.iter().flatten().filter_map(Weak::upgrade) {
+            watch.record(Timestamp::MAX, &mut wakers);
+        }
+        wakers.into_iter().for_each(Waker::wake);
+    }
 }
 
 impl TreeWatch {
-    /// No later commit that is published has written or dropped one of the trees. It is [`Timestamp::MAX`] once the store is closed.
+    /// No later commit that is published has written or dropped one of the trees. It is [`Timestamp::MAX`] once it has expired or the store is closed.
     #[inline]
     pub fn written_at(&self) -> Timestamp {
         Timestamp(self.written_at.load(Ordering::SeqCst))

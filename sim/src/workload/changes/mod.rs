@@ -1,6 +1,7 @@
 //! The workload `changes`: writers, schema changes, erasures and crashes, under everything that follows changes. A maintained view must
 //! equal its query in every snapshot, and a cached result the computed one. `subscriber.rs` checks change streams and live queries.
 
+mod retention;
 mod subscriber;
 
 pub(super) use subscriber::Replica;
@@ -58,6 +59,7 @@ pub async fn prepare(cx: &Cx, db: &Database, seed: u64) -> Result<()> {
     for view in 0..VIEW_COUNT {
         query(cx, &session, &create_view(seed, view)).await?;
     }
+    run_all(cx, &session, &retention::schema()).await?;
     run_all(cx, &session, "CHECKPOINT").await
 }
 
@@ -86,7 +88,7 @@ async fn transaction(cx: &Cx, shared: &Shared, session: &Session, seed: u64, rng
         kv::pause(cx, rng.range(1..PAUSE_MICROS_MAX)).await;
         lock(&shared.findings).op_count += 1;
         let view = rng.below(VIEW_COUNT);
-        match rng.below(10) {
+        match rng.below(13) {
             0..2 => check_view(cx, session, seed, view).await?,
             2..5 if level == "REPEATABLE READ" => {
                 let of_view = format!("SELECT * FROM view{view}");
@@ -94,6 +96,8 @@ async fn transaction(cx: &Cx, shared: &Shared, session: &Session, seed: u64, rng
                     .await?
             }
             5 => run_all(cx, session, &format!("SAVEPOINT s; {}; ROLLBACK TO s", change(rng))).await?,
+            6 => retention::check(cx, session).await?,
+            7 | 8 => run_all(cx, session, &retention::change(rng)).await?,
             _ => run_all(cx, session, &change(rng)).await?,
         }
     }
@@ -107,11 +111,14 @@ async fn run_all(cx: &Cx, session: &Session, script: &str) -> Result<()> {
     Ok(())
 }
 
-/// One statement reads both, so it holds under READ COMMITTED too.
 async fn check_view(cx: &Cx, session: &Session, seed: u64, view: u64) -> Result<()> {
-    let text = definition(seed, view);
+    compare(cx, session, &format!("view{view}"), definition(seed, view)).await
+}
+
+/// One statement reads both, so it holds under READ COMMITTED too.
+async fn compare(cx: &Cx, session: &Session, view: &str, text: &str) -> Result<()> {
     let both =
-        format!("SELECT *, true FROM view{view} UNION ALL SELECT *, false FROM ({text}) q ORDER BY 1, 2, 3");
+        format!("SELECT *, true FROM {view} UNION ALL SELECT *, false FROM ({text}) q ORDER BY 1, 2, 3");
     let mut sides = [Rows::new(), Rows::new()];
     for mut row in query(cx, session, &both).await? {
         sides[usize::from(row.pop() == Some(Datum::Bool(true)))].push(row);
@@ -178,7 +185,7 @@ pub async fn operator(cx: Cx, shared: Shared, seed: u64, mut rng: Rng) {
 
 fn operation(seed: u64, rng: &mut Rng) -> String {
     let view = rng.below(VIEW_COUNT);
-    match rng.below(12) {
+    match rng.below(15) {
         0 => format!("TRUNCATE {}", rng.pick(&["orders", "ratings", "low"])),
         1 => format!(
             "BEGIN; DROP MATERIALIZED VIEW view{view}; {}; {}; {}; COMMIT",
@@ -204,6 +211,7 @@ fn operation(seed: u64, rng: &mut Rng) -> String {
             .to_owned(),
         7 => format!("ERASE FROM orders WHERE customer = {}", rng.below(CUSTOMER_COUNT)),
         8 => "ANALYZE".to_owned(),
+        9..12 => retention::operation(rng),
         _ => "CHECKPOINT".to_owned(),
     }
 }
@@ -213,5 +221,5 @@ pub async fn inspect(cx: &Cx, db: &Database, seed: u64) -> Result<()> {
     for view in 0..VIEW_COUNT {
         check_view(cx, &db.session(), seed, view).await?;
     }
-    Ok(())
+    retention::check(cx, &db.session()).await
 }

@@ -23,7 +23,7 @@ use orrery_plan::nodes::{inputs, own_exprs};
 use orrery_plan::{Field, Plan, PlanNode, Statement};
 use orrery_store::{TreeWatch, Txn};
 use orrery_types::SqlType;
-use orrery_types::catalog::trees::STATE;
+use orrery_types::catalog::trees::{ROLES, STATE};
 use orrery_types::catalog::{Catalog, Table};
 use std::sync::{Arc, Mutex};
 
@@ -127,6 +127,7 @@ impl LiveState {
         let mut keys = baseline.as_ref().map(|it| it.keys.clone()).unwrap_or_default();
         let mut known = lock(&self.plan).take().filter(|it| it.query.is_none() || baseline.is_some());
         for _ in 0..RESTART_COUNT_MAX {
+            known.take_if(|it| it.watch.written_at() == Timestamp::MAX);
             catalog_cache::newest(db, cx).await?;
             running.scope.txn.restart_snapshot()?;
             running.scope.own = Default::default();
@@ -152,7 +153,7 @@ impl LiveState {
             }) {
                 return Ok((ready, LivePlan { catalog, query, ..live }, keys));
             }
-            let watch = db.store.watch_trees(versions.iter().map(|it| it.0).chain([STATE]));
+            let watch = db.store.watch_trees(versions.iter().map(|it| it.0).chain([STATE, ROLES]));
             keys = tables
                 .into_iter()
                 .filter(|_| query.is_some())
@@ -222,7 +223,7 @@ async fn change_since(
     evaluator: Evaluator<'_>,
     groups: &mut Groups,
 ) -> Result<Option<Weights>> {
-    let change = match baseline.changes_until(evaluator.cx, txn, evaluator.bytes_max).await {
+    let change = match baseline.changes_until(txn, evaluator).await {
         Ok(Some(deltas)) => incremental::change(evaluator, groups, &deltas).await,
         other => other.map(|_| None),
     };

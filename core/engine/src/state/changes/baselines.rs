@@ -6,8 +6,8 @@
 use crate::state::database::DatabaseState;
 use orrery_base::kv::{self, ReadMode, Transaction};
 use orrery_base::task::lock;
-use orrery_base::{Cx, Result, injected_bug};
-use orrery_exec::incremental::Deltas;
+use orrery_base::{Result, injected_bug};
+use orrery_exec::incremental::{Deltas, Evaluator};
 use orrery_store::{KeyWatch, TreeWatch, Txn};
 use orrery_types::catalog::Table;
 use orrery_types::encode::{self, OldRows};
@@ -65,9 +65,8 @@ impl Baseline {
     /// The rows that differ in a later snapshot. `None`: they are too many. Errors: 72000 after an erasure.
     pub(crate) async fn changes_until(
         &self,
-        cx: &Cx,
         later: &Txn,
-        bytes_max: usize,
+        Evaluator { cx, query, bytes_max, .. }: Evaluator<'_>,
     ) -> Result<Option<Deltas>> {
         let mut deltas = Deltas::default();
         for (table, watch) in &self.keys {
@@ -77,7 +76,14 @@ impl Baseline {
                 let (layout, rows) = codec.get_or_insert_with(|| (encode::layout(table), OldRows::of(table)));
                 for (txn, weight) in [(later, 1), (&*self.snapshot, -1)] {
                     match kv::value_of(cx, txn, table.tree, &key, ReadMode::Snapshot).await? {
-                        Some(row) => deltas.add(table, &rows.decode(layout, &row)?, weight),
+                        Some(row) => {
+                            let row = rows.decode(layout, &row)?;
+                            deltas.add(
+                                table,
+                                query.read_columns(table.id).iter().map(|it| &row[*it]),
+                                weight,
+                            );
+                        }
                         None if injected_bug!(cx.hooks(), LiveQueryMissesDeletes) => break,
                         None => {}
                     }

@@ -33,13 +33,16 @@ pub(crate) type Wanted<'a> = &'a (dyn Fn(&Relation) -> bool + Sync);
 #[derive(Clone)]
 pub(crate) struct ChangeReader {
     cursor: ChangeCursor,
-    relations: BTreeMap<RelationId, Arc<Relation>>,
+    relations: RelationCache,
 }
+
+#[derive(Clone, Default)]
+pub(crate) struct RelationCache(BTreeMap<RelationId, Arc<Relation>>);
 
 impl ChangeReader {
     /// Before the first commit that ends after `position`.
     pub(crate) fn after(position: Lsn) -> ChangeReader {
-        ChangeReader { cursor: ChangeCursor::after(position), relations: BTreeMap::new() }
+        ChangeReader { cursor: ChangeCursor::after(position), relations: RelationCache::default() }
     }
 
     /// The end of the last commit that was read whole.
@@ -64,7 +67,7 @@ impl ChangeReader {
         Ok(batches)
     }
 
-    pub(crate) async fn decode(
+    async fn decode(
         &mut self,
         cx: &Cx,
         txn: &Txn,
@@ -74,21 +77,28 @@ impl ChangeReader {
         cx.charge(records.len()).await?;
         let mut changes = Vec::new();
         while let Some(record) = Record::take(&mut records)? {
-            let relation = match self.relations.get(&record.relation) {
-                Some(known) => known.clone(),
-                None => Box::pin(self.load(cx, txn, record.relation)).await?,
-            };
-            if is_wanted(&relation) {
+            let relation = self.relations.get(cx, txn, record.relation).await?;
+            if is_wanted(relation) {
                 let (old, new) = (relation.decode(record.old)?, relation.decode(record.new)?);
-                changes.push(Change { kind: record.kind, relation, old, new });
+                changes.push(Change { kind: record.kind, relation: relation.clone(), old, new });
             }
         }
         Ok(changes)
     }
+}
 
-    async fn load(&mut self, cx: &Cx, txn: &Txn, id: RelationId) -> Result<Arc<Relation>> {
-        if self.relations.len() >= RELATION_COUNT_MAX {
-            self.relations.clear();
+impl RelationCache {
+    /// Errors: XX001.
+    pub(crate) async fn get(&mut self, cx: &Cx, txn: &Txn, id: RelationId) -> Result<&Arc<Relation>> {
+        if !self.0.contains_key(&id) {
+            Box::pin(self.load(cx, txn, id)).await?;
+        }
+        Ok(&self.0[&id])
+    }
+
+    async fn load(&mut self, cx: &Cx, txn: &Txn, id: RelationId) -> Result<()> {
+        if self.0.len() >= RELATION_COUNT_MAX {
+            self.0.clear();
         }
         let mut bytes = kv::value_of(cx, txn, CHANGE_RELATIONS, &id.to_key(), ReadMode::Snapshot).await?;
         if bytes.is_none() {
@@ -97,6 +107,7 @@ impl ChangeReader {
         }
         let bytes =
             bytes.ok_or_else(|| Error::corrupt(format!("the change log lacks a definition of {}", id.0)))?;
-        Ok(self.relations.entry(id).or_insert(Arc::new(Relation::from_bytes(&bytes)?)).clone())
+        self.0.insert(id, Arc::new(Relation::from_bytes(&bytes)?));
+        Ok(())
     }
 }

@@ -1,7 +1,8 @@
 //! Brings a view up to a transaction's snapshot: by the changes since its position, or else from its tables.
 
+use super::expired::ExpiredGroups;
 use super::storage::{Storage, StoredGroup};
-use crate::state::changes::reader::{Change, ChangeReader};
+use crate::state::changes::reader::RelationCache;
 use crate::state::changes::{follow_sizes, is_of_values};
 use crate::state::database::DatabaseState;
 use orrery_base::kv::Transaction;
@@ -9,13 +10,17 @@ use orrery_base::{Result, SqlState, TreeId, buggify, probe};
 use orrery_exec::ExecContext;
 use orrery_exec::incremental::{Deltas, Evaluator, Groups};
 use orrery_plan::incremental::IncrementalQuery;
-use orrery_store::{Lsn, Txn};
+use orrery_store::{ChangeCursor, Lsn, Txn};
 use orrery_types::catalog::Table;
-use orrery_types::changes::{ChangeKind, Relation};
+use orrery_types::changes::{ChangeKind, Record};
 use std::collections::BTreeMap;
 
 /// Groups whose minimum or maximum went are held in memory.
 const STALE_GROUP_BYTES: usize = 512;
+/// What a rebuild costs, as the bytes of the log that take as long to apply: once, for a row of a table, and for a row of the view.
+const REBUILD_BYTES: u64 = 1 << 20;
+const TABLE_ROW_BYTES: u64 = 100;
+const VIEW_ROW_BYTES: u64 = 2000;
 
 pub(super) struct Fold<'a> {
     evaluator: Evaluator<'a>,
@@ -25,8 +30,7 @@ pub(super) struct Fold<'a> {
     deltas: Deltas,
     /// Groups to compute again once all changes are in.
     stale: Groups,
-    /// It changes only the buckets of dropped chunks, which a rebuild cannot compute.
-    is_before_rebuild: bool,
+    relations: RelationCache,
 }
 
 type Tables<'a> = BTreeMap<TreeId, &'a Table>;
@@ -47,7 +51,7 @@ impl<'a> Fold<'a> {
             storage,
             deltas: Deltas::default(),
             stale: Groups::new(),
-            is_before_rebuild: false,
+            relations: RelationCache::default(),
         }
     }
 
@@ -57,10 +61,6 @@ impl<'a> Fold<'a> {
         if self.storage.progress.fingerprint == query.fingerprint && self.try_log().await? {
             return Ok(self.storage);
         }
-        if self.storage.horizon.is_some() {
-            (self.deltas, self.stale, self.is_before_rebuild) = (Deltas::default(), Groups::new(), true);
-            self.try_log().await?;
-        }
         probe!(cx.hooks(), "views: built from the tables");
         Box::pin(self.rebuild()).await.map(|()| self.storage)
     }
@@ -69,6 +69,9 @@ impl<'a> Fold<'a> {
     async fn try_log(&mut self) -> Result<bool> {
         let Some(position) = self.storage.progress.position() else { return Ok(false) };
         let (txn, progress) = (self.storage.txn, self.storage.progress.clone());
+        if txn.change_position(self.evaluator.cx).await?.0.saturating_sub(position.0) > self.rebuild_cost() {
+            return Ok(false);
+        }
         let start = txn.savepoint();
         match Box::pin(self.apply_log(position)).await {
             Ok(true) => Ok(true),
@@ -81,56 +84,59 @@ impl<'a> Fold<'a> {
         }
     }
 
+    fn rebuild_cost(&self) -> u64 {
+        let row_count = |table: &Table| self.reader.estimated_row_count(table.tree);
+        let of_tables: u64 = self.evaluator.query.tables().iter().map(|it| row_count(it)).sum();
+        REBUILD_BYTES + TABLE_ROW_BYTES * of_tables + VIEW_ROW_BYTES * row_count(self.storage.table)
+    }
+
     /// Returns `false` if the changes do not suffice.
     async fn apply_log(&mut self, position: Lsn) -> Result<bool> {
         let (Evaluator { cx, query, bytes_max, .. }, txn) = (self.evaluator, self.storage.txn);
-        let (tables, mut log) = (
-            Tables::from_iter(query.tables().iter().map(|it| (it.id, &**it))),
-            ChangeReader::after(position),
-        );
-        let is_wanted = |it: &Relation| tables.contains_key(&it.table.id);
-        while let batches = log.read(cx, txn, &is_wanted).await?
-            && !batches.is_empty()
+        let tables = Tables::from_iter(query.tables().iter().map(|it| (it.id, &**it)));
+        let mut log = ChangeCursor::after(position);
+        while let blocks = log.read(cx, txn).await?
+            && !blocks.is_empty()
         {
-            if !self.add(&tables, batches.into_iter().flat_map(|it| it.changes).collect()).await? {
-                return Ok(false);
+            for block in blocks {
+                if !self.add(&tables, txn, &block.records).await? {
+                    return Ok(false);
+                }
             }
         }
         let Some(own) = self.reader.own_changes(cx, bytes_max).await? else { return Ok(false) };
-        if !self.add(&tables, log.decode(cx, self.reader, &own, &is_wanted).await?).await?
-            || !self.apply_deltas().await?
-        {
+        if !self.add(&tables, self.reader, &own).await? || !self.apply_deltas().await? {
             return Ok(false);
         }
-        let mut renewed = Vec::new();
-        for (key, group) in self.evaluator.recompute(std::mem::take(&mut self.stale)).await? {
+        let (expired, mut renewed) = (ExpiredGroups::of(cx, self.reader, self.storage.table)?, Vec::new());
+        for (key, mut group) in self.evaluator.recompute(std::mem::take(&mut self.stale)).await? {
             probe!(cx.hooks(), "views: a group has lost its minimum or maximum");
+            expired.merge_into(&key, &mut group).await?;
             renewed.push(StoredGroup { group, ..self.storage.group(key).await? });
         }
         self.storage.progress.position = log.position().to_key();
         self.write_rows(renewed).await.map(|()| true)
     }
 
-    async fn add(&mut self, tables: &Tables<'_>, changes: Vec<Change>) -> Result<bool> {
-        for Change { kind, relation, old, new, .. } in changes {
-            let table = tables[&relation.table.id];
-            let has_same_types = || {
-                relation
-                    .table
-                    .visible()
-                    .all(|(at, it)| table.columns.get(at).is_some_and(|new| new.ty == it.ty))
-            };
-            match kind {
-                ChangeKind::Insert | ChangeKind::Update | ChangeKind::Delete
-                    if table.tree == relation.table.tree || self.is_before_rebuild && has_same_types() =>
+    /// `txn` sees the definitions that the records were written under.
+    async fn add(&mut self, tables: &Tables<'_>, txn: &Txn, mut records: &[u8]) -> Result<bool> {
+        let (Evaluator { cx, query, .. }, mut values) = (self.evaluator, Vec::new());
+        cx.charge(records.len()).await?;
+        while let Some(Record { kind, relation, old, new, .. }) = Record::take(&mut records)? {
+            let relation = self.relations.get(cx, txn, relation).await?;
+            match (kind, tables.get(&relation.table.id)) {
+                // Of another table, and not of a partition that has gone since.
+                (_, None) if relation.lineage.iter().all(|it| !tables.contains_key(&TreeId(*it))) => {}
+                (ChangeKind::Insert | ChangeKind::Update | ChangeKind::Delete, Some(table))
+                    if table.tree == relation.table.tree =>
                 {
-                    let rows = old.map(|it| (it, -1)).into_iter().chain(new.map(|it| (it, 1)));
-                    rows.for_each(|(row, weight)| {
-                        self.deltas.add(table, &relation.upgrade(row, table), weight)
-                    });
+                    for (row, weight) in [(old, -1), (new, 1)].into_iter().filter(|it| !it.0.is_empty()) {
+                        relation.decode_columns(row, table, query.read_columns(table.id), &mut values)?;
+                        self.deltas.add(table, &values, weight);
+                    }
                 }
-                ChangeKind::DropChunk if self.storage.table.is_continuous() => {}
-                _ if self.is_before_rebuild => {}
+                // In a join, the expired rows may have met other partners than the stored groups have.
+                (ChangeKind::DropChunk, _) if self.storage.table.is_continuous() && query.is_linear() => {}
                 _ => return Ok(false),
             }
         }
@@ -148,11 +154,8 @@ impl<'a> Fold<'a> {
         probe!(self.evaluator.cx.hooks(), "views: changes are folded in");
         let mut changed = Vec::with_capacity(changes.len());
         for (key, change) in changes {
-            if self.is_before_rebuild && !self.storage.outlives_rows(query, &change)? {
-                continue;
-            }
             let mut stored = self.storage.group(key).await?;
-            if !stored.group.merge(&change)? && !self.storage.outlives_rows(query, &change)? {
+            if !stored.group.merge(&change)? {
                 self.stale.insert(stored.key.clone(), change);
             }
             changed.push(stored);
@@ -166,20 +169,19 @@ impl<'a> Fold<'a> {
     async fn rebuild(&mut self) -> Result<()> {
         let Evaluator { cx, query, .. } = self.evaluator;
         follow_sizes(query, self.reader);
-        self.storage.clear(Some(query)).await?;
-        let (last_kept, mut core, mut has_more) =
-            (self.storage.progress.last_row_id, self.evaluator.open_core()?, true);
+        self.storage.clear().await?;
+        let (expired, mut unread) =
+            (ExpiredGroups::of(cx, self.reader, self.storage.table)?, ExpiredGroups::all());
+        while let groups = expired.next(&mut unread).await?
+            && !groups.is_empty()
+        {
+            self.store_groups(groups).await?;
+        }
+        let (mut core, mut has_more) = (self.evaluator.open_core()?, true);
         while has_more {
             let groups;
             (groups, has_more) = self.evaluator.read_core(&mut core).await?;
-            for (key, group) in groups {
-                let mut stored = self.storage.group(key).await?;
-                if stored.row_id > last_kept {
-                    stored.group.merge(&group)?;
-                    self.storage.put_group(&stored).await?;
-                }
-            }
-            self.storage.flush()?;
+            self.store_groups(groups).await?;
         }
         let mut unread = Storage::all_groups();
         while let groups = self.storage.next_groups(&mut unread).await?
@@ -191,6 +193,15 @@ impl<'a> Fold<'a> {
         self.storage.progress.fingerprint = query.fingerprint;
         self.storage.progress.rebuild_count += 1;
         Ok(())
+    }
+
+    async fn store_groups(&mut self, groups: Groups) -> Result<()> {
+        for (key, group) in groups {
+            let mut stored = self.storage.group(key).await?;
+            stored.group.merge(&group)?;
+            self.storage.put_group(&stored).await?;
+        }
+        self.storage.flush()
     }
 
     async fn write_rows(&mut self, groups: Vec<StoredGroup>) -> Result<()> {

@@ -3,12 +3,13 @@
 //! - VIEW1: the stored rows are the query's result at the stored position of the change log. Both change in one commit.
 //! - VIEW2: a reader folds the later changes of its snapshot, and its own, in a scratch transaction that it never commits.
 //! - VIEW3: a fold locks nothing but its view, so it makes no writer wait.
+//! - VIEW4: a continuous aggregate is its query over the present rows, merged with the groups of its [`expired`] rows. So it can always be rebuilt.
 
+pub(super) mod expired;
 mod fold;
 mod storage;
 
 use crate::state::catalog_cache;
-use crate::state::changes::reader::ChangeReader;
 use crate::state::database::DatabaseState;
 use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::statement::environment::StatementEnvironment;
@@ -21,12 +22,10 @@ use orrery_base::time::Micros;
 use orrery_base::{Cx, Result, SqlState, TreeId, injected_bug};
 use orrery_exec::ExecContext;
 use orrery_exec::incremental::Overlay;
-use orrery_sql::ddl::Ddl;
-use orrery_store::{Durability, Lsn, Txn};
+use orrery_store::{Durability, Txn};
+use orrery_types::catalog::Table;
 use orrery_types::catalog::trees::CHANGE_READERS;
-use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use storage::{Progress, Storage};
 
@@ -45,13 +44,7 @@ pub(super) async fn with_current_views(
         return Ok(context.txn.clone());
     }
     let (scratch, mut trees) = (txn.scratch()?, Vec::new());
-    let own = ExecContext {
-        params: Arc::from([]),
-        format: Default::default(),
-        working: Vec::new(),
-        metrics: None,
-        ..context.clone()
-    };
+    let own = neutral(context);
     for view in tables.iter().filter(|it| it.is_maintained()) {
         let query = orrery_sql::maintain::of_view(catalog, view)?;
         if txn.isolation() == Isolation::Serializable {
@@ -66,6 +59,17 @@ pub(super) async fn with_current_views(
     }
     scratch.begin_statement()?;
     Ok(Arc::new(Overlay { base: context.txn.clone(), top: scratch, trees }))
+}
+
+/// The context of a view's query, which must not depend on the statement or the session that runs it.
+fn neutral(context: &ExecContext) -> ExecContext {
+    ExecContext {
+        params: Arc::from([]),
+        format: Default::default(),
+        working: Vec::new(),
+        metrics: None,
+        ..context.clone()
+    }
 }
 
 /// Folds the views that `is_due` chooses, each in a transaction of its own. Returns whether all of those are up to date. What fails is in
@@ -87,61 +91,7 @@ pub(crate) async fn fold_all(db: &Arc<DatabaseState>, cx: &Cx, is_due: impl Fn(&
     are_done
 }
 
-/// Gives a continuous aggregate the last rows of the chunks that a statement has locked and is about to drop.
-pub(super) async fn fold_before_drop(
-    db: &Arc<DatabaseState>,
-    cx: &Cx,
-    txn: &Txn,
-    catalog: &Catalog,
-    ddl: &Ddl,
-) -> Result<()> {
-    let Ddl::DropTable { tables, .. } = ddl else { return Ok(()) };
-    let hypertables = tables
-        .iter()
-        .filter_map(|it| catalog.hypertable_of(it))
-        .filter(|parent| tables.iter().all(|it| it.id != parent.id));
-    let mut views = Vec::from_iter(
-        hypertables.flat_map(|it| catalog.maintained_views_on(it.id.0)).filter(|it| it.is_continuous()),
-    );
-    views.sort_by_key(|it| it.id);
-    views.dedup_by_key(|it| it.id);
-    for view in views {
-        refuse_own_changes(db, cx, txn, catalog, view).await?;
-        if !Box::pin(fold_and_commit(db, cx, view)).await? {
-            return Err(orrery_base::Error::unsupported(
-                "dropping chunks in the transaction that created their continuous aggregate",
-            ));
-        }
-    }
-    Ok(())
-}
-
-/// A fold sees only what is committed, and the dropped chunks would take the rest with them. Errors: 0A000.
-async fn refuse_own_changes(
-    db: &DatabaseState,
-    cx: &Cx,
-    txn: &Txn,
-    catalog: &Catalog,
-    view: &Table,
-) -> Result<()> {
-    let tables =
-        BTreeSet::from_iter(orrery_sql::maintain::of_view(catalog, view)?.tables().iter().map(|it| it.id));
-    if let Some(own) = txn.own_changes(cx, db.store.memory_bytes() / 8).await? {
-        let changes = ChangeReader::after(Lsn::FIRST)
-            .decode(cx, txn, &own, &|it| tables.contains(&it.table.id))
-            .await?;
-        if changes.iter().all(|it| it.old.is_none() && it.new.is_none()) {
-            return Ok(());
-        }
-    }
-    Err(orrery_base::Error::unsupported(
-        "dropping chunks in a transaction that has changed the rows of their continuous aggregate",
-    )
-    .with_hint("Commit first."))
-}
-
-/// Returns whether the view exists.
-async fn fold_and_commit(db: &Arc<DatabaseState>, cx: &Cx, view: &Table) -> Result<bool> {
+async fn fold_and_commit(db: &Arc<DatabaseState>, cx: &Cx, view: &Table) -> Result<()> {
     db.require_leader("maintain a view").and(db.store.refuse_if_read_only())?;
     let session = &SessionHandle::new(db.clone(), INTERNAL_SESSION_ID);
     let mut state = session.slot.take()?;
@@ -155,7 +105,7 @@ async fn fold_and_commit(db: &Arc<DatabaseState>, cx: &Cx, view: &Table) -> Resu
     txn.restart_snapshot()?;
     let catalog = bind::catalog(db, cx, &mut scope).await?;
     let catalog = scope.view.of(&catalog);
-    let Some(view) = catalog.table_by_id(view.id.0) else { return Ok(false) };
+    let Some(view) = catalog.table_by_id(view.id.0) else { return Ok(()) };
     let query = orrery_sql::maintain::of_view(&catalog, view)?;
     let context =
         Running { session, cx, state: &mut state, scope: &mut scope, deadline: None, is_implicit: true }
@@ -164,12 +114,12 @@ async fn fold_and_commit(db: &Arc<DatabaseState>, cx: &Cx, view: &Table) -> Resu
         Fold::new(db, &context, &query, &txn, Storage::open(cx, &txn, &txn, view).await?).run().await?;
     storage.save_progress()?;
     db.changed_rows.add(view.id, storage.written_count);
-    txn.commit(cx).await.map(|_| true)
+    txn.commit(cx).await.map(drop)
 }
 
 async fn lock_view(cx: &Cx, txn: &Txn, view: &Table) -> Result<()> {
     txn.lock_table(cx, view.id, TableLock::RowExclusive, Wait::Block).await?;
-    txn.lock(cx, CHANGE_READERS, &view.reader_keys()[0], RowLock::Update, Wait::Block).await.map(drop)
+    txn.lock(cx, CHANGE_READERS, &view.reader_key(), RowLock::Update, Wait::Block).await.map(drop)
 }
 
 /// For an erasure, under READ COMMITTED: empties a view, which the next fold builds anew. Returns its trees.
@@ -179,8 +129,7 @@ pub(super) async fn clear(running: &mut Running<'_>, view: &Table) -> Result<Vec
     let catalog = super::erase::current_catalog(running).await?;
     let Some(view) = catalog.table_by_id(view.id.0) else { return Ok(Vec::new()) };
     let mut storage = Storage::open(cx, &txn, &txn, view).await?;
-    let query = view.is_continuous().then(|| orrery_sql::maintain::of_view(&catalog, view)).transpose()?;
-    storage.clear(query.as_deref()).await?;
+    storage.clear().await?;
     // A message may quote a value.
     lock(&running.session.db.changes.view_problems).remove(&view.id);
     storage.save_progress().map(|()| trees_of(view).collect())

@@ -5,16 +5,17 @@ use orrery_base::kv::{self, KeyRange, ReadMode, Transaction};
 use orrery_base::{Cx, Result, TreeId, stored};
 use orrery_exec::incremental::{Group, damaged};
 use orrery_exec::methods::IndexAccess;
-use orrery_plan::incremental::IncrementalQuery;
 use orrery_store::{Lsn, Txn, read_rows};
+use orrery_types::catalog::Table;
 use orrery_types::catalog::trees::CHANGE_READERS;
-use orrery_types::catalog::{Table, hypertable};
 use orrery_types::codec::RowLayout;
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, encode};
 
 /// In the tree of groups, after their keys: the ids of the second and further copies of a row.
 const COPY: u8 = 2;
+/// After those: the groups of expired rows.
+pub(super) const EXPIRED: u8 = 3;
 
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Progress {
@@ -29,7 +30,7 @@ stored!(Progress { position, fingerprint, last_row_id, rebuild_count });
 
 impl Progress {
     pub(super) async fn read(cx: &Cx, txn: &Txn, view: &Table) -> Result<Progress> {
-        read(cx, txn, CHANGE_READERS, &view.reader_keys()[0]).await.map(Option::unwrap_or_default)
+        read(cx, txn, CHANGE_READERS, &view.reader_key()).await.map(Option::unwrap_or_default)
     }
 
     pub(super) fn position(&self) -> Option<Lsn> {
@@ -58,8 +59,6 @@ pub(super) struct Storage<'a> {
     types: Vec<SqlType>,
     pub(super) progress: Progress,
     saved: Progress,
-    /// Of a continuous aggregate: the time before which chunks were dropped.
-    pub(super) horizon: Option<i64>,
     pub(super) written_count: u64,
 }
 
@@ -71,8 +70,6 @@ impl<'a> Storage<'a> {
         txn: &'a Txn,
         table: &'a Table,
     ) -> Result<Storage<'a>> {
-        let horizon =
-            read::<([u8; 8], i64)>(cx, reader, CHANGE_READERS, &table.reader_keys()[1]).await?.map(|it| it.1);
         let (progress, groups) =
             (Progress::read(cx, txn, table).await?, table.group_tree().ok_or_else(damaged)?);
         let (layout, types) = (encode::layout(table), encode::types(table));
@@ -85,7 +82,6 @@ impl<'a> Storage<'a> {
             types,
             saved: progress.clone(),
             progress,
-            horizon,
             written_count: 0,
         };
         if reader.has_written() && reader.id() != txn.id() {
@@ -120,17 +116,11 @@ impl<'a> Storage<'a> {
         if self.progress == self.saved {
             return Ok(());
         }
-        self.txn.put(CHANGE_READERS, &self.table.reader_keys()[0], &self.progress.to_bytes())
+        self.txn.put(CHANGE_READERS, &self.table.reader_key(), &self.progress.to_bytes())
     }
 
     pub(super) fn flush(&self) -> Result<()> {
         self.txn.begin_own_statement()
-    }
-
-    /// Whether some of a group's rows may have gone with dropped chunks, so that the table cannot tell its values.
-    pub(super) fn outlives_rows(&self, query: &IncrementalQuery, group: &Group) -> Result<bool> {
-        let Some((horizon, (bucket, _))) = self.horizon.zip(query.bucket) else { return Ok(false) };
-        Ok(hypertable::time_of(&group.keys(query)?[bucket]).is_some_and(|it| it < horizon))
     }
 
     /// An empty group if there is none.
@@ -188,21 +178,15 @@ impl<'a> Storage<'a> {
         }
     }
 
-    /// Makes the view unbuilt, and removes all groups but those that outlive their rows under `query`.
-    pub(super) async fn clear(&mut self, query: Option<&IncrementalQuery>) -> Result<()> {
-        self.progress.fingerprint = 0;
-        // Groups that stay still need the changes after the position.
-        if self.horizon.is_none() {
-            self.progress.position = Default::default();
-        }
+    /// Makes the view unbuilt.
+    pub(super) async fn clear(&mut self) -> Result<()> {
+        self.progress.position = Default::default();
         let mut unread = Storage::all_groups();
         while let groups = self.next_groups(&mut unread).await?
             && !groups.is_empty()
         {
             for stored in groups {
-                if !query.map_or(Ok(false), |it| self.outlives_rows(it, &stored.group))? {
-                    self.put_rows(StoredGroup { group: Group::default(), ..stored }, &[], 0).await?;
-                }
+                self.put_rows(StoredGroup { group: Group::default(), ..stored }, &[], 0).await?;
             }
         }
         self.flush()
