@@ -10,6 +10,8 @@ use std::sync::atomic::Ordering;
 
 /// About what one read returns (I7).
 const READ_BYTES: usize = 256 << 10;
+/// Parts are large: more at once would exceed that, and the processor's cache.
+const PART_COUNT: usize = 4;
 
 /// Whole records of one commit.
 pub struct ChangeBlock {
@@ -117,7 +119,14 @@ pub(super) fn entries_after(position: Lsn) -> KeyRange {
 }
 
 async fn read_parts(cx: &Cx, txn: &Txn, parts: &mut KeyRange) -> Result<Vec<u8>> {
-    let rows = read_rows(cx, txn, PARTS, parts).await?;
+    let rows = read_some(
+        cx,
+        txn,
+        PARTS,
+        parts,
+        Collected { row_count_max: PART_COUNT, ..Collected::up_to(READ_BYTES) },
+    )
+    .await?;
     Ok(Vec::from_iter(rows.into_iter().map(|it| it.1)).concat())
 }
 
@@ -128,8 +137,17 @@ pub async fn read_rows(
     tree: TreeId,
     range: &mut KeyRange,
 ) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
-    let (mut scan, mut found) =
-        (txn.scan(tree, range.clone(), ReadMode::Snapshot, false)?, Collected::up_to(READ_BYTES));
+    read_some(cx, txn, tree, range, Collected::up_to(READ_BYTES)).await
+}
+
+async fn read_some(
+    cx: &Cx,
+    txn: &Txn,
+    tree: TreeId,
+    range: &mut KeyRange,
+    mut found: Collected,
+) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+    let mut scan = txn.scan(tree, range.clone(), ReadMode::Snapshot, false)?;
     while scan.next_batch(cx, &mut found).await? && found.free_bytes > 0 {}
     if let Some(last) = found.rows.last() {
         range.start = Bound::Excluded(last.0.clone());
@@ -140,11 +158,13 @@ pub async fn read_rows(
 struct Collected {
     rows: Vec<(Vec<u8>, Vec<u8>)>,
     free_bytes: usize,
+    /// Of one step of the scan.
+    row_count_max: usize,
 }
 
 impl Collected {
     fn up_to(free_bytes: usize) -> Self {
-        Collected { rows: Vec::new(), free_bytes }
+        Collected { rows: Vec::new(), free_bytes, row_count_max: 64 }
     }
 }
 
@@ -158,7 +178,7 @@ impl RowSink for Collected {
     }
 
     fn wanted_rows(&self) -> usize {
-        self.free_bytes.clamp(1, 64)
+        self.free_bytes.clamp(1, self.row_count_max)
     }
 
     fn is_query(&self) -> bool {

@@ -73,22 +73,23 @@ impl Txn {
         self.check_writable()?;
         let (buffer, mark) =
             (&mut *lock(self.changes.get_or_init(Box::default)), self.mark.load(Ordering::Relaxed));
-        let start = buffer.records.len();
-        write(&mut buffer.records);
-        let length = (buffer.records.len() - start) as u64;
-        if buffer.parts.is_some()
-            || buffer.records.len() > ENTRY_BYTES_MAX
-            || buggify!(self.store.hooks, "changes: parts for few records")
+        let earlier = buffer.unwritten.len();
+        let into = if buffer.parts.is_some() { &mut buffer.unwritten } else { &mut buffer.records };
+        let start = into.len();
+        write(into);
+        let length = (into.len() - start) as u64;
+        if buffer.parts.is_none()
+            && (buffer.records.len() > ENTRY_BYTES_MAX
+                || buggify!(self.store.hooks, "changes: parts for few records"))
         {
-            buffer.parts.get_or_insert_with(|| self.part_prefix());
-            let earlier = buffer.unwritten.len();
-            buffer.unwritten.extend_from_slice(&buffer.records[start..]);
-            buffer.records.truncate(start);
-            if buffer.unwritten.len() >= PART_BYTES || buggify!(self.store.hooks, "changes: small parts") {
-                let outcome = self.put(PARTS, &buffer.next_part_key(), &buffer.unwritten);
-                buffer.unwritten.truncate(if outcome.is_ok() { 0 } else { earlier });
-                outcome?;
-            }
+            (buffer.parts, buffer.unwritten) = (Some(self.part_prefix()), buffer.records.split_off(start));
+        }
+        if buffer.unwritten.len() >= PART_BYTES
+            || !buffer.unwritten.is_empty() && buggify!(self.store.hooks, "changes: small parts")
+        {
+            let outcome = self.put(PARTS, &buffer.next_part_key(), &buffer.unwritten);
+            buffer.unwritten.truncate(if outcome.is_ok() { 0 } else { earlier });
+            outcome?;
         }
         if buffer.marks.last().is_none_or(|it| it.0 != mark) {
             buffer.marks.push((mark, buffer.byte_count));
