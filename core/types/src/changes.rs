@@ -28,7 +28,7 @@ pub enum ChangeKind {
     Start,
     /// Rows changed without records: the table was rewritten, or it gained or lost a partition.
     Reset,
-    /// A hypertable lost its oldest chunks.
+    /// A hypertable lost chunks.
     DropChunk,
     /// A change of a row that was erased. Its old row, if any, is deleted and has only its key columns. Its new row, if any, is inserted.
     Erased,

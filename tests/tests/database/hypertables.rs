@@ -160,3 +160,22 @@ fn an_export_makes_the_hypertable_again() {
     let again = target.schema_script().unwrap();
     assert_eq!((again.before, again.after), (script.before, script.after));
 }
+
+#[test]
+fn a_query_does_not_deadlock_with_the_drop_of_chunks_that_were_made_newest_first() {
+    let db = with_hypertable();
+    let (mut reader, mut dropper) = (db.connect(), db.connect());
+    std::thread::scope(|scope| {
+        let drops = scope.spawn(move || {
+            for _ in 0..20 {
+                for t in [-10, -20, -30, -40] {
+                    dropper.run(&format!("insert into m values ({t}, 1)")).unwrap();
+                }
+                dropper.run("select drop_chunks('m', 0)").unwrap();
+            }
+        });
+        while !drops.is_finished() {
+            assert!(number(&mut reader, ROW_COUNT) >= 1);
+        }
+    });
+}

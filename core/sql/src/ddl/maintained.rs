@@ -7,26 +7,19 @@ use orrery_base::kv::{RowLock, Wait};
 use orrery_base::{Cx, Error, Result, TreeId};
 use orrery_plan::incremental::unmaintainable;
 use orrery_types::catalog::trees::CHANGE_READERS;
-use orrery_types::catalog::{Catalog, Table};
+use orrery_types::catalog::{Catalog, Table, UserTypeKind};
 use orrery_types::changes::RETENTION_OPTION;
+use orrery_types::{SqlType, names};
 use std::collections::BTreeSet;
 
 impl Ddl {
-    /// The chunks that it drops while it leaves no older one. Continuous aggregates keep their rows; dropping any other chunk deletes them.
+    /// The chunks that it drops from hypertables that stay. Continuous aggregates keep their rows.
     pub fn expired_chunks(&self, catalog: &Catalog) -> BTreeSet<TreeId> {
         let Ddl::DropTable { tables, .. } = self else { return BTreeSet::new() };
-        let (dropped, mut expired) = (BTreeSet::from_iter(tables.iter().map(|it| it.id)), BTreeSet::new());
-        let hypertables =
-            BTreeSet::from_iter(tables.iter().filter_map(|it| Some(catalog.hypertable_of(it)?.id)));
-        for hypertable in hypertables.difference(&dropped) {
-            let chunks = &catalog.chunks(hypertable.0).0;
-            let first_kept =
-                chunks.iter().filter(|it| !dropped.contains(&it.id)).map(|it| it.time_range().start).min();
-            let older =
-                chunks.iter().filter(|it| first_kept.is_none_or(|start| it.time_range().end <= start));
-            expired.extend(older.map(|it| it.id));
-        }
-        expired
+        let dropped = BTreeSet::from_iter(tables.iter().map(|it| it.id));
+        let chunks =
+            tables.iter().filter(|it| catalog.hypertable_of(it).is_some_and(|of| !dropped.contains(&of.id)));
+        chunks.map(|it| it.id).collect()
     }
 }
 
@@ -58,7 +51,39 @@ impl Change {
         if bases.any(|it| !it.is_partitioned() && self.catalog.has_children(it)) {
             return Err(unmaintainable("a table that others inherit from"));
         }
+        self.check_expired_types()
+    }
+
+    /// The groups of dropped chunks cannot be computed again, so the types of their values must stay.
+    fn check_expired_types(&self) -> Result<()> {
+        let views = self.before.maintained_views().filter(|it| it.is_continuous());
+        for view in views.filter(|it| self.catalog.table_by_id(it.id.0).is_some()) {
+            let Ok(query) = maintain::of_view(&self.before, view) else { continue };
+            if !query.core_types.iter().all(|it| self.keeps_values_of(*it)) {
+                return Err(Error::unsupported(format!(
+                    "changing a type whose values continuous aggregate \"{}\" stores",
+                    names::last(&view.name)
+                )));
+            }
+        }
         Ok(())
+    }
+
+    fn keeps_values_of(&self, ty: SqlType) -> bool {
+        let catalogs: [&Catalog; 2] = [&self.before, &self.catalog];
+        match ty.element().unwrap_or(ty) {
+            SqlType::Record(id) => {
+                let [old, new] = catalogs.map(|it| it.row_fields(id));
+                old == new && old.iter().all(|it| self.keeps_values_of(it.1))
+            }
+            SqlType::Enum(id) => match catalogs.map(|it| it.types.get(&id).map(|it| &it.kind)) {
+                [Some(UserTypeKind::Enum(old)), Some(UserTypeKind::Enum(new))] => {
+                    old.iter().all(|it| new.contains(it))
+                }
+                _ => true,
+            },
+            _ => true,
+        }
     }
 
     fn check_new_view(&self, table: &Table) -> Result<()> {
@@ -78,6 +103,11 @@ impl Change {
             return Err(Error::unsupported(
                 "a continuous aggregate that is not grouped by time_bucket of the time of one hypertable",
             ));
+        }
+        if table.is_continuous()
+            && query.core_types.iter().any(|it| it.element().unwrap_or(*it) == SqlType::Record(0))
+        {
+            return Err(Error::unsupported("a row of no named type in a continuous aggregate"));
         }
         check_altered(table, table)
     }

@@ -230,15 +230,18 @@ CREATE FUNCTION timescaledb.drop_chunks(relation regclass, older_than text[] DEF
 DECLARE
     chosen oid[];
     doomed text[];
+    by_age text[];
 BEGIN
     IF coalesce(older_than[2], newer_than[2], created_before[2], created_after[2]) IS NULL THEN
         RAISE EXCEPTION 'invalid time range for dropping chunks' USING ERRCODE = '22023',
             HINT = 'At least one of older_than/newer_than or created_before/created_after must be provided.';
     END IF;
     chosen := ARRAY(SELECT chunk::oid FROM show_chunks(relation, older_than, newer_than, created_before, created_after) AS s (chunk));
-    doomed := ARRAY(SELECT c.full_name FROM pg_catalog.hypertable_chunks c WHERE c.relid IN (SELECT unnest(chosen)) ORDER BY c.low);
+    -- Queries lock chunks in the order in which they were made.
+    SELECT array_agg(c.full_name ORDER BY c.low), array_agg(c.full_name ORDER BY c.relid) INTO doomed, by_age
+        FROM pg_catalog.hypertable_chunks c WHERE c.relid IN (SELECT unnest(chosen));
     IF cardinality(doomed) > 0 THEN
-        EXECUTE 'DROP TABLE IF EXISTS ' || array_to_string(doomed, ', ');
+        EXECUTE 'DROP TABLE IF EXISTS ' || array_to_string(by_age, ', ');
     END IF;
     RETURN QUERY SELECT unnest(doomed);
 END $$;
