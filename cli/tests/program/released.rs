@@ -26,7 +26,7 @@ const FORMAT_4: &str = "released-9bf7ff8.tar.gz";
 const FORMAT_5: &str = "released-88082ff.tar.gz";
 const FORMAT_6: &str = "released-8a1ca72.tar.gz";
 const FORMAT_7: &str = "released-22689f2.tar.gz";
-const FORMAT_8: &str = "released-a29b6f6.tar.gz";
+const FORMAT_8: &str = "released-ceca49d.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
