@@ -12,6 +12,15 @@ pub enum ClusterVerb {
     Init(Target),
     /// Have a running node put its files aside and join as a new one
     Join(Target),
+    /// Move all shards off a node, and wait until that is done
+    Drain {
+        node: u16,
+        /// Let the node have shards again
+        #[arg(long)]
+        cancel: bool,
+        #[command(flatten)]
+        at: Target,
+    },
     /// Take a node out of the cluster
     Remove {
         node: u16,
@@ -89,6 +98,8 @@ pub fn run(verb: &ClusterVerb) -> Result<String> {
             orrery_server::system::leave_cluster(database, crate::keys::key_for(database)?)?;
             return Ok(format!("{} is a plain database now\n", database.display()));
         }
+        ClusterVerb::Drain { node, cancel: false, at } => return drain(*node, at),
+        ClusterVerb::Drain { node, cancel: true, at } => (at, Request::Drain { node: *node, is_on: false }),
         ClusterVerb::Init(at) => (at, Request::Init),
         ClusterVerb::Join(at) => (at, Request::Join),
         ClusterVerb::Remove { node, at } => (at, Request::Remove(*node)),
@@ -102,6 +113,17 @@ pub fn run(verb: &ClusterVerb) -> Result<String> {
         }
         _ => shown(&status),
     })
+}
+
+fn drain(node: u16, at: &Target) -> Result<String> {
+    let mut reported = None;
+    while let Some(left @ 1..) = at.ask(Request::Drain { node, is_on: true })?.replicas_left {
+        if reported.replace(left) != Some(left) {
+            eprintln!("replicas left on node {node}: {left}");
+        }
+        std::thread::sleep(std::time::Duration::from_millis(250));
+    }
+    Ok(format!("node {node} has no shards\n"))
 }
 
 fn shown(status: &Status) -> String {

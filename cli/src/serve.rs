@@ -54,6 +54,9 @@ pub struct ServeArguments {
     /// How long a follower waits for its leader at least [default: 500ms]
     #[arg(long, value_name = "TIME")]
     election_timeout: Option<String>,
+    /// The size at which a shard is split [default: 1024]
+    #[arg(long, value_name = "MB")]
+    shard_size_mb: Option<u64>,
     /// A cluster's first database [default: postgres]
     #[arg(long, value_name = "NAME")]
     database: Option<String>,
@@ -98,6 +101,7 @@ fn configured(arguments: ServeArguments) -> Result<Config> {
     config.cluster_listen = arguments.cluster_listen.or(config.cluster_listen);
     config.zone = arguments.zone.or(config.zone);
     config.preferred_leader = arguments.preferred_leader.or(config.preferred_leader);
+    config.shard_size_mb = arguments.shard_size_mb.or(config.shard_size_mb);
     config.election_timeout = arguments.election_timeout.or(config.election_timeout);
     config.non_voting |= arguments.non_voting;
     config.database = arguments.database.unwrap_or(config.database);

@@ -58,6 +58,15 @@ pub fn lasting_identity(file: &Path) -> io::Result<String> {
     ))
 }
 
+/// Has a folder for each database with shards, and in that one for each replica.
+pub const SHARDS_FOLDER: &str = "shards";
+
+/// Whether the directory has a replica of a shard.
+pub fn has_shards(directory: &Path) -> bool {
+    let entries = |path| std::fs::read_dir(path).into_iter().flatten().flatten();
+    entries(directory.join(SHARDS_FOLDER)).any(|it| entries(it.path()).next().is_some())
+}
+
 /// The databases of a directory, in order.
 pub fn database_names(directory: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();

@@ -79,6 +79,8 @@ pub struct Config {
     pub non_voting: bool,
     /// How long a follower waits for its leader at least, as `500ms` or `2s`.
     pub election_timeout: Option<String>,
+    /// The size at which a shard is split.
+    pub shard_size_mb: Option<u64>,
     /// The cluster's first database.
     pub database: String,
     /// For tables of the tier `object`: `s3://BUCKET/PREFIX`.
@@ -149,6 +151,7 @@ impl Default for Config {
             preferred_leader: None,
             non_voting: false,
             election_timeout: None,
+            shard_size_mb: None,
             database: crate::databases::MAINTENANCE.to_owned(),
         }
     }
@@ -238,6 +241,7 @@ impl Config {
             preferred_leader,
             non_voting,
             election_timeout,
+            shard_size_mb,
             database,
             archive
         );

@@ -17,6 +17,8 @@ pub(crate) struct Database {
     pub(crate) current_at: std::sync::atomic::AtomicU64,
     /// On a node: what a planned change of the leader waits for.
     pub(crate) transactions: Arc<crate::cluster::OpenTransactions>,
+    /// On a node.
+    pub(crate) shards: std::sync::OnceLock<crate::cluster::DatabaseShards>,
     /// When its last client left.
     pub(crate) used_at: std::sync::atomic::AtomicU64,
     /// See [`crate::databases::Databases::meter`].
@@ -63,6 +65,7 @@ impl Database {
             engine,
             current_at: 0.into(),
             used_at: platform.now().into(),
+            shards: Default::default(),
             meter: Default::default(),
             transactions: Arc::default(),
             platform,
@@ -76,6 +79,10 @@ impl Database {
     /// Panics unless the server is a node.
     pub(crate) fn member(&self) -> orrery_store::Member {
         self.engine.store().member().expect("a node opens its databases as members")
+    }
+
+    pub(crate) fn shard_node(&self) -> Option<Arc<orrery_shard::Node>> {
+        self.shards.get().map(|it| it.node.clone())
     }
 
     /// The id of its Raft group, on a node.
@@ -109,7 +116,11 @@ impl Database {
             // It is dropped or renamed, so no archive will continue its log.
             self.engine.store().release_log();
         }
+        self.shard_node().inspect(|it| it.close());
         let closed = self.runner().run(self.engine.close()).await;
+        if let Some(shards) = self.shards.get() {
+            shards.closed().await;
+        }
         drop(self.housekeeping.lock().await);
         closed
     }

@@ -140,6 +140,20 @@ pub trait Storage: Send + Sync {
     /// The disk of a database; an empty one where there is none.
     fn open(&self, name: &str) -> Result<Arc<dyn Driver>>;
 
+    /// The disk of a replica of a shard; an empty one where there is none. `database` is the id of its database's group.
+    fn open_shard(&self, _database: u64, _volume: u64) -> Result<Arc<dyn Driver>> {
+        Err(Error::unsupported("shards"))
+    }
+
+    fn shard_volumes(&self, _database: u64) -> Vec<u64> {
+        Vec::new()
+    }
+
+    /// Removes one volume, or all.
+    fn remove_shards(&self, _database: u64, _volume: Option<u64>) -> Result<()> {
+        Ok(())
+    }
+
     /// What unlocks the databases and encrypts new ones.
     fn encryption(&self) -> Result<Option<orrery_store::Encryption>> {
         Ok(None)

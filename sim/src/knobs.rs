@@ -74,6 +74,8 @@ pub enum Workload {
     Raft,
     /// Stores as the nodes of a cluster, likewise.
     Cluster,
+    /// A cluster with shards, likewise.
+    Shards,
 }
 
 impl Workload {
@@ -90,6 +92,7 @@ impl Workload {
         (Workload::Forecasts, "forecasts"),
         (Workload::Raft, "raft"),
         (Workload::Cluster, "cluster"),
+        (Workload::Shards, "shards"),
     ];
 
     /// The workload of this name.

@@ -22,6 +22,7 @@ mod raft;
 pub mod replay_file;
 pub mod report;
 pub mod seed;
+pub mod shards;
 pub mod simulator;
 pub mod trace;
 pub mod workload;

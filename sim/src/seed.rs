@@ -56,6 +56,7 @@ pub struct SeedOptions {
 pub fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
     match options.workload {
         Some(Workload::Raft) => return crate::raft::run_seed(seed, options),
+        Some(Workload::Shards) => return crate::shards::run_seed(seed, options),
         Some(Workload::Cluster) => return crate::cluster::run_seed(seed, options),
         _ => {}
     }
@@ -80,7 +81,7 @@ pub fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
 
 /// What a process that is killed after so many steps of a seed leaves, and how to open it. `None` for workloads of several machines.
 pub fn disk_after(seed: u64, options: &SeedOptions, step_count: u64) -> Option<(Disk, StoreOptions)> {
-    if matches!(options.workload, Some(Workload::Raft | Workload::Cluster)) {
+    if matches!(options.workload, Some(Workload::Raft | Workload::Cluster | Workload::Shards)) {
         return None;
     }
     let mut run = Run::new(seed, options);

@@ -63,6 +63,12 @@ class Cluster:
         assert "-U" in greeting, self.log(node)
         self.user = greeting[greeting.index("-U") + 1]
 
+    def add(self, node: int) -> None:
+        """Starts a node beyond the three."""
+        self.ports[node], peer_port = free_ports(2)
+        self.peers += f",{node}={HOST}:{peer_port}"
+        self.start(node)
+
     def stop(self, node: int) -> None:
         process = self.processes.pop(node)
         process.terminate()

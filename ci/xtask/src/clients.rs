@@ -204,6 +204,15 @@ pub fn changes(orrery: &Path) -> Result<Outcome, Failure> {
     tests.folder(TESTS).env("ORRERY", orrery).run()
 }
 
+/// The .slt files on sharded tables, and clusters with shards under load.
+pub fn shards(orrery: &Path) -> Result<Outcome, Failure> {
+    if !python::is_installed() {
+        return Ok(Outcome::Skipped("it needs Python 3.10 with venv".into()));
+    }
+    let tests = program(&python_environment()?.to_string_lossy()).args(["-B", "-m", "pytest", "shards"]);
+    tests.folder(TESTS).env("ORRERY", orrery).run()
+}
+
 /// Files that DuckDB, pyarrow and openpyxl write and read.
 pub fn formats(orrery: &Path) -> Result<Outcome, Failure> {
     if !python::is_installed() {

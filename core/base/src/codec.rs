@@ -3,6 +3,7 @@
 //! [`stored!`](crate::stored), and a variant its tag and then its fields.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound;
 use std::sync::Arc;
 
 /// What has such bytes.
@@ -26,7 +27,7 @@ pub trait Stored: Sized {
 }
 
 /// Bytes that are shared, and stored as they are.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Bytes(pub Arc<[u8]>);
 
 impl Stored for Bytes {
@@ -134,7 +135,7 @@ macro_rules! narrow {
         }
     )+};
 }
-narrow!(u8 as u64, u32 as u64, usize as u64, i8 as i64, i32 as i64);
+narrow!(u8 as u64, u16 as u64, u32 as u64, usize as u64, i8 as i64, i32 as i64);
 
 impl<const N: usize> Stored for [u8; N] {
     fn put(&self, out: &mut Vec<u8>) {
@@ -143,6 +144,33 @@ impl<const N: usize> Stored for [u8; N] {
 
     fn take(input: &mut &[u8]) -> Option<Self> {
         input.split_off(..N)?.try_into().ok()
+    }
+}
+
+impl Stored for crate::Timestamp {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.0.to_be_bytes().put(out);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        Some(Self(u64::from_be_bytes(Stored::take(input)?)))
+    }
+}
+
+impl<T: Stored> Stored for Bound<T> {
+    fn put(&self, out: &mut Vec<u8>) {
+        let (Bound::Included(value) | Bound::Excluded(value)) = self else { return out.push(0) };
+        out.push(if matches!(self, Bound::Included(_)) { 1 } else { 2 });
+        value.put(out);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        match u8::take(input)? {
+            0 => Some(Bound::Unbounded),
+            1 => T::take(input).map(Bound::Included),
+            2 => T::take(input).map(Bound::Excluded),
+            _ => None,
+        }
     }
 }
 

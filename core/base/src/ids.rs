@@ -38,3 +38,14 @@ pub struct PagePtr {
     /// CRC-32 of the whole page.
     pub checksum: u32,
 }
+
+impl PagePtr {
+    /// Stands for a read from a shard in place of a page. No page has no units.
+    pub fn of_remote_read(number: u64) -> PagePtr {
+        PagePtr { page_no: PageNo(number), unit_count: 0, version: 0, checksum: 0 }
+    }
+
+    pub fn is_remote_read(self) -> bool {
+        self.unit_count == 0
+    }
+}

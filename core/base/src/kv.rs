@@ -31,7 +31,7 @@ pub enum Lookup {
     /// No such row. `newer` as for `Found`: a tombstone committed after the snapshot. A checkpoint may have dropped the
     /// tombstone already, so a row that the snapshot saw and `Current` does not is gone whatever `newer` says.
     Absent { newer: bool },
-    /// A page is not in memory: await [`Transaction::load`] and ask again.
+    /// A page, or a row of a shard, is not in memory: await [`Transaction::load`] and ask again.
     Missing(PagePtr),
 }
 
@@ -54,6 +54,8 @@ pub struct KeyRange {
     /// Last key.
     pub end: Bound<Vec<u8>>,
 }
+
+crate::stored!(KeyRange { start, end });
 
 impl KeyRange {
     /// Every key.
@@ -279,6 +281,22 @@ pub enum RowLock {
     Update,
 }
 
+crate::stored!(
+    enum RowLock {
+        KeyShare,
+        Share,
+        NoKeyUpdate,
+        Update,
+    }
+);
+
+impl RowLock {
+    pub fn conflicts_with(self, other: RowLock) -> bool {
+        self.max(other) == RowLock::Update
+            || self.max(other) == RowLock::NoKeyUpdate && self.min(other) != RowLock::KeyShare
+    }
+}
+
 /// Table-lock modes (PostgreSQL documentation, table 13.2), weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TableLock {
@@ -344,6 +362,11 @@ pub trait Transaction: Send + Sync {
     fn isolation(&self) -> Isolation;
     /// The timestamp its snapshot reads at.
     fn snapshot_timestamp(&self) -> Timestamp;
+
+    /// `None` where no tree can be sharded.
+    fn sharding(&self) -> Option<&dyn crate::sharding::Sharding> {
+        None
+    }
 
     /// Starts a statement: later writes get a new statement number, and under READ COMMITTED the snapshot is renewed.
     /// Called again to restart a statement on a fresh snapshot (with [`Transaction::undo_writes_to`] before).

@@ -18,6 +18,7 @@ pub mod limits;
 pub mod prefetch;
 pub mod resources;
 pub mod rng;
+pub mod sharding;
 pub mod sim_hooks;
 pub mod simd;
 mod sync;

@@ -237,6 +237,8 @@ pub enum Statement {
         name: Name,
         value: SetValue,
     },
+    /// ALTER SYSTEM MOVE SHARD and the like
+    AlterShards(orrery_base::sharding::ShardAction),
     /// LOCK TABLE
     LockTable(LockTable),
 }

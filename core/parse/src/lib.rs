@@ -47,6 +47,7 @@ mod search_cycle;
 mod sequence;
 mod server;
 mod shape;
+mod shards;
 mod special;
 mod statement;
 mod storage;

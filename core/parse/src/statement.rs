@@ -462,6 +462,9 @@ impl Parser<'_> {
 
     /// What follows ALTER SYSTEM.
     pub(super) fn alter_system(&mut self) -> Result<Statement> {
+        if let Some(action) = self.shard_action()? {
+            return Ok(Statement::AlterShards(action));
+        }
         if self.accept("reset")? {
             return Ok(Statement::AlterSystem { name: self.setting_name()?, value: SetValue::Default });
         }

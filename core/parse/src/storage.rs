@@ -156,6 +156,9 @@ impl Parser<'_> {
         if let Some(action) = self.trigger_firing()? {
             return Ok(Some(action));
         }
+        if let Some(action) = self.shard_clause()? {
+            return Ok(Some(action));
+        }
         // Rows are stored in the order of the primary key.
         if self.accept_all(&["cluster", "on"])? {
             self.name()?;

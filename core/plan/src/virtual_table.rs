@@ -173,6 +173,10 @@ pub enum SystemViewKind {
     MaintainedViews,
     /// `orrery.tiers`
     Tiers,
+    /// `orrery.shards`
+    Shards,
+    /// `orrery.shard_decisions`
+    ShardDecisions,
     /// What self-tuning tells.
     Tuning(TuningView),
     VectorIndexes,

@@ -88,6 +88,9 @@ impl Store {
     /// Reads the next durable records of the commit log. Errors: disk errors, also when a checkpoint removes a
     /// segment meanwhile; the call can be repeated.
     pub async fn tail(&self, cx: &Cx, after: TailPosition) -> Result<Tail> {
+        if self.sharding.has_trees.load(std::sync::atomic::Ordering::Relaxed) {
+            return Err(Error::unsupported("continuous backup of a database with sharded tables"));
+        }
         if after.log != self.log_id() {
             return Ok(Tail::Gone);
         }

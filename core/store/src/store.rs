@@ -108,6 +108,7 @@ pub struct Store {
     pub(crate) budgets: Budgets,
     pub(crate) quota: crate::quota::Quota,
     pub(crate) tiering: crate::tiering::Tiering,
+    pub(crate) sharding: crate::sharded::ShardState,
     readers: Mutex<Vec<Reader>>,
 }
 
@@ -261,6 +262,7 @@ impl Store {
             budgets: Budgets::new(&options),
             quota: Default::default(),
             tiering: crate::tiering::Tiering::new(pages.has_objects()),
+            sharding: Default::default(),
             readers: Mutex::default(),
             options,
             hooks,

@@ -28,6 +28,11 @@ pub enum Request {
     Join,
     Remove(NodeNumber),
     Transfer(Option<NodeNumber>),
+    /// Begins to move the shards off a node, or lets it have shards again.
+    Drain {
+        node: NodeNumber,
+        is_on: bool,
+    },
 }
 
 /// How things stand after the request; or the SQLSTATE and the message of its error.
@@ -55,6 +60,9 @@ pub struct Status {
     pub warnings: Vec<String>,
     /// As in the status over HTTP.
     pub archive: Option<serde_json::Value>,
+    /// After a request to drain a node: how many replicas of shards it still has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replicas_left: Option<usize>,
 }
 
 /// A database's group, as the node knows it.
@@ -165,6 +173,15 @@ impl ClusterNode {
             Request::Status => {}
             Request::Init => self.init().await?,
             Request::Join => self.join().await?,
+            Request::Drain { node, is_on } => {
+                self.drain(node, is_on).await?;
+                return Ok(Status { replicas_left: Some(self.replica_count(node).await?), ..self.status()? });
+            }
+            Request::Remove(node) if self.replica_count(node).await? > 0 => {
+                return Err(refused(format!(
+                    "node {node} has replicas of shards: run \"orrery cluster drain {node}\" first"
+                )));
+            }
             Request::Remove(_) | Request::Transfer(_) => {
                 self.change_at_leader(request).await?;
                 // So that the status shows the change. A node that was removed gets no answer.

@@ -148,6 +148,7 @@ impl ClusterNode {
             if let Some(database) = opened.as_ref().ok().filter(|_| !is_first_group) {
                 group.id.store(database.member().status().cluster, Ordering::SeqCst);
             }
+            opened.iter().for_each(|it| self.attach_shards(&server, group.id(), it));
             *lock(&group.database) = opened.clone();
             group.has_diverged.store(false, Ordering::SeqCst);
             group.has_started.store(true, Ordering::SeqCst);

@@ -113,6 +113,9 @@ impl ClusterNode {
         self.is_leaving.store(true, Ordering::SeqCst);
         let databases = Vec::from_iter(self.groups().iter().filter_map(|it| it.database().ok()));
         databases.iter().for_each(|it| it.member().announce_stop());
+        self.shard_nodes().iter().for_each(|it| it.1.resign());
+        let has_resigned = || !self.shard_nodes().iter().any(|it| it.1.leads_a_shard());
+        self.platform.within(2 * self.election_time(), self.platform.until(has_resigned)).await;
         let begun = self.platform.now();
         let left =
             || drain_time.saturating_sub(Duration::from_micros(self.platform.now().saturating_sub(begun)));

@@ -38,7 +38,6 @@ const CLOCK_DIFFERENCE_MICROS_MAX: Micros = 5_000_000;
 /// Of an earlier release: the version of the messages; the caller's number and address, and whom it believes to call.
 type Greeting = (u32, ((u32, String), u32));
 
-#[expect(clippy::large_enum_variant, reason = "nearly all frames are messages")]
 enum Frame {
     Message {
         group: u64,
@@ -53,8 +52,12 @@ enum Frame {
         process: u32,
         secret: Vec<u8>,
     },
+    Shards {
+        group: u64,
+        message: orrery_shard::Message,
+    },
 }
-stored!(enum Frame { 1 = Message { group, envelope }, 2 = Ping { cluster, clock }, 3 = Cancel { process, secret } });
+stored!(enum Frame { 1 = Message { group, envelope }, 2 = Ping { cluster, clock }, 3 = Cancel { process, secret }, 4 = Shards { group, message } });
 
 #[derive(Clone, Deserialize, Serialize)]
 pub(crate) struct Caller {
@@ -108,6 +111,15 @@ impl ClusterNode {
                     .push(&Frame::Message { group, envelope });
             }
         }
+    }
+
+    pub(super) fn send_to_shards(
+        self: &Arc<Self>,
+        to: NodeNumber,
+        group: u64,
+        message: orrery_shard::Message,
+    ) {
+        self.link(to).lanes[usize::from(message.is_bulk())].push(&Frame::Shards { group, message });
     }
 
     pub(crate) fn cancel_elsewhere(&self, key: &CancelKey) {
@@ -200,6 +212,7 @@ impl ClusterNode {
                         member.deliver(envelope);
                     }
                 }
+                Frame::Shards { group, message } => self.deliver_to_shards(group, message),
                 Frame::Ping { cluster, clock } => self.check_ping(caller, link, cluster, clock),
                 Frame::Cancel { process, secret } => {
                     let key = CancelKey { process, secret };
@@ -269,6 +282,7 @@ impl ClusterNode {
             }
             link.lanes.iter().for_each(|lane| *lock(&lane.waiting) = Vec::new());
             self.groups().iter().filter_map(|it| it.member()).for_each(|it| it.report_unreachable(number));
+            self.shard_nodes().iter().for_each(|it| it.1.report_unreachable(number));
             self.platform.sleep(PAUSE).await;
             self.platform.within(10 * PAUSE, link.lanes[0].has_news.notified()).await;
         }

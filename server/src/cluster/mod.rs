@@ -17,9 +17,11 @@ mod keys;
 mod leadership;
 mod links;
 mod options;
+mod shards;
 
 pub(crate) use groups::{Command, Group};
 pub(crate) use leadership::{OpenTransactions, Ticket};
+pub(crate) use shards::DatabaseShards;
 
 use crate::config::Config;
 use crate::database::{Database, shutting_down};
@@ -44,6 +46,7 @@ pub(crate) struct ClusterNode {
     /// The addresses that it was started with, its own among them.
     peers: BTreeMap<NodeNumber, String>,
     options: NodeOptions,
+    shard_policy: orrery_shard::Policy,
     /// Tells this process from another with the same number.
     instance: u64,
     platform: Arc<dyn Platform>,
@@ -70,6 +73,7 @@ impl ClusterNode {
             Default::default();
         Ok(Some(Arc::new(ClusterNode {
             options: config.node_options(number, &peers)?,
+            shard_policy: config.shard_policy()?,
             instance: u64::from_le_bytes(platform.random()),
             keys: Mutex::new(Keys::load(key)?.into()),
             first: Group::new(&config.database, 0),
@@ -132,6 +136,7 @@ impl ClusterNode {
             let Ok(database) = group.database() else { continue };
             let member = database.member();
             member.tick(self.platform.now());
+            database.shard_node().inspect(|it| it.tick(self.platform.now()));
             let status = member.status();
             self.follow_members(&database, &status);
             self.log_changes(&group, &member, status);

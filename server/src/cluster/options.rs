@@ -52,6 +52,16 @@ impl Config {
         Ok(Some((number, peers)))
     }
 
+    /// Errors: F0000.
+    pub(super) fn shard_policy(&self) -> Result<orrery_shard::Policy> {
+        let usual = orrery_shard::Policy::default();
+        match self.shard_size_mb {
+            None => Ok(usual),
+            Some(size @ 1..=0x10_0000) => Ok(orrery_shard::Policy { split_bytes: size << 20, ..usual }),
+            Some(size) => Err(invalid(format!("shard_size_mb is from 1 to 1048576, not {size}"))),
+        }
+    }
+
     /// What each of the node's stores is opened with. Errors: F0000.
     pub(super) fn node_options(
         &self,

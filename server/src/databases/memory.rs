@@ -1,9 +1,8 @@
-//! One memory budget for all databases: the buffer pool and the memtables that one database alone would get are divided among them, by
+//! One memory budget for all databases and shards: the buffer pool and the memtables that one database alone would get are divided among them, by
 //! what each needs. An option or an ALTER SYSTEM that names a size holds for its database, outside this.
 
 use super::Databases;
-use crate::database::Database;
-use orrery_store::StoreStats;
+use orrery_store::{Store, StoreStats};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,8 +10,10 @@ use std::time::Duration;
 /// Between two divisions.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Each database's counters after the last division.
-type Seen = BTreeMap<String, StoreStats>;
+/// A store, with the name of its database and its volume there.
+type Named = ((String, u64), Arc<Store>);
+/// Each store's counters after the last division.
+type Seen = BTreeMap<(String, u64), StoreStats>;
 
 impl Databases {
     /// Divides the budgets that the words of `options` do not set, again and again. Returns at once if there is nothing to divide.
@@ -20,38 +21,46 @@ impl Databases {
         let is_set = |name| options.split_whitespace().any(|word| word.starts_with(name));
         let mut seen = Seen::new();
         while !is_set("memory=") {
-            let all = self.all();
+            let all = self.stores();
             if !is_set("pool=") {
                 self.divide_pool(&all, &seen);
             }
             self.divide_memtables(&all, &seen);
-            seen = all.into_iter().map(|it| (it.name.clone(), it.engine.stats())).collect();
+            seen = all.into_iter().map(|it| (it.0, it.1.stats())).collect();
             self.platform.sleep(PAUSE).await;
         }
     }
 
-    fn divide_pool(&self, all: &[Arc<Database>], seen: &Seen) {
+    fn stores(&self) -> Vec<Named> {
+        let mut all = Vec::new();
+        for database in self.all() {
+            let shards = database.shard_node().into_iter().flat_map(|it| it.stores());
+            let stores = shards.chain([(orrery_shard::HOME, database.engine.store().clone())]);
+            all.extend(stores.map(|(volume, store)| ((database.name.clone(), volume), store)));
+        }
+        all
+    }
+
+    fn divide_pool(&self, all: &[Named], seen: &Seen) {
         let whole = self.options.for_store(|| 0).pool_budget_bytes;
-        let demand = |database: &Arc<Database>| {
-            let (now, then) = (database.engine.stats().pool, seen.get(&database.name).map(|it| &it.pool));
+        let demand = |(name, store): &Named| {
+            let (now, then) = (store.stats().pool, seen.get(name).map(|it| &it.pool));
             let has_grown =
                 then.is_some_and(|it| now.used_bytes > it.used_bytes || now.evicted_count > it.evicted_count);
             if has_grown { u64::MAX } else { now.used_bytes }
         };
         let shares = fair_shares(whole, &Vec::from_iter(all.iter().map(demand)));
-        all.iter().zip(shares).for_each(|(database, bytes)| database.engine.store().share_pool_budget(bytes));
+        all.iter().zip(shares).for_each(|((_, store), bytes)| store.share_pool_budget(bytes));
     }
 
-    fn divide_memtables(&self, all: &[Arc<Database>], seen: &Seen) {
-        let demand = |database: &Arc<Database>| {
-            let now = database.engine.stats();
-            let is_written = seen.get(&database.name).is_some_and(|it| now.commit_count > it.commit_count);
+    fn divide_memtables(&self, all: &[Named], seen: &Seen) {
+        let demand = |(name, store): &Named| {
+            let now = store.stats();
+            let is_written = seen.get(name).is_some_and(|it| now.commit_count > it.commit_count);
             if is_written { u64::MAX } else { now.memtable_bytes }
         };
         let shares = fair_shares(self.options.memory_bytes / 8, &Vec::from_iter(all.iter().map(demand)));
-        all.iter()
-            .zip(shares)
-            .for_each(|(database, bytes)| database.engine.store().share_memtable_budget(bytes));
+        all.iter().zip(shares).for_each(|((_, store), bytes)| store.share_memtable_budget(bytes));
     }
 }
 

@@ -161,6 +161,11 @@ impl Databases {
         closed
     }
 
+    /// Where the stores of shards are, and their options.
+    pub(crate) fn for_shards(&self) -> (Arc<dyn Storage>, StoreOptions) {
+        (self.storage.clone(), self.options.for_store(|| 0))
+    }
+
     /// See [`Storage::set_aside`].
     pub(crate) fn set_aside(&self, name: &str) -> Result<()> {
         let folder = self.platform.blocking(|| self.storage.set_aside(name))?;

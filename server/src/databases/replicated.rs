@@ -356,7 +356,10 @@ impl Databases {
                 Some(name) => {
                     renamed.push((self.rename_file(&group.name, &passing).map(|()| passing)?, name))
                 }
-                None if registry.dropped.contains(&group.id()) => self.remove(&group.name)?,
+                None if registry.dropped.contains(&group.id()) => {
+                    self.platform.blocking(|| self.storage.remove_shards(group.id(), None))?;
+                    self.remove(&group.name)?
+                }
                 None if was_open || group.id() != 0 => self.set_aside(&group.name)?,
                 None => {}
             }

@@ -1,7 +1,7 @@
 //! The data directory as the server's storage. Its layout is [`orrery_drivers::served`]'s.
 
-use super::failed;
 use super::object_store::ObjectStorage;
+use super::{failed, shard_files};
 use crate::archive::Archive;
 use crate::assist::ScratchCopy;
 use crate::http::Token;
@@ -119,14 +119,23 @@ impl Storage for Directory {
     }
 
     fn open(&self, name: &str) -> Result<Arc<dyn Driver>> {
-        let file = self.file_of(name);
-        // The log and temporary files get the mode of this one.
-        match File::options().write(true).create_new(true).mode(PRIVATE).open(&file) {
-            Ok(_) => {}
-            Err(_) if file.exists() => warn_unless_private(&file),
-            Err(error) => return Err(failed(format!("make {}", file.display()))(error)),
-        }
-        Ok(Arc::new(FileDriver::open(file, &FileOptions::default())?))
+        open_private(self.file_of(name))
+    }
+
+    fn open_shard(&self, database: u64, volume: u64) -> Result<Arc<dyn Driver>> {
+        open_private(
+            shard_files::prepare(&self.path, database, volume)
+                .map_err(failed("make the folder of a shard"))?,
+        )
+    }
+
+    fn shard_volumes(&self, database: u64) -> Vec<u64> {
+        shard_files::volumes(&self.path, database)
+    }
+
+    fn remove_shards(&self, database: u64, volume: Option<u64>) -> Result<()> {
+        let folder = shard_files::folder(&self.path, database, volume);
+        gone(std::fs::remove_dir_all(&folder)).map_err(failed(format!("remove {}", folder.display())))
     }
 
     fn copy(&self, from: &str, to: &str) -> Result<()> {
@@ -244,6 +253,16 @@ impl Storage for Directory {
         };
         set_aside().map_err(failed(format!("move {} to {}", file.display(), folder.display())))
     }
+}
+
+fn open_private(file: PathBuf) -> Result<Arc<dyn Driver>> {
+    // The log and temporary files get the mode of this one.
+    match File::options().write(true).create_new(true).mode(PRIVATE).open(&file) {
+        Ok(_) => {}
+        Err(_) if file.exists() => warn_unless_private(&file),
+        Err(error) => return Err(failed(format!("make {}", file.display()))(error)),
+    }
+    Ok(Arc::new(FileDriver::open(file, &FileOptions::default())?))
 }
 
 /// A file keeps the mode that it was given: others may be meant to read it, as for backups.

@@ -3,6 +3,7 @@
 mod directory;
 mod log;
 mod object_store;
+mod shard_files;
 mod sockets;
 mod usage_files;
 

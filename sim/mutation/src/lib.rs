@@ -54,6 +54,7 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
     let workloads = [
         ("Raft", Workload::Raft),
         ("Replica", Workload::Cluster),
+        ("Shard", Workload::Shards),
         ("Tail", Workload::KeyValue),
         ("Gin", Workload::Bookings),
         ("Trigger", Workload::Bookings),

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use orrery_tests::sessions::{database, number};
+use orrery_tests::sessions::{code, database, number};
 use orrerydb::{Error, SqlState};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -54,4 +54,16 @@ fn an_index_made_while_others_write_has_every_row() {
         is_over.store(true, Ordering::Relaxed);
     });
     assert_eq!(db.check().unwrap().1, []);
+}
+
+#[test]
+fn a_snapshot_that_writes_under_a_newer_schema_loses_a_dropped_maintained_view() {
+    let db = database(
+        "create table t (n int); create materialized view v with (incremental) as select count(*) from t",
+    );
+    let (mut old, mut other) = (db.connect(), db.connect());
+    old.run("begin isolation level repeatable read; select 1").unwrap();
+    other.run("drop materialized view v").unwrap();
+    old.run("insert into t values (1)").unwrap();
+    assert_eq!(code(old.run("table v")), SqlState::UNDEFINED_TABLE);
 }

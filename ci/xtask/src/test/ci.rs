@@ -49,7 +49,7 @@ fn clippy() -> Result<Outcome, Failure> {
 
 /// The first seeds of each workload run twice, and the two traces must be equal.
 fn simulate() -> Result<Outcome, Failure> {
-    let workloads: [(&[&str], u32, u32); 10] = [
+    let workloads: [(&[&str], u32, u32); 11] = [
         (&["--workload", "forecasts"], 1, 2),
         (&["--workload", "tuning"], 2, 3),
         (&["--workload", "bookings"], 2, 5),
@@ -59,6 +59,7 @@ fn simulate() -> Result<Outcome, Failure> {
         (&["--workload", "erasure"], 1, 3),
         (&["--workload", "raft"], 100, 200),
         (&["--workload", "cluster"], 10, 30),
+        (&["--workload", "shards"], 4, 12),
         (&[], 20, 70),
     ];
     for (workload, twice_count, count) in workloads {

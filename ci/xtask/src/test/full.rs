@@ -25,6 +25,8 @@ pub const SLICES: &[Step] = &[
     Step::required("sim-raft", || simulate("raft", 0, 20_000, "raft-probes")),
     Step::required("sim-cluster-1", || simulate("cluster", 0, 2500, "cluster-probes")),
     Step::required("sim-cluster-2", || simulate("cluster", 2500, 2500, "cluster-probes")),
+    Step::required("sim-shards-1", || simulate("shards", 0, 10_000, "shards-probes")),
+    Step::required("sim-shards-2", || simulate("shards", 10_000, 10_000, "shards-probes")),
     Step::optional("sim-applications", bindings::python::applications),
     Step::required("mutation-all", || {
         Checked::build("orrery-mutation", &[])?.program("orrery-mutation").run()
@@ -38,6 +40,10 @@ pub const SLICES: &[Step] = &[
     Step::optional("changes", || {
         Checked::build("orrery-cli", &[])?;
         crate::clients::changes(&target_folder().join("checked/orrery"))
+    }),
+    Step::optional("shards", || {
+        Checked::build("orrery-cli", &[])?;
+        crate::clients::shards(&target_folder().join("checked/orrery"))
     }),
     Step::optional("sdks", crate::clients::sdks),
     Step::required("differential", differential),

@@ -11,6 +11,7 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-cipher", &["orrery-base"]),
     ("orrery-column", &["orrery-base"]),
     ("orrery-store", &["orrery-base", "orrery-cipher", "orrery-column", "orrery-learn", "orrery-raft"]),
+    ("orrery-shard", &["orrery-base", "orrery-store"]),
     ("orrery-learn", &["orrery-base"]),
     ("orrery-types", &["orrery-base"]),
     ("orrery-parse", &["orrery-base", "orrery-types"]),
@@ -68,6 +69,7 @@ const MAP: &[(&str, &[&str])] = &[
     (
         "orrery-server",
         &[
+            "orrery-shard",
             "orrery-base",
             "orrery-cipher",
             "orrery-store",
@@ -90,6 +92,7 @@ const MAP: &[(&str, &[&str])] = &[
     (
         "orrery-sim",
         &[
+            "orrery-shard",
             "orrery-base",
             "orrery-cipher",
             "orrery-raft",
@@ -159,6 +162,7 @@ const CORE: &[&str] = &[
     "orrery-column",
     "orrery-raft",
     "orrery-store",
+    "orrery-shard",
     "orrery-learn",
     "orrery-types",
     "orrery-parse",

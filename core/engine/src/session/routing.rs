@@ -127,7 +127,9 @@ impl Judge<'_> {
             Ast::AlterSystem { name, .. } if name.text.starts_with("memory.") => Need::Session,
             Ast::Set { .. } | Ast::Show(_) | Ast::Explain { .. } | Ast::Prepare { .. } => Need::Replica,
             Ast::Channel(ChannelCommand::Unlisten(_)) => Need::Session,
-            Ast::Channel(_) | Ast::AlterSystem { .. } | Ast::FinishPrepared { .. } => Need::Leader,
+            Ast::Channel(_) | Ast::AlterSystem { .. } | Ast::AlterShards(_) | Ast::FinishPrepared { .. } => {
+                Need::Leader
+            }
             _ if prepared.is_control() => Need::Session,
             _ => Need::Leader,
         }

@@ -5,6 +5,7 @@ use crate::state::audit;
 use crate::state::database::DatabaseState;
 use orrery_base::{Error, SqlState, TreeId};
 use orrery_store::Observer;
+use orrery_store::sharded::{SHARD_MAP, SHARD_VERDICTS};
 use orrery_types::catalog::CatalogFormat;
 use orrery_types::catalog::trees::TUNING_DIRECTIVES;
 use orrery_types::catalog::trees::{CHANGE_READERS, CHANGE_RELATIONS, SEQUENCE_VALUES};
@@ -18,8 +19,16 @@ impl Observer for Caches {
     fn install(&self, trees: &[TreeId], install: &mut dyn FnMut()) {
         let is_of_schema = trees.iter().any(|tree| {
             *tree < TreeId::FIRST_USER
-                && ![SEQUENCE_VALUES, audit::BLOCKS, audit::AUTHORS, CHANGE_READERS, CHANGE_RELATIONS]
-                    .contains(tree)
+                && ![
+                    SEQUENCE_VALUES,
+                    audit::BLOCKS,
+                    audit::AUTHORS,
+                    CHANGE_READERS,
+                    CHANGE_RELATIONS,
+                    SHARD_MAP,
+                    SHARD_VERDICTS,
+                ]
+                .contains(tree)
                 && !orrery_store::CHANGE_TREES.contains(tree)
         });
         let db = self.0.upgrade();

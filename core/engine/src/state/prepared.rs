@@ -277,6 +277,7 @@ impl Prepared {
                 | Ast::Audit(ast::AuditCommand::Choose { .. } | ast::AuditCommand::Retention(_))
                 | Ast::Database(_)
                 | Ast::AlterSystem { .. }
+                | Ast::AlterShards(_)
                 | Ast::Discard(_)
                 | Ast::Tuning(_)
                 | Ast::FinishPrepared { .. }
@@ -325,6 +326,7 @@ impl Prepared {
                 | Ast::Discard(_)
                 | Ast::Channel(_)
                 | Ast::AlterSystem { .. }
+                | Ast::AlterShards(_)
         )
     }
 

@@ -152,7 +152,7 @@ pub(crate) async fn authorize(
             return state.check_setting(super::control::no_catalog(), name, None);
         }
         Control::Checkpoint => "do CHECKPOINT",
-        Control::AlterSystem { .. } => "execute ALTER SYSTEM",
+        Control::AlterSystem { .. } | Control::AlterShards(_) => "execute ALTER SYSTEM",
         Control::Tuning(_) => "direct self-tuning",
         _ => return Ok(()),
     };

@@ -78,6 +78,11 @@ pub(super) async fn lock_keys(
     let mut found =
         RowsToChange { keys: Vec::with_capacity(keys.len()), rows: Vec::with_capacity(keys.len()) };
     let tree = target.table.tree;
+    let key_of = |row, key: &mut Vec<u8>| {
+        key.extend_from_slice(keys.value(row));
+        Ok(())
+    };
+    target.lock_ahead(cx, keys.len(), lock, key_of).await?;
     for (at, row) in rows.enumerate() {
         cx.charge(256).await?;
         let key = keys.value(at);

@@ -133,6 +133,13 @@ pub(super) async fn insert_batch(
     let mut columns = batch.columns.clone();
     let checks = writer.before(cx, statement.rules, Written::Inserted, &mut columns, batch.row_count).await?;
     let rows = rows_of(&columns, &target.types, batch.row_count)?;
+    if ids.is_none() && upsert.is_none() && statement.skip.is_none() {
+        target
+            .lock_ahead(cx, rows.len(), RowLock::Update, |row, key| {
+                encode::primary_key(target.table, &rows[row], key)
+            })
+            .await?;
+    }
     let mut inserted = Inserted::default();
     let (mut key, mut scratch) = (Vec::new(), Vec::new());
     for (at, row) in rows.into_iter().enumerate() {
@@ -204,15 +211,18 @@ async fn insert_plain(
     let may_lack =
         |it: &usize| target.table.columns[*it].not_null && batch.columns[*it].logical_null_count() > 0;
     let doubtful = Vec::from_iter((0..target.table.columns.len()).filter(may_lack));
+    let key_of = |row, key: &mut Vec<u8>| {
+        target.table.primary_key.iter().try_for_each(|it| columns.push(*it, row, false, key))
+    };
+    if ids.is_none() {
+        target.lock_ahead(cx, batch.row_count, RowLock::Update, key_of).await?;
+    }
     let (mut key, mut bytes) = (Vec::new(), Vec::new());
     for row in 0..batch.row_count {
         key.clear();
         match ids {
             Some(ids) => encode::row_id_key(ids.next()?, &mut key),
-            None => {
-                let ordinals = target.table.primary_key.iter();
-                ordinals.copied().try_for_each(|ordinal| columns.push(ordinal, row, false, &mut key))?;
-            }
+            None => key_of(row, &mut key)?,
         }
         let is_sound = !doubtful.iter().any(|ordinal| columns.is_null(*ordinal, row));
         if is_sound && (ids.is_some() || is_free(cx, target, &key)?) {

@@ -297,6 +297,27 @@ pub enum AlterAction {
     Attach(Name, PartitionBound),
     /// DETACH PARTITION
     Detach(Name),
+    /// SHARD BY, or UNSHARD
+    Shard(Option<ShardKey>),
+    /// SPLIT, or UNSPLIT
+    Split {
+        at: SplitPoints,
+        merges: bool,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub struct ShardKey {
+    pub is_hashed: bool,
+    /// None stands for the whole key of a row.
+    pub columns: Vec<Name>,
+    pub colocated_with: Option<Name>,
+}
+
+#[derive(Clone, Debug)]
+pub enum SplitPoints {
+    Values(Vec<Vec<Expr>>),
+    Parts(usize),
 }
 
 /// What changes of [`orrery_types::catalog::declared`].

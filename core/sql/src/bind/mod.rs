@@ -172,6 +172,7 @@ pub enum Control {
         name: String,
         value: SetValue,
     },
+    AlterShards(orrery_base::sharding::ShardAction),
     /// RESET name, or ALL
     Reset(Option<String>),
     /// SHOW name, or ALL
@@ -185,11 +186,18 @@ pub enum Control {
         statement: Arc<Parsed>,
     },
     /// EXECUTE: see [`execute_arguments`].
-    Execute { name: String, args: Vec<ast::Expr>, into: Option<Box<ast::CreateTableAs>> },
+    Execute {
+        name: String,
+        args: Vec<ast::Expr>,
+        into: Option<Box<ast::CreateTableAs>>,
+    },
     /// DEALLOCATE name, or ALL
     Deallocate(Option<String>),
     /// EXPLAIN: bind `statement` with [`bind`], then [`crate::explain::text`].
-    Explain { options: ast::ExplainOptions, statement: Arc<Parsed> },
+    Explain {
+        options: ast::ExplainOptions,
+        statement: Arc<Parsed>,
+    },
     /// ANALYZE: all tables when none is named.
     Analyze(Vec<Arc<Table>>),
     /// VACUUM
@@ -209,7 +217,10 @@ pub enum Control {
     /// PREPARE TRANSACTION
     PrepareTransaction(String),
     /// COMMIT PREPARED or ROLLBACK PREPARED
-    FinishPrepared { name: String, commits: bool },
+    FinishPrepared {
+        name: String,
+        commits: bool,
+    },
     /// TUNE, PIN PLAN and the like
     Tuning(ast::TuningCommand),
     /// DISCARD

@@ -302,6 +302,7 @@ fn bind_utility(binder: &mut Binder<'_>, parsed: &Parsed, statement: &ast::State
         ast::Statement::Discard(what) => control(Control::Discard(*what)),
         ast::Statement::ApiKey(command) => control(Control::ApiKey(command.clone())),
         ast::Statement::Channel(command) => control(Control::Channel(command.clone())),
+        ast::Statement::AlterShards(action) => control(Control::AlterShards(action.clone())),
         ast::Statement::AlterSystem { name, value } => {
             control(Control::AlterSystem { name: setting(name), value: value.clone() })
         }

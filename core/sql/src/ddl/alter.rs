@@ -55,6 +55,8 @@ fn pass(action: &AlterAction) -> u8 {
         | AlterAction::Access(_)
         | AlterAction::EnableTriggers(_)
         | AlterAction::TriggerFiring(..)
+        | AlterAction::Shard(_)
+        | AlterAction::Split { .. }
         | AlterAction::Storage(..) => 6,
     }
 }
@@ -201,6 +203,8 @@ impl Change {
             AlterAction::Inherit(parent, inherits) => self.set_parent(table, parent, *inherits),
             AlterAction::Attach(name, bound) => self.attach(at, table, name, bound).await,
             AlterAction::Detach(name) => self.detach(at, table, name).await,
+            AlterAction::Shard(key) => Box::pin(self.shard_table(at, table, key.as_ref())).await,
+            AlterAction::Split { .. } => Err(Error::unsupported("SPLIT or UNSPLIT beside other actions")),
             AlterAction::Access(_) => Ok(()),
             AlterAction::Storage(column, change) => self.change_storage(table, column.as_ref(), change),
             AlterAction::TriggerFiring(name, firing) => {

@@ -3,6 +3,7 @@
 use super::alter::{At, drop_hidden};
 use super::change::{Change, DdlHost};
 use super::locks::SchemaLocks;
+use super::shards;
 use super::{Ddl, NewColumnSequence, NewIndex, NewTable, STATE, STATISTICS, TABLES, codec};
 use crate::bind::ITSELF;
 use orrery_base::kv::Wait;
@@ -38,6 +39,11 @@ pub async fn execute(
     for (table, mode) in ddl.locks() {
         ctx.txn.lock_table(cx, table, mode, Wait::Block).await?;
     }
+    if let Some((table, points, merges)) = ddl.as_split() {
+        return Box::pin(shards::split(At { cx, ctx }, catalog, table, points, merges))
+            .await
+            .map(|()| catalog.clone());
+    }
     let mut held = SchemaLocks::default();
     held.acquire(cx, &*ctx.txn, SchemaLocks::expected(ddl)).await?;
     loop {
@@ -59,7 +65,11 @@ pub async fn execute(
         change.check_row_types()?;
         change.keep_access()?;
         change.store_old_definitions()?;
+        let trees_to_shard = change.trees_to_shard()?;
         if let Some(changed) = change.finish(cx, &mut held).await? {
+            for (tree, scheme) in trees_to_shard {
+                shards::sharding_of(&*ctx.txn)?.shard_tree(cx, tree, scheme).await?;
+            }
             return Ok(changed);
         }
     }

@@ -8,12 +8,13 @@
 //! - DDL4: a change fails with 40001 if an object that it replaces or newly uses was redefined after the statement was bound. At
 //!   READ COMMITTED the engine then binds it again, with the locks still held.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use orrery_base::injected_bug;
 use orrery_base::kv::{Isolation, ReadMode, RowLock, Savepoint, Transaction, Wait};
-use orrery_base::{Cx, Error, Result, SqlState};
+use orrery_base::sharding::Scheme;
+use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::ExecContext;
 use orrery_types::catalog::Node;
 use orrery_types::catalog::{Catalog, CatalogFormat};
@@ -41,6 +42,8 @@ pub(super) struct Change {
     pub(super) is_inherited: bool,
     /// It used an id that another transaction took first.
     pub(super) is_outdated: bool,
+    /// What SHARD BY and UNSHARD have said, by table.
+    pub(super) shard_schemes: BTreeMap<TreeId, Option<Scheme>>,
     ids: Arc<IdAllocator>,
     new_ids: BTreeSet<u32>,
     start: Savepoint,
@@ -71,6 +74,7 @@ impl Change {
             catalog,
             is_inherited: false,
             is_outdated: false,
+            shard_schemes: BTreeMap::new(),
             ids: host.ids.clone(),
             new_ids: BTreeSet::new(),
             start: txn.savepoint(),

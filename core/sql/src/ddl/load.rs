@@ -48,7 +48,14 @@ pub fn newest_for_snapshot(newest: &Catalog, snapshot: &Catalog) -> Catalog {
                     .for_each(|it| it.entries = Entries::Unchecked);
                 merged.insert_table(table);
             }
-            None => merged.insert_table((**old).clone()),
+            // Its tables may no longer log their changes, so it could miss the transaction's own.
+            None if old.is_maintained() => {}
+            None => {
+                merged.insert_table((**old).clone());
+                if let Some(view) = snapshot.materialized.get(&old.id.0) {
+                    merged.materialized.insert(old.id.0, view.clone());
+                }
+            }
         }
     }
     merged
@@ -107,6 +114,14 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
         table.statistics = statistics.remove(&key);
         table.indexes.iter_mut().for_each(|it| it.limits_keys = format < CatalogFormat::V4);
         catalog.insert_table(table);
+    }
+    if let Some(sharding) = txn.sharding() {
+        let trees = catalog
+            .tables
+            .values()
+            .flat_map(|it| it.indexes.iter().map(|it| it.tree).chain([it.tree]))
+            .collect();
+        sharding.load_sharded_trees(cx, mode, trees).await?;
     }
     name_old_sequences(&mut catalog);
     for (key, value) in rows(cx, txn, VIEWS, mode).await? {

@@ -111,6 +111,9 @@ impl Ddl {
             Ddl::DropSequence { ids, .. } => {
                 locks.extend(ids.iter().map(|&id| (TreeId(id), TableLock::AccessExclusive)));
             }
+            Ddl::AlterTable { table, .. } if self.as_split().is_some() => {
+                locks.push((table.id, TableLock::AccessShare))
+            }
             Ddl::AlterTable { table, others, parts, .. } => {
                 let changed = std::iter::once(table).chain(parts);
                 locks.extend(changed.map(|table| (table.id, TableLock::AccessExclusive)));

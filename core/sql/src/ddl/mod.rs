@@ -36,6 +36,7 @@ mod comments;
 mod locks;
 mod maintained;
 mod meaning;
+mod shards;
 mod state;
 pub(crate) use comments::has_constraint;
 mod constraints;

@@ -1,7 +1,6 @@
 //! Collects a transaction's records, and gives its commit a place in the change log.
 
 use super::{ENTRIES, EntryHeader, Lsn, PARTS, PartPrefix, damaged, part_key};
-use crate::commit::async_mutex::AsyncMutexGuard;
 use crate::mem::sealed::SealedWrites;
 use crate::mem::write_set::WriteSet;
 use crate::{AsyncMutex, Txn};
@@ -52,7 +51,7 @@ impl ChangeBuffer {
 #[derive(Default)]
 pub(crate) struct ChangeOrder {
     /// Held from taking a position until the commit is sequenced, so not while it is synced.
-    turn: AsyncMutex,
+    pub turn: AsyncMutex,
     last: AtomicU64,
     /// No stored entry is beyond `last`.
     is_known: AtomicBool,
@@ -168,13 +167,9 @@ impl Txn {
         self.put(PARTS, key, records)
     }
 
-    /// Returns the commit's entry. The guard must be held until the commit is sequenced.
-    pub(crate) async fn take_change_position(
-        &self,
-        cx: &Cx,
-    ) -> Result<(Box<SealedWrites>, AsyncMutexGuard<'_>)> {
+    /// Adds the commit's entry. The caller holds the turn until the commit is sequenced.
+    pub(crate) async fn take_change_position(&self, cx: &Cx, entry: &mut WriteSet) -> Result<()> {
         let order = &self.store.change_order;
-        let turn = order.turn.enter().await;
         if !order.is_known.load(Ordering::SeqCst) {
             let reader = self.store.begin_reading()?;
             order.last.fetch_max(Box::pin(reader.change_position(cx)).await?.0, Ordering::SeqCst);
@@ -187,8 +182,7 @@ impl Txn {
         let mut value = Vec::with_capacity(buffer.records.len() + COMMIT_BYTES as usize);
         EntryHeader { length, txn: self.id.0, time: cx.now(), parts: buffer.parts }.put(&mut value);
         value.extend_from_slice(&buffer.records);
-        let mut entry = WriteSet::default();
         entry.write(ENTRIES, &end.to_key(), Some(&value), 0);
-        Ok((Box::new(entry.seal(false)), turn))
+        Ok(())
     }
 }

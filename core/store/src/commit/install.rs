@@ -85,6 +85,7 @@ impl Store {
             assert!(newest < Some(commit.timestamp), "commits are installed in timestamp order (I2)");
             self.install_commit(commit);
             self.tree_watches.record(commit, &mut wakers);
+            self.sharding.last_commit.store(commit.timestamp.0, std::sync::atomic::Ordering::Release);
             newest = Some(commit.timestamp);
         }
         newest.inspect(|timestamp| self.views.publish(*timestamp));

@@ -18,7 +18,9 @@ use crate::store::Store;
 use orrery_base::hash::checksum_chain;
 use orrery_base::limits::CHUNK_BYTES_MAX;
 use orrery_base::task::lock;
-use orrery_base::{AlignedBuf, BoxFuture, Cx, Result, Timestamp, TxnId, buggify, injected_bug, probe};
+use orrery_base::{
+    AlignedBuf, BoxFuture, Cx, Error, Result, SqlState, Timestamp, TxnId, buggify, injected_bug, probe,
+};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -41,6 +43,8 @@ pub(crate) struct Prepared {
     /// The SERIALIZABLE transaction that commits with it.
     pub member: Option<TxnId>,
     pub schema: WrittenUnder,
+    /// The timestamp that its verdict names.
+    pub timestamp: Option<Timestamp>,
 }
 
 /// The outcome of [`Store::try_sequence`].
@@ -178,22 +182,22 @@ impl Encoding<'_> {
         writes: &SealedWrites,
         change_entry: Option<&SealedWrites>,
     ) -> Result<EncodedFrame> {
-        let entry = change_entry.and_then(|it| operations(it).next());
+        let entry = || change_entry.into_iter().flat_map(operations);
         match self {
             Encoding::Nothing => Ok(EncodedFrame { bytes: AlignedBuf::default(), is_commit: true }),
             Encoding::Chunks(mut chunks) => {
-                entry.iter().for_each(|it| chunks.push(it));
+                entry().for_each(|it| chunks.push(&it));
                 Box::pin(chunks.finish(cx)).await
             }
             Encoding::Inline(mut header) => {
-                if let Some(entry) = &entry {
-                    header.operations_length += operation_len(entry) as u64;
+                for entry in entry() {
+                    header.operations_length += operation_len(&entry) as u64;
                     header.operation_count += 1;
                 }
                 let length = header.operations_length as usize;
                 Ok(EncodedFrame::commit(&header, length, |into| {
                     let mut at = 0;
-                    for operation in operations(writes).chain(entry) {
+                    for operation in operations(writes).chain(entry()) {
                         at += operation.encode(&mut into[at..]);
                     }
                     assert_eq!(at, length, "operations are as long as was reckoned");
@@ -423,7 +427,14 @@ impl Store {
         }
         let bytes = prepared.as_ref().map_or(0, |it| it.frame.log_bytes(self.cipher()));
         let now = appender.checked_time(cx.now());
-        let timestamp = sequencer.last_timestamp.tick(now);
+        let timestamp =
+            prepared.as_ref().and_then(|it| it.timestamp).unwrap_or(sequencer.last_timestamp.tick(now));
+        if timestamp <= sequencer.last_timestamp {
+            return Err(Error::new(
+                SqlState::SERIALIZATION_FAILURE,
+                "could not commit, because a concurrent reader has closed its time",
+            ));
+        }
         // Reserved log space cannot be returned (I6), so every check that can refuse the commit comes first.
         let mut missing = None;
         let mut plan = || {
@@ -440,7 +451,6 @@ impl Store {
         let Prepared { txn, writes, change_entry, mut frame, is_adopted, needs_sync, schema, .. } =
             prepared.take().expect("a commit is sequenced once");
         self.schema_version.store(sequencer.definitions.change(&schema), Ordering::Release);
-        assert!(timestamp > sequencer.last_timestamp, "each commit has a timestamp of its own");
         debug_assert!(
             is_adopted || writes.pieces().0.is_empty(),
             "a spilled commit becomes a layer of its own"

@@ -9,6 +9,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::task::Waker;
 
+/// Stands for all sharded trees, which may have been written before any time that is published.
+const ANY_SHARDED: TreeId = crate::sharded::SHARD_MAP;
+
 /// Dropping it ends the watch.
 pub struct TreeWatch {
     written_at: AtomicU64,
@@ -42,6 +45,7 @@ impl Store {
         state.until_sweep -= 1;
         trees
             .into_iter()
+            .map(|tree| self.sharded_tree(tree).map_or(tree, |_| ANY_SHARDED))
             .for_each(|tree| state.by_tree.entry(tree).or_default().push(Arc::downgrade(&watch)));
         self.tree_watches.is_used.store(true, Ordering::Relaxed);
         watch
@@ -84,12 +88,26 @@ impl TreeWatches {
         if !self.is_used.load(Ordering::Relaxed) {
             return;
         }
+        let of_entry = commit.change_entry.iter().flat_map(|it| it.written_trees());
+        self.record_trees(
+            commit.writes.written_trees().chain(of_entry).chain([ANY_SHARDED]),
+            commit.timestamp,
+            wakers,
+        );
+    }
+
+    /// Likewise before a time is published without a commit.
+    pub fn record_sharded(&self, at: Timestamp) -> Vec<Waker> {
+        let mut wakers = Vec::new();
+        self.record_trees([ANY_SHARDED].into_iter(), at, &mut wakers);
+        wakers
+    }
+
+    fn record_trees(&self, trees: impl Iterator<Item = TreeId>, at: Timestamp, wakers: &mut Vec<Waker>) {
         let by_tree = &mut lock(&self.state).by_tree;
-        for tree in
-            commit.writes.written_trees().chain(commit.change_entry.iter().flat_map(|it| it.written_trees()))
-        {
+        for tree in trees {
             if let Some(watches) = by_tree.get_mut(&tree) {
-                watches.retain(|it| it.upgrade().inspect(|it| it.record(commit.timestamp, wakers)).is_some());
+                watches.retain(|it| it.upgrade().inspect(|it| it.record(at, wakers)).is_some());
             }
         }
     }

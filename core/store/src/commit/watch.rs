@@ -36,7 +36,10 @@ impl Store {
         } else {
             self.memory_bytes() / 8
         };
-        let watch = Arc::new(KeyWatch { tree, bytes_max, log: Mutex::default() });
+        // Commits in shards do not pass here.
+        let log =
+            KeyLog { overflowed_at: self.sharded_tree(tree).map(|_| Timestamp::MAX), ..KeyLog::default() };
+        let watch = Arc::new(KeyWatch { tree, bytes_max, log: Mutex::new(log) });
         // No commit is between its installation and its publication.
         let _installing = lock(&self.install);
         lock(&self.watches.0).push(Arc::downgrade(&watch));

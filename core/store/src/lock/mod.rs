@@ -374,6 +374,10 @@ impl LockTable {
         lock(&self.contended).waits_for_background(txn)
     }
 
+    pub(crate) fn waits(&self) -> Vec<(TxnId, TxnId)> {
+        lock(&self.contended).waits()
+    }
+
     /// How many transactions wait.
     pub fn waiting_count(&self) -> usize {
         lock(&self.contended).waiting_count()

@@ -340,6 +340,13 @@ impl Contended {
         others
     }
 
+    pub(super) fn waits(&self) -> Vec<(TxnId, TxnId)> {
+        self.waiting
+            .keys()
+            .flat_map(|&txn| self.waits_for(txn).into_iter().map(move |other| (txn, other)))
+            .collect()
+    }
+
     /// Whether `txn` waits for a background transaction, directly or through others.
     pub(super) fn waits_for_background(&self, txn: TxnId) -> bool {
         let (mut seen, mut next) = (BTreeSet::new(), vec![txn]);

@@ -15,7 +15,7 @@ use crate::store::Store;
 use orrery_base::codec::{Bytes, Stored};
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, TreeId, TxnId, probe};
-use orrery_raft::{Entry, Role};
+use orrery_raft::Entry;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -294,9 +294,7 @@ impl Store {
             state.node.record_applied(entries);
             state.machine.is_busy = false;
             let term = state.term();
-            let has_caught_up =
-                state.node.role() == Role::Leader && state.machine.applied.snapshot.last.term == term;
-            if has_caught_up && state.leader_term != Some(term) && state.halted.is_none() {
+            if state.halted.is_none() && self.has_taken_over(state) {
                 probe!(self.hooks, "replica: a node begins to lead");
                 replica.observer.get().inspect(|it| it.begin_leading());
                 state.leader_term = Some(term);

@@ -66,6 +66,10 @@ impl Member {
             .into()
     }
 
+    pub fn store(&self) -> &Arc<Store> {
+        &self.0
+    }
+
     /// Sets the node's only observer. Call this before the background tasks start.
     pub fn set_observer(&self, observer: Arc<dyn Observer>) {
         assert!(self.replica().observer.set(observer).is_ok(), "a node has one observer");
@@ -102,6 +106,8 @@ impl Member {
             state.reconcile_members(&replica.options);
             state.ask_again_if_due();
             state.propose_aborts();
+            // A transfer that failed may have kept it from proposing its fence.
+            store.has_taken_over(state);
             // On a disk that has been full, probes must not use up the log's reserve for deletions (I6).
             let may_probe = has_space || state.full_disk_transfer_at.is_none() || store.growing.is_taken();
             state.probe_disk(is_busy && may_probe);
@@ -205,6 +211,16 @@ impl Member {
     /// so a transaction that begins afterwards reads linearizably (§6.4). Errors: 57P03 after 100 ticks;
     /// 57014.
     pub async fn catch_up(&self, cx: &Cx) -> Result<()> {
+        let shards = || self.0.is_sharded().then(|| self.0.shards().ok()).flatten();
+        if shards().is_none() {
+            self.read_index(cx).await?;
+        }
+        let Some(shards) = shards() else { return Ok(()) };
+        shards.catch_up(cx).await
+    }
+
+    /// [`Member::catch_up`] with this group alone, without its shards.
+    pub async fn read_index(&self, cx: &Cx) -> Result<()> {
         self.replica().catch_up(cx).await
     }
 

@@ -29,6 +29,7 @@ mod member;
 mod membership;
 mod message;
 mod open;
+mod oracle;
 mod placement;
 mod propose;
 mod reads;
@@ -47,6 +48,7 @@ pub use member::{Member, Observer};
 pub use message::Envelope;
 pub(crate) use open::RecoveredLog;
 pub use open::{Cluster, NodeOptions};
+pub use oracle::ClosedTime;
 pub use placement::Placement;
 pub(crate) use propose::not_leader;
 pub(crate) use rows::AllRows;
@@ -91,6 +93,8 @@ struct State {
     leader_term: Option<Term>,
     /// The last timestamp that this leader has closed: no later commit gets an earlier one.
     closed: Timestamp,
+    /// The last fence that this node has proposed (TIME2).
+    fence: EntryId,
     /// The tick at which the node last transferred leadership because its disk was full.
     full_disk_transfer_at: Option<u64>,
     /// The node has been a voter. If it is not one now, it was removed.

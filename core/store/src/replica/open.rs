@@ -277,6 +277,7 @@ impl Store {
             fetches: Default::default(),
             controller: Default::default(),
             health,
+            fence: EntryId::default(),
             last_leader: None,
             leader_change_count: 0,
             wakers: Default::default(),

@@ -3,10 +3,9 @@
 
 use super::message::PeerMessage;
 use super::{Replica, State, Topic};
-use crate::log::format::{CommitHeader, EncodedFrame};
 use crate::store::Store;
 use orrery_base::task::lock;
-use orrery_base::{Cx, Error, Result, SqlState, Timestamp, TxnId};
+use orrery_base::{Cx, Error, Result, SqlState, Timestamp};
 use orrery_raft::{Index, Read};
 
 /// Ticks after which a request is sent again.
@@ -111,7 +110,11 @@ impl Replica {
         .await
     }
 
-    async fn wait_with_timeout(&self, cx: &Cx, mut is_done: impl FnMut(&mut State) -> bool) -> Result<()> {
+    pub(super) async fn wait_with_timeout(
+        &self,
+        cx: &Cx,
+        mut is_done: impl FnMut(&mut State) -> bool,
+    ) -> Result<()> {
         let end = self.with(|it| it.ticks + TIMEOUT_TICKS.max(4 * it.health.election_ticks));
         let look = |state: &mut State| match (is_done(state), cx.check_cancel()) {
             (true, _) => Some(Ok(())),
@@ -172,9 +175,7 @@ impl Store {
                 return false;
             }
             let timestamp = sequencer.last_timestamp.next().max(at);
-            let header =
-                CommitHeader { timestamp, wall_micros: timestamp.micros(), ..CommitHeader::of(TxnId(0)) };
-            state.propose_frames(&EncodedFrame::commit(&header, 0, |_| {}));
+            state.propose_empty_commit(timestamp);
             (sequencer.last_timestamp, state.closed) = (timestamp, timestamp);
             true
         })

@@ -249,7 +249,10 @@ impl Store {
             if staged.0.timestamp < base && snapshot.last.index > state.machine.applied.index() {
                 // Rows cannot go back in time. A leader that has applied an entry of its own term has every commit
                 // that this node could have, and any other sends a newer snapshot next time.
-                has_diverged = snapshot.last.term == term && term == state.term();
+                // It may not have passed the closed times yet (TIME2).
+                let is_before_fence = self.is_sharded()
+                    && base.micros() <= staged.0.timestamp.micros() + super::oracle::RESERVE_MICROS;
+                has_diverged = snapshot.last.term == term && term == state.term() && !is_before_fence;
             } else if self.views.published() == base {
                 let (last, before) = (snapshot.last, state.node.applied().last);
                 let _ = state.node.step(Message {

@@ -34,6 +34,10 @@ impl Transaction for Txn {
         self.reading().as_ref().map_or(Timestamp::ZERO, |it| it.timestamp)
     }
 
+    fn sharding(&self) -> Option<&dyn orrery_base::sharding::Sharding> {
+        Some(self)
+    }
+
     fn begin_statement(&self) -> Result<()> {
         self.check_open()?;
         let mark = self.next_mark();
@@ -49,6 +53,9 @@ impl Transaction for Txn {
     }
 
     fn prefetch_keys(&self, tree: TreeId, keys: &[&[u8]]) {
+        if let Some(Ok((part, access))) = self.store.sharded_tree(tree).map(|it| self.route(it)) {
+            return part.prefetch(&access, keys);
+        }
         let (reading, reader) = (self.reading(), self.reader.as_ref());
         if let Some((reading, reader)) = reading.as_ref().zip(reader).filter(|_| !self.is_time_travel) {
             self.store.pages.prefetch_keys(&reading.view.tree, &reader.pin(), tree, keys);
@@ -57,6 +64,9 @@ impl Transaction for Txn {
 
     fn load<'a>(&'a self, cx: &'a Cx, missing: PagePtr) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
+            if missing.is_remote_read() {
+                return self.sharded_part()?.load(cx, missing).await;
+            }
             if self.is_time_travel && missing.unit_count > 1 {
                 let long = self.store.pages.load_unless_long(cx, missing).await?;
                 lock(&self.lookups).long.extend(long);
@@ -69,6 +79,10 @@ impl Transaction for Txn {
     }
 
     fn scan(&self, tree: TreeId, range: KeyRange, mode: ReadMode, reverse: bool) -> Result<Box<dyn Scan>> {
+        if let Some(sharded) = self.store.sharded_tree(tree) {
+            self.record_read(mode, Access::Range(tree, &range))?;
+            return self.route(sharded).map(|(part, access)| part.scan(&access, range, mode, reverse));
+        }
         if self.is_time_travel {
             return Ok(Box::new(self.scan_history(tree, range, reverse)?));
         }
@@ -105,6 +119,9 @@ impl Transaction for Txn {
     }
 
     fn estimated_row_count(&self, tree: TreeId) -> u64 {
+        if let Some((row_count, _)) = self.sharded_size(tree) {
+            return row_count;
+        }
         let Some((view, _)) = self.reading().as_ref().map(|it| (it.view.clone(), it.timestamp)) else {
             return 0;
         };
@@ -116,6 +133,9 @@ impl Transaction for Txn {
     }
 
     fn estimated_byte_count(&self, tree: TreeId) -> u64 {
+        if let Some((_, bytes)) = self.sharded_size(tree) {
+            return bytes;
+        }
         let view = self.reading().as_ref().map(|it| it.view.clone());
         view.map_or(0, |view| self.store.pages.tree_stats(&view.tree, tree).page_bytes)
     }
@@ -140,7 +160,8 @@ impl Transaction for Txn {
     }
 
     fn try_delete_ranges(&self, table: TreeId, ranges: &[(TreeId, KeyRange)]) -> Result<bool> {
-        self.lock_and_delete_ranges(table, ranges)
+        Ok(ranges.iter().all(|it| self.store.sharded_tree(it.0).is_none())
+            && self.lock_and_delete_ranges(table, ranges)?)
     }
 
     fn would_lock_table(&self, table: TreeId, row_count: u64) -> bool {
@@ -154,6 +175,9 @@ impl Transaction for Txn {
     fn drop_tree(&self, tree: TreeId) -> Result<()> {
         self.check_writable()?;
         self.record_write(Access::Tree(tree))?;
+        if self.store.sharded_tree(tree).is_some() {
+            self.write(crate::sharded::SHARDED_TREES, &tree.0.to_be_bytes(), None)?;
+        }
         self.store.conflicts.drop_tree(self.id, tree);
         lock(&self.writes).drop_tree(tree, self.mark.load(Ordering::Relaxed));
         self.has_writes.store(true, Ordering::Release);
@@ -227,6 +251,9 @@ impl Transaction for Txn {
             let recorded = lock(&self.read_under_locks).take().unwrap_or_default();
             self.store.conflicts.read_under_locks(self.id, &recorded);
         }
+        if let Some(sharded) = self.sharded.get() {
+            sharded.unlock_from(mark_of(savepoint));
+        }
         // With its lock gone others write to the table, and must not fail for a change that was undone.
         lock(&self.schema).redefined.retain(|it| it.1 < mark_of(savepoint));
         let mut held = lock(&self.held);
@@ -236,6 +263,9 @@ impl Transaction for Txn {
 
     fn undo_writes_to(&self, savepoint: Savepoint) {
         if !injected_bug!(self.store.hooks, RollbackKeepsWrites) {
+            if let Some(sharded) = self.sharded.get() {
+                sharded.undo_writes_from(mark_of(savepoint));
+            }
             self.undo_changes_from(mark_of(savepoint));
             let keeps_some = lock(&self.writes).rollback_to(mark_of(savepoint));
             self.record_written_anew();
@@ -251,6 +281,9 @@ impl Transaction for Txn {
         if self.covers(tree)? {
             return Ok(true);
         }
+        if let Some(tree) = self.store.sharded_tree(tree) {
+            return self.route(tree).map(|(part, access)| part.has_lock(&access, key, mode));
+        }
         self.attempt(LockId::of_row(tree, key), row_mode(mode))
     }
 
@@ -265,6 +298,14 @@ impl Transaction for Txn {
         Box::pin(async move {
             if self.covers(tree)? {
                 return Ok(true);
+            }
+            if let Some(tree) = self.store.sharded_tree(tree) {
+                let (part, access) = self.route(tree)?;
+                return match part.lock(cx, access, vec![key.to_vec()], mode, wait).await? {
+                    false if wait == Wait::Nowait => Err(not_available()),
+                    false if wait == Wait::Block => Err(timed_out()),
+                    is_held => Ok(is_held),
+                };
             }
             self.acquire(cx, LockId::of_row(tree, key), Some((tree, key)), row_mode(mode), wait).await
         })
@@ -294,7 +335,7 @@ fn mark_of(savepoint: Savepoint) -> u32 {
 
 impl Txn {
     #[inline]
-    pub(super) fn next_mark(&self) -> u32 {
+    pub(crate) fn next_mark(&self) -> u32 {
         self.flush_changes();
         self.mark.fetch_add(1, Ordering::Relaxed) + 1
     }
@@ -309,6 +350,9 @@ impl Txn {
 
     /// Whether this transaction itself deleted the key.
     pub fn has_deleted(&self, tree: TreeId, key: &[u8]) -> bool {
+        if let Some(tree) = self.store.sharded_tree(tree) {
+            return self.route(tree).is_ok_and(|(part, access)| part.has_deleted(&access, key));
+        }
         let writes = lock(&self.writes);
         match writes.get(tree, key, u32::MAX) {
             OwnWrite::None => writes.is_range_deleted(tree, key, u32::MAX),
@@ -342,6 +386,9 @@ impl Txn {
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, crate::KEY_TOO_LONG).with_detail(detail));
         }
         self.record_write(Access::Key(tree, key))?;
+        if let Some(tree) = self.store.sharded_tree(tree) {
+            return self.write_sharded(tree, key, value);
+        }
         let mut writes = lock(&self.writes);
         if writes.byte_count() > self.store.write_set_budget() {
             return Err(Error::new(

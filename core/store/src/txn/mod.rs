@@ -24,12 +24,14 @@ use crate::commit::schema::{SchemaChanges, WrittenUnder};
 use crate::commit::{Access, AccessSet};
 use crate::lock::held::HeldLocks;
 use crate::lock::session::SessionLocks;
+use crate::mem::sealed::SealedWrites;
 use crate::mem::spill::{SpilledPiece, tiers};
 use crate::mem::view::{Snapshot, View};
 use crate::mem::write_set::WriteSet;
 use crate::options::{Durability, TxnOptions};
 use crate::pages::Reader;
 use crate::recovery::ADOPT_BYTES_MIN;
+use crate::sharded::{HomeCommit, SHARD_VERDICTS, ShardedTxn};
 use crate::store::Store;
 use orrery_base::kv::{Isolation, ReadMode};
 use orrery_base::task::lock;
@@ -73,6 +75,7 @@ pub struct Txn {
     pub(crate) statement_start: AtomicU32,
     pub(crate) writes: Arc<Mutex<WriteSet>>,
     pub(crate) changes: OnceLock<Box<Mutex<crate::changes::ChangeBuffer>>>,
+    pub(crate) sharded: OnceLock<Arc<dyn ShardedTxn>>,
     pub(crate) has_writes: AtomicBool,
     pub(crate) held: Mutex<HeldLocks>,
     /// What a SERIALIZABLE one has read in its newest version, under locks.
@@ -150,6 +153,7 @@ impl Txn {
             statement_start: AtomicU32::new(1),
             writes,
             changes: OnceLock::new(),
+            sharded: OnceLock::new(),
             has_writes: AtomicBool::new(false),
             held: Mutex::default(),
             read_under_locks: Mutex::default(),
@@ -308,9 +312,43 @@ impl Txn {
         if self.state.compare_exchange(OPEN, COMMITTING, Ordering::AcqRel, Ordering::Acquire).is_err() {
             return Err(not_open());
         }
+        match self.sharded.get().filter(|it| it.takes_part(self.has_home_writes())) {
+            Some(sharded) => sharded.clone().commit(HomeCommit(self.clone())).await,
+            None => self.commit_here(cx, None).await,
+        }
+    }
+
+    pub(crate) fn has_home_writes(&self) -> bool {
+        self.has_logged_changes() || !lock(&self.writes).is_empty()
+    }
+
+    /// The rows that depend on the commit's place in the order, and its timestamp if one of them names it.
+    async fn ordered_rows(
+        &self,
+        cx: &Cx,
+        verdict: Option<(&[u8], Timestamp)>,
+    ) -> Result<(Option<Box<SealedWrites>>, Option<Timestamp>)> {
+        let mut rows = WriteSet::default();
+        if self.has_logged_changes() {
+            self.take_change_position(cx, &mut rows).await?;
+        }
+        let timestamp = verdict.map(|(key, after)| {
+            let timestamp = lock(&self.store.sequencer).last_timestamp.max(after).next();
+            rows.write(SHARD_VERDICTS, key, Some(&timestamp.0.to_be_bytes()), 0);
+            timestamp
+        });
+        Ok(((!rows.is_empty()).then(|| Box::new(rows.seal(false))), timestamp))
+    }
+
+    /// For `verdict`, see [`HomeCommit::decide`].
+    pub(crate) async fn commit_here(
+        self: &Arc<Self>,
+        cx: &Cx,
+        verdict: Option<(&[u8], Timestamp)>,
+    ) -> Result<Timestamp> {
         let ending = Ending(self);
         let snapshot = self.reading().as_ref().map_or(Timestamp::ZERO, |it| it.timestamp);
-        if !self.has_logged_changes() && lock(&self.writes).is_empty() {
+        if verdict.is_none() && !self.has_home_writes() {
             if self.is_serializable() {
                 self.commit_reads()?;
             }
@@ -342,9 +380,10 @@ impl Txn {
             Box::pin(self.store.recall_written(cx, &writes)).await?;
         }
         let encoding = self.store.encode(cx, self.id, &writes).await?;
-        let (change_entry, turn) = match self.has_logged_changes() {
-            true => Some(self.take_change_position(cx).await?).unzip(),
-            false => (None, None),
+        let is_ordered = self.has_logged_changes() || self.store.sharding.has_map.load(Ordering::Relaxed);
+        let (turn, (change_entry, timestamp)) = match is_ordered || verdict.is_some() {
+            true => (Some(self.store.change_order.turn.enter().await), self.ordered_rows(cx, verdict).await?),
+            false => (None, (None, None)),
         };
         let frame = encoding.finish(cx, &writes, change_entry.as_deref()).await?;
         let durability = lock(&self.durability).unwrap_or_else(|| self.store.durability());
@@ -355,8 +394,17 @@ impl Txn {
             .or_else(|| lock(&self.held).transition.as_ref()?.member);
         let schema =
             WrittenUnder { version: self.schema_version, changes: std::mem::take(&mut *lock(&self.schema)) };
-        let prepared =
-            Prepared { txn: self.id, writes, change_entry, frame, is_adopted, needs_sync, member, schema };
+        let prepared = Prepared {
+            txn: self.id,
+            writes,
+            change_entry,
+            frame,
+            is_adopted,
+            needs_sync,
+            member,
+            schema,
+            timestamp,
+        };
         let hand_over = || std::mem::take(&mut *lock(&self.held));
         let slot = self.store.sequence(cx, prepared, hand_over).await?;
         // The point of no return: what is left to end here is the snapshot.
@@ -472,8 +520,11 @@ impl Txn {
     }
 
     /// Gives back whatever it still has.
-    fn end(&self) {
+    pub(crate) fn end(&self) {
         self.state.store(ENDED, Ordering::Release);
+        if let Some(sharded) = self.sharded.get() {
+            sharded.end();
+        }
         if self.has_writes.load(Ordering::Relaxed) {
             let writes = std::mem::take(&mut *lock(&self.writes));
             drop(writes);

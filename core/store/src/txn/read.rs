@@ -26,6 +26,9 @@ impl Txn {
     ) -> Result<Lookup> {
         self.check_open()?;
         self.record_read(mode, Access::Key(tree, key))?;
+        if let Some(tree) = self.store.sharded_tree(tree) {
+            return self.read_sharded(tree, key, mode, found);
+        }
         if self.has_writes.load(Ordering::Acquire) {
             let limit = self.own_limit(mode);
             let writes = lock(&self.writes);

@@ -42,7 +42,7 @@ fn kind_of(prepared: &Prepared) -> Kind {
             Kind::Role
         }
         Ast::ApiKey(_) => Kind::Role,
-        Ast::AlterSystem { .. } => Kind::Ddl,
+        Ast::AlterSystem { .. } | Ast::AlterShards(_) => Kind::Ddl,
         Ast::Call(_) | Ast::Do { .. } | Ast::Execute { .. } | Ast::Prepare { .. } | Ast::Explain { .. } => {
             Kind::Other
         }

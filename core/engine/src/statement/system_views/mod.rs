@@ -12,6 +12,7 @@ mod result_cache;
 mod session;
 pub(crate) mod sessions;
 mod settings;
+mod shards;
 mod statements;
 mod tenants;
 mod tiers;
@@ -134,6 +135,8 @@ pub(crate) async fn rows(
         SystemViewKind::DatabaseSizes => database_sizes(environment),
         SystemViewKind::Process => Box::pin(process::rows(environment, cx)).await?,
         SystemViewKind::Slots => Box::pin(replication::slots(environment, cx)).await?,
+        SystemViewKind::Shards => Box::pin(shards::rows(environment, cx)).await?,
+        SystemViewKind::ShardDecisions => Box::pin(shards::decisions(environment, cx)).await?,
         SystemViewKind::Senders => replication::senders(environment),
         SystemViewKind::Decoded => replication::decoded(environment)?,
         SystemViewKind::Channels => session::channels(environment),
@@ -353,7 +356,9 @@ fn nth_tree(environment: &StatementEnvironment, part: u64) -> Option<(String, Op
 /// The size of each relation at the last checkpoint, then the total including the WAL.
 fn sizes(environment: &StatementEnvironment) -> ViewRows {
     let store = &environment.db.store;
-    let bytes = |tree| store.tree_stats(tree).page_bytes;
+    let bytes = |tree| {
+        environment.txn.sharded_size(tree).map_or_else(|| store.tree_stats(tree).page_bytes, |it| it.1)
+    };
     let row = |number: i64, own: u64, indexes: u64| {
         vec![Datum::Int8(number), int(own), int(indexes), int(own + indexes)]
     };

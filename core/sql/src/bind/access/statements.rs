@@ -83,9 +83,10 @@ impl Authorizer<'_> {
                 _ => Err(Error::internal("REINDEX of nothing")),
             },
             // These are bound without a catalog when they run, so the engine asks again.
-            Control::Checkpoint | Control::AlterSystem { .. } | Control::Tuning(_) => {
-                catalog.require_superuser("run this statement")
-            }
+            Control::Checkpoint
+            | Control::AlterSystem { .. }
+            | Control::AlterShards(_)
+            | Control::Tuning(_) => catalog.require_superuser("run this statement"),
             // Only the engine knows whose key it is.
             Control::ApiKey(_) => Ok(()),
             // The statements in them are bound by themselves.

@@ -216,6 +216,13 @@ impl<'a> Alter<'a> {
         DdlBinder::new(&mut self.context().binder()).default(&self.table.columns[ordinal], tree)
     }
 
+    /// A value of this type, under the rules for a DEFAULT.
+    pub(crate) fn constant(&self, ty: SqlType, tree: &ast::Expr) -> Result<Expr> {
+        let mut column = Column::new("value", ty);
+        column.default = Some(DdlBinder::new(&mut self.context().binder()).default(&column, tree)?);
+        self.default_value(&column)
+    }
+
     /// FOR VALUES of a partition of the table.
     pub(crate) fn bound(&self, bound: &ast::PartitionBound, name: &str) -> Result<Bound> {
         DdlBinder::new(&mut self.context().binder()).partition_bound(self.table, bound, name)

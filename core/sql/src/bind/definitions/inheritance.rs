@@ -323,6 +323,10 @@ impl DdlBinder<'_, '_> {
         let mut parts: Vec<Arc<Table>> = Vec::new();
         for action in &mut alter.actions {
             let (name, is_partition) = match action {
+                ast::AlterAction::Shard(Some(ast::ShardKey { colocated_with: Some(name), .. })) => {
+                    name.text = self.names.table(name)?.name.clone();
+                    continue;
+                }
                 ast::AlterAction::Inherit(name, _) => (name, false),
                 ast::AlterAction::Attach(name, _) | ast::AlterAction::Detach(name) => (name, true),
                 _ => continue,

@@ -1,0 +1,37 @@
+//! Shards: the rows of sharded tables in many Raft groups, with transactions across them (docs/sharding.md).
+//!
+//! Each shard is a replicated store. The database's own store, the *home*, has the shard map and is the timestamp oracle. A [`Node`] is what one
+//! process runs for one database, and its [`Host`] gives it tasks, files and a network. From the bottom up:
+//!
+//! | module | job |
+//! |---|---|
+//! | `key`, `map`, `message` | what nodes store and say |
+//! | `router` | calls to the leaders of shards and of the home, with retries |
+//! | `leader` | one shard on its leader: versions, locks, prepares, splits and merges |
+//! | `txn` | the coordinator of a transaction |
+//! | `controller` | on the home's leader: the map, the balancer, garbage collection |
+//! | `node` | starts replicas, dispatches messages, finds deadlocks |
+//!
+//! - SHARD1: a transaction has one verdict: the first that its *anchor*, one of its shards or the home, logs.
+//! - SHARD2: its commit time is at or after the time of each of its prepares, and after every time at which its keys were read.
+//! - SHARD3: a read waits for the writes that are prepared at or before its time.
+//! - SHARD4: a transaction commits only if it has held each of its locks without a break.
+//! - SHARD5: at most one shard serves a position. Each request names its positions, so an outdated map only costs a retry.
+//! - SHARD6: every request may be lost, repeated or late.
+
+mod controller;
+mod host;
+mod key;
+mod leader;
+mod map;
+mod message;
+mod node;
+mod router;
+mod txn;
+mod wait;
+
+pub use host::{HOME, Host, NodeConfig, Policy, Volume};
+pub use key::Key;
+pub use message::Message;
+pub use node::Node;
+pub use txn::Coordinator;

@@ -1,0 +1,403 @@
+//! What nodes say to each other.
+
+use crate::key::{Anchor, Item, Key, Owner, Process, TxnId, Verdict};
+use crate::map::{Shard, ShardMap, Transfer};
+use orrery_base::codec::Bytes;
+use orrery_base::kv::{KeyRange, RowLock};
+use orrery_base::sharding::{Position, ShardAction, ShardDecision, ShardStatus, Span};
+use orrery_base::{Error, Result, SqlState, Timestamp, stored};
+use orrery_store::{ClosedTime, Envelope, NodeNumber};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A driver carries its [`orrery_base::codec::Stored`] bytes.
+#[derive(Clone, Debug)]
+pub struct Message {
+    pub(crate) from: NodeNumber,
+    pub(crate) body: Body,
+}
+
+stored!(Message { from, body });
+
+impl Message {
+    /// Whether it may be large. Others must not wait for those.
+    pub fn is_bulk(&self) -> bool {
+        match &self.body {
+            Body::Raft { envelope, .. } => envelope.is_bulk(),
+            Body::Call { call, .. } => matches!(call, Call::Shard { .. }),
+            Body::Answer { reply, .. } => matches!(reply, Reply::Rows { .. } | Reply::Value { .. }),
+            Body::Working { .. } | Body::Quiet { .. } | Body::MapChanged {} => false,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Body {
+    Raft {
+        shard: u64,
+        envelope: Envelope,
+    },
+    Call {
+        id: u64,
+        call: Call,
+    },
+    Answer {
+        id: u64,
+        reply: Reply,
+    },
+    /// These calls are still being served.
+    Working {
+        ids: Vec<u64>,
+    },
+    /// One heartbeat for all idle shards that the sender leads: their terms and last indexes.
+    Quiet {
+        shards: BTreeMap<u64, (u64, u64)>,
+    },
+    MapChanged {},
+}
+
+stored!(enum Body {
+    1 = Raft { shard, envelope }, 2 = Call { id, call }, 3 = Answer { id, reply }, 4 = Working { ids }, 5 = Quiet { shards }, 6 = MapChanged {},
+});
+
+#[derive(Clone, Debug)]
+pub(crate) enum Call {
+    Shard {
+        shard: u64,
+        request: Request,
+    },
+    Home {
+        request: HomeRequest,
+    },
+    /// Answered by `Done` or `Refused`.
+    IsRunning {
+        owner: Owner,
+    },
+    Waits {},
+    /// The earliest time that the node's transactions may need.
+    Oldest {},
+}
+
+stored!(enum Call { 1 = Shard { shard, request }, 2 = Home { request }, 3 = IsRunning { owner }, 4 = Waits {}, 5 = Oldest {} });
+
+/// Which versions a read gives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ReadTime {
+    pub snapshot: Timestamp,
+    /// The newest, in place of the snapshot's.
+    pub is_current: bool,
+}
+
+stored!(ReadTime { snapshot, is_current });
+
+#[derive(Clone, Debug)]
+pub(crate) struct ScanRequest {
+    pub tree: u32,
+    pub span: Span,
+    pub range: KeyRange,
+    pub reverse: bool,
+    pub at: ReadTime,
+    pub row_count_max: usize,
+}
+
+stored!(ScanRequest { tree, span, range, reverse, at, row_count_max });
+
+#[derive(Clone, Debug)]
+pub(crate) struct LockRequest {
+    pub txn: TxnId,
+    pub key: Key,
+    /// See [`crate::key::Grant::request`].
+    pub request: u64,
+    pub mode: RowLock,
+    pub waits: bool,
+    pub snapshot: Timestamp,
+}
+
+stored!(LockRequest { txn, key, request, mode, waits, snapshot });
+
+/// One try at a transfer. A later one orders after it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Attempt {
+    pub transfer: u64,
+    /// Of the source's leader.
+    pub term: u64,
+    pub number: u64,
+}
+
+stored!(Attempt { transfer, term, number });
+
+/// A row of a shard's store, or its deletion.
+#[derive(Clone, Debug)]
+pub(crate) struct StoredRow {
+    pub tree: u32,
+    pub key: Bytes,
+    pub value: Option<Bytes>,
+}
+
+stored!(StoredRow { tree, key, value });
+
+/// What may be deleted.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Garbage {
+    /// Earlier snapshots and transactions are refused.
+    pub horizon: Timestamp,
+    /// No transaction that began earlier is prepared anywhere.
+    pub verdicts_before: Timestamp,
+    /// The trees below this number, except `live_trees`.
+    pub trees_below: u32,
+    pub live_trees: BTreeSet<u32>,
+}
+
+stored!(Garbage { horizon, verdicts_before, trees_below, live_trees });
+
+/// To the leader of a shard.
+#[derive(Clone, Debug)]
+pub(crate) enum Request {
+    Get {
+        key: Key,
+        at: ReadTime,
+    },
+    Scan {
+        scan: ScanRequest,
+    },
+    Lock {
+        lock: LockRequest,
+    },
+    Unlock {
+        txn: TxnId,
+        items: Vec<Item>,
+    },
+    Prepare {
+        txn: TxnId,
+        anchor: Anchor,
+        items: Vec<Item>,
+    },
+    /// Logs the items and the verdict at once, at a time from `least` to `deadline`.
+    Commit {
+        txn: TxnId,
+        anchor: Position,
+        items: Vec<Item>,
+        least: Timestamp,
+        deadline: Timestamp,
+    },
+    /// Logs an abort unless there is a verdict.
+    Abort {
+        txn: TxnId,
+        anchor: Position,
+    },
+    /// Ends all that the transaction has in the shard. The items only route it.
+    Resolve {
+        txn: TxnId,
+        verdict: Verdict,
+        items: Vec<Item>,
+    },
+    /// Writes the first rows of a tree that only this transaction knows.
+    Import {
+        txn: TxnId,
+        items: Vec<Item>,
+    },
+    /// To the source.
+    Transfer {
+        transfer: Transfer,
+        target: Shard,
+    },
+    /// To the target. Batches count from 0.
+    Receive {
+        attempt: Attempt,
+        batch: u64,
+        rows: Vec<StoredRow>,
+    },
+    Activate {
+        transfer: Transfer,
+        horizon: Timestamp,
+    },
+    FindSplit {
+        by_load: bool,
+    },
+    Collect {
+        span: Span,
+        garbage: Garbage,
+    },
+}
+
+stored!(enum Request {
+    1 = Get { key, at }, 2 = Scan { scan }, 3 = Lock { lock }, 4 = Unlock { txn, items }, 5 = Prepare { txn, anchor, items },
+    6 = Commit { txn, anchor, items, least, deadline }, 7 = Abort { txn, anchor }, 8 = Resolve { txn, verdict, items }, 9 = Import { txn, items },
+    10 = Transfer { transfer, target }, 11 = Receive { attempt, batch, rows }, 12 = Activate { transfer, horizon }, 13 = FindSplit { by_load },
+    14 = Collect { span, garbage },
+});
+
+/// To the leader of the home.
+#[derive(Clone, Debug)]
+pub(crate) enum HomeRequest {
+    Time {},
+    Map {},
+    Abort { txn: TxnId },
+    Report { report: NodeReport },
+    NewTree {},
+    Change { action: ShardAction },
+    Status {},
+}
+
+stored!(enum HomeRequest { 1 = Time {}, 2 = Map {}, 3 = Abort { txn }, 4 = Report { report }, 5 = NewTree {}, 6 = Change { action }, 7 = Status {} });
+
+/// Rows and bytes by tree.
+pub(crate) type TreeSizes = BTreeMap<u32, (u64, u64)>;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NodeReport {
+    pub process: Process,
+    pub zone: Option<String>,
+    pub map_version: u64,
+    pub is_archived: bool,
+    pub declines_replicas: bool,
+    pub led: BTreeMap<u64, ShardReport>,
+    /// The volumes that cannot serve again.
+    pub broken: BTreeSet<u64>,
+}
+
+stored!(NodeReport { process, zone, map_version, is_archived, declines_replicas, led, broken });
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ShardReport {
+    pub term: u64,
+    pub span: Span,
+    /// `None` while the members change.
+    pub voters: Option<BTreeSet<NodeNumber>>,
+    pub trees: TreeSizes,
+    /// The sizes include rows that another shard has now.
+    pub has_foreign_rows: bool,
+    /// `None` until it has been measured.
+    pub operations_per_second: Option<u64>,
+}
+
+stored!(ShardReport { term, span, voters, trees, has_foreign_rows, operations_per_second });
+
+impl ShardReport {
+    pub fn bytes(&self) -> u64 {
+        self.trees.values().map(|it| it.1).sum()
+    }
+}
+
+/// An edge of the wait-for graph.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct WaitEdge {
+    pub waiter: Owner,
+    /// `None` for a lock of the home.
+    pub request: Option<u64>,
+    pub holder: Owner,
+}
+
+stored!(WaitEdge { waiter, request, holder });
+
+#[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a reply travels in a body, which is as large for Raft")]
+pub(crate) enum Reply {
+    Done {},
+    Failed {
+        code: [u8; 5],
+        message: String,
+    },
+    NotLeader {
+        hint: Option<NodeNumber>,
+    },
+    /// The shard does not hold all the positions.
+    Moved {},
+    /// No: a lock is not free, a deadline has passed, or the request is outdated.
+    Refused {},
+    /// `token` is that of a lock.
+    Value {
+        value: Option<Bytes>,
+        time: Timestamp,
+        token: u64,
+    },
+    /// The scan goes on after `resume`.
+    Rows {
+        rows: Vec<(Bytes, Bytes)>,
+        resume: Option<Bytes>,
+        newest: Timestamp,
+    },
+    Time {
+        time: Timestamp,
+    },
+    Verdict {
+        verdict: Verdict,
+    },
+    Closed {
+        closed: ClosedTime,
+    },
+    Map {
+        map: ShardMap,
+    },
+    Reported {
+        map_version: u64,
+        trees: TreeSizes,
+    },
+    Tree {
+        number: u32,
+    },
+    Status {
+        shards: Vec<ShardStatus>,
+        decisions: Vec<ShardDecision>,
+    },
+    Split {
+        at: Option<Position>,
+    },
+    Waits {
+        edges: Vec<WaitEdge>,
+    },
+}
+
+stored!(enum Reply {
+    1 = Done {}, 2 = Failed { code, message }, 3 = NotLeader { hint }, 4 = Moved {}, 5 = Refused {}, 6 = Value { value, time, token },
+    7 = Rows { rows, resume, newest }, 8 = Time { time }, 9 = Verdict { verdict }, 10 = Closed { closed }, 11 = Map { map },
+    12 = Reported { map_version, trees }, 13 = Tree { number }, 14 = Status { shards, decisions }, 15 = Split { at }, 16 = Waits { edges },
+});
+
+/// Why a request was not served.
+#[derive(Debug)]
+pub(crate) enum Stop {
+    /// Another leader, or this one a little later, may serve it.
+    Retry,
+    Moved,
+    /// The caller gets the error.
+    Fail(Error),
+}
+
+pub(crate) type Served<T = Reply> = Result<T, Stop>;
+
+impl Stop {
+    pub fn fail(code: SqlState, message: impl Into<String>) -> Stop {
+        Stop::Fail(Error::new(code, message))
+    }
+
+    pub fn into_reply(self, hint: Option<NodeNumber>) -> Reply {
+        match self {
+            Stop::Retry => Reply::NotLeader { hint },
+            Stop::Moved => Reply::Moved {},
+            Stop::Fail(error) => Reply::Failed { code: error.code().0, message: error.message().to_owned() },
+        }
+    }
+}
+
+/// For the errors of a store.
+impl From<Error> for Stop {
+    fn from(error: Error) -> Stop {
+        match error.code() {
+            SqlState::SERIALIZATION_FAILURE
+            | SqlState::DEADLOCK_DETECTED
+            | SqlState::TRANSACTION_RESOLUTION_UNKNOWN
+            | SqlState::CANNOT_CONNECT_NOW
+            | SqlState::READ_ONLY_SQL_TRANSACTION
+            | SqlState::IO_ERROR => Stop::Retry,
+            _ => Stop::Fail(error),
+        }
+    }
+}
+
+pub(crate) fn wrong_reply() -> Error {
+    Error::internal("a node has answered another request")
+}
+
+pub(crate) fn decoded<T: orrery_base::codec::Stored>(bytes: &[u8]) -> Result<T> {
+    T::from_bytes(bytes).ok_or_else(|| Error::corrupt("a record of a shard is damaged"))
+}

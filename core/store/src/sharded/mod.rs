@@ -1,0 +1,154 @@
+//! The seam between a database's own store, its *home*, and its shards. The package `orrery-shard` implements the traits.
+//!
+//! A transaction passes reads, row locks and writes of sharded trees on ([`routing`]). Its snapshot, table locks and SERIALIZABLE conflicts
+//! stay here. A store without sharded trees pays one load of a flag for each operation.
+
+mod routing;
+
+use crate::{Store, Txn};
+use orrery_base::kv::{KeyRange, Lookup, ReadMode, RowLock, Scan, Wait};
+use orrery_base::sharding::{Scheme, ShardAction, ShardDecision, ShardStatus, ShardedTree};
+use orrery_base::task::lock;
+use orrery_base::time::Micros;
+use orrery_base::{BoxFuture, Cx, Error, PagePtr, Result, SqlState, Timestamp, TreeId, TxnId};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+
+/// The shard map and the latest decisions.
+pub const SHARD_MAP: TreeId = TreeId(60);
+/// The outcomes of transactions.
+pub const SHARD_VERDICTS: TreeId = TreeId(61);
+/// A [`ShardedTree`] by the id of its tree.
+pub const SHARDED_TREES: TreeId = TreeId(62);
+
+/// The shards of a database, as one node reaches them.
+pub trait Shards: Send + Sync {
+    fn begin(&self, txn: &Txn) -> Arc<dyn ShardedTxn>;
+
+    /// About how many rows and bytes a tree has.
+    fn tree_size(&self, tree: &ShardedTree) -> (u64, u64);
+
+    /// See [`orrery_base::sharding::Sharding::change_shards`].
+    fn change<'a>(&'a self, cx: &'a Cx, action: ShardAction) -> BoxFuture<'a, Result<()>>;
+
+    fn status<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<(Vec<ShardStatus>, Vec<ShardDecision>)>>;
+
+    /// Waits until a new snapshot has every commit that was acknowledged before the call. Errors: 57P03, 57014.
+    fn catch_up<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>>;
+}
+
+/// Where a transaction stands.
+#[derive(Clone, Copy, Debug)]
+pub struct StatementView {
+    pub snapshot: Timestamp,
+    /// A snapshot read sees own writes with a lower mark.
+    pub statement_start: u32,
+    /// That of new writes and locks.
+    pub mark: u32,
+    pub lock_timeout: Option<Micros>,
+}
+
+/// A sharded tree, as a statement uses it.
+pub struct TreeAccess {
+    pub tree: Arc<ShardedTree>,
+    pub view: StatementView,
+}
+
+/// What a transaction does in the shards. The methods are those of [`orrery_base::kv::Transaction`].
+pub trait ShardedTxn: Send + Sync {
+    fn get(&self, access: &TreeAccess, key: &[u8], mode: ReadMode, found: &mut dyn FnMut(&[u8])) -> Lookup;
+    fn prefetch(&self, access: &TreeAccess, keys: &[&[u8]]);
+    fn load<'a>(&'a self, cx: &'a Cx, missing: PagePtr) -> BoxFuture<'a, Result<()>>;
+    fn scan(&self, access: &TreeAccess, range: KeyRange, mode: ReadMode, reverse: bool) -> Box<dyn Scan>;
+    fn write(&self, access: &TreeAccess, key: &[u8], value: Option<&[u8]>) -> Result<()>;
+    fn has_deleted(&self, access: &TreeAccess, key: &[u8]) -> bool;
+    fn has_lock(&self, access: &TreeAccess, key: &[u8], mode: RowLock) -> bool;
+
+    /// Returns whether it got all.
+    fn lock<'a>(
+        &'a self,
+        cx: &'a Cx,
+        access: TreeAccess,
+        keys: Vec<Vec<u8>>,
+        mode: RowLock,
+        wait: Wait,
+    ) -> BoxFuture<'a, Result<bool>>;
+
+    /// Makes a tree of the rows of a scan.
+    fn import<'a>(
+        &'a self,
+        cx: &'a Cx,
+        scheme: Scheme,
+        rows: Box<dyn Scan>,
+    ) -> BoxFuture<'a, Result<ShardedTree>>;
+    fn undo_writes_from(&self, mark: u32);
+    fn unlock_from(&self, mark: u32);
+
+    /// Whether a commit has anything to do in the shards.
+    fn takes_part(&self, home_writes: bool) -> bool;
+
+    /// Commits both parts, even if the future is dropped.
+    fn commit(self: Arc<Self>, home: HomeCommit) -> BoxFuture<'static, Result<Timestamp>>;
+    fn end(&self);
+}
+
+pub use routing::HomeCommit;
+
+/// What a store knows of its shards.
+#[derive(Default)]
+pub(crate) struct ShardState {
+    shards: OnceLock<Weak<dyn Shards>>,
+    pub has_trees: AtomicBool,
+    trees: Mutex<BTreeMap<TreeId, Arc<ShardedTree>>>,
+    /// [`Store::is_sharded`] has been true.
+    pub has_map: AtomicBool,
+    /// The timestamp of the last commit that was installed. The published one may be later.
+    pub last_commit: AtomicU64,
+}
+
+impl Store {
+    pub fn set_shards(&self, shards: Weak<dyn Shards>) {
+        assert!(self.sharding.shards.set(shards).is_ok(), "a store has one set of shards");
+    }
+
+    /// Errors: 55000.
+    pub fn shards(&self) -> Result<Arc<dyn Shards>> {
+        self.sharding.shards.get().and_then(Weak::upgrade).ok_or_else(|| {
+            Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "sharded tables need a running cluster")
+                .with_hint("Use a server that was started with --node.")
+        })
+    }
+
+    /// Whether it has a shard map. That never ends.
+    pub fn is_sharded(&self) -> bool {
+        self.sharding.has_map.load(Ordering::SeqCst) || {
+            let view = self.views.current().0;
+            let has_map =
+                view.tree.has_rows(SHARD_MAP) || view.layers.iter().any(|it| it.entry_count(SHARD_MAP) > 0);
+            self.sharding.has_map.fetch_or(has_map, Ordering::SeqCst);
+            has_map
+        }
+    }
+
+    /// `None` for a tree of this store.
+    #[inline]
+    pub fn sharded_tree(&self, tree: TreeId) -> Option<Arc<ShardedTree>> {
+        if self.sharding.has_trees.load(Ordering::Acquire) { self.look_up_sharded(tree) } else { None }
+    }
+
+    #[cold]
+    fn look_up_sharded(&self, tree: TreeId) -> Option<Arc<ShardedTree>> {
+        lock(&self.sharding.trees).get(&tree).cloned()
+    }
+
+    /// No transaction, open or future, reads at an earlier time, except by time travel.
+    pub fn oldest_snapshot(&self) -> Timestamp {
+        self.views.oldest_snapshot()
+    }
+
+    /// Pairs of a transaction and one whose lock it waits for.
+    pub fn lock_waits(&self) -> Vec<(TxnId, TxnId)> {
+        self.locks.waits()
+    }
+}

@@ -1,0 +1,170 @@
+//! Passes a transaction's operations on sharded trees to its [`ShardedTxn`].
+
+use super::{SHARD_VERDICTS, SHARDED_TREES, ShardedTxn, StatementView, TreeAccess};
+use crate::Txn;
+use orrery_base::codec::Stored;
+use orrery_base::kv::{self, KeyRange, Lookup, ReadMode, RowLock, Transaction, Wait};
+use orrery_base::sharding::{Scheme, ShardAction, ShardedTree, Sharding};
+use orrery_base::task::lock;
+use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, Timestamp, TreeId};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// The home part of a transaction that commits in shards too. Dropping it releases its locks.
+pub struct HomeCommit(pub(crate) Arc<Txn>);
+
+impl HomeCommit {
+    /// Whether the home must log the verdict: it has writes, or it judges the transaction's conflicts.
+    pub fn must_decide(&self) -> bool {
+        self.0.has_home_writes() || self.0.is_serializable()
+    }
+
+    /// The latest commit time that its table locks protect (TIME3). Errors: 40001.
+    pub fn deadline(&self) -> Result<Timestamp> {
+        self.0.store.commit_deadline(self.0.id)
+    }
+
+    /// Commits later than `after`, with a row in [`SHARD_VERDICTS`] that holds the time. Errors: 40001 if the row exists; those of a commit.
+    pub async fn decide(&self, cx: &Cx, verdict: &[u8], after: Timestamp) -> Result<Timestamp> {
+        // The transaction itself takes no more operations.
+        let guard = self.0.store.begin(Default::default())?;
+        guard.lock(cx, SHARD_VERDICTS, verdict, RowLock::Update, Wait::Block).await?;
+        if kv::value_of(cx, &*guard, SHARD_VERDICTS, verdict, ReadMode::Current).await?.is_some() {
+            return Err(Error::new(
+                SqlState::SERIALIZATION_FAILURE,
+                "a shard has aborted the transaction, because its node did not answer",
+            ));
+        }
+        self.0.commit_here(cx, Some((verdict, after))).await
+    }
+}
+
+impl Drop for HomeCommit {
+    fn drop(&mut self) {
+        self.0.end();
+    }
+}
+
+impl Txn {
+    /// Errors: 55000 outside a cluster, 25000.
+    #[cold]
+    pub(crate) fn route(&self, tree: Arc<ShardedTree>) -> Result<(&dyn ShardedTxn, TreeAccess)> {
+        let view = StatementView {
+            snapshot: self.snapshot_timestamp(),
+            statement_start: self.statement_start.load(Ordering::Relaxed),
+            mark: self.mark.load(Ordering::Relaxed),
+            lock_timeout: Some(self.lock_timeout_micros.load(Ordering::Relaxed)).filter(|it| *it > 0),
+        };
+        Ok((self.sharded_part()?, TreeAccess { tree, view }))
+    }
+
+    pub(crate) fn sharded_part(&self) -> Result<&dyn ShardedTxn> {
+        self.check_open()?;
+        if let Some(part) = self.sharded.get() {
+            return Ok(&**part);
+        }
+        let shards = self.store.shards()?;
+        Ok(&**self.sharded.get_or_init(|| shards.begin(self)))
+    }
+
+    #[cold]
+    pub(crate) fn read_sharded(
+        &self,
+        tree: Arc<ShardedTree>,
+        key: &[u8],
+        mode: ReadMode,
+        found: &mut dyn FnMut(&[u8]),
+    ) -> Result<Lookup> {
+        self.route(tree).map(|(part, access)| part.get(&access, key, mode, found))
+    }
+
+    #[cold]
+    pub(crate) fn write_sharded(
+        &self,
+        tree: Arc<ShardedTree>,
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<()> {
+        let (part, access) = self.route(tree)?;
+        self.has_writes.store(true, Ordering::Release);
+        part.write(&access, key, value)
+    }
+
+    /// Rows and bytes, if the tree is sharded.
+    pub fn sharded_size(&self, tree: TreeId) -> Option<(u64, u64)> {
+        let tree = self.store.sharded_tree(tree)?;
+        Some(self.store.shards().ok()?.tree_size(&tree))
+    }
+
+    /// Reads which trees are sharded, and makes them readable. Errors: XX001.
+    pub async fn sharded_trees(&self, cx: &Cx, mode: ReadMode) -> Result<BTreeMap<TreeId, Arc<ShardedTree>>> {
+        let mut found = BTreeMap::new();
+        if !self.store.is_sharded() {
+            return Ok(found);
+        }
+        for (key, value) in kv::rows_of(cx, self, SHARDED_TREES, KeyRange::all(), mode).await? {
+            let row = key.try_into().ok().zip(ShardedTree::from_bytes(&value));
+            let (id, tree) = row.ok_or_else(|| Error::corrupt("the list of sharded trees is damaged"))?;
+            found.insert(TreeId(u32::from_be_bytes(id)), Arc::new(tree));
+        }
+        lock(&self.store.sharding.trees).extend(found.clone());
+        self.store.sharding.has_trees.fetch_or(!found.is_empty(), Ordering::Release);
+        Ok(found)
+    }
+}
+
+impl Sharding for Txn {
+    fn sharded_tree(&self, tree: TreeId) -> Option<Arc<ShardedTree>> {
+        self.store.sharded_tree(tree)
+    }
+
+    fn load_sharded_trees<'a>(
+        &'a self,
+        cx: &'a Cx,
+        mode: ReadMode,
+        trees: Vec<TreeId>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let sharded = self.sharded_trees(cx, mode).await?;
+            // Another leader may have given out the id of a tree whose creation was rolled back here.
+            let mut known = lock(&self.store.sharding.trees);
+            trees.iter().filter(|it| !sharded.contains_key(it)).for_each(|it| drop(known.remove(it)));
+            Ok(())
+        })
+    }
+
+    fn shard_tree<'a>(&'a self, cx: &'a Cx, tree: TreeId, scheme: Scheme) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let rows = Box::new(self.scan_range(tree, KeyRange::all(), ReadMode::Current, false)?);
+            let sharded = self.sharded_part()?.import(cx, scheme, rows).await?;
+            self.drop_tree(tree)?;
+            self.put(SHARDED_TREES, &tree.0.to_be_bytes(), &sharded.to_bytes())?;
+            lock(&self.store.sharding.trees).insert(tree, Arc::new(sharded));
+            self.store.sharding.has_trees.store(true, Ordering::Release);
+            Ok(())
+        })
+    }
+
+    fn lock_ahead<'a>(
+        &'a self,
+        cx: &'a Cx,
+        tree: TreeId,
+        keys: Vec<Vec<u8>>,
+        mode: RowLock,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let Some(tree) = self.store.sharded_tree(tree) else { return Ok(()) };
+            let (mark, (part, access)) = (self.next_mark(), self.route(tree)?);
+            // Statements that lock in the same order must not deadlock over the rest.
+            if !part.lock(cx, access, keys, mode, Wait::Skip).await? {
+                part.unlock_from(mark);
+            }
+            Ok(())
+        })
+    }
+
+    fn change_shards<'a>(&'a self, cx: &'a Cx, action: ShardAction) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.store.shards()?.change(cx, action).await })
+    }
+}

@@ -1,0 +1,29 @@
+//! The files of shards in a data directory: `shards/DATABASE_ID/VOLUME/shard.db`, with its log beside it.
+
+use orrery_drivers::served::SHARDS_FOLDER;
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+/// Of one volume, or of all.
+pub(super) fn folder(data: &Path, database: u64, volume: Option<u64>) -> PathBuf {
+    let all = data.join(SHARDS_FOLDER).join(format!("{database:016x}"));
+    volume.iter().fold(all, |all, it| all.join(it.to_string()))
+}
+
+/// Makes the folder of a volume durably, and returns the path of its file.
+pub(super) fn prepare(data: &Path, database: u64, volume: u64) -> io::Result<PathBuf> {
+    let folder = folder(data, database, Some(volume));
+    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
+    folder
+        .ancestors()
+        .skip(1)
+        .take_while(|it| it.starts_with(data))
+        .try_for_each(orrery_drivers::files::sync_dir)?;
+    Ok(folder.join("shard.db"))
+}
+
+pub(super) fn volumes(data: &Path, database: u64) -> Vec<u64> {
+    let entries = std::fs::read_dir(folder(data, database, None)).into_iter().flatten().flatten();
+    entries.filter_map(|it| it.file_name().to_str()?.parse().ok()).collect()
+}

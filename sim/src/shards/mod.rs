@@ -1,0 +1,14 @@
+//! The workload `shards`: nodes with a home and many shards, each replica on a disk of its own ([`world`], [`process`]).
+//!
+//! [`clients`] coordinate transactions on every node, and [`history`] judges their record. In some seeds [`sql`] runs beside them. [`script`]
+//! draws the splits, merges, moves and faults from a seed. [`scaling`] counts the work as the cluster grows.
+
+mod clients;
+mod history;
+mod process;
+pub mod scaling;
+mod script;
+mod sql;
+mod world;
+
+pub(crate) use script::run_seed;

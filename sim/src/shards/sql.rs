@@ -1,0 +1,134 @@
+//! SQL over sharded tables and one that is not, while their schema changes:
+//!
+//! - money moves between accounts and a vault, and each snapshot has the same sum;
+//! - a reader that has caught up finds every transfer that was acknowledged, and none that was refused;
+//! - SERIALIZABLE transactions never take the last doctor off call, whose rows are in both kinds of table;
+//! - no child outlives its parent, and in the end every index fits its table.
+
+use super::clients::Client;
+use crate::workload::tuning::{number, query};
+use orrery_base::task::lock;
+use orrery_base::{Error, Result, SqlState};
+use orrery_engine::Session;
+use std::collections::BTreeSet;
+
+const SCHEMA: &str = "BEGIN;
+    CREATE TABLE accounts (id int PRIMARY KEY, balance bigint, on_call bool);
+    INSERT INTO accounts SELECT n, 0, n < 2 FROM generate_series(0, 9) AS s(n);
+    CREATE TABLE vault AS SELECT 0 AS id, 0::bigint AS balance, true AS on_call;
+    CREATE TABLE transfers (account int REFERENCES accounts, id bigint UNIQUE, PRIMARY KEY (account, id));
+    CREATE TABLE parents (id int PRIMARY KEY);
+    CREATE TABLE children (parent int REFERENCES parents ON DELETE CASCADE);
+    ALTER TABLE accounts SHARD BY HASH (id);
+    ALTER TABLE transfers SHARD BY HASH (account) COLOCATE WITH accounts;
+    ALTER TABLE parents SHARD BY RANGE (id);
+    ALTER TABLE children SHARD BY HASH;
+    COMMIT;
+    ALTER TABLE accounts SPLIT INTO 2";
+const CHANGES: [&str; 8] = [
+    "CREATE INDEX CONCURRENTLY IF NOT EXISTS by_balance ON accounts (balance)",
+    "CREATE INDEX IF NOT EXISTS by_both ON accounts (id, balance)",
+    "DROP INDEX IF EXISTS by_balance, by_both",
+    "ALTER TABLE accounts ALTER COLUMN balance TYPE bigint USING balance + 0",
+    "ALTER TABLE children UNSHARD",
+    "ALTER TABLE children SHARD BY RANGE",
+    "ALTER TABLE parents SPLIT AT VALUES (1)",
+    "ALTER TABLE parents UNSPLIT AT VALUES (1)",
+];
+const ON_CALL: &str =
+    "(SELECT count(*) FROM (TABLE accounts UNION ALL TABLE vault) AS doctors WHERE on_call)";
+
+impl Client {
+    pub async fn create_tables(&mut self) -> Result<()> {
+        self.run(&self.session(), SCHEMA).await
+    }
+
+    pub async fn run_sql(&mut self) -> Result<()> {
+        let (session, id, table) =
+            (self.session(), self.rng.below(2), *self.rng.pick(&["accounts", "vault"]));
+        let text = match self.rng.below(if session.is_on_follower() { 1 } else { 16 }) {
+            0..3 => return self.audit(&session).await,
+            3..8 => return self.transfer(&session, table).await,
+            8..11 => format!(
+                "BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE {table} SET on_call = NOT on_call WHERE id = {id} AND (NOT on_call OR {ON_CALL} > 1); COMMIT"
+            ),
+            11..13 => format!(
+                "INSERT INTO parents VALUES ({id}) ON CONFLICT DO NOTHING; BEGIN; INSERT INTO children VALUES ({id}); COMMIT"
+            ),
+            13..15 => format!("BEGIN; DELETE FROM parents WHERE id = {id}; COMMIT"),
+            _ => (*self.rng.pick(&CHANGES)).to_owned(),
+        };
+        self.run(&session, &text).await.or_else(|it| {
+            if [SqlState::FOREIGN_KEY_VIOLATION, SqlState::DUPLICATE_TABLE].contains(&it.code()) {
+                Ok(())
+            } else {
+                Err(it)
+            }
+        })
+    }
+
+    pub async fn judge_sql(&mut self) -> Result<()> {
+        let session = self.session();
+        self.audit(&session).await?;
+        self.cx
+            .run(session.database().check())
+            .await?
+            .1
+            .first()
+            .map_or(Ok(()), |it| Err(Error::internal(it.to_string())))
+    }
+
+    fn session(&self) -> Session {
+        self.at.engine.as_ref().expect("SQL runs where there is an engine").session()
+    }
+
+    async fn run(&mut self, session: &Session, statements: &str) -> Result<()> {
+        for text in statements.split(';') {
+            self.pause().await;
+            query(&self.cx, session, text).await.map_err(|it| it.with_hint(text))?;
+        }
+        Ok(())
+    }
+
+    async fn transfer(&mut self, session: &Session, table: &str) -> Result<()> {
+        let (from, to, number) =
+            (self.rng.below(10), self.rng.below(if table == "vault" { 1 } else { 10 }), self.number);
+        let mut steps = [
+            format!("UPDATE accounts SET balance = balance - {number} WHERE id = {from}"),
+            format!("UPDATE {table} SET balance = balance + {number} WHERE id = {to}"),
+            format!("INSERT INTO transfers VALUES ({from}, {number})"),
+        ];
+        self.rng.shuffle(&mut steps);
+        let level = *self.rng.pick(&["READ COMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]);
+        let outcome =
+            self.run(session, &format!("BEGIN ISOLATION LEVEL {level}; {}; COMMIT", steps.join(";"))).await;
+        if !outcome.as_ref().is_err_and(|it| it.code() == SqlState::TRANSACTION_RESOLUTION_UNKNOWN) {
+            lock(&self.history).transfers.insert(number, outcome.is_ok());
+        }
+        outcome.map(|()| self.cx.hooks().probe("shards: transfers in SQL"))
+    }
+
+    async fn audit(&mut self, session: &Session) -> Result<()> {
+        let told = lock(&self.history).transfers.clone();
+        session.database().store().member().expect("it is a node").catch_up(&self.cx).await?;
+        let found = BTreeSet::from_iter(
+            query(&self.cx, session, "SELECT id FROM transfers").await?.iter().map(|it| number(&it[0])),
+        );
+        if let Some((id, was_acknowledged)) = told.iter().find(|it| found.contains(it.0) != *it.1) {
+            return Err(Error::internal(format!(
+                "transfer {id} {}",
+                if *was_acknowledged { "is lost" } else { "was refused, and is there" }
+            )));
+        }
+        let text = format!(
+            "SELECT (SELECT sum(balance)::bigint FROM accounts WHERE balance > -100000000) + (SELECT balance FROM vault), {ON_CALL},
+            (SELECT count(*) FROM children WHERE parent + 0 NOT IN (SELECT id FROM parents))"
+        );
+        match Vec::from_iter(query(&self.cx, session, &text).await?.concat().iter().map(number))[..] {
+            [0, 1..=3, 0] => Ok(()),
+            ref found => {
+                Err(Error::internal(format!("the sum, the doctors on call and the orphans are {found:?}")))
+            }
+        }
+    }
+}

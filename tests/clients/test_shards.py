@@ -1,0 +1,110 @@
+"""Sharded tables on real processes. The slice `shards` has the long tests."""
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import psycopg
+import pytest
+from nodes import NODES, cluster_in, until
+from psycopg import errors
+
+SCHEMA = """
+CREATE TABLE tenants (id int PRIMARY KEY, name text UNIQUE);
+CREATE TABLE orders (tenant int REFERENCES tenants ON DELETE CASCADE, id serial, total int, PRIMARY KEY (tenant, id));
+CREATE TABLE plain AS SELECT 0 AS n;
+INSERT INTO tenants SELECT n, 't' || n FROM generate_series(1, 30) n;
+ALTER TABLE tenants SHARD BY RANGE (id);
+ALTER TABLE orders SHARD BY RANGE (tenant) COLOCATE WITH tenants;
+ALTER TABLE tenants SPLIT AT VALUES (10), (20);
+INSERT INTO orders (tenant, total) SELECT id, 10 FROM tenants"""
+TOTAL = "SELECT sum(total) FROM orders JOIN tenants ON tenants.id = tenant"
+MOVE = "UPDATE orders SET total = total + {} WHERE tenant = {}"
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with cluster_in(tmp_path_factory.mktemp("shards"), "--election-timeout", "1s") as made:
+        made.found()
+        made.value(SCHEMA)
+        yield made
+
+
+def ranges(cluster):
+    return cluster.value("SELECT string_agg(concat(start_key, '..', end_key), ' ') FROM orrery.shards WHERE relation = 'orders'")
+
+
+def test_constraints_and_refusals(cluster):
+    for sql, code in [
+        ("INSERT INTO tenants VALUES (99, 't1')", "23505"),
+        ("INSERT INTO orders VALUES (99, 0, 0)", "23503"),
+        ("ALTER TABLE orders SHARD BY HASH (id)", "42P16"),
+        ("ALTER TABLE orders SHARD BY HASH (tenant) COLOCATE WITH tenants", "42804"),
+        ("ALTER TABLE orders DROP CONSTRAINT orders_pkey", "0A000"),
+        ("ALTER TABLE orders SPLIT AT VALUES (NULL)", "22023"),
+        ("ALTER TABLE plain SPLIT AT VALUES (1)", "55000"),
+        ("ERASE FROM orders WHERE tenant = 1", "0A000"),
+        ("CREATE ROLE low; ALTER TABLE plain OWNER TO low; SET ROLE low; ALTER TABLE plain SHARD BY HASH", "42501"),
+    ]:
+        with pytest.raises(psycopg.Error) as caught:
+            cluster.value(sql, 2)
+        assert caught.value.sqlstate == code, sql
+    assert [cluster.value(TOTAL, node) for node in NODES] == [300] * 3
+
+
+def test_a_transaction_keeps_its_locks_over_a_split_and_its_reversal(cluster):
+    with cluster.connect() as writer, writer.transaction():
+        writer.execute(MOVE.format(1, 16))
+        cluster.value("ALTER TABLE orders SPLIT AT VALUES (15)")
+        assert ranges(cluster) == "..10 10..15 15..20 20.."
+        with pytest.raises(errors.LockNotAvailable):
+            cluster.value("SELECT FROM orders WHERE tenant = 16 FOR UPDATE NOWAIT")
+        decision = cluster.value("SELECT id FROM orrery.shard_decisions WHERE action LIKE 'split % at (15)'")
+        cluster.value(f"ALTER SYSTEM REVERT SHARD DECISION {decision}")
+        writer.execute(MOVE.format(-1, 1))
+    assert (ranges(cluster), cluster.value(TOTAL)) == ("..10 10..20 20..", 300)
+
+
+def test_a_deadlock_between_a_shard_and_an_ordinary_table(cluster):
+    with cluster.connect() as one, cluster.connect() as other, ThreadPoolExecutor() as pool:
+        one.execute("BEGIN; " + MOVE.format(0, 25))
+        other.execute("BEGIN; UPDATE plain SET n = 1")
+        waiting = pool.submit(one.execute, "UPDATE plain SET n = 2; COMMIT")
+        with pytest.raises(errors.DeadlockDetected):
+            other.execute(MOVE.format(0, 25))
+        waiting.result()
+    assert cluster.value("TABLE plain") == 2
+
+
+def test_time_travel_views_and_the_result_cache_follow_commits(cluster):
+    query = "SELECT sum(total) FROM orders WHERE tenant < 10"
+    with cluster.connect(cluster.follower(), "-c orrery.result_cache=always") as reader:
+        # After a change of the leader, commit times may be ahead of the clock.
+        time.sleep(1)
+        (before,), then = reader.execute(query).fetchone(), cluster.value("SELECT now()::text")
+        cluster.value(f"{MOVE.format(5, 2)}; {MOVE.format(-5, 22)}")
+        assert reader.execute(query).fetchone() == (before + 5,)
+    assert cluster.value(query.replace("orders", f"orders AS OF SYSTEM TIME '{then}'")) == before
+    cluster.value(f"CREATE MATERIALIZED VIEW low WITH (incremental) AS {query}")
+    cluster.value(f"{MOVE.format(5, 2)}; {MOVE.format(-5, 22)}")
+    assert cluster.value("TABLE low", cluster.follower()) == before + 10
+    cluster.value("DROP MATERIALIZED VIEW low")
+
+
+def test_a_backup_is_one_plain_file(cluster):
+    done = cluster.orrery("backup", f"data{cluster.leader()}/postgres.db", "copy.db")
+    assert done.returncode == 0, done.stderr
+    assert "300" in cluster.orrery("copy.db", "-c", TOTAL).stdout
+    assert cluster.orrery("check", "copy.db").returncode == 0
+
+
+def test_a_node_with_shards_is_not_removed_and_all_can_restart(cluster):
+    assert "drain 3" in cluster.command(1, "remove", "3")
+    assert "needs 3 nodes" in cluster.command(1, "drain", "3")
+    cluster.stop(1)
+    assert "need a running cluster" in cluster.orrery("data1/postgres.db", "-c", TOTAL).stderr
+    cluster.kill(2)
+    cluster.kill(3)
+    for node in NODES:
+        cluster.start(node)
+    assert cluster.value(TOTAL, cluster.follower()) == 300
+    until(lambda: not cluster.value("SELECT bool_or(is_changing) FROM orrery.shards"))
