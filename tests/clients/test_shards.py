@@ -43,6 +43,11 @@ def test_constraints_and_refusals(cluster):
         ("ALTER TABLE orders SPLIT AT VALUES (NULL)", "22023"),
         ("ALTER TABLE plain SPLIT AT VALUES (1)", "55000"),
         ("ERASE FROM orders WHERE tenant = 1", "0A000"),
+        (
+            """CREATE TABLE p (id int PRIMARY KEY); CREATE TABLE c (id int REFERENCES p ON DELETE CASCADE);
+            ALTER TABLE c SHARD BY HASH; INSERT INTO p VALUES (1); INSERT INTO c VALUES (1); ERASE FROM p""",
+            "0A000",
+        ),
         ("CREATE ROLE low; ALTER TABLE plain OWNER TO low; SET ROLE low; ALTER TABLE plain SHARD BY HASH", "42501"),
     ]:
         with pytest.raises(psycopg.Error) as caught:
@@ -88,6 +93,19 @@ def test_time_travel_views_and_the_result_cache_follow_commits(cluster):
     cluster.value(f"{MOVE.format(5, 2)}; {MOVE.format(-5, 22)}")
     assert cluster.value("TABLE low", cluster.follower()) == before + 10
     cluster.value("DROP MATERIALIZED VIEW low")
+
+
+def test_a_table_becomes_sharded_beside_a_writer(cluster):
+    cluster.value("CREATE TABLE live (id int PRIMARY KEY, body text UNIQUE); INSERT INTO live VALUES (1, 'a'), (2, 'b')")
+    with cluster.connect() as writer, ThreadPoolExecutor() as pool:
+        writer.execute("BEGIN; DELETE FROM live WHERE id = 1; UPDATE live SET body = 'a'; INSERT INTO live VALUES (3, 'c')")
+        sharding = pool.submit(cluster.value, "ALTER TABLE live SHARD BY HASH (id)")
+        until(lambda: cluster.value("SELECT count(*) FROM pg_locks WHERE NOT granted"))
+        writer.execute("COMMIT")
+        sharding.result()
+        assert writer.execute("INSERT INTO live VALUES (4, 'b'), (5, 'c') ON CONFLICT DO NOTHING").rowcount == 1
+        assert writer.execute("TABLE live").fetchall() == [(2, "a"), (3, "c"), (4, "b")]
+        assert "rows of live are in shards" in writer.execute("EXPLAIN TABLE live").fetchall()[-1][0]
 
 
 def test_a_backup_is_one_plain_file(cluster):

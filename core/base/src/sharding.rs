@@ -219,6 +219,18 @@ pub trait Sharding: Send + Sync {
     /// Moves the rows of a tree that nobody else uses yet to the shards. Errors: 55000 outside a cluster, 57P03.
     fn shard_tree<'a>(&'a self, cx: &'a Cx, tree: TreeId, scheme: Scheme) -> BoxFuture<'a, Result<()>>;
 
+    /// Copies trees of a table to the shards while others write to them, then takes its `AccessExclusive` lock and copies the rest. It leaves out
+    /// the trees that cannot be copied in this way. Errors: as [`Sharding::shard_tree`], and those of locks.
+    fn copy_and_lock<'a>(
+        &'a self,
+        cx: &'a Cx,
+        table: TreeId,
+        trees: Vec<(TreeId, Scheme)>,
+    ) -> BoxFuture<'a, Result<Vec<(TreeId, ShardedTree)>>>;
+
+    /// Makes such a copy the rows of a new tree.
+    fn adopt_copy(&self, tree: TreeId, copy: ShardedTree) -> Result<()>;
+
     /// Takes the locks if all are free, without a round trip for each.
     fn lock_ahead<'a>(
         &'a self,

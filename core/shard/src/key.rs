@@ -104,7 +104,7 @@ stored!(Grant { request, mode, token });
 /// All that a committing transaction has of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Item {
-    /// Its place among the transaction's items.
+    /// Unique among the transaction's items.
     pub ordinal: u64,
     pub key: Key,
     /// `Some(None)` deletes.

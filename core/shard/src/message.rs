@@ -44,8 +44,9 @@ pub(crate) enum Body {
         id: u64,
         reply: Reply,
     },
-    /// These calls are still being served.
+    /// These calls are still being served, or their answers have so many bytes.
     Working {
+        bytes: usize,
         ids: Vec<u64>,
     },
     /// One heartbeat for all idle shards that the sender leads: their terms and last indexes.
@@ -56,7 +57,7 @@ pub(crate) enum Body {
 }
 
 stored!(enum Body {
-    1 = Raft { shard, envelope }, 2 = Call { id, call }, 3 = Answer { id, reply }, 4 = Working { ids }, 5 = Quiet { shards }, 6 = MapChanged {},
+    1 = Raft { shard, envelope }, 2 = Call { id, call }, 3 = Answer { id, reply }, 4 = Working { ids, bytes }, 5 = Quiet { shards }, 6 = MapChanged {},
 });
 
 #[derive(Clone, Debug)]
@@ -78,6 +79,22 @@ pub(crate) enum Call {
 }
 
 stored!(enum Call { 1 = Shard { shard, request }, 2 = Home { request }, 3 = IsRunning { owner }, 4 = Waits {}, 5 = Oldest {} });
+
+impl Call {
+    /// Of its rows.
+    pub fn byte_count(&self) -> usize {
+        let Call::Shard { request, .. } = self else { return 0 };
+        match request {
+            Request::Prepare { items, .. }
+            | Request::Commit { items, .. }
+            | Request::Import { items, .. } => items.iter().map(Item::byte_count).sum(),
+            Request::Receive { rows, .. } => {
+                rows.iter().map(|it| it.key.0.len() + it.value.as_ref().map_or(0, |it| it.0.len())).sum()
+            }
+            _ => 0,
+        }
+    }
+}
 
 /// Which versions a read gives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -190,9 +207,10 @@ pub(crate) enum Request {
         verdict: Verdict,
         items: Vec<Item>,
     },
-    /// Writes the first rows of a tree that only this transaction knows.
+    /// Writes to a tree that only this transaction knows.
     Import {
         txn: TxnId,
+        time: Timestamp,
         items: Vec<Item>,
     },
     /// To the source.
@@ -221,7 +239,7 @@ pub(crate) enum Request {
 
 stored!(enum Request {
     1 = Get { key, at }, 2 = Scan { scan }, 3 = Lock { lock }, 4 = Unlock { txn, items }, 5 = Prepare { txn, anchor, items },
-    6 = Commit { txn, anchor, items, least, deadline }, 7 = Abort { txn, anchor }, 8 = Resolve { txn, verdict, items }, 9 = Import { txn, items },
+    6 = Commit { txn, anchor, items, least, deadline }, 7 = Abort { txn, anchor }, 8 = Resolve { txn, verdict, items }, 9 = Import { txn, items, time },
     10 = Transfer { transfer, target }, 11 = Receive { attempt, batch, rows }, 12 = Activate { transfer, horizon }, 13 = FindSplit { by_load },
     14 = Collect { span, garbage },
 });
@@ -330,6 +348,7 @@ pub(crate) enum Reply {
     },
     Reported {
         map_version: u64,
+        published: ClosedTime,
         trees: TreeSizes,
     },
     Tree {
@@ -350,8 +369,19 @@ pub(crate) enum Reply {
 stored!(enum Reply {
     1 = Done {}, 2 = Failed { code, message }, 3 = NotLeader { hint }, 4 = Moved {}, 5 = Refused {}, 6 = Value { value, time, token },
     7 = Rows { rows, resume, newest }, 8 = Time { time }, 9 = Verdict { verdict }, 10 = Closed { closed }, 11 = Map { map },
-    12 = Reported { map_version, trees }, 13 = Tree { number }, 14 = Status { shards, decisions }, 15 = Split { at }, 16 = Waits { edges },
+    12 = Reported { map_version, published, trees }, 13 = Tree { number }, 14 = Status { shards, decisions }, 15 = Split { at }, 16 = Waits { edges },
 });
+
+impl Reply {
+    /// Of its rows.
+    pub fn byte_count(&self) -> usize {
+        match self {
+            Reply::Value { value: Some(value), .. } => value.0.len(),
+            Reply::Rows { rows, .. } => rows.iter().map(|it| it.0.0.len() + it.1.0.len()).sum(),
+            _ => 0,
+        }
+    }
+}
 
 /// Why a request was not served.
 #[derive(Debug)]

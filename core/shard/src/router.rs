@@ -17,6 +17,8 @@ use std::task::{Poll, Waker};
 
 /// A call fails when its callee has been silent for so long. One that works on it says so more often.
 const SILENCE_TICKS: u64 = 6;
+/// The slowest link that is allowed for: 10 Mbit/s.
+pub(crate) const BYTES_PER_TICK: usize = 64 << 10;
 /// How long a request is tried while nobody serves it.
 const PATIENCE_TICKS: u64 = 15 * TICKS_PER_SECOND;
 
@@ -40,7 +42,7 @@ pub(crate) struct Router {
 
 #[derive(Default)]
 struct OpenCall {
-    silent_ticks: u64,
+    ticks_left: u64,
     reply: Option<Reply>,
     waker: Option<Waker>,
 }
@@ -137,7 +139,7 @@ impl Router {
     pub fn tick(&self) {
         self.ticks.notify(|it| *it += 1);
         for call in lock(&self.calls).values_mut() {
-            call.silent_ticks += 1;
+            call.ticks_left = call.ticks_left.saturating_sub(1);
             // Also for a cancellation, which wakes only one of a statement's tasks.
             call.waker.take().into_iter().for_each(Waker::wake);
         }
@@ -179,14 +181,22 @@ impl Router {
         }
     }
 
-    pub fn record_working(&self, id: u64) {
-        lock(&self.calls).entry(id).and_modify(|it| it.silent_ticks = 0);
+    /// Gives a call time for a message of this size.
+    pub fn record_working(&self, id: u64, bytes: usize) {
+        lock(&self.calls).entry(id).and_modify(|it| it.ticks_left = it.ticks_left.max(self.ticks_for(bytes)));
+    }
+
+    fn ticks_for(&self, bytes: usize) -> u64 {
+        1 + self.silence_ticks() + (bytes / BYTES_PER_TICK) as u64
     }
 
     /// `None` without an answer. Errors: the callee's, and those of [`Router::sleep`].
     pub async fn call(&self, cx: &Cx, to: NodeNumber, call: Call) -> Result<Option<Reply>> {
         let calling = Calling(self, self.unique_number());
-        lock(&self.calls).insert(calling.1, OpenCall::default());
+        lock(&self.calls).insert(
+            calling.1,
+            OpenCall { ticks_left: self.ticks_for(call.byte_count()), ..OpenCall::default() },
+        );
         self.send(to, Body::Call { id: calling.1, call });
         std::future::poll_fn(|context| {
             let mut calls = lock(&self.calls);
@@ -195,7 +205,7 @@ impl Router {
                 Some(Reply::Failed { code, message }) => {
                     Poll::Ready(Err(Error::new(SqlState(code), message)))
                 }
-                None if open.silent_ticks <= self.silence_ticks() => {
+                None if open.ticks_left > 0 => {
                     self.check(cx)?;
                     open.waker = Some(context.waker().clone());
                     Poll::Pending

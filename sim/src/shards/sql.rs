@@ -25,7 +25,9 @@ const SCHEMA: &str = "BEGIN;
     ALTER TABLE children SHARD BY HASH;
     COMMIT;
     ALTER TABLE accounts SPLIT INTO 2";
-const CHANGES: [&str; 8] = [
+const CHANGES: [&str; 10] = [
+    "ALTER TABLE accounts UNSHARD; ALTER TABLE accounts SHARD BY HASH (id)",
+    "ALTER TABLE transfers UNSHARD; ALTER TABLE transfers SHARD BY RANGE (account)",
     "CREATE INDEX CONCURRENTLY IF NOT EXISTS by_balance ON accounts (balance)",
     "CREATE INDEX IF NOT EXISTS by_both ON accounts (id, balance)",
     "DROP INDEX IF EXISTS by_balance, by_both",

@@ -12,6 +12,7 @@ use orrery_plan::Statement;
 use orrery_sql::bind::{Bound, Control};
 use orrery_sql::explain;
 use orrery_types::datum::Datum;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(crate) async fn explain(
@@ -76,6 +77,7 @@ pub(crate) async fn explain(
         run = Some(explain::Run { metrics, page_reads, millis });
     }
     let mut lines = explain::text(planned, options, run.as_ref(), explain::Remarks { why, predicted_millis });
+    lines.extend(line_of_shards(running, &ready).filter(|_| options.format == ast::ExplainFormat::Text));
     if let Some(temporary) = &running.state.temporary {
         lines.iter_mut().for_each(|line| *line = temporary.shown(line));
     }
@@ -86,6 +88,17 @@ pub(crate) async fn explain(
     }
     let rows = Rows::of_lines("QUERY PLAN", lines, "EXPLAIN", link);
     Ok(Execution::Rows(if options.format == ast::ExplainFormat::Json { rows.into_json() } else { rows }))
+}
+
+/// Says what runs where, if the statement uses a sharded table.
+fn line_of_shards(running: &Running<'_>, ready: &Ready) -> Option<String> {
+    let (store, (written, read)) = (&running.session.db.store, bind::tables_of(&ready.bound));
+    let sharded = written.iter().chain(&read).filter(|it| store.sharded_tree(it.tree).is_some());
+    let names =
+        Vec::from_iter(BTreeSet::from_iter(sharded.map(|it| ready.catalog.shown_name(&it.name).to_string())));
+    let node = if written.is_empty() { "the session's node" } else { "the cluster's leader" };
+    (!names.is_empty())
+        .then(|| format!("Shards: rows of {} are in shards; all operators run on {node}", names.join(", ")))
 }
 
 async fn run_for_metrics(

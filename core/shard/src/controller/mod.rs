@@ -74,8 +74,13 @@ impl Controller {
             HomeRequest::Abort { txn } => Box::pin(self.abort(cx, txn)).await,
             HomeRequest::Report { report } => {
                 self.state.notify(|it| it.registry.record(report));
+                let published = self.member.published_time();
                 self.until(|map, registry| {
-                    Some(Reply::Reported { map_version: map.version, trees: registry.tree_sizes(map) })
+                    Some(Reply::Reported {
+                        map_version: map.version,
+                        published,
+                        trees: registry.tree_sizes(map),
+                    })
                 })
                 .await
             }

@@ -134,12 +134,12 @@ impl Leader {
         }
     }
 
-    pub(super) async fn import(&self, cx: &Cx, txn: TxnId, items: Vec<Item>) -> Served {
+    pub(super) async fn import(&self, cx: &Cx, txn: TxnId, items: Vec<Item>, time: Timestamp) -> Served {
         let mut permit = self.permit(Some(txn)).await?;
         self.state.with(|it| it.check_items(&items).and(it.check_horizon(txn.start)))?;
         let mut batch = permit.batch()?;
         for item in &items {
-            batch.apply(cx, txn, item, Timestamp::ZERO).await?;
+            batch.apply(cx, txn, item, time).await?;
         }
         permit.commit(cx, batch, |_| {}).await.map(|()| Reply::Done {})
     }

@@ -140,7 +140,7 @@ impl Leader {
                 Box::pin(self.resolve(cx, txn, verdict)).await?;
                 self.state.with(|it| it.check_items(&items)).map(|()| Reply::Done {})
             }
-            Request::Import { txn, items } => Box::pin(self.import(cx, txn, items)).await,
+            Request::Import { txn, items, time } => Box::pin(self.import(cx, txn, items, time)).await,
             Request::Transfer { transfer, target } => Box::pin(self.transfer(cx, &transfer, &target)).await,
             Request::Receive { attempt, batch, rows } => {
                 Box::pin(self.receive(cx, attempt, batch, rows)).await

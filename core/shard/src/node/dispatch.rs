@@ -3,6 +3,7 @@
 use super::Node;
 use crate::host::{HOME, Volume};
 use crate::message::{Body, Call, Message, Reply, Served};
+use crate::router::BYTES_PER_TICK;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Result, Timestamp};
 use orrery_store::{Member, NodeNumber};
@@ -22,7 +23,9 @@ impl Node {
             }
             Body::Call { id, call } => self.serve((from, id), call),
             Body::Answer { id, reply } => self.router.record_answer(id, reply),
-            Body::Working { ids } => ids.into_iter().for_each(|it| self.router.record_working(it)),
+            Body::Working { ids, bytes } => {
+                ids.into_iter().for_each(|it| self.router.record_working(it, bytes))
+            }
             Body::Quiet { shards } => {
                 for (replica, at) in
                     shards.into_iter().filter_map(|(shard, at)| Some((self.replica(shard)?, at)))
@@ -94,6 +97,9 @@ impl Node {
     }
 
     fn answer(&self, (caller, id): CallId, reply: Reply) {
+        if let bytes @ BYTES_PER_TICK.. = reply.byte_count() {
+            self.router.send(caller, Body::Working { ids: vec![id], bytes });
+        }
         self.router.send(caller, Body::Answer { id, reply });
     }
 
@@ -105,7 +111,9 @@ impl Node {
                 by_caller.entry(*caller).or_default().push(*id);
             }
         }
-        by_caller.into_iter().for_each(|(caller, ids)| self.router.send(caller, Body::Working { ids }));
+        by_caller
+            .into_iter()
+            .for_each(|(caller, ids)| self.router.send(caller, Body::Working { ids, bytes: 0 }));
     }
 
     async fn oldest(&self, cx: &Cx) -> Result<Timestamp> {

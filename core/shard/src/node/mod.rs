@@ -160,8 +160,11 @@ impl Node {
         loop {
             let reply = self.router.try_home(cx, HomeRequest::Report { report: self.report() }).await;
             let mut is_current = false;
-            if let Ok(Some(Reply::Reported { map_version, trees })) = reply {
-                *lock(&self.tree_sizes) = trees;
+            if let Ok(Some(Reply::Reported { map_version, published, trees })) = reply {
+                // A commit in a shard leaves nothing in the home's log, and live queries here wait for it.
+                self.router.home_member().inspect(|it| it.offer_time(published));
+                // A new controller knows no sizes yet.
+                lock(&self.tree_sizes).extend(trees);
                 is_current = map_version <= self.router.map().version;
                 if !is_current {
                     drop(self.router.fetch_map(cx).await);

@@ -4,11 +4,11 @@
 use super::Coordinator;
 use super::commit::send_items;
 use crate::host::HOME;
-use crate::key::{BATCH_BYTES, Item, Key};
+use crate::key::{Item, Key};
 use crate::message::{HomeRequest, Reply, Request, wrong_reply};
 use crate::wait::{Monitor, join_all, unless};
 use orrery_base::codec::Bytes;
-use orrery_base::kv::{Flow, KeyRange, Lookup, ReadMode, RowLock, RowRef, RowSink, Scan, Wait};
+use orrery_base::kv::{KeyRange, Lookup, ReadMode, RowLock, Scan, Wait};
 use orrery_base::sharding::{Scheme, ShardedTree};
 use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Cx, PagePtr, Result, Timestamp};
@@ -216,24 +216,33 @@ impl ShardedTxn for SqlTxn {
         })
     }
 
+    fn new_tree<'a>(&'a self, cx: &'a Cx, scheme: Scheme) -> BoxFuture<'a, Result<ShardedTree>> {
+        Box::pin(async move {
+            let reply = self.txn.router.ask_home(cx, HomeRequest::NewTree {}).await?;
+            if let Reply::Tree { number } = reply {
+                Ok(ShardedTree { number, scheme })
+            } else {
+                Err(wrong_reply())
+            }
+        })
+    }
+
     fn import<'a>(
         &'a self,
         cx: &'a Cx,
-        scheme: Scheme,
-        mut rows: Box<dyn Scan>,
-    ) -> BoxFuture<'a, Result<ShardedTree>> {
+        tree: &'a ShardedTree,
+        rows: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+        time: Timestamp,
+    ) -> BoxFuture<'a, Result<()>> {
+        let (router, txn) = (&self.txn.router, self.txn.id);
+        let items = Vec::from_iter(rows.into_iter().map(|(key, value)| Item {
+            ordinal: router.unique_number(),
+            key: Key::new(tree, &key),
+            write: Some(value.map(|it| Bytes(it.into()))),
+            grants: Vec::new(),
+        }));
         Box::pin(async move {
-            let (router, txn) = (&self.txn.router, self.txn.id);
-            let Reply::Tree { number } = router.ask_home(cx, HomeRequest::NewTree {}).await? else {
-                return Err(wrong_reply());
-            };
-            let (tree, mut has_more) = (ShardedTree { number, scheme }, true);
-            while has_more {
-                let mut batch = Imported { tree: &tree, items: Vec::new(), bytes: 0 };
-                has_more = rows.next_batch(cx, &mut batch).await?;
-                send_items(router, cx, batch.items, &|items| Request::Import { txn, items }).await?;
-            }
-            Ok(tree)
+            send_items(router, cx, items, &|items| Request::Import { txn, items, time }).await.map(drop)
         })
     }
 
@@ -271,24 +280,5 @@ impl ShardedTxn for SqlTxn {
 
     fn end(&self) {
         self.txn.end();
-    }
-}
-
-struct Imported<'a> {
-    tree: &'a ShardedTree,
-    items: Vec<Item>,
-    bytes: usize,
-}
-
-impl RowSink for Imported<'_> {
-    fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
-        for row in rows {
-            let key = Key::new(self.tree, &[row.key_prefix, row.key_suffix].concat());
-            let item =
-                Item { ordinal: 0, key, write: Some(Some(Bytes(row.value.into()))), grants: Vec::new() };
-            self.bytes += item.byte_count();
-            self.items.push(item);
-        }
-        Ok(if self.bytes >= 4 * BATCH_BYTES { Flow::Full } else { Flow::More })
     }
 }

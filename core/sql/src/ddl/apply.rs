@@ -44,10 +44,12 @@ pub async fn execute(
             .await
             .map(|()| catalog.clone());
     }
+    let copies = Box::pin(shards::copy_and_lock(At { cx, ctx }, catalog, host, ddl)).await?;
     let mut held = SchemaLocks::default();
     held.acquire(cx, &*ctx.txn, SchemaLocks::expected(ddl)).await?;
     loop {
         let mut change = Change::begin(cx, ctx, catalog, host).await?;
+        change.shards.copies.clone_from(&copies);
         change.raise_format(host.newest_format);
         change.check_redefined(ddl, catalog)?;
         apply(&mut change, cx, ctx, ddl.clone()).await?;

@@ -8,13 +8,12 @@
 //! - DDL4: a change fails with 40001 if an object that it replaces or newly uses was redefined after the statement was bound. At
 //!   READ COMMITTED the engine then binds it again, with the locks still held.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use orrery_base::injected_bug;
 use orrery_base::kv::{Isolation, ReadMode, RowLock, Savepoint, Transaction, Wait};
-use orrery_base::sharding::Scheme;
-use orrery_base::{Cx, Error, Result, SqlState, TreeId};
+use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec::ExecContext;
 use orrery_types::catalog::Node;
 use orrery_types::catalog::{Catalog, CatalogFormat};
@@ -42,8 +41,7 @@ pub(super) struct Change {
     pub(super) is_inherited: bool,
     /// It used an id that another transaction took first.
     pub(super) is_outdated: bool,
-    /// What SHARD BY and UNSHARD have said, by table.
-    pub(super) shard_schemes: BTreeMap<TreeId, Option<Scheme>>,
+    pub(super) shards: super::shards::ShardChanges,
     ids: Arc<IdAllocator>,
     new_ids: BTreeSet<u32>,
     start: Savepoint,
@@ -74,7 +72,7 @@ impl Change {
             catalog,
             is_inherited: false,
             is_outdated: false,
-            shard_schemes: BTreeMap::new(),
+            shards: Default::default(),
             ids: host.ids.clone(),
             new_ids: BTreeSet::new(),
             start: txn.savepoint(),

@@ -111,6 +111,9 @@ impl Ddl {
             Ddl::DropSequence { ids, .. } => {
                 locks.extend(ids.iter().map(|&id| (TreeId(id), TableLock::AccessExclusive)));
             }
+            Ddl::AlterTable { table, .. } if self.as_shard_by().is_some() => {
+                locks.push((table.id, TableLock::ShareUpdateExclusive))
+            }
             Ddl::AlterTable { table, .. } if self.as_split().is_some() => {
                 locks.push((table.id, TableLock::AccessShare))
             }

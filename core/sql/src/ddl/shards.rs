@@ -3,26 +3,47 @@
 
 use super::Ddl;
 use super::alter::At;
-use super::change::Change;
+use super::change::{Change, DdlHost};
 use super::rewrite::{constant, keep_all};
 use crate::bind::Alter;
 use orrery_base::kv::Transaction;
-use orrery_base::sharding::{Position, Scheme, ShardAction, Sharding};
+use orrery_base::sharding::{Position, Scheme, ShardAction, ShardedTree, Sharding};
 use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_parse::ast::{self, ShardKey, SplitPoints};
 use orrery_types::catalog::{Catalog, Index, Table, is_temporary};
 use orrery_types::{SqlType, encode, names};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Shards that one statement may make.
 const SPLIT_COUNT_MAX: usize = 256;
 
+/// What a schema change knows of shards.
+#[derive(Default)]
+pub(super) struct ShardChanges {
+    /// What SHARD BY and UNSHARD have said, by table.
+    schemes: BTreeMap<TreeId, Option<Scheme>>,
+    /// The copies that were made before the change, by the tree whose rows they have.
+    pub copies: BTreeMap<TreeId, ShardedTree>,
+}
+
 impl Ddl {
     /// SPLIT or UNSPLIT, which changes no definition and keeps nobody from the table.
-    pub fn as_split(&self) -> Option<(&Arc<Table>, &SplitPoints, bool)> {
-        let Ddl::AlterTable { table, alter, .. } = self else { return None };
-        let [ast::AlterAction::Split { at, merges }] = &alter.actions[..] else { return None };
+    pub(super) fn as_split(&self) -> Option<(&Arc<Table>, &SplitPoints, bool)> {
+        let (table, ast::AlterAction::Split { at, merges }) = self.only_action()? else { return None };
         Some((table, at, *merges))
+    }
+
+    /// SHARD BY, which locks the table only after it has copied the rows.
+    pub(super) fn as_shard_by(&self) -> Option<(&Arc<Table>, &ShardKey)> {
+        let (table, ast::AlterAction::Shard(Some(key))) = self.only_action()? else { return None };
+        Some((table, key))
+    }
+
+    fn only_action(&self) -> Option<(&Arc<Table>, &ast::AlterAction)> {
+        let Ddl::AlterTable { table, alter, .. } = self else { return None };
+        let [action] = &alter.actions[..] else { return None };
+        Some((table, action))
     }
 }
 
@@ -36,16 +57,30 @@ impl Change {
     ) -> Result<()> {
         self.catalog.require_superuser("shard a table")?;
         self.catalog.format.require_v4("sharding")?;
-        let scheme = key.map(|key| self.scheme_for(table, key)).transpose()?;
-        if scheme != self.scheme_of(table.id) {
-            let (new, _) = self.rewrite(at, table, (**table).clone(), &mut keep_all(table)).await?;
-            self.shard_schemes.insert(table.id, scheme);
-            self.put_altered(new)?;
+        let scheme = key.map(|key| scheme_for(&self.catalog, &*self.txn, table, key)).transpose()?;
+        if scheme == self.scheme_of(table.id) {
+            return Ok(());
         }
-        Ok(())
+        let is_copied = |(tree, scheme): &(TreeId, Scheme)| {
+            self.shards.copies.get(tree).is_some_and(|it| it.scheme == *scheme)
+        };
+        let mut new = (**table).clone();
+        if scheme.as_ref().is_some_and(|it| schemes_of_trees(table, it).iter().all(is_copied)) {
+            // Older snapshots go on reading the old trees.
+            for tree in new.indexes.iter_mut().map(|it| &mut it.tree).chain([&mut new.tree]) {
+                let Some(copy) = self.shards.copies.remove(tree) else { continue };
+                let old = std::mem::replace(tree, TreeId(self.next_id()?));
+                self.txn.drop_tree(old)?;
+                sharding_of(&*self.txn)?.adopt_copy(*tree, copy)?;
+            }
+        } else {
+            new = self.rewrite(at, table, new, &mut keep_all(table)).await?.0;
+            self.shards.schemes.insert(table.id, scheme);
+        }
+        self.put_altered(new)
     }
 
-    /// The trees that this change has made for sharded tables. Errors: 0A000.
+    /// The trees that this change has built for sharded tables. Errors: 0A000.
     pub(super) fn trees_to_shard(&self) -> Result<Vec<(TreeId, Scheme)>> {
         let mut trees = Vec::new();
         for id in self.txn.redefined() {
@@ -55,7 +90,7 @@ impl Change {
             let Some(mut scheme) = self.scheme_of(table.id) else { continue };
             check_shardable(&self.catalog, table)?;
             let count = scheme.widths.len();
-            if !self.shard_schemes.contains_key(&table.id)
+            if !self.shards.schemes.contains_key(&table.id)
                 && table.primary_key.get(..count) != old.primary_key.get(..count)
             {
                 return Err(Error::unsupported(
@@ -63,66 +98,87 @@ impl Change {
                 )
                 .with_hint("Run ALTER TABLE … UNSHARD first."));
             }
-            let shard_key = &table.primary_key[..count];
-            scheme.widths = widths_of(table, shard_key)?;
-            let is_colocated = |index: &Index| {
-                count > 0
-                    && index
-                        .columns
-                        .iter()
-                        .take(count)
-                        .map(|it| (it.ordinal, it.descending))
-                        .eq(shard_key.iter().map(|it| (*it, false)))
-            };
+            scheme.widths = widths_of(table, &table.primary_key[..count])?;
             let is_new = |tree: TreeId| tree != old.tree && old.indexes.iter().all(|it| it.tree != tree);
-            // Other kinds of index have background work that reads much, so every node keeps them.
-            for index in table.indexes.iter().filter(|it| it.kind.is_ordered() && is_new(it.tree)) {
-                let own = Scheme { space: index.tree.0, is_hashed: false, widths: Vec::new() };
-                trees.push((index.tree, if is_colocated(index) { scheme.clone() } else { own }));
-            }
-            trees.extend(is_new(table.tree).then_some((table.tree, scheme)));
+            trees.extend(schemes_of_trees(table, &scheme).into_iter().filter(|it| is_new(it.0)));
         }
         Ok(trees)
     }
 
     fn scheme_of(&self, table: TreeId) -> Option<Scheme> {
-        let stored = || {
-            Some(self.txn.sharding()?.sharded_tree(self.before.table_by_id(table.0)?.tree)?.scheme.clone())
-        };
-        self.shard_schemes.get(&table).cloned().unwrap_or_else(stored)
+        self.shards
+            .schemes
+            .get(&table)
+            .cloned()
+            .unwrap_or_else(|| stored_scheme(&*self.txn, self.before.table_by_id(table.0)?))
     }
+}
 
-    fn scheme_for(
-        &self,
-        table: &Arc<Table>,
-        ShardKey { is_hashed, columns, colocated_with }: &ShardKey,
-    ) -> Result<Scheme> {
-        check_shardable(&self.catalog, table)?;
-        let ordinals = columns
-            .iter()
-            .map(|it| Alter::new(&self.catalog, table).column(it))
-            .collect::<Result<Vec<_>>>()?;
-        if !table.primary_key.starts_with(&ordinals) {
-            let message =
-                format!("the primary key of \"{}\" must begin with the shard key", names::last(&table.name));
-            return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message).at(columns[0].at));
-        }
-        let own = Scheme { space: table.id.0, is_hashed: *is_hashed, widths: widths_of(table, &ordinals)? };
-        let Some(name) = colocated_with else { return Ok(own) };
-        let other = self
-            .catalog
-            .table(&name.text)
-            .and_then(|it| self.scheme_of(it.id))
-            .ok_or_else(|| not_sharded(&name.text))?;
-        if (other.is_hashed, &other.widths) != (own.is_hashed, &own.widths) {
-            let message = format!(
-                "\"{}\" is sharded by another method, or by columns of other types",
-                names::last(&name.text)
-            );
-            return Err(Error::new(SqlState::DATATYPE_MISMATCH, message).at(name.at));
-        }
-        Ok(other)
+/// The part of SHARD BY that runs beside writers. Errors: those of [`Change::shard_table`].
+pub(super) async fn copy_and_lock(
+    at: At<'_>,
+    catalog: &Catalog,
+    host: &DdlHost,
+    ddl: &Ddl,
+) -> Result<BTreeMap<TreeId, ShardedTree>> {
+    let Some((table, key)) = ddl.as_shard_by() else { return Ok(BTreeMap::new()) };
+    catalog.require_superuser("shard a table")?;
+    catalog.format.max(host.newest_format).require_v4("sharding")?;
+    let trees = schemes_of_trees(table, &scheme_for(catalog, &*at.ctx.txn, table, key)?);
+    sharding_of(&*at.ctx.txn)?.copy_and_lock(at.cx, table.id, trees).await.map(BTreeMap::from_iter)
+}
+
+fn stored_scheme(txn: &dyn Transaction, table: &Table) -> Option<Scheme> {
+    Some(txn.sharding()?.sharded_tree(table.tree)?.scheme.clone())
+}
+
+fn scheme_for(
+    catalog: &Catalog,
+    txn: &dyn Transaction,
+    table: &Arc<Table>,
+    key: &ShardKey,
+) -> Result<Scheme> {
+    check_shardable(catalog, table)?;
+    let ordinals =
+        key.columns.iter().map(|it| Alter::new(catalog, table).column(it)).collect::<Result<Vec<_>>>()?;
+    if !table.primary_key.starts_with(&ordinals) {
+        let message =
+            format!("the primary key of \"{}\" must begin with the shard key", names::last(&table.name));
+        return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message).at(key.columns[0].at));
     }
+    let own = Scheme { space: table.id.0, is_hashed: key.is_hashed, widths: widths_of(table, &ordinals)? };
+    let Some(name) = &key.colocated_with else { return Ok(own) };
+    let other = catalog
+        .table(&name.text)
+        .and_then(|it| stored_scheme(txn, it))
+        .ok_or_else(|| not_sharded(&name.text))?;
+    if (other.is_hashed, &other.widths) != (own.is_hashed, &own.widths) {
+        let message = format!(
+            "\"{}\" is sharded by another method, or by columns of other types",
+            names::last(&name.text)
+        );
+        return Err(Error::new(SqlState::DATATYPE_MISMATCH, message).at(name.at));
+    }
+    Ok(other)
+}
+
+/// Only B-trees are sharded: other indexes have background work that reads much.
+fn schemes_of_trees(table: &Table, scheme: &Scheme) -> Vec<(TreeId, Scheme)> {
+    let shard_key = &table.primary_key[..scheme.widths.len()];
+    let of_index = |index: &Index| {
+        let first = index.columns.iter().take(shard_key.len()).map(|it| (it.ordinal, it.descending));
+        match !shard_key.is_empty() && first.eq(shard_key.iter().map(|it| (*it, false))) {
+            true => (index.tree, scheme.clone()),
+            false => (index.tree, Scheme { space: index.tree.0, is_hashed: false, widths: Vec::new() }),
+        }
+    };
+    table
+        .indexes
+        .iter()
+        .filter(|it| it.kind.is_ordered())
+        .map(of_index)
+        .chain([(table.tree, scheme.clone())])
+        .collect()
 }
 
 /// Errors: 0A000.

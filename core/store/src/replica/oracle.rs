@@ -52,6 +52,17 @@ impl Member {
         Ok(())
     }
 
+    /// [`Member::follow_time`], unless that would wait.
+    pub fn offer_time(&self, closed: ClosedTime) {
+        if lock(&self.replica().state).machine.applied.index() >= closed.index {
+            self.0.publish_time(closed.time);
+        }
+    }
+
+    pub fn published_time(&self) -> ClosedTime {
+        ClosedTime { time: self.0.published(), index: lock(&self.replica().state).node.hard_state().commit }
+    }
+
     /// The term in which this node leads, if it does.
     pub fn leading_term(&self) -> Option<u64> {
         lock(&self.replica().state).leader_term

@@ -3,6 +3,7 @@
 //! A transaction passes reads, row locks and writes of sharded trees on ([`routing`]). Its snapshot, table locks and SERIALIZABLE conflicts
 //! stay here. A store without sharded trees pays one load of a flag for each operation.
 
+mod copy;
 mod routing;
 
 use crate::{Store, Txn};
@@ -75,13 +76,16 @@ pub trait ShardedTxn: Send + Sync {
         wait: Wait,
     ) -> BoxFuture<'a, Result<bool>>;
 
-    /// Makes a tree of the rows of a scan.
+    fn new_tree<'a>(&'a self, cx: &'a Cx, scheme: Scheme) -> BoxFuture<'a, Result<ShardedTree>>;
+
+    /// Writes to such a tree at once, as of a time that has been published. A later time replaces an earlier one.
     fn import<'a>(
         &'a self,
         cx: &'a Cx,
-        scheme: Scheme,
-        rows: Box<dyn Scan>,
-    ) -> BoxFuture<'a, Result<ShardedTree>>;
+        tree: &'a ShardedTree,
+        rows: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+        time: Timestamp,
+    ) -> BoxFuture<'a, Result<()>>;
     fn undo_writes_from(&self, mark: u32);
     fn unlock_from(&self, mark: u32);
 

@@ -136,14 +136,28 @@ impl Sharding for Txn {
 
     fn shard_tree<'a>(&'a self, cx: &'a Cx, tree: TreeId, scheme: Scheme) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let rows = Box::new(self.scan_range(tree, KeyRange::all(), ReadMode::Current, false)?);
-            let sharded = self.sharded_part()?.import(cx, scheme, rows).await?;
+            // An online index build has committed its entries in other transactions.
+            self.begin_statement()?;
+            let copy = self.copy_tree(cx, self, tree, scheme).await?;
             self.drop_tree(tree)?;
-            self.put(SHARDED_TREES, &tree.0.to_be_bytes(), &sharded.to_bytes())?;
-            lock(&self.store.sharding.trees).insert(tree, Arc::new(sharded));
-            self.store.sharding.has_trees.store(true, Ordering::Release);
-            Ok(())
+            self.adopt_copy(tree, copy)
         })
+    }
+
+    fn copy_and_lock<'a>(
+        &'a self,
+        cx: &'a Cx,
+        table: TreeId,
+        trees: Vec<(TreeId, Scheme)>,
+    ) -> BoxFuture<'a, Result<Vec<(TreeId, ShardedTree)>>> {
+        Box::pin(self.copy_online(cx, table, trees))
+    }
+
+    fn adopt_copy(&self, tree: TreeId, copy: ShardedTree) -> Result<()> {
+        self.put(SHARDED_TREES, &tree.0.to_be_bytes(), &copy.to_bytes())?;
+        lock(&self.store.sharding.trees).insert(tree, Arc::new(copy));
+        self.store.sharding.has_trees.store(true, Ordering::Release);
+        Ok(())
     }
 
     fn lock_ahead<'a>(

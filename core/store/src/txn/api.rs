@@ -150,6 +150,9 @@ impl Transaction for Txn {
 
     fn delete(&self, tree: TreeId, key: &[u8]) -> Result<()> {
         if self.has_erased() {
+            if self.store.sharded_tree(tree).is_some() && lock(&self.delete_log).strong_count() > 0 {
+                return Err(Error::unsupported("an ERASE that reaches a sharded table"));
+            }
             self.log_delete(tree, key)?;
         }
         self.write(tree, key, None)
