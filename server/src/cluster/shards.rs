@@ -14,6 +14,7 @@ use orrery_store::sharded::Shards;
 use orrery_store::{Member, NodeNumber, StoreOptions};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
+use tokio::runtime::Handle;
 
 struct ShardHost {
     cluster: Weak<ClusterNode>,
@@ -24,6 +25,8 @@ struct ShardHost {
     home: Member,
     store: StoreOptions,
     disks: Mutex<BTreeMap<Volume, Arc<dyn Driver>>>,
+    /// The threads of a parallel query call it too, and are outside the runtime.
+    runtime: Option<Handle>,
     /// Each task holds a copy.
     running: Arc<()>,
 }
@@ -54,6 +57,7 @@ impl Host for ShardHost {
     fn spawn(&self, volume: Volume, task: Task<()>) {
         let Some(disk) = lock(&self.disks).get(&volume).cloned() else { return };
         let (mut runner, running) = (Runner::new(self.platform.clone(), disk), self.running.clone());
+        let _runtime = self.runtime.as_ref().map(Handle::enter);
         self.platform.spawn(Box::pin(async move {
             runner.run(task).await;
             drop((runner, running));
@@ -61,6 +65,7 @@ impl Host for ShardHost {
     }
 
     fn send(&self, to: NodeNumber, message: Message) {
+        let _runtime = self.runtime.as_ref().map(Handle::enter);
         match self.cluster.upgrade() {
             Some(cluster) if to == cluster.number => cluster.deliver_to_shards(self.group, message),
             Some(cluster) => cluster.send_to_shards(to, self.group, message),
@@ -116,6 +121,7 @@ impl ClusterNode {
             home: database.member(),
             store,
             disks: Mutex::new(database.files().upgrade().map(|it| (HOME, it)).into_iter().collect()),
+            runtime: Handle::try_current().ok(),
             running: Arc::default(),
         });
         let node = Node::new(

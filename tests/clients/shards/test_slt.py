@@ -1,6 +1,5 @@
 """The .slt files with every table sharded and split. A record may differ from its expectation only if it does so without shards too."""
 
-import os
 import random
 import re
 import shutil
@@ -16,12 +15,11 @@ from verify_on_postgres import Connection, Record, ServerError, records  # noqa:
 
 SLT = HERE.parent / "slt"
 CREATE = re.compile(r"^create\s+table\s+(?:if not exists\s+)?([\w.]+)", re.IGNORECASE | re.MULTILINE)
-# Those are about what shards lack, or about Orrery's own storage and plans.
-FILES = sorted(
-    str(it.relative_to(SLT))
-    for it in SLT.rglob("*.slt")
-    if CREATE.search(it.read_text()) and ("Orrery only" not in it.read_text()[:600] or "ORRERY_ALL_SLT" in os.environ)
+# What shards lack: erasure and row versions, hypertables, column leaves, exact sizes. The last file ends its own session.
+LEFT_OUT = re.compile(
+    r"eras|system_time|history_is_kept|partitions/past|time_series/|columns/|explain/|sizes|advice_joins|result_cache|unsupported/queries"
 )
+NAMES = sorted(str(it.relative_to(SLT)) for it in SLT.rglob("*.slt") if CREATE.search(it.read_text()))
 SPLIT_COUNT_MAX = 3
 
 
@@ -79,7 +77,8 @@ def differences(node, path, folder, sharder):
             record = Record(lines, start + 1)
             if record.connection not in sessions:
                 sessions[record.connection] = Session(node, "slt")
-            if record.skipped:
+            # Plans name their sharded tables.
+            if record.skipped or re.match(r"explain(?!.*analyze)", record.sql, re.IGNORECASE):
                 continue
             try:
                 outcome = sessions[record.connection].run(record.sql.replace("__TEMP__", str(folder)))
@@ -100,7 +99,7 @@ def differences(node, path, folder, sharder):
     return found
 
 
-@pytest.mark.parametrize("name", FILES)
+@pytest.mark.parametrize("name", [it for it in NAMES if not LEFT_OUT.search(it)])
 def test_file(node, tmp_path, name):
     sharded = differences(node, SLT / name, tmp_path / "sharded", Sharder(random.Random(name)))
     plain = differences(node, SLT / name, tmp_path / "plain", None) if sharded else {}
