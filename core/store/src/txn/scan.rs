@@ -245,7 +245,8 @@ impl Scan for StoreScan {
         if let Some(cursor) = &mut self.cursor {
             cursor.restart(prefix);
         }
-        (self.last_key.is_known, self.is_done) = (false, false);
+        // A gap must not grow over the rows between two prefixes.
+        (self.last_key.is_known, self.is_done, self.progress) = (false, false, Progress::default());
         true
     }
 }
