@@ -41,7 +41,7 @@ def cpu_seconds(cluster: Cluster, work: Callable[..., object], *arguments: objec
 def costs(cluster: Cluster) -> None:
     script = cluster.home / "load.sql"
     for name, (statement, count) in LOADS.items():
-        script.write_text(f"\\set id random(1, {ROW_COUNT})\n{statement}")
+        script.write_text(f"\\set id random(1, {ROW_COUNT})\n{statement};\n")
         taken: dict[str, list[float]] = {"plain": [], "postgres": []}
         for database in list(taken) * 3:
             command = ["pgbench", "-nMprepared", "-c8", f"-t{count}", f"-f{script}", f"{cluster.address()} dbname={database}"]

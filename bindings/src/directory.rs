@@ -144,7 +144,7 @@ pub(crate) fn database_names(directory: &Path) -> Result<Vec<String>> {
 pub(crate) fn refuse_shards(directory: &Path) -> Result<()> {
     match served::has_shards(directory) {
         true => Err(Error::unsupported("changing the encryption of a directory with shards")
-            .with_hint("Drain the node first.")),
+            .with_hint("Drain the node, and wait until it has removed their files.")),
         false => Ok(()),
     }
 }

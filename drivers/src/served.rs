@@ -60,11 +60,14 @@ pub fn lasting_identity(file: &Path) -> io::Result<String> {
 
 /// Has a folder for each database with shards, and in that one for each replica.
 pub const SHARDS_FOLDER: &str = "shards";
+/// In the folder of a replica.
+pub const SHARD_FILE: &str = "shard.db";
 
 /// Whether the directory has a replica of a shard.
 pub fn has_shards(directory: &Path) -> bool {
     let entries = |path| std::fs::read_dir(path).into_iter().flatten().flatten();
-    entries(directory.join(SHARDS_FOLDER)).any(|it| entries(it.path()).next().is_some())
+    entries(directory.join(SHARDS_FOLDER))
+        .any(|it| entries(it.path()).any(|it| it.path().join(SHARD_FILE).exists()))
 }
 
 /// The databases of a directory, in order.

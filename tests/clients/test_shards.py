@@ -1,5 +1,6 @@
 """Sharded tables on real processes. The slice `shards` has the long tests."""
 
+import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -69,15 +70,19 @@ def test_a_transaction_keeps_its_locks_over_a_split_and_its_reversal(cluster):
     assert (ranges(cluster), cluster.value(TOTAL)) == ("..10 10..20 20..", 300)
 
 
-def test_a_deadlock_between_a_shard_and_an_ordinary_table(cluster):
+@pytest.mark.parametrize("lock", ["UPDATE plain SET n = 1", "SELECT pg_advisory_xact_lock(1)"])
+def test_a_deadlock_between_a_shard_and_another_lock(cluster, lock):
     with cluster.connect() as one, cluster.connect() as other, ThreadPoolExecutor() as pool:
         one.execute("BEGIN; " + MOVE.format(0, 25))
-        other.execute("BEGIN; UPDATE plain SET n = 1")
-        waiting = pool.submit(one.execute, "UPDATE plain SET n = 2; COMMIT")
+        other.execute(f"BEGIN; {lock}")
+        waiting = pool.submit(one.execute, f"{lock}; COMMIT")
         with pytest.raises(errors.DeadlockDetected):
             other.execute(MOVE.format(0, 25))
         waiting.result()
-    assert cluster.value("TABLE plain") == 2
+
+
+def test_rows_count_before_their_checkpoint(cluster):
+    assert until(lambda: cluster.value("SELECT min(bytes) > 0 AND pg_relation_size('orders') > 0 FROM orrery.shards"))
 
 
 def test_time_travel_views_and_the_result_cache_follow_commits(cluster):
@@ -115,6 +120,18 @@ def test_a_backup_is_one_plain_file(cluster):
     assert cluster.orrery("check", "copy.db").returncode == 0
 
 
+def test_a_node_that_lost_its_disk_gets_each_row_once(cluster):
+    cluster.value("CREATE TABLE once AS SELECT 'a row of a shard' AS body; ALTER TABLE once SHARD BY HASH")
+    node = cluster.follower()
+    cluster.kill(node)
+    shutil.rmtree(cluster.home / f"data{node}")
+    cluster.start(node)
+    cluster.leader()
+    until(lambda: any(b"a row of a shard" in it.read_bytes() for it in cluster.home.glob(f"data{node}/shards/*/*/shard.db")))
+    assert b"a row of a shard" not in (cluster.home / f"data{node}/postgres.db").read_bytes()
+    assert cluster.value(TOTAL, node) == 300
+
+
 def test_a_node_with_shards_is_not_removed_and_all_can_restart(cluster):
     assert "drain 3" in cluster.command(1, "remove", "3")
     assert "needs 3 nodes" in cluster.command(1, "drain", "3")
@@ -126,3 +143,16 @@ def test_a_node_with_shards_is_not_removed_and_all_can_restart(cluster):
         cluster.start(node)
     assert cluster.value(TOTAL, cluster.follower()) == 300
     until(lambda: not cluster.value("SELECT bool_or(is_changing) FROM orrery.shards"))
+
+
+def test_leaving_the_cluster_gathers_the_shards(cluster):
+    for node in NODES:
+        cluster.kill(node)
+    (folder,) = cluster.home.glob("data2/shards/*")
+    shutil.rmtree(next(folder.iterdir()))
+    assert "lacks some" in cluster.orrery("cluster", "leave", "data2/postgres.db").stderr
+    shutil.copytree(cluster.home / "data3/shards", folder.parent, dirs_exist_ok=True)
+    for command in (["cluster", "leave"], ["cluster", "leave"], ["check"]):
+        done = cluster.orrery(*command, "data2/postgres.db")
+        assert done.returncode == 0, done.stdout + done.stderr
+    assert "301" in cluster.orrery("data2/postgres.db", "-c", MOVE.format(1, 1), "-c", TOTAL).stdout

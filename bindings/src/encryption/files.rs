@@ -29,6 +29,7 @@ impl Database {
     ) -> Result<Vec<(PathBuf, String)>> {
         let path = path.as_ref();
         if !path.is_dir() {
+            path.parent().map_or(Ok(()), refuse_shards)?;
             return Ok(Vec::from_iter(change_file(path, key, change)?.map(|it| (path.to_owned(), it))));
         }
         database_names(path)?;

@@ -51,7 +51,7 @@ pub struct NodeConfig {
     pub policy: Policy,
 }
 
-/// How shards are placed. That of the home's leader holds.
+/// How shards are placed. It should be the same on all nodes.
 #[derive(Clone, Debug)]
 pub struct Policy {
     pub replica_count: usize,

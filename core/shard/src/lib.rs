@@ -32,6 +32,7 @@ mod wait;
 
 pub use host::{HOME, Host, NodeConfig, Policy, Volume};
 pub use key::Key;
+pub use leader::stopped::{PreparedRow, SalvagedRow, StoppedReplica};
 pub use message::Message;
 pub use node::Node;
 pub use txn::Coordinator;

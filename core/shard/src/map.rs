@@ -91,7 +91,7 @@ impl ShardMap {
         self.shards.partition_point(|it| *it.span.end <= *position)
     }
 
-    /// The parts of a span that lie in one shard each.
+    /// The parts of a span that are in one shard each.
     pub fn cut(&self, span: &Span) -> Vec<Span> {
         self.shards[self.place_of(&span.start)..].iter().map_while(|it| it.span.intersection(span)).collect()
     }

@@ -5,6 +5,7 @@ mod log;
 mod object_store;
 mod shard_files;
 mod sockets;
+mod unshard;
 mod usage_files;
 
 use crate::cluster::admin;
@@ -218,6 +219,7 @@ pub fn leave_cluster(file: &std::path::Path, key: Option<&Key>) -> Result<()> {
         encryption: key.map(Key::encryption),
         ..store
     };
+    unshard::gather_shards(&disk, &store)?;
     let opening =
         orrery_engine::Database::open(disk.hooks(), orrery_engine::DatabaseOptions { store, name: None });
     orrery_drivers::run(&disk, orrery_drivers::run(&disk, opening)?.close())

@@ -1,6 +1,6 @@
 //! The files of shards in a data directory: `shards/DATABASE_ID/VOLUME/shard.db`, with its log beside it.
 
-use orrery_drivers::served::SHARDS_FOLDER;
+use orrery_drivers::served::{SHARD_FILE, SHARDS_FOLDER};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ pub(super) fn prepare(data: &Path, database: u64, volume: u64) -> io::Result<Pat
         .skip(1)
         .take_while(|it| it.starts_with(data))
         .try_for_each(orrery_drivers::files::sync_dir)?;
-    Ok(folder.join("shard.db"))
+    Ok(folder.join(SHARD_FILE))
 }
 
 pub(super) fn volumes(data: &Path, database: u64) -> Vec<u64> {

@@ -38,7 +38,7 @@ pub(super) struct Machine {
     /// With the disk's mark at their submission.
     requests: BTreeMap<u64, (Volume, DiskOp, IoCompletion, u64)>,
     pub clock_error: i64,
-    /// Its timers stand still until then, so it does not notice that it was deposed.
+    /// Its timers stand still until then, so it does not notice that another node leads.
     pub skips_ticks_until: Micros,
     /// To other nodes and from them.
     pub message_count: u64,

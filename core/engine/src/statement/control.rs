@@ -131,13 +131,7 @@ async fn run_immediate(
             return show::show_derived(session, cx, state, name).await;
         }
         Control::Show(name) => return show::show(session, state, name.as_deref()),
-        Control::AlterShards(action) => session
-            .db
-            .store
-            .shards()?
-            .change(cx, action.clone())
-            .await
-            .map(|()| Tag::command("ALTER SYSTEM"))?,
+        Control::AlterShards(action) => show::alter_shards(session, cx, state, action).await?,
         Control::AlterSystem { name, value } => show::alter_system(session, cx, state, name, value).await?,
         Control::Tuning(command) => {
             return Box::pin(tuning_commands::run(session, cx, state, *command)).await;

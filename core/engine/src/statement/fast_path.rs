@@ -212,8 +212,10 @@ pub(crate) fn attempt(
             }
             FastStep::Done(row_count)
         }
+        // A row of a shard is kept only for its statement, and the next attempt here is another.
         RowOutcome::Missing(page)
             if load_count < LOAD_COUNT_MAX
+                && !page.is_remote_read()
                 && let Some(txn) = own_txn.or_else(|| state.explicit.as_ref()?.txn.clone()) =>
         {
             state.plans.load_count = load_count + 1;

@@ -201,10 +201,7 @@ pub(crate) async fn alter_system(
     name: &str,
     value: &SetValue,
 ) -> Result<Tag> {
-    if state.explicit.is_some() {
-        let message = "ALTER SYSTEM cannot run inside a transaction block";
-        return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, message));
-    }
+    refuse_in_block(state)?;
     let value = match value {
         SetValue::Default => None,
         SetValue::Values(values) => Some(values.join(", ")),
@@ -235,6 +232,27 @@ pub(crate) async fn alter_system(
         }
     }
     Ok(Tag::command("ALTER SYSTEM"))
+}
+
+/// ALTER SYSTEM MOVE SHARD and the like. Errors: 25001, 55000, 22023.
+pub(crate) async fn alter_shards(
+    session: &SessionHandle,
+    cx: &orrery_base::Cx,
+    state: &StateGuard,
+    action: &orrery_base::sharding::ShardAction,
+) -> Result<Tag> {
+    refuse_in_block(state)?;
+    session.db.store.shards()?.change(cx, action.clone()).await.map(|()| Tag::command("ALTER SYSTEM"))
+}
+
+fn refuse_in_block(state: &StateGuard) -> Result<()> {
+    match state.explicit {
+        Some(_) => Err(Error::new(
+            SqlState::ACTIVE_SQL_TRANSACTION,
+            "ALTER SYSTEM cannot run inside a transaction block",
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Runs SHOW for one of [`DERIVED`].

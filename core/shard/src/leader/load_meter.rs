@@ -66,8 +66,13 @@ impl Leader {
         })
     }
 
-    /// Positions at equal distances in bytes.
+    /// Positions at equal distances in bytes; none if it is not too large after all.
     async fn sample_rows(&self, cx: &Cx) -> Served<Vec<Position>> {
+        // In memory, a row counts as often as it was written.
+        self.store.checkpoint(cx).await?;
+        if self.report().is_none_or(|it| it.bytes() <= self.router.config.policy.split_bytes) {
+            return Ok(Vec::new());
+        }
         let (span, snapshot) = (self.descriptor()?.span, self.begin()?);
         let (mut rows, mut samples, mut stride, mut bytes) = (AllRows::of(&snapshot), Vec::new(), 1, 0);
         while let Some(rows) = rows.next(cx, &snapshot, |it| span.contains(it)).await? {

@@ -9,6 +9,7 @@ mod load_meter;
 mod locks;
 mod read;
 mod rows;
+pub mod stopped;
 mod transfer;
 mod upkeep;
 mod write;
@@ -170,9 +171,10 @@ impl Leader {
 
     pub fn report(&self) -> Option<ShardReport> {
         let (txn, status) = (self.begin().ok()?, self.member.status());
+        let unmerged = self.store.unmerged_bytes();
+        let bytes = |tree| txn.estimated_byte_count(tree) + unmerged.get(&tree).unwrap_or(&0);
         let trees = txn.trees().into_iter().filter(|it| *it >= TreeId::FIRST_USER);
-        let trees =
-            trees.map(|it| (it.0, (txn.estimated_row_count(it), txn.estimated_byte_count(it)))).collect();
+        let trees = trees.map(|it| (it.0, (txn.estimated_row_count(it), bytes(it)))).collect();
         let voters = status
             .members
             .iter()

@@ -89,7 +89,7 @@ impl Leader {
 
     async fn give_away(&self, cx: &Cx, Transfer { id, span, .. }: &Transfer, target: &Shard) -> Served<()> {
         let descriptor = self.descriptor()?;
-        // A deposed leader may not know of the transfer before.
+        // A leader of an old term may not know of the transfer before.
         if !descriptor.span.covers(span) || descriptor.span.end != span.end {
             return Err(Stop::Retry);
         }

@@ -23,13 +23,13 @@ const HAND_OVER_LAG_MAX: u64 = 64;
 #[derive(Default)]
 pub(super) struct Running {
     checks: BTreeSet<TxnId>,
-    has_chore: bool,
-    /// A leader begins no chore before it has served for a while, since a chore that fails may end it.
+    has_job: bool,
+    /// A leader begins no job before it has served for a while, since a job that fails may end it.
     ticks: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Chore {
+enum Job {
     HandOver(NodeNumber),
     Remove(NodeNumber),
     DeleteForeignRows,
@@ -38,8 +38,8 @@ enum Chore {
 impl Leader {
     /// Returns whether it has work that needs its group awake.
     pub fn tick(self: &Arc<Self>, volume: Volume, status: &ClusterStatus) -> bool {
-        let (chore, has_lost_term) = (self.due_chore(status), self.member.leading_term() != Some(self.term));
-        let (due, starts_chore, is_busy) = self.state.notify(|state| {
+        let (job, has_lost_term) = (self.due_job(status), self.member.leading_term() != Some(self.term));
+        let (due, starts_job, is_busy) = self.state.notify(|state| {
             state.has_ended |= has_lost_term;
             state.meter.tick();
             state.upkeep.ticks += 1;
@@ -51,9 +51,9 @@ impl Leader {
                     due.push(*txn);
                 }
             }
-            let may_start = chore.is_some() && state.upkeep.ticks > self.router.silence_ticks();
-            let starts_chore = may_start && !std::mem::replace(&mut state.upkeep.has_chore, true);
-            (due, starts_chore, state.writer_count > 0 || !state.locks.participants.is_empty())
+            let may_start = job.is_some() && state.upkeep.ticks > self.router.silence_ticks();
+            let starts_job = may_start && !std::mem::replace(&mut state.upkeep.has_job, true);
+            (due, starts_job, state.writer_count > 0 || !state.locks.participants.is_empty())
         });
         for txn in due {
             let leader = self.clone();
@@ -62,14 +62,14 @@ impl Leader {
                 leader.state.with(|it| it.upkeep.checks.remove(&txn));
             });
         }
-        if starts_chore {
+        if starts_job {
             let leader = self.clone();
             self.router.spawn(volume, |cx| async move {
-                drop(leader.do_chore(&cx).await);
-                leader.state.with(|it| it.upkeep.has_chore = false);
+                drop(leader.do_job(&cx).await);
+                leader.state.with(|it| it.upkeep.has_job = false);
             });
         }
-        is_busy || chore.is_some() || self.maintenance.is_taken()
+        is_busy || job.is_some() || self.maintenance.is_taken()
     }
 
     /// To err here only fails a transaction that could have committed.
@@ -98,7 +98,7 @@ impl Leader {
         self.resolve(cx, txn, verdict).await
     }
 
-    fn due_chore(&self, status: &ClusterStatus) -> Option<Chore> {
+    fn due_job(&self, status: &ClusterStatus) -> Option<Job> {
         let map = self.router.map();
         let shard = map.shard(self.shard)?;
         let staying = shard.staying();
@@ -120,22 +120,22 @@ impl Leader {
             .filter(|it| all_vote && it.number != status.number && !staying.contains(&it.number));
         let has_waste = |it: &Descriptor| it.has_foreign_rows && it.incoming.is_none() && !it.span.is_empty();
         successor
-            .map(Chore::HandOver)
-            .or(extra.min_by_key(|it| it.is_heard).map(|it| Chore::Remove(it.number)))
-            .or(self.state.with(|it| has_waste(&it.descriptor)).then_some(Chore::DeleteForeignRows))
+            .map(Job::HandOver)
+            .or(extra.min_by_key(|it| it.is_heard).map(|it| Job::Remove(it.number)))
+            .or(self.state.with(|it| has_waste(&it.descriptor)).then_some(Job::DeleteForeignRows))
     }
 
-    async fn do_chore(&self, cx: &Cx) -> Served<()> {
+    async fn do_job(&self, cx: &Cx) -> Served<()> {
         let Some(_maintenance) = self.maintenance.try_enter() else { return Ok(()) };
         // The members first: the map that follows knows all who were added.
         let status = self.member.status();
         let is_current = self.router.fetch_map(cx).await?;
-        match self.due_chore(&status).filter(|_| is_current) {
-            Some(Chore::HandOver(node)) => self.hand_over(cx, Some(node)).await,
-            Some(Chore::Remove(node)) => Ok(self.member.remove(node).await?),
-            Some(Chore::DeleteForeignRows) => {
+        match self.due_job(&status).filter(|_| is_current) {
+            Some(Job::HandOver(node)) => self.hand_over(cx, Some(node)).await,
+            Some(Job::Remove(node)) => Ok(self.member.remove(node).await?),
+            Some(Job::DeleteForeignRows) => {
                 self.delete_foreign_rows(cx).await?;
-                // Sizes are those of the last checkpoint.
+                // Until then the deleted rows count in its size.
                 self.store.checkpoint(cx).await?;
                 self.store_descriptor(cx, Descriptor { has_foreign_rows: false, ..self.descriptor()? }).await
             }

@@ -98,7 +98,11 @@ impl Change {
                 )
                 .with_hint("Run ALTER TABLE … UNSHARD first."));
             }
-            scheme.widths = widths_of(table, &table.primary_key[..count])?;
+            let widths = widths_of(table, &table.primary_key[..count])?;
+            if widths != scheme.widths {
+                // The boundaries of its key space are values of the old types.
+                (scheme.space, scheme.widths) = (table.tree.0, widths);
+            }
             let is_new = |tree: TreeId| tree != old.tree && old.indexes.iter().all(|it| it.tree != tree);
             trees.extend(schemes_of_trees(table, &scheme).into_iter().filter(|it| is_new(it.0)));
         }

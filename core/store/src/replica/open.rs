@@ -156,6 +156,11 @@ impl RecoveredLog {
 }
 
 impl Store {
+    /// The id of the group that the file belongs to, however it was opened.
+    pub fn stored_group(&self) -> Option<u64> {
+        GroupState::read(self.pages.newest_state().group.as_deref()?).ok().map(|it| it.cluster)
+    }
+
     /// Restarts the node after recovery has read its log. Errors: XX001, disk errors.
     pub(crate) async fn resume_group(self: &Arc<Self>, cx: &Cx, mut found: RecoveredLog) -> Result<()> {
         assert!(self.replica.get().is_none(), "a store is recovered once");

@@ -117,7 +117,7 @@ impl AllRows {
             }
             let Some((tree, range)) = self.ranges.pop_front() else { break };
             self.ahead.tree = tree;
-            self.scan = Some(self.txn.scan(tree, range, ReadMode::Snapshot, false)?);
+            self.scan = Some(self.txn.scan_here(tree, range, ReadMode::Snapshot, false)?);
         }
         Ok(self.ahead.rows.pop_front_if(|it| is_wanted(it)))
     }

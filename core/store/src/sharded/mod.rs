@@ -105,6 +105,8 @@ pub(crate) struct ShardState {
     shards: OnceLock<Weak<dyn Shards>>,
     pub has_trees: AtomicBool,
     trees: Mutex<BTreeMap<TreeId, Arc<ShardedTree>>>,
+    /// Sessions with advisory locks, while their transactions wait in a shard.
+    waiting_sessions: Mutex<BTreeMap<TxnId, TxnId>>,
     /// [`Store::is_sharded`] has been true.
     pub has_map: AtomicBool,
     /// The timestamp of the last commit that was installed. The published one may be later.
@@ -153,6 +155,18 @@ impl Store {
 
     /// Pairs of a transaction and one whose lock it waits for.
     pub fn lock_waits(&self) -> Vec<(TxnId, TxnId)> {
-        self.locks.waits()
+        let mut waits = self.locks.waits();
+        waits.extend(lock(&self.sharding.waiting_sessions).clone());
+        waits
+    }
+
+    /// About how many bytes of each tree no checkpoint has written yet.
+    pub fn unmerged_bytes(&self) -> BTreeMap<TreeId, u64> {
+        let (view, mut counts) = (self.views.current().0, BTreeMap::<TreeId, u64>::new());
+        for layer in &view.layers {
+            layer.trees().into_iter().for_each(|it| *counts.entry(it).or_default() += layer.entry_count(it));
+        }
+        let mean = view.byte_count() / counts.values().sum::<u64>().max(1);
+        counts.into_iter().map(|(tree, count)| (tree, count * mean)).collect()
     }
 }

@@ -6,7 +6,7 @@ use orrery_base::codec::Stored;
 use orrery_base::kv::{self, KeyRange, Lookup, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::sharding::{Scheme, ShardAction, ShardedTree, Sharding};
 use orrery_base::task::lock;
-use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, Timestamp, TreeId};
+use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, Timestamp, TreeId, TxnId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -46,7 +46,22 @@ impl Drop for HomeCommit {
     }
 }
 
+/// While it exists, deadlock detection knows that a session's advisory locks wait for its transaction.
+pub(crate) struct WaitingSession<'a>(&'a Txn, TxnId);
+
+impl Drop for WaitingSession<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.store.sharding.waiting_sessions).remove(&self.1);
+    }
+}
+
 impl Txn {
+    pub(crate) fn wait_in_shard(&self) -> Option<WaitingSession<'_>> {
+        let session = self.session.get()?.owner();
+        lock(&self.store.sharding.waiting_sessions).insert(session, self.id);
+        Some(WaitingSession(self, session))
+    }
+
     /// Errors: 55000 outside a cluster, 25000.
     #[cold]
     pub(crate) fn route(&self, tree: Arc<ShardedTree>) -> Result<(&dyn ShardedTxn, TreeAccess)> {

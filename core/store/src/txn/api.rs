@@ -83,10 +83,7 @@ impl Transaction for Txn {
             self.record_read(mode, Access::Range(tree, &range))?;
             return self.route(sharded).map(|(part, access)| part.scan(&access, range, mode, reverse));
         }
-        if self.is_time_travel {
-            return Ok(Box::new(self.scan_history(tree, range, reverse)?));
-        }
-        Ok(Box::new(self.scan_range(tree, range, mode, reverse)?))
+        self.scan_here(tree, range, mode, reverse)
     }
 
     fn versions_since(&self, tree: TreeId) -> Result<Timestamp> {
@@ -303,7 +300,7 @@ impl Transaction for Txn {
                 return Ok(true);
             }
             if let Some(tree) = self.store.sharded_tree(tree) {
-                let (part, access) = self.route(tree)?;
+                let ((part, access), _waiting) = (self.route(tree)?, self.wait_in_shard());
                 return match part.lock(cx, access, vec![key.to_vec()], mode, wait).await? {
                     false if wait == Wait::Nowait => Err(not_available()),
                     false if wait == Wait::Block => Err(timed_out()),
@@ -337,6 +334,20 @@ fn mark_of(savepoint: Savepoint) -> u32 {
 }
 
 impl Txn {
+    /// Scans what this store has of a tree, even of one that is sharded.
+    pub(crate) fn scan_here(
+        &self,
+        tree: TreeId,
+        range: KeyRange,
+        mode: ReadMode,
+        reverse: bool,
+    ) -> Result<Box<dyn Scan>> {
+        if self.is_time_travel {
+            return Ok(Box::new(self.scan_history(tree, range, reverse)?));
+        }
+        Ok(Box::new(self.scan_range(tree, range, mode, reverse)?))
+    }
+
     #[inline]
     pub(crate) fn next_mark(&self) -> u32 {
         self.flush_changes();

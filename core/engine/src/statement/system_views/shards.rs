@@ -90,8 +90,10 @@ fn relations(StatementEnvironment { db, catalog, .. }: &StatementEnvironment) ->
             columns,
         })
     };
-    let mut all = Vec::new();
-    for table in catalog.tables.values() {
+    // The oldest of colocated tables names their boundaries.
+    let (mut tables, mut all) = (Vec::from_iter(catalog.tables.values()), Vec::new());
+    tables.sort_by_key(|it| it.id);
+    for table in tables {
         let Some(own) = relation(&table.name, table.tree, encode::primary_key_columns(table)) else {
             continue;
         };
