@@ -140,15 +140,6 @@ pub(crate) fn database_names(directory: &Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Their files would keep the old keys. Errors: 0A000.
-pub(crate) fn refuse_shards(directory: &Path) -> Result<()> {
-    match served::has_shards(directory) {
-        true => Err(Error::unsupported("changing the encryption of a directory with shards")
-            .with_hint("Drain the node, and wait until it has removed their files.")),
-        false => Ok(()),
-    }
-}
-
 /// A directory of copies that is not whole yet. Dropping it clears it away.
 struct PartDirectory {
     path: PathBuf,

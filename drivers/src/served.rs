@@ -63,13 +63,6 @@ pub const SHARDS_FOLDER: &str = "shards";
 /// In the folder of a replica.
 pub const SHARD_FILE: &str = "shard.db";
 
-/// Whether the directory has a replica of a shard.
-pub fn has_shards(directory: &Path) -> bool {
-    let entries = |path| std::fs::read_dir(path).into_iter().flatten().flatten();
-    entries(directory.join(SHARDS_FOLDER))
-        .any(|it| entries(it.path()).any(|it| it.path().join(SHARD_FILE).exists()))
-}
-
 /// The databases of a directory, in order.
 pub fn database_names(directory: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();

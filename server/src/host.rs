@@ -91,7 +91,7 @@ impl Client {
             }
             *permit = server.admission.try_enter();
             // Those who wait for its locks may have all the turns.
-            if permit.is_none() && !session.holds_advisory_locks() {
+            if permit.is_none() && !session.holds_advisory_locks() && !session.has_begun_transaction() {
                 let limit = Duration::from_secs(server.loaded().config.admission_timeout_seconds);
                 *permit = Some(server.admission.wait(&*server.platform, limit, self.is_superuser).await?);
             }

@@ -43,12 +43,6 @@ def test_constraints_and_refusals(cluster):
         ("ALTER TABLE orders DROP CONSTRAINT orders_pkey", "0A000"),
         ("ALTER TABLE orders SPLIT AT VALUES (NULL)", "22023"),
         ("ALTER TABLE plain SPLIT AT VALUES (1)", "55000"),
-        ("ERASE FROM orders WHERE tenant = 1", "0A000"),
-        (
-            """CREATE TABLE p (id int PRIMARY KEY); CREATE TABLE c (id int REFERENCES p ON DELETE CASCADE);
-            ALTER TABLE c SHARD BY HASH; INSERT INTO p VALUES (1); INSERT INTO c VALUES (1); ERASE FROM p""",
-            "0A000",
-        ),
         ("CREATE ROLE low; ALTER TABLE plain OWNER TO low; SET ROLE low; ALTER TABLE plain SHARD BY HASH", "42501"),
     ]:
         with pytest.raises(psycopg.Error) as caught:
@@ -81,6 +75,77 @@ def test_a_deadlock_between_a_shard_and_another_lock(cluster, lock):
         waiting.result()
 
 
+def is_on_follower(connection):
+    return connection.execute("SELECT pg_is_in_recovery()").fetchone()[0]
+
+
+def begin_on_follower(connection, sql):
+    """The first statement after a schema change may go to the leader."""
+    until(lambda: connection.execute("ROLLBACK") and connection.execute(f"BEGIN; {sql}") and is_on_follower(connection))
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "UPDATE plain SET n = 2",
+        "SAVEPOINT s; DELETE FROM orders; ROLLBACK TO s",
+        "SET LOCAL work_mem = '5MB'",
+        "NOTIFY c",
+        "CREATE INDEX i ON orders (total); DROP INDEX i",
+    ],
+)
+def test_a_writer_on_a_follower_moves_to_the_leader(cluster, statement):
+    with cluster.connect(cluster.follower()) as writer:
+        begin_on_follower(writer, MOVE.format(0, 3))
+        (new,) = writer.execute("INSERT INTO orders (tenant, total) VALUES (%s, 7) RETURNING id", [25]).fetchone()
+        assert is_on_follower(writer)
+        with pytest.raises(errors.LockNotAvailable):
+            cluster.value("BEGIN; LOCK TABLE orders IN SHARE MODE NOWAIT")
+        writer.execute(statement)
+        assert not is_on_follower(writer)
+        with pytest.raises(errors.LockNotAvailable):
+            cluster.value("SET lock_timeout = 50; " + MOVE.format(0, 3))
+        assert writer.execute("SELECT id, total FROM orders WHERE id = lastval()").fetchall() == [(new, 7)]
+        writer.execute("COMMIT")
+        assert writer.execute("DELETE FROM orders WHERE id = %s", [new]).rowcount == 1
+    assert cluster.value(TOTAL) == 300
+
+
+def test_a_follower_locks_the_rows_that_it_refers_to(cluster):
+    cluster.value("""CREATE TABLE kinds (id int PRIMARY KEY); INSERT INTO kinds VALUES (1), (2);
+        CREATE TABLE things (kind int REFERENCES kinds); ALTER TABLE things SHARD BY HASH""")
+    with cluster.connect(cluster.follower()) as writer, cluster.connect() as other, ThreadPoolExecutor() as pool:
+        begin_on_follower(writer, "INSERT INTO things VALUES (1)")
+        other.execute("BEGIN; DELETE FROM kinds WHERE id = 2")
+        waiting = pool.submit(other.execute, "DELETE FROM kinds; COMMIT")
+        with pytest.raises(errors.DeadlockDetected):
+            writer.execute("INSERT INTO things VALUES (2)")
+        waiting.result()
+
+
+def test_a_handover_waits_for_a_writer_on_a_follower(cluster):
+    node = cluster.follower()
+    with cluster.connect(node) as writer, ThreadPoolExecutor() as pool:
+        begin_on_follower(writer, MOVE.format(0, 3))
+        handover = pool.submit(cluster.command, node, "transfer", str(node))
+        until(lambda: any("handing the leadership over" in cluster.log(it) for it in NODES))
+        writer.execute("COMMIT")
+        handover.result()
+    assert cluster.leader() == node
+
+
+def test_filters_and_aggregates_in_shards(cluster):
+    query = "SELECT tenant % 2, count(*), avg(total), max(tenant) FILTER (WHERE tenant < 9) FROM {} WHERE total > 0 GROUP BY 1 ORDER BY 1"
+    with cluster.connect() as client, client.transaction(force_rollback=True):
+        plan = str(client.execute("EXPLAIN SELECT sum(total) FROM orders WHERE total > 1").fetchall())
+        assert "In the shards of orders: a filter" in plan and "In the shards of orders: a partial aggregate" in plan
+        for tenant in (7, 8):
+            assert client.execute(query.format("orders")).fetchall() == client.execute(query.format("(TABLE orders OFFSET 0) o")).fetchall()
+            client.execute(MOVE.format(-100, tenant))
+    with pytest.raises(errors.DivisionByZero):
+        cluster.value("SELECT sum(1 / (tenant - 25)) FROM orders")
+
+
 def test_rows_count_before_their_checkpoint(cluster):
     assert until(lambda: cluster.value("SELECT min(bytes) > 0 AND pg_relation_size('orders') > 0 FROM orrery.shards"))
 
@@ -110,7 +175,7 @@ def test_a_table_becomes_sharded_beside_a_writer(cluster):
         sharding.result()
         assert writer.execute("INSERT INTO live VALUES (4, 'b'), (5, 'c') ON CONFLICT DO NOTHING").rowcount == 1
         assert writer.execute("TABLE live").fetchall() == [(2, "a"), (3, "c"), (4, "b")]
-        assert "rows of live are in shards" in writer.execute("EXPLAIN TABLE live").fetchall()[-1][0]
+        assert "rows of live are in shards" in str(writer.execute("EXPLAIN TABLE live").fetchall())
 
 
 def test_a_backup_is_one_plain_file(cluster):

@@ -5,7 +5,7 @@ use super::files::stored_keyring;
 use super::{DirectoryKeys, Key};
 use crate::backup::{Part, parent_of, refused, with_suffix};
 use crate::database::{Database, Options, open_file};
-use crate::directory::{about, database_names, refuse_shards};
+use crate::directory::{about, database_names};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::files::{log_dir_of, sync_dir};
 use orrery_drivers::served;
@@ -36,7 +36,6 @@ fn convert(path: &Path, key: &Key, encrypts: bool) -> Result<()> {
             _ => convert_file(path, from, encrypts.then(|| key.encryption())),
         };
     }
-    refuse_shards(path)?;
     let _lock = lock(path, File::open(path))?;
     let mut files = Vec::new();
     for file in database_names(path)?.iter().map(|it| path.join(served::file_name(it))) {

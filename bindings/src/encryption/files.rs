@@ -2,7 +2,7 @@
 
 use super::{DirectoryKeys, Key, KeyChange};
 use crate::database::{Database, Options, file_driver};
-use crate::directory::{about, database_names, refuse_shards};
+use crate::directory::{about, database_names};
 use orrery_base::task::Task;
 use orrery_base::{Result, SqlState};
 use orrery_cipher::{Credentials, Keyring, key_missing, not_encrypted};
@@ -29,11 +29,9 @@ impl Database {
     ) -> Result<Vec<(PathBuf, String)>> {
         let path = path.as_ref();
         if !path.is_dir() {
-            path.parent().map_or(Ok(()), refuse_shards)?;
             return Ok(Vec::from_iter(change_file(path, key, change)?.map(|it| (path.to_owned(), it))));
         }
         database_names(path)?;
-        refuse_shards(path)?;
         let keys = DirectoryKeys::open(path, Some(key))?;
         keys.keyring()?.map(|it| it.changed(&change.0)).transpose()?;
         let (mut done, mut waiting) = (Vec::new(), Vec::new());

@@ -3,7 +3,8 @@
 //! Each key of a sharded tree has a *position*: its key space, then the key itself or the hash of its shard key. A shard holds a [`Span`]
 //! of positions. Trees of one key space are colocated.
 
-use crate::kv::{KeyRange, ReadMode, RowLock, prefix_end};
+use crate::codec::Bytes;
+use crate::kv::{KeyRange, ReadMode, RowLock, Scan, prefix_end};
 use crate::time::Micros;
 use crate::{BoxFuture, Cx, Result, TreeId, stored};
 use std::ops::Bound;
@@ -203,6 +204,21 @@ pub struct ShardStatus {
 
 stored!(ShardStatus { id, span, replicas, leader, bytes, operations_per_second, is_changing });
 
+/// A filter or a partial aggregate, for shards to run over the rows of a scan. A shard may also send its rows as they are.
+#[derive(Clone, Debug)]
+pub struct Pushdown {
+    /// Only the executor reads it.
+    pub program: Bytes,
+    /// One row stands for many, so it cannot be merged with the transaction's own writes.
+    pub aggregates: bool,
+    pub needs_order: bool,
+}
+
+stored!(Pushdown { program, aggregates, needs_order });
+
+/// What a [`Pushdown`] makes of some rows: the places of those that are left, in order, with their new values if any.
+pub type PushdownOutput = Vec<(usize, Option<Vec<u8>>)>;
+
 /// The part of a transaction that knows of shards.
 pub trait Sharding: Send + Sync {
     /// `None` for a tree that every node has.
@@ -230,6 +246,15 @@ pub trait Sharding: Send + Sync {
 
     /// Makes such a copy the rows of a new tree.
     fn adopt_copy(&self, tree: TreeId, copy: ShardedTree) -> Result<()>;
+
+    /// Scans a snapshot, as [`crate::kv::Transaction::scan`] does.
+    fn scan_with(
+        &self,
+        tree: TreeId,
+        range: KeyRange,
+        reverse: bool,
+        pushdown: &Pushdown,
+    ) -> Result<Box<dyn Scan>>;
 
     /// Takes the locks if all are free, without a round trip for each.
     fn lock_ahead<'a>(

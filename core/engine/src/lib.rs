@@ -25,6 +25,7 @@ mod tuning;
 pub use open::DatabaseOptions;
 pub use orrery_exec::methods::vector::Accelerator;
 pub use orrery_parse::{number_named_placeholders, number_percent_placeholders};
+pub use orrery_store::sharded::MovedTxn;
 pub use orrery_types::notice::Notice;
 pub use session::Session;
 pub use session::attached::Parser;

@@ -41,7 +41,10 @@ impl Database {
             // Before the first checkpoint, which would apply the database's retention to all tables.
             crate::state::retention::expire(&db, &cx).await;
             match db.store.member() {
-                Some(member) => member.set_observer(Arc::new(Caches(Arc::downgrade(&db)))),
+                Some(member) => {
+                    member.set_observer(Arc::new(Caches(Arc::downgrade(&db))));
+                    db.store.set_sql_service(Arc::new(crate::state::cluster::Service(Arc::downgrade(&db))));
+                }
                 None if db.store.refuse_if_read_only().is_ok() => {
                     db.store.recover_prepared(&cx).await?;
                     // A repair would wait for their locks.

@@ -10,7 +10,7 @@ mod folds;
 mod parts;
 mod sorted;
 
-pub(crate) use folds::arguments;
+pub(crate) use folds::{accumulated_types, arguments, pure_arguments};
 pub use parts::in_parts;
 
 use super::dictionary::{plain, rows_of};
@@ -44,6 +44,25 @@ pub fn open(
         return Box::new(SortedAggregate::new(input, groups, folds, place));
     }
     Box::new(HashAggregate::new(input, groups, folds, place))
+}
+
+/// The same over rows that have the values of a group, and then a state for each call.
+pub(crate) fn over_states(
+    input: BoxOperator,
+    groups: &[Expr],
+    calls: &[AggregateCall],
+    is_sorted: bool,
+    place: Place,
+) -> BoxOperator {
+    let mut folds =
+        Folds::new(calls.iter().zip(groups.len()..).map(|(it, id)| it.in_two(id).1).collect(), &place);
+    folds.gives_states = calls.iter().any(|it| it.stage == orrery_expr::Stage::Partial);
+    let groups = groups.iter().enumerate().map(|(id, it)| Expr::Column { id, ty: it.ty() }).collect();
+    if is_sorted {
+        Box::new(SortedAggregate::new(input, groups, folds, place))
+    } else {
+        Box::new(HashAggregate::new(input, groups, folds, place))
+    }
 }
 
 fn types_of(exprs: &[Expr]) -> Vec<SqlType> {
@@ -95,7 +114,7 @@ struct HashAggregate {
 }
 
 /// The groups so far.
-struct Groups {
+pub(crate) struct Groups {
     layout: KeyLayout,
     table: HashTable,
     /// Their values, in parts: by group column.
@@ -104,13 +123,13 @@ struct Groups {
 }
 
 impl Groups {
-    fn new(exprs: &[Expr]) -> Groups {
+    pub fn new(exprs: &[Expr]) -> Groups {
         let layout = KeyLayout::new(&types_of(exprs));
         Groups { table: HashTable::default(), layout, values: vec![Vec::new(); exprs.len()], values_bytes: 0 }
     }
 
     /// The numbers of the groups of all rows, or of these. New groups are added.
-    fn numbers(&mut self, columns: &[ArrayRef], rows: Option<UInt32Array>) -> Result<Vec<u32>> {
+    pub fn numbers(&mut self, columns: &[ArrayRef], rows: Option<UInt32Array>) -> Result<Vec<u32>> {
         let columns = rows_of(columns, rows.as_ref())?;
         let (row_count, known_count) = (columns[0].len(), self.table.len());
         let numbers = self.table.insert_all(&self.layout.encode(&columns, row_count)?)?;

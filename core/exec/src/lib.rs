@@ -36,6 +36,7 @@ mod partition;
 mod presorted;
 mod probe;
 mod project;
+pub mod pushdown;
 pub mod query;
 mod reads;
 mod recursive;

@@ -297,6 +297,9 @@ fn build_for(node: &PlanNode, shared: &Arc<Shared>, number: usize, reads: &Reads
 }
 
 fn build_bare(node: &PlanNode, place: Place, reads: &Reads) -> Result<BoxOperator> {
+    if let Some(operator) = crate::pushdown::open_aggregate(node, &place) {
+        return Ok(operator);
+    }
     let (shared, number) = (&place.shared.clone(), place.number);
     // The inner side of an Apply and the step of a recursion are built for each run.
     let below: Vec<&PlanNode> = match &node.op {

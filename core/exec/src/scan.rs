@@ -410,6 +410,7 @@ pub struct Ranges {
     reverse: bool,
     /// See [`may_have_long_keys`](crate::entries::may_have_long_keys).
     pub(crate) has_long_keys: bool,
+    pub(crate) pushdown: Option<Box<orrery_base::sharding::Pushdown>>,
     /// Those to come, the next one last; `None` before the first is asked for.
     waiting: Option<Vec<KeyRange>>,
     scan: Option<Box<dyn Scan>>,
@@ -418,7 +419,7 @@ pub struct Ranges {
 impl Ranges {
     /// None yet.
     pub fn new(reverse: bool) -> Self {
-        Ranges { reverse, has_long_keys: false, waiting: None, scan: None }
+        Ranges { reverse, has_long_keys: false, pushdown: None, waiting: None, scan: None }
     }
 
     /// Whether [`Ranges::set`] is still to come.
@@ -452,6 +453,12 @@ impl Ranges {
                     ReadMode::Snapshot,
                     self.reverse,
                 ),
+                false
+                    if let Some(pushdown) = &self.pushdown
+                        && let Some(sharding) = context.txn.sharding() =>
+                {
+                    sharding.scan_with(tree, range, self.reverse, pushdown)?
+                }
                 false => context.txn.scan(tree, range, ReadMode::Snapshot, self.reverse)?,
             });
         }
@@ -526,6 +533,14 @@ impl TableScan {
         }
         let (key, context) = (encode::primary_key_columns(&batches.table), self.place.shared.eval());
         self.ranges.set(super::key_ranges::key_ranges_under(&self.bounds, &key, batches.filter(), &context)?);
+        if self.bounds.equal.len() < key.len() || self.bounds.is_unbounded() {
+            self.ranges.pushdown = crate::pushdown::of_filter(
+                &self.place,
+                &batches.table,
+                &batches.decoder.columns,
+                batches.filter(),
+            );
+        }
         Ok(())
     }
 }

@@ -121,6 +121,16 @@ async fn open(cx: &Cx, of: &TableVersions, place: &Place) -> Result<Option<Box<d
     let period = match &of.ends {
         // This transaction has truncated or rewritten the table, and its own changes have no time yet.
         None if since == Timestamp::MAX => return Ok(None),
+        // Shards give all that they still have.
+        None if txn.sharding().is_some_and(|it| it.sharded_tree(of.table.tree).is_some()) => {
+            return txn
+                .versions(
+                    of.table.tree,
+                    KeyRange::all(),
+                    Period { from: Timestamp::ZERO, to: Timestamp::MAX },
+                )
+                .map(Some);
+        }
         None => Period { from: since, to: Timestamp::MAX },
         Some((from, to)) => {
             let (from, to) = (micros(from, place)?, micros(to, place)?);

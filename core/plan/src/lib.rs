@@ -15,6 +15,7 @@ mod partitioned;
 pub mod physical;
 mod reasons;
 mod relations;
+mod statement_exprs;
 pub mod triggers;
 pub mod virtual_table;
 mod walk;

@@ -137,7 +137,7 @@ impl Plan {
     }
 
     /// What is told of its nodes, inputs after what reads them.
-    pub(crate) fn gather<T>(&self, tell: &dyn Fn(&PlanNode) -> Option<T>) -> Vec<T> {
+    pub fn gather<T>(&self, tell: &dyn Fn(&PlanNode) -> Option<T>) -> Vec<T> {
         fn add<T>(node: &PlanNode, tell: &dyn Fn(&PlanNode) -> Option<T>, into: &mut Vec<T>) {
             into.extend(tell(node));
             crate::nodes::inputs(node).into_iter().for_each(|input| add(input, tell, into));

@@ -13,6 +13,9 @@ pub const HOME: u64 = 0;
 
 pub(crate) const TICKS_PER_SECOND: u64 = 1_000_000 / orrery_store::Member::TICK_MICROS;
 
+/// A change of a shard's leader takes this much longer.
+pub(crate) const READ_LEASE_MICROS: Micros = 20_000;
+
 /// No method may call the node, except that `send` may deliver a message to the node itself.
 pub trait Host: Send + Sync {
     /// Makes a volume ready for tasks, empty if it is new. Returns the options for its store.
@@ -46,8 +49,6 @@ pub struct NodeConfig {
     pub election_ticks: Option<u32>,
     /// The memory for one transaction's writes and locks.
     pub txn_bytes_max: usize,
-    /// The node archives the home. That does not cover shards, so no table may become sharded.
-    pub is_archived: bool,
     pub policy: Policy,
 }
 
@@ -69,6 +70,8 @@ pub struct Policy {
     pub retention_micros: Micros,
     /// Between two rounds of garbage collection.
     pub collect_ticks: u64,
+    /// See SHARD8. This one must be the same on all nodes.
+    pub read_lease_micros: Micros,
 }
 
 impl Default for Policy {
@@ -83,6 +86,7 @@ impl Default for Policy {
             settle_micros: 60_000_000,
             retention_micros: 600_000_000,
             collect_ticks: 60 * TICKS_PER_SECOND,
+            read_lease_micros: READ_LEASE_MICROS,
         }
     }
 }

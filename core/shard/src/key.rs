@@ -27,7 +27,15 @@ stored!(Route { space, hash, shard_key_bytes });
 
 impl Route {
     pub fn position(self, key: &[u8]) -> Position {
-        [&self.space.to_be_bytes()[..], self.hash.as_ref().map_or(key, |it| it)].concat()
+        let mut position = Vec::with_capacity(8 + key.len());
+        self.position_into(key, &mut position);
+        position
+    }
+
+    pub fn position_into(self, key: &[u8], position: &mut Position) {
+        position.clear();
+        position.extend_from_slice(&self.space.to_be_bytes());
+        position.extend_from_slice(self.hash.as_ref().map_or(key, |it| it));
     }
 
     /// The first position of the key's shard key. Splits there keep colocated rows together.

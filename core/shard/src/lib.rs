@@ -8,8 +8,9 @@
 //! | `key`, `map`, `message` | what nodes store and say |
 //! | `router` | calls to the leaders of shards and of the home, with retries |
 //! | `leader` | one shard on its leader: versions, locks, prepares, splits and merges |
-//! | `txn` | the coordinator of a transaction |
-//! | `controller` | on the home's leader: the map, the balancer, garbage collection |
+//! | `txn` | the coordinator of a transaction, and its leases on a follower of the home |
+//! | `export` | reads all shards for continuous backup |
+//! | `controller` | on the home's leader: the map, the balancer, leases, garbage collection |
 //! | `node` | starts replicas, dispatches messages, finds deadlocks |
 //!
 //! - SHARD1: a transaction has one verdict: the first that its *anchor*, one of its shards or the home, logs.
@@ -18,8 +19,12 @@
 //! - SHARD4: a transaction commits only if it has held each of its locks without a break.
 //! - SHARD5: at most one shard serves a position. Each request names its positions, so an outdated map only costs a retry.
 //! - SHARD6: every request may be lost, repeated or late.
+//! - SHARD7: before the home's leader ends a lease, it closes the latest time at which the lease's users can commit.
+//! - SHARD8: a shard's leader answers reads up to a *read lease* after a time that it knew when it last confirmed its term. The next leader commits
+//!   only after that. Both are times of the oracle, so a stopped process or a wrong clock breaks nothing.
 
 mod controller;
+mod export;
 mod host;
 mod key;
 mod leader;

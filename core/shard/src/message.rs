@@ -4,8 +4,9 @@ use crate::key::{Anchor, Item, Key, Owner, Process, TxnId, Verdict};
 use crate::map::{Shard, ShardMap, Transfer};
 use orrery_base::codec::Bytes;
 use orrery_base::kv::{KeyRange, RowLock};
-use orrery_base::sharding::{Position, ShardAction, ShardDecision, ShardStatus, Span};
+use orrery_base::sharding::{Position, Pushdown, ShardAction, ShardDecision, ShardStatus, Span};
 use orrery_base::{Error, Result, SqlState, Timestamp, stored};
+use orrery_store::sharded::{HomeLock, ShardRow};
 use orrery_store::{ClosedTime, Envelope, NodeNumber};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,7 @@ impl Message {
         match &self.body {
             Body::Raft { envelope, .. } => envelope.is_bulk(),
             Body::Call { call, .. } => matches!(call, Call::Shard { .. }),
-            Body::Answer { reply, .. } => matches!(reply, Reply::Rows { .. } | Reply::Value { .. }),
+            Body::Answer { reply, .. } => reply.byte_count() > 0,
             Body::Working { .. } | Body::Quiet { .. } | Body::MapChanged {} => false,
         }
     }
@@ -106,6 +107,13 @@ pub(crate) struct ReadTime {
 
 stored!(ReadTime { snapshot, is_current });
 
+impl ReadTime {
+    /// Later versions are not seen.
+    pub fn limit(self) -> Timestamp {
+        if self.is_current { Timestamp::MAX } else { self.snapshot }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct ScanRequest {
     pub tree: u32,
@@ -114,9 +122,68 @@ pub(crate) struct ScanRequest {
     pub reverse: bool,
     pub at: ReadTime,
     pub row_count_max: usize,
+    pub output: ScanOutput,
 }
 
-stored!(ScanRequest { tree, span, range, reverse, at, row_count_max });
+stored!(ScanRequest { tree, span, range, reverse, at, row_count_max, output });
+
+#[derive(Clone, Debug)]
+pub(crate) enum ScanOutput {
+    Rows {},
+    Pushed {
+        pushdown: Pushdown,
+    },
+    /// Each value is a list of [`PastVersion`]. See [`orrery_store::sharded::ShardedTxn::versions`].
+    Versions {
+        from: Timestamp,
+        to: Timestamp,
+        is_exact: bool,
+    },
+}
+
+stored!(enum ScanOutput { 1 = Rows {}, 2 = Pushed { pushdown }, 3 = Versions { from, to, is_exact } });
+
+pub(crate) struct PastVersion {
+    pub since: Timestamp,
+    pub until: Timestamp,
+    pub value: Bytes,
+}
+
+stored!(PastVersion { since, until, value });
+
+/// See [`orrery_store::sharded::Shards::export`].
+#[derive(Clone, Debug)]
+pub(crate) struct ExportRequest {
+    pub span: Span,
+    pub after: Option<Timestamp>,
+    pub through: Timestamp,
+    /// The tree and the key of the store after which it goes on.
+    pub resume: Option<(u32, Bytes)>,
+}
+
+stored!(ExportRequest { span, after, through, resume });
+
+/// Adds locks to a lease, which it makes if need be.
+#[derive(Clone, Debug)]
+pub(crate) struct LeaseRequest {
+    pub lease: Owner,
+    pub lock: Option<HomeLock>,
+    /// Leases of the same process, whose locks it takes too.
+    pub inherits: Vec<u64>,
+    /// It is for transactions that can go to the leader instead.
+    pub is_shared: bool,
+}
+
+stored!(LeaseRequest { lease, lock, inherits, is_shared });
+
+/// The leases of a process with this epoch protect commits up to the deadline (SHARD7).
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LeaseTerm {
+    pub epoch: u64,
+    pub deadline: Timestamp,
+}
+
+stored!(LeaseTerm { epoch, deadline });
 
 #[derive(Clone, Debug)]
 pub(crate) struct LockRequest {
@@ -235,28 +302,64 @@ pub(crate) enum Request {
         span: Span,
         garbage: Garbage,
     },
+    /// Served in order. It stops early at a failure, or when the answer is large.
+    Many {
+        requests: Vec<Request>,
+    },
+    Export {
+        export: ExportRequest,
+    },
+    /// Wipes what was deleted from the files of all replicas, once for each erasure of the home. `Refused` until that is done.
+    Scrub {
+        span: Span,
+        erasure: u64,
+    },
 }
 
 stored!(enum Request {
     1 = Get { key, at }, 2 = Scan { scan }, 3 = Lock { lock }, 4 = Unlock { txn, items }, 5 = Prepare { txn, anchor, items },
     6 = Commit { txn, anchor, items, least, deadline }, 7 = Abort { txn, anchor }, 8 = Resolve { txn, verdict, items }, 9 = Import { txn, items, time },
     10 = Transfer { transfer, target }, 11 = Receive { attempt, batch, rows }, 12 = Activate { transfer, horizon }, 13 = FindSplit { by_load },
-    14 = Collect { span, garbage },
+    14 = Collect { span, garbage }, 15 = Many { requests }, 16 = Export { export }, 17 = Scrub { span, erasure },
 });
 
 /// To the leader of the home.
 #[derive(Clone, Debug)]
 pub(crate) enum HomeRequest {
-    Time {},
+    Time {
+        process: Process,
+        least: Timestamp,
+    },
     Map {},
-    Abort { txn: TxnId },
-    Report { report: NodeReport },
+    Abort {
+        txn: TxnId,
+    },
+    Report {
+        report: NodeReport,
+    },
     NewTree {},
-    Change { action: ShardAction },
+    Change {
+        action: ShardAction,
+    },
     Status {},
+    Lease {
+        request: LeaseRequest,
+    },
+    /// Ends the leases of a process below a number, except the live ones. Their users commit no later than `least` or the present.
+    RenewLeases {
+        below: Owner,
+        live: BTreeSet<u64>,
+        least: Timestamp,
+    },
+    NextValues {
+        request: Bytes,
+    },
 }
 
-stored!(enum HomeRequest { 1 = Time {}, 2 = Map {}, 3 = Abort { txn }, 4 = Report { report }, 5 = NewTree {}, 6 = Change { action }, 7 = Status {} });
+stored!(enum HomeRequest {
+    1 = Time { process, least }, 2 = Map {}, 3 = Abort { txn }, 4 = Report { report }, 5 = NewTree {}, 6 = Change { action }, 7 = Status {},
+    8 = Lease { request }, 9 = RenewLeases { below, live, least }, 10 = NextValues { request },
+});
 
 /// Rows and bytes by tree.
 pub(crate) type TreeSizes = BTreeMap<u32, (u64, u64)>;
@@ -266,14 +369,13 @@ pub(crate) struct NodeReport {
     pub process: Process,
     pub zone: Option<String>,
     pub map_version: u64,
-    pub is_archived: bool,
     pub declines_replicas: bool,
     pub led: BTreeMap<u64, ShardReport>,
     /// The volumes that cannot serve again.
     pub broken: BTreeSet<u64>,
 }
 
-stored!(NodeReport { process, zone, map_version, is_archived, declines_replicas, led, broken });
+stored!(NodeReport { process, zone, map_version, declines_replicas, led, broken });
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ShardReport {
@@ -300,12 +402,24 @@ impl ShardReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct WaitEdge {
     pub waiter: Owner,
-    /// `None` for a lock of the home.
+    /// `None` for a wait that cannot be broken from here.
     pub request: Option<u64>,
     pub holder: Owner,
 }
 
 stored!(WaitEdge { waiter, request, holder });
+
+/// The answer to a read or a lock of one key.
+#[derive(Clone, Debug)]
+pub(crate) struct Found {
+    pub value: Option<Bytes>,
+    /// Of its commit.
+    pub time: Timestamp,
+    /// Of a lock: its token, and a time at or after the commits of its earlier holders.
+    pub grant: Option<(u64, Timestamp)>,
+}
+
+stored!(Found { value, time, grant });
 
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "a reply travels in a body, which is as large for Raft")]
@@ -322,11 +436,8 @@ pub(crate) enum Reply {
     Moved {},
     /// No: a lock is not free, a deadline has passed, or the request is outdated.
     Refused {},
-    /// `token` is that of a lock.
     Value {
-        value: Option<Bytes>,
-        time: Timestamp,
-        token: u64,
+        found: Found,
     },
     /// The scan goes on after `resume`.
     Rows {
@@ -342,6 +453,7 @@ pub(crate) enum Reply {
     },
     Closed {
         closed: ClosedTime,
+        leases: Option<LeaseTerm>,
     },
     Map {
         map: ShardMap,
@@ -364,19 +476,36 @@ pub(crate) enum Reply {
     Waits {
         edges: Vec<WaitEdge>,
     },
+    Many {
+        replies: Vec<Reply>,
+    },
+    Exported {
+        rows: Vec<ShardRow>,
+        resume: Option<(u32, Bytes)>,
+    },
+    /// A lease has not got its lock.
+    Blocked {
+        by: Vec<Owner>,
+    },
+    Values {
+        answer: Bytes,
+    },
 }
 
 stored!(enum Reply {
-    1 = Done {}, 2 = Failed { code, message }, 3 = NotLeader { hint }, 4 = Moved {}, 5 = Refused {}, 6 = Value { value, time, token },
-    7 = Rows { rows, resume, newest }, 8 = Time { time }, 9 = Verdict { verdict }, 10 = Closed { closed }, 11 = Map { map },
+    1 = Done {}, 2 = Failed { code, message }, 3 = NotLeader { hint }, 4 = Moved {}, 5 = Refused {}, 6 = Value { found },
+    7 = Rows { rows, resume, newest }, 8 = Time { time }, 9 = Verdict { verdict }, 10 = Closed { closed, leases }, 11 = Map { map },
     12 = Reported { map_version, published, trees }, 13 = Tree { number }, 14 = Status { shards, decisions }, 15 = Split { at }, 16 = Waits { edges },
+    17 = Many { replies }, 18 = Exported { rows, resume }, 19 = Blocked { by }, 20 = Values { answer },
 });
 
 impl Reply {
     /// Of its rows.
     pub fn byte_count(&self) -> usize {
         match self {
-            Reply::Value { value: Some(value), .. } => value.0.len(),
+            Reply::Value { found: Found { value: Some(value), .. } } => value.0.len(),
+            Reply::Many { replies } => replies.iter().map(Reply::byte_count).sum(),
+            Reply::Exported { rows, .. } => rows.iter().map(row_bytes).sum(),
             Reply::Rows { rows, .. } => rows.iter().map(|it| it.0.0.len() + it.1.0.len()).sum(),
             _ => 0,
         }
@@ -430,4 +559,8 @@ pub(crate) fn wrong_reply() -> Error {
 
 pub(crate) fn decoded<T: orrery_base::codec::Stored>(bytes: &[u8]) -> Result<T> {
     T::from_bytes(bytes).ok_or_else(|| Error::corrupt("a record of a shard is damaged"))
+}
+
+pub(crate) fn row_bytes(row: &ShardRow) -> usize {
+    16 + row.key.0.len() + row.value.as_ref().map_or(0, |it| it.0.len())
 }

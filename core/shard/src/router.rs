@@ -3,9 +3,10 @@
 use crate::host::{HOME, Host, NodeConfig, TICKS_PER_SECOND, Volume};
 use crate::key::{Anchor, Process, TxnId, Verdict};
 use crate::map::{Shard, ShardMap};
-use crate::message::{Body, Call, HomeRequest, Message, Reply, Request, wrong_reply};
-use crate::wait::{Batched, Monitor};
+use crate::message::{Body, Call, HomeRequest, LeaseTerm, Message, Reply, Request, wrong_reply};
+use crate::wait::{Batched, Monitor, join_all};
 use orrery_base::rng::Rng;
+use orrery_base::sharding::Position;
 use orrery_base::task::{Task, lock};
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SimHooks, SqlState, Timestamp};
@@ -38,6 +39,8 @@ pub(crate) struct Router {
     leaders: Mutex<BTreeMap<u64, NodeNumber>>,
     map_fetches: Batched<bool>,
     time_fetches: Batched<Option<ClosedTime>>,
+    /// From the last answer with a closed time.
+    pub lease_term: Mutex<Option<LeaseTerm>>,
 }
 
 #[derive(Default)]
@@ -107,6 +110,7 @@ impl Router {
             leaders,
             map_fetches,
             time_fetches,
+            lease_term: Mutex::default(),
         }
     }
 
@@ -239,13 +243,18 @@ impl Router {
         if let Some((leader, _)) = self.home_member().and_then(|it| it.leader()) {
             lock(&self.leaders).insert(HOME, leader);
         }
-        self.try_leader(
-            cx,
-            HOME,
-            (self.config.number, self.config.home_nodes.clone()),
-            Call::Home { request },
-        )
-        .await
+        let reply = self
+            .try_leader(
+                cx,
+                HOME,
+                (self.config.number, self.config.home_nodes.clone()),
+                Call::Home { request },
+            )
+            .await?;
+        if let Some(Reply::Closed { leases, .. }) = &reply {
+            *lock(&self.lease_term) = *leases;
+        }
+        Ok(reply)
     }
 
     pub async fn ask_home(&self, cx: &Cx, request: HomeRequest) -> Result<Reply> {
@@ -303,6 +312,36 @@ impl Router {
         }
     }
 
+    /// [`Router::ask_at`] for each, with one message for a shard's requests where that succeeds.
+    pub async fn ask_all(&self, cx: &Cx, requests: &[(Position, Request)]) -> Result<Vec<Reply>> {
+        if let [(position, request)] = requests {
+            return Ok(vec![self.ask_at(cx, position, request.clone()).await?]);
+        }
+        let (map, mut by_shard) = (self.map(), BTreeMap::<usize, Vec<usize>>::new());
+        requests
+            .iter()
+            .enumerate()
+            .for_each(|(place, it)| by_shard.entry(map.place_of(&it.0)).or_default().push(place));
+        let ask_one_shard = |places: Vec<usize>| async move {
+            let mut replies = Vec::new();
+            while let rest @ [first, ..] = &places[replies.len()..] {
+                let many =
+                    Request::Many { requests: rest.iter().map(|it| requests[*it].1.clone()).collect() };
+                let Reply::Many { replies: more } = self.ask_at(cx, &requests[*first].0, many).await? else {
+                    return Err(wrong_reply());
+                };
+                replies.extend(more);
+            }
+            Ok(places.into_iter().zip(replies))
+        };
+        let mut all = Vec::new();
+        for replies in join_all(by_shard.into_values().map(ask_one_shard).collect()).await {
+            all.extend(replies?);
+        }
+        all.sort_by_key(|it| it.0);
+        Ok(all.into_iter().map(|it| it.1).collect())
+    }
+
     /// Aborts a transaction unless it has committed (SHARD1). Errors: 72000 if its verdict may have been deleted.
     pub async fn abort(&self, cx: &Cx, txn: TxnId, anchor: &Anchor) -> Result<Verdict> {
         let reply = match anchor {
@@ -335,8 +374,10 @@ impl Router {
         let mut backoff = Backoff::default();
         loop {
             let fetch = async {
-                let reply = self.try_home(cx, HomeRequest::Time {}).await;
-                reply.map(|it| if let Some(Reply::Closed { closed }) = it { Some(closed) } else { None })
+                let reply = self
+                    .try_home(cx, HomeRequest::Time { process: self.process, least: Timestamp::ZERO })
+                    .await;
+                reply.map(|it| if let Some(Reply::Closed { closed, .. }) = it { Some(closed) } else { None })
             };
             match self.time_fetches.run(fetch).await? {
                 Some(closed) => return Ok(closed),

@@ -12,6 +12,7 @@ use crate::log::format::{
 use crate::options::{Durability, TxnOptions};
 use crate::range_tombstone::DeletedRange;
 use crate::replica::AllRows;
+use crate::sharded::{ShardExport, ShardRow};
 use crate::store::Store;
 use crate::txn::Txn;
 use orrery_base::codec::Bytes;
@@ -35,17 +36,24 @@ pub enum Block {
     Entries { cluster: u64, first_index: u64, entries: Vec<(u64, Bytes)>, timestamp: u64 },
     /// Whole batches of a local log.
     Batches { first_index: u64, batches: Vec<Bytes> },
+    /// Rows of shards: of the base, or changes since. After a failure, changes come again from an earlier time.
+    ShardRows { rows: Vec<ShardRow> },
+    /// The archive has all changes of shards up to this time.
+    ShardsThrough { time: Timestamp },
 }
 stored!(enum Block {
     1 = Rows { bytes },
     2 = Base { cluster, index, timestamp },
     3 = Entries { cluster, first_index, entries, timestamp },
     4 = Batches { first_index, batches },
+    5 = ShardRows { rows },
+    6 = ShardsThrough { time },
 });
 
 /// Reads the base of a generation, block by block.
 pub struct Base {
     rows: AllRows,
+    shards: Option<Box<dyn ShardExport>>,
     last: Option<Block>,
     /// The generation continues with the log after this position.
     pub position: TailPosition,
@@ -58,6 +66,11 @@ impl Base {
 
     /// Returns the next block, or `None` after the last one. Errors: XX001, disk errors.
     pub async fn next(&mut self, cx: &Cx) -> Result<Option<Block>> {
+        if let Some(shards) = &mut self.shards
+            && let Some(rows) = shards.next(cx).await?
+        {
+            return Ok(Some(Block::ShardRows { rows }));
+        }
         let bytes = self.rows.next_bytes(cx, CHUNK_BYTES_MAX).await?;
         Ok(bytes.map(|bytes| Block::Rows { bytes }).or_else(|| self.last.take()))
     }
@@ -76,7 +89,9 @@ impl Store {
         let (rows, position) = (AllRows::of(self)?, self.commit_log().start_tail(self));
         let last =
             Block::Base { cluster: position.log, index: position.index, timestamp: rows.timestamp().0 };
-        Ok(Base { rows, last: Some(last), position })
+        let shards =
+            self.is_sharded().then(|| self.shards()).transpose()?.map(|it| it.export(None, rows.timestamp()));
+        Ok(Base { rows, shards, last: Some(last), position })
     }
 
     /// Returns an index up to which [`Store::tail`] can read, and which covers every commit that was acknowledged
@@ -88,9 +103,6 @@ impl Store {
     /// Reads the next durable records of the commit log. Errors: disk errors, also when a checkpoint removes a
     /// segment meanwhile; the call can be repeated.
     pub async fn tail(&self, cx: &Cx, after: TailPosition) -> Result<Tail> {
-        if self.sharding.has_trees.load(std::sync::atomic::Ordering::Relaxed) {
-            return Err(Error::unsupported("continuous backup of a database with sharded tables"));
-        }
         if after.log != self.log_id() {
             return Ok(Tail::Gone);
         }
@@ -111,7 +123,7 @@ impl Store {
 
     /// Hashes all rows that a base would hold, and returns the snapshot's timestamp too. Errors: XX001, disk errors.
     pub async fn hash_rows(self: &Arc<Self>, cx: &Cx) -> Result<(u64, Timestamp)> {
-        let (mut rows, mut hash) = (AllRows::of(self)?, 0);
+        let (mut rows, mut hash) = (AllRows::of(self)?.with_shards(cx).await?, 0);
         while let Some(bytes) = rows.next_bytes(cx, CHUNK_BYTES_MAX).await? {
             hash = hash64(hash, &bytes.0);
         }
@@ -130,8 +142,11 @@ pub struct Restorer {
     term: u64,
     /// The timestamp of the last commit that was restored.
     pub restored: Timestamp,
-    /// Whether every commit up to the requested timestamp is restored.
+    /// Whether every commit of the log up to the requested timestamp is restored.
     pub is_complete: bool,
+    /// The same for the commits in shards.
+    pub are_shards_complete: bool,
+    last_in_shards: Timestamp,
 }
 
 struct Partial {
@@ -154,6 +169,8 @@ impl Restorer {
             term: 0,
             restored: Timestamp::ZERO,
             is_complete: false,
+            are_shards_complete: false,
+            last_in_shards: Timestamp::ZERO,
         }
     }
 
@@ -172,7 +189,16 @@ impl Restorer {
                 self.open.clear();
                 (self.index, self.restored) = (Some(index), Timestamp(timestamp));
                 self.is_complete = self.restored >= self.until;
+                self.are_shards_complete = self.is_complete;
             }
+            Block::ShardRows { mut rows } => {
+                rows.retain(|it| {
+                    (it.time <= self.until || self.index.is_none()) && !self.are_shards_complete
+                });
+                self.last_in_shards = rows.iter().map(|it| it.time).fold(self.last_in_shards, Timestamp::max);
+                self.store.stage(cx, &rows).await?;
+            }
+            Block::ShardsThrough { time } => self.are_shards_complete |= time >= self.until,
             Block::Entries { first_index, entries, timestamp, .. } => {
                 let last = self.index_before(first_index)?;
                 for (index, (term, bytes)) in (first_index..).zip(entries).filter(|it| it.0 > last) {
@@ -204,6 +230,12 @@ impl Restorer {
             self.store.checkpoint(cx).await?;
         }
         Ok(())
+    }
+
+    /// After the last block, makes ordinary tables of sharded ones. Returns the timestamp of the last commit.
+    pub async fn finish(mut self, cx: &Cx) -> Result<Timestamp> {
+        self.open.clear();
+        self.store.unstage(cx).await.map(|()| self.restored.max(self.last_in_shards))
     }
 
     /// Returns the index of the last record so far. Errors: XX001 unless `first_index` connects to it.

@@ -64,6 +64,11 @@ pub(super) struct Generation {
     pub log: Vec<Series>,
     #[serde(with = "Position")]
     pub end: TailPosition,
+    /// The timestamp up to which it has both the log and the changes of shards. With shards, no restore goes beyond it.
+    #[serde(default)]
+    pub complete_through: u64,
+    #[serde(default)]
+    pub has_shards: bool,
     /// When the schedule of trial restores began, and when the last one succeeded. Both pass to the next generation.
     pub trials_from: Micros,
     pub verified: Option<Micros>,

@@ -21,6 +21,7 @@ mod objects;
 mod replay;
 mod restore;
 mod settings;
+mod shipper;
 mod stream;
 mod trial;
 mod writer;

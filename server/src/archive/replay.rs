@@ -71,9 +71,11 @@ impl DrivenStore {
         generation: &Generation,
         until: Timestamp,
     ) -> Result<Timestamp> {
+        let until =
+            if generation.has_shards { until.min(Timestamp(generation.complete_through)) } else { until };
         let mut restorer = Restorer::new(self.store.clone(), until);
         let (mut keys, mut fetches) = (generation.keys().into_iter(), VecDeque::new());
-        while !restorer.is_complete {
+        while !restorer.is_complete || generation.has_shards && !restorer.are_shards_complete {
             for key in keys.by_ref().take(PREFETCH_COUNT - fetches.len()) {
                 let objects = objects.clone();
                 fetches.push_back(tokio::spawn(async move { objects.get_value::<Vec<Block>>(&key).await }));
@@ -84,7 +86,7 @@ impl DrivenStore {
             }
         }
         match restorer.is_complete || restorer.index == Some(generation.end.index) {
-            true => Ok(restorer.restored),
+            true => self.run(|cx, _| async move { restorer.finish(&cx).await }).await,
             false => Err(Error::corrupt(format!(
                 "generation {} does not end where the manifest says",
                 generation.id

@@ -6,14 +6,14 @@
 use super::health::Alert;
 use super::manifest::{Generation, Series};
 use super::replay::DrivenStore;
+use super::shipper::{Goal, Shipped, Shipper, upload_base};
 use super::writer::Writer;
-use super::{now, random_id, task_failed, time_text, trial};
+use super::{now, task_failed, time_text, trial};
 use crate::database::Database;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
-use orrery_base::{Duty, Result};
+use orrery_base::{Duty, Result, Timestamp};
 use orrery_engine::Database as Engine;
-use orrery_store::{Base, Block, Tail};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -21,8 +21,6 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// The blocks of one object, each of about 1 MiB.
-const BLOCK_COUNT_MAX: usize = 8;
 /// A generation ends when its log is larger than its base and than this, or has this many objects. That bounds
 /// the time of a restore.
 const LOG_BYTES_MIN: u64 = 1 << 30;
@@ -67,25 +65,12 @@ struct Stream {
     suspect_before: Micros,
     trial_not_before: Micros,
     erasures: super::erasures::Uploader,
+    _shard_changes: Option<Arc<Timestamp>>,
 }
 
 enum Finished {
     Base(Result<Series>),
     Trial(Result<()>),
-}
-
-/// Uploads the log of one generation.
-struct Shipper {
-    generation: Generation,
-    /// No upload has failed or been dropped since the last object, so its series may go on (ARCHIVE1).
-    is_series_open: bool,
-    _folder: Option<Arc<str>>,
-}
-
-enum Shipped {
-    All,
-    Part,
-    Gone,
 }
 
 /// Starts the database's stream, unless it has one or is closing.
@@ -118,7 +103,7 @@ impl Stream {
         let flushed = lock(&writer.flushed).remove(&name);
         let current = match draft.databases.get_mut(&name).and_then(|it| it.last_mut()) {
             Some(newest) if newest.end.log == source.store.log_id() && newest.dropped.is_none() => {
-                Some(Shipper { generation: newest.clone(), is_series_open: false, _folder: None })
+                Some(Shipper::new(newest.clone(), None))
             }
             newest => {
                 // It was dropped and made again between two looks.
@@ -139,6 +124,7 @@ impl Stream {
             suspect_before: 0,
             trial_not_before: 0,
             erasures: Default::default(),
+            _shard_changes: None,
         }
     }
 
@@ -187,20 +173,28 @@ impl Stream {
     /// Uploads the log so far. Returns the time up to which the draft has all commits now, if that is known.
     async fn round(&mut self, leader_time: Duration) -> Result<Option<Micros>> {
         self.retain_log();
-        let (time, durable) =
-            (now(), self.source.run(|cx, store| async move { store.durable_through(&cx).await }));
-        let durable = match self.source.store.member() {
-            Some(_) => timeout(leader_time, durable).await.ok().and_then(Result::ok),
-            None => durable.await.ok(),
+        let time = now();
+        let goal = self.source.run(move |cx, store| async move {
+            if store.is_sharded() {
+                store.shards()?.catch_up(&cx).await?;
+            }
+            Result::<_>::Ok(Goal {
+                time,
+                timestamp: store.published(),
+                index: store.durable_through(&cx).await?,
+            })
+        });
+        let goal = match self.source.store.member() {
+            Some(_) => timeout(leader_time, goal).await.ok().and_then(Result::ok),
+            None => goal.await.ok(),
         };
-        let goal = durable.map(|index| (index, time));
         self.erasures
             .upload(&self.writer, &self.name, &self.source, self.next.as_ref().map(|it| &it.generation))
             .await?;
         while let Some(current) = &mut self.current {
-            let before = current.generation.end;
+            let before = current.generation.log_bytes();
             let shipped = current.ship(&self.writer, &self.source, goal).await?;
-            let (has_grown, through) = (current.generation.end != before, current.generation.through);
+            let (has_grown, through) = (current.generation.log_bytes() != before, current.generation.through);
             self.record(has_grown);
             match shipped {
                 Shipped::All => break,
@@ -216,7 +210,7 @@ impl Stream {
                 Shipped::Gone => (self.next, self.job) = (None, JoinSet::new()),
             }
         }
-        Ok(self.current.as_ref().and(goal).map(|it| it.1))
+        Ok(self.current.as_ref().and(goal).map(|it| it.time))
     }
 
     fn lose_log(&mut self, through: Micros) {
@@ -250,16 +244,16 @@ impl Stream {
     }
 
     /// ARCHIVE3
-    fn retain_log(&self) {
-        let stored = self
-            .writer
-            .archive
-            .stored()
-            .newest(&self.name)
-            .filter(|_| self.current.is_some())
-            .map(|it| it.end);
-        let ends = self.current.iter().chain(&self.next).map(|it| it.generation.end).chain(stored);
-        let store = &self.source.store;
+    fn retain_log(&mut self) {
+        let (stored, store) = (self.writer.archive.stored(), &self.source.store);
+        let stored = stored.newest(&self.name).filter(|_| self.current.is_some());
+        let all = self.current.iter().chain(&self.next).map(|it| &it.generation).chain(stored);
+        self._shard_changes = all
+            .clone()
+            .map(|it| it.complete_through)
+            .min()
+            .map(|it| store.retain_shard_changes_after(Timestamp(it)));
+        let ends = all.map(|it| it.end);
         if let Some(end) = ends.filter(|it| it.log == store.log_id()).min_by_key(|it| it.index) {
             store.retain_log_after(end);
         }
@@ -317,11 +311,12 @@ impl Stream {
             from,
             waited_from: lock(&self.writer.draft).waiting.get(&self.name).copied(),
             end: base.position,
+            complete_through: base.timestamp().0,
             trials_from,
             verified,
             ..Generation::default()
         };
-        self.next = Some(Shipper { generation, is_series_open: false, _folder: Some(folder.clone()) });
+        self.next = Some(Shipper::new(generation, Some(folder.clone())));
         let (writer, source) = (self.writer.clone(), self.source.clone());
         self.job.spawn(async move {
             let _permit = permit;
@@ -336,7 +331,8 @@ impl Stream {
         match finished.map_err(task_failed)? {
             Finished::Base(base) => {
                 let base = base?;
-                self.next = next.map(|it| Shipper { generation: Generation { base, ..it.generation }, ..it });
+                self.next = next;
+                self.next.iter_mut().for_each(|it| it.generation.base = base.clone());
             }
             Finished::Trial(Ok(())) => {
                 tracing::info!(database = self.name, "archive: a trial restore has the same state hash");
@@ -360,80 +356,4 @@ impl Stream {
         }
         Ok(())
     }
-}
-
-impl Shipper {
-    /// Uploads at most one object. `goal` is a log index, and the time of the commits that it covers.
-    async fn ship(
-        &mut self,
-        writer: &Writer,
-        source: &DrivenStore,
-        goal: Option<(u64, Micros)>,
-    ) -> Result<Shipped> {
-        let (mut blocks, mut end, mut shipped) = (Vec::new(), self.generation.end, Shipped::Part);
-        // The database was put back to an earlier state.
-        if goal.is_some_and(|(index, _)| index < end.index) && !self.is_series_open {
-            return Ok(Shipped::Gone);
-        }
-        while matches!(shipped, Shipped::Part) && blocks.len() < BLOCK_COUNT_MAX {
-            let read = || source.run(move |cx, store| async move { store.tail(&cx, end).await });
-            // A checkpoint may remove a segment under the first attempt.
-            match if let Ok(tail) = read().await { tail } else { read().await? } {
-                Tail::End => shipped = Shipped::All,
-                Tail::Gone => shipped = Shipped::Gone,
-                Tail::Block(block, after) => {
-                    blocks.push(block);
-                    end = after;
-                    if goal.is_some_and(|(index, _)| end.index >= index) {
-                        shipped = Shipped::All;
-                    }
-                }
-            }
-        }
-        if !blocks.is_empty() {
-            self.upload(writer, blocks).await?;
-            self.generation.end = end;
-        }
-        if let (Shipped::All, Some((_, time))) = (&shipped, goal.filter(|it| end.index >= it.0)) {
-            self.generation.through = time;
-        }
-        Ok(shipped)
-    }
-
-    async fn upload(&mut self, writer: &Writer, blocks: Vec<Block>) -> Result<()> {
-        let Generation { id, log, .. } = &mut self.generation;
-        let open = log.last().filter(|_| std::mem::take(&mut self.is_series_open)).cloned();
-        let mut series =
-            open.unwrap_or_else(|| Series { id: format!("log-{}", random_id()), ..Series::default() });
-        append(writer, id, &mut series, blocks).await?;
-        log.pop_if(|it| it.id == series.id);
-        log.push(series);
-        self.is_series_open = true;
-        Ok(())
-    }
-}
-
-async fn upload_base(
-    writer: &Writer,
-    source: &DrivenStore,
-    generation: &str,
-    mut base: Base,
-) -> Result<Series> {
-    let (mut series, mut blocks) = (Series { id: "base".to_owned(), ..Series::default() }, Vec::new());
-    loop {
-        let (block, rest) = source.run(|cx, _| async move { (base.next(&cx).await, base) }).await;
-        let Some(block) = block? else { break };
-        if blocks.len() == BLOCK_COUNT_MAX {
-            append(writer, generation, &mut series, std::mem::take(&mut blocks)).await?;
-        }
-        blocks.push(block);
-        base = rest;
-    }
-    append(writer, generation, &mut series, blocks).await.map(|()| series)
-}
-
-async fn append(writer: &Writer, generation: &str, series: &mut Series, blocks: Vec<Block>) -> Result<()> {
-    series.bytes += writer.archive.objects.put_value(&series.key(generation, series.count), blocks).await?;
-    series.count += 1;
-    Ok(())
 }

@@ -35,7 +35,9 @@ pub(super) async fn run(
     let hash = |cx, store: Arc<orrery_store::Store>| async move { store.hash_rows(&cx).await };
     let (expected, timestamp) = source.run(hash).await?;
     let index = source.run(|cx, store| async move { store.durable_through(&cx).await }).await?;
-    let has_snapshot = |it: &&Generation| it.id == generation && it.end.index >= index;
+    let has_snapshot = |it: &&Generation| {
+        it.id == generation && it.end.index >= index && (!it.has_shards || it.complete_through >= timestamp.0)
+    };
     while archive.stored().newest(&name).filter(has_snapshot).is_none() {
         tokio::time::sleep(archive.settings.interval / 4).await;
     }

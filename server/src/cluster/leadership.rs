@@ -100,7 +100,14 @@ impl ClusterNode {
     ) -> Result<()> {
         tracing::info!(database = database.name, to, cause, "handing the leadership over");
         let (open, platform) = (&database.transactions, &*self.platform);
-        let quiet = platform.within(timeout, open.quiesce(platform)).await;
+        let shards = database.shard_node();
+        let _pause = shards.as_ref().and_then(|it| it.pause_leases());
+        let quiet = platform.within(timeout, async {
+            // The writers on followers end there, or move here.
+            platform.until(|| !shards.as_ref().is_some_and(|it| it.has_leases())).await;
+            open.quiesce(platform).await
+        });
+        let quiet = quiet.await;
         let _hold = open.hold();
         if quiet.is_none() {
             platform.within(HOLD_TIME, open.ended(platform)).await;

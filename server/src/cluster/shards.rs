@@ -47,7 +47,7 @@ impl ShardHost {
 impl Host for ShardHost {
     fn open(&self, volume: Volume) -> Result<StoreOptions> {
         self.platform.blocking(|| {
-            let encryption = self.storage.encryption()?;
+            let encryption = self.home.store().keyring().map(Into::into);
             let disk = self.storage.open_shard(self.database_id(), volume)?;
             lock(&self.disks).insert(volume, disk);
             Ok(StoreOptions { encryption, ..self.store.clone() })
@@ -109,7 +109,6 @@ impl ClusterNode {
             seed: u64::from_le_bytes(self.platform.random()),
             election_ticks: self.options.election_ticks,
             txn_bytes_max: database.engine.store().memory_bytes() / 8,
-            is_archived: self.options.is_archived,
             takes_replicas: !server.config.non_voting,
             policy: self.shard_policy.clone(),
         };

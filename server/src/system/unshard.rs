@@ -9,7 +9,7 @@ use orrery_base::task::Task;
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_drivers::{Driver, FileDriver, FileOptions};
 use orrery_shard::{PreparedRow, SalvagedRow, StoppedReplica};
-use orrery_store::sharded::{SHARD_MAP, SHARD_VERDICTS, SHARDED_TREES};
+use orrery_store::sharded::SHARD_TREES;
 use orrery_store::{Cluster, Store, StoreOptions};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -50,7 +50,7 @@ pub(super) fn gather_shards(disk: &FileDriver, options: &StoreOptions) -> Result
     let home = Home { disk, store: open(disk, options)?, trees };
     home.copy(replicas)?;
     let (store, txn) = (home.store.clone(), home.store.begin(Default::default())?);
-    [SHARD_MAP, SHARD_VERDICTS, SHARDED_TREES].into_iter().try_for_each(|it| txn.drop_tree(it))?;
+    SHARD_TREES.into_iter().try_for_each(|it| txn.drop_tree(it))?;
     run(disk, |cx| async move { txn.commit(&cx).await.and(store.close(&cx).await) })
 }
 

@@ -10,6 +10,7 @@ use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_shard::{Coordinator, Key};
+use orrery_store::sharded::Shards;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex};
@@ -103,6 +104,36 @@ impl Client {
             history.updates.entry(self.number).or_default().told = Some(time);
         }
         outcome.map(|_| self.cx.hooks().probe("shards: commits"))
+    }
+
+    /// Exports a base and then changes, as continuous backup does. What it has after each round counts as a read.
+    pub async fn archive(&mut self) -> Result<()> {
+        let (mut last, mut copy) = (None::<Arc<Coordinator>>, BTreeMap::<Row, Value>::new());
+        for _ in 0..self.rng.range(2..8) {
+            let txn = self.begin().await?;
+            let mut export = self.at.node.export(last.as_ref().map(|it| it.start()), txn.start());
+            while let Some(rows) = export.next(&self.cx).await? {
+                for (table, row) in rows
+                    .iter()
+                    .filter_map(|row| Some(((0..TABLE_COUNT).find(|it| tree(*it).number == row.tree)?, row)))
+                {
+                    copy.insert(
+                        (table, row.key.0[0]),
+                        row.value.as_ref().and_then(|it| u64::from_bytes(&it.0)),
+                    );
+                }
+            }
+            let found = copy.iter().filter_map(|(row, value)| Some((*row, (*value)?))).collect();
+            lock(&self.history).reads.push(Read {
+                snapshot: txn.start(),
+                rows: (0, 0)..=(TABLE_COUNT, 0),
+                own: BTreeMap::new(),
+                found,
+            });
+            last = Some(txn);
+            self.pause().await;
+        }
+        Ok(())
     }
 
     /// Reads everything once all other clients have ended, and judges the history.

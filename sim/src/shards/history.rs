@@ -31,6 +31,8 @@ pub(super) struct Read {
 
 #[derive(Default)]
 pub(super) struct History {
+    /// For the script to start.
+    pub moves: Vec<super::follower::Move>,
     /// Those that asked to commit, by number.
     pub updates: BTreeMap<u64, Update>,
     pub reads: Vec<Read>,

@@ -4,6 +4,7 @@
 //! draws the splits, merges, moves and faults from a seed. [`scaling`] counts the work as the cluster grows.
 
 mod clients;
+mod follower;
 mod history;
 mod process;
 pub mod scaling;

@@ -54,6 +54,7 @@ pub(crate) fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
         settle_micros: 2_000_000,
         retention_micros: *rng.pick(&[0, 0, 100_000_000]),
         collect_ticks: *rng.pick(&[10, 40, 1_000]),
+        read_lease_micros: *rng.pick(&[20_000, 20_000, 2_000_000]),
         ..Policy::default()
     };
     let setup = Setup {
@@ -118,12 +119,13 @@ impl Script {
                 draw if draw < fault_count => self.cause_trouble(place),
                 draw if draw < 30 => self.start(place, false, |it| Box::pin(change_map(it))),
                 _ if Arc::strong_count(&self.history) > CLIENT_COUNT_MAX => {}
-                draw if draw < 130 && has_sql => {
+                draw if draw < 70 && has_sql => {
                     self.start(self.world.leader().unwrap_or(0), false, |it| Box::pin(it.run_sql()))
                 }
-                draw if draw < 170 && has_sql => {
+                draw if draw < 190 && has_sql => {
                     self.start(place % HOME_NODE_COUNT, false, |it| Box::pin(it.run_sql()))
                 }
+                draw if (360..380).contains(&draw) => self.start(place, true, |it| Box::pin(it.archive())),
                 draw if draw < 380 => self.start(place, true, |it| Box::pin(it.read())),
                 _ => self.start(place, true, |it| Box::pin(it.update())),
             }
@@ -155,6 +157,9 @@ impl Script {
     }
 
     pub fn advance(&mut self, micros: Micros) -> Result<(), SeedOutcome> {
+        for moved in std::mem::take(&mut lock(&self.history).moves) {
+            self.world.spawn(self.world.leader().unwrap_or(0), |cx, at| moved.run(cx, at));
+        }
         self.world
             .advance(micros)
             .and_then(|()| lock(&self.history).failure.clone().map_or(Ok(()), Err))

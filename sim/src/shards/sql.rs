@@ -3,9 +3,12 @@
 //! - money moves between accounts and a vault, and each snapshot has the same sum;
 //! - a reader that has caught up finds every transfer that was acknowledged, and none that was refused;
 //! - SERIALIZABLE transactions never take the last doctor off call, whose rows are in both kinds of table;
+//! - no transfer commits while another transaction has locked their table;
+//! - every erasure ends;
 //! - no child outlives its parent, and in the end every index fits its table.
 
-use super::clients::Client;
+use super::clients::{Client, think};
+use super::follower::{finish_on_leader, run_here};
 use crate::workload::tuning::{number, query};
 use orrery_base::task::lock;
 use orrery_base::{Error, Result, SqlState};
@@ -25,7 +28,10 @@ const SCHEMA: &str = "BEGIN;
     ALTER TABLE children SHARD BY HASH;
     COMMIT;
     ALTER TABLE accounts SPLIT INTO 2";
-const CHANGES: [&str; 10] = [
+const CHANGES: [&str; 13] = [
+    "ALTER TABLE parents UNSHARD",
+    "ALTER TABLE parents SHARD BY RANGE (id)",
+    "ERASE FROM parents WHERE id = 1",
     "ALTER TABLE accounts UNSHARD; ALTER TABLE accounts SHARD BY HASH (id)",
     "ALTER TABLE transfers UNSHARD; ALTER TABLE transfers SHARD BY RANGE (account)",
     "CREATE INDEX CONCURRENTLY IF NOT EXISTS by_balance ON accounts (balance)",
@@ -47,8 +53,8 @@ impl Client {
 
     pub async fn run_sql(&mut self) -> Result<()> {
         let (session, id, table) =
-            (self.session(), self.rng.below(2), *self.rng.pick(&["accounts", "vault"]));
-        let text = match self.rng.below(if session.is_on_follower() { 1 } else { 16 }) {
+            (self.session(), self.rng.below(2), *self.rng.pick(&["accounts", "accounts", "vault"]));
+        let text = match self.rng.below(17) {
             0..3 => return self.audit(&session).await,
             3..8 => return self.transfer(&session, table).await,
             8..11 => format!(
@@ -58,6 +64,8 @@ impl Client {
                 "INSERT INTO parents VALUES ({id}) ON CONFLICT DO NOTHING; BEGIN; INSERT INTO children VALUES ({id}); COMMIT"
             ),
             13..15 => format!("BEGIN; DELETE FROM parents WHERE id = {id}; COMMIT"),
+            15 if !session.is_on_follower() => return self.hold_up_transfers(&session).await,
+            15 => return self.transfer(&session, table).await,
             _ => (*self.rng.pick(&CHANGES)).to_owned(),
         };
         self.run(&session, &text).await.or_else(|it| {
@@ -71,6 +79,11 @@ impl Client {
 
     pub async fn judge_sql(&mut self) -> Result<()> {
         let session = self.session();
+        if !query(&self.cx, &session, "SELECT 1 FROM orrery.erasures WHERE state <> 'done'").await?.is_empty()
+        {
+            think(&self.cx, 500_000).await;
+            return Err(Error::new(SqlState::CANNOT_CONNECT_NOW, "an erasure is pending"));
+        }
         self.audit(&session).await?;
         self.cx
             .run(session.database().check())
@@ -85,11 +98,41 @@ impl Client {
     }
 
     async fn run(&mut self, session: &Session, statements: &str) -> Result<()> {
-        for text in statements.split(';') {
+        let (statements, is_on_follower) = (Vec::from_iter(statements.split(';')), session.is_on_follower());
+        for (place, text) in statements.iter().enumerate() {
             self.pause().await;
-            query(&self.cx, session, text).await.map_err(|it| it.with_hint(text))?;
+            if !is_on_follower {
+                query(&self.cx, session, text).await.map_err(|it| it.with_hint(*text))?;
+            } else if !run_here(&self.cx, session, text).await? {
+                let (pause, send) =
+                    (*self.rng.pick(&[0, 1_000, 100_000]), |it| lock(&self.history).moves.push(it));
+                return finish_on_leader(&self.cx, session, &statements[place..], pause, send).await;
+            }
         }
+        self.cx.hooks().probe(if is_on_follower {
+            "shards: SQL commits on a follower"
+        } else {
+            "shards: SQL commits on the leader"
+        });
         Ok(())
+    }
+
+    async fn hold_up_transfers(&mut self, session: &Session) -> Result<()> {
+        let (cx, count) = (&self.cx, "SELECT count(*) FROM transfers");
+        query(cx, session, "BEGIN").await?;
+        query(cx, session, "LOCK TABLE transfers IN SHARE MODE").await?;
+        let before = query(cx, session, count).await?;
+        think(cx, self.rng.below(300_000)).await;
+        // A node that has ceased to lead has lost the lock.
+        match query(cx, session, count).await? == before {
+            true => Ok(()),
+            false => {
+                query(cx, session, "UPDATE vault SET id = 0").await?;
+                query(cx, session, "COMMIT")
+                    .await
+                    .and(Err(Error::internal("a transfer has passed a table lock")))
+            }
+        }
     }
 
     async fn transfer(&mut self, session: &Session, table: &str) -> Result<()> {

@@ -128,7 +128,6 @@ impl World {
             takes_replicas: true,
             election_ticks: None,
             txn_bytes_max: 1 << 24,
-            is_archived: false,
             policy: setup.policy.clone(),
         };
         let volumes = Mutex::new(machine.disks.keys().copied().filter(|it| *it != HOME).collect());

@@ -1,4 +1,7 @@
-"""The .slt files with every table sharded and split. A record may differ from its expectation only if it does so without shards too."""
+"""The .slt files with every table sharded and split, through a follower.
+
+A record may differ from its expectation only if it does so without shards too.
+"""
 
 import random
 import re
@@ -15,7 +18,7 @@ from verify_on_postgres import Connection, Record, ServerError, records  # noqa:
 
 SLT = HERE.parent / "slt"
 CREATE = re.compile(r"^create\s+table\s+(?:if not exists\s+)?([\w.]+)", re.IGNORECASE | re.MULTILINE)
-# What shards lack: erasure and row versions, hypertables, column leaves, exact sizes. The last file ends its own session.
+# What shards lack: a long history, hypertables, column leaves, exact sizes. The last file ends its own session.
 LEFT_OUT = re.compile(
     r"eras|system_time|history_is_kept|partitions/past|time_series/|columns/|explain/|sizes|advice_joins|result_cache|unsupported/queries"
 )
@@ -25,12 +28,12 @@ SPLIT_COUNT_MAX = 3
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
-    with cluster_in(tmp_path_factory.mktemp("slt")) as cluster:
-        cluster.peers = cluster.peers.split(",")[0]
+    with cluster_in(tmp_path_factory.mktemp("slt"), "--election-timeout", "2s") as cluster:
+        cluster.peers = cluster.peers.rsplit(",", 1)[0]
         cluster.start(1)
+        cluster.start(2)
         cluster.command(1, "init")
-        cluster.leader()
-        yield SimpleNamespace(host=HOST, port=cluster.ports[1], user=cluster.user)
+        yield SimpleNamespace(host=HOST, port=cluster.ports[cluster.follower()], user=cluster.user)
 
 
 class Sharder:

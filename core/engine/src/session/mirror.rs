@@ -1,5 +1,5 @@
 //! Keeps a session on a follower and its counterpart on the leader alike: settings, prepared statements, and a
-//! transaction block that has only read so far.
+//! transaction block that has only read so far, or has written only sharded tables.
 //!
 //! Whichever side has run statements sends the other what changed. So the follower can always start a new
 //! counterpart on the next leader.
@@ -11,11 +11,13 @@ use crate::state::settings::Settings;
 use crate::state::settings::image::SettingsImage;
 use crate::state::transaction::TransactionBlock;
 use crate::statement::{control, describe};
+use orrery_base::codec::Bytes;
 use orrery_base::hash::hash64;
 use orrery_base::task::Task;
 use orrery_base::{Error, Result, SqlState, stored};
 use orrery_parse::ast::Level;
 use orrery_sql::system::{type_of_oid, type_oid};
+use orrery_store::sharded::MovedTxn;
 use orrery_types::SqlType;
 use orrery_types::catalog::access::RoleId;
 use std::collections::BTreeMap;
@@ -24,11 +26,15 @@ use std::sync::Arc;
 const LEVELS: [Level; 4] =
     [Level::ReadUncommitted, Level::ReadCommitted, Level::RepeatableRead, Level::Serializable];
 
+/// See [`orrery_expr::functions::SessionSequences::image`].
+type SequencesImage = (BTreeMap<u32, i64>, Option<u32>);
+
 /// What the other side is known to have.
 #[derive(Default)]
 pub struct Mirrored {
     settings: Arc<Settings>,
     image: SettingsImage,
+    sequences: SequencesImage,
     statements: Arc<BTreeMap<String, Arc<Described>>>,
 }
 
@@ -42,8 +48,11 @@ pub struct SessionChanges {
     statements: Vec<(String, Option<StatementImage>)>,
     pub unnamed: Option<StatementImage>,
     pub block: Option<BlockImage>,
+    /// The state of the block's [`MovedTxn`].
+    pub moved: Option<Bytes>,
+    sequences: Option<SequencesImage>,
 }
-stored!(SessionChanges { settings, login, statements, unnamed, block });
+stored!(SessionChanges { settings, login, statements, unnamed, block, moved, sequences });
 
 /// A prepared statement, with what its client was told.
 #[derive(Clone, PartialEq)]
@@ -122,9 +131,23 @@ impl Session {
         });
     }
 
+    /// Must precede [`Session::take_block`] if [`Session::writes_on_follower`]. Errors: 40001, 57P03.
+    pub fn move_transaction(&self) -> Task<Result<MovedTxn>> {
+        self.handle.task(|session, cx| async move {
+            let txn = session.slot.with(|it| it.explicit.as_ref()?.leased_txn().cloned()).flatten();
+            txn.ok_or_else(|| Error::internal("no transaction is to be moved"))?.move_to_leader(&cx).await
+        })
+    }
+
+    /// Whether the open block has a transaction. Before the session's first statement in it, that has moved here with its locks.
+    pub fn has_begun_transaction(&self) -> bool {
+        self.handle.slot.with(|it| it.explicit.as_ref().is_some_and(|it| it.txn.is_some())) == Some(true)
+    }
+
     /// Ends the open block here, so that it can go on elsewhere.
     pub fn take_block(&self) -> Option<BlockImage> {
         let block = self.handle.slot.with(|state| state.explicit.take())??;
+        assert!(block.leased_txn().is_none(), "its writes would be lost");
         block.txn.iter().for_each(|txn| txn.rollback());
         let TransactionBlock { read_only, deferrable, is_implicit, start, .. } = block;
         let level = LEVELS.iter().position(|it| *it == block.level)?;
@@ -153,6 +176,9 @@ impl Session {
                 changes.login = state.login.as_ref().and_then(|it| it.id).map(|it| it.0);
             }
         }
+        if std::mem::replace(&mut known.sequences, state.sequences.image()) != known.sequences {
+            changes.sequences = Some(known.sequences.clone());
+        }
         if !Arc::ptr_eq(&known.statements, &state.prepared) {
             let before = std::mem::replace(&mut known.statements, state.prepared.clone());
             let closed = before.keys().filter(|name| !state.prepared.contains_key(*name));
@@ -169,7 +195,7 @@ impl Session {
         changes
     }
 
-    /// Applies the other side's changes, and returns its unnamed statement. Errors: those of SET and of parsing; 53200.
+    /// Applies the other side's changes, and returns its unnamed statement. Errors: those of SET and of parsing; 53200; 40001 if a moved transaction is lost.
     pub fn apply_changes(
         &self,
         changes: SessionChanges,
@@ -188,9 +214,17 @@ impl Session {
         if let Some((login, id)) = state.login.as_mut().zip(changes.login) {
             login.id = Some(RoleId(id));
         }
+        if let Some(image) = changes.sequences {
+            state.sequences.apply_image(image.clone());
+            known.sequences = image;
+        }
         known.statements = state.prepared.clone();
         drop(state);
         changes.block.into_iter().for_each(|it| self.put_block(it));
+        if let Some(moved) = changes.moved {
+            let txn = self.handle.db.store.resume_moved(&moved.0)?;
+            self.handle.slot.with(|it| it.explicit.as_mut().map(|it| it.txn = Some(txn)));
+        }
         changes.unnamed.map(|it| self.unbound(it)).transpose()
     }
 

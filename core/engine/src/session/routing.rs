@@ -2,11 +2,12 @@
 
 use crate::session::Session;
 use crate::state::catalog_cache;
-use crate::state::prepared::Prepared;
+use crate::state::prepared::{Planned, Prepared};
 use crate::state::session::{SessionHandle, SessionState};
-use orrery_base::Result;
-use orrery_base::kv::Isolation;
+use crate::statement::{bind, placement};
+use orrery_base::kv::{Isolation, TableLock};
 use orrery_base::task::Task;
+use orrery_base::{Cx, Result, TreeId};
 use orrery_parse::Parsed;
 use orrery_parse::ast::{ChannelCommand, CopySource, Statement as Ast};
 use orrery_sql::bind::Bound;
@@ -33,23 +34,51 @@ impl Session {
             let newest = catalog_cache::newest(&session.db, &cx).await?;
             let mut state = session.slot.take()?;
             state.mark_succeeded();
-            let catalog = state.view(&session.db).of(&newest);
-            let (block, settings) = (state.explicit.as_ref(), &state.settings);
-            let isolation = block.map_or(settings.isolation, |it| it.level).isolation();
-            let mut judge = Judge {
-                deadline: state.deadline(|| cx.now()),
-                is_in_block: block.is_some_and(|it| !it.is_implicit),
-                is_read_only: block.map_or(settings.read_only, |it| it.read_only),
-                has_snapshot: isolation != Isolation::ReadCommitted
-                    && block.is_some_and(|it| it.txn.is_some() && !it.only_locked),
-                isolation,
-                opens_portal,
-                session: &session,
-                state: &state,
-                catalog,
-            };
+            let mut judge = Judge { opens_portal, ..Judge::new(&session, &cx, &mut state, &newest) };
             Ok(statements.iter().map(|it| judge.next(it)).max().unwrap_or(Need::Session))
         })
+    }
+
+    /// For statements that need the leader: whether they write only sharded tables, so that this node can run them after all. If they are
+    /// about to run, it also gives them a block and a transaction that has their table locks. The node must then catch up.
+    pub fn admit_to_shards(&self, statements: Vec<Arc<Prepared>>, will_run: bool) -> Task<Result<bool>> {
+        self.handle.task(move |session, cx| async move {
+            let mut state = session.slot.take()?;
+            state.mark_succeeded();
+            cx.set_deadline(state.deadline(|| cx.now()));
+            let txn = state.explicit.as_ref().and_then(|it| it.leased_txn().cloned());
+            let newest = catalog_cache::newest(&session.db, &cx).await?;
+            let Some(locks) = Judge::new(&session, &cx, &mut state, &newest).locks_for_shards(&statements)
+            else {
+                return Ok(false);
+            };
+            if !will_run {
+                return Ok(true);
+            }
+            let txn = txn.map_or_else(|| session.db.store.begin_with_leases(), Ok)?;
+            for (table, mode) in locks {
+                if !txn.lease_table(&cx, table, mode).await? {
+                    return Ok(false);
+                }
+            }
+            // A new lease brings the schema changes that came before it.
+            let is_judged = session.db.schema.is_current(&newest);
+            if is_judged {
+                state.implicit_block(cx.now()).txn = Some(txn);
+            }
+            Ok(is_judged)
+        })
+    }
+
+    /// Whether [`Session::admit_to_shards`] may say yes.
+    pub fn has_sharded_tables(&self) -> bool {
+        self.handle.db.store.has_sharded_trees()
+    }
+
+    /// Whether it has said so for the open transaction.
+    pub fn writes_on_follower(&self) -> bool {
+        self.handle.slot.with(|it| it.explicit.as_ref().and_then(|it| it.leased_txn()).is_some())
+            == Some(true)
     }
 }
 
@@ -63,10 +92,73 @@ struct Judge<'a> {
     is_read_only: bool,
     is_in_block: bool,
     has_snapshot: bool,
+    has_leases: bool,
     opens_portal: bool,
 }
 
-impl Judge<'_> {
+impl<'a> Judge<'a> {
+    fn new(
+        session: &'a SessionHandle,
+        cx: &Cx,
+        state: &'a mut SessionState,
+        newest: &Arc<Catalog>,
+    ) -> Judge<'a> {
+        let catalog = state.view(&session.db).of(newest);
+        let (block, settings) = (state.explicit.as_ref(), &state.settings);
+        let isolation = block.map_or(settings.isolation, |it| it.level).isolation();
+        let has_leases = block.and_then(|it| it.leased_txn()).is_some();
+        Judge {
+            deadline: state.deadline(|| cx.now()),
+            is_in_block: has_leases || block.is_some_and(|it| !it.is_implicit),
+            is_read_only: block.map_or(settings.read_only, |it| it.read_only),
+            has_snapshot: isolation != Isolation::ReadCommitted
+                && block.is_some_and(|it| it.txn.is_some() && !it.only_locked),
+            has_leases,
+            isolation,
+            opens_portal: false,
+            session,
+            state,
+            catalog,
+        }
+    }
+
+    /// The table locks of statements that a follower can run within one transaction.
+    fn locks_for_shards(&mut self, statements: &[Arc<Prepared>]) -> Option<Vec<(TreeId, TableLock)>> {
+        let may_write = |it: &Judge| it.isolation == Isolation::ReadCommitted && !it.is_read_only;
+        let (mut locks, mut is_fit) = (
+            Vec::new(),
+            may_write(self) && self.state.explicit.as_ref().is_none_or(|it| !it.has_open_rows()),
+        );
+        for (place, prepared) in statements.iter().enumerate() {
+            let need = self.next(prepared);
+            is_fit &= may_write(self);
+            match &*prepared.parsed.statement {
+                Ast::Begin(modes) if modes.deferrable.is_none() => {}
+                Ast::Commit { .. } | Ast::Rollback { .. } if place + 1 == statements.len() => {}
+                Ast::Query(_) if need <= Need::Replica => {}
+                Ast::Query(_) | Ast::Insert(_) | Ast::Update(_) | Ast::Delete(_) | Ast::Merge(_)
+                    if is_fit =>
+                {
+                    let planned = self
+                        .bind(prepared)
+                        .filter(|it| placement::reason_for_leader(&self.session.db, it).is_none())?;
+                    locks.extend(bind::table_locks(&planned.bound));
+                }
+                _ => return None,
+            }
+        }
+        (is_fit && !locks.is_empty()).then_some(locks)
+    }
+
+    fn bind(&self, prepared: &Prepared) -> Option<Planned> {
+        let governor = Arc::new(self.session.governor(self.state, self.deadline));
+        let settings = self.state.settings.bind_settings_with_files(&self.session.db);
+        self.session
+            .db
+            .binding(prepared, &self.catalog, || prepared.bind(&self.catalog, settings, &governor))
+            .ok()
+    }
+
     fn next(&mut self, prepared: &Prepared) -> Need {
         if let Ast::Begin(modes) | Ast::SetTransaction { modes, .. } = &*prepared.parsed.statement {
             self.isolation = modes.isolation.map_or(self.isolation, |it| it.isolation());
@@ -115,7 +207,10 @@ impl Judge<'_> {
             {
                 Need::PrefersLeader
             }
-            Ast::LockTable(it) if it.mode != orrery_base::kv::TableLock::AccessShare => Need::Leader,
+            Ast::PrepareTransaction(_) if self.has_leases => Need::Leader,
+            // Its time must not be that of an old snapshot.
+            Ast::Commit { .. } if self.has_leases => Need::Replica,
+            Ast::LockTable(it) if it.mode != TableLock::AccessShare => Need::Leader,
             Ast::Set { local: true, .. }
             | Ast::Savepoint(_)
             | Ast::SetConstraints { .. }
@@ -136,11 +231,8 @@ impl Judge<'_> {
     }
 
     fn of_query(&self, prepared: &Prepared) -> Need {
-        let governor = Arc::new(self.session.governor(self.state, self.deadline));
-        let settings = self.state.settings.bind_settings_with_files(&self.session.db);
-        let bind = || prepared.bind(&self.catalog, settings, &governor);
         // It may bind after the statements before it, or under a newer catalog.
-        let Ok(planned) = self.session.db.binding(prepared, &self.catalog, bind) else {
+        let Some(planned) = self.bind(prepared) else {
             return Need::PrefersLeader;
         };
         let Bound::Dml(statement) = &*planned.bound else { return Need::PrefersLeader };

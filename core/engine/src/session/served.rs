@@ -10,7 +10,6 @@ use crate::state::params::Params;
 use crate::state::prepared::{CACHED_TEXT_BYTES_MAX, Prepared};
 use crate::state::settings::Settings;
 use crate::state::temp_files::TempFileQuota;
-use crate::state::transaction::TransactionBlock;
 use crate::statement::errors::shown_error;
 use crate::statement::result::{Execution, Rows};
 use crate::statement::{control, cursors, privileges, run, spool};
@@ -213,13 +212,7 @@ impl Session {
     /// Opens an implicit transaction block for statements that were sent together, unless a block is open.
     /// COMMIT or ROLLBACK ends it, and BEGIN makes it explicit.
     pub fn begin_implicit_block(&self, now: Micros) {
-        self.handle.slot.with(|state| {
-            if state.explicit.is_none() {
-                state.channels.roll_back_to(0);
-                let block = TransactionBlock::new(state.settings.isolation, state.settings.read_only, now);
-                state.explicit.insert(block).is_implicit = true;
-            }
-        });
+        self.handle.slot.with(|state| _ = state.implicit_block(now));
     }
 
     /// Whether an implicit transaction block is open.

@@ -1,11 +1,14 @@
 //! The engine on a cluster node: cache invalidation when another node's writes are applied, and errors that
 //! name the leader.
 
-use crate::state::audit;
 use crate::state::database::DatabaseState;
-use orrery_base::{Error, SqlState, TreeId};
+use crate::state::{audit, sequences};
+use orrery_base::codec::Bytes;
+use orrery_base::kv::RowRef;
+use orrery_base::sharding::PushdownOutput;
+use orrery_base::{BoxFuture, Cx, Error, SqlState, TreeId};
 use orrery_store::Observer;
-use orrery_store::sharded::{SHARD_MAP, SHARD_VERDICTS};
+use orrery_store::sharded::{SHARD_MAP, SHARD_VERDICTS, SqlService};
 use orrery_types::catalog::CatalogFormat;
 use orrery_types::catalog::trees::TUNING_DIRECTIVES;
 use orrery_types::catalog::trees::{CHANGE_READERS, CHANGE_RELATIONS, SEQUENCE_VALUES};
@@ -52,6 +55,25 @@ impl Observer for Caches {
         if let Some(db) = self.0.upgrade() {
             db.sequences.forget_all();
         }
+    }
+}
+
+/// What the other nodes of a sharded database ask of this one.
+pub(crate) struct Service(pub(crate) Weak<DatabaseState>);
+
+impl SqlService for Service {
+    fn run_pushdown(&self, program: &[u8], rows: &[RowRef<'_>]) -> Option<PushdownOutput> {
+        orrery_exec::pushdown::run(program, rows)
+    }
+
+    fn next_values<'a>(&'a self, cx: &'a Cx, request: Bytes) -> BoxFuture<'a, orrery_base::Result<Bytes>> {
+        Box::pin(async move {
+            let db = self
+                .0
+                .upgrade()
+                .ok_or_else(|| Error::new(SqlState::CANNOT_CONNECT_NOW, "the database is closed"))?;
+            sequences::reserve_for_follower(&db, cx, &request.0).await
+        })
     }
 }
 

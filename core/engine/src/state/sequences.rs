@@ -10,13 +10,14 @@
 //! reservations stay in order, and a dropped task loses none.
 
 use crate::state::database::DatabaseState;
+use orrery_base::codec::{Bytes, Stored};
 use orrery_base::kv::{self, Isolation, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result};
 use orrery_expr::functions::SequenceRange;
 use orrery_sql::ddl::SEQUENCE_VALUES;
 use orrery_store::{Txn, TxnOptions};
-use orrery_types::catalog::{Catalog, Sequence};
+use orrery_types::catalog::{Catalog, Sequence, codec};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -29,6 +30,8 @@ struct Blocks {
     blocks: BTreeMap<u32, Block>,
     /// How often `setval` was called, by value id. A block reserved before a call is discarded.
     setval_counts: BTreeMap<u32, u64>,
+    /// On a follower: hidden row ids from the leader, by value id.
+    row_ids: BTreeMap<u32, SequenceRange>,
 }
 
 #[derive(Clone, Copy)]
@@ -70,6 +73,15 @@ impl Sequences {
         block.last = Some(last);
         block.next = last.wrapping_add(sequence.increment);
         Some(run)
+    }
+
+    fn take_row_ids(&self, sequence: &Sequence, count: u32) -> Option<SequenceRange> {
+        let mut state = lock(&self.0);
+        let left = state.row_ids.get_mut(&sequence.value_id).filter(|it| it.1 >= count)?;
+        Some((
+            std::mem::replace(left, (left.0 + i64::from(count) * sequence.increment, left.1 - count)).0,
+            count,
+        ))
     }
 
     fn setval_count(&self, value_id: u32) -> u64 {
@@ -169,6 +181,41 @@ pub(crate) async fn reserve(
         }
     }
     Ok(runs)
+}
+
+/// [`reserve`] on a follower. The values of a named sequence grow in the order of their use on all nodes, so none is taken ahead.
+pub(crate) async fn reserve_at_leader(
+    db: &DatabaseState,
+    cx: &Cx,
+    sequence: &Sequence,
+    count: u32,
+) -> Result<Vec<SequenceRange>> {
+    const ROW_ID_COUNT: u32 = 1024;
+    let takes_ahead = sequence.name.is_none() && count <= ROW_ID_COUNT / 4;
+    loop {
+        if let Some(run) = db.sequences.take_row_ids(sequence, count) {
+            return Ok(vec![run]);
+        }
+        let request = (codec::encode_sequence(sequence), if takes_ahead { ROW_ID_COUNT } else { count });
+        let answer = db.store.shards()?.next_values(cx, Bytes(request.to_bytes().into())).await?;
+        let runs = Vec::<SequenceRange>::from_bytes(&answer.0).ok_or_else(malformed)?;
+        if !takes_ahead {
+            return Ok(runs);
+        }
+        lock(&db.sequences.0)
+            .row_ids
+            .extend(runs.into_iter().max_by_key(|it| it.1).map(|it| (sequence.value_id, it)));
+    }
+}
+
+/// The leader's side of that.
+pub(crate) async fn reserve_for_follower(db: &Arc<DatabaseState>, cx: &Cx, request: &[u8]) -> Result<Bytes> {
+    let (sequence, count) = <(Vec<u8>, u32)>::from_bytes(request).ok_or_else(malformed)?;
+    Ok(Bytes(reserve(db, cx, &codec::decode_sequence(&sequence)?, count).await?.to_bytes().into()))
+}
+
+fn malformed() -> Error {
+    Error::internal("a message about a sequence is malformed")
 }
 
 /// Reserves a block durably, or finds that another session did.

@@ -124,6 +124,16 @@ pub(crate) struct SessionState {
 }
 
 impl SessionState {
+    /// The open block, or else a new one that no BEGIN has opened.
+    pub(crate) fn implicit_block(&mut self, now: u64) -> &mut TransactionBlock {
+        self.explicit.get_or_insert_with(|| {
+            self.channels.roll_back_to(0);
+            let mut block = TransactionBlock::new(self.settings.isolation, self.settings.read_only, now);
+            block.is_implicit = true;
+            block
+        })
+    }
+
     /// Rolls back the open block, and returns whether there was one.
     pub(crate) fn roll_back_block(&mut self) -> bool {
         let Some(mut block) = self.explicit.take() else { return false };

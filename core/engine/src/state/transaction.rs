@@ -138,7 +138,12 @@ impl TransactionBlock {
         });
     }
 
-    /// Whether a block that has only read could begin anew without anybody noticing.
+    /// Its transaction, if that writes sharded tables from a follower.
+    pub(crate) fn leased_txn(&self) -> Option<&Arc<Txn>> {
+        self.txn.as_ref().filter(|it| it.uses_leases() && it.is_open())
+    }
+
+    /// Whether a block that has only read could begin anew without anybody noticing. A [`TransactionBlock::leased_txn`] moves apart from it.
     pub(crate) fn can_move(&self) -> bool {
         let has_snapshot = self.txn.is_some() && self.level.isolation() != Isolation::ReadCommitted;
         let has_settings =

@@ -58,6 +58,9 @@ async fn bind_and_lock(
     if orrery_sql::bind::defines(&prepared.parsed.statement) {
         settings.format.now = Some(scope.start as i64);
     }
+    if scope.txn.lags_behind_shards() {
+        scope.txn.catch_up_with_shards(cx).await?;
+    }
     for _ in 0..ROUND_COUNT_MAX {
         let kept = scope.calls.kept_catalog();
         let base = match &kept {

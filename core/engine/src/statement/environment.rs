@@ -93,7 +93,11 @@ impl SequenceSource for StatementEnvironment {
             self.check_writable(sequence, "nextval")?;
             let is_load = sequence.name.is_none() && count >= LOAD_ROW_COUNT_MIN;
             let widened = is_load.then(|| Sequence { cache: LOAD_ROW_ID_CACHE, ..sequence.clone() });
-            sequences::reserve(&self.db, cx, widened.as_ref().unwrap_or(sequence), count).await
+            let sequence = widened.as_ref().unwrap_or(sequence);
+            if self.txn.uses_leases() {
+                return sequences::reserve_at_leader(&self.db, cx, sequence, count).await;
+            }
+            sequences::reserve(&self.db, cx, sequence, count).await
         })
     }
 

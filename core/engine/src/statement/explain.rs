@@ -7,12 +7,12 @@ use crate::statement::run::{self, Running};
 use crate::statement::{bind, control};
 use orrery_base::{Error, Result};
 use orrery_exec::Query;
+use orrery_expr::functions::EvalContext;
 use orrery_parse::{ast, shift};
 use orrery_plan::Statement;
 use orrery_sql::bind::{Bound, Control};
 use orrery_sql::explain;
 use orrery_types::datum::Datum;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(crate) async fn explain(
@@ -77,7 +77,23 @@ pub(crate) async fn explain(
         run = Some(explain::Run { metrics, page_reads, millis });
     }
     let mut lines = explain::text(planned, options, run.as_ref(), explain::Remarks { why, predicted_millis });
-    lines.extend(line_of_shards(running, &ready).filter(|_| options.format == ast::ExplainFormat::Text));
+    if options.format == ast::ExplainFormat::Text && running.session.db.store.has_sharded_trees() {
+        let params = running
+            .context(&ready.catalog, planned.param_types(), &params)
+            .map(|it| it.params)
+            .unwrap_or_default();
+        let context = EvalContext::constant(
+            running.scope.start,
+            running.cx.now(),
+            running.state.settings.format,
+            &running.scope.governor,
+        );
+        lines.extend(super::placement::explain(
+            &running.session.db,
+            &ready,
+            &EvalContext { params: &params, ..context },
+        ));
+    }
     if let Some(temporary) = &running.state.temporary {
         lines.iter_mut().for_each(|line| *line = temporary.shown(line));
     }
@@ -88,17 +104,6 @@ pub(crate) async fn explain(
     }
     let rows = Rows::of_lines("QUERY PLAN", lines, "EXPLAIN", link);
     Ok(Execution::Rows(if options.format == ast::ExplainFormat::Json { rows.into_json() } else { rows }))
-}
-
-/// Says what runs where, if the statement uses a sharded table.
-fn line_of_shards(running: &Running<'_>, ready: &Ready) -> Option<String> {
-    let (store, (written, read)) = (&running.session.db.store, bind::tables_of(&ready.bound));
-    let sharded = written.iter().chain(&read).filter(|it| store.sharded_tree(it.tree).is_some());
-    let names =
-        Vec::from_iter(BTreeSet::from_iter(sharded.map(|it| ready.catalog.shown_name(&it.name).to_string())));
-    let node = if written.is_empty() { "the session's node" } else { "the cluster's leader" };
-    (!names.is_empty())
-        .then(|| format!("Shards: rows of {} are in shards; all operators run on {node}", names.join(", ")))
 }
 
 async fn run_for_metrics(

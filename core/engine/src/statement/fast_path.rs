@@ -400,6 +400,7 @@ fn enter_block(
         || block.only_locked
         || block.has_open_rows()
         || block.own.changed
+        || block.txn.as_ref().is_some_and(|it| it.lags_behind_shards())
         || block.read_only && takes_locks;
     let is_planned_for_it = block.level.isolation() == Isolation::ReadCommitted
         || block.own.catalog.as_ref().is_some_and(|own| Arc::ptr_eq(own, &entry.catalog));

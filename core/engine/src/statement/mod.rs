@@ -24,6 +24,7 @@ mod cached;
 pub(crate) mod maintained;
 pub(crate) mod on_commit;
 pub(crate) mod online_index;
+pub(crate) mod placement;
 pub(crate) mod privileges;
 mod rebind;
 pub(crate) mod result;

@@ -10,7 +10,7 @@ use crate::state::database::DatabaseState;
 use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Scan, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{Result, TreeId};
-use orrery_store::sharded::{SHARD_MAP, SHARD_VERDICTS, SHARDED_TREES};
+use orrery_store::sharded::SHARD_TREES;
 use orrery_store::{Durability, Txn, TxnOptions};
 use orrery_types::catalog::trees::SERVER_MARK;
 use std::sync::Arc;
@@ -90,7 +90,7 @@ impl Database {
             // No coordinator would finish the copies of prepared transactions.
             trees.retain(|it| *it != SERVER_MARK && *it != orrery_store::PREPARED_TREE);
             // The copy is one plain file.
-            trees.retain(|it| ![SHARD_MAP, SHARD_VERDICTS, SHARDED_TREES].contains(it));
+            trees.retain(|it| !SHARD_TREES.contains(it));
             trees.extend(txn.sharded_trees(&cx, ReadMode::Snapshot).await?.into_keys());
             trees.sort_by(|a, b| b.cmp(a));
             trees.dedup();

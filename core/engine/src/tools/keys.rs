@@ -12,13 +12,19 @@ impl Database {
     pub fn change_keys(&self, change: KeyChange) -> Task<Result<Option<String>>> {
         let store = self.0.store.clone();
         Task::new(self.0.hooks.clone(), move |cx| async move {
-            store.change_keys(&cx, &change).await?;
+            let shards = store.shards().ok();
+            match &shards {
+                Some(shards) => shards.change_keys(&cx, &change).await?,
+                None => store.change_keys(&cx, &change).await?,
+            }
             if matches!(change, KeyChange::Rotate)
                 && let ScrubState::Waiting(reason) = store.scrub(&cx).await?
             {
                 return Ok(Some(reason));
             }
-            Ok(None)
+            Ok(shards
+                .filter(|it| matches!(change, KeyChange::Rotate) && it.is_rotating())
+                .map(|_| "its shards".to_owned()))
         })
     }
 }

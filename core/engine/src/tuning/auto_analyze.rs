@@ -27,11 +27,17 @@ const CHANGED_SHARE: u64 = 5;
 const DELAY_MICROS: Micros = 10_000_000;
 /// Refreshes the statistics after each checkpoint. It is part of the background task and never returns.
 pub(crate) async fn run_in_background(db: &Arc<DatabaseState>, cx: &Cx) {
-    let mut seen = db.store.checkpoint_count();
+    let mut seen = (db.store.checkpoint_count(), 0);
     loop {
         let mut due = None;
         seen = std::future::poll_fn(|_| {
-            let count = db.store.checkpoint_count();
+            // Writes to shards cause no checkpoint here. Their row count is rounded to two leading bits.
+            let rows = if db.store.has_sharded_trees() { db.store.sharded_row_count() } else { 0 };
+            let count =
+                (db.store.checkpoint_count(), rows & u64::MAX << rows.max(2).ilog2().saturating_sub(1));
+            if rows > 0 {
+                cx.wake_no_later_than(cx.now().saturating_add(DELAY_MICROS));
+            }
             if count == seen {
                 return Poll::Pending;
             }

@@ -37,7 +37,7 @@ fn distinct_types(call: &AggregateCall) -> Vec<SqlType> {
 }
 
 /// The types that the accumulator takes: those of the function's arguments, and for ORDER BY the key's.
-pub(super) fn accumulated_types(call: &AggregateCall) -> Vec<SqlType> {
+pub fn accumulated_types(call: &AggregateCall) -> Vec<SqlType> {
     if let Stage::Final(types) = &call.stage {
         return types.clone();
     }
@@ -213,7 +213,7 @@ pub async fn arguments(
     Ok((Box::pin(crate::project::computed(cx, shared, &args, &batch)).await?, filter.map(|_| selected)))
 }
 
-fn pure_arguments(
+pub fn pure_arguments(
     args: &[Expr],
     filter: Option<&Expr>,
     batch: &Batch,

@@ -62,6 +62,7 @@ impl TableScan {
             ready: Default::default(),
         };
         let mut ranges = Ranges::new(false);
+        ranges.pushdown.clone_from(&self.ranges.pushdown);
         ranges.set(vec![range]);
         TableScan { place: self.place.clone(), bounds: Default::default(), batches, ranges, ..*self }
     }

@@ -31,6 +31,16 @@ struct Known {
 }
 
 impl SessionSequences {
+    /// All values of `currval`, and the sequence of `lastval`, for the same session on another node.
+    pub fn image(&self) -> (BTreeMap<u32, i64>, Option<u32>) {
+        let known = lock(&self.0);
+        (known.current.clone(), known.last)
+    }
+
+    pub fn apply_image(&self, (current, last): (BTreeMap<u32, i64>, Option<u32>)) {
+        *lock(&self.0) = Known { current, last };
+    }
+
     /// `nextval` gave this value.
     pub fn got(&self, sequence: u32, value: i64) {
         let mut known = lock(&self.0);

@@ -3,6 +3,7 @@
 mod actions;
 mod balance;
 mod collect;
+mod leases;
 mod registry;
 mod steer;
 #[cfg(test)]
@@ -18,11 +19,11 @@ use balance::Balancer;
 use orrery_base::codec::Stored;
 use orrery_base::kv::{self, KeyRange, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::sharding::{ShardAction, ShardDecision};
-use orrery_base::{Cx, Error, Result, SqlState, Timestamp, TreeId};
+use orrery_base::{Cx, Result, SqlState, Timestamp, TreeId};
 use orrery_store::sharded::{SHARD_MAP, SHARD_VERDICTS};
 use orrery_store::{AsyncMutex, ClosedTime, Member, Store, Txn};
 use registry::Registry;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 /// Keys in [`SHARD_MAP`].
 const MAP_KEY: &[u8] = &[0];
@@ -40,6 +41,7 @@ pub(crate) struct Controller {
     state: Monitor<State>,
     editing: AsyncMutex,
     times: Batched<Option<ClosedTime>>,
+    leases: Mutex<leases::LeaseTable>,
 }
 
 #[derive(Default)]
@@ -56,8 +58,17 @@ impl Controller {
     /// `None` unless this node leads the home.
     pub fn new(router: &Arc<Router>) -> Option<Arc<Controller>> {
         let (home, member) = router.home.clone().zip(router.home_member())?;
-        let (term, (state, editing, times)) = (member.leading_term()?, Default::default());
-        Some(Arc::new(Controller { router: router.clone(), home, member, term, state, editing, times }))
+        let (term, (state, editing, times, leases)) = (member.leading_term()?, Default::default());
+        Some(Arc::new(Controller {
+            router: router.clone(),
+            home,
+            member,
+            term,
+            state,
+            editing,
+            times,
+            leases,
+        }))
     }
 
     pub fn tick(&self) {
@@ -66,7 +77,20 @@ impl Controller {
 
     pub async fn serve(&self, cx: &Cx, request: HomeRequest) -> Served {
         match request {
-            HomeRequest::Time {} => Ok(Reply::Closed { closed: self.close_time(cx).await? }),
+            HomeRequest::Time { process, least } => {
+                let mut closed = self.close_time(cx).await?;
+                if closed.time <= least {
+                    closed = self.member.close_time(cx, least).await?;
+                }
+                self.with_lease_term(process, closed)
+            }
+            HomeRequest::Lease { request } => Box::pin(self.grant_lease(cx, &request)).await,
+            HomeRequest::RenewLeases { below, live, least } => {
+                Box::pin(self.renew_leases(cx, below, &live, least)).await
+            }
+            HomeRequest::NextValues { request } => Ok(Reply::Values {
+                answer: self.home.sql_service().ok_or(Stop::Retry)?.next_values(cx, request).await?,
+            }),
             HomeRequest::Map {} => {
                 self.confirm(cx).await?;
                 Ok(Reply::Map { map: self.read_map(cx).await? })
@@ -203,22 +227,13 @@ impl Controller {
     }
 
     async fn new_tree(&self, cx: &Cx) -> Served {
-        let refuse_archives = || match self.router.config.is_archived
-            || self.state.with(|it| it.registry.live().any(|it| it.1.is_archived))
-        {
-            true => {
-                Err(Stop::Fail(Error::unsupported("sharding a table in a cluster with continuous backup")))
-            }
-            false => Ok(()),
-        };
-        refuse_archives()?;
         let count_tree = |edit: &mut Edit<'_>| {
             edit.map.tree_count += 1;
             Ok(None)
         };
         let number = TreeId::FIRST_USER.0 + self.edit(cx, true, count_tree).await?.tree_count - 1;
         self.until(|map, _| map.shards.first().map(drop)).await?;
-        refuse_archives().map(|()| Reply::Tree { number })
+        Ok(Reply::Tree { number })
     }
 
     async fn change(&self, cx: &Cx, mut action: ShardAction) -> Served {

@@ -25,6 +25,8 @@ impl Controller {
         let this = self.clone();
         self.router
             .spawn(HOME, |cx| async move { while this.goes_on(&cx, this.balance(&cx).await).await {} });
+        let this = self.clone();
+        self.router.spawn(HOME, |cx| async move { this.expire_leases(&cx).await });
         let (this, mut collector) = (self.clone(), super::collect::Collector::default());
         self.router.spawn(HOME, |cx| async move {
             while this.goes_on(&cx, collector.run_round(&this, &cx).await).await {}

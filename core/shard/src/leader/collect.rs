@@ -7,6 +7,7 @@ use orrery_base::codec::Stored;
 use orrery_base::kv::{KeyRange, Transaction};
 use orrery_base::sharding::Span;
 use orrery_base::{Cx, Timestamp, TreeId, probe};
+use orrery_store::{ErasedRows, Erasure};
 use std::ops::Bound;
 
 impl Leader {
@@ -36,6 +37,32 @@ impl Leader {
             batch.txn.drop_tree(tree)?;
         }
         permit.commit(cx, batch, |_| {}).await.map(|()| Reply::Time { time })
+    }
+
+    /// An erasure in the shard's own store makes each replica wipe its log, its free space and its inner pages.
+    pub(super) async fn scrub(&self, cx: &Cx, span: &Span, erasure: u64) -> Served {
+        let _maintenance = self.maintenance.enter().await;
+        let (descriptor, name) = (self.descriptor()?, erasure.to_string());
+        if descriptor.span != *span || descriptor.has_foreign_rows {
+            return Ok(Reply::Refused {});
+        }
+        let (mut permit, everywhere) = (self.permit(None).await?, self.store.erased_through().1);
+        let batch = permit.batch()?;
+        if let Some(known) =
+            batch.txn.erasures(cx, everywhere.saturating_sub(1)).await?.iter().find(|it| it.name == name)
+        {
+            return Ok(if known.number <= everywhere { Reply::Done {} } else { Reply::Refused {} });
+        }
+        let tables =
+            batch.txn.trees().into_iter().filter(|it| *it >= TreeId::FIRST_USER).map(|it| it.0).collect();
+        batch
+            .txn
+            .record_erasure(
+                cx,
+                ErasedRows::new(Erasure { name, tables, time: cx.now(), ..Erasure::default() }),
+            )
+            .await?;
+        permit.commit(cx, batch, |_| {}).await.map(|()| Reply::Refused {})
     }
 
     async fn delete_before(&self, cx: &Cx, tree: TreeId, time: Timestamp) -> Served<()> {

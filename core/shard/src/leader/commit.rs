@@ -138,10 +138,12 @@ impl Leader {
         let mut permit = self.permit(Some(txn)).await?;
         self.state.with(|it| it.check_items(&items).and(it.check_horizon(txn.start)))?;
         let mut batch = permit.batch()?;
+        let logged_at = self.state.with(|it| *it.imports.entry(txn).or_insert(it.clock.max(time).next()));
+        batch.logged_at = logged_at;
         for item in &items {
             batch.apply(cx, txn, item, time).await?;
         }
-        permit.commit(cx, batch, |_| {}).await.map(|()| Reply::Done {})
+        permit.commit(cx, batch, |_| {}).await.map(|()| Reply::Time { time: logged_at })
     }
 
     async fn verdict(&self, cx: &Cx, txn: TxnId, anchor: &[u8]) -> Served<Option<Verdict>> {

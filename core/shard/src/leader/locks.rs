@@ -132,6 +132,14 @@ impl LockTable {
         self.writes.get(key).map(|it| it.0)
     }
 
+    pub fn prepared_at(&self, key: &Key) -> Option<Timestamp> {
+        self.writes.get(key).map(|it| it.1)
+    }
+
+    pub fn has_any_write(&self, through: Timestamp) -> bool {
+        self.writes.values().any(|it| it.1 <= through)
+    }
+
     /// Whether a write in the range is prepared at or before a time.
     pub fn has_write(&self, tree: u32, range: &KeyRange, through: Timestamp) -> bool {
         let first =

@@ -5,17 +5,21 @@
 
 mod collect;
 mod commit;
+mod direct;
+mod export;
 mod load_meter;
 mod locks;
 mod read;
 mod rows;
+mod scan;
 pub mod stopped;
 mod transfer;
 mod upkeep;
 mod write;
 
-use crate::key::{Item, TxnId};
-use crate::message::{Reply, Request, Served, ShardReport, Stop, WaitEdge, decoded};
+use crate::host::READ_LEASE_MICROS;
+use crate::key::{BATCH_BYTES, Item, TxnId};
+use crate::message::{HomeRequest, Reply, Request, Served, ShardReport, Stop, WaitEdge, decoded};
 use crate::router::Router;
 use crate::wait::Monitor;
 use load_meter::LoadMeter;
@@ -24,7 +28,7 @@ use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, Transaction};
 use orrery_base::{Cx, SqlState, Timestamp, TreeId, injected_bug, probe};
 use orrery_store::{AsyncMutex, Member, Store, Txn, TxnOptions};
 use rows::{DESCRIPTOR, DESCRIPTOR_KEY, Descriptor, INTENTS, Intent, PARKED_LOCKS, ParkedLock};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(crate) struct Leader {
@@ -32,7 +36,7 @@ pub(crate) struct Leader {
     shard: u64,
     store: Arc<Store>,
     member: Member,
-    term: u64,
+    pub term: u64,
     state: Monitor<State>,
     /// Held by whatever changes the descriptor or the members.
     maintenance: AsyncMutex,
@@ -44,7 +48,7 @@ struct State {
     locks: LockTable,
     /// The latest time of a read, a prepare or a commit (SHARD2).
     clock: Timestamp,
-    /// No other leader was elected before this time was closed, so none commits at or before it.
+    /// No other leader commits at or before this time (SHARD8).
     confirmed: Timestamp,
     /// Nothing more is locked or written, because it is about to end.
     is_frozen: bool,
@@ -52,6 +56,8 @@ struct State {
     writer_count: usize,
     /// The transactions for which a write is under way.
     busy: BTreeSet<TxnId>,
+    /// Those of them that import rows, with the time of their undo records.
+    imports: BTreeMap<TxnId, Timestamp>,
     /// During the copy of a transfer.
     changes: Option<write::Changes>,
     meter: LoadMeter,
@@ -85,13 +91,22 @@ impl State {
 }
 
 impl Leader {
-    /// No write of an earlier leader on this node may be under way.
-    pub async fn load(cx: &Cx, router: Arc<Router>, shard: u64, store: Arc<Store>) -> Served<Arc<Leader>> {
+    /// No write of an earlier leader on this node may be under way. `last_term` is that leader's.
+    pub async fn load(
+        cx: &Cx,
+        router: Arc<Router>,
+        shard: u64,
+        store: Arc<Store>,
+        last_term: u64,
+    ) -> Served<Arc<Leader>> {
         let member = store.member().ok_or(Stop::Retry)?;
         let term = member.leading_term().ok_or(Stop::Retry)?;
         let mut state = State::default();
         if !injected_bug!(cx.hooks(), ShardForgetsClock) {
             state.clock = router.closed_time(cx).await?.time;
+            if term != last_term && !injected_bug!(cx.hooks(), ShardIgnoresReadLease) {
+                state.clock = outlast_read_lease(cx, &router, state.clock).await?;
+            }
         }
         let mut leader = Leader {
             router,
@@ -129,7 +144,10 @@ impl Leader {
         // The rare requests have large futures.
         match request {
             Request::Get { key, at } => self.get(cx, &key, at).await,
-            Request::Scan { scan } => self.scan(cx, scan).await,
+            Request::Scan { scan } => Box::pin(self.scan(cx, scan)).await,
+            Request::Many { requests } => Box::pin(self.serve_many(cx, requests)).await,
+            Request::Export { export } => Box::pin(self.export(cx, export)).await,
+            Request::Scrub { span, erasure } => Box::pin(self.scrub(cx, &span, erasure)).await,
             Request::Lock { lock } => self.lock(cx, lock).await,
             Request::Unlock { txn, items } => self.unlock(txn, &items).await,
             Request::Prepare { txn, anchor, items } => Box::pin(self.prepare(cx, txn, anchor, items)).await,
@@ -150,6 +168,25 @@ impl Leader {
             Request::FindSplit { by_load } => Box::pin(self.find_split(cx, by_load)).await,
             Request::Collect { span, garbage } => Box::pin(self.collect(cx, &span, &garbage)).await,
         }
+    }
+
+    async fn serve_many(&self, cx: &Cx, requests: Vec<Request>) -> Served {
+        let (mut replies, mut bytes) = (Vec::new(), 0);
+        for request in requests {
+            let served = match request {
+                _ if bytes >= BATCH_BYTES => break,
+                Request::Get { key, at } => self.get(cx, &key, at).await,
+                Request::Lock { lock } => self.lock(cx, lock).await,
+                _ => Err(Stop::fail(SqlState::INTERNAL_ERROR, "only reads and locks come in batches")),
+            };
+            let reply = match served {
+                Err(_) if !replies.is_empty() => break,
+                served => served?,
+            };
+            bytes += reply.byte_count();
+            replies.push(reply);
+        }
+        Ok(Reply::Many { replies })
     }
 
     pub fn end(&self) {
@@ -199,4 +236,20 @@ impl Leader {
     async fn until<T>(&self, mut take: impl FnMut(&mut State) -> Served<Option<T>>) -> Served<T> {
         self.state.until(|state| state.check_running().and_then(|()| take(state)).transpose()).await
     }
+}
+
+/// Closes a time after the read leases that began up to `now` (SHARD8).
+async fn outlast_read_lease(cx: &Cx, router: &Router, now: Timestamp) -> Served<Timestamp> {
+    // Without the wait, each election would move commit times further ahead of the clocks.
+    router.sleep(cx, READ_LEASE_MICROS).await?;
+    let request = HomeRequest::Time { process: router.process, least: end_of_read_lease(router, now) };
+    if let Reply::Closed { closed, .. } = router.ask_home(cx, request).await? {
+        Ok(closed.time)
+    } else {
+        Err(Stop::Retry)
+    }
+}
+
+fn end_of_read_lease(router: &Router, start: Timestamp) -> Timestamp {
+    Timestamp::from_micros(start.micros() + router.config.policy.read_lease_micros)
 }

@@ -7,7 +7,7 @@ use crate::message::{Attempt, StoredRow, decoded};
 use orrery_base::codec::{Bytes, Stored};
 use orrery_base::kv::{self, KeyRange, ReadMode};
 use orrery_base::sharding::{Position, Span};
-use orrery_base::{Cx, Result, Timestamp, TreeId, stored};
+use orrery_base::{Cx, Error, Result, Timestamp, TreeId, probe, stored};
 use orrery_store::Txn;
 
 pub(super) const DESCRIPTOR: TreeId = TreeId(63);
@@ -42,7 +42,45 @@ pub(super) struct Version {
 
 stored!(Version { route, time, previous, value });
 
-/// Its key begins with the time at which the version was replaced.
+impl Version {
+    /// The route, the time and the value, without a copy.
+    pub fn peek(mut bytes: &[u8]) -> Option<(Route, Timestamp, Option<&[u8]>)> {
+        let (route, time) = Stored::take(&mut bytes)?;
+        let mut field = || {
+            <Option<usize> as Stored>::take(&mut bytes)?
+                .map_or(Some(None), |len| bytes.split_off(..len).map(Some))
+        };
+        field().and(field()).map(|value| (route, time, value))
+    }
+
+    /// The version before this one, unless that was garbage.
+    pub async fn earlier(&self, cx: &Cx, txn: &Txn) -> Result<Option<Version>> {
+        let Some(previous) = &self.previous else { return Ok(None) };
+        probe!(cx.hooks(), "shards: a read follows the undo log");
+        cx.charge(1024).await?;
+        Ok(read::<Undo>(cx, txn, UNDO, &previous.0, ReadMode::Snapshot).await?.map(|it| it.version))
+    }
+
+    /// Goes back to the version of a time, which is not before the horizon.
+    pub async fn at(
+        cx: &Cx,
+        txn: &Txn,
+        mut version: Option<Version>,
+        time: Timestamp,
+    ) -> Result<Option<Version>> {
+        while let Some(later) = version.take_if(|it| it.time > time).filter(|it| it.previous.is_some()) {
+            version = Some(
+                later
+                    .earlier(cx, txn)
+                    .await?
+                    .ok_or_else(|| Error::corrupt("a shard's undo log lacks a version"))?,
+            );
+        }
+        Ok(version)
+    }
+}
+
+/// Its key begins with the time of the write. An insert has one too, so the log lists all changes.
 pub(super) struct Undo {
     pub key: Key,
     pub version: Version,
@@ -165,6 +203,7 @@ mod tests {
         let version =
             Version { route: key.route, time: Timestamp(9), previous: None, value: Some(Bytes([5].into())) };
         assert_eq!(version.to_bytes(), [7, 0, 1, 0, 0, 0, 0, 0, 0, 0, 9, 0, 1, 1, 5]);
+        assert_eq!(Version::peek(&version.to_bytes()), Some((key.route, Timestamp(9), Some(&[5][..]))));
         let undo = Undo { key, version, was_deleted: true }.to_bytes();
         assert_eq!(undo[..8], [0xe8, 7, 2, b'a', b'b', 7, 0, 1]);
         assert_eq!(position_of(UNDO, &[], &undo).unwrap(), b"\0\0\0\x07ab");

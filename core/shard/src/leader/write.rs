@@ -31,7 +31,7 @@ impl Drop for Permit<'_> {
         self.leader.state.notify(|state| {
             state.writer_count -= 1;
             state.has_ended |= self.ends_leader;
-            self.txn.map(|it| state.busy.remove(&it))
+            self.txn.map(|it| (state.busy.remove(&it), state.imports.remove(&it)))
         });
     }
 }
@@ -39,6 +39,8 @@ impl Drop for Permit<'_> {
 /// One commit of the store.
 pub(super) struct Batch {
     pub txn: Arc<Txn>,
+    /// The least time of its undo records. An import has old rows, and the archive must still find them.
+    pub logged_at: Timestamp,
     written: Vec<(Position, TreeId, Vec<u8>)>,
 }
 
@@ -74,22 +76,20 @@ impl Batch {
         time: Timestamp,
     ) -> Result<()> {
         let Some(value) = write.clone() else { return Ok(()) };
-        let previous = match self.lock_version(cx, key).await? {
-            Some(version) if version.time >= time => return Ok(()),
-            None if value.is_some() => None,
-            found => {
-                let version = found.unwrap_or(Version {
-                    route: key.route,
-                    time: Timestamp::ZERO,
-                    previous: None,
-                    value: None,
-                });
-                let undo_key = (time, (txn.owner, *ordinal)).to_bytes();
-                let undo = Undo { key: key.clone(), version, was_deleted: value.is_none() };
-                self.put(key.position(), UNDO, undo_key.clone(), &undo)?;
-                Some(Bytes(undo_key.into()))
-            }
-        };
+        let found = self.lock_version(cx, key).await?;
+        if found.as_ref().is_some_and(|it| it.time >= time) {
+            return Ok(());
+        }
+        let undo_key = (time.max(self.logged_at), (txn.owner, *ordinal)).to_bytes();
+        let previous = (found.is_some() || value.is_none()).then(|| Bytes(undo_key[..].into()));
+        let version =
+            found.unwrap_or(Version { route: key.route, time: Timestamp::ZERO, previous: None, value: None });
+        self.put(
+            key.position(),
+            UNDO,
+            undo_key,
+            &Undo { key: key.clone(), version, was_deleted: value.is_none() },
+        )?;
         self.put(
             key.position(),
             TreeId(key.tree),
@@ -101,7 +101,7 @@ impl Batch {
 
 impl Permit<'_> {
     pub fn batch(&self) -> Served<Batch> {
-        Ok(Batch { txn: self.leader.begin()?, written: Vec::new() })
+        Ok(Batch { txn: self.leader.begin()?, logged_at: Timestamp::ZERO, written: Vec::new() })
     }
 
     /// `then` brings the leader's memory up to date.

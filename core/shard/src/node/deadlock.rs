@@ -5,6 +5,7 @@ use super::Node;
 use crate::key::Owner;
 use crate::message::{Call, Reply, WaitEdge};
 use crate::wait::join_all;
+use orrery_base::task::lock;
 use orrery_base::{Cx, Result, injected_bug, probe};
 use orrery_store::Member;
 use std::collections::BTreeSet;
@@ -15,14 +16,21 @@ type Graph = BTreeSet<WaitEdge>;
 
 impl Node {
     pub(super) fn waits(&self) -> Vec<WaitEdge> {
-        let owner = |number| Owner { process: self.router.process, number };
-        let in_home = self.router.home.iter().flat_map(|it| it.lock_waits());
-        let in_home = in_home.map(|(waiter, holder)| WaitEdge {
-            waiter: owner(waiter.0),
-            request: None,
-            holder: owner(holder.0),
-        });
-        self.replicas().iter().filter_map(|it| it.leader()).flat_map(|it| it.waits()).chain(in_home).collect()
+        let here = |number| Owner { process: self.router.process, number };
+        let edge = |waiter, holder| WaitEdge { waiter, request: None, holder };
+        let mut edges = self.transactions.leases.waits();
+        edges.extend(self.replicas().iter().filter_map(|it| it.leader()).flat_map(|it| it.waits()));
+        edges.extend(
+            self.router.home.iter().flat_map(|it| it.lock_waits()).map(|it| edge(here(it.0.0), here(it.1.0))),
+        );
+        // A lease, and a transaction that has moved here, have another name in the home's lock table.
+        edges.extend(
+            lock(&self.controller).iter().flat_map(|it| it.lease_owners()).map(|it| edge(here(it.0.0), it.1)),
+        );
+        for (number, id) in lock(&self.transactions.open).iter().filter(|it| here(*it.0) != it.1.owner) {
+            edges.extend([edge(here(*number), id.owner), edge(id.owner, here(*number))]);
+        }
+        edges
     }
 
     /// Errors: 57P03 when the node is closed.
@@ -46,6 +54,7 @@ impl Node {
                 if is_victim(&graph, edge) {
                     probe!(cx.hooks(), "shards: a deadlock is broken");
                     self.replicas().iter().filter_map(|it| it.leader()).for_each(|it| it.break_wait(*edge));
+                    self.transactions.leases.break_wait(*edge);
                     graph.retain(|it| it.waiter != edge.waiter);
                 }
             }
@@ -53,10 +62,11 @@ impl Node {
     }
 
     async fn gather_waits(&self, cx: &Cx) -> Graph {
-        let home_leader = self.router.home_member().and_then(|it| it.leader()).map(|it| it.0);
-        let mut nodes =
-            BTreeSet::from_iter(self.router.map().all().flat_map(|it| it.nodes()).chain(home_leader));
-        nodes.extend(self.router.config.home_nodes.iter().filter(|_| home_leader.is_none()));
+        let mut nodes = BTreeSet::from_iter(self.router.map().all().flat_map(|it| it.nodes()));
+        match self.router.home_member() {
+            Some(home) => nodes.extend(home.status().members.iter().map(|it| it.number)),
+            None => nodes.extend(&self.router.config.home_nodes),
+        }
         nodes.retain(|it| {
             *it == self.router.config.number || !injected_bug!(cx.hooks(), ShardMissesDeadlocks)
         });

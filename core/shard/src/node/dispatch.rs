@@ -10,6 +10,9 @@ use orrery_store::{Member, NodeNumber};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// An archive that lags further needs a new base.
+const ARCHIVE_LAG_MICROS_MAX: u64 = 3_600_000_000;
+
 /// The caller, and its number for the call.
 pub(super) type CallId = (NodeNumber, u64);
 
@@ -63,8 +66,8 @@ impl Node {
                 );
             }
             Call::IsRunning { owner } => {
-                let is_running =
-                    owner.process == self.router.process && lock(&self.open).contains_key(&owner.number);
+                let is_running = owner.process == self.router.process
+                    && lock(&self.transactions.open).contains_key(&owner.number);
                 self.answer(id, if is_running { Reply::Done {} } else { Reply::Refused {} });
             }
             Call::Waits {} => self.answer(id, Reply::Waits { edges: self.waits() }),
@@ -119,7 +122,18 @@ impl Node {
     async fn oldest(&self, cx: &Cx) -> Result<Timestamp> {
         let now = self.router.catch_up(cx).await?;
         let in_home = self.router.home.as_ref().map_or(now, |it| it.oldest_snapshot());
-        Ok(lock(&self.open).values().copied().fold(in_home, Timestamp::min))
+        let lag_limit = Timestamp::from_micros(now.micros().saturating_sub(ARCHIVE_LAG_MICROS_MAX));
+        let archived = self
+            .router
+            .home
+            .as_ref()
+            .and_then(|it| it.shards_archived_through())
+            .filter(|it| *it > lag_limit);
+        Ok(lock(&self.transactions.open)
+            .values()
+            .map(|it| it.start)
+            .chain(archived)
+            .fold(in_home, Timestamp::min))
     }
 }
 

@@ -2,22 +2,25 @@
 
 mod deadlock;
 mod dispatch;
+mod keys;
 mod replica;
 
 use crate::controller::Controller;
+use crate::export::Export;
 use crate::host::{HOME, Host, NodeConfig, Volume};
 use crate::map::{Shard, ShardMap};
-use crate::message::{Body, HomeRequest, NodeReport, Reply, TreeSizes, wrong_reply};
+use crate::message::{Body, ExportRequest, HomeRequest, NodeReport, Reply, TreeSizes, decoded, wrong_reply};
 use crate::router::Router;
-use crate::txn::{Coordinator, OpenTransactions, SqlTxn};
+use crate::txn::{Coordinator, MovedState, SqlTxn, Transactions, leases_lost};
 use crate::wait::{Monitor, unless};
+use orrery_base::codec::Bytes;
 use orrery_base::kv::Transaction;
-use orrery_base::sharding::{ShardAction, ShardDecision, ShardStatus, ShardedTree};
+use orrery_base::sharding::{ShardAction, ShardDecision, ShardStatus, ShardedTree, Span};
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
-use orrery_base::{BoxFuture, Cx, Result, SimHooks};
-use orrery_store::sharded::{ShardedTxn, Shards};
-use orrery_store::{Member, NodeNumber, Store, Txn};
+use orrery_base::{BoxFuture, Cx, Result, SimHooks, Timestamp};
+use orrery_store::sharded::{KeyChange, Lease, ShardExport, ShardedTxn, Shards};
+use orrery_store::{AsyncMutex, Member, NodeNumber, Store, Txn};
 use replica::{LocalReplica, QUIET_TICKS};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -30,11 +33,13 @@ pub struct Node {
     router: Arc<Router>,
     has_started: AtomicBool,
     /// By shard.
-    replicas: Mutex<BTreeMap<u64, Arc<LocalReplica>>>,
+    replicas: Arc<Mutex<BTreeMap<u64, Arc<LocalReplica>>>>,
+    /// Held while replicas are started or removed, and while their keys change.
+    changing_replicas: AsyncMutex,
     /// The version of the map that the replicas and the volumes agree with.
     followed_version: AtomicU64,
     controller: Mutex<Option<Arc<Controller>>>,
-    open: Arc<OpenTransactions>,
+    transactions: Arc<Transactions>,
     /// The calls under way here, and whether each has seen a tick.
     serving: Mutex<BTreeMap<dispatch::CallId, bool>>,
     is_report_due: Monitor<bool>,
@@ -50,15 +55,27 @@ impl Node {
         hooks: Arc<SimHooks>,
     ) -> Arc<Node> {
         let router = Arc::new(Router::new(config, home, host, hooks));
-        let (has_started, replicas, followed_version, controller, open, serving, is_report_due, tree_sizes) =
-            Default::default();
+        let (
+            has_started,
+            followed_version,
+            controller,
+            serving,
+            is_report_due,
+            tree_sizes,
+            changing_replicas,
+        ) = Default::default();
+        let replicas = Arc::<Mutex<BTreeMap<u64, Arc<LocalReplica>>>>::default();
+        let local = replicas.clone();
+        let transactions =
+            Transactions::new(&router, Box::new(move |shard| lock(&local).get(&shard)?.leader()));
         let node = Arc::new(Node {
             router,
             has_started,
             replicas,
             followed_version,
             controller,
-            open,
+            changing_replicas,
+            transactions,
             serving,
             is_report_due,
             tree_sizes,
@@ -73,7 +90,7 @@ impl Node {
     /// Begins a transaction on the shards alone. Errors: 57P03, 57014.
     pub async fn coordinate(&self, cx: &Cx) -> Result<Arc<Coordinator>> {
         let start = self.router.closed_time(cx).await?.time;
-        Ok(Coordinator::begin(self.router.clone(), self.open.clone(), self.router.unique_number(), start))
+        Ok(Coordinator::begin(&self.transactions, self.router.unique_number(), start))
     }
 
     pub fn tick(self: &Arc<Self>, now: Micros) {
@@ -87,6 +104,8 @@ impl Node {
             let (one, other) = (self.clone(), self.clone());
             self.router.spawn(HOME, |cx| async move { drop(one.keep_reporting(&cx).await) });
             self.router.spawn(HOME, |cx| async move { drop(other.break_deadlocks(&cx).await) });
+            let all = self.transactions.clone();
+            self.router.spawn(HOME, |cx| async move { drop(all.leases.keep_renewing(&cx).await) });
         }
         let mut quiet = BTreeMap::<NodeNumber, BTreeMap<u64, (u64, u64)>>::new();
         for replica in self.replicas() {
@@ -120,6 +139,16 @@ impl Node {
         self.replicas().iter().filter_map(|it| Some((it.volume, it.member()?.store().clone()))).collect()
     }
 
+    /// Until the result is dropped, followers send their new writers to this node, the home's leader.
+    pub fn pause_leases(&self) -> Option<Arc<()>> {
+        lock(&self.controller).as_ref().map(|it| it.pause_leases())
+    }
+
+    /// Whether transactions on followers would fail if this node ceased to lead the home.
+    pub fn has_leases(&self) -> bool {
+        lock(&self.controller).as_ref().is_some_and(|it| !it.lease_owners().is_empty())
+    }
+
     pub fn leads_a_shard(&self) -> bool {
         self.replicas().iter().any(|it| it.member().is_some_and(|it| it.is_leading()))
     }
@@ -132,6 +161,7 @@ impl Node {
     /// Fails all calls and closes the replicas. Its tasks then end, for which they may need ticks.
     pub fn close(&self) {
         self.router.close();
+        self.transactions.leases.close();
         self.replicas().iter().for_each(|it| it.stop());
         lock(&self.controller).iter().for_each(|it| it.tick());
     }
@@ -190,7 +220,6 @@ impl Node {
             process: self.router.process,
             zone: config.zone.clone(),
             map_version: self.router.map().version,
-            is_archived: config.is_archived,
             declines_replicas: !config.takes_replicas,
             led: replicas.iter().filter_map(|it| Some((it.shard, it.leader()?.report()?))).collect(),
             broken: replicas.iter().filter(|it| it.is_broken()).map(|it| it.volume).collect(),
@@ -202,6 +231,7 @@ impl Node {
         if self.followed_version.load(Ordering::Relaxed) == map.version {
             return Ok(());
         }
+        let Some(_changing) = self.changing_replicas.try_enter() else { return Ok(()) };
         let volume_of = |shard: &Shard| {
             shard.replicas.iter().find(|it| it.node == self.router.config.number).map(|it| it.volume)
         };
@@ -233,12 +263,41 @@ impl Node {
 
 impl Shards for Node {
     fn begin(&self, txn: &Txn) -> Arc<dyn ShardedTxn> {
-        Arc::new(SqlTxn::new(Coordinator::begin(
-            self.router.clone(),
-            self.open.clone(),
-            txn.id().0,
-            txn.snapshot_timestamp(),
-        )))
+        Arc::new(SqlTxn::new(Coordinator::begin(&self.transactions, txn.id().0, txn.snapshot_timestamp())))
+    }
+
+    fn resume(&self, txn: &Txn, state: &[u8]) -> Result<(Arc<dyn ShardedTxn>, Lease)> {
+        let moved: MovedState = decoded(state)?;
+        let lease = self
+            .controller()
+            .and_then(|it| it.take_lease(moved.lease, moved.epoch))
+            .ok_or_else(leases_lost)?;
+        Ok((Arc::new(SqlTxn::new(Coordinator::resume(&self.transactions, txn.id().0, moved))), lease))
+    }
+
+    fn next_values<'a>(&'a self, cx: &'a Cx, request: Bytes) -> BoxFuture<'a, Result<Bytes>> {
+        Box::pin(async move {
+            let reply = self.router.ask_home(cx, HomeRequest::NextValues { request }).await?;
+            if let Reply::Values { answer } = reply { Ok(answer) } else { Err(wrong_reply()) }
+        })
+    }
+
+    fn export(&self, after: Option<Timestamp>, through: Timestamp) -> Box<dyn ShardExport> {
+        let request = (after < Some(through)).then(|| ExportRequest {
+            span: Span::all(),
+            after,
+            through,
+            resume: None,
+        });
+        Box::new(Export { router: self.router.clone(), unread: Vec::from_iter(request) })
+    }
+
+    fn change_keys<'a>(&'a self, cx: &'a Cx, change: &'a KeyChange) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.change_all_keys(cx, change))
+    }
+
+    fn is_rotating(&self) -> bool {
+        self.stores().iter().any(|it| it.1.keyring().is_some_and(|it| it.has_older_keys()))
     }
 
     fn tree_size(&self, tree: &ShardedTree) -> (u64, u64) {

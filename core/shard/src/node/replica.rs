@@ -214,9 +214,11 @@ impl LocalReplica {
     }
 
     async fn lead(&self, cx: &Cx, store: &Arc<Store>, member: &Member) {
+        let mut last_term = 0;
         while member.leadership_changed(false).await.is_ok() {
-            match Leader::load(cx, self.router.clone(), self.shard, store.clone()).await {
+            match Leader::load(cx, self.router.clone(), self.shard, store.clone(), last_term).await {
                 Ok(leader) => {
+                    last_term = leader.term;
                     self.state.with(|it| it.leader = Some(leader.clone()));
                     unless(member.leadership_changed(true), leader.ended()).await;
                     leader.end();

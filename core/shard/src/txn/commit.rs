@@ -86,13 +86,8 @@ impl Coordinator {
     }
 
     pub(super) async fn commit_with(&self, cx: &Cx, home: Option<&HomeCommit>) -> Result<Timestamp> {
-        let state = std::mem::take(&mut *lock(&self.state));
-        let items = Vec::from_iter((0..).zip(state.keys).map(|(ordinal, (key, mut held))| Item {
-            ordinal,
-            key,
-            write: held.writes.pop().map(|it| it.1),
-            grants: held.grants,
-        }));
+        let mut state = std::mem::take(&mut *lock(&self.state));
+        let items = state.take_items();
         let anchor = match state.written.first().or(state.locked.first()) {
             _ if home.is_some_and(HomeCommit::must_decide) => None,
             Some((_, key)) => Some(key.position()),
@@ -118,6 +113,19 @@ impl Coordinator {
         outcome
     }
 
+    /// The time of new snapshots on this node.
+    pub(super) fn published(&self) -> Timestamp {
+        self.router.home.as_ref().map_or(Timestamp::ZERO, |it| it.published())
+    }
+
+    /// Waits until those, and the ones on the home's leader, have reached a time of a shard.
+    pub(super) async fn reach(&self, cx: &Cx, time: Timestamp) -> Result<()> {
+        if self.published() < time && self.publish(cx, time).await.is_err() {
+            self.router.catch_up(cx).await?;
+        }
+        Ok(())
+    }
+
     /// On the home's leader, returns a time from `least` on that new snapshots have reached.
     pub(super) async fn publish(&self, cx: &Cx, least: Timestamp) -> Result<Timestamp> {
         let (home, mut backoff) =
@@ -138,13 +146,8 @@ impl Commit<'_> {
         let (mut backoff, mut late_count) = (Backoff::default(), 0);
         while late_count < LATE_COUNT_MAX {
             self.prepare_others().await?;
-            let mut deadline = Timestamp::MAX;
-            if let Some(home) = self.home {
-                // Time travel must not find the commit at the time of an old snapshot.
-                self.least = self.txn.publish(cx, self.least).await?;
-                deadline = home.deadline()?;
-            }
-            self.deadline = Some(deadline);
+            let deadline = self.next_deadline(late_count > 0).await?;
+            self.deadline = self.deadline.max(Some(deadline));
             let Some(anchor) = &self.anchor else {
                 probe!(cx.hooks(), "shards: the home decides");
                 return self.home.expect("it is the anchor").decide(cx, &txn.to_bytes(), self.least).await;
@@ -167,6 +170,22 @@ impl Commit<'_> {
             SqlState::SERIALIZATION_FAILURE,
             "could not commit, because this node did not reach a shard in time",
         ))
+    }
+
+    /// The latest time that its locks in the home protect. It also raises the least time, since time travel must not find the commit at the
+    /// time of an old snapshot.
+    async fn next_deadline(&mut self, was_late: bool) -> Result<Timestamp> {
+        let (Some(home), txn, cx) = (self.home, self.txn, self.cx) else { return Ok(Timestamp::MAX) };
+        if home.uses_leases() {
+            self.least = self.least.max(txn.published());
+            return txn
+                .all
+                .leases
+                .deadline(cx, txn.number, self.deadline.filter(|_| was_late).unwrap_or(self.least))
+                .await;
+        }
+        self.least = txn.publish(cx, self.least).await?;
+        home.deadline()
     }
 
     /// Prepares the items that do not go to the anchor with the verdict.
@@ -208,7 +227,9 @@ impl Commit<'_> {
             ))),
             Ok(verdict) => Ok(verdict.ok_or(error)),
             Err(cause) => {
-                if self.home.is_some() {
+                if self.home.is_some_and(HomeCommit::uses_leases) {
+                    self.txn.all.leases.record_unknown_commit(deadline);
+                } else if self.home.is_some() {
                     // Its table locks are about to go. Whoever gets them must see the commit, or prevent it (TIME3).
                     drop(self.txn.publish(self.cx, deadline).await);
                 }

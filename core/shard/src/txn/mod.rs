@@ -1,32 +1,74 @@
 //! The coordinator of a transaction. It runs on any node, buffers the writes, and remembers the locks.
 
 mod commit;
+mod leases;
+mod moved;
 mod scan;
 mod statements;
+mod versions;
 
+pub(crate) use leases::leases_lost;
+pub(crate) use moved::MovedState;
 pub(crate) use statements::SqlTxn;
 
 use crate::host::HOME;
 use crate::key::{Grant, Item, Key, Owner, TxnId};
-use crate::message::{LockRequest, ReadTime, Reply, Request, wrong_reply};
+use crate::leader::Leader;
+use crate::message::{Found, LockRequest, ReadTime, Reply, Request, wrong_reply};
 use crate::router::Router;
 use orrery_base::codec::Bytes;
 use orrery_base::kv::RowLock;
 use orrery_base::task::lock;
-use orrery_base::{Cx, Error, Result, SqlState, Timestamp};
+use orrery_base::{Cx, Error, Result, SqlState, Timestamp, buggify};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 /// What a write or a lock takes in memory beside its bytes, here and in its shard.
 const OVERHEAD_BYTES: usize = 256;
 
-/// The starts of a node's open transactions, by their numbers.
-pub(crate) type OpenTransactions = Mutex<BTreeMap<u64, Timestamp>>;
+/// A value or its absence, with the time of its commit.
+type Committed = (Option<Bytes>, Timestamp);
+
+/// Finds the leader of a shard, if it is on this node.
+type LocalLeaders = Box<dyn Fn(u64) -> Option<Arc<Leader>> + Send + Sync>;
+
+/// What the transactions of a node share.
+pub(crate) struct Transactions {
+    router: Arc<Router>,
+    local_leaders: LocalLeaders,
+    /// By their numbers on this node.
+    pub open: Mutex<BTreeMap<u64, TxnId>>,
+    pub leases: leases::Leases,
+}
+
+impl Transactions {
+    pub fn new(router: &Arc<Router>, local_leaders: LocalLeaders) -> Arc<Transactions> {
+        Arc::new(Transactions {
+            router: router.clone(),
+            local_leaders,
+            open: Mutex::default(),
+            leases: leases::Leases::new(router.clone()),
+        })
+    }
+
+    fn local_leader(&self, key: &Key) -> Option<Arc<Leader>> {
+        let map = self.router.map();
+        (self.local_leaders)(map.shards.get(map.place_of(&key.position()))?.id)
+            .filter(|_| !buggify!(self.router.hooks, "shards: a request to this node is a message"))
+    }
+
+    fn forget(&self, number: u64) {
+        lock(&self.open).remove(&number);
+        self.leases.release(number);
+    }
+}
 
 /// See the module. Writes and locks carry a *mark*, to which they can be rolled back. Dropping it rolls back.
 pub struct Coordinator {
     router: Arc<Router>,
-    open: Arc<OpenTransactions>,
+    all: Arc<Transactions>,
+    /// On this node. It is not that of its id if it has moved here.
+    number: u64,
     id: TxnId,
     state: Mutex<State>,
 }
@@ -41,6 +83,7 @@ struct State {
     bytes: usize,
     /// The latest time that it has read at.
     seen: Timestamp,
+    has_ended: bool,
 }
 
 #[derive(Default)]
@@ -55,29 +98,29 @@ impl Held {
     }
 }
 
-/// Withdraws a request for a lock unless it was granted.
-struct Asking<'a>(&'a Coordinator, Option<(Key, Grant)>);
+/// Withdraws the requests for locks that were not granted.
+struct Asking<'a>(&'a Coordinator, Vec<(Key, Grant)>);
 
 impl Drop for Asking<'_> {
     fn drop(&mut self) {
-        self.0.release(self.1.take().into_iter().collect());
+        self.0.release(std::mem::take(&mut self.1));
     }
 }
 
 impl Coordinator {
-    pub(crate) fn begin(
-        router: Arc<Router>,
-        open: Arc<OpenTransactions>,
-        number: u64,
-        start: Timestamp,
-    ) -> Arc<Coordinator> {
-        lock(&open).insert(number, start);
-        let id = TxnId { start, owner: Owner { process: router.process, number } };
+    pub(crate) fn begin(all: &Arc<Transactions>, number: u64, start: Timestamp) -> Arc<Coordinator> {
+        let id = TxnId { start, owner: Owner { process: all.router.process, number } };
+        Coordinator::with_state(all, number, id, State { seen: start, ..State::default() })
+    }
+
+    fn with_state(all: &Arc<Transactions>, number: u64, id: TxnId, state: State) -> Arc<Coordinator> {
+        lock(&all.open).insert(number, id);
         Arc::new(Coordinator {
-            router,
-            open,
+            router: all.router.clone(),
+            all: all.clone(),
+            number,
             id,
-            state: Mutex::new(State { seen: start, ..State::default() }),
+            state: Mutex::new(state),
         })
     }
 
@@ -87,19 +130,28 @@ impl Coordinator {
     }
 
     /// The committed value at a snapshot, or the newest, with the time of its commit. Errors: 57P03, 57014, 72000.
-    pub async fn read(
-        &self,
-        cx: &Cx,
-        key: &Key,
-        snapshot: Timestamp,
-        is_current: bool,
-    ) -> Result<(Option<Bytes>, Timestamp)> {
-        let request = Request::Get { key: key.clone(), at: ReadTime { snapshot, is_current } };
-        let Reply::Value { value, time, .. } = self.router.ask_at(cx, &key.position(), request).await? else {
-            return Err(wrong_reply());
+    pub async fn read(&self, cx: &Cx, key: &Key, snapshot: Timestamp, is_current: bool) -> Result<Committed> {
+        let at = ReadTime { snapshot, is_current };
+        match (!is_current).then(|| self.try_read(key, at)).flatten() {
+            Some(found) => Ok(found),
+            None => self.read_all(cx, std::slice::from_ref(key), at).await?.pop().ok_or_else(wrong_reply),
+        }
+    }
+
+    /// See [`Leader::try_get`].
+    fn try_read(&self, key: &Key, at: ReadTime) -> Option<Committed> {
+        self.all.local_leader(key)?.try_get(key, at).inspect(|it| self.record_seen(it.1.max(at.snapshot)))
+    }
+
+    async fn read_all(&self, cx: &Cx, keys: &[Key], at: ReadTime) -> Result<Vec<Committed>> {
+        let requests =
+            Vec::from_iter(keys.iter().map(|it| (it.position(), Request::Get { key: it.clone(), at })));
+        let take = |reply| {
+            let Reply::Value { found } = reply else { return Err(wrong_reply()) };
+            self.record_seen(found.time.max(at.snapshot));
+            Ok((found.value, found.time))
         };
-        self.record_seen(time.max(snapshot));
-        Ok((value, time))
+        self.router.ask_all(cx, &requests).await?.into_iter().map(take).collect()
     }
 
     /// Takes a row lock, and reads the newest committed value. `None` if it may not wait and would have to. Errors: 40P01, 53200, those of a read.
@@ -107,40 +159,68 @@ impl Coordinator {
         &self,
         cx: &Cx,
         key: &Key,
+        how: (RowLock, bool),
+        at: (Timestamp, u32),
+    ) -> Result<Option<Committed>> {
+        if self.try_lock(key, how.0, at).is_some()
+            && let found @ Some(_) = self.try_read(key, ReadTime { snapshot: at.0, is_current: true })
+        {
+            return Ok(found);
+        }
+        Ok(self.lock_all(cx, std::slice::from_ref(key), how, at).await?.pop().flatten())
+    }
+
+    /// See [`Leader::try_lock`].
+    fn try_lock(&self, key: &Key, mode: RowLock, (snapshot, mark): (Timestamp, u32)) -> Option<()> {
+        let (leader, grant) = (self.all.local_leader(key)?, self.new_grant(mode).ok()?);
+        self.record_seen(leader.try_lock(self.id, key, grant, snapshot)?);
+        lock(&self.state).add_lock(key.clone(), grant, mark);
+        Some(())
+    }
+
+    async fn lock_all(
+        &self,
+        cx: &Cx,
+        keys: &[Key],
         (mode, waits): (RowLock, bool),
         (snapshot, mark): (Timestamp, u32),
-    ) -> Result<Option<(Option<Bytes>, Timestamp)>> {
-        let request = {
-            let mut state = lock(&self.state);
-            self.check_memory(&state)?;
-            state.request_count += 1;
-            state.request_count
-        };
-        let mut asking = Asking(self, Some((key.clone(), Grant { request, mode, token: 0 })));
-        let asked = Request::Lock {
-            lock: LockRequest { txn: self.id, key: key.clone(), request, mode, waits, snapshot },
-        };
-        let Reply::Value { value, time, token } = self.router.ask_at(cx, &key.position(), asked).await?
-        else {
-            return Ok(None);
-        };
-        asking.1 = None;
-        self.record_seen(time.max(snapshot));
+    ) -> Result<Vec<Option<Committed>>> {
+        let mut asking = Asking(
+            self,
+            keys.iter().map(|it| Ok((it.clone(), self.new_grant(mode)?))).collect::<Result<_>>()?,
+        );
+        let requests = Vec::from_iter(asking.1.iter().map(|(key, grant)| {
+            let lock =
+                LockRequest { txn: self.id, key: key.clone(), request: grant.request, mode, waits, snapshot };
+            (key.position(), Request::Lock { lock })
+        }));
+        let (replies, mut all) = (self.router.ask_all(cx, &requests).await?, Vec::new());
+        for ((key, grant), reply) in std::mem::take(&mut asking.1).into_iter().zip(replies) {
+            all.push(
+                if let Reply::Value { found: Found { value, time, grant: Some((token, clock)) } } = reply {
+                    self.record_seen(clock.max(time).max(snapshot));
+                    lock(&self.state).add_lock(key, Grant { token, ..grant }, mark);
+                    Some((value, time))
+                } else {
+                    asking.1.push((key, grant));
+                    None
+                },
+            );
+        }
+        Ok(all)
+    }
+
+    fn new_grant(&self, mode: RowLock) -> Result<Grant> {
         let mut state = lock(&self.state);
-        state.keys.entry(key.clone()).or_default().grants.push(Grant { request, mode, token });
-        state.locked.push((mark, key.clone()));
-        state.bytes += held_bytes(key, None);
-        Ok(Some((value, time)))
+        self.check_memory(&state)?;
+        state.request_count += 1;
+        Ok(Grant { request: state.request_count, mode, token: 0 })
     }
 
     /// Errors: 53200.
     pub fn write(&self, key: Key, value: Option<&[u8]>, mark: u32) -> Result<()> {
-        let (mut state, value) = (lock(&self.state), value.map(|it| Bytes(it.into())));
-        self.check_memory(&state)?;
-        state.bytes += held_bytes(&key, value.as_ref());
-        state.keys.entry(key.clone()).or_default().writes.push((mark, value));
-        state.written.push((mark, key));
-        Ok(())
+        let mut state = lock(&self.state);
+        self.check_memory(&state).map(|()| state.add_write(key, value.map(|it| Bytes(it.into())), mark))
     }
 
     pub fn undo_writes_from(&self, mark: u32) {
@@ -165,12 +245,18 @@ impl Coordinator {
     /// Rolls back what was not committed.
     fn end(&self) {
         self.unlock_from(0);
-        *lock(&self.state) = State::default();
-        lock(&self.open).remove(&self.id.owner.number);
+        if !std::mem::replace(&mut *lock(&self.state), State { has_ended: true, ..State::default() })
+            .has_ended
+        {
+            self.all.forget(self.number);
+        }
     }
 
     /// In the background. If that fails, the shard finds out when the transaction has ended.
-    fn release(&self, locks: Vec<(Key, Grant)>) {
+    fn release(&self, mut locks: Vec<(Key, Grant)>) {
+        locks.retain(|(key, grant)| {
+            self.all.local_leader(key).and_then(|it| it.try_unlock(self.id, key, *grant)).is_none()
+        });
         let items = Vec::from_iter(locks.into_iter().map(|(key, grant)| Item {
             ordinal: 0,
             key,
@@ -214,6 +300,28 @@ impl Drop for Coordinator {
 }
 
 impl State {
+    fn add_lock(&mut self, key: Key, grant: Grant, mark: u32) {
+        self.bytes += held_bytes(&key, None);
+        self.keys.entry(key.clone()).or_default().grants.push(grant);
+        self.locked.push((mark, key));
+    }
+
+    fn add_write(&mut self, key: Key, value: Option<Bytes>, mark: u32) {
+        self.bytes += held_bytes(&key, value.as_ref());
+        self.keys.entry(key.clone()).or_default().writes.push((mark, value));
+        self.written.push((mark, key));
+    }
+
+    fn take_items(&mut self) -> Vec<Item> {
+        let item = |(ordinal, (key, mut held)): (u64, (Key, Held))| Item {
+            ordinal,
+            key,
+            write: held.writes.pop().map(|it| it.1),
+            grants: held.grants,
+        };
+        (0..).zip(std::mem::take(&mut self.keys)).map(item).collect()
+    }
+
     /// After a write or a lock of the key was removed.
     fn forget(&mut self, key: &Key, value: Option<&Bytes>) {
         self.bytes -= held_bytes(key, value);

@@ -3,7 +3,7 @@
 
 use super::Coordinator;
 use crate::key::Key;
-use crate::message::{ReadTime, Reply, Request, ScanRequest};
+use crate::message::{ReadTime, Reply, Request, ScanOutput, ScanRequest};
 use crate::router::Backoff;
 use crate::wait::join_all;
 use orrery_base::codec::Bytes;
@@ -22,7 +22,9 @@ const ROW_COUNT_MAX: usize = 8192;
 struct ShardScan {
     txn: Arc<Coordinator>,
     tree: u32,
-    is_hashed: bool,
+    /// All shards are read at once.
+    is_parallel: bool,
+    needs_order: bool,
     reverse: bool,
     /// In the order of the scan.
     cursors: VecDeque<Cursor>,
@@ -46,28 +48,50 @@ impl Coordinator {
         tree: &ShardedTree,
         range: KeyRange,
         reverse: bool,
+        at: (Timestamp, Option<u32>),
+    ) -> Box<dyn Scan> {
+        self.scan_for(ScanOutput::Rows {}, tree, range, reverse, at)
+    }
+
+    pub(super) fn scan_for(
+        self: &Arc<Self>,
+        mut output: ScanOutput,
+        tree: &ShardedTree,
+        range: KeyRange,
+        reverse: bool,
         (snapshot, mark): (Timestamp, Option<u32>),
     ) -> Box<dyn Scan> {
-        let (span, at) = (tree.scheme.span(&range), ReadTime { snapshot, is_current: mark.is_none() });
-        let row_count_max = if buggify!(self.router.hooks, "shards: a scan begins with one row") {
-            1
-        } else {
-            FIRST_ROW_COUNT
-        };
-        let request =
-            ScanRequest { tree: tree.number, span, range: range.clone(), reverse, at, row_count_max };
         let mut scan = ShardScan {
             txn: self.clone(),
             tree: tree.number,
-            is_hashed: tree.scheme.is_hashed,
+            is_parallel: tree.scheme.is_hashed,
+            needs_order: true,
             reverse,
-            cursors: [Cursor { rows: VecDeque::new(), rest: Some(request).filter(|it| !it.span.is_empty()) }]
-                .into(),
+            cursors: VecDeque::new(),
             own_limit: mark.unwrap_or(u32::MAX),
-            own_range: range,
+            own_range: range.clone(),
             next_own: None,
         };
         scan.next_own = scan.take_own();
+        let mut row_count_max = FIRST_ROW_COUNT;
+        match &output {
+            ScanOutput::Pushed { pushdown } if pushdown.aggregates && scan.next_own.is_some() => {
+                output = ScanOutput::Rows {}
+            }
+            ScanOutput::Pushed { pushdown } if pushdown.aggregates && !pushdown.needs_order => {
+                (scan.is_parallel, scan.needs_order, row_count_max) = (true, false, ROW_COUNT_MAX);
+            }
+            _ => {}
+        }
+        if buggify!(self.router.hooks, "shards: a scan begins with one row") {
+            row_count_max = 1;
+        }
+        let (span, at) = (tree.scheme.span(&range), ReadTime { snapshot, is_current: mark.is_none() });
+        let request = ScanRequest { tree: tree.number, span, range, reverse, at, row_count_max, output };
+        scan.cursors.push_back(Cursor {
+            rows: VecDeque::new(),
+            rest: Some(request).filter(|it| !it.span.is_empty()),
+        });
         Box::new(scan)
     }
 }
@@ -107,7 +131,7 @@ impl Scan for ShardScan {
 impl ShardScan {
     /// How many cursors may have the next row.
     fn active_count(&self) -> usize {
-        if self.is_hashed { self.cursors.len() } else { self.cursors.len().min(1) }
+        if self.is_parallel { self.cursors.len() } else { self.cursors.len().min(1) }
     }
 
     /// Fetches until each of those has a row.
@@ -128,6 +152,10 @@ impl ShardScan {
             }
             if join_all(fetches).await.into_iter().collect::<Result<Vec<bool>>>()?.contains(&false) {
                 backoff.pause(&txn.router, cx).await?;
+            } else {
+                // A filter may leave no row of many pages.
+                backoff = Backoff::default();
+                cx.check_cancel()?;
             }
         }
     }
@@ -156,6 +184,9 @@ impl ShardScan {
         let (reverse, mut first) = (self.reverse, None::<(usize, &Bytes)>);
         let precedes = |a: &Bytes, b: &Bytes| if reverse { a > b } else { a < b };
         for (place, cursor) in self.cursors.iter().take(self.active_count()).enumerate() {
+            if cursor.rows.is_empty() && !self.needs_order {
+                continue;
+            }
             let key = &cursor.rows.front()?.0;
             if first.is_none_or(|it| precedes(key, it.1)) {
                 first = Some((place, key));

@@ -3,16 +3,17 @@
 
 use super::Coordinator;
 use super::commit::send_items;
+use super::versions::ShardVersions;
 use crate::host::HOME;
 use crate::key::{Item, Key};
-use crate::message::{HomeRequest, Reply, Request, wrong_reply};
-use crate::wait::{Monitor, join_all, unless};
+use crate::message::{HomeRequest, ReadTime, Reply, Request, ScanOutput, wrong_reply};
+use crate::wait::{Monitor, unless};
 use orrery_base::codec::Bytes;
-use orrery_base::kv::{KeyRange, Lookup, ReadMode, RowLock, Scan, Wait};
-use orrery_base::sharding::{Scheme, ShardedTree};
+use orrery_base::kv::{KeyRange, Lookup, Period, ReadMode, RowLock, Scan, Versions, Wait};
+use orrery_base::sharding::{Pushdown, Scheme, ShardedTree};
 use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Cx, PagePtr, Result, Timestamp};
-use orrery_store::sharded::{HomeCommit, ShardedTxn, StatementView, TreeAccess};
+use orrery_store::sharded::{HomeCommit, HomeLock, MovedTxn, ShardedTxn, StatementView, TreeAccess};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -20,7 +21,7 @@ const CACHE_BYTES_MAX: usize = 16 << 20;
 /// Reads that were named and never loaded are forgotten beyond this number.
 const MISSING_COUNT_MAX: usize = 256;
 /// Requests for locks that are under way at once.
-const LOCK_WINDOW: usize = 128;
+const LOCK_WINDOW: usize = 512;
 
 pub(crate) struct SqlTxn {
     txn: Arc<Coordinator>,
@@ -69,32 +70,51 @@ impl SqlTxn {
         validity: Validity,
         found: (Option<Bytes>, Timestamp),
     ) -> Result<()> {
-        if self.txn.router.home.as_ref().is_some_and(|it| it.published() < found.1)
-            && self.txn.publish(cx, found.1).await.is_err()
-        {
-            self.txn.router.catch_up(cx).await?;
-        }
+        self.txn.reach(cx, found.1).await?;
         let mut cache = lock(&self.cache);
         cache.bytes += super::held_bytes(&key, found.0.as_ref());
         cache.values.insert((key, validity), found);
         Ok(())
     }
 
-    async fn fetch(&self, cx: &Cx, key: Key, validity: Validity, snapshot: Timestamp) -> Result<()> {
-        let found = self.txn.read(cx, &key, snapshot, matches!(validity, Validity::Current { .. })).await?;
-        self.keep(cx, key, validity, found).await
+    async fn fetch(&self, cx: &Cx, keys: Vec<Key>, validity: Validity, snapshot: Timestamp) -> Result<()> {
+        let is_current = matches!(validity, Validity::Current { .. });
+        // Those who have lost a lock of the home to this transaction must not commit after the read (SHARD7).
+        let snapshot = if is_current { self.txn.published() } else { snapshot };
+        for (found, key) in
+            self.txn.read_all(cx, &keys, ReadTime { snapshot, is_current }).await?.into_iter().zip(keys)
+        {
+            self.keep(cx, key, validity, found).await?;
+        }
+        Ok(())
     }
 
-    async fn lock_key(&self, cx: &Cx, key: Key, how: (RowLock, bool), view: StatementView) -> Result<bool> {
-        let locking = self.txn.lock(cx, &key, how, (view.snapshot, view.mark));
-        let found = match view.lock_timeout.filter(|_| how.1) {
-            Some(micros) => unless(self.txn.router.sleep(cx, micros), locking).await.transpose()?.flatten(),
+    /// Returns whether it got all.
+    async fn lock_keys(
+        &self,
+        cx: &Cx,
+        keys: &[Key],
+        how: (RowLock, bool),
+        view: StatementView,
+    ) -> Result<bool> {
+        let locking = self.txn.lock_all(cx, keys, how, (view.snapshot, view.mark));
+        let all = match view.lock_timeout.filter(|_| how.1) {
+            Some(micros) => {
+                unless(self.txn.router.sleep(cx, micros), locking).await.unwrap_or(Ok(vec![None]))?
+            }
             None => locking.await?,
         };
-        let Some(found) = found else { return Ok(false) };
-        self.keep(cx, key, Validity::Current { statement: view.statement_start, lock_count: None }, found)
-            .await
-            .map(|()| true)
+        for (key, found) in keys.iter().zip(all) {
+            let Some(found) = found else { return Ok(false) };
+            self.keep(
+                cx,
+                key.clone(),
+                Validity::Current { statement: view.statement_start, lock_count: None },
+                found,
+            )
+            .await?;
+        }
+        Ok(true)
     }
 }
 
@@ -124,7 +144,18 @@ impl ShardedTxn for SqlTxn {
         if let Some(own) = held.and_then(|it| it.write_before(own_limit)) {
             return answer(own, false);
         }
-        let (cache, name) = (&mut *lock(&self.cache), (key, validity));
+        drop(state);
+        let (name, at) =
+            ((key, validity), ReadTime { snapshot: view.snapshot, is_current: mode == ReadMode::Current });
+        if (!at.is_current || lock_count.is_none())
+            && let Some((value, time)) = self
+                .txn
+                .try_read(&name.0, at)
+                .filter(|it| it.1 <= view.snapshot || it.1 <= self.txn.published())
+        {
+            return answer(&value, time > view.snapshot);
+        }
+        let cache = &mut *lock(&self.cache);
         if let Some((value, time)) = cache.values.get(&name) {
             return answer(value, *time > view.snapshot);
         }
@@ -152,10 +183,7 @@ impl ShardedTxn for SqlTxn {
             } else {
                 vec![key]
             };
-            join_all(keys.into_iter().map(|key| self.fetch(cx, key, validity, snapshot)).collect())
-                .await
-                .into_iter()
-                .collect()
+            self.fetch(cx, keys, validity, snapshot).await
         })
     }
 
@@ -167,13 +195,40 @@ impl ShardedTxn for SqlTxn {
         reverse: bool,
     ) -> Box<dyn Scan> {
         // A schema change reads the newest rows under a table lock. This time keeps earlier holders from committing later (TIME3).
-        let published = || self.txn.router.home.as_ref().map_or(view.snapshot, |it| it.published());
         let at = if mode == ReadMode::Snapshot {
             (view.snapshot, Some(view.statement_start))
         } else {
-            (published(), None)
+            (self.txn.published(), None)
         };
         self.txn.scan(tree, range, reverse, at)
+    }
+
+    fn scan_with(
+        &self,
+        TreeAccess { tree, view }: &TreeAccess,
+        range: KeyRange,
+        reverse: bool,
+        pushdown: &Pushdown,
+    ) -> Box<dyn Scan> {
+        let output = ScanOutput::Pushed { pushdown: pushdown.clone() };
+        self.txn.scan_for(output, tree, range, reverse, (view.snapshot, Some(view.statement_start)))
+    }
+
+    fn versions(
+        &self,
+        access: &TreeAccess,
+        range: KeyRange,
+        Period { from, to }: Period,
+        is_exact: bool,
+    ) -> Box<dyn Versions> {
+        let output = ScanOutput::Versions { from, to, is_exact };
+        Box::new(ShardVersions(self.txn.scan_for(
+            output,
+            &access.tree,
+            range,
+            false,
+            (access.view.snapshot, Some(0)),
+        )))
     }
 
     fn write(&self, access: &TreeAccess, key: &[u8], value: Option<&[u8]>) -> Result<()> {
@@ -185,11 +240,17 @@ impl ShardedTxn for SqlTxn {
             == Some(&None)
     }
 
-    fn has_lock(&self, access: &TreeAccess, key: &[u8], mode: RowLock) -> bool {
-        lock(&self.txn.state)
-            .keys
-            .get(&Key::new(&access.tree, key))
-            .is_some_and(|it| it.grants.iter().any(|it| it.mode >= mode))
+    fn try_lock(&self, TreeAccess { tree, view }: &TreeAccess, key: &[u8], mode: RowLock) -> bool {
+        let key = Key::new(tree, key);
+        if lock(&self.txn.state).keys.get(&key).is_some_and(|it| it.grants.iter().any(|it| it.mode >= mode)) {
+            return true;
+        }
+        // What was read under an earlier lock of this statement may have changed since that was released.
+        let name = (key, Validity::Current { statement: view.statement_start, lock_count: None });
+        self.txn
+            .try_lock(&name.0, mode, (view.snapshot, view.mark))
+            .inspect(|()| drop(lock(&self.cache).values.remove(&name)))
+            .is_some()
     }
 
     fn lock<'a>(
@@ -202,18 +263,39 @@ impl ShardedTxn for SqlTxn {
     ) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             self.trim_cache();
-            keys.retain(|it| !self.has_lock(&access, it, mode));
-            let mut has_all = true;
+            keys.retain(|it| !self.try_lock(&access, it, mode));
             for keys in keys.chunks(LOCK_WINDOW) {
-                let locks = Vec::from_iter(keys.iter().map(|it| {
-                    self.lock_key(cx, Key::new(&access.tree, it), (mode, wait == Wait::Block), access.view)
-                }));
-                for is_held in join_all(locks).await {
-                    has_all &= is_held?;
+                let keys = Vec::from_iter(keys.iter().map(|it| Key::new(&access.tree, it)));
+                if !self.lock_keys(cx, &keys, (mode, wait == Wait::Block), access.view).await? {
+                    return Ok(false);
                 }
             }
-            Ok(has_all)
+            Ok(true)
         })
+    }
+
+    fn latest_seen(&self) -> Timestamp {
+        lock(&self.txn.state).seen
+    }
+
+    fn publish_seen<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.txn.reach(cx, self.latest_seen()))
+    }
+
+    fn has_leased(&self, lock: HomeLock) -> bool {
+        self.txn.all.leases.has(self.txn.number, lock)
+    }
+
+    fn share_lease<'a>(&'a self, cx: &'a Cx, lock: HomeLock) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(self.txn.all.leases.share(cx, self.txn.number, lock))
+    }
+
+    fn lease<'a>(&'a self, cx: &'a Cx, lock: HomeLock, timeout: u64) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(self.txn.all.leases.lock(cx, self.txn.number, lock, timeout))
+    }
+
+    fn move_to_leader<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<MovedTxn>> {
+        Box::pin(self.txn.move_to_leader(cx))
     }
 
     fn new_tree<'a>(&'a self, cx: &'a Cx, scheme: Scheme) -> BoxFuture<'a, Result<ShardedTree>> {
@@ -242,7 +324,10 @@ impl ShardedTxn for SqlTxn {
             grants: Vec::new(),
         }));
         Box::pin(async move {
-            send_items(router, cx, items, &|items| Request::Import { txn, items, time }).await.map(drop)
+            let logged_at =
+                send_items(router, cx, items, &|items| Request::Import { txn, items, time }).await?;
+            // An archive that has the transaction's commit must have these rows.
+            self.txn.reach(cx, logged_at).await
         })
     }
 
@@ -264,13 +349,9 @@ impl ShardedTxn for SqlTxn {
         let awaited = outcome.clone();
         self.txn.router.spawn(HOME, |cx| async move {
             let committed = txn.commit_with(&cx, Some(&home)).await;
-            // The next snapshot here must have it. If this node no longer leads, that snapshot waits for the new leader.
-            if let Some(&time) = committed
-                .as_ref()
-                .ok()
-                .filter(|time| txn.router.home.as_ref().is_some_and(|it| it.published() < **time))
-            {
-                drop(txn.publish(&cx, time).await);
+            // If this fails, the leader has changed or has ended this node's leases, and has passed the time by that.
+            if let Ok(time) = committed {
+                drop(txn.reach(&cx, time).await);
             }
             drop(home);
             outcome.notify(|it| *it = Some(committed));

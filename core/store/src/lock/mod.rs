@@ -79,6 +79,11 @@ impl LockId {
         }
     }
 
+    /// Whether several transactions can hold it in this mode.
+    pub fn is_shared(self, mode: u8) -> bool {
+        mode < self.mode_count() && self.conflicts(mode) & 1 << mode == 0
+    }
+
     fn mode_count(self) -> u8 {
         match self {
             LockId::Row(_) => 4,
@@ -232,6 +237,30 @@ impl LockTable {
         let mut contended = lock(&self.contended);
         fatten(&mut contended, id, thin);
         Ok(contended.fat(id).attempt(id, txn, mode))
+    }
+
+    /// Takes a lock ahead of its queue. Another transaction has it in this mode, which does not conflict with itself.
+    pub fn share(&self, id: LockId, txn: TxnId, mode: u8) -> Result<Attempt> {
+        assert!(id.is_shared(mode), "both can hold it");
+        if let LockId::Row(_) = id {
+            return self.attempt(id, txn, mode);
+        }
+        let mut contended = lock(&self.contended);
+        let before = contended.fat(id).modes_of(txn);
+        contended.fat(id).set_modes(txn, before | 1 << mode);
+        Ok(if before & 1 << mode == 0 { Attempt::Granted(before) } else { Attempt::Held })
+    }
+
+    /// For whom a request would wait.
+    pub fn blockers(&self, id: LockId, mode: u8) -> Vec<TxnId> {
+        if let LockId::Row(hash) = id {
+            let _request = self.request();
+            if let Some(thin) = lock(self.shard(hash)).get(&hash).filter(|it| it.holder != FAT) {
+                return vec![thin.holder];
+            }
+        }
+        let mut contended = lock(&self.contended);
+        if contended.has(id) { contended.fat(id).blockers(id.conflicts(mode)).collect() } else { Vec::new() }
     }
 
     /// Takes a lock or joins its queue. Errors: 40P01 when waiting would close a cycle whose youngest member is `txn`.

@@ -85,7 +85,7 @@ impl Fat {
         self.queue.iter()
     }
 
-    fn set_modes(&mut self, txn: TxnId, modes: Modes) {
+    pub(super) fn set_modes(&mut self, txn: TxnId, modes: Modes) {
         match self.holders.iter().position(|it| it.0 == txn) {
             Some(index) if modes == 0 => {
                 self.holders.remove(index);
@@ -98,6 +98,12 @@ impl Fat {
 
     fn is_blocked_by_holders(&self, txn: TxnId, conflicts: Modes) -> bool {
         self.holders.iter().any(|it| it.0 != txn && it.1 & conflicts != 0)
+    }
+
+    /// The holders and waiters with one of these modes.
+    pub(super) fn blockers(&self, conflicts: Modes) -> impl Iterator<Item = TxnId> {
+        let waiters = self.queue.iter().map(|it| (it.waits, 1 << it.mode));
+        self.holders.iter().copied().chain(waiters).filter(move |it| it.1 & conflicts != 0).map(|it| it.0)
     }
 
     /// Whether no two holders have conflicting modes.

@@ -63,6 +63,11 @@ impl Member {
         ClosedTime { time: self.0.published(), index: lock(&self.replica().state).node.hard_state().commit }
     }
 
+    /// A time before the fence of the next leader, if this node leads after the call (TIME3).
+    pub fn commit_deadline(&self) -> Timestamp {
+        self.0.reserve_end()
+    }
+
     /// The term in which this node leads, if it does.
     pub fn leading_term(&self) -> Option<u64> {
         lock(&self.replica().state).leader_term
@@ -103,9 +108,13 @@ impl Store {
         Timestamp(self.sharding.last_commit.load(Ordering::Acquire))
     }
 
+    fn reserve_end(&self) -> Timestamp {
+        Timestamp::from_micros(self.last_commit().micros() + RESERVE_MICROS)
+    }
+
     /// TIME3
     pub(crate) fn commit_deadline(&self, txn: TxnId) -> Result<Timestamp> {
-        let deadline = Timestamp::from_micros(self.last_commit().micros() + RESERVE_MICROS);
+        let deadline = self.reserve_end();
         self.replica.get().filter(|it| it.lets_write(txn)).map(|_| deadline).ok_or_else(not_leader)
     }
 

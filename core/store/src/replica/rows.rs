@@ -5,12 +5,13 @@ use super::Envelope;
 use crate::log::format::Operation;
 use crate::options::TxnOptions;
 use crate::pages::is_history;
+use crate::sharded::SHARD_TREES;
 use crate::store::Store;
 use crate::txn::Txn;
 use orrery_base::codec::Bytes;
 use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Scan, Transaction};
 use orrery_base::{Cx, Result, Timestamp, TreeId};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// The size of the read-ahead buffer.
@@ -26,6 +27,7 @@ pub(crate) struct AllRows {
     /// Encoded rows, of which the first `given` bytes were returned.
     encoded: Vec<u8>,
     given: usize,
+    reads_shards: bool,
 }
 
 pub(crate) struct Row {
@@ -80,7 +82,20 @@ impl AllRows {
             scan: None,
             encoded: Vec::new(),
             given: 0,
+            reads_shards: false,
             ahead: Ahead { tree: TreeId(0), rows: VecDeque::new(), byte_count: 0 },
+        })
+    }
+
+    /// Reads the rows as a copy with ordinary tables has them.
+    pub async fn with_shards(self, cx: &Cx) -> Result<AllRows> {
+        let mut trees =
+            BTreeSet::from_iter(self.txn.sharded_trees(cx, ReadMode::Snapshot).await?.into_keys());
+        trees.extend(self.ranges.iter().map(|it| it.0).filter(|it| !SHARD_TREES.contains(it)));
+        Ok(AllRows {
+            ranges: trees.into_iter().map(|it| (it, KeyRange::all())).collect(),
+            reads_shards: true,
+            ..self
         })
     }
 
@@ -117,7 +132,8 @@ impl AllRows {
             }
             let Some((tree, range)) = self.ranges.pop_front() else { break };
             self.ahead.tree = tree;
-            self.scan = Some(self.txn.scan_here(tree, range, ReadMode::Snapshot, false)?);
+            let scan = if self.reads_shards { Txn::scan } else { Txn::scan_here };
+            self.scan = Some(scan(&self.txn, tree, range, ReadMode::Snapshot, false)?);
         }
         Ok(self.ahead.rows.pop_front_if(|it| is_wanted(it)))
     }

@@ -209,6 +209,10 @@ struct ErasedState {
 }
 
 impl ErasedTrees {
+    pub(crate) fn newest(&self) -> Timestamp {
+        Timestamp(self.newest.load(Ordering::Acquire))
+    }
+
     /// Errors: 72000 if the history of `view` may have erased rows.
     #[cold]
     pub(crate) fn refuse_unpurged(&self, view: &View, tree: TreeId) -> Result<()> {
@@ -269,9 +273,11 @@ impl Store {
 
     pub(super) async fn find_unfinished_erasures(self: &Arc<Self>, cx: &Cx) {
         let version = self.pages.current();
-        if version.has_rows(ERASURES_TREE)
-            && !self.erasures_after(cx, self.pages.erased_through()).await.is_ok_and(|it| it.is_empty())
-        {
+        let unfinished = async {
+            let txn = self.begin_reading()?;
+            txn.erasures(cx, txn.erased_in_shards(cx).await?.min(self.pages.erased_through())).await
+        };
+        if version.has_rows(ERASURES_TREE) && !unfinished.await.is_ok_and(|it| it.is_empty()) {
             self.scrub.erased.newest.fetch_max(version.state().commit_timestamp.0, Ordering::AcqRel);
             self.request_scrub();
         }
@@ -362,7 +368,7 @@ fn decode<T: Stored>(bytes: &[u8]) -> Result<T> {
     T::from_bytes(bytes).ok_or_else(|| Error::corrupt("the record of an erasure is damaged"))
 }
 
-fn erased_since() -> Error {
+pub(crate) fn erased_since() -> Error {
     Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old: rows were erased since")
         .with_hint("Retry the transaction.")
 }

@@ -3,7 +3,7 @@
 use crate::{KeyWatch, Txn, read_rows};
 use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, TableLock, Transaction, Wait};
 use orrery_base::sharding::{Scheme, ShardedTree};
-use orrery_base::{Cx, Result, Timestamp, TreeId, probe};
+use orrery_base::{Cx, Result, TreeId, probe};
 use std::sync::Arc;
 
 /// The table is locked when so few writes are left to copy,
@@ -31,8 +31,13 @@ impl Txn {
         while let rows = read_rows(cx, source, tree, &mut unread).await?
             && !rows.is_empty()
         {
-            part.import(cx, &copy, rows.into_iter().map(|it| (it.0, Some(it.1))).collect(), Timestamp::ZERO)
-                .await?;
+            part.import(
+                cx,
+                &copy,
+                rows.into_iter().map(|it| (it.0, Some(it.1))).collect(),
+                source.snapshot_timestamp(),
+            )
+            .await?;
         }
         Ok(copy)
     }

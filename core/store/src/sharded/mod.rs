@@ -3,12 +3,22 @@
 //! A transaction passes reads, row locks and writes of sharded trees on ([`routing`]). Its snapshot, table locks and SERIALIZABLE conflicts
 //! stay here. A store without sharded trees pays one load of a flag for each operation.
 
+mod archive;
 mod copy;
+pub(crate) mod lease;
 mod routing;
 
+pub use archive::{ShardExport, ShardRow};
+pub use lease::{HomeLock, Lease};
+pub use orrery_cipher::KeyChange;
+pub use routing::HomeCommit;
+
 use crate::{Store, Txn};
-use orrery_base::kv::{KeyRange, Lookup, ReadMode, RowLock, Scan, Wait};
-use orrery_base::sharding::{Scheme, ShardAction, ShardDecision, ShardStatus, ShardedTree};
+use orrery_base::codec::Bytes;
+use orrery_base::kv::{KeyRange, Lookup, Period, ReadMode, RowLock, RowRef, Scan, Versions, Wait};
+use orrery_base::sharding::{
+    Pushdown, PushdownOutput, Scheme, ShardAction, ShardDecision, ShardStatus, ShardedTree,
+};
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{BoxFuture, Cx, Error, PagePtr, Result, SqlState, Timestamp, TreeId, TxnId};
@@ -22,10 +32,45 @@ pub const SHARD_MAP: TreeId = TreeId(60);
 pub const SHARD_VERDICTS: TreeId = TreeId(61);
 /// A [`ShardedTree`] by the id of its tree.
 pub const SHARDED_TREES: TreeId = TreeId(62);
+/// A copy with ordinary tables has none of these.
+pub const SHARD_TREES: [TreeId; 3] = [SHARD_MAP, SHARD_VERDICTS, SHARDED_TREES];
+/// In [`SHARD_MAP`]: the number of the last erasure that is complete in all shards.
+pub const ERASED_KEY: &[u8] = &[3];
+
+/// What the SQL engine does for other nodes. Only the engine reads the bytes.
+pub trait SqlService: Send + Sync {
+    /// `None` if the program fails, or is of another release.
+    fn run_pushdown(&self, program: &[u8], rows: &[RowRef<'_>]) -> Option<PushdownOutput>;
+
+    /// On the leader, takes values of a sequence.
+    fn next_values<'a>(&'a self, cx: &'a Cx, request: Bytes) -> BoxFuture<'a, Result<Bytes>>;
+}
+
+/// A transaction on its way from a follower to the leader.
+pub struct MovedTxn {
+    pub state: Bytes,
+    /// The transaction keeps its locks while the follower has this.
+    pub guard: Box<dyn Send + Sync>,
+}
 
 /// The shards of a database, as one node reaches them.
 pub trait Shards: Send + Sync {
     fn begin(&self, txn: &Txn) -> Arc<dyn ShardedTxn>;
+
+    /// See [`Store::resume_moved`].
+    fn resume(&self, txn: &Txn, state: &[u8]) -> Result<(Arc<dyn ShardedTxn>, Lease)>;
+
+    /// Calls the leader's [`SqlService::next_values`].
+    fn next_values<'a>(&'a self, cx: &'a Cx, request: Bytes) -> BoxFuture<'a, Result<Bytes>>;
+
+    /// All rows at a published time, or their changes after an earlier one. The versions of a row come in their order.
+    fn export(&self, after: Option<Timestamp>, through: Timestamp) -> Box<dyn ShardExport>;
+
+    /// [`Store::change_keys`] for this node's replicas, and then for the home. Errors: also 55006 while a replica is not open.
+    fn change_keys<'a>(&'a self, cx: &'a Cx, change: &'a KeyChange) -> BoxFuture<'a, Result<()>>;
+
+    /// Whether a replica on this node still has data under an old key.
+    fn is_rotating(&self) -> bool;
 
     /// About how many rows and bytes a tree has.
     fn tree_size(&self, tree: &ShardedTree) -> (u64, u64);
@@ -62,9 +107,25 @@ pub trait ShardedTxn: Send + Sync {
     fn prefetch(&self, access: &TreeAccess, keys: &[&[u8]]);
     fn load<'a>(&'a self, cx: &'a Cx, missing: PagePtr) -> BoxFuture<'a, Result<()>>;
     fn scan(&self, access: &TreeAccess, range: KeyRange, mode: ReadMode, reverse: bool) -> Box<dyn Scan>;
+    fn scan_with(
+        &self,
+        access: &TreeAccess,
+        range: KeyRange,
+        reverse: bool,
+        pushdown: &Pushdown,
+    ) -> Box<dyn Scan>;
+
+    /// With `is_exact`, a period of which the shards lack a part is 72000.
+    fn versions(
+        &self,
+        access: &TreeAccess,
+        range: KeyRange,
+        period: Period,
+        is_exact: bool,
+    ) -> Box<dyn Versions>;
     fn write(&self, access: &TreeAccess, key: &[u8], value: Option<&[u8]>) -> Result<()>;
     fn has_deleted(&self, access: &TreeAccess, key: &[u8]) -> bool;
-    fn has_lock(&self, access: &TreeAccess, key: &[u8], mode: RowLock) -> bool;
+    fn try_lock(&self, access: &TreeAccess, key: &[u8], mode: RowLock) -> bool;
 
     /// Returns whether it got all.
     fn lock<'a>(
@@ -75,6 +136,20 @@ pub trait ShardedTxn: Send + Sync {
         mode: RowLock,
         wait: Wait,
     ) -> BoxFuture<'a, Result<bool>>;
+
+    /// A time after the commits of all that had its row locks before it.
+    fn latest_seen(&self) -> Timestamp;
+
+    /// Waits until this node has published that time.
+    fn publish_seen<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>>;
+    fn has_leased(&self, lock: HomeLock) -> bool;
+
+    /// See [`Txn::lease_table`].
+    fn share_lease<'a>(&'a self, cx: &'a Cx, lock: HomeLock) -> BoxFuture<'a, Result<bool>>;
+
+    /// Takes a lock in a lease of its own. `false` after the timeout. Errors: 40P01, 40001.
+    fn lease<'a>(&'a self, cx: &'a Cx, lock: HomeLock, timeout: Micros) -> BoxFuture<'a, Result<bool>>;
+    fn move_to_leader<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<MovedTxn>>;
 
     fn new_tree<'a>(&'a self, cx: &'a Cx, scheme: Scheme) -> BoxFuture<'a, Result<ShardedTree>>;
 
@@ -97,12 +172,12 @@ pub trait ShardedTxn: Send + Sync {
     fn end(&self);
 }
 
-pub use routing::HomeCommit;
-
 /// What a store knows of its shards.
 #[derive(Default)]
 pub(crate) struct ShardState {
     shards: OnceLock<Weak<dyn Shards>>,
+    sql: OnceLock<Arc<dyn SqlService>>,
+    archived: Mutex<Weak<Timestamp>>,
     pub has_trees: AtomicBool,
     trees: Mutex<BTreeMap<TreeId, Arc<ShardedTree>>>,
     /// Sessions with advisory locks, while their transactions wait in a shard.
@@ -116,6 +191,26 @@ pub(crate) struct ShardState {
 impl Store {
     pub fn set_shards(&self, shards: Weak<dyn Shards>) {
         assert!(self.sharding.shards.set(shards).is_ok(), "a store has one set of shards");
+    }
+
+    pub fn set_sql_service(&self, service: Arc<dyn SqlService>) {
+        self.sharding.sql.get_or_init(|| service);
+    }
+
+    pub fn sql_service(&self) -> Option<&dyn SqlService> {
+        self.sharding.sql.get().map(|it| &**it)
+    }
+
+    /// Whether a catalog with a sharded tree has been read.
+    #[inline]
+    pub fn has_sharded_trees(&self) -> bool {
+        self.sharding.has_trees.load(Ordering::Acquire)
+    }
+
+    /// About how many rows all of those have.
+    pub fn sharded_row_count(&self) -> u64 {
+        let Some(shards) = self.sharding.shards.get().and_then(Weak::upgrade) else { return 0 };
+        lock(&self.sharding.trees).values().map(|it| shards.tree_size(it).0).sum()
     }
 
     /// Errors: 55000.
@@ -140,7 +235,7 @@ impl Store {
     /// `None` for a tree of this store.
     #[inline]
     pub fn sharded_tree(&self, tree: TreeId) -> Option<Arc<ShardedTree>> {
-        if self.sharding.has_trees.load(Ordering::Acquire) { self.look_up_sharded(tree) } else { None }
+        if self.has_sharded_trees() { self.look_up_sharded(tree) } else { None }
     }
 
     #[cold]

@@ -1,10 +1,14 @@
 //! Passes a transaction's operations on sharded trees to its [`ShardedTxn`].
 
-use super::{SHARD_VERDICTS, SHARDED_TREES, ShardedTxn, StatementView, TreeAccess};
+use super::{ERASED_KEY, SHARD_MAP, SHARD_VERDICTS, SHARDED_TREES, ShardedTxn, StatementView, TreeAccess};
 use crate::Txn;
+use crate::commit::Access;
+use crate::scrub::erasure::erased_since;
 use orrery_base::codec::Stored;
-use orrery_base::kv::{self, KeyRange, Lookup, ReadMode, RowLock, Transaction, Wait};
-use orrery_base::sharding::{Scheme, ShardAction, ShardedTree, Sharding};
+use orrery_base::kv::{
+    self, Isolation, KeyRange, Lookup, Period, ReadMode, RowLock, Scan, Transaction, Versions, Wait,
+};
+use orrery_base::sharding::{Pushdown, Scheme, ShardAction, ShardedTree, Sharding};
 use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, Timestamp, TreeId, TxnId};
 use std::collections::BTreeMap;
@@ -20,6 +24,11 @@ impl HomeCommit {
         self.0.has_home_writes() || self.0.is_serializable()
     }
 
+    /// See [`Txn::uses_leases`].
+    pub fn uses_leases(&self) -> bool {
+        self.0.uses_leases()
+    }
+
     /// The latest commit time that its table locks protect (TIME3). Errors: 40001.
     pub fn deadline(&self) -> Result<Timestamp> {
         self.0.store.commit_deadline(self.0.id)
@@ -27,6 +36,9 @@ impl HomeCommit {
 
     /// Commits later than `after`, with a row in [`SHARD_VERDICTS`] that holds the time. Errors: 40001 if the row exists; those of a commit.
     pub async fn decide(&self, cx: &Cx, verdict: &[u8], after: Timestamp) -> Result<Timestamp> {
+        if self.uses_leases() {
+            return Err(super::lease::needs_leader());
+        }
         // The transaction itself takes no more operations.
         let guard = self.0.store.begin(Default::default())?;
         guard.lock(cx, SHARD_VERDICTS, verdict, RowLock::Update, Wait::Block).await?;
@@ -62,16 +74,63 @@ impl Txn {
         Some(WaitingSession(self, session))
     }
 
-    /// Errors: 55000 outside a cluster, 25000.
+    /// Errors: 55000 outside a cluster, 25000, 72000 (ERASE1).
     #[cold]
     pub(crate) fn route(&self, tree: Arc<ShardedTree>) -> Result<(&dyn ShardedTxn, TreeAccess)> {
         let view = StatementView {
             snapshot: self.snapshot_timestamp(),
             statement_start: self.statement_start.load(Ordering::Relaxed),
             mark: self.mark.load(Ordering::Relaxed),
-            lock_timeout: Some(self.lock_timeout_micros.load(Ordering::Relaxed)).filter(|it| *it > 0),
+            lock_timeout: self.lock_timeout(),
         };
+        if view.snapshot < self.store.scrub.erased.newest()
+            && self.options.isolation != Isolation::ReadCommitted
+        {
+            return Err(erased_since());
+        }
         Ok((self.sharded_part()?, TreeAccess { tree, view }))
+    }
+
+    pub(super) fn lock_timeout(&self) -> Option<u64> {
+        Some(self.lock_timeout_micros.load(Ordering::Relaxed)).filter(|it| *it > 0)
+    }
+
+    /// Whether a new snapshot might lack the commit of a transaction that had one of its row locks before.
+    #[inline]
+    pub fn lags_behind_shards(&self) -> bool {
+        self.sharded.get().is_some_and(|it| it.latest_seen() > self.store.published())
+    }
+
+    /// Ends [`Txn::lags_behind_shards`]. Errors: 57P03, 57014.
+    pub async fn catch_up_with_shards(&self, cx: &Cx) -> Result<()> {
+        self.sharded_part()?.publish_seen(cx).await
+    }
+
+    /// A period from time zero asks for all that the shards still have. An erasure ends their history.
+    pub(crate) fn sharded_versions(
+        &self,
+        tree: Arc<ShardedTree>,
+        range: KeyRange,
+        period: Period,
+    ) -> Result<Box<dyn Versions>> {
+        let (erased, is_exact) = (self.store.scrub.erased.newest(), period.from > Timestamp::ZERO);
+        if is_exact && period.from < erased {
+            return Err(erased_since());
+        }
+        self.route(tree).map(|(part, access)| {
+            part.versions(&access, range, Period { from: period.from.max(erased), ..period }, is_exact)
+        })
+    }
+
+    /// The number of the last erasure that is complete in the shards, if there are any.
+    pub async fn erased_in_shards(&self, cx: &Cx) -> Result<u64> {
+        if !self.store.is_sharded() {
+            return Ok(u64::MAX);
+        }
+        Ok(kv::value_of(cx, self, SHARD_MAP, ERASED_KEY, ReadMode::Snapshot)
+            .await?
+            .and_then(|it| u64::from_bytes(&it))
+            .unwrap_or(0))
     }
 
     pub(crate) fn sharded_part(&self) -> Result<&dyn ShardedTxn> {
@@ -119,9 +178,8 @@ impl Txn {
             return Ok(found);
         }
         for (key, value) in kv::rows_of(cx, self, SHARDED_TREES, KeyRange::all(), mode).await? {
-            let row = key.try_into().ok().zip(ShardedTree::from_bytes(&value));
-            let (id, tree) = row.ok_or_else(|| Error::corrupt("the list of sharded trees is damaged"))?;
-            found.insert(TreeId(u32::from_be_bytes(id)), Arc::new(tree));
+            let (id, tree) = super::archive::decode_sharded_tree(key, &value)?;
+            found.insert(id, Arc::new(tree));
         }
         lock(&self.store.sharding.trees).extend(found.clone());
         self.store.sharding.has_trees.fetch_or(!found.is_empty(), Ordering::Release);
@@ -173,6 +231,20 @@ impl Sharding for Txn {
         lock(&self.store.sharding.trees).insert(tree, Arc::new(copy));
         self.store.sharding.has_trees.store(true, Ordering::Release);
         Ok(())
+    }
+
+    fn scan_with(
+        &self,
+        tree: TreeId,
+        range: KeyRange,
+        reverse: bool,
+        pushdown: &Pushdown,
+    ) -> Result<Box<dyn Scan>> {
+        let Some(sharded) = self.store.sharded_tree(tree) else {
+            return self.scan(tree, range, ReadMode::Snapshot, reverse);
+        };
+        self.record_read(ReadMode::Snapshot, Access::Range(tree, &range))?;
+        self.route(sharded).map(|(part, access)| part.scan_with(&access, range, reverse, pushdown))
     }
 
     fn lock_ahead<'a>(

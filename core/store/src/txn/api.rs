@@ -8,6 +8,7 @@ use crate::lock::{
     timed_out,
 };
 use crate::mem::write_set::OwnWrite;
+use crate::sharded::lease::lock_outcome;
 use orrery_base::kv::{
     AdvisoryKey, AdvisoryMode, AdvisoryScope, Isolation, KeyRange, Lookup, Period, ReadMode, RowLock,
     Savepoint, Scan, TableLock, Transaction, Versions, Wait,
@@ -91,6 +92,9 @@ impl Transaction for Txn {
     }
 
     fn versions(&self, tree: TreeId, range: KeyRange, period: Period) -> Result<Box<dyn Versions>> {
+        if let Some(tree) = self.store.sharded_tree(tree) {
+            return self.sharded_versions(tree, range, period);
+        }
         Ok(Box::new(self.scan_versions(tree, range, period)?))
     }
 
@@ -147,9 +151,6 @@ impl Transaction for Txn {
 
     fn delete(&self, tree: TreeId, key: &[u8]) -> Result<()> {
         if self.has_erased() {
-            if self.store.sharded_tree(tree).is_some() && lock(&self.delete_log).strong_count() > 0 {
-                return Err(Error::unsupported("an ERASE that reaches a sharded table"));
-            }
             self.log_delete(tree, key)?;
         }
         self.write(tree, key, None)
@@ -282,7 +283,7 @@ impl Transaction for Txn {
             return Ok(true);
         }
         if let Some(tree) = self.store.sharded_tree(tree) {
-            return self.route(tree).map(|(part, access)| part.has_lock(&access, key, mode));
+            return self.route(tree).map(|(part, access)| part.try_lock(&access, key, mode));
         }
         self.attempt(LockId::of_row(tree, key), row_mode(mode))
     }
@@ -301,11 +302,7 @@ impl Transaction for Txn {
             }
             if let Some(tree) = self.store.sharded_tree(tree) {
                 let ((part, access), _waiting) = (self.route(tree)?, self.wait_in_shard());
-                return match part.lock(cx, access, vec![key.to_vec()], mode, wait).await? {
-                    false if wait == Wait::Nowait => Err(not_available()),
-                    false if wait == Wait::Block => Err(timed_out()),
-                    is_held => Ok(is_held),
-                };
+                return lock_outcome(part.lock(cx, access, vec![key.to_vec()], mode, wait).await?, wait);
             }
             self.acquire(cx, LockId::of_row(tree, key), Some((tree, key)), row_mode(mode), wait).await
         })
@@ -436,6 +433,11 @@ impl Txn {
 
     fn attempt(&self, id: LockId, mode: u8) -> Result<bool> {
         self.check_open()?;
+        if self.uses_leases()
+            && let Some(is_held) = self.has_leased(id, mode)
+        {
+            return Ok(is_held);
+        }
         if let LockId::Row(hash) = id {
             let held = lock(&self.held);
             let mark = self.mark.load(Ordering::Relaxed);
@@ -479,6 +481,8 @@ impl Txn {
     ) -> Result<bool> {
         if self.attempt(id, mode)? {
             return Ok(true);
+        } else if self.uses_leases() {
+            return Box::pin(self.lease(cx, id, mode, wait)).await;
         }
         match wait {
             Wait::Nowait => return Err(not_available()),

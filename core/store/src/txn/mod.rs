@@ -76,6 +76,7 @@ pub struct Txn {
     pub(crate) writes: Arc<Mutex<WriteSet>>,
     pub(crate) changes: OnceLock<Box<Mutex<crate::changes::ChangeBuffer>>>,
     pub(crate) sharded: OnceLock<Arc<dyn ShardedTxn>>,
+    pub(crate) uses_leases: AtomicBool,
     pub(crate) has_writes: AtomicBool,
     pub(crate) held: Mutex<HeldLocks>,
     /// What a SERIALIZABLE one has read in its newest version, under locks.
@@ -154,6 +155,7 @@ impl Txn {
             writes,
             changes: OnceLock::new(),
             sharded: OnceLock::new(),
+            uses_leases: AtomicBool::new(false),
             has_writes: AtomicBool::new(false),
             held: Mutex::default(),
             read_under_locks: Mutex::default(),
@@ -492,7 +494,7 @@ impl Txn {
 
     /// Records what it is about to read. Errors: 40001.
     #[inline]
-    fn record_read(&self, mode: ReadMode, what: Access<'_>) -> Result<()> {
+    pub(crate) fn record_read(&self, mode: ReadMode, what: Access<'_>) -> Result<()> {
         if self.is_serializable() { self.record_serializable_read(mode, what) } else { Ok(()) }
     }
 

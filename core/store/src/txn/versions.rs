@@ -29,7 +29,7 @@ impl Txn {
     pub(crate) fn known_since(&self, tree: TreeId) -> Result<Timestamp> {
         self.check_open()?;
         if self.store.sharded_tree(tree).is_some() {
-            return Err(Error::unsupported("listing or erasing the row versions of a sharded table"));
+            return Ok(Timestamp::ZERO);
         }
         if !self.store.keeps_history() {
             return Err(Error::unsupported("versions of rows in a database that keeps no history"));

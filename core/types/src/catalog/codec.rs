@@ -718,5 +718,28 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// For messages between nodes.
+macro_rules! stored_as_in_catalog {
+    ($($name:ty: $write:expr, $read:ident;)*) => {$(
+        impl orrery_base::codec::Stored for $name {
+            fn put(&self, out: &mut Vec<u8>) {
+                let mut writer = Writer(std::mem::take(out));
+                $write(&mut writer, self);
+                *out = writer.0;
+            }
+
+            fn take(input: &mut &[u8]) -> Option<Self> {
+                let mut reader = Reader(input);
+                reader.$read().ok().inspect(|_| *input = reader.0)
+            }
+        }
+    )*};
+}
+
+stored_as_in_catalog! {
+    SqlType: |out: &mut Writer, it: &SqlType| out.ty(*it), ty;
+    Datum: Writer::datum, datum;
+}
+
 #[cfg(test)]
 mod tests;

@@ -9,14 +9,16 @@ use orrery_types::datum::Datum;
 pub(super) async fn erasures(environment: &StatementEnvironment, cx: &Cx) -> Result<ViewRows> {
     let (store, catalog) = (&environment.db.store, &environment.catalog);
     let (here, everywhere) = store.erased_through();
+    let complete = everywhere.min(environment.txn.erased_in_shards(cx).await?);
     let row = |it: Erasure| {
         let waiting_for = match store.scrub_state() {
-            _ if it.number <= everywhere => None,
+            _ if it.number <= complete => None,
+            _ if it.number <= everywhere => Some("the shards".to_owned()),
             _ if it.number <= here => Some("other members of the cluster".to_owned()),
             ScrubState::Waiting(reason) => Some(reason),
             ScrubState::Running | ScrubState::Done => None,
         };
-        let state = if it.number <= everywhere { "done" } else { "pending" };
+        let state = if it.number <= complete { "done" } else { "pending" };
         vec![
             int(it.number),
             timestamp(it.time),
@@ -37,9 +39,11 @@ pub(super) fn keys(environment: &StatementEnvironment) -> ViewRows {
     let Some(keyring) = environment.db.store.keyring().filter(|_| sees_all_sessions(environment)) else {
         return Vec::new();
     };
+    let is_rotating =
+        keyring.has_older_keys() || environment.db.store.shards().is_ok_and(|it| it.is_rotating());
     let row = |slot: &orrery_cipher::SlotInfo| {
         let kind = if slot.is_passphrase { "passphrase" } else { "key" };
-        vec![text(&slot.name), text(kind), int(keyring.epoch().into()), Datum::Bool(keyring.has_older_keys())]
+        vec![text(&slot.name), text(kind), int(keyring.epoch().into()), Datum::Bool(is_rotating)]
     };
     keyring.slots().map(row).collect()
 }

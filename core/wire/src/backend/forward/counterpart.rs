@@ -5,7 +5,7 @@ use crate::backend::{Backend, FATAL_SEND_MICROS, Phase, first};
 use crate::channel::Transport;
 use crate::{frontend, violation};
 use orrery_base::codec::Stored;
-use orrery_base::{Result, limits};
+use orrery_base::{Result, SqlState, limits};
 use orrery_engine::{Host, Mirrored, SessionChanges};
 use std::pin::pin;
 
@@ -26,7 +26,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
     pub async fn serve_follower(mut self) -> Result<()> {
         (self.counterpart, self.phase) = (Some(Box::default()), Phase::Idle);
         let Err(error) = self.converse_until_told().await else { return Ok(()) };
-        let is_moved = self.session.mailbox().is_draining() || self.session.is_on_follower();
+        let is_moved = self.session.mailbox().is_draining()
+            || self.session.is_on_follower()
+            || error.code() == SqlState::SERIALIZATION_FAILURE;
         drop((self.portals, self.session));
         let farewell = async {
             if !is_moved {

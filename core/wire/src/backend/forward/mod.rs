@@ -4,6 +4,8 @@
 //! messages unchanged until that session is idle again ([`relay`]). Two more message types travel with them:
 //! [`CHANGES`] and [`REDIRECT`].
 //!
+//! A transaction that writes only sharded tables stays on the follower. If it needs the leader later, its writes and locks move with it.
+//!
 //! - FORWARD1: a message is sent to another leader only if the first cannot have committed it and the client has
 //!   seen no answer to it.
 //! - FORWARD2: advisory locks, subscriptions, temporary objects and held cursors *pin* a session to its
@@ -61,8 +63,8 @@ pub(super) struct Forwarding {
     link: Option<relay::Link>,
     /// The open transaction began while the node followed, so it cannot write here.
     began_on_follower: bool,
-    /// The node has caught up since the last ReadyForQuery.
-    has_caught_up: bool,
+    /// How far the node has caught up since the last ReadyForQuery, if it has.
+    staleness_ms: Option<u64>,
     /// The client does not know yet that its transaction was lost with the leader.
     is_aborted: bool,
     /// The session may have written since the node last caught up for it. It must see that, whatever staleness it accepts.
@@ -80,7 +82,7 @@ pub(super) enum Routed {
 
 impl Forwarding {
     pub(super) fn end_round(&mut self) {
-        self.has_caught_up = false;
+        self.staleness_ms = None;
     }
 }
 
@@ -92,7 +94,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             router,
             link: None,
             began_on_follower: false,
-            has_caught_up: false,
+            staleness_ms: None,
             is_aborted: false,
             has_forwarded: false,
         };
@@ -130,13 +132,25 @@ impl<T: Transport, H: Host> Backend<T, H> {
         let has_results = self.portals.keys().any(|it| !it.is_empty());
         let can_move = self.forwarding().began_on_follower && self.session.can_move() && !has_results;
         // A session that accepts old rows goes on reading without a leader.
-        let stays = self.settings.max_staleness_ms > 0 && !self.forwarding().router.hears_leader();
+        let is_cut_off = self.settings.max_staleness_ms > 0 && !self.forwarding().router.hears_leader();
         loop {
-            let need = self.need_of(request, statements.clone()).await?;
+            let mut need = self.need_of(request, statements.clone()).await?;
+            if need == Need::Leader && can_move && self.admit_to_shards(request, &statements).await? {
+                need = Need::Replica;
+            }
+            let writes_here = self.session.writes_on_follower();
+            let stays = is_cut_off && !writes_here;
             if can_move && (need == Need::Leader || need == Need::PrefersLeader && !stays) {
                 if let Some(link) = self.link().await? {
                     check_cancel()?;
-                    return self.relay(link, raw).await.map_err(Ends::Connection);
+                    let moved = if writes_here {
+                        Some(self.host.run(self.session.move_transaction()).await?)
+                    } else {
+                        None
+                    };
+                    return self.relay(link, moved, raw).await.map_err(Ends::Connection);
+                } else if writes_here {
+                    return Err(leader_changed().into());
                 }
                 if !self.session.is_on_follower() {
                     self.session.take_block().into_iter().for_each(|it| self.session.put_block(it));
@@ -145,16 +159,36 @@ impl<T: Transport, H: Host> Backend<T, H> {
             } else if need == Need::Leader && !self.forwarding().began_on_follower {
                 return Err(leader_changed().into());
             }
-            if need == Need::Session || std::mem::replace(&mut self.forwarding().has_caught_up, true) {
+            let staleness_ms = if writes_here || self.forwarding().has_forwarded && !stays {
+                0
+            } else {
+                self.settings.max_staleness_ms
+            };
+            if need == Need::Session || self.forwarding().staleness_ms.is_some_and(|it| it <= staleness_ms) {
                 check_cancel()?;
                 return Ok(Routed::Here);
             }
             // The catalog may be newer afterwards, so the statements are judged again.
-            let staleness_ms =
-                if self.forwarding().has_forwarded && !stays { 0 } else { self.settings.max_staleness_ms };
+            self.forwarding().staleness_ms = Some(staleness_ms);
             self.forwarding().router.catch_up(staleness_ms).await?;
             self.forwarding().has_forwarded &= stays;
         }
+    }
+
+    /// See [`orrery_engine::Session::admit_to_shards`].
+    async fn admit_to_shards(&mut self, request: &Message<'_>, statements: &[Arc<Prepared>]) -> Result<bool> {
+        let session = &self.session;
+        let is_possible =
+            session.has_sharded_tables() && session.is_on_follower() && !session.has_leader_state();
+        if !is_possible || matches!(request, Message::Bind(it) if !it.portal.is_empty()) {
+            return Ok(false);
+        }
+        self.host
+            .run(session.admit_to_shards(
+                statements.to_vec(),
+                matches!(request, Message::Query(_) | Message::Bind(_)),
+            ))
+            .await
     }
 
     async fn need_of(&mut self, request: &Message<'_>, statements: Vec<Arc<Prepared>>) -> Result<Need> {

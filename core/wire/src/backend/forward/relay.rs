@@ -9,7 +9,7 @@ use crate::channel::{IDLE_BYTES, Transport};
 use crate::frontend::{self, Message};
 use orrery_base::codec::Stored;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{BlockImage, Host, Mailbox, Mirrored, SessionChanges, StatementImage};
+use orrery_engine::{BlockImage, Host, Mailbox, Mirrored, MovedTxn, SessionChanges, StatementImage};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
@@ -24,6 +24,8 @@ pub(super) struct Link {
     output: Vec<u8>,
     input: Vec<u8>,
     is_pinned: bool,
+    /// See [`MovedTxn::guard`].
+    moved: Option<Box<dyn Send + Sync>>,
     /// The counterpart has the client's unnamed statement.
     pub has_unnamed: bool,
 }
@@ -109,18 +111,25 @@ impl<T: Transport, H: Host> Backend<T, H> {
             output,
             input,
             is_pinned: false,
+            moved: None,
             has_unnamed: false,
         }))
     }
 
     /// Moves the transaction to the counterpart, and relays from this message on. Errors: why the connection ends.
-    pub(super) async fn relay(&mut self, mut link: Link, (tag, body): (u8, &[u8])) -> Result<Routed> {
+    pub(super) async fn relay(
+        &mut self,
+        mut link: Link,
+        moved: Option<MovedTxn>,
+        (tag, body): (u8, &[u8]),
+    ) -> Result<Routed> {
         self.portals.clear();
         self.report_settings().await;
         self.host.release();
         let block = self.session.take_block();
         let mut changes = self.session.changes(&mut link.mirrored);
         (changes.block, changes.unnamed) = (block, self.unnamed_statement.as_deref().map(StatementImage::of));
+        (changes.moved, link.moved) = moved.map(|it| (it.state, it.guard)).unzip();
         if changes != SessionChanges::default() {
             push_message(&mut link.output, CHANGES, &(false, changes).to_bytes());
         }
@@ -133,7 +142,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         self.forwarding().end_round();
         self.forwarding().has_forwarded = true;
         self.session.show_forwarded(None, None, self.host.now());
-        let can_repeat = !round.is_later && !round.is_answered;
+        let can_repeat = !round.is_later && !round.is_answered && link.moved.is_none();
         match end {
             End::Closed => return Ok(Routed::Closed),
             End::Idle => {
@@ -221,6 +230,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 b'Z' => {
                     let block = (body != b"I").then_some(body == b"E");
                     self.session.show_forwarded(None, block, self.host.now());
+                    link.moved.take_if(|_| block.is_none());
                     let ends_block = round.ends_block && block.is_some() && !round.is_simple;
                     *round = Round { block, ends_block, is_later: true, ..Round::default() };
                     end = (round.block.is_none() && !link.is_pinned).then_some(End::Idle);

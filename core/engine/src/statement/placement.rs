@@ -1,0 +1,94 @@
+//! Where a statement over sharded tables runs: in their shards, on the session's node, or on the cluster's leader.
+
+use crate::state::database::DatabaseState;
+use crate::state::prepared::Planned;
+use crate::statement::bind;
+use orrery_expr::Expr;
+use orrery_expr::functions::EvalContext;
+use orrery_plan::PlanNode;
+use orrery_types::catalog::Table;
+use std::collections::BTreeSet;
+
+/// Why a statement that writes or locks rows must run on the leader. `None` if a follower can run it at READ COMMITTED.
+pub(crate) fn reason_for_leader(db: &DatabaseState, planned: &Planned) -> Option<&'static str> {
+    let Some(statement) = planned.statement() else { return Some("it is no change of rows") };
+    let (relations, (mut changed, read)) =
+        (bind::relations_of(&planned.bound), bind::own_tables_of(&planned.bound));
+    let related = || relations.iter().flat_map(|it| it.tables.values());
+    for it in related().filter(|it| it.is_changed) {
+        changed.extend(
+            [&it.table].into_iter().chain(&it.parts).chain(it.root.iter().flat_map(|it| it.all_tables())),
+        );
+    }
+    let locked = Vec::from_iter(statement.parts().into_iter().flat_map(|it| it.source().locked_tables()));
+    changed.extend(read.into_iter().filter(|it| locked.contains(&it.id)));
+    let is_sharded = |table: &Table| match table.is_partitioned() {
+        true => !table.is_hypertable(),
+        false => table
+            .indexes
+            .iter()
+            .map(|it| it.tree)
+            .chain([table.tree])
+            .all(|it| db.store.sharded_tree(it).is_some()),
+    };
+    let keys = changed
+        .iter()
+        .flat_map(|it| &it.foreign_keys)
+        .chain(related().flat_map(|it| &it.referrers).map(|it| &it.key));
+    Some(if changed.is_empty() || !changed.iter().all(|it| is_sharded(it)) {
+        "a table or an index is not sharded"
+    } else if relations.iter().any(|it| it.all_triggers().next().is_some()) {
+        "it may fire a trigger"
+    } else if changed.iter().any(|it| it.declared.is_captured) {
+        "it adds to the change log"
+    } else if { keys }.any(|it| it.deferred)
+        || changed.iter().flat_map(|it| &it.indexes).any(|it| it.timing.1)
+    {
+        "a constraint is deferred"
+    } else if statement.any_expr(needs_leader) {
+        "it calls a function that needs the leader"
+    } else if db.audit.policy.may_be_on() {
+        "the database has an audit policy"
+    } else {
+        return None;
+    })
+}
+
+fn needs_leader(expr: &Expr) -> bool {
+    match expr {
+        Expr::Call { function, .. } if function.name == "nextval" => false,
+        // Each node numbers its transactions by itself.
+        Expr::Call { function, .. }
+            if function.name.starts_with("txid_") || function.name.starts_with("pg_current_xact_id") =>
+        {
+            true
+        }
+        Expr::Call { function, .. } if function.name == "set_config" => true,
+        _ => expr.uses_shared_state() || expr.is_volatile_routine(),
+    }
+}
+
+/// The last lines of EXPLAIN.
+pub(super) fn explain(db: &DatabaseState, planned: &Planned, context: &EvalContext<'_>) -> Vec<String> {
+    let name_if_sharded =
+        |table: &Table| db.store.sharded_tree(table.tree).map(|_| planned.catalog.shown_name(&table.name));
+    let (written, read) = bind::tables_of(&planned.bound);
+    let names =
+        Vec::from_iter(BTreeSet::from_iter(written.iter().chain(&read).filter_map(|it| name_if_sharded(it))));
+    let Some(statement) = planned.statement().filter(|_| !names.is_empty()) else { return Vec::new() };
+    let mut lines = vec![format!("Shards: rows of {} are in shards", names.join(", "))];
+    let pushed = |node: &PlanNode| {
+        let (table, what) = orrery_exec::pushdown::describe(node, context)?;
+        Some(format!("  In the shards of {}: {what}", name_if_sharded(table)?))
+    };
+    lines.extend(statement.parts().into_iter().flat_map(|it| it.source().gather(&pushed)).rev());
+    lines.push(
+        match reason_for_leader(db, planned)
+            .filter(|_| !written.is_empty() || statement.source().locks_rows())
+        {
+            Some(reason) => format!("  The rest: on the cluster's leader, because {reason}"),
+            None => "  The rest: on the transaction's node".to_owned(),
+        },
+    );
+    lines
+}

@@ -1,0 +1,161 @@
+//! Transactions that write sharded trees from a follower. The leader holds their table locks, and their shared locks on its own rows, in *leases*.
+//! Such a transaction moves to the leader before it does anything else there.
+
+use super::MovedTxn;
+use crate::lock::held::HeldLocks;
+use crate::lock::{Attempt, LockId, not_available, table_mode, timed_out};
+use crate::{Store, Txn, TxnOptions};
+use orrery_base::kv::{Isolation, TableLock, Wait};
+use orrery_base::{Cx, Error, Result, SqlState, TreeId, TxnId, stored};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// A lock of the home in one mode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum HomeLock {
+    Table { table: u32, mode: u8 },
+    Row { hash: u64, mode: u8 },
+}
+
+stored!(enum HomeLock { 1 = Table { table, mode }, 2 = Row { hash, mode } });
+
+impl HomeLock {
+    /// `None` for one that a follower takes by itself.
+    fn of(id: LockId, mode: u8) -> Option<HomeLock> {
+        match id {
+            LockId::Table(table) if mode != table_mode(TableLock::AccessShare) => {
+                Some(HomeLock::Table { table: table.0, mode })
+            }
+            LockId::Row(hash) => Some(HomeLock::Row { hash, mode }),
+            LockId::Table(_) | LockId::Advisory(_) => None,
+        }
+    }
+}
+
+/// On the leader. Dropping it releases its locks.
+pub struct Lease {
+    store: Arc<Store>,
+    pub owner: TxnId,
+    held: HeldLocks,
+}
+
+impl Lease {
+    pub fn new(store: &Arc<Store>) -> Lease {
+        Lease {
+            store: store.clone(),
+            owner: TxnId(store.next_txn_id.fetch_add(1, Ordering::Relaxed)),
+            held: HeldLocks::default(),
+        }
+    }
+
+    /// Takes a lock, or returns for whom it would wait. Errors: 53200; 40001 for a mode that excludes itself.
+    pub fn try_lock(&mut self, lock: HomeLock) -> Result<Option<Vec<TxnId>>> {
+        let (id, mode) = match lock {
+            HomeLock::Table { table, mode } => (LockId::Table(TreeId(table)), mode),
+            HomeLock::Row { hash, mode } => (LockId::Row(hash), mode),
+        };
+        if !id.is_shared(mode) {
+            return Err(needs_leader());
+        }
+        match self.store.locks.attempt(id, self.owner, mode)? {
+            Attempt::Conflict => return Ok(Some(self.store.locks.blockers(id, mode))),
+            Attempt::Granted(before) => self.held.record(id, mode, before, 0),
+            Attempt::Held => {}
+        }
+        Ok(None)
+    }
+
+    /// Takes the locks that another has, ahead of those who wait for them.
+    pub fn inherit(&mut self, other: &Lease) -> Result<()> {
+        other.share_with(self.owner, &mut self.held)
+    }
+
+    fn share_with(&self, owner: TxnId, held: &mut HeldLocks) -> Result<()> {
+        for (id, mode) in self.held.all() {
+            if let Attempt::Granted(before) = self.store.locks.share(id, owner, mode)? {
+                held.record(id, mode, before, 0);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        self.held.release_all(&self.store.locks, self.owner);
+    }
+}
+
+const OPTIONS: TxnOptions = TxnOptions { isolation: Isolation::ReadCommitted, read_only: false };
+
+impl Store {
+    /// Begins such a transaction, at READ COMMITTED. Errors: 57P03.
+    pub fn begin_with_leases(self: &Arc<Self>) -> Result<Arc<Txn>> {
+        self.refuse_if_closed()?;
+        let txn = Txn::begin(self.clone(), OPTIONS);
+        txn.uses_leases.store(true, Ordering::Relaxed);
+        Ok(txn)
+    }
+
+    /// On the leader, goes on with [`MovedTxn::state`]. Errors: 40001 if its leases have ended.
+    pub fn resume_moved(self: &Arc<Self>, state: &[u8]) -> Result<Arc<Txn>> {
+        let txn = self.begin(OPTIONS)?;
+        let (part, lease) = self.shards()?.resume(&txn, state)?;
+        txn.has_writes.store(part.takes_part(false), Ordering::Release);
+        txn.sharded.get_or_init(|| part);
+        if !orrery_base::injected_bug!(self.hooks, ShardMoveDropsLocks) {
+            lease.share_with(txn.id, &mut orrery_base::task::lock(&txn.held))?;
+        }
+        Ok(txn)
+    }
+}
+
+impl Txn {
+    /// Whether [`Store::begin_with_leases`] made it.
+    #[inline]
+    pub fn uses_leases(&self) -> bool {
+        self.uses_leases.load(Ordering::Relaxed)
+    }
+
+    /// Takes a table lock in a lease that the node's transactions share. `false` if it would have to wait, or if the leader is about to change.
+    pub async fn lease_table(&self, cx: &Cx, table: TreeId, mode: TableLock) -> Result<bool> {
+        match HomeLock::of(LockId::Table(table), table_mode(mode)) {
+            Some(lock) => self.sharded_part()?.share_lease(cx, lock).await,
+            None => Ok(true),
+        }
+    }
+
+    /// Ends it here, for [`Store::resume_moved`]. Errors: 40001, 57P03.
+    pub async fn move_to_leader(&self, cx: &Cx) -> Result<MovedTxn> {
+        self.sharded_part()?.move_to_leader(cx).await.inspect(|_| self.rollback())
+    }
+
+    /// `None` if the lock needs no lease.
+    #[cold]
+    pub(crate) fn has_leased(&self, id: LockId, mode: u8) -> Option<bool> {
+        HomeLock::of(id, mode).map(|lock| self.sharded.get().is_some_and(|it| it.has_leased(lock)))
+    }
+
+    pub(crate) async fn lease(&self, cx: &Cx, id: LockId, mode: u8, wait: Wait) -> Result<bool> {
+        let lock = HomeLock::of(id, mode).ok_or_else(needs_leader)?;
+        let timeout = if wait == Wait::Block { self.lock_timeout().unwrap_or(u64::MAX) } else { 0 };
+        lock_outcome(self.sharded_part()?.lease(cx, lock, timeout).await?, wait)
+    }
+}
+
+/// Errors: 55P03.
+pub(crate) fn lock_outcome(is_held: bool, wait: Wait) -> Result<bool> {
+    match wait {
+        Wait::Nowait if !is_held => Err(not_available()),
+        Wait::Block if !is_held => Err(timed_out()),
+        _ => Ok(is_held),
+    }
+}
+
+/// The statement was judged under an earlier catalog.
+pub(crate) fn needs_leader() -> Error {
+    Error::new(
+        SqlState::SERIALIZATION_FAILURE,
+        "could not write on this node, because the schema has changed",
+    )
+}
