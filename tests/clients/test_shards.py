@@ -179,9 +179,12 @@ def test_a_table_becomes_sharded_beside_a_writer(cluster):
 
 
 def test_a_backup_is_one_plain_file(cluster):
+    cluster.value("CREATE TABLE gone AS SELECT 'a dropped ' || 'row' AS body; ALTER TABLE gone SHARD BY HASH")
+    cluster.value("DROP TABLE gone")
     done = cluster.orrery("backup", f"data{cluster.leader()}/postgres.db", "copy.db")
     assert done.returncode == 0, done.stderr
     assert "300" in cluster.orrery("copy.db", "-c", TOTAL).stdout
+    assert b"a dropped row" not in (cluster.home / "copy.db").read_bytes()
     assert cluster.orrery("check", "copy.db").returncode == 0
 
 

@@ -1,28 +1,33 @@
-//! Counts the work of key-value transactions as nodes, shards and clients grow together. Each node has clients that coordinate their own.
+//! Counts the work of transactions as nodes, shards and clients grow together. Each shard is a warehouse, whose clients run where it is led.
 
 use super::clients::{think, tree};
+use super::follower::run_here;
+use super::process::Running;
 use super::script::Script;
-use super::world::{Setup, World};
+use super::world::{HOME_NODE_COUNT, Setup, World};
 use crate::report::SeedOutcome;
+use crate::workload::tuning::query;
 use orrery_base::kv::RowLock;
 use orrery_base::rng::Rng;
 use orrery_base::sharding::ShardAction;
-use orrery_base::{Cx, Result, SimHooks};
-use orrery_shard::{Key, Node, Policy};
+use orrery_base::task::lock;
+use orrery_base::{Cx, Error, Result, SimHooks};
+use orrery_engine::Session;
+use orrery_shard::{Key, Policy};
 use orrery_store::sharded::Shards;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
-const SHARDS_PER_NODE: usize = 2;
-const CLIENTS_PER_NODE: usize = 8;
+const SHARDS_PER_NODE: usize = 4;
+const CLIENTS_PER_SHARD: usize = 5;
+const STOCK_COUNT: u64 = 500;
 
-/// The shape of a transaction.
 #[derive(Clone, Copy, Debug)]
-pub struct Shape {
-    pub row_count: u64,
-    pub update_percent: u64,
-    /// Of its rows, those in any shard in place of its own.
-    pub remote_percent: u64,
+pub enum Mix {
+    /// Workload A with uniform keys: one read or one update.
+    Ycsb,
+    /// The accesses by key of New-Order and Payment, with their shares of remote rows.
+    TpcC,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -33,43 +38,49 @@ pub struct Work {
     pub busiest: f64,
 }
 
-/// `node_count` is from 3 to 128.
-pub fn measure(node_count: usize, shape: Shape) -> Result<Work, SeedOutcome> {
-    let (store, shard_count) = (orrery_store::StoreOptions::default(), (SHARDS_PER_NODE * node_count) as u64);
+/// Of a row of a warehouse.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Access {
+    Read,
+    Update,
+    Insert,
+}
+
+/// In SQL there are at most [`orrery_store::MEMBER_COUNT_MAX`] nodes, all with the home. Without it there may be 64, and three have the home.
+pub fn measure(node_count: usize, mix: Mix, has_sql: bool) -> Result<Work, SeedOutcome> {
     let setup = Setup {
         node_count,
-        has_sql: false,
-        store,
+        home_node_count: if has_sql { node_count } else { HOME_NODE_COUNT },
+        has_sql,
+        store: Default::default(),
         policy: Policy { pause_ticks: 2, ..Policy::default() },
         disk_micros_max: 200,
     };
-    let mut script = Script::new(World::new(0, setup, SimHooks::quiet(), false));
-    script.found()?;
-    script.world.spawn(0, |cx, at| async move {
-        for shard in 1..shard_count {
-            let split = ShardAction::Split { at: tree(0).scheme.position(&[shard as u8]) };
-            at.node.change(&cx, split).await.expect("nothing fails");
-        }
-    });
-    script.advance(shard_count * 1_500_000)?;
-    script.until_settled()?;
+    let (mut script, shard_count) =
+        (Script::new(World::new(0, setup, SimHooks::quiet(), false)), (SHARDS_PER_NODE * node_count) as u64);
     let count = Arc::new(AtomicU64::new(0));
-    for client in 0..node_count * CLIENTS_PER_NODE {
-        let (count, mut rng) = (count.clone(), Rng::new(client as u64));
-        script.world.spawn(client % node_count, |cx, at| async move {
-            loop {
-                think(&cx, rng.below(1_000)).await;
-                count.fetch_add(
-                    transact(&cx, &at.node, &mut rng, shard_count, shape).await.map_or(0, |()| 1),
-                    Ordering::Relaxed,
-                );
-            }
-        });
+    for (warehouse, leader) in (0..).zip(make_warehouses(&mut script, shard_count)?) {
+        for _ in 0..CLIENTS_PER_SHARD {
+            let (count, mut rng) = (count.clone(), Rng::new(script.world.rng.next_u64()));
+            script.world.spawn(usize::from(leader) - 1, |cx, at| async move {
+                let session = at.engine.as_ref().map(|it| it.session());
+                loop {
+                    think(&cx, rng.below(1_000)).await;
+                    let rows = draw_rows(&mut rng, mix, warehouse, shard_count);
+                    let outcome = if let Some(session) = &session {
+                        run_sql(&cx, session, &rows).await
+                    } else {
+                        run_keys(&cx, &at, &rows).await
+                    };
+                    count.fetch_add(outcome.map(|()| 1).expect("nothing fails"), Ordering::Relaxed);
+                }
+            });
+        }
     }
-    script.advance(200_000)?;
+    script.advance(50_000)?;
     count.store(0, Ordering::Relaxed);
     script.world.machines.iter_mut().for_each(|it| (it.message_count, it.sync_count) = (0, 0));
-    script.advance(500_000)?;
+    script.advance(200_000)?;
     let (count, machines) = (count.load(Ordering::Relaxed) as f64, &script.world.machines);
     let messages = machines.iter().map(|it| it.message_count as f64);
     Ok(Work {
@@ -79,17 +90,97 @@ pub fn measure(node_count: usize, shape: Shape) -> Result<Work, SeedOutcome> {
     })
 }
 
-async fn transact(cx: &Cx, node: &Node, rng: &mut Rng, shard_count: u64, shape: Shape) -> Result<()> {
-    let (txn, own) = (node.coordinate(cx).await?, rng.below(shard_count));
-    for _ in 0..shape.row_count {
-        let shard = if rng.chance(shape.remote_percent, 100) { rng.below(shard_count) } else { own };
-        let key = Key::new(&tree(0), &[shard as u8, rng.below(256) as u8, rng.below(256) as u8]);
-        if rng.chance(shape.update_percent, 100) {
+/// Returns their leaders, once the balancer has placed them.
+fn make_warehouses(script: &mut Script, count: u64) -> Result<Vec<u16>, SeedOutcome> {
+    script.found()?;
+    let leaders = Arc::new(Mutex::new(Vec::new()));
+    let found = leaders.clone();
+    script.world.spawn(0, |cx, at| async move {
+        split(&cx, &at, count).await.expect("nothing fails");
+        think(&cx, count * 500_000).await;
+        let shards = at.node.status(&cx).await.expect("nothing fails").0;
+        lock(&found).extend(shards.iter().filter_map(|it| it.leader));
+    });
+    while Arc::strong_count(&leaders) > 1 {
+        script.advance(100_000)?;
+    }
+    Ok(lock(&leaders).clone())
+}
+
+async fn split(cx: &Cx, at: &Running, count: u64) -> Result<()> {
+    let Some(session) = at.engine.as_ref().map(|it| it.session()) else {
+        for warehouse in 1..count {
+            at.node
+                .change(cx, ShardAction::Split { at: tree(0).scheme.position(&[warehouse as u8]) })
+                .await?;
+        }
+        return Ok(());
+    };
+    query(cx, &session, "CREATE TABLE t (w int, id bigint, n int, PRIMARY KEY (w, id))").await?;
+    query(cx, &session, "ALTER TABLE t SHARD BY RANGE (w)").await?;
+    for warehouse in 1..count {
+        query(cx, &session, &format!("ALTER TABLE t SPLIT AT VALUES ({warehouse})")).await?;
+    }
+    let rows = format!(
+        "INSERT INTO t SELECT w, id, 0 FROM generate_series(0, {count} - 1) w, generate_series(0, {STOCK_COUNT}) id"
+    );
+    query(cx, &session, &rows).await.map(drop)
+}
+
+/// Warehouses and ids, in one order for all, so that nothing deadlocks. Id 0 is the warehouse, and the next ten are its districts.
+fn draw_rows(rng: &mut Rng, mix: Mix, own: u64, count: u64) -> Vec<(Access, u64, u64)> {
+    use Access::*;
+    let any = |rng: &mut Rng, access, remote_percent| {
+        (
+            access,
+            if rng.chance(remote_percent, 100) { rng.below(count) } else { own },
+            rng.range(11..STOCK_COUNT),
+        )
+    };
+    let (district, new) =
+        ((Update, own, rng.range(1..11)), |rng: &mut Rng| (Insert, own, rng.next_u64() >> 1));
+    let mut rows = match (mix, rng.chance(1, 2)) {
+        (Mix::Ycsb, reads) => vec![any(rng, if reads { Read } else { Update }, 0)],
+        (Mix::TpcC, false) => vec![(Update, own, 0), district, any(rng, Update, 15), new(rng)],
+        (Mix::TpcC, true) => {
+            let head = [(Read, own, 0), district, any(rng, Read, 0), new(rng), new(rng)];
+            (0..rng.range(5..16)).flat_map(|_| [any(rng, Update, 1), new(rng)]).chain(head).collect()
+        }
+    };
+    rows.sort();
+    rows
+}
+
+async fn run_keys(cx: &Cx, at: &Running, rows: &[(Access, u64, u64)]) -> Result<()> {
+    let txn = at.node.coordinate(cx).await?;
+    for &(access, warehouse, id) in rows {
+        let key = Key::new(&tree(0), &[&[warehouse as u8][..], &id.to_be_bytes()].concat());
+        if access == Access::Read {
+            txn.read(cx, &key, txn.start(), false).await?;
+        } else {
             txn.lock(cx, &key, (RowLock::Update, true), (txn.start(), 0)).await?;
             txn.write(key, Some(&[0; 100]), 0)?;
-        } else {
-            txn.read(cx, &key, txn.start(), false).await?;
         }
     }
     txn.commit(cx).await.map(drop)
+}
+
+async fn run_sql(cx: &Cx, session: &Session, rows: &[(Access, u64, u64)]) -> Result<()> {
+    let statements = rows.iter().map(|(access, w, id)| match access {
+        Access::Read => format!("SELECT n FROM t WHERE w = {w} AND id = {id}"),
+        Access::Update => format!("UPDATE t SET n = n + 1 WHERE w = {w} AND id = {id}"),
+        Access::Insert => format!("INSERT INTO t VALUES ({w}, {id}, 0)"),
+    });
+    let [begin, commit] = ["BEGIN", "COMMIT"].map(|it| (rows.len() > 1).then(|| it.to_owned()));
+    if !session.is_on_follower() {
+        session.database().store().shards()?.catch_up(cx).await?;
+    }
+    for text in begin.into_iter().chain(statements).chain(commit) {
+        if !session.is_on_follower() {
+            query(cx, session, &text).await?;
+        } else if !run_here(cx, session, &text).await? && !run_here(cx, session, &text).await? {
+            return Err(Error::internal("a follower does not run the statement"));
+        }
+    }
+    Ok(())
 }

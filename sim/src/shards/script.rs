@@ -59,6 +59,7 @@ pub(crate) fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
     };
     let setup = Setup {
         node_count: *rng.pick(&[3, 4, 5, 6]),
+        home_node_count: HOME_NODE_COUNT,
         has_sql: seed % 4 == 3,
         store: crate::cluster::Setup::default().store,
         policy,
@@ -122,7 +123,7 @@ impl Script {
                 draw if draw < 70 && has_sql => {
                     self.start(self.world.leader().unwrap_or(0), false, |it| Box::pin(it.run_sql()))
                 }
-                draw if draw < 190 && has_sql => {
+                draw if draw < 300 && has_sql => {
                     self.start(place % HOME_NODE_COUNT, false, |it| Box::pin(it.run_sql()))
                 }
                 draw if (360..380).contains(&draw) => self.start(place, true, |it| Box::pin(it.archive())),

@@ -24,7 +24,6 @@ const SCHEMA: &str = "BEGIN;
     CREATE TABLE children (parent int REFERENCES parents ON DELETE CASCADE);
     ALTER TABLE accounts SHARD BY HASH (id);
     ALTER TABLE transfers SHARD BY HASH (account) COLOCATE WITH accounts;
-    ALTER TABLE parents SHARD BY RANGE (id);
     ALTER TABLE children SHARD BY HASH;
     COMMIT;
     ALTER TABLE accounts SPLIT INTO 2";
@@ -57,6 +56,7 @@ impl Client {
         let text = match self.rng.below(17) {
             0..3 => return self.audit(&session).await,
             3..8 => return self.transfer(&session, table).await,
+            8..10 if session.is_on_follower() => return self.transfer(&session, table).await,
             8..11 => format!(
                 "BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE {table} SET on_call = NOT on_call WHERE id = {id} AND (NOT on_call OR {ON_CALL} > 1); COMMIT"
             ),
@@ -65,7 +65,9 @@ impl Client {
             ),
             13..15 => format!("BEGIN; DELETE FROM parents WHERE id = {id}; COMMIT"),
             15 if !session.is_on_follower() => return self.hold_up_transfers(&session).await,
-            15 => return self.transfer(&session, table).await,
+            _ if session.is_on_follower() && self.rng.chance(2, 3) => {
+                return self.transfer(&session, table).await;
+            }
             _ => (*self.rng.pick(&CHANGES)).to_owned(),
         };
         self.run(&session, &text).await.or_else(|it| {

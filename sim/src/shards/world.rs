@@ -19,11 +19,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Wake, Waker};
 
-/// The first nodes have the home. The others hold only shards.
+/// The usual [`Setup::home_node_count`].
 pub(super) const HOME_NODE_COUNT: usize = 3;
 
 pub(super) struct Setup {
     pub node_count: usize,
+    /// The first nodes have the home. The others hold only shards.
+    pub home_node_count: usize,
     pub has_sql: bool,
     pub store: StoreOptions,
     pub policy: Policy,
@@ -109,7 +111,7 @@ impl World {
         if machine.process.is_some() {
             return;
         }
-        let (number, home_nodes) = (place as u16 + 1, Vec::from_iter(1..=HOME_NODE_COUNT as u16));
+        let (number, home_nodes) = (place as u16 + 1, Vec::from_iter(1..=setup.home_node_count as u16));
         let is_first = place == 0 && self.now == 0;
         let node = NodeOptions {
             number,
@@ -139,7 +141,7 @@ impl World {
         };
         machine.process.insert(Arc::new(process)).boot(
             config,
-            (place < HOME_NODE_COUNT).then_some(home),
+            (place < setup.home_node_count).then_some(home),
             setup.has_sql,
         );
     }
@@ -175,7 +177,7 @@ impl World {
     pub fn leader(&self) -> Option<usize> {
         let term =
             |place: usize| self.machines[place].running.as_ref()?.home.as_ref()?.member()?.leading_term();
-        (0..HOME_NODE_COUNT).filter_map(|it| Some((term(it)?, it))).max().map(|it| it.1)
+        (0..self.setup.home_node_count).filter_map(|it| Some((term(it)?, it))).max().map(|it| it.1)
     }
 
     /// Errors: a node has found damage, which nothing here causes.

@@ -13,6 +13,7 @@ use orrery_base::{Result, TreeId};
 use orrery_store::sharded::SHARD_TREES;
 use orrery_store::{Durability, Txn, TxnOptions};
 use orrery_types::catalog::trees::SERVER_MARK;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Bytes of rows in a chunk, about.
@@ -24,6 +25,7 @@ pub struct BackupSource {
     txn: Arc<Txn>,
     /// Trees still to be read, the next one last.
     trees: Vec<TreeId>,
+    sharded: BTreeSet<TreeId>,
     scan: Option<(TreeId, Box<dyn Scan>)>,
 }
 
@@ -91,10 +93,11 @@ impl Database {
             trees.retain(|it| *it != SERVER_MARK && *it != orrery_store::PREPARED_TREE);
             // The copy is one plain file.
             trees.retain(|it| !SHARD_TREES.contains(it));
-            trees.extend(txn.sharded_trees(&cx, ReadMode::Snapshot).await?.into_keys());
+            let sharded = BTreeSet::from_iter(txn.sharded_trees(&cx, ReadMode::Snapshot).await?.into_keys());
+            trees.extend(&sharded);
             trees.sort_by(|a, b| b.cmp(a));
             trees.dedup();
-            Ok(BackupSource { db, txn, trees, scan: None })
+            Ok(BackupSource { db, txn, trees, sharded, scan: None })
         })
     }
 
@@ -133,7 +136,8 @@ impl BackupSource {
                         self.txn.rollback();
                         return Ok(None);
                     };
-                    let scan = self.txn.scan(tree, KeyRange::all(), ReadMode::Snapshot, false)?;
+                    let open = if self.sharded.contains(&tree) { Txn::scan } else { Txn::scan_here };
+                    let scan = open(&self.txn, tree, KeyRange::all(), ReadMode::Snapshot, false)?;
                     self.scan = Some((tree, scan));
                 }
                 let Some((tree, scan)) = &mut self.scan else { continue };

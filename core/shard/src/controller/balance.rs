@@ -13,6 +13,10 @@ use std::collections::BTreeMap;
 const BUSY_SHARDS_PER_NODE: usize = 4;
 /// A shard weighs as much as so many operations a second, beside its own.
 const IDLE_WEIGHT: u64 = 100;
+/// Giving out snapshots weighs this part of all shards together,
+const ORACLE_SHARE: u64 = 8;
+/// from so many nodes on.
+const ORACLE_NODE_COUNT_MIN: usize = 6;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Proposal {
@@ -66,7 +70,12 @@ impl<'a> Balancer<'a> {
 
     /// Of the available nodes.
     pub fn leader_weights(self) -> BTreeMap<NodeNumber, u64> {
-        self.weights(|shard, node| shard.preferred == node)
+        let mut weights = self.weights(|shard, node| shard.preferred == node);
+        if weights.len() >= ORACLE_NODE_COUNT_MIN {
+            let total: u64 = weights.values().sum();
+            weights.entry(self.registry.oracle).and_modify(|it| *it += total / ORACLE_SHARE);
+        }
+        weights
     }
 
     fn replica_weights(self) -> BTreeMap<NodeNumber, u64> {

@@ -72,7 +72,9 @@ impl Controller {
     }
 
     pub fn tick(&self) {
-        self.state.notify(|it| it.registry.ticks += 1);
+        self.state.notify(|it| {
+            (it.registry.ticks, it.registry.oracle) = (it.registry.ticks + 1, self.router.config.number)
+        });
     }
 
     pub async fn serve(&self, cx: &Cx, request: HomeRequest) -> Served {

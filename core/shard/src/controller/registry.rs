@@ -14,6 +14,8 @@ pub(super) const LIVE_TICKS: u64 = 3 * TICKS_PER_SECOND;
 pub(super) struct Registry {
     /// Since the controller began.
     pub ticks: u64,
+    /// The controller's own node.
+    pub oracle: NodeNumber,
     /// With the tick of each.
     pub reports: BTreeMap<NodeNumber, (u64, NodeReport)>,
     /// By shard. They outlast a change of the leader.

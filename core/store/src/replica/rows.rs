@@ -27,7 +27,8 @@ pub(crate) struct AllRows {
     /// Encoded rows, of which the first `given` bytes were returned.
     encoded: Vec<u8>,
     given: usize,
-    reads_shards: bool,
+    /// The trees that are read from the shards.
+    sharded: BTreeSet<TreeId>,
 }
 
 pub(crate) struct Row {
@@ -82,21 +83,17 @@ impl AllRows {
             scan: None,
             encoded: Vec::new(),
             given: 0,
-            reads_shards: false,
+            sharded: BTreeSet::new(),
             ahead: Ahead { tree: TreeId(0), rows: VecDeque::new(), byte_count: 0 },
         })
     }
 
     /// Reads the rows as a copy with ordinary tables has them.
     pub async fn with_shards(self, cx: &Cx) -> Result<AllRows> {
-        let mut trees =
-            BTreeSet::from_iter(self.txn.sharded_trees(cx, ReadMode::Snapshot).await?.into_keys());
+        let sharded = BTreeSet::from_iter(self.txn.sharded_trees(cx, ReadMode::Snapshot).await?.into_keys());
+        let mut trees = sharded.clone();
         trees.extend(self.ranges.iter().map(|it| it.0).filter(|it| !SHARD_TREES.contains(it)));
-        Ok(AllRows {
-            ranges: trees.into_iter().map(|it| (it, KeyRange::all())).collect(),
-            reads_shards: true,
-            ..self
-        })
+        Ok(AllRows { ranges: trees.into_iter().map(|it| (it, KeyRange::all())).collect(), sharded, ..self })
     }
 
     pub fn timestamp(&self) -> Timestamp {
@@ -132,7 +129,7 @@ impl AllRows {
             }
             let Some((tree, range)) = self.ranges.pop_front() else { break };
             self.ahead.tree = tree;
-            let scan = if self.reads_shards { Txn::scan } else { Txn::scan_here };
+            let scan = if self.sharded.contains(&tree) { Txn::scan } else { Txn::scan_here };
             self.scan = Some(scan(&self.txn, tree, range, ReadMode::Snapshot, false)?);
         }
         Ok(self.ahead.rows.pop_front_if(|it| is_wanted(it)))

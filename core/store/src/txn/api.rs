@@ -331,8 +331,8 @@ fn mark_of(savepoint: Savepoint) -> u32 {
 }
 
 impl Txn {
-    /// Scans what this store has of a tree, even of one that is sharded.
-    pub(crate) fn scan_here(
+    /// Scans what this store has of a tree, even of one that is sharded. The shards keep the rows of a dropped tree for a while.
+    pub fn scan_here(
         &self,
         tree: TreeId,
         range: KeyRange,
