@@ -9,13 +9,13 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psycopg
 from cluster import in_turns
-from nodes import Cluster, cluster_in, until
+from nodes import NODES, Cluster, cluster_in, until
 
 ROW_COUNT = 100_000
 TABLE = f"CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(1, {ROW_COUNT}), 0"
@@ -27,27 +27,46 @@ LOADS = {
     "an update of 100 rows": ("UPDATE t SET n = n + 1 WHERE id BETWEEN :id AND :id + 99", 40),
     "a scan of the table": ("SELECT sum(n) FROM t WHERE n <> :id", 5),
 }
+# Of 100 operations each.
+BATCHES = {
+    "pipelined reads": "\\startpipeline\n" + "".join(f"SELECT n FROM t WHERE id = :id + {it};\n" for it in range(100)) + "\\endpipeline",
+    "batched writes": "INSERT INTO t SELECT generate_series(:id::int, :id::int + 99), 1 ON CONFLICT (id) DO UPDATE SET n = 1",
+}
 
 
-def cpu_seconds(cluster: Cluster, work: Callable[..., object], *arguments: object) -> float:
+def cpu_seconds(cluster: Cluster, nodes: Iterable[int], work: Callable[..., object], *arguments: object) -> float:
     def total() -> int:
-        return sum(int(it) for node in cluster.processes.values() for it in Path(f"/proc/{node.pid}/stat").read_text().split()[13:15])
+        return sum(int(it) for node in nodes for it in Path(f"/proc/{cluster.processes[node].pid}/stat").read_text().split()[13:15])
 
     before = total()
     work(*arguments)
     return (total() - before) / os.sysconf("SC_CLK_TCK")
 
 
-def costs(cluster: Cluster) -> None:
+def pgbench(cluster: Cluster, node: int, database: str, statement: str, count: int) -> None:
     script = cluster.home / "load.sql"
+    script.write_text(f"\\set id random(1, {ROW_COUNT - 100})\n{statement}\n")
+    subprocess.check_output(["pgbench", "-nMprepared", "-c8", f"-t{count}", f"-f{script}", f"{cluster.address(node)} dbname={database}"])
+
+
+def lead_shards(cluster: Cluster, node: int) -> None:
+    for shard in cluster.value("SELECT array_agg(shard) FROM orrery.shards"):
+        cluster.value(f"ALTER SYSTEM MOVE LEADER OF SHARD {shard} TO NODE {node}")
+    until(lambda: cluster.value(f"SELECT bool_and(leader = {node}) FROM orrery.shards"))
+
+
+def costs(cluster: Cluster, client_node: int, shard_node: int) -> None:
+    print(f"node {cluster.leader()} leads the cluster, node {shard_node} the shards, and the clients are on node {client_node}")
     for name, (statement, count) in LOADS.items():
-        script.write_text(f"\\set id random(1, {ROW_COUNT})\n{statement};\n")
+        lead_shards(cluster, shard_node)
         taken: dict[str, list[float]] = {"plain": [], "postgres": []}
         for database in list(taken) * 3:
-            command = ["pgbench", "-nMprepared", "-c8", f"-t{count}", f"-f{script}", f"{cluster.address()} dbname={database}"]
-            taken[database].append(cpu_seconds(cluster, subprocess.check_output, command) / (8 * count) * 1e6)
+            taken[database].append(cpu_seconds(cluster, NODES, pgbench, cluster, client_node, database, statement, count) / count / 8e-6)
         plain, sharded = map(statistics.median, taken.values())
-        print(f"CPU of all nodes for {name}: {plain:.0f} µs, sharded {sharded:.0f}, ratio {sharded / plain:.1f}", flush=True)
+        print(f"  CPU of all nodes for {name}: {plain:.0f} µs, sharded {sharded:.0f}, ratio {sharded / plain:.2f}", flush=True)
+    for name, statement in BATCHES.items() if client_node == shard_node else []:
+        seconds = cpu_seconds(cluster, [shard_node], pgbench, cluster, client_node, "postgres", statement, 200)
+        print(f"  {name}: {8 * 200 * 100 / seconds:.0f} for a CPU-second of the shard's leader", flush=True)
 
 
 def pause(cluster: Cluster, name: str, change: Callable[[], object]) -> None:
@@ -86,7 +105,7 @@ def idle(cluster: Cluster) -> None:
     for count in (1, 50):
         cluster.value(f"ALTER TABLE many SPLIT INTO {count}")
         time.sleep(5)
-        print(f"a node with {count} idle shards: {cpu_seconds(cluster, time.sleep, 10) / 3 * 10:.1f} % of a core", flush=True)
+        print(f"a node with {count} idle shards: {cpu_seconds(cluster, NODES, time.sleep, 10) / 3 * 10:.1f} % of a core", flush=True)
 
 
 def transactions(cluster: Cluster) -> None:
@@ -101,13 +120,14 @@ def transactions(cluster: Cluster) -> None:
             "a commit in two": lambda: sharded.execute(f"{WRITE.format(1)}; {WRITE.format(ROW_COUNT)}"),
         }
     )
-    costs(cluster)
+    for client_node, shard_node in [(1, 1), (2, 2), (1, 2)]:
+        costs(cluster, client_node, shard_node)
 
 
 def main() -> None:
     megabytes = int(sys.argv[1]) if sys.argv[1:] else 1000
     parts: list[Callable[[Cluster], None]] = [transactions, idle, lambda it: changes(it, megabytes)]
-    for part in parts:
+    for part in parts if megabytes else parts[:2]:
         with tempfile.TemporaryDirectory(dir=".") as home, cluster_in(Path(home).resolve(), "--shard-size-mb", "4096") as cluster:
             cluster.found()
             part(cluster)

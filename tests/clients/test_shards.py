@@ -123,6 +123,13 @@ def test_a_follower_locks_the_rows_that_it_refers_to(cluster):
         waiting.result()
 
 
+def test_only_the_leader_looks_for_referrers_that_are_not_sharded(cluster):
+    with cluster.connect() as client, client.transaction(force_rollback=True):
+        assert "on the transaction's node" in client.execute("EXPLAIN DELETE FROM tenants").fetchall()[-1][0]
+        client.execute("CREATE TABLE notes (tenant int REFERENCES tenants)")
+        assert "on the cluster's leader" in client.execute("EXPLAIN DELETE FROM tenants").fetchall()[-1][0]
+
+
 def test_a_handover_waits_for_a_writer_on_a_follower(cluster):
     node = cluster.follower()
     with cluster.connect(node) as writer, ThreadPoolExecutor() as pool:

@@ -22,6 +22,11 @@ pub(crate) fn reason_for_leader(db: &DatabaseState, planned: &Planned) -> Option
     }
     let locked = Vec::from_iter(statement.parts().into_iter().flat_map(|it| it.source().locked_tables()));
     changed.extend(read.into_iter().filter(|it| locked.contains(&it.id)));
+    // A lock on a row in a shard does not bring this node the newest rows of other tables that refer to it.
+    let referrers = BTreeSet::from_iter(related().flat_map(|it| &it.referrers).map(|it| it.table));
+    let mut searched = related()
+        .filter(|it| referrers.contains(&it.table.id.0))
+        .flat_map(|it| it.parts.iter().chain([&it.table]));
     let is_sharded = |table: &Table| match table.is_partitioned() {
         true => !table.is_hypertable(),
         false => table
@@ -35,23 +40,28 @@ pub(crate) fn reason_for_leader(db: &DatabaseState, planned: &Planned) -> Option
         .iter()
         .flat_map(|it| &it.foreign_keys)
         .chain(related().flat_map(|it| &it.referrers).map(|it| &it.key));
-    Some(if changed.is_empty() || !changed.iter().all(|it| is_sharded(it)) {
-        "a table or an index is not sharded"
-    } else if relations.iter().any(|it| it.all_triggers().next().is_some()) {
-        "it may fire a trigger"
-    } else if changed.iter().any(|it| it.declared.is_captured) {
-        "it adds to the change log"
-    } else if { keys }.any(|it| it.deferred)
-        || changed.iter().flat_map(|it| &it.indexes).any(|it| it.timing.1)
-    {
-        "a constraint is deferred"
-    } else if statement.any_expr(needs_leader) {
-        "it calls a function that needs the leader"
-    } else if db.audit.policy.may_be_on() {
-        "the database has an audit policy"
-    } else {
-        return None;
-    })
+    Some(
+        if changed.is_empty()
+            || !changed.iter().all(|it| is_sharded(it))
+            || !searched.all(|it| is_sharded(it))
+        {
+            "a table or an index is not sharded"
+        } else if relations.iter().any(|it| it.all_triggers().next().is_some()) {
+            "it may fire a trigger"
+        } else if changed.iter().any(|it| it.declared.is_captured) {
+            "it adds to the change log"
+        } else if { keys }.any(|it| it.deferred)
+            || changed.iter().flat_map(|it| &it.indexes).any(|it| it.timing.1)
+        {
+            "a constraint is deferred"
+        } else if statement.any_expr(needs_leader) {
+            "it calls a function that needs the leader"
+        } else if db.audit.policy.may_be_on() {
+            "the database has an audit policy"
+        } else {
+            return None;
+        },
+    )
 }
 
 fn needs_leader(expr: &Expr) -> bool {
