@@ -42,6 +42,9 @@ pub struct ServeArguments {
     /// Where to listen for the other nodes [default: this node's address among the peers]
     #[arg(long, value_name = "HOST:PORT")]
     cluster_listen: Option<String>,
+    /// Where clients that discover this node reach it [default: from --listen]
+    #[arg(long, value_name = "HOST:PORT")]
+    advertise: Option<String>,
     /// This node's failure domain
     #[arg(long, value_name = "NAME")]
     zone: Option<String>,
@@ -99,6 +102,7 @@ fn configured(arguments: ServeArguments) -> Result<Config> {
     config.peers = if arguments.peers.is_empty() { config.peers } else { arguments.peers };
     config.cluster_key = arguments.cluster_key.or(config.cluster_key);
     config.cluster_listen = arguments.cluster_listen.or(config.cluster_listen);
+    config.advertise = arguments.advertise.or(config.advertise);
     config.zone = arguments.zone.or(config.zone);
     config.preferred_leader = arguments.preferred_leader.or(config.preferred_leader);
     config.shard_size_mb = arguments.shard_size_mb.or(config.shard_size_mb);

@@ -71,6 +71,8 @@ pub struct Config {
     pub cluster_key: Option<PathBuf>,
     /// Where it listens for the other nodes, if not on its address among the peers.
     pub cluster_listen: Option<String>,
+    /// Where clients that discover this node reach it.
+    pub advertise: Option<String>,
     /// The node's failure domain.
     pub zone: Option<String>,
     /// The number or the zone of the nodes that should lead.
@@ -147,6 +149,7 @@ impl Default for Config {
             peers: Vec::new(),
             cluster_key: None,
             cluster_listen: None,
+            advertise: None,
             zone: None,
             preferred_leader: None,
             non_voting: false,
@@ -237,6 +240,7 @@ impl Config {
             peers,
             cluster_key,
             cluster_listen,
+            advertise,
             zone,
             preferred_leader,
             non_voting,

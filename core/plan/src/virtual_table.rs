@@ -177,6 +177,8 @@ pub enum SystemViewKind {
     Shards,
     /// `orrery.shard_decisions`
     ShardDecisions,
+    /// `orrery.shard_routes`
+    ShardRoutes,
     /// What self-tuning tells.
     Tuning(TuningView),
     VectorIndexes,
@@ -197,6 +199,7 @@ pub enum TuningView {
     PlanSamples,
     Plans,
     SchemaAdvice,
+    ShardAdvice,
     SlowStatements,
     TunedSettings,
     Tuning,

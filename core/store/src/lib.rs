@@ -66,6 +66,7 @@ pub use store::Store;
 pub use tiering::TierProblems;
 pub use txn::Txn;
 pub use txn::nested::SuspendedStatement;
+pub use txn::observer::KeyObserver;
 pub use txn::timeline::{Phase, PhaseInterval, PhaseTimer, Timeline};
 pub use txn::two_phase::{PREPARED_TREE, PreparedTxn};
 

@@ -65,6 +65,7 @@ pub(crate) struct Caller {
     address: String,
     instance: u64,
     is_bulk: bool,
+    client_address: Option<String>,
 }
 
 /// By the other nodes' numbers.
@@ -129,6 +130,15 @@ impl ClusterNode {
         lock(&self.links.0).values().for_each(|link| link.lanes[0].push(&frame));
     }
 
+    /// `None` until that node has called, and for an earlier release.
+    pub(crate) fn client_address_of(&self, number: NodeNumber) -> Option<String> {
+        if number == self.number {
+            return self.client_address.clone();
+        }
+        let link = lock(&self.links.0).get(&number).cloned()?;
+        lock(&link.caller).as_ref()?.client_address.clone()
+    }
+
     /// Changes with each ping from that node.
     pub(super) fn last_ping(self: &Arc<Self>, number: NodeNumber) -> Micros {
         self.link(number).pinged_at.load(Ordering::Relaxed)
@@ -146,8 +156,11 @@ impl ClusterNode {
             return Err(Error::denied("it speaks another version of the cluster's messages"));
         };
         self.check_callee(Some(to as NodeNumber))?;
-        self.serve_link(Caller { number: from as NodeNumber, address, instance: 0, is_bulk: false }, call)
-            .await
+        self.serve_link(
+            Caller { number: from as NodeNumber, address, instance: 0, is_bulk: false, client_address: None },
+            call,
+        )
+        .await
     }
 
     pub(super) async fn serve_link(self: &Arc<Self>, caller: Caller, mut call: Call) -> Result<()> {
@@ -319,6 +332,7 @@ impl ClusterNode {
                 number: self.number,
                 address: own_address.clone(),
                 instance: self.instance,
+                client_address: self.client_address.clone(),
                 is_bulk,
             })
         };

@@ -8,6 +8,7 @@
 pub mod admin;
 mod audit;
 pub(crate) mod calls;
+mod client_address;
 mod events;
 mod formats;
 pub(crate) mod forward;
@@ -45,6 +46,7 @@ pub(crate) struct ClusterNode {
     pub(crate) number: NodeNumber,
     /// The addresses that it was started with, its own among them.
     peers: BTreeMap<NodeNumber, String>,
+    client_address: Option<String>,
     options: NodeOptions,
     shard_policy: orrery_shard::Policy,
     /// Tells this process from another with the same number.
@@ -73,6 +75,7 @@ impl ClusterNode {
             Default::default();
         Ok(Some(Arc::new(ClusterNode {
             options: config.node_options(number, &peers)?,
+            client_address: config.client_address(&peers[&number])?,
             shard_policy: config.shard_policy()?,
             instance: u64::from_le_bytes(platform.random()),
             keys: Mutex::new(Keys::load(key)?.into()),

@@ -13,6 +13,7 @@ impl Config {
                 && !self.non_voting
                 && [&self.zone, &self.preferred_leader, &self.election_timeout].iter().all(|it| it.is_none())
                 && self.cluster_listen.is_none()
+                && self.advertise.is_none()
                 && self.cluster_key.is_none();
             return if is_plain {
                 Ok(None)

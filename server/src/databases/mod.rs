@@ -68,6 +68,10 @@ impl ServerHooks for Hooks {
         self.max_connections
     }
 
+    fn client_address(&self, node: u16) -> Option<String> {
+        self.node.upgrade()?.client_address_of(node)
+    }
+
     fn cancel_elsewhere(&self, session: u64) {
         if let Some(node) = self.node.upgrade()
             && let Some(key) = node.server().ok().and_then(|it| it.clients.key_of(session))

@@ -29,6 +29,11 @@ pub trait ServerHooks: Send + Sync {
     /// The usage in one of the hours that it has records of, counted from the oldest: of all databases, or `only` one.
     fn usage(&self, place: u64, only: Option<&str>) -> Result<Option<super::quotas::HourOfUsage>>;
 
+    /// Where clients reach a node of its cluster.
+    fn client_address(&self, _node: u16) -> Option<String> {
+        None
+    }
+
     /// Cancels what a cluster's other nodes run for the session of this id.
     fn cancel_elsewhere(&self, _session: u64) {}
     /// Asks it to read its configuration again.

@@ -263,6 +263,7 @@ pub(crate) async fn commit(
         super::tiers::apply(db, catalog);
     }
     if txn.has_erased() && outcome.is_ok() {
+        db.statements.keys.clear();
         db.results.sweep(cx.now());
         // The commit stands whatever happens here. The background task does the rest, and `orrery.erasures` shows it.
         drop(Box::pin(db.store.scrub(cx)).await);

@@ -95,6 +95,14 @@ pub(crate) trait TuningHooks: Send + Sync {
         txn: &'a dyn Transaction,
     ) -> BoxFuture<'a, Result<Vec<Vec<Datum>>>>;
 
+    /// The same for `orrery.shard_advice`.
+    fn shard_advice<'a>(
+        &'a self,
+        cx: &'a Cx,
+        catalog: &'a Catalog,
+        txn: &'a dyn Transaction,
+    ) -> BoxFuture<'a, Result<Vec<Vec<Datum>>>>;
+
     /// Runs TUNE, PIN PLAN, UNPIN PLAN, REVERT DECISION or REPLAY DECISION. Errors: 42704, 55000, 54000,
     /// 25006.
     fn run_command<'a>(

@@ -280,6 +280,7 @@ fn run(
         activity.txn.store(txn.id().0, Ordering::Relaxed);
     }
     begin_statement(db, txn, entry, plan.takes_locks())?;
+    db.sample_keys(txn, settings.tuning);
     let context = RowContext {
         hooks: &db.hooks,
         txn,

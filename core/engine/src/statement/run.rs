@@ -237,9 +237,12 @@ pub(crate) fn scope_at(
     let is_confined = state.settings.sandbox.is_read_only();
     let lock_timeout = Some(state.settings.lock_timeout_ms.saturating_mul(1000)).filter(|&it| it > 0);
     let deadlock_timeout = state.settings.deadlock_timeout_ms.saturating_mul(1000);
+    let tuning = state.settings.tuning;
     let prepare = |txn: Arc<Txn>| {
         if session.id == crate::state::session::INTERNAL_SESSION_ID {
             txn.set_background();
+        } else {
+            session.db.sample_keys(&txn, tuning);
         }
         txn.set_timeline(session.timeline.as_ref());
         txn.set_lock_timeout(lock_timeout);

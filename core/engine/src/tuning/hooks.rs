@@ -108,6 +108,15 @@ impl TuningHooks for Tuner {
         })
     }
 
+    fn shard_advice<'a>(
+        &'a self,
+        cx: &'a Cx,
+        catalog: &'a Catalog,
+        txn: &'a dyn Transaction,
+    ) -> BoxFuture<'a, Result<Vec<Vec<Datum>>>> {
+        Box::pin(super::shard_advice::rows(&self.statements.keys, cx, catalog, txn))
+    }
+
     fn run_command<'a>(
         &'a self,
         db: &'a Arc<DatabaseState>,

@@ -27,6 +27,7 @@ mod rounds;
 mod saved;
 mod schema_advice;
 mod settings;
+mod shard_advice;
 mod steering;
 mod views;
 mod watch;

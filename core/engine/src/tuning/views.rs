@@ -58,8 +58,8 @@ pub(super) async fn rows(
         TuningView::Indexes => indexes(tuner, db, &*catalog_cache::newest(db, cx).await?),
         TuningView::PlanSamples => samples(tuner),
         TuningView::Plans => log(tuner).iter().flat_map(plans).collect(),
-        TuningView::SchemaAdvice => {
-            return Err(orrery_base::Error::internal("schema advice needs a transaction"));
+        TuningView::SchemaAdvice | TuningView::ShardAdvice => {
+            return Err(orrery_base::Error::internal("this advice needs a transaction"));
         }
         TuningView::SlowStatements => ranked(log(tuner), slow),
         TuningView::UnusualStatements => unusual(log(tuner), cx.now()),

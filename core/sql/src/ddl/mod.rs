@@ -36,7 +36,7 @@ mod comments;
 mod locks;
 mod maintained;
 mod meaning;
-mod shards;
+pub mod shards;
 mod state;
 pub(crate) use comments::has_constraint;
 mod constraints;

@@ -132,7 +132,7 @@ pub(super) async fn copy_and_lock(
     sharding_of(&*at.ctx.txn)?.copy_and_lock(at.cx, table.id, trees).await.map(BTreeMap::from_iter)
 }
 
-fn stored_scheme(txn: &dyn Transaction, table: &Table) -> Option<Scheme> {
+pub fn stored_scheme(txn: &dyn Transaction, table: &Table) -> Option<Scheme> {
     Some(txn.sharding()?.sharded_tree(table.tree)?.scheme.clone())
 }
 
@@ -167,7 +167,7 @@ fn scheme_for(
 }
 
 /// Only B-trees are sharded: other indexes have background work that reads much.
-fn schemes_of_trees(table: &Table, scheme: &Scheme) -> Vec<(TreeId, Scheme)> {
+pub fn schemes_of_trees(table: &Table, scheme: &Scheme) -> Vec<(TreeId, Scheme)> {
     let shard_key = &table.primary_key[..scheme.widths.len()];
     let of_index = |index: &Index| {
         let first = index.columns.iter().take(shard_key.len()).map(|it| (it.ordinal, it.descending));
@@ -249,7 +249,7 @@ async fn position_of(
     Ok(scheme.position(&key))
 }
 
-fn check_shardable(catalog: &Catalog, table: &Table) -> Result<()> {
+pub fn check_shardable(catalog: &Catalog, table: &Table) -> Result<()> {
     let obstacles = [
         (table.is_hypertable() || catalog.hypertable_of(table).is_some(), "a hypertable"),
         (table.is_partitioned(), "a partitioned table as a whole"),
@@ -263,7 +263,7 @@ fn check_shardable(catalog: &Catalog, table: &Table) -> Result<()> {
 }
 
 /// See [`Scheme::widths`]. A tag precedes each value.
-fn widths_of(table: &Table, ordinals: &[usize]) -> Result<Vec<Option<usize>>> {
+pub fn widths_of(table: &Table, ordinals: &[usize]) -> Result<Vec<Option<usize>>> {
     let width = |ty: SqlType| match ty {
         SqlType::Bool => Ok(Some(2)),
         SqlType::Int2 => Ok(Some(3)),

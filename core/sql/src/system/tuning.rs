@@ -96,6 +96,20 @@ pub(super) static VIEWS: &[SystemView] = &[
         &[("kind", TEXT), ("relation", TEXT), ("column_name", TEXT), ("evidence", TEXT), ("statement", TEXT)],
     ),
     view(
+        TuningView::ShardAdvice,
+        "shard_advice",
+        &[
+            ("relation", TEXT),
+            ("shard_key", TEXT),
+            ("colocate_with", TEXT),
+            ("single_shard_share", Float8),
+            ("share_if_skipped", Float8),
+            ("transactions", Int8),
+            ("evidence", TEXT),
+            ("statement", TEXT),
+        ],
+    ),
+    view(
         TuningView::SlowStatements,
         "slow_statements",
         &[("id", Int8), ("statement", TEXT), ("calls", Int8), ("p95_ms", Float8), ("max_ms", Float8)],

@@ -103,6 +103,7 @@ impl Transaction for Txn {
             && scan.restart(prefix)
         {
             self.check_open()?;
+            self.observe(&Access::Key(tree, prefix), false);
             // The range is two allocations, for each row that a join looks up.
             if self.is_serializable() {
                 self.record_read(ReadMode::Snapshot, Access::Range(tree, &KeyRange::prefix(prefix)))?;
@@ -386,6 +387,7 @@ impl Txn {
     /// Errors: 40001.
     #[inline]
     pub(super) fn record_write(&self, what: Access<'_>) -> Result<()> {
+        self.observe(&what, true);
         if self.is_serializable() { self.store.conflicts.write(self.id, what) } else { Ok(()) }
     }
 

@@ -9,6 +9,7 @@ pub mod api;
 mod deferrable;
 mod gap;
 pub(crate) mod nested;
+pub(crate) mod observer;
 mod pressure;
 mod range_delete;
 pub mod read;
@@ -91,6 +92,7 @@ pub struct Txn {
     /// The session it belongs to, if that holds locks of its own.
     pub(crate) session: OnceLock<Arc<SessionLocks>>,
     timeline: OnceLock<Arc<crate::Timeline>>,
+    observer: OnceLock<Box<dyn crate::KeyObserver>>,
     /// A wait for a lock ends after so long; 0: never.
     pub(crate) lock_timeout_micros: AtomicU64,
     /// See [`Txn::set_deadlock_timeout`].
@@ -166,6 +168,7 @@ impl Txn {
             delete_log: Mutex::default(),
             session: OnceLock::new(),
             timeline: OnceLock::new(),
+            observer: OnceLock::new(),
             lock_timeout_micros: AtomicU64::new(0),
             deadlock_timeout_micros: AtomicU64::new(DEADLOCK_TIMEOUT_MICROS),
             schema_version,
@@ -495,6 +498,7 @@ impl Txn {
     /// Records what it is about to read. Errors: 40001.
     #[inline]
     pub(crate) fn record_read(&self, mode: ReadMode, what: Access<'_>) -> Result<()> {
+        self.observe(&what, false);
         if self.is_serializable() { self.record_serializable_read(mode, what) } else { Ok(()) }
     }
 

@@ -12,6 +12,7 @@ mod plans;
 mod result_cache;
 mod retention;
 mod schema_advice;
+mod shard_advice;
 
 use orrerydb::disk::{DiskError, DiskErrorKind, DiskOp, DiskResult, FileId};
 use orrerydb::{Connection, Database, Options, Outcome, SqlState};

@@ -11,6 +11,7 @@
 //!   or after a second.
 
 pub(crate) mod days;
+pub(crate) mod key_sample;
 pub(crate) mod plan_guard;
 pub(crate) mod plan_history;
 pub(crate) mod usage;
@@ -50,6 +51,7 @@ pub(crate) struct StatementLog {
     /// The latest time that a statement saw.
     clock: AtomicU64,
     pub(crate) alarm: usage::StepAlarm,
+    pub(crate) keys: Arc<key_sample::KeySample>,
     /// What evicted statements had used since the last sample.
     evicted: Mutex<usage::Usage>,
 }

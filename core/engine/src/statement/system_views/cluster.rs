@@ -29,6 +29,7 @@ pub(crate) fn rows(db: &DatabaseState) -> ViewRows {
             Datum::Bool(member.is_heard),
             opt(member.placement.zone.as_deref()),
             member.published.map_or(Datum::Null, |it| super::timestamp(it.micros())),
+            opt(db.server.hooks.get().and_then(|it| it.client_address(member.number))),
         ]
     };
     status.members.iter().map(row).collect()

@@ -12,6 +12,7 @@ mod result_cache;
 mod session;
 pub(crate) mod sessions;
 mod settings;
+mod shard_routes;
 mod shards;
 mod statements;
 mod tenants;
@@ -114,6 +115,10 @@ pub(crate) async fn rows(
             let StatementEnvironment { db, catalog, txn, .. } = environment;
             return db.tuning.schema_advice(db, cx, catalog, &**txn).await.map(Some);
         }
+        SystemViewKind::Tuning(TuningView::ShardAdvice) => {
+            let StatementEnvironment { db, catalog, txn, .. } = environment;
+            return db.tuning.shard_advice(cx, catalog, &**txn).await.map(Some);
+        }
         SystemViewKind::Tuning(view) => {
             let db = &environment.db;
             return db.tuning.view_rows(db, cx, view, environment.settings.tuning).await.map(Some);
@@ -137,6 +142,7 @@ pub(crate) async fn rows(
         SystemViewKind::Slots => Box::pin(replication::slots(environment, cx)).await?,
         SystemViewKind::Shards => Box::pin(shards::rows(environment, cx)).await?,
         SystemViewKind::ShardDecisions => Box::pin(shards::decisions(environment, cx)).await?,
+        SystemViewKind::ShardRoutes => Box::pin(shard_routes::rows(environment, cx)).await?,
         SystemViewKind::Senders => replication::senders(environment),
         SystemViewKind::Decoded => replication::decoded(environment)?,
         SystemViewKind::Channels => session::channels(environment),

@@ -72,7 +72,7 @@ pub(super) async fn decisions(environment: &StatementEnvironment, cx: &Cx) -> Re
     Ok(status(environment, cx).await?.1.into_iter().map(row).collect())
 }
 
-async fn status(
+pub(super) async fn status(
     environment: &StatementEnvironment,
     cx: &Cx,
 ) -> Result<(Vec<ShardStatus>, Vec<ShardDecision>)> {
