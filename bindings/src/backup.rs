@@ -63,7 +63,7 @@ impl Database {
         let keyring = match &self.0.engine {
             Engine::Embedded(engine) => engine.store().keyring(),
             Engine::Attached(server) => server.keyring()?,
-            Engine::Simulated(_) => None,
+            Engine::Simulated(_) | Engine::Remote(_) => None,
         };
         self.copy_under(part, keyring.map(Encryption::from), false)
     }
@@ -87,7 +87,7 @@ impl Database {
         let permissions = match &self.0.engine {
             Engine::Embedded(_) => self.0.driver.permissions(),
             Engine::Attached(server) => Some(server.permissions()),
-            Engine::Simulated(_) => None,
+            Engine::Simulated(_) | Engine::Remote(_) => None,
         };
         // The copy of a write-protected file has to be written, too.
         part.make_file(permissions.map(|mode| mode | 0o600))?;
@@ -124,6 +124,7 @@ impl Database {
                 }
             }
             Engine::Simulated(_) => return Err(crate::simulated::refused("a backup")),
+            Engine::Remote(_) => return Err(crate::remote::refused("a backup")),
             Engine::Attached(server) => {
                 let mut rest = server.begin_backup()?;
                 while let (Some(piece), ()) = rest.next(None)? {

@@ -148,6 +148,10 @@ pub enum Answer {
 impl Connection {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
         let session = Session::new(&shared);
+        Connection::over(shared, session)
+    }
+
+    pub(crate) fn over(shared: Arc<Shared>, session: Session) -> Self {
         Connection { link: Link { shared, watch: None }, session, autocommit: true, open: Weak::new() }
     }
 

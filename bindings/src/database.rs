@@ -191,6 +191,8 @@ pub(crate) enum Engine {
     Attached(Server),
     #[cfg(unix)]
     Simulated(Arc<dyn Simulation>),
+    #[cfg(unix)]
+    Remote(crate::remote::Servers),
 }
 
 /// Who does it.
@@ -434,7 +436,7 @@ impl Shared {
         match &self.engine {
             Engine::Embedded(engine) => Some(engine),
             #[cfg(unix)]
-            Engine::Attached(_) | Engine::Simulated(_) => None,
+            Engine::Attached(_) | Engine::Simulated(_) | Engine::Remote(_) => None,
         }
     }
 
@@ -444,6 +446,8 @@ impl Shared {
         self.embedded().ok_or_else(|| match self.engine {
             #[cfg(unix)]
             Engine::Simulated(_) => simulated::refused(for_what),
+            #[cfg(unix)]
+            Engine::Remote(_) => crate::remote::refused(for_what),
             _ => not_through_server(for_what),
         })
     }
@@ -487,7 +491,7 @@ impl Shared {
                 Ok(())
             }
             #[cfg(unix)]
-            Engine::Simulated(_) => Ok(()),
+            Engine::Simulated(_) | Engine::Remote(_) => Ok(()),
         };
         if let Housekeeping::Thread(handle) = &self.housekeeping {
             let handle = handle.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
@@ -559,7 +563,7 @@ pub(crate) fn attach(
 
 /// A database whose files and housekeeping are somebody else's.
 #[cfg(unix)]
-fn elsewhere(engine: Engine) -> Database {
+pub(crate) fn elsewhere(engine: Engine) -> Database {
     Database(Arc::new(Shared {
         engine,
         driver: Arc::new(FileSlot::empty()),

@@ -51,6 +51,9 @@ mod machine;
 mod many;
 #[cfg(unix)]
 mod object_directory;
+#[cfg(unix)]
+#[doc(hidden)]
+pub mod remote;
 mod routines;
 mod row_ref;
 mod rows;

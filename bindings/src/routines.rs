@@ -26,6 +26,8 @@ impl Connection {
             }
             #[cfg(unix)]
             Session::Simulated(session) => session.simulation.take_notices(session.number),
+            #[cfg(unix)]
+            Session::Remote(session) => session.remote()?.take_notices(),
         };
         Ok(notices.into_iter().map(|it| Notice { severity: it.severity.name(), report: it.report }).collect())
     }

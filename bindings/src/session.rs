@@ -1,11 +1,11 @@
-//! Where a connection's statements run: in this process, in the server that it is attached to, or in a simulation. All above this file is
-//! the same for each.
+//! Where a connection's statements run: in this process, in the server that it is attached to, on another machine, or in a simulation. All
+//! above this file is the same for each.
 
 use crate::connection::Answer;
 use crate::database::{Engine, Shared};
 use crate::stream::{Link, RowStream};
 #[cfg(unix)]
-use crate::{attached, simulated};
+use crate::{attached, remote, simulated};
 use orrery_base::{Error, Result};
 use orrery_engine::{
     Cancel, CopyIn, CopyOut, Execution, ForText, Prepared, Rows, SchemaScript, StatementDescription,
@@ -25,6 +25,8 @@ pub(crate) enum Session {
     Attached(Box<attached::Session>),
     #[cfg(unix)]
     Simulated(Box<simulated::Session>),
+    #[cfg(unix)]
+    Remote(Box<remote::Session>),
 }
 
 impl Session {
@@ -39,6 +41,8 @@ impl Session {
             Engine::Simulated(simulation) => {
                 Session::Simulated(simulated::Session::new(simulation.clone()).into())
             }
+            #[cfg(unix)]
+            Engine::Remote(servers) => Session::Remote(remote::Session::new(servers).into()),
         }
     }
 
@@ -48,7 +52,7 @@ impl Session {
         match self {
             Session::Embedded(session) => Some(session),
             #[cfg(unix)]
-            Session::Attached(_) | Session::Simulated(_) => None,
+            Session::Attached(_) | Session::Simulated(_) | Session::Remote(_) => None,
         }
     }
 
@@ -59,6 +63,8 @@ impl Session {
             Session::Attached(session) => session.id,
             #[cfg(unix)]
             Session::Simulated(session) => session.number.into(),
+            #[cfg(unix)]
+            Session::Remote(session) => session.id,
         }
     }
 
@@ -70,6 +76,8 @@ impl Session {
             Session::Attached(session) => session.transaction_status(),
             #[cfg(unix)]
             Session::Simulated(session) => session.simulation.transaction_status(session.number),
+            #[cfg(unix)]
+            Session::Remote(session) => session.remote().ok()?.transaction_status(),
         }
     }
 
@@ -80,6 +88,8 @@ impl Session {
             Session::Attached(session) => session.cancel_handle(),
             #[cfg(unix)]
             Session::Simulated(_) => Cancel::default(),
+            #[cfg(unix)]
+            Session::Remote(session) => session.remote().map(|it| it.cancel_handle()).unwrap_or_default(),
         }
     }
 
@@ -90,6 +100,8 @@ impl Session {
             Session::Attached(session) => session.prepare(sql),
             #[cfg(unix)]
             Session::Simulated(session) => session.prepare(sql),
+            #[cfg(unix)]
+            Session::Remote(session) => session.prepare(sql),
         }
     }
 
@@ -100,6 +112,8 @@ impl Session {
             Session::Attached(session) => session.parse(sql),
             #[cfg(unix)]
             Session::Simulated(session) => session.parse(sql),
+            #[cfg(unix)]
+            Session::Remote(session) => session.parse(sql),
         }
     }
 
@@ -107,7 +121,7 @@ impl Session {
         match self {
             Session::Embedded(session) => session.prepare_text(sql),
             #[cfg(unix)]
-            Session::Attached(_) | Session::Simulated(_) => {
+            Session::Attached(_) | Session::Simulated(_) | Session::Remote(_) => {
                 Ok(ForText { prepared: self.prepare(sql)?, params: Vec::new(), places: Default::default() })
             }
         }
@@ -138,6 +152,8 @@ impl Session {
             Session::Attached(session) => session.execute(link, prepared, params),
             #[cfg(unix)]
             Session::Simulated(session) => session.execute(link, prepared, params),
+            #[cfg(unix)]
+            Session::Remote(session) => session.execute(link, prepared, &params),
         }
     }
 
@@ -162,6 +178,8 @@ impl Session {
             }
             #[cfg(unix)]
             Session::Simulated(session) => session.execute_many(prepared, &types, &params),
+            #[cfg(unix)]
+            Session::Remote(session) => session.execute_many(link, prepared, &types, &params),
         }
     }
 
@@ -178,6 +196,8 @@ impl Session {
             }
             #[cfg(unix)]
             Session::Simulated(session) => session.describe(prepared),
+            #[cfg(unix)]
+            Session::Remote(session) => session.remote()?.describe(prepared, &link.tick()),
         }
     }
 
@@ -188,6 +208,8 @@ impl Session {
             Session::Attached(session) => session.call(link, &Call::DescribeTables),
             #[cfg(unix)]
             Session::Simulated(_) => Err(simulated::refused("describing tables")),
+            #[cfg(unix)]
+            Session::Remote(_) => Err(remote::refused("describing tables")),
         }
     }
 
@@ -198,6 +220,8 @@ impl Session {
             Session::Attached(session) => session.call(link, &Call::SchemaScript),
             #[cfg(unix)]
             Session::Simulated(_) => Err(simulated::refused("exporting the schema")),
+            #[cfg(unix)]
+            Session::Remote(_) => Err(remote::refused("exporting the schema")),
         }
     }
 
@@ -208,6 +232,10 @@ impl Session {
             Session::Attached(session) => session.copy_in(link, prepared).map(Work::Attached),
             #[cfg(unix)]
             Session::Simulated(_) => Err(simulated::refused("COPY")),
+            #[cfg(unix)]
+            Session::Remote(session) => {
+                session.remote()?.copy(prepared, true, &link.tick()).map(Work::Remote)
+            }
         }
     }
 
@@ -222,6 +250,10 @@ impl Session {
             }
             #[cfg(unix)]
             Session::Simulated(_) => Err(simulated::refused("COPY")),
+            #[cfg(unix)]
+            Session::Remote(session) => {
+                session.remote()?.copy(prepared, false, &link.tick()).map(|it| (it.tag(), Work::Remote(it)))
+            }
         }
     }
 }
@@ -231,6 +263,8 @@ pub(crate) enum Work<T> {
     Embedded(T),
     #[cfg(unix)]
     Attached(attached::Handle),
+    #[cfg(unix)]
+    Remote(Box<dyn remote::Transfer>),
 }
 
 impl Work<Rows> {
@@ -244,6 +278,10 @@ impl Work<Rows> {
                 let (columns, tag) = handle.next::<Columns, _>(link.watch.as_ref())?;
                 Ok((columns.map(|it| it.batch()).transpose()?, tag, Work::Attached(handle)))
             }
+            #[cfg(unix)]
+            Work::Remote(mut transfer) => {
+                Ok((transfer.next_batch(&link.tick())?, transfer.tag(), Work::Remote(transfer)))
+            }
         }
     }
 
@@ -253,6 +291,8 @@ impl Work<Rows> {
             Work::Embedded(_) => false,
             #[cfg(unix)]
             Work::Attached(handle) => handle.is_busy(),
+            #[cfg(unix)]
+            Work::Remote(transfer) => transfer.is_held_up(),
         }
     }
 }
@@ -265,6 +305,8 @@ impl Work<CopyIn> {
             Work::Attached(handle) => {
                 handle.write(bytes, link.watch.as_ref()).map(|()| Work::Attached(handle))
             }
+            #[cfg(unix)]
+            Work::Remote(mut transfer) => transfer.write(bytes).map(|()| Work::Remote(transfer)),
         }
     }
 
@@ -273,6 +315,8 @@ impl Work<CopyIn> {
             Work::Embedded(copy) => link.drive(copy.finish()),
             #[cfg(unix)]
             Work::Attached(handle) => handle.finish(link.watch.as_ref()),
+            #[cfg(unix)]
+            Work::Remote(mut transfer) => transfer.finish(&link.tick()).map(|()| transfer.tag()),
         }
     }
 }
@@ -287,6 +331,10 @@ impl Work<CopyOut> {
             #[cfg(unix)]
             Work::Attached(mut handle) => {
                 handle.next(link.watch.as_ref()).map(|(bytes, tag)| (bytes, tag, Work::Attached(handle)))
+            }
+            #[cfg(unix)]
+            Work::Remote(mut transfer) => {
+                Ok((transfer.read(&link.tick())?, transfer.tag(), Work::Remote(transfer)))
             }
         }
     }

@@ -58,7 +58,7 @@ pub(crate) struct Open {
     pub(crate) params: Vec<Value>,
 }
 
-/// Opens a database: a file, made when it is absent, or `:memory:`.
+/// Opens a database: a file, made when it is absent, `:memory:`, or a `postgresql://` URL (see `Cluster`).
 ///
 /// `autocommit`: each statement commits by itself. Off, as DB-API wants it, the first statement begins a transaction, which
 /// `commit` or `rollback` ends. `memory`: bytes that the database may count on, or a text such as "512MB". `seed` and `now` (microseconds since 1970) make a run that comes out the same everywhere.
@@ -87,6 +87,20 @@ pub(crate) fn connect(
     passphrase: Option<&str>,
 ) -> PyResult<Connection> {
     let path = database.unwrap_or_else(|| PathBuf::from(":memory:"));
+    if let Some(url) =
+        path.to_str().filter(|it| it.starts_with("postgresql://") || it.starts_with("postgres://"))
+    {
+        let has_key = key.is_some() || key_file.is_some() || key_command.or(passphrase).is_some();
+        if has_key || gpu || durability != "full" || memory.is_some() || seed.or(now).is_some() {
+            return Err(error::misuse(
+                py,
+                SqlState::INVALID_PARAMETER_VALUE,
+                "only autocommit and read_only go with a URL",
+            ));
+        }
+        return crate::cluster::Cluster::new(py, url, None, None, true)?
+            .connect(py, None, None, false, autocommit, read_only);
+    }
     let mut words = format!("durability={durability}");
     if let Some(memory) = memory {
         words += &format!(" memory={}", memory.str()?.to_str()?);
@@ -137,7 +151,18 @@ impl Connection {
         owns_lease: bool,
         is_read_only: bool,
     ) -> PyResult<Connection> {
-        let mut connection = lease.database().connect();
+        let connection = py.detach(|| lease.database().connect());
+        Connection::over(py, connection, lease, autocommit, owns_lease, is_read_only)
+    }
+
+    pub(crate) fn over(
+        py: Python<'_>,
+        mut connection: orrerydb::Connection,
+        lease: Arc<Lease>,
+        autocommit: bool,
+        owns_lease: bool,
+        is_read_only: bool,
+    ) -> PyResult<Connection> {
         if is_read_only {
             // The database may be shared with connections that write.
             py.detach(|| connection.set("orrery.read_only", "on"))
@@ -328,12 +353,12 @@ impl Connection {
     }
 
     /// Begins a transaction (with `autocommit`; without, the first statement does).
-    fn begin(&self, py: Python<'_>) -> PyResult<()> {
+    pub(crate) fn begin(&self, py: Python<'_>) -> PyResult<()> {
         self.run(py, |connection| connection.execute("begin", &[]).map(drop))
     }
 
     /// Commits the open transaction; without one, nothing.
-    fn commit(&self, py: Python<'_>) -> PyResult<()> {
+    pub(crate) fn commit(&self, py: Python<'_>) -> PyResult<()> {
         self.run(py, orrerydb::Connection::commit)
     }
 
@@ -344,7 +369,7 @@ impl Connection {
 
     /// Closes it; an open transaction is rolled back. The database closes with the last connection that `orrerydb.connect` made.
     /// In a forked child it does nothing.
-    fn close(&self, py: Python<'_>) -> PyResult<()> {
+    pub(crate) fn close(&self, py: Python<'_>) -> PyResult<()> {
         if self.birth.is_inherited() {
             return Ok(());
         }

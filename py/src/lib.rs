@@ -5,6 +5,7 @@
 //! Y2: nobody waits for a lock of ours while holding the interpreter.
 
 mod arrow;
+mod cluster;
 mod connection;
 mod copy;
 mod cursor;
@@ -24,6 +25,8 @@ use pyo3::prelude::*;
 mod _orrerydb {
     use super::*;
 
+    #[pymodule_export]
+    use super::cluster::Cluster;
     #[pymodule_export]
     use super::connection::{Connection, connect};
     #[pymodule_export]

@@ -56,6 +56,8 @@ impl Database {
             Engine::Attached(server) => server.change_keys(&change.0),
             #[cfg(unix)]
             Engine::Simulated(_) => Err(crate::simulated::refused("a change of keys")),
+            #[cfg(unix)]
+            Engine::Remote(_) => Err(crate::remote::refused("a change of keys")),
         }
     }
 }

@@ -56,7 +56,7 @@ impl Subscription {
                     &Call::Subscribe { options: orrery_base::codec::Stored::to_bytes(&options) },
                 ),
                 #[cfg(unix)]
-                Session::Simulated(_) => Err(not_simulated()),
+                Session::Simulated(_) | Session::Remote(_) => Err(unavailable()),
             }
         };
         let (position, work) = match start(true) {
@@ -92,7 +92,7 @@ impl Subscription {
                     .1
             }
             #[cfg(unix)]
-            Session::Simulated(_) => return Err(not_simulated()),
+            Session::Simulated(_) | Session::Remote(_) => return Err(unavailable()),
         };
         Ok(Subscription { link, work, session, position: None })
     }
@@ -144,6 +144,8 @@ impl Subscription {
                 let polled = handle.poll(wait_micros, self.link.watch.as_ref())?;
                 Ok((polled.events()?, polled.format))
             }
+            #[cfg(unix)]
+            Work::Remote(_) => Err(unavailable()),
         }
     }
 }
@@ -190,13 +192,13 @@ fn fork(connection: &Connection) -> Result<Session> {
             Ok(fork)
         }
         #[cfg(unix)]
-        Session::Simulated(_) => Err(not_simulated()),
+        Session::Simulated(_) | Session::Remote(_) => Err(unavailable()),
     }
 }
 
 #[cfg(unix)]
-fn not_simulated() -> Error {
-    crate::simulated::refused("a subscription")
+fn unavailable() -> Error {
+    Error::unsupported("a subscription in a simulation or over a connection by URL")
 }
 
 /// Carries an embedded connection's role and settings over to the tab that takes a shared database over.

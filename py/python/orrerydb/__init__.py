@@ -16,6 +16,7 @@ import datetime as _datetime
 
 from ._json import Json
 from ._orrerydb import (
+    Cluster,
     Connection,
     Cursor,
     DatabaseError,
@@ -70,6 +71,7 @@ __all__ = [
     "Binary",
     "Change",
     "ChangeStream",
+    "Cluster",
     "Connection",
     "Cursor",
     "DATETIME",

@@ -1,6 +1,6 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from os import PathLike
-from typing import IO, Any, Literal, NamedTuple, Protocol
+from typing import IO, Any, Literal, NamedTuple, Protocol, TypeVar
 import datetime
 
 from ._json import Json as Json
@@ -59,6 +59,7 @@ def TimestampFromTicks(ticks: float, /) -> datetime.datetime: ...
 class _ArrowStream(Protocol):
     def __arrow_c_stream__(self, requested_schema: object | None = None) -> object: ...
 
+_T = TypeVar("_T")
 _Column = tuple[str, str, None, None, None, None, None]
 _Parameters = Sequence[Any] | Mapping[str, Any]
 _RowFactory = Callable[["Cursor", tuple[Any, ...]], Any]
@@ -92,6 +93,20 @@ class Notice:
     def detail(self) -> str | None: ...
     @property
     def hint(self) -> str | None: ...
+
+class Cluster:
+    def __init__(
+        self, url: str, *, retry_seconds: float | None = None, refresh_seconds: float | None = None, discover: bool = True
+    ) -> None: ...
+    def connect(
+        self, *, table: str | None = None, key: object = None, leader: bool = False, autocommit: bool = False, read_only: bool = False
+    ) -> Connection: ...
+    def transaction(
+        self, function: Callable[[Connection], _T], *, table: str | None = None, key: object = None, leader: bool = False
+    ) -> _T: ...
+    def close(self) -> None: ...
+    def __enter__(self) -> Cluster: ...
+    def __exit__(self, *exception: object) -> None: ...
 
 class Connection:
     autocommit: bool

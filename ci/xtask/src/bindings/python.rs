@@ -10,6 +10,7 @@ const MISSING: &str = "the Python binding needs python3, 3.10 or newer, with ven
 const KNOWN_BUGS: &str = "py/tests/test_known_bugs.py";
 const PYTEST_FILES: &[&str] = &[
     "py/tests/test_testing.py",
+    "py/tests/test_cluster.py",
     "py/tests/test_connections.py",
     "py/tests/test_functions.py",
     "py/tests/test_subscriptions.py",
@@ -32,7 +33,11 @@ pub fn run() -> Result<Outcome, Failure> {
     let released = run(&["py/tests/release_0_1.py"]).output()?;
     hold("Python, a program of release 0.1", &released, "py/tests/release_0_1.txt")?;
     run(&["py/tests/test_orrerydb.py"]).run()?;
-    run(&["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"]).args(PYTEST_FILES).run()?;
+    run(&["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"])
+        .args(PYTEST_FILES)
+        .env("ORRERY", crate::clients::server()?)
+        .env("PYTHONPATH", crate::clients::TESTS)
+        .run()?;
     served::with_database(|file| run(&["py/tests/joined.py", file]).run())?;
     let root = repository_root();
     let page = run(&[]).args([root.join("py/tests/follow.py"), root.join("docs/python.md")]);

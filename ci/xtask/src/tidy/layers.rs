@@ -126,7 +126,8 @@ const MAP: &[(&str, &[&str])] = &[
         "orrerydb-testing",
         &["orrery-base", "orrery-store", "orrery-types", "orrery-engine", "orrery-sim", "orrerydb"],
     ),
-    ("orrery-py", &["orrerydb", "orrerydb-testing"]),
+    ("orrerydb-client", &["orrery-base", "orrery-types", "orrery-sql", "orrery-engine", "orrerydb"]),
+    ("orrery-py", &["orrerydb", "orrerydb-client", "orrerydb-testing"]),
     ("orrery-capi", &["orrerydb"]),
     ("orrery-wasm", &["orrerydb"]),
     ("orrery-wasm-bind", &[]),
@@ -135,6 +136,7 @@ const MAP: &[(&str, &[&str])] = &[
         "orrery-cli",
         &[
             "orrerydb",
+            "orrerydb-client",
             "orrerydb-testing",
             "orrery-drivers",
             "orrery-files",

@@ -3,6 +3,7 @@
 mod answers;
 mod attached;
 mod backups;
+mod by_url;
 mod client;
 mod http;
 mod logins;

@@ -1,4 +1,5 @@
-//! A blocking client of PostgreSQL's protocol, for both sides of a migration. The crates for this lack the replication mode.
+//! A blocking client of PostgreSQL's protocol, shared with `orrery migrate`. The crates for this lack the replication mode.
+//! No part of the interface.
 
 mod address;
 mod login;
@@ -6,18 +7,18 @@ mod reader;
 mod socket;
 mod tls;
 
-pub use address::Address;
+pub use address::{Address, Host};
 pub use login::random_token;
 pub use reader::{Reader, malformed};
 
-use super::sql::{Call, NextChunk, Row, Sql};
-use orrerydb::{Error, Result, SqlState};
+use orrery_base::Subject;
+use orrerydb::{Birth, Error, Result, SqlState};
 use std::collections::HashMap;
 use std::io::ErrorKind;
 use std::time::Duration;
 
 const PROTOCOL_VERSION: u32 = 3 << 16;
-const CONNECT_SECONDS: u64 = 10;
+const CANCEL_REQUEST: u32 = 80_877_102;
 const CHUNK_BYTES: usize = 64 << 10;
 /// PostgreSQL's own limit.
 const MESSAGE_BYTES_MAX: usize = 1 << 30;
@@ -37,6 +38,10 @@ pub struct Client {
     output: Vec<u8>,
     /// The names of prepared statements, by their texts.
     prepared: HashMap<String, String>,
+    /// Those that the server reports.
+    settings: HashMap<String, String>,
+    cancel_key: Vec<u8>,
+    birth: Birth,
 }
 
 impl Client {
@@ -49,9 +54,8 @@ impl Client {
         client
     }
 
-    fn connect_to(address: &Address, host: &(String, u16), parameters: &[&str]) -> Result<Client> {
-        let seconds = address.get("connect_timeout").and_then(|it| it.parse().ok()).filter(|it| *it > 0);
-        let timeout = Duration::from_secs(seconds.unwrap_or(CONNECT_SECONDS));
+    pub fn connect_to(address: &Address, host: &Host, parameters: &[&str]) -> Result<Client> {
+        let timeout = address.connect_timeout();
         let (user, database) = (address.user(), address.get("dbname").unwrap_or(address.user()));
         let own = [
             "user",
@@ -61,9 +65,10 @@ impl Client {
             "client_encoding",
             "UTF8",
             "application_name",
-            "orrery migrate",
+            address.get("application_name").unwrap_or(address.application),
         ];
-        let body = [&own, parameters, &["\0"]].concat().join("\0");
+        let options = address.get("options").map(|it| ["options", it]);
+        let body = [&own, options.as_slice().as_flattened(), parameters, &["\0"]].concat().join("\0");
         let mut client = Client {
             side: address.side,
             socket: socket::open(address, host, timeout)?,
@@ -77,6 +82,9 @@ impl Client {
             ]
             .concat(),
             prepared: HashMap::new(),
+            settings: HashMap::new(),
+            cancel_key: Vec::new(),
+            birth: Birth::here(),
         };
         client.set_timeout(Some(timeout))?;
         login::authenticate(&mut client, address)?;
@@ -96,8 +104,50 @@ impl Client {
         parts.iter().for_each(|it| self.output.extend_from_slice(it));
     }
 
+    /// Queues a Bind of the unnamed portal, with all values as text.
+    pub fn bind(&mut self, statement: &str, params: &[Option<String>]) {
+        let mut values = (params.len() as u16).to_be_bytes().to_vec();
+        for value in params {
+            values.extend(value.as_ref().map_or(u32::MAX, |it| it.len() as u32).to_be_bytes());
+            values.extend_from_slice(value.as_deref().unwrap_or_default().as_bytes());
+        }
+        self.send(b'B', &[b"\0", statement.as_bytes(), &[0; 3], &values, &[0; 2]]);
+    }
+
+    pub fn unsent_bytes(&self) -> usize {
+        self.output.len()
+    }
+
+    pub fn setting(&self, name: &str) -> Option<&str> {
+        self.settings.get(name).map(String::as_str)
+    }
+
+    /// Asks on another connection, and waits until the server has closed that.
+    pub fn cancel(&self, address: &Address, host: &Host) -> Result<()> {
+        let mut socket = socket::open(address, host, address.connect_timeout())?;
+        let request = [
+            &(self.cancel_key.len() as u32 + 8).to_be_bytes(),
+            &CANCEL_REQUEST.to_be_bytes(),
+            &self.cancel_key[..],
+        ]
+        .concat();
+        socket.write_all(&request).and_then(|()| socket.flush()).map_err(|it| self.lost(it))?;
+        match socket.read_exact(&mut [0]) {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => Err(self.lost("it does not answer")),
+            _ => Ok(()),
+        }
+    }
+
+    /// Closes the socket, so that the server rolls back.
+    pub fn hang_up(&mut self) {
+        self.socket = Box::new(std::io::empty());
+    }
+
     pub fn flush(&mut self) -> Result<()> {
         let output = std::mem::take(&mut self.output);
+        if output.len() > MESSAGE_BYTES_MAX {
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "a request is too long to be sent"));
+        }
         self.socket.write_all(&output).and_then(|()| self.socket.flush()).map_err(|it| self.lost(it))
     }
 
@@ -130,7 +180,10 @@ impl Client {
                 Some((b'E', body)) => {
                     // The connection stays usable, unless the error has ended it.
                     while self.read_message().is_ok_and(|it| it.is_some_and(|it| it.0 != b'Z')) {}
-                    return Err(self.reported(&body));
+                    let error = report(&body).1;
+                    let named = Error::new(error.code(), format!("{}: {}", self.side, error.message()));
+                    let named = error.detail().into_iter().fold(named, Error::with_detail);
+                    return Err(error.hint().into_iter().fold(named, Error::with_hint));
                 }
                 other => return Ok(other),
             }
@@ -156,7 +209,7 @@ impl Client {
     }
 
     /// The bodies of the messages with this tag, until the server is ready again.
-    fn collect(&mut self, tag: u8) -> Result<Vec<Vec<u8>>> {
+    pub fn collect(&mut self, tag: u8) -> Result<Vec<Vec<u8>>> {
         let mut bodies = Vec::new();
         loop {
             match self.receive()? {
@@ -170,13 +223,22 @@ impl Client {
         Some(u32::from_be_bytes(*self.input.get(self.consumed + 1..)?.first_chunk()?) as usize)
     }
 
-    fn read_message(&mut self) -> Result<Option<Message>> {
+    /// The next message of any kind, or `None` at the timeout.
+    pub fn read_message(&mut self) -> Result<Option<Message>> {
         loop {
             match self.next_length() {
                 Some(length) if !(4..=MESSAGE_BYTES_MAX).contains(&length) => return Err(malformed()),
                 Some(length) if self.has_message() => {
                     let message = &self.input[self.consumed..][..=length];
                     self.consumed += message.len();
+                    let mut body = Reader(&message[5..]);
+                    match message[0] {
+                        b'K' => self.cancel_key = body.0.to_vec(),
+                        b'S' => self.settings.extend(
+                            body.text().ok().zip(body.text().ok()).map(|it| (it.0.into(), it.1.into())),
+                        ),
+                        _ => {}
+                    }
                     return Ok(Some((message[0], message[5..].to_vec())));
                 }
                 _ => self.flush()?,
@@ -192,19 +254,8 @@ impl Client {
         }
     }
 
-    fn reported(&self, body: &[u8]) -> Error {
-        let body = String::from_utf8_lossy(body);
-        let field = |tag: char| body.split('\0').find_map(|it| it.strip_prefix(tag));
-        let code = field('C')
-            .and_then(|it| it.as_bytes().try_into().ok())
-            .map_or(SqlState::PROTOCOL_VIOLATION, SqlState);
-        let error = Error::new(code, format!("{}: {}", self.side, field('M').unwrap_or_default()));
-        let error = field('D').into_iter().fold(error, Error::with_detail);
-        field('H').into_iter().fold(error, Error::with_hint)
-    }
-
     /// Returns the statement's name.
-    fn prepare(&mut self, sql: &str) -> String {
+    pub fn prepare(&mut self, sql: &str) -> String {
         if let Some(name) = self.prepared.get(sql) {
             return name.clone();
         }
@@ -217,7 +268,7 @@ impl Client {
         name
     }
 
-    fn row_counts(&mut self) -> Result<Vec<u64>> {
+    pub fn row_counts(&mut self) -> Result<Vec<u64>> {
         let count = |tag: &Vec<u8>| {
             Ok(Reader(tag).text()?.rsplit(' ').next().and_then(|it| it.parse().ok()).unwrap_or(0))
         };
@@ -225,53 +276,34 @@ impl Client {
     }
 }
 
-impl Sql for Client {
-    fn rows(&mut self, sql: &str) -> Result<Vec<Row>> {
-        self.send(b'Q', &[sql.as_bytes(), b"\0"]);
-        let row = |body: Vec<u8>| {
-            let mut reader = Reader(&body);
-            (0..reader.u16()?).map(|_| Ok(reader.value()?.unwrap_or_default().to_owned())).collect()
-        };
-        self.collect(b'D')?.into_iter().map(row).collect()
-    }
-
-    fn run_batch(&mut self, calls: &[Call]) -> Result<Vec<u64>> {
-        for call in calls {
-            let (name, mut values) =
-                (self.prepare(&call.sql), (call.params.len() as u16).to_be_bytes().to_vec());
-            for value in &call.params {
-                values.extend(value.as_ref().map_or(u32::MAX, |it| it.len() as u32).to_be_bytes());
-                values.extend_from_slice(value.as_deref().unwrap_or_default().as_bytes());
-            }
-            // The unnamed portal, with all values as text.
-            self.send(b'B', &[b"\0", name.as_bytes(), &[0; 3], &values, &[0; 2]]);
-            self.send(b'E', &[&[0; 5]]);
-        }
-        self.send(b'S', &[]);
-        Some(self.row_counts()?).filter(|it| it.len() == calls.len()).ok_or_else(malformed)
-    }
-
-    fn copy_from(&mut self, sql: &str, next: NextChunk<'_>) -> Result<u64> {
-        self.start(sql, b'G')?;
-        while let Some(data) = next()? {
-            self.send(b'd', &[&data]);
-            self.flush()?;
-        }
-        self.send(b'c', &[]);
-        self.row_counts()?.pop().ok_or_else(malformed)
-    }
-
-    fn copy_to(&mut self, sql: &str, take: &mut dyn FnMut(&[u8])) -> Result<()> {
-        self.start(sql, b'H')?;
-        while let Some(data) = self.next_copy_data()? {
-            take(&data);
-        }
-        Ok(())
-    }
+/// The severity and the fields of an ErrorResponse or NoticeResponse.
+pub fn report(body: &[u8]) -> (String, Error) {
+    use Subject::{Column, Constraint, Context, DataType, Schema, Table};
+    let body = String::from_utf8_lossy(body);
+    let field = |tag: char| body.split('\0').find_map(|it| it.strip_prefix(tag));
+    let code = field('C')
+        .filter(|it| it.is_ascii())
+        .and_then(|it| it.as_bytes().try_into().ok())
+        .map_or(SqlState::PROTOCOL_VIOLATION, SqlState);
+    let error =
+        Error::new(code, field('M').unwrap_or_default()).moved_to(field('P').and_then(|it| it.parse().ok()));
+    let error =
+        field('H').into_iter().fold(field('D').into_iter().fold(error, Error::with_detail), Error::with_hint);
+    let subjects =
+        [('s', Schema), ('t', Table), ('c', Column), ('d', DataType), ('n', Constraint), ('W', Context)];
+    let named = subjects.into_iter().filter_map(|(tag, subject)| Some((subject, field(tag)?)));
+    (
+        field('V').unwrap_or_default().to_owned(),
+        named.fold(error, |error, (subject, name)| error.about(subject, name)),
+    )
 }
 
 impl Drop for Client {
     fn drop(&mut self) {
+        // In a forked child the session is the parent's.
+        if self.birth.is_inherited() {
+            return;
+        }
         self.output.clear();
         self.send(b'X', &[]);
         drop(self.flush());

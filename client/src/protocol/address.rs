@@ -4,9 +4,12 @@ use orrerydb::{Error, Result, SqlState};
 use percent_encoding::percent_decode_str;
 use std::collections::BTreeMap;
 use std::process::Command;
+use std::time::Duration;
+
+const CONNECT_SECONDS: u64 = 10;
 
 /// The parameters that a URL may have, and their variables.
-const PARAMETERS: [(&str, &str); 10] = [
+const PARAMETERS: [(&str, &str); 12] = [
     ("host", "PGHOST"),
     ("port", "PGPORT"),
     ("user", "PGUSER"),
@@ -17,13 +20,21 @@ const PARAMETERS: [(&str, &str); 10] = [
     ("sslcert", "PGSSLCERT"),
     ("sslkey", "PGSSLKEY"),
     ("connect_timeout", "PGCONNECT_TIMEOUT"),
+    ("application_name", "PGAPPNAME"),
+    ("options", "PGOPTIONS"),
 ];
 
+/// With its port. A name that begins with a slash is the directory of a Unix socket.
+pub type Host = (String, u16);
+
 pub struct Address {
-    /// `source` or `target`, for messages.
+    /// `server`, `source` or `target`, for messages.
     pub side: &'static str,
-    /// A host that begins with a slash is the directory of a Unix socket.
-    pub hosts: Vec<(String, u16)>,
+    pub hosts: Vec<Host>,
+    /// Unless the URL names another.
+    pub application: &'static str,
+    /// TCP's user timeout, where the system has one.
+    pub silence_max: Option<Duration>,
     values: BTreeMap<String, String>,
 }
 
@@ -57,7 +68,7 @@ impl Address {
             Some((host.to_owned(), if port.is_empty() { 5432 } else { port.parse().ok()? }))
         });
         let hosts = hosts.collect::<Option<_>>().ok_or_else(|| invalid("has an invalid port"))?;
-        let address = Address { side, hosts, values };
+        let address = Address { side, hosts, application: "orrery migrate", silence_max: None, values };
         match address.ssl_mode() {
             "disable" | "allow" | "prefer" | "require" | "verify-ca" | "verify-full" => Ok(address),
             _ => Err(invalid("has an invalid sslmode")),
@@ -70,6 +81,15 @@ impl Address {
 
     pub fn user(&self) -> &str {
         &self.values["user"]
+    }
+
+    pub fn connect_timeout(&self) -> Duration {
+        Duration::from_secs(
+            self.get("connect_timeout")
+                .and_then(|it| it.parse().ok())
+                .filter(|it| *it > 0)
+                .unwrap_or(CONNECT_SECONDS),
+        )
     }
 
     pub fn ssl_mode(&self) -> &str {

@@ -35,6 +35,13 @@ impl Socket for TlsStream {
     }
 }
 
+/// One that was closed.
+impl Socket for io::Empty {
+    fn set_timeout(&self, _: Option<Duration>) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 pub fn open(address: &Address, (host, port): &(String, u16), timeout: Duration) -> Result<Box<dyn Socket>> {
     let failed = |why: io::Error| {
         Error::new(
@@ -46,6 +53,10 @@ pub fn open(address: &Address, (host, port): &(String, u16), timeout: Duration) 
         return Ok(Box::new(UnixStream::connect(format!("{host}/.s.PGSQL.{port}")).map_err(failed)?));
     }
     let (mut socket, mut answer) = (connect(host, *port, timeout).map_err(failed)?, *b"N");
+    #[cfg(target_os = "linux")]
+    if let Some(time) = address.silence_max {
+        sockopt::set_tcp_user_timeout(&socket, time.as_millis() as u32).map_err(|it| failed(it.into()))?;
+    }
     if address.ssl_mode() != "disable" {
         socket.write_all(&SSL_REQUEST).and_then(|()| socket.read_exact(&mut answer)).map_err(failed)?;
     }
