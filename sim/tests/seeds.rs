@@ -41,3 +41,53 @@ fn a_run_frees_its_stores() {
         assert!(!report.reached.contains_key("sim: runs that leaked a store"), "{report}");
     }
 }
+
+mod shards_page {
+    use orrery_sim::shards::interactive::{Bank, Command, View, account_at};
+
+    #[track_caller]
+    fn until(bank: &mut Bank, holds: impl Fn(&View) -> bool) -> View {
+        let end = bank.now() + 90_000_000;
+        while !holds(&bank.view()) || bank.view().shards.iter().any(|it| it.is_changing) {
+            assert!(bank.now() < end && bank.view().finding.is_none(), "{:?}", bank.view());
+            bank.advance_to(bank.now() + 100_000);
+        }
+        bank.view()
+    }
+
+    fn starts(view: &View) -> Vec<u8> {
+        view.shards.iter().map(|it| account_at(&it.span.start)).collect()
+    }
+
+    #[test]
+    fn commands_split_move_and_fail_over() {
+        let bank = &mut Bank::new(7, 5);
+        let id = until(bank, |it| starts(it) == [0, 33, 66]).shards[0].id;
+        bank.act(Command::Split(id));
+        let right = until(bank, |it| starts(it) == [0, 16, 33, 66]).shards[1].id;
+        bank.act(Command::MergeLeft(right));
+        let view = until(bank, |it| starts(it) == [0, 33, 66]);
+        let node = (1..=5).find(|it| !view.shards[0].replicas.contains(it)).unwrap();
+        let place = usize::from(node) - 1;
+        bank.act(Command::MoveTo(id, place));
+        until(bank, |it| it.shards[0].replicas.contains(&node));
+        bank.act(Command::MoveTo(id, place));
+        until(bank, |it| it.shards[0].leader == Some(node));
+        bank.act(Command::PullPlug(place));
+        until(bank, |it| it.shards.iter().all(|it| it.leader.is_some() && !it.replicas.contains(&node)));
+        bank.act(Command::ToggleHotSpot);
+        until(bank, |it| starts(it).last() >= Some(&80));
+        bank.act(Command::Check);
+        assert!(until(bank, |it| it.answer == "pass").committed_count > 100);
+    }
+
+    #[test]
+    fn a_run_does_not_depend_on_the_frames() {
+        let [one, other] = [1, 125].map(|frame_count| {
+            let mut bank = Bank::new(3, 4);
+            (1..=frame_count).for_each(|it| bank.advance_to(4_000_000 * it / frame_count));
+            bank.view()
+        });
+        assert!(one == other && one.committed_count > 0, "{one:?} {other:?}");
+    }
+}

@@ -344,6 +344,27 @@ async function cluster(browser, url) {
   await page.close();
 }
 
+/** The shards' page: a split by hand, a failover, and the audit. */
+async function shards(browser, url) {
+  const page = await newPage(browser, `${url}cluster/shards.html#seed=7`);
+  await page.setViewport({ width: 1360, height: 900 });
+  const until = (holds, ...values) => page.waitForFunction(holds, { timeout: WAIT_MILLIS }, ...values);
+  const leaders = (count) => until((count) => document.querySelectorAll("tr:not(.away) .leader").length === count, count);
+  await page.waitForSelector(".facts");
+  await page.select("#speed", "10");
+  await leaders(3);
+  await page.click("[data-letter=x]");
+  await leaders(4);
+  assert.deepStrictEqual(await page.$$eval("#ranges span", (all) => all.map((it) => it.textContent)), ["0–15", "16–32", "33–65", "66–99"]);
+  await page.click("tr:has(.leader) [data-letter=k]");
+  await page.waitForSelector(".away");
+  await leaders(4);
+  await page.screenshot({ path: path.join(path.dirname(more[3]), "shards.png") });
+  await page.click("#judge");
+  await until(() => document.getElementById("verdict").textContent.startsWith("Checked"));
+  await page.close();
+}
+
 /** A failure that the browser finds has one trace hash on the replay page, natively and in Python. */
 async function replay(browser, url, folder) {
   const [shell, python, , screenshot] = more;
@@ -400,6 +421,7 @@ try {
     await replay(browser, url, profile);
   } else if (part === "cluster") {
     await cluster(browser, url);
+    await shards(browser, url);
   } else {
     await secondTab(browser, page, `${url}tests/blank.html`);
     await reload(page);

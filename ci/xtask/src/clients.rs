@@ -24,6 +24,7 @@ const MODULE_SOURCES: &[&str] = &[
 const MODULE_TESTS: &[&str] = &[
     "py/tests/test_vectors.py",
     "tests/definitions_on_postgres.py",
+    "py/tests/test_cluster.py",
     "py/tests/test_connections.py",
     "py/tests/test_encrypted_files.py",
     "py/tests/test_encryption.py",
@@ -114,7 +115,7 @@ pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         copy_files(&format!("server/{folder}"), &node.join(folder))?;
     }
     program("node").args(["node_modules/typescript/bin/tsc", "-p", "page"]).folder(&node).run()?;
-    copy(Path::new("wasm/cluster/cluster.js"), &node.join("cluster.js"))?;
+    copy_files("wasm/cluster", &node.join("browser"))?;
     copy_files("wasm/replay", &node.join("browser"))?;
     for name in ["testing.js", "testing-actor.js", "testing-module.js"] {
         copy(&Path::new("wasm/js").join(name), &node.join("browser").join(name))?;

@@ -1,6 +1,8 @@
 //! The simulator's cluster for the page `wasm/cluster`: numbers go in, and a picture comes out as JSON. It imports nothing.
 #![allow(unsafe_code, reason = "an exported symbol needs `#[unsafe(no_mangle)]`")]
 
+mod shards;
+
 use orrery_base::SimHooks;
 use orrery_sim::cluster::{Cluster, Setup};
 use orrery_sim::network::Weather;

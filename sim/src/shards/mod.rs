@@ -6,6 +6,7 @@
 mod clients;
 mod follower;
 mod history;
+pub mod interactive;
 mod process;
 pub mod scaling;
 mod script;
