@@ -89,7 +89,7 @@ def begin_on_follower(connection, sql):
     [
         "UPDATE plain SET n = 2",
         "SAVEPOINT s; DELETE FROM orders; ROLLBACK TO s",
-        "SET LOCAL work_mem = '5MB'",
+        "SET work_mem = '5MB'",
         "NOTIFY c",
         "CREATE INDEX i ON orders (total); DROP INDEX i",
     ],
@@ -109,6 +109,20 @@ def test_a_writer_on_a_follower_moves_to_the_leader(cluster, statement):
         writer.execute("COMMIT")
         assert writer.execute("DELETE FROM orders WHERE id = %s", [new]).rowcount == 1
     assert cluster.value(TOTAL) == 300
+
+
+@pytest.mark.parametrize(("end", "kept"), [("COMMIT", "b"), ("ROLLBACK", "a")])
+def test_settings_move_with_their_transaction(cluster, end, kept):
+    show = "SELECT current_setting('app.local'), current_setting('app.kept'), current_user::text"
+    with cluster.connect(cluster.follower(), "-c app.local=a -c app.kept=a") as writer:
+        begin_on_follower(writer, MOVE.format(0, 3))
+        writer.execute("SELECT set_config('app.local', %s, true), set_config('app.kept', 'b', false)", ["b"])
+        writer.execute("SET LOCAL ROLE pg_read_all_data")
+        assert is_on_follower(writer)
+        writer.execute("NOTIFY c")
+        assert writer.execute(show).fetchone() == ("b", "b", "pg_read_all_data")
+        writer.execute(end)
+        assert writer.execute(show).fetchone() == writer.execute(f"{show} FROM plain FOR SHARE").fetchone() == ("a", kept, cluster.user)
 
 
 def test_a_follower_locks_the_rows_that_it_refers_to(cluster):

@@ -83,6 +83,7 @@ impl Bank {
         };
         let setup = Setup {
             node_count,
+            home_node_count: super::world::HOME_NODE_COUNT,
             has_sql: false,
             store: crate::cluster::Setup::default().store,
             policy,

@@ -67,16 +67,18 @@ pub struct StatementImage {
 }
 stored!(StatementImage { text, declared_oids, parameter_oids, columns_hash, prepared_at, is_from_sql });
 
-/// The modes and the start of a transaction block.
-#[derive(Clone, Copy, Default, PartialEq)]
+/// The modes, the start and the settings of a transaction block.
+#[derive(Clone, Default, PartialEq)]
 pub struct BlockImage {
     level: usize,
     read_only: bool,
     deferrable: bool,
     pub is_implicit: bool,
     start: u64,
+    /// If it has changed any: those that outlast its commit, and after SET LOCAL those in force.
+    settings: Vec<SettingsImage>,
 }
-stored!(BlockImage { level, read_only, deferrable, is_implicit, start });
+stored!(BlockImage { level, read_only, deferrable, is_implicit, start, settings });
 
 impl StatementImage {
     pub fn of(statement: &Described) -> StatementImage {
@@ -146,12 +148,17 @@ impl Session {
 
     /// Ends the open block here, so that it can go on elsewhere.
     pub fn take_block(&self) -> Option<BlockImage> {
-        let block = self.handle.slot.with(|state| state.explicit.take())??;
+        let mut state = self.handle.slot.borrow()?;
+        let (mut block, mut settings) = (state.explicit.take()?, Vec::new());
         assert!(block.leased_txn().is_none(), "its writes would be lost");
         block.txn.iter().for_each(|txn| txn.rollback());
+        if let Some(before) = block.settings_after(false) {
+            settings.extend(block.settings_after(true).map(|it| it.image()));
+            settings.push(std::mem::replace(&mut state.settings, before.into()).image());
+        }
         let TransactionBlock { read_only, deferrable, is_implicit, start, .. } = block;
         let level = LEVELS.iter().position(|it| *it == block.level)?;
-        Some(BlockImage { level, read_only, deferrable, is_implicit, start })
+        Some(BlockImage { level, read_only, deferrable, is_implicit, start, settings })
     }
 
     /// The inverse of [`Session::take_block`].
@@ -161,6 +168,10 @@ impl Session {
         (block.deferrable, block.is_implicit) = (image.deferrable, image.is_implicit);
         self.handle.slot.with(|state| {
             state.channels.roll_back_to(0);
+            for (settings, is_local) in image.settings.iter().zip([false, true]) {
+                block.before_set(&state.settings, is_local);
+                block.failed |= Arc::make_mut(&mut state.settings).apply_image(settings).is_err();
+            }
             state.explicit = Some(block);
         });
     }

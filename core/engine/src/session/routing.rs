@@ -10,7 +10,7 @@ use orrery_base::task::Task;
 use orrery_base::{Cx, Result, TreeId};
 use orrery_parse::Parsed;
 use orrery_parse::ast::{ChannelCommand, CopySource, Statement as Ast};
-use orrery_sql::bind::Bound;
+use orrery_sql::bind::{Bound, Control, SetConfigItem};
 use orrery_types::catalog::Catalog;
 use std::sync::Arc;
 
@@ -34,7 +34,11 @@ impl Session {
             let newest = catalog_cache::newest(&session.db, &cx).await?;
             let mut state = session.slot.take()?;
             state.mark_succeeded();
-            let mut judge = Judge { opens_portal, ..Judge::new(&session, &cx, &mut state, &newest) };
+            let mut judge = Judge {
+                opens_portal,
+                is_alone: statements.len() == 1,
+                ..Judge::new(&session, &cx, &mut state, &newest)
+            };
             Ok(statements.iter().map(|it| judge.next(it)).max().unwrap_or(Need::Session))
         })
     }
@@ -93,6 +97,8 @@ struct Judge<'a> {
     is_in_block: bool,
     has_snapshot: bool,
     has_leases: bool,
+    /// No other statement is judged under the settings that this one may change.
+    is_alone: bool,
     opens_portal: bool,
 }
 
@@ -116,6 +122,7 @@ impl<'a> Judge<'a> {
             has_leases,
             isolation,
             opens_portal: false,
+            is_alone: false,
             session,
             state,
             catalog,
@@ -124,14 +131,13 @@ impl<'a> Judge<'a> {
 
     /// The table locks of statements that a follower can run within one transaction.
     fn locks_for_shards(&mut self, statements: &[Arc<Prepared>]) -> Option<Vec<(TreeId, TableLock)>> {
-        let may_write = |it: &Judge| it.isolation == Isolation::ReadCommitted && !it.is_read_only;
         let (mut locks, mut is_fit) = (
             Vec::new(),
-            may_write(self) && self.state.explicit.as_ref().is_none_or(|it| !it.has_open_rows()),
+            self.may_write_here() && self.state.explicit.as_ref().is_none_or(|it| !it.has_open_rows()),
         );
         for (place, prepared) in statements.iter().enumerate() {
             let need = self.next(prepared);
-            is_fit &= may_write(self);
+            is_fit &= self.may_write_here();
             match &*prepared.parsed.statement {
                 Ast::Begin(modes) if modes.deferrable.is_none() => {}
                 Ast::Commit { .. } | Ast::Rollback { .. } if place + 1 == statements.len() => {}
@@ -148,6 +154,12 @@ impl<'a> Judge<'a> {
             }
         }
         (is_fit && !locks.is_empty()).then_some(locks)
+    }
+
+    fn may_write_here(&self) -> bool {
+        self.isolation == Isolation::ReadCommitted
+            && !self.is_read_only
+            && self.session.db.store.has_sharded_trees()
     }
 
     fn bind(&self, prepared: &Prepared) -> Option<Planned> {
@@ -183,6 +195,8 @@ impl<'a> Judge<'a> {
     fn of_statement(&self, prepared: &Prepared) -> Need {
         match &*prepared.parsed.statement {
             Ast::Query(_) => self.of_query(prepared),
+            // Applications begin each transaction so, and it may go on to write only sharded tables.
+            Ast::Set { local: true, .. } if self.may_write_here() && self.is_alone => Need::Replica,
             Ast::Explain { options, statement } if options.analyze => {
                 self.of_statement(&prepared.inner(statement))
             }
@@ -235,6 +249,13 @@ impl<'a> Judge<'a> {
         let Some(planned) = self.bind(prepared) else {
             return Need::PrefersLeader;
         };
+        if let Bound::Control(Control::SetConfig(config)) = &*planned.bound
+            && config.items.iter().all(|it| matches!(it, SetConfigItem::Call(_)))
+            && self.may_write_here()
+            && self.is_alone
+        {
+            return Need::Replica;
+        }
         let Bound::Dml(statement) = &*planned.bound else { return Need::PrefersLeader };
         let of_part = |part: &orrery_plan::Statement| match part.source() {
             plan if part.target().is_some() || plan.locks_rows() || plan.uses_shared_state => Need::Leader,

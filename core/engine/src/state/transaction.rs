@@ -146,9 +146,7 @@ impl TransactionBlock {
     /// Whether a block that has only read could begin anew without anybody noticing. A [`TransactionBlock::leased_txn`] moves apart from it.
     pub(crate) fn can_move(&self) -> bool {
         let has_snapshot = self.txn.is_some() && self.level.isolation() != Isolation::ReadCommitted;
-        let has_settings =
-            self.settings_session.is_some() || self.settings_at_begin.is_some() && !self.is_implicit;
-        !(self.failed || self.has_savepoints() || has_snapshot || has_settings)
+        !(self.failed || self.has_savepoints() || has_snapshot)
     }
 
     /// Whether ROLLBACK TO could restore an earlier state.

@@ -114,10 +114,11 @@ impl Relation {
     /// `None` for a position outside it.
     fn shown(&self, environment: &StatementEnvironment, position: &[u8]) -> Option<String> {
         let rest = position.strip_prefix(&self.span.start[..]).filter(|it| !it.is_empty())?;
-        if self.scheme.is_hashed {
-            return Some(rest.iter().map(|it| format!("{it:02x}")).collect());
-        } else if !sees_all_sessions(environment) {
+        // A key can be guessed from its hash.
+        if !sees_all_sessions(environment) {
             return Some(HIDDEN.into());
+        } else if self.scheme.is_hashed {
+            return Some(rest.iter().map(|it| format!("{it:02x}")).collect());
         }
         let mut reader = KeyReader::new(rest);
         let values = self.columns.iter().map_while(|&(ty, descending)| {

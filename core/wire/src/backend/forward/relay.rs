@@ -128,14 +128,15 @@ impl<T: Transport, H: Host> Backend<T, H> {
         self.host.release();
         let block = self.session.take_block();
         let mut changes = self.session.changes(&mut link.mirrored);
-        (changes.block, changes.unnamed) = (block, self.unnamed_statement.as_deref().map(StatementImage::of));
+        (changes.block, changes.unnamed) =
+            (block.clone(), self.unnamed_statement.as_deref().map(StatementImage::of));
         (changes.moved, link.moved) = moved.map(|it| (it.state, it.guard)).unzip();
         if changes != SessionChanges::default() {
             push_message(&mut link.output, CHANGES, &(false, changes).to_bytes());
         }
         let unnamed = self.unnamed_statement.clone();
         let mut round =
-            Round { block: block.filter(|it| !it.is_implicit).map(|_| false), ..Round::default() };
+            Round { block: block.as_ref().filter(|it| !it.is_implicit).map(|_| false), ..Round::default() };
         self.pass_on(&mut link, &mut round, tag, body)?;
         let end = self.exchange(&mut link, &mut round).await?;
         self.phase = Phase::Idle;
