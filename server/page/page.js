@@ -12,6 +12,7 @@ import { overviewView } from "./views/overview.js";
 import { queryView } from "./views/query.js";
 import { sessionsView } from "./views/sessions.js";
 import { settingsView } from "./views/settings.js";
+import { shardsView } from "./views/shards.js";
 import { statementsView } from "./views/statements.js";
 import { tuningView } from "./views/tuning.js";
 
@@ -24,6 +25,7 @@ const VIEWS = [
   { title: "Alerts", build: alertsView, outline: "M12 4l9 16H3zM12 10v4M12 17h0", extra: alertCount },
   { title: "Sessions", build: sessionsView, outline: "M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3" },
   { title: "Cluster", build: clusterView, outline: "M4 4h16v6H4zM4 14h16v6H4zM8 7h0M8 17h0", worksWithoutSql: true },
+  { title: "Shards", build: shardsView, outline: "M4 4h6v6H4zM14 4h6v6h-6zM4 14h6v6H4zM14 14h6v6h-6z" },
   { title: "Settings", build: settingsView, outline: "M4 7h16M4 17h16M9 4v6M15 14v6" },
 ].filter((it) => session.user || it.worksWithoutSql);
 const DATABASES = "SELECT datname FROM pg_database WHERE datallowconn AND (NOT datistemplate OR datname = current_database()) ORDER BY 1";
@@ -33,7 +35,7 @@ const SHORTCUTS = {
   "Run the selection, or everything": "Ctrl+Enter",
   "Run the statement at the caret": "Ctrl+Shift+Enter",
   "Complete a name": "Ctrl+Space, then Tab",
-  "Go to a view": "Alt+Shift+1 to 8",
+  "Go to a view": "Alt+Shift+1 to 9",
   "Move in the tree or a chart": "Arrow keys",
   "Close a dialog": "Escape",
 };

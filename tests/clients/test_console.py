@@ -45,3 +45,12 @@ def test_on_a_cluster(tmp_path, browse):
         token = (tmp_path / f"data{leader}/http.token").read_text().strip()
         libpq = {"PGPORT": cluster.ports[leader], "PGUSER": cluster.user}
         browse("cluster", CONSOLE_URL=f"http://{HOST}:{ports[leader]}/", CONSOLE_TOKEN=token, **libpq)
+
+
+def test_with_shards(tmp_path, browse):
+    with cluster_in(tmp_path, "--election-timeout", "3s") as cluster:
+        (port,) = free_ports(1)
+        cluster.start(2, "--http", f"{HOST}:{port}")
+        cluster.found()
+        token = (tmp_path / "data2/http.token").read_text().strip()
+        browse("shards", CONSOLE_URL=f"http://{HOST}:{port}/", CONSOLE_TOKEN=token, PGPORT=cluster.ports[1], PGUSER=cluster.user)

@@ -39,6 +39,7 @@ const FILES: &[(&str, &str)] = files![
     "views/query.js",
     "views/sessions.js",
     "views/settings.js",
+    "views/shards.js",
     "views/statements.js",
     "views/tuning.js",
 ];

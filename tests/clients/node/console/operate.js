@@ -156,7 +156,8 @@ test("every view loads by its key, is accessible in the dark, and fits a phone",
   await page.setViewport({ width: 360, height: 700 });
   await page.reload();
   assert.equal(await page.$eval("html", (it) => getComputedStyle(it).colorScheme), "dark");
-  for (const [at, view] of ["Overview", "Query", "Statements", "Tuning", "Alerts", "Sessions", "Cluster", "Settings"].entries()) {
+  const views = ["Overview", "Query", "Statements", "Tuning", "Alerts", "Sessions", "Cluster", "Shards", "Settings"];
+  for (const [at, view] of views.entries()) {
     await press("Alt", "Shift", `Digit${at + 1}`);
     await sees("h1", view);
     await sees("[aria-busy]", "");
