@@ -4,10 +4,12 @@ import os
 import re
 import secrets
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from threading import Event
 from typing import Any
 
 import psycopg
@@ -34,9 +36,28 @@ def run(*command: str | Path, folder: Path = HERE, given: str = "") -> str:
     return done.stdout
 
 
-def make_certificate(folder: Path) -> Path:
+@contextmanager
+def repeating(steps: Sequence[Callable[[], object]]) -> Iterator[None]:
+    """Repeats each step in a thread of its own. One that fails ends its thread, and is raised at the end."""
+    stop = Event()
+
+    def repeat(step: Callable[[], object]) -> None:
+        while not stop.wait(0.01):
+            step()
+
+    with ThreadPoolExecutor(len(steps)) as pool:
+        running = [pool.submit(repeat, it) for it in steps]
+        try:
+            yield
+        finally:
+            stop.set()
+            for it in running:
+                it.result()
+
+
+def make_certificate(folder: Path, options: str = "") -> Path:
     key = "-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout key.pem"
-    run(*f"openssl req -x509 {key} -out certificate.pem -subj /CN=test -addext subjectAltName=IP:{HOST}".split(), folder=folder)
+    run(*f"openssl req -x509 {key} {options} -out certificate.pem -subj /CN=test -addext subjectAltName=IP:{HOST}".split(), folder=folder)
     return folder / "certificate.pem"
 
 

@@ -40,7 +40,9 @@ class Cluster:
         self.ports = dict(zip(NODES, ports, strict=False))
         self.peers = ",".join(f"{node}={HOST}:{ports[-node]}" for node in NODES)
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
-        self.user = ""
+        self.user, self.host = "", HOST
+        # The words that precede a node's command.
+        self.launchers: dict[int, list[str]] = {}
         (home / "key").write_text(secrets.token_hex(32) + "\n")
 
     def orrery(self, *arguments: str) -> subprocess.CompletedProcess[str]:
@@ -55,7 +57,7 @@ class Cluster:
         arguments = f"serve --data data{node} --node {node} --peers {self.peers} --cluster-key {key} -o format=preview"
         arguments += f" --listen {HOST}:{self.ports[node]} --socket . --trust"
         with (self.home / f"log{node}").open("ab") as log:
-            command = [os.environ["ORRERY"], *arguments.split(), *self.options, *more]
+            command = [*self.launchers.get(node, []), os.environ["ORRERY"], *arguments.split(), *self.options, *more]
             self.processes[node] = process = subprocess.Popen(command, cwd=self.home, stdout=subprocess.PIPE, stderr=log)
         assert process.stdout
         with process.stdout as out:
@@ -105,7 +107,7 @@ class Cluster:
     def address(self, node: int | None = None) -> str:
         """Of one node; or of all, for the leader."""
         ports = [self.ports[node]] if node else list(self.ports.values())
-        hosts = f"host={','.join([HOST] * len(ports))} port={','.join(map(str, ports))} user={self.user} dbname=postgres"
+        hosts = f"host={','.join([self.host] * len(ports))} port={','.join(map(str, ports))} user={self.user} dbname=postgres"
         return hosts if node else f"{hosts} target_session_attrs=read-write"
 
     def connect(self, node: int | None = None, options: str = "") -> psycopg.Connection[tuple[Any, ...]]:

@@ -161,19 +161,7 @@ pub fn operations() -> Result<Outcome, Failure> {
             "it needs Python 3.10 with venv, micromamba, curl, psql and openssl".into(),
         ));
     }
-    let folder = target_folder().join("operations");
-    if !folder.join("bin/helm").exists() {
-        let create = [
-            "create",
-            "--yes",
-            "--override-channels",
-            "--channel",
-            "conda-forge",
-            "--prefix",
-            &folder.to_string_lossy(),
-        ];
-        program("micromamba").args(create).args(TOOLS).run()?;
-    }
+    let programs = tools::install_conda("operations", "helm", &TOOLS)?;
     let tests = program(&python_environment()?.to_string_lossy()).args([
         "-B",
         "-m",
@@ -181,7 +169,7 @@ pub fn operations() -> Result<Outcome, Failure> {
         "test_backup.py",
         "test_deploy.py",
     ]);
-    tests.folder(TESTS).env("ORRERY", server()?).env("OPERATIONS_TOOLS", folder.join("bin")).run()
+    tests.folder(TESTS).env("ORRERY", server()?).env("OPERATIONS_TOOLS", programs).run()
 }
 
 /// The official MCP clients for Python and TypeScript, and a validator of the OpenAPI description.
@@ -211,8 +199,11 @@ pub fn shards(orrery: &Path) -> Result<Outcome, Failure> {
     if !python::is_installed() {
         return Ok(Outcome::Skipped("it needs Python 3.10 with venv".into()));
     }
-    let tests = program(&python_environment()?.to_string_lossy()).args(["-B", "-m", "pytest", "shards"]);
-    tests.folder(TESTS).env("ORRERY", orrery).run()
+    // Without them only the test of partitions and clocks is skipped.
+    let installed = tools::need_debian(&["iproute2", "libfaketime", "nftables"])?;
+    let tests =
+        program(&python_environment()?.to_string_lossy()).args(["-B", "-m", "pytest", "-rsf", "shards"]);
+    Ok(tests.folder(TESTS).env("ORRERY", orrery).run()?.and(installed))
 }
 
 /// Files that DuckDB, pyarrow and openpyxl write and read.

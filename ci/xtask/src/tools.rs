@@ -1,9 +1,9 @@
 //! What the checks need beside the Rust toolchain, and how it is had: installed where we may (root on Debian), else the
 //! step that needs it says what is missing.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use crate::command::{Failure, Outcome, cargo, program};
+use crate::command::{Failure, Outcome, cargo, program, target_folder};
 
 /// Whether `cargo nextest` is installed.
 pub fn has_nextest() -> bool {
@@ -21,6 +21,27 @@ pub fn install_debian(packages: &[&str]) -> Result<Outcome, Failure> {
     program("apt-get").args(["update", "-qq"]).install()?;
     let install = program("apt-get").args(["install", "-y", "-qq", "--no-install-recommends"]).args(packages);
     install.env("DEBIAN_FRONTEND", "noninteractive").install()
+}
+
+/// The same, unless they are installed.
+pub fn need_debian(packages: &[&str]) -> Result<Outcome, Failure> {
+    match program("dpkg").args(["--status"]).args(packages).succeeds() {
+        true => Ok(Outcome::Passed),
+        false => install_debian(packages),
+    }
+}
+
+/// Installs packages of conda-forge below the target folder, unless the program `marker` is there. Returns the folder of their programs.
+pub fn install_conda(name: &str, marker: &str, packages: &[&str]) -> Result<PathBuf, Failure> {
+    let folder = target_folder().join(name);
+    if !folder.join("bin").join(marker).exists() {
+        program("micromamba")
+            .args(["create", "--yes", "--override-channels", "--channel", "conda-forge"])
+            .args(["--prefix", &folder.to_string_lossy()])
+            .args(packages)
+            .run()?;
+    }
+    Ok(folder.join("bin"))
 }
 
 /// Whether this process runs as root.

@@ -1,18 +1,12 @@
-"""TPC-C while a cluster grows and shrinks, and a bank while its nodes are killed and frozen."""
+"""TPC-C while a cluster grows and shrinks."""
 
-import random
-import signal
 import sys
 import time
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
-from itertools import count
-from threading import Event
 from types import SimpleNamespace
 
 import psycopg
 import pytest
-from harness import HERE
+from harness import HERE, repeating
 from nodes import NODES, cluster_in, until
 
 sys.path.append(str(HERE.parent.parent / "bench"))
@@ -27,23 +21,6 @@ def cluster(tmp_path):
     with cluster_in(tmp_path, "--election-timeout", "1s") as made:
         made.found()
         yield made
-
-
-@contextmanager
-def repeating(steps):
-    stop = Event()
-
-    def repeat(step):
-        while not stop.wait(0.01):
-            step()
-
-    with ThreadPoolExecutor(len(steps)) as pool:
-        running = [pool.submit(repeat, it) for it in steps]
-        try:
-            yield
-        finally:
-            stop.set()
-    assert not [it.result() for it in running if it.exception()]
 
 
 def session(connection):
@@ -75,39 +52,3 @@ def test_three_nodes_grow_to_five_and_shrink_without_a_failed_transaction(cluste
     with cluster.connect(2) as connection:
         for name, (one, other) in CONSISTENCY.items():
             assert sorted(connection.execute(one)) == sorted(connection.execute(other)), name
-
-
-def test_a_bank_under_kills_and_freezes(cluster):
-    cluster.value("""CREATE TABLE accounts AS SELECT id, 0 AS balance FROM generate_series(0, 19) id; CREATE UNIQUE INDEX ON accounts (id);
-        CREATE TABLE transfers (id int PRIMARY KEY); ALTER TABLE accounts SHARD BY HASH; ALTER TABLE transfers SHARD BY HASH (id);
-        ALTER TABLE accounts SPLIT INTO 4""")
-    draw, numbers, told = random.Random(0), count(), {}
-
-    def transfer():
-        number, accounts = next(numbers), sorted(draw.sample(range(20), 2))
-        moves = [f"UPDATE accounts SET balance = balance {sign} {number} WHERE id = {it}" for sign, it in zip("+-", accounts, strict=True)]
-        try:
-            cluster.value("; ".join([*moves, f"INSERT INTO transfers VALUES ({number})"]), draw.choice(NODES))
-            told[number] = True
-        except (psycopg.OperationalError, psycopg.errors.ReadOnlySqlTransaction) as error:
-            if error.sqlstate == "40001":
-                told[number] = False
-
-    def audit():
-        with suppress(psycopg.OperationalError):
-            assert cluster.value("SELECT sum(balance) FROM accounts", draw.choice(NODES)) == 0
-
-    with repeating([transfer] * 3 + [audit]):
-        for round_number in range(10):
-            goal, node = sum(list(told.values())) + 20, NODES[round_number % 3]
-            until(lambda goal=goal: sum(list(told.values())) >= goal)
-            if round_number % 2:
-                cluster.processes[node].send_signal(signal.SIGSTOP)
-                time.sleep(3)
-                cluster.processes[node].send_signal(signal.SIGCONT)
-            else:
-                cluster.kill(node)
-                cluster.start(node)
-    found = set(cluster.value("SELECT array_agg(id) FROM transfers", cluster.leader()))
-    assert not [it for it, is_there in told.items() if (it in found) != is_there]
-    assert cluster.value("SELECT sum(balance) FROM accounts") == 0
