@@ -49,15 +49,15 @@ def test_the_api_server_takes_every_option(kubernetes: Kubernetes) -> None:
 
 
 def test_the_chart_forms_a_cluster_that_grows_and_is_backed_up(kubernetes: Kubernetes) -> None:
-    home, orrery = kubernetes.home, os.environ["ORRERY"]
+    home, kubelet, orrery = kubernetes.home, kubernetes.kubelet, os.environ["ORRERY"]
 
     def deploy(values: str) -> None:
         said = kubernetes.helm("upgrade", "--install", "orrery", CHART, "--wait", "--reuse-values", "--set", values)
         assert "STATUS: deployed" in said, said
 
     def execute(node: int, sql: str) -> Any:
-        host, port = str(home / f"orrery-{node}-sockets"), kubernetes.ports[f"orrery-{node}", 5432]
-        with psycopg.connect(host=host, port=port, user=getpass.getuser(), dbname="postgres", autocommit=True) as connection:
+        host = str(home / f"orrery-{node}-sockets")
+        with psycopg.connect(host=host, port=5432, user=getpass.getuser(), dbname="postgres", autocommit=True) as connection:
             cursor = connection.execute(sql)
             return cursor.fetchall()[0][0] if cursor.description else None
 
@@ -69,21 +69,21 @@ def test_the_chart_forms_a_cluster_that_grows_and_is_backed_up(kubernetes: Kuber
     execute(1, "CREATE TABLE t (node int); ALTER ROLE CURRENT_USER PASSWORD 'secret'")
     for node in NODES:
         execute(node, f"INSERT INTO t VALUES ({node})")
-    key, first_pods = kubernetes.api("/secrets/orrery-key")["data"], set(kubernetes.processes)
+    key, first_pods = kubernetes.api("/secrets/orrery-key")["data"], set(kubelet.processes)
 
     deploy("replicas=5,nonVotingReplicas=1")
     assert kubernetes.api("/secrets/orrery-key")["data"] == key
-    assert first_pods.isdisjoint(kubernetes.processes)
+    assert first_pods.isdisjoint(kubelet.processes)
     until(lambda: voters() == [1, 2, 3, 4, 5])
     execute(6, "INSERT INTO t VALUES (6)")
     run(orrery, "restore", "backups/orrery", "--data", "restored", "--to", execute(6, "SELECT now()::text"), folder=home)
     assert run(orrery, "restored/postgres.db", "-At", "-c", "SELECT sum(node) FROM t", folder=home) == "12\n"
 
-    survivor, *others = kubernetes.pods()
+    survivor, *others = kubelet.pods()
     for pod in others:
-        process = kubernetes.processes[pod["metadata"]["uid"]]
+        process = kubelet.processes[pod["metadata"]["uid"]]
         process.kill()
         process.wait()
-        assert not any(kubernetes.probe(pod, kind) for kind in ("startup", "liveness", "readiness"))
-    until(lambda: not kubernetes.probe(survivor, "readiness"))
-    assert kubernetes.probe(survivor, "liveness")
+        assert not any(kubelet.probe(pod, kind) for kind in ("startup", "liveness", "readiness"))
+    until(lambda: not kubelet.probe(survivor, "readiness"))
+    assert kubelet.probe(survivor, "liveness")
