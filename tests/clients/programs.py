@@ -1,4 +1,4 @@
-"""Programs that only the slices `operations` and `console` of `cargo xtask test --full` install."""
+"""Programs that only the slices `operations`, `operator` and `console` of `cargo xtask test --full` install."""
 
 import os
 import subprocess

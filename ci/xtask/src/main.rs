@@ -11,6 +11,7 @@ mod command;
 mod console;
 mod metadata;
 mod npm;
+mod operator;
 mod step;
 mod test;
 mod tidy;

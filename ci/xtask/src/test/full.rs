@@ -35,6 +35,7 @@ pub const SLICES: &[Step] = &[
     Step::required("limits-all", || Checked::build("orrery-fuzz", &[])?.program("orrery-limits").run()),
     Step::optional("chaos-long", chaos_at_length),
     Step::optional("operations", crate::clients::operations),
+    Step::optional("operator", crate::operator::run),
     Step::required("madsim", || chaos(&["madsim", "--seeds", "20"])),
     Step::optional("corpora", || given(&[Need::Shared("corpora/postgres")], corpora)),
     Step::optional("changes", || {
