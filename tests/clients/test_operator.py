@@ -176,7 +176,9 @@ def test_it_grows_shrinks_and_grows_again_without_a_failed_write(shop):
     rows, shop.kubelet.before_stop = shop.sql("SELECT count(*) FROM t", database="second"), lambda _: None
     shop.kubectl("delete", "orrery/shop")
     shop.until(lambda: not shop.names("pods") and not shop.names("secrets"))
-    shop.create(config="election_timeout = '2s'\npreferred_leader = '4'", minReadySeconds=3600)
+    shop.create(minReadySeconds=3600)
+    shop.reaches("Available=True", readyNodes=4)
+    shop.sql("ALTER CLUSTER TRANSFER LEADERSHIP TO NODE 4")
     shop.reaches("minReadySeconds", leader=4)
     shop.change(minReadySeconds=0)
     shop.reaches(size=3)

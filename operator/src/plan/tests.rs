@@ -19,7 +19,8 @@ struct Case {
 impl Case {
     /// Healthy, with one shard on the three highest nodes.
     fn new(size: NodeNumber, target_size: NodeNumber) -> Case {
-        let member = |node| Member { node, is_voter: true, is_heard: true, lag_entries: Some(5) };
+        let member =
+            |node| Member { node, is_voter: true, is_heard: true, is_preferred: false, lag_entries: Some(5) };
         let report = |node| Report {
             node,
             role: if node == LEADER { "leader" } else { "follower" }.into(),
@@ -155,6 +156,16 @@ fn a_removed_node_loses_its_pod_and_volume_before_it_returns() {
     case.seen.claims.remove(&4);
     assert_eq!(case.step(), Add(4));
     case.waits("node 4 is joining");
+}
+
+#[test]
+fn the_leader_is_removed_unless_it_is_preferred() {
+    let mut case = Case::new(4, 3);
+    case.leader().node = 4;
+    case.shard().replicas = vec![1, 2, 3];
+    assert_eq!([case.step(), case.step()], [BeginLeaving(4), Remove(4)]);
+    case.leader().members[3].is_preferred = true;
+    case.waits("preferred_leader");
 }
 
 #[test]
