@@ -42,7 +42,6 @@ pub struct Member {
     pub node: NodeNumber,
     pub is_voter: bool,
     pub is_heard: bool,
-    pub is_preferred: bool,
     pub lag_entries: Option<u64>,
 }
 

@@ -144,6 +144,17 @@ def test_a_replica_does_not_vote_and_the_preferred_zone_leads(cluster):
     assert cluster.leader() == 2
 
 
+def test_the_preferred_leader_can_be_removed(cluster):
+    cluster.options += ["--preferred-leader", "3"]
+    cluster.found()
+    until(lambda: cluster.leader() == 3)
+    cluster.value("CREATE DATABASE second")
+    until(lambda: all(len(it["voters"]) == 3 for it in cluster.status(3)["databases"]))
+    cluster.command(1, "remove", "3")
+    until(lambda: cluster.status(3).get("role") == "removed")
+    until(lambda: all(sorted(it["voters"]) == [1, 2] for it in cluster.status(1)["databases"]))
+
+
 def test_the_key_changes_without_a_stop(cluster):
     cluster.found()
     key, new = cluster.home / "key", "a new secret, which is long enough\n"

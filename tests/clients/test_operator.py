@@ -243,7 +243,7 @@ def test_a_cluster_with_tls_is_backed_up_and_restored(shop):
     shop.create(tlsSecret="tls")
     shop.reaches()
     shop.reaches("BackedUp=False Off")
-    shop.sql("CREATE TABLE t (id int PRIMARY KEY)")
+    shop.sql(SHARDED)
     shop.sql("CREATE USER watcher IN ROLE pg_read_all_stats")
     shop.change(backup={"claim": "backups", "baseInterval": "1h"}, operatorRole="watcher")
     shop.reaches()

@@ -6,7 +6,7 @@
 //! | module | job |
 //! |---|---|
 //! | `key`, `map`, `message` | what nodes store and say |
-//! | `router` | calls to the leaders of shards and of the home, with retries |
+//! | `paths`, `router` | calls to the leaders of shards and of the home, with retries |
 //! | `leader` | one shard on its leader: versions, locks, prepares, splits and merges |
 //! | `txn` | the coordinator of a transaction, and its leases on a follower of the home |
 //! | `export` | reads all shards for continuous backup |
@@ -31,6 +31,7 @@ mod leader;
 mod map;
 mod message;
 mod node;
+mod paths;
 mod router;
 mod txn;
 mod wait;

@@ -14,10 +14,12 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug)]
 pub struct Message {
     pub(crate) from: NodeNumber,
+    /// The node that passes it on, and the one that it is for.
+    pub(crate) relay: Option<(NodeNumber, NodeNumber)>,
     pub(crate) body: Body,
 }
 
-stored!(Message { from, body });
+stored!(Message { from, relay, body });
 
 impl Message {
     /// Whether it may be large. Others must not wait for those.

@@ -4,6 +4,7 @@ use crate::host::{HOME, Host, NodeConfig, TICKS_PER_SECOND, Volume};
 use crate::key::{Anchor, Process, TxnId, Verdict};
 use crate::map::{Shard, ShardMap};
 use crate::message::{Body, Call, HomeRequest, LeaseTerm, Message, Reply, Request, wrong_reply};
+use crate::paths::Paths;
 use crate::wait::{Batched, Monitor, join_all};
 use orrery_base::rng::Rng;
 use orrery_base::sharding::Position;
@@ -34,6 +35,7 @@ pub(crate) struct Router {
     is_closed: AtomicBool,
     next_number: AtomicU64,
     calls: Mutex<BTreeMap<u64, OpenCall>>,
+    pub paths: Mutex<Paths>,
     map: Mutex<Arc<ShardMap>>,
     /// By shard: whom to ask first.
     leaders: Mutex<BTreeMap<u64, NodeNumber>>,
@@ -106,6 +108,7 @@ impl Router {
             is_closed,
             next_number,
             calls,
+            paths: Mutex::default(),
             map,
             leaders,
             map_fetches,
@@ -124,7 +127,24 @@ impl Router {
     }
 
     pub fn send(&self, to: NodeNumber, body: Body) {
-        self.host.send(to, Message { from: self.config.number, body });
+        let is_answer = matches!(body, Body::Answer { .. } | Body::Working { .. });
+        self.send_by(is_answer.then(|| *lock(&self.paths).returns.get(&to)?).flatten(), to, body);
+    }
+
+    fn send_by(&self, relay: Option<NodeNumber>, to: NodeNumber, body: Body) {
+        self.host.send(
+            relay.unwrap_or(to),
+            Message { from: self.config.number, relay: relay.map(|it| (it, to)), body },
+        );
+    }
+
+    /// Any node but this one and the callee.
+    fn draw_relay(&self, callee: NodeNumber) -> Option<NodeNumber> {
+        let mut nodes = Vec::from_iter(
+            self.map().all().flat_map(Shard::nodes).chain(self.config.home_nodes.iter().copied()),
+        );
+        nodes.retain(|it| ![callee, self.config.number].contains(it) && callee != self.config.number);
+        (!nodes.is_empty()).then(|| *Rng::new(self.unique_number()).pick(&nodes))
     }
 
     pub fn home_member(&self) -> Option<Member> {
@@ -201,8 +221,10 @@ impl Router {
             calling.1,
             OpenCall { ticks_left: self.ticks_for(call.byte_count()), ..OpenCall::default() },
         );
-        self.send(to, Body::Call { id: calling.1, call });
-        std::future::poll_fn(|context| {
+        let tick = self.ticks();
+        let relay = lock(&self.paths).relay_to(to, tick);
+        self.send_by(relay, to, Body::Call { id: calling.1, call });
+        let reply = std::future::poll_fn(|context| {
             let mut calls = lock(&self.calls);
             let open = calls.entry(calling.1).or_default();
             match open.reply.take() {
@@ -217,7 +239,12 @@ impl Router {
                 reply => Poll::Ready(Ok(reply)),
             }
         })
-        .await
+        .await?;
+        if reply.is_none() {
+            let (candidate, tick) = (self.draw_relay(to), self.ticks());
+            lock(&self.paths).record_silence(to, relay, candidate, tick);
+        }
+        Ok(reply)
     }
 
     /// One attempt. If it fails, the next goes to another node.

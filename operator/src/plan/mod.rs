@@ -89,11 +89,6 @@ impl Planner<'_> {
             Step::CancelLeaving(node)
         } else if shards.iter().any(|it| it.replicas.contains(&node)) {
             Step::Drain(node)
-        } else if node == self.leader.node
-            && self.leader.members.iter().any(|it| it.node == node && it.is_preferred)
-        {
-            // The leadership would return to it in the middle of its removal.
-            Step::Wait(format!("node {node} is the preferred leader: change preferred_leader to remove it"))
         } else if is_member {
             self.if_healthy(1..=self.status.target_size, Step::Remove(node))
         } else if let Some(database) = self.leader.databases.iter().find(|it| it.voters.contains(&node)) {

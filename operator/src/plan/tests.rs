@@ -19,8 +19,7 @@ struct Case {
 impl Case {
     /// Healthy, with one shard on the three highest nodes.
     fn new(size: NodeNumber, target_size: NodeNumber) -> Case {
-        let member =
-            |node| Member { node, is_voter: true, is_heard: true, is_preferred: false, lag_entries: Some(5) };
+        let member = |node| Member { node, is_voter: true, is_heard: true, lag_entries: Some(5) };
         let report = |node| Report {
             node,
             role: if node == LEADER { "leader" } else { "follower" }.into(),
@@ -159,13 +158,11 @@ fn a_removed_node_loses_its_pod_and_volume_before_it_returns() {
 }
 
 #[test]
-fn the_leader_is_removed_unless_it_is_preferred() {
+fn the_leader_is_removed_like_any_node() {
     let mut case = Case::new(4, 3);
     case.leader().node = 4;
     case.shard().replicas = vec![1, 2, 3];
     assert_eq!([case.step(), case.step()], [BeginLeaving(4), Remove(4)]);
-    case.leader().members[3].is_preferred = true;
-    case.waits("preferred_leader");
 }
 
 #[test]

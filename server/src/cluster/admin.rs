@@ -243,7 +243,11 @@ impl ClusterNode {
             Request::Remove(number) if number != self.number || !can_lead(None) => {
                 return member.remove(number).await;
             }
-            _ => self.hand_over(&database, None, COMMAND_TIMEOUT, "this node is to be removed").await?,
+            _ => {
+                // A preferred leader would get the leadership back.
+                member.announce_removal();
+                self.hand_over(&database, None, COMMAND_TIMEOUT, "this node is to be removed").await?;
+            }
         }
         let leader = member.leader().ok_or_else(|| refused("this node hears no leader of its cluster"))?.0;
         match (self.call::<Status>(leader, Purpose::Command(request)).await.map(drop), request) {

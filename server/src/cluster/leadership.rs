@@ -150,14 +150,18 @@ impl ClusterNode {
         let Ok(server) = self.server() else { return };
         let databases = Vec::from_iter(self.groups().iter().filter_map(|it| it.database().ok()));
         for database in databases.iter().filter(|it| it.member().is_leading()) {
-            let Some(first) = self.member().map(|it| it.status()).filter(|it| it.leader.is_some()) else {
+            let Some(first) =
+                self.member().map(|it| it.status()).filter(|it| it.leader.is_some() || it.role == "removed")
+            else {
                 return;
             };
             if self.is_leaving.load(Ordering::SeqCst) {
                 return;
             }
             let (status, mut timeout) = (database.member().status(), COMMAND_TIMEOUT);
-            let (to, cause) = if database.name != self.first.name {
+            let (to, cause) = if first.role == "removed" {
+                (successors(&status).next(), "this node was removed")
+            } else if database.name != self.first.name {
                 self.remove_former_members(database, &status).await;
                 (successors(&status).find(|it| Some(it.number) == first.leader), "it leads the cluster")
             } else if databases.iter().any(|it| it.member().status().is_stuck) {

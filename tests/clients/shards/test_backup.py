@@ -5,9 +5,9 @@ import secrets
 import time
 
 import pytest
+from harness import repeating
 from nodes import NODES, cluster_in, until
 from psycopg import errors
-from test_under_load import repeating
 
 BANK = """CREATE TABLE accounts (id int PRIMARY KEY, balance int, owner text UNIQUE); CREATE TABLE vault AS SELECT 0 AS balance;
     INSERT INTO accounts SELECT n, 0, 'owner-' || md5(n::text) FROM generate_series(0, 999) n"""

@@ -22,8 +22,7 @@ ROUNDS = {
     "a follower is cut off": ([it for it in ALL_LINKS if FIRST in it], (0, 3, -3), [LEADER, SECOND]),
     "nobody hears the leader": ([(LEADER, FIRST), (LEADER, SECOND)], (4, 0, 0), [FIRST, SECOND]),
     "the leader hears nobody": ([(FIRST, LEADER), (SECOND, LEADER)], (-60, 0, 0), [FIRST, SECOND]),
-    # A shard that FIRST leads keeps its majority, so it stays there, out of the reach of the cluster's leader.
-    "one follower is a bridge": ([(LEADER, FIRST), (FIRST, LEADER)], (0, 0, 60), []),
+    "one follower is a bridge": ([(LEADER, FIRST), (FIRST, LEADER)], (0, 0, 60), [LEADER, SECOND]),
     "a one-way ring": ([(LEADER, FIRST), (FIRST, SECOND), (SECOND, LEADER)], (0, 0, 0), []),
     "the followers' clocks jump apart": ([], (0, 3600, -3600), [LEADER, FIRST, SECOND]),
     "the leader's clock jumps": ([], (3600, 0, 0), [LEADER, FIRST, SECOND]),

@@ -20,7 +20,7 @@ SLT = HERE.parent / "slt"
 CREATE = re.compile(r"^create\s+table\s+(?:if not exists\s+)?([\w.]+)", re.IGNORECASE | re.MULTILINE)
 # What shards lack: a long history, hypertables, column leaves, exact sizes, one statement log. The last file ends its own session.
 LEFT_OUT = re.compile(
-    r"eras|system_time|history_is_kept|partitions/past|time_series/|columns/|explain/|sizes|advice_|result_cache|unsupported/queries"
+    r"eras|system_time|history_is_kept|partitions/past|time_series/|columns/|explain/|sizes|advice_[jt]|result_cache|unsupported/queries"
 )
 NAMES = sorted(str(it.relative_to(SLT)) for it in SLT.rglob("*.slt") if CREATE.search(it.read_text()))
 SPLIT_COUNT_MAX = 3

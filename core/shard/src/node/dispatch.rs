@@ -17,14 +17,22 @@ const ARCHIVE_LAG_MICROS_MAX: u64 = 3_600_000_000;
 pub(super) type CallId = (NodeNumber, u64);
 
 impl Node {
-    pub fn deliver(self: &Arc<Self>, Message { from, body }: Message) {
+    pub fn deliver(self: &Arc<Self>, message: Message) {
+        if let Some((_, to)) = message.relay.filter(|it| it.1 != self.router.config.number) {
+            orrery_base::probe!(self.router.hooks, "shards: a message goes through a third node");
+            return self.router.host.send(to, message);
+        }
+        let Message { from, relay, body } = message;
         match body {
             Body::Raft { shard, envelope } => {
                 if let Some(replica) = self.replica(shard) {
                     replica.deliver(envelope);
                 }
             }
-            Body::Call { id, call } => self.serve((from, id), call),
+            Body::Call { id, call } => {
+                lock(&self.router.paths).returns.insert(from, relay.map(|it| it.0));
+                self.serve((from, id), call);
+            }
             Body::Answer { id, reply } => self.router.record_answer(id, reply),
             Body::Working { ids, bytes } => {
                 ids.into_iter().for_each(|it| self.router.record_working(it, bytes))

@@ -71,6 +71,8 @@ pub(super) struct Health {
     /// The last tick at which the disk was full or stalled.
     pub disk_trouble_at: Option<u64>,
     pub is_stopping: bool,
+    /// The tick at which it handed over in order to be removed.
+    pub leaving_at: Option<u64>,
     pub has_diverged: bool,
     /// A leader has said that this node is no longer a member.
     pub is_removed: bool,
@@ -127,7 +129,7 @@ impl State {
         if id != self.node.id() {
             return self.is_heard(id) && self.health.reports.get(&id).is_none_or(|it| it.1.is_fit);
         }
-        let trouble = self.health.disk_trouble_at.max(self.full_disk_transfer_at);
+        let trouble = self.health.disk_trouble_at.max(self.full_disk_transfer_at).max(self.health.leaving_at);
         !self.health.is_stopping && trouble.is_none_or(|at| self.ticks > at + UNFIT_TICKS)
     }
 

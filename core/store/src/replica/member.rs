@@ -193,6 +193,11 @@ impl Member {
         });
     }
 
+    /// Like [`Member::announce_stop`], but only for a minute, since a removal may fail.
+    pub fn announce_removal(&self) {
+        self.change(|state| state.health.leaving_at = Some(state.ticks));
+    }
+
     /// Waits for messages to send. Errors: the reason why the node has halted.
     pub async fn outgoing(&self) -> Result<Vec<Envelope>> {
         self.replica()
