@@ -30,7 +30,8 @@ LOADS = {
 # Of 100 operations each.
 BATCHES = {
     "pipelined reads": "\\startpipeline\n" + "".join(f"SELECT n FROM t WHERE id = :id + {it};\n" for it in range(100)) + "\\endpipeline",
-    "batched writes": "INSERT INTO t SELECT generate_series(:id::int, :id::int + 99), 1 ON CONFLICT (id) DO UPDATE SET n = 1",
+    "batched writes": LOADS["an update of 100 rows"][0],
+    "batched upserts": "INSERT INTO t SELECT generate_series(:id::int, :id::int + 99), 1 ON CONFLICT (id) DO UPDATE SET n = 1",
 }
 
 
@@ -65,8 +66,9 @@ def costs(cluster: Cluster, client_node: int, shard_node: int) -> None:
         plain, sharded = map(statistics.median, taken.values())
         print(f"  CPU of all nodes for {name}: {plain:.0f} µs, sharded {sharded:.0f}, ratio {sharded / plain:.2f}", flush=True)
     for name, statement in BATCHES.items() if client_node == shard_node else []:
-        seconds = cpu_seconds(cluster, [shard_node], pgbench, cluster, client_node, "postgres", statement, 200)
-        print(f"  {name}: {8 * 200 * 100 / seconds:.0f} for a CPU-second of the shard's leader", flush=True)
+        lead_shards(cluster, shard_node)
+        seconds = cpu_seconds(cluster, [shard_node], pgbench, cluster, client_node, "postgres", statement, 100)
+        print(f"  {name}: {8 * 100 * 100 / seconds:.0f} for a CPU-second of the shard's leader", flush=True)
 
 
 def pause(cluster: Cluster, name: str, change: Callable[[], object]) -> None:

@@ -103,7 +103,7 @@ impl Call {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReadTime {
     pub snapshot: Timestamp,
-    /// The newest, in place of the snapshot's.
+    /// The newest that the leader has. That is at least the snapshot's.
     pub is_current: bool,
 }
 

@@ -54,6 +54,12 @@ impl<'a> Upsert<'a> {
         Some(Upsert { rules: statement.rules, arbiters, update, lock, touched: BTreeSet::new() })
     }
 
+    /// The least lock that each row's own primary key gets, if any.
+    pub(super) fn lock_of_each_key(&self) -> Option<RowLock> {
+        matches!(self.arbiters, Arbiters::Some { primary: true, indexes } if indexes.is_empty())
+            .then_some(self.lock)
+    }
+
     /// Inserts a row whose checks passed, or updates the one that has its key.
     pub(super) async fn put(
         &mut self,

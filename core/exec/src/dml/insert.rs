@@ -133,11 +133,12 @@ pub(super) async fn insert_batch(
     let mut columns = batch.columns.clone();
     let checks = writer.before(cx, statement.rules, Written::Inserted, &mut columns, batch.row_count).await?;
     let rows = rows_of(&columns, &target.types, batch.row_count)?;
-    if ids.is_none() && upsert.is_none() && statement.skip.is_none() {
+    let lock = upsert
+        .as_ref()
+        .map_or(statement.skip.is_none().then_some(RowLock::Update), |it| it.lock_of_each_key());
+    if let Some(lock) = lock.filter(|_| ids.is_none()) {
         target
-            .lock_ahead(cx, rows.len(), RowLock::Update, |row, key| {
-                encode::primary_key(target.table, &rows[row], key)
-            })
+            .lock_ahead(cx, rows.len(), lock, |row, key| encode::primary_key(target.table, &rows[row], key))
             .await?;
     }
     let mut inserted = Inserted::default();

@@ -21,7 +21,6 @@ impl State {
 }
 
 impl Leader {
-    /// For the newest version, the transaction must have locked the key.
     pub fn try_get(&self, key: &Key, at: ReadTime) -> Option<(Option<Bytes>, Timestamp)> {
         let txn = self.state.with(|state| {
             state.admit_directly(key, at)?;

@@ -85,7 +85,7 @@ impl Leader {
             }
             (state.clock, state.confirmed)
         });
-        if (at.is_current || at.snapshot > confirmed) && !injected_bug!(cx.hooks(), ShardReadsUnconfirmed) {
+        if at.snapshot > confirmed && !injected_bug!(cx.hooks(), ShardReadsUnconfirmed) {
             let ended = self.state.until(|it| it.has_ended.then_some(()));
             crate::wait::unless(ended, self.member.read_index(cx)).await.ok_or(Stop::Retry)??;
             if self.member.leading_term() != Some(self.term) {

@@ -132,7 +132,7 @@ impl Coordinator {
     /// The committed value at a snapshot, or the newest, with the time of its commit. Errors: 57P03, 57014, 72000.
     pub async fn read(&self, cx: &Cx, key: &Key, snapshot: Timestamp, is_current: bool) -> Result<Committed> {
         let at = ReadTime { snapshot, is_current };
-        match (!is_current).then(|| self.try_read(key, at)).flatten() {
+        match self.try_read(key, at) {
             Some(found) => Ok(found),
             None => self.read_all(cx, std::slice::from_ref(key), at).await?.pop().ok_or_else(wrong_reply),
         }

@@ -77,13 +77,20 @@ impl SqlTxn {
         Ok(())
     }
 
-    async fn fetch(&self, cx: &Cx, keys: Vec<Key>, validity: Validity, snapshot: Timestamp) -> Result<()> {
+    /// A read of the newest version must have the commits of all who held one of the transaction's locks, in a shard or in the home. Its time
+    /// also keeps those who have lost such a lock from committing (TIME3, SHARD7).
+    fn current_time(&self) -> Timestamp {
+        self.latest_seen().max(self.txn.published())
+    }
+
+    fn read_time(&self, validity: Validity, snapshot: Timestamp) -> ReadTime {
         let is_current = matches!(validity, Validity::Current { .. });
-        // Those who have lost a lock of the home to this transaction must not commit after the read (SHARD7).
-        let snapshot = if is_current { self.txn.published() } else { snapshot };
-        for (found, key) in
-            self.txn.read_all(cx, &keys, ReadTime { snapshot, is_current }).await?.into_iter().zip(keys)
-        {
+        ReadTime { snapshot: if is_current { self.current_time() } else { snapshot }, is_current }
+    }
+
+    async fn fetch(&self, cx: &Cx, keys: Vec<Key>, validity: Validity, snapshot: Timestamp) -> Result<()> {
+        let at = self.read_time(validity, snapshot);
+        for (found, key) in self.txn.read_all(cx, &keys, at).await?.into_iter().zip(keys) {
             self.keep(cx, key, validity, found).await?;
         }
         Ok(())
@@ -145,13 +152,9 @@ impl ShardedTxn for SqlTxn {
             return answer(own, false);
         }
         drop(state);
-        let (name, at) =
-            ((key, validity), ReadTime { snapshot: view.snapshot, is_current: mode == ReadMode::Current });
-        if (!at.is_current || lock_count.is_none())
-            && let Some((value, time)) = self
-                .txn
-                .try_read(&name.0, at)
-                .filter(|it| it.1 <= view.snapshot || it.1 <= self.txn.published())
+        let (name, at) = ((key, validity), self.read_time(validity, view.snapshot));
+        if let Some((value, time)) =
+            self.txn.try_read(&name.0, at).filter(|it| it.1 <= view.snapshot || it.1 <= self.txn.published())
         {
             return answer(&value, time > view.snapshot);
         }
@@ -194,11 +197,10 @@ impl ShardedTxn for SqlTxn {
         mode: ReadMode,
         reverse: bool,
     ) -> Box<dyn Scan> {
-        // A schema change reads the newest rows under a table lock. This time keeps earlier holders from committing later (TIME3).
         let at = if mode == ReadMode::Snapshot {
             (view.snapshot, Some(view.statement_start))
         } else {
-            (self.txn.published(), None)
+            (self.current_time(), None)
         };
         self.txn.scan(tree, range, reverse, at)
     }
