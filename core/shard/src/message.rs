@@ -22,6 +22,11 @@ pub struct Message {
 stored!(Message { from, relay, body });
 
 impl Message {
+    /// Whether it is one of a shard's Raft group.
+    pub fn is_replication(&self) -> bool {
+        matches!(self.body, Body::Raft { .. } | Body::Quiet { .. })
+    }
+
     /// Whether it may be large. Others must not wait for those.
     pub fn is_bulk(&self) -> bool {
         match &self.body {
@@ -353,6 +358,10 @@ pub(crate) enum HomeRequest {
         live: BTreeSet<u64>,
         least: Timestamp,
     },
+    /// A closed time, from a node that may have ceased to lead.
+    UnconfirmedTime {
+        process: Process,
+    },
     NextValues {
         request: Bytes,
     },
@@ -360,7 +369,7 @@ pub(crate) enum HomeRequest {
 
 stored!(enum HomeRequest {
     1 = Time { process, least }, 2 = Map {}, 3 = Abort { txn }, 4 = Report { report }, 5 = NewTree {}, 6 = Change { action }, 7 = Status {},
-    8 = Lease { request }, 9 = RenewLeases { below, live, least }, 10 = NextValues { request },
+    8 = Lease { request }, 9 = RenewLeases { below, live, least }, 10 = NextValues { request }, 11 = UnconfirmedTime { process },
 });
 
 /// Rows and bytes by tree.

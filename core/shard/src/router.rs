@@ -41,6 +41,7 @@ pub(crate) struct Router {
     leaders: Mutex<BTreeMap<u64, NodeNumber>>,
     map_fetches: Batched<bool>,
     time_fetches: Batched<Option<ClosedTime>>,
+    unconfirmed_fetches: Batched<Option<ClosedTime>>,
     /// From the last answer with a closed time.
     pub lease_term: Mutex<Option<LeaseTerm>>,
 }
@@ -113,6 +114,7 @@ impl Router {
             leaders,
             map_fetches,
             time_fetches,
+            unconfirmed_fetches: Batched::default(),
             lease_term: Mutex::default(),
         }
     }
@@ -398,15 +400,35 @@ impl Router {
 
     /// A time after every commit that was acknowledged, and every snapshot that was taken, before the call.
     pub async fn closed_time(&self, cx: &Cx) -> Result<ClosedTime> {
+        self.fetch_time(
+            cx,
+            &self.time_fetches,
+            HomeRequest::Time { process: self.process, least: Timestamp::ZERO },
+        )
+        .await
+    }
+
+    /// [`Router::catch_up`] without a round of heartbeats. It gives a transaction under way what one on the leader itself has.
+    pub async fn follow_leader(&self, cx: &Cx) -> Result<()> {
+        let closed = self
+            .fetch_time(cx, &self.unconfirmed_fetches, HomeRequest::UnconfirmedTime { process: self.process })
+            .await?;
+        self.home_member().ok_or_else(wrong_reply)?.follow_time(cx, closed).await
+    }
+
+    async fn fetch_time(
+        &self,
+        cx: &Cx,
+        fetches: &Batched<Option<ClosedTime>>,
+        request: HomeRequest,
+    ) -> Result<ClosedTime> {
         let mut backoff = Backoff::default();
         loop {
             let fetch = async {
-                let reply = self
-                    .try_home(cx, HomeRequest::Time { process: self.process, least: Timestamp::ZERO })
-                    .await;
+                let reply = self.try_home(cx, request.clone()).await;
                 reply.map(|it| if let Some(Reply::Closed { closed, .. }) = it { Some(closed) } else { None })
             };
-            match self.time_fetches.run(fetch).await? {
+            match fetches.run(fetch).await? {
                 Some(closed) => return Ok(closed),
                 None => backoff.pause(self, cx).await?,
             }

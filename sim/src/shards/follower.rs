@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 /// Runs a statement of a transaction that began on a follower. `false`: it needs the leader.
 pub(super) async fn run_here(cx: &Cx, session: &Session, text: &str) -> Result<bool> {
     let (statements, mut has_caught_up) = (vec![session.prepare(text)?], false);
+    let has_written = session.writes_on_follower();
     loop {
         match cx.run(session.need(statements.clone(), false)).await? {
             Need::Session => break,
@@ -21,7 +22,10 @@ pub(super) async fn run_here(cx: &Cx, session: &Session, text: &str) -> Result<b
         if std::mem::replace(&mut has_caught_up, true) {
             break;
         }
-        session.database().store().member().expect("it is a node").catch_up(cx).await?;
+        match has_written {
+            true => cx.run(session.follow_leader()).await?,
+            false => session.database().store().member().expect("it is a node").catch_up(cx).await?,
+        }
     }
     query(cx, session, text).await.map_err(|it| it.with_hint(text))?;
     if session.is_in_implicit_block() {

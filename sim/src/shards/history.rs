@@ -31,6 +31,10 @@ pub(super) struct Read {
 
 #[derive(Default)]
 pub(super) struct History {
+    /// The transfers that have had the lock of their table,
+    pub inserted: std::collections::BTreeSet<u64>,
+    /// and those of them that a later holder of a conflicting lock did not see.
+    pub overtaken: std::collections::BTreeSet<u64>,
     /// For the script to start.
     pub moves: Vec<super::follower::Move>,
     /// Those that asked to commit, by number.

@@ -15,11 +15,12 @@ use orrery_base::{Cx, Error, Result, SimHooks};
 use orrery_engine::Session;
 use orrery_shard::{Key, Policy};
 use orrery_store::sharded::Shards;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 const SHARDS_PER_NODE: usize = 4;
 const CLIENTS_PER_SHARD: usize = 5;
+/// The round trip between a client and its node.
+const CLIENT_MICROS: u64 = 200;
 const STOCK_COUNT: u64 = 500;
 
 #[derive(Clone, Copy, Debug)]
@@ -32,9 +33,10 @@ pub enum Mix {
 
 #[derive(Clone, Copy, Debug)]
 pub struct Work {
+    /// Between nodes.
     pub messages_per_txn: f64,
     pub syncs_per_txn: f64,
-    /// The messages of the busiest node, by the mean.
+    /// The messages of the busiest node, by the mean. A client's statement and its answer count too.
     pub busiest: f64,
 }
 
@@ -58,10 +60,11 @@ pub fn measure(node_count: usize, mix: Mix, has_sql: bool) -> Result<Work, SeedO
     };
     let (mut script, shard_count) =
         (Script::new(World::new(0, setup, SimHooks::quiet(), false)), (SHARDS_PER_NODE * node_count) as u64);
-    let count = Arc::new(AtomicU64::new(0));
+    // Transactions and statements, by node.
+    let counts = Arc::new(Mutex::new(vec![(0, 0); node_count]));
     for (warehouse, leader) in (0..).zip(make_warehouses(&mut script, shard_count)?) {
         for _ in 0..CLIENTS_PER_SHARD {
-            let (count, mut rng) = (count.clone(), Rng::new(script.world.rng.next_u64()));
+            let (counts, mut rng) = (counts.clone(), Rng::new(script.world.rng.next_u64()));
             script.world.spawn(usize::from(leader) - 1, |cx, at| async move {
                 let session = at.engine.as_ref().map(|it| it.session());
                 loop {
@@ -72,19 +75,22 @@ pub fn measure(node_count: usize, mix: Mix, has_sql: bool) -> Result<Work, SeedO
                     } else {
                         run_keys(&cx, &at, &rows).await
                     };
-                    count.fetch_add(outcome.map(|()| 1).expect("nothing fails"), Ordering::Relaxed);
+                    outcome.expect("nothing fails");
+                    let own = &mut lock(&counts)[usize::from(leader) - 1];
+                    *own = (own.0 + 1, own.1 + rows.len() as u64);
                 }
             });
         }
     }
     script.advance(50_000)?;
-    count.store(0, Ordering::Relaxed);
+    lock(&counts).fill((0, 0));
     script.world.machines.iter_mut().for_each(|it| (it.message_count, it.sync_count) = (0, 0));
     script.advance(200_000)?;
-    let (count, machines) = (count.load(Ordering::Relaxed) as f64, &script.world.machines);
-    let messages = machines.iter().map(|it| it.message_count as f64);
+    let (counts, machines) = (lock(&counts).clone(), &script.world.machines);
+    let count = counts.iter().map(|it| it.0).sum::<u64>() as f64;
+    let messages = machines.iter().zip(&counts).map(|(it, served)| (it.message_count + 2 * served.1) as f64);
     Ok(Work {
-        messages_per_txn: messages.clone().sum::<f64>() / 2.0 / count,
+        messages_per_txn: machines.iter().map(|it| it.message_count).sum::<u64>() as f64 / 2.0 / count,
         syncs_per_txn: machines.iter().map(|it| it.sync_count).sum::<u64>() as f64 / count,
         busiest: messages.clone().fold(0.0, f64::max) * node_count as f64 / messages.sum::<f64>(),
     })
@@ -99,7 +105,7 @@ fn make_warehouses(script: &mut Script, count: u64) -> Result<Vec<u16>, SeedOutc
         split(&cx, &at, count).await.expect("nothing fails");
         think(&cx, count * 500_000).await;
         let shards = at.node.status(&cx).await.expect("nothing fails").0;
-        lock(&found).extend(shards.iter().filter_map(|it| it.leader));
+        lock(&found).extend(shards.iter().map(|it| it.leader.expect("the balancer has ended")));
     });
     while Arc::strong_count(&leaders) > 1 {
         script.advance(100_000)?;
@@ -176,6 +182,7 @@ async fn run_sql(cx: &Cx, session: &Session, rows: &[(Access, u64, u64)]) -> Res
         session.database().store().shards()?.catch_up(cx).await?;
     }
     for text in begin.into_iter().chain(statements).chain(commit) {
+        think(cx, CLIENT_MICROS).await;
         if !session.is_on_follower() {
             query(cx, session, &text).await?;
         } else if !run_here(cx, session, &text).await? && !run_here(cx, session, &text).await? {

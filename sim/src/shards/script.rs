@@ -30,6 +30,8 @@ enum Trouble {
     Repair,
     /// A node is cut off from some others, and its timers stand still.
     Stall,
+    /// Its timers stand still, and only its replicas of shards are cut off.
+    StallReplicas,
     SetClock,
     TransferHome,
     FailDisk,
@@ -54,7 +56,7 @@ pub(crate) fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
         settle_micros: 2_000_000,
         retention_micros: *rng.pick(&[0, 0, 100_000_000]),
         collect_ticks: *rng.pick(&[10, 40, 1_000]),
-        read_lease_micros: *rng.pick(&[20_000, 20_000, 2_000_000]),
+        read_lease_micros: *rng.pick(&[20_000, 5_000_000]),
         ..Policy::default()
     };
     let setup = Setup {
@@ -183,6 +185,7 @@ impl Script {
             Repair,
             Repair,
             Stall,
+            StallReplicas,
             SetClock,
             SetClock,
             TransferHome,
@@ -206,6 +209,11 @@ impl Script {
                     .cuts
                     .retain(|it| Some(it.0) != leader && Some(it.1) != leader || leader == Some(place));
                 world.machines[place].skips_ticks_until = world.now + 3_000_000;
+            }
+            StallReplicas => {
+                let machine = &mut world.machines[place];
+                (machine.skips_ticks_until, machine.deaf_until) =
+                    (world.now + 3_000_000, world.now + 3_000_000);
             }
             SetClock => {
                 world.machines[place].clock_error =

@@ -3,7 +3,7 @@
 //! - money moves between accounts and a vault, and each snapshot has the same sum;
 //! - a reader that has caught up finds every transfer that was acknowledged, and none that was refused;
 //! - SERIALIZABLE transactions never take the last doctor off call, whose rows are in both kinds of table;
-//! - no transfer commits while another transaction has locked their table;
+//! - whoever locks the table of transfers sees all that had written to it before, unless they fail;
 //! - every erasure ends;
 //! - no child outlives its parent, and in the end every index fits its table.
 
@@ -20,6 +20,7 @@ const SCHEMA: &str = "BEGIN;
     INSERT INTO accounts SELECT n, 0, n < 2 FROM generate_series(0, 9) AS s(n);
     CREATE TABLE vault AS SELECT 0 AS id, 0::bigint AS balance, true AS on_call;
     CREATE TABLE transfers (account int REFERENCES accounts, id bigint UNIQUE, PRIMARY KEY (account, id));
+    CREATE TABLE proofs (n int);
     CREATE TABLE parents (id int PRIMARY KEY);
     CREATE TABLE children (parent int REFERENCES parents ON DELETE CASCADE);
     ALTER TABLE accounts SHARD BY HASH (id);
@@ -63,8 +64,8 @@ impl Client {
             11..13 => format!(
                 "INSERT INTO parents VALUES ({id}) ON CONFLICT DO NOTHING; BEGIN; INSERT INTO children VALUES ({id}); COMMIT"
             ),
-            13..15 => format!("BEGIN; DELETE FROM parents WHERE id = {id}; COMMIT"),
-            15 if !session.is_on_follower() => return self.hold_up_transfers(&session).await,
+            13 => format!("BEGIN; DELETE FROM parents WHERE id = {id}; COMMIT"),
+            14..16 if !session.is_on_follower() => return self.hold_up_transfers(&session).await,
             _ if session.is_on_follower() && self.rng.chance(2, 3) => {
                 return self.transfer(&session, table).await;
             }
@@ -110,6 +111,12 @@ impl Client {
                     (*self.rng.pick(&[0, 1_000, 100_000]), |it| lock(&self.history).moves.push(it));
                 return finish_on_leader(&self.cx, session, &statements[place..], pause, send).await;
             }
+            if text.contains("INSERT INTO transfers") {
+                lock(&self.history).inserted.insert(self.number);
+            }
+            if session.writes_on_follower() && place + 2 == statements.len() && self.rng.chance(1, 8) {
+                think(&self.cx, self.rng.below(3_000_000)).await;
+            }
         }
         self.cx.hooks().probe(if is_on_follower {
             "shards: SQL commits on a follower"
@@ -120,21 +127,21 @@ impl Client {
     }
 
     async fn hold_up_transfers(&mut self, session: &Session) -> Result<()> {
-        let (cx, count) = (&self.cx, "SELECT count(*) FROM transfers");
+        let (cx, inserted) = (&self.cx, lock(&self.history).inserted.clone());
         query(cx, session, "BEGIN").await?;
         query(cx, session, "LOCK TABLE transfers IN SHARE MODE").await?;
-        let before = query(cx, session, count).await?;
-        think(cx, self.rng.below(300_000)).await;
-        // A node that has ceased to lead has lost the lock.
-        match query(cx, session, count).await? == before {
-            true => Ok(()),
-            false => {
-                query(cx, session, "UPDATE vault SET id = 0").await?;
-                query(cx, session, "COMMIT")
-                    .await
-                    .and(Err(Error::internal("a transfer has passed a table lock")))
-            }
-        }
+        let found = self.transfers(session).await?;
+        // The commit proves that this node was the leader.
+        query(cx, session, "INSERT INTO proofs DEFAULT VALUES").await?;
+        query(cx, session, "COMMIT").await.map(|_| lock(&self.history).overtaken.extend(&inserted - &found))
+    }
+
+    async fn transfers(&self, session: &Session) -> Result<BTreeSet<u64>> {
+        Ok(query(&self.cx, session, "SELECT id FROM transfers")
+            .await?
+            .iter()
+            .map(|it| number(&it[0]))
+            .collect())
     }
 
     async fn transfer(&mut self, session: &Session, table: &str) -> Result<()> {
@@ -158,9 +165,10 @@ impl Client {
     async fn audit(&mut self, session: &Session) -> Result<()> {
         let told = lock(&self.history).transfers.clone();
         session.database().store().member().expect("it is a node").catch_up(&self.cx).await?;
-        let found = BTreeSet::from_iter(
-            query(&self.cx, session, "SELECT id FROM transfers").await?.iter().map(|it| number(&it[0])),
-        );
+        let found = self.transfers(session).await?;
+        if let Some(id) = lock(&self.history).overtaken.intersection(&found).next() {
+            return Err(Error::internal(format!("transfer {id} has committed after it lost its table lock")));
+        }
         if let Some((id, was_acknowledged)) = told.iter().find(|it| found.contains(it.0) != *it.1) {
             return Err(Error::internal(format!(
                 "transfer {id} {}",

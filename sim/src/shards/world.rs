@@ -42,6 +42,8 @@ pub(super) struct Machine {
     pub clock_error: i64,
     /// Its timers stand still until then, so it does not notice that another node leads.
     pub skips_ticks_until: Micros,
+    /// Until then its replicas of shards hear nothing from the others.
+    pub deaf_until: Micros,
     /// To other nodes and from them.
     pub message_count: u64,
     pub sync_count: u64,
@@ -267,6 +269,8 @@ impl World {
                 self.trace.event_of(&bytes, self.now, "network", format_args!("{brief}"));
                 match packet {
                     Packet::Home { envelope } => running.home.as_ref()?.member()?.deliver(envelope),
+                    Packet::Shards { message }
+                        if message.is_replication() && self.now < self.machines[place].deaf_until => {}
                     Packet::Shards { message } => running.node.deliver(message),
                 }
                 return Some(place);

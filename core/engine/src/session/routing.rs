@@ -74,6 +74,16 @@ impl Session {
         })
     }
 
+    /// For the later statements of such a transaction, a cheaper way to catch up. Errors: 57P03, 57014.
+    pub fn follow_leader(&self) -> Task<Result<()>> {
+        self.handle.task(|session, cx| async move {
+            match session.slot.with(|it| it.explicit.as_ref()?.leased_txn().cloned()).flatten() {
+                Some(txn) => txn.catch_up_with_shards(&cx).await,
+                None => Ok(()),
+            }
+        })
+    }
+
     /// Whether [`Session::admit_to_shards`] may say yes.
     pub fn has_sharded_tables(&self) -> bool {
         self.handle.db.store.has_sharded_trees()

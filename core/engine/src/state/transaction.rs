@@ -288,7 +288,11 @@ impl Modes {
                 deferrable: state.settings.deferrable,
             },
         };
-        Modes { read_only: modes.read_only || db.is_standby(), ..modes }
+        Modes {
+            read_only: modes.read_only
+                || db.is_standby() && state.explicit.as_ref().and_then(|it| it.leased_txn()).is_none(),
+            ..modes
+        }
     }
 
     /// As settings: names and values.

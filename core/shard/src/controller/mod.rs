@@ -86,6 +86,9 @@ impl Controller {
                 }
                 self.with_lease_term(process, closed)
             }
+            HomeRequest::UnconfirmedTime { process } => {
+                self.with_lease_term(process, self.member.close_time(cx, Timestamp::ZERO).await?)
+            }
             HomeRequest::Lease { request } => Box::pin(self.grant_lease(cx, &request)).await,
             HomeRequest::RenewLeases { below, live, least } => {
                 Box::pin(self.renew_leases(cx, below, &live, least)).await

@@ -120,10 +120,15 @@ impl Coordinator {
 
     /// Waits until those, and the ones on the home's leader, have reached a time of a shard.
     pub(super) async fn reach(&self, cx: &Cx, time: Timestamp) -> Result<()> {
-        if self.published() < time && self.publish(cx, time).await.is_err() {
-            self.router.catch_up(cx).await?;
+        if self.published() < time { self.refresh(cx, time).await } else { Ok(()) }
+    }
+
+    /// The same, and in any case takes a new time from the leader.
+    pub(super) async fn refresh(&self, cx: &Cx, time: Timestamp) -> Result<()> {
+        if self.publish(cx, time).await.is_err() {
+            self.router.follow_leader(cx).await?;
         }
-        Ok(())
+        if self.published() < time { self.router.catch_up(cx).await.map(drop) } else { Ok(()) }
     }
 
     /// On the home's leader, returns a time from `least` on that new snapshots have reached.

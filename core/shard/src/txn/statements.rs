@@ -281,7 +281,7 @@ impl ShardedTxn for SqlTxn {
     }
 
     fn publish_seen<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.txn.reach(cx, self.latest_seen()))
+        Box::pin(self.txn.refresh(cx, self.latest_seen()))
     }
 
     fn has_leased(&self, lock: HomeLock) -> bool {

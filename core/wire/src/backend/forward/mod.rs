@@ -129,6 +129,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         if self.session.transaction_status() == Some(true) && statements.len() <= 1 {
             return Ok(Routed::Here);
         }
+        let has_written_here = self.session.writes_on_follower();
         let has_results = self.portals.keys().any(|it| !it.is_empty());
         let can_move = self.forwarding().began_on_follower && self.session.can_move() && !has_results;
         // A session that accepts old rows goes on reading without a leader.
@@ -165,12 +166,19 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 self.settings.max_staleness_ms
             };
             if need == Need::Session || self.forwarding().staleness_ms.is_some_and(|it| it <= staleness_ms) {
+                if writes_here && statements.iter().any(|it| it.ends_block()) {
+                    // The next transaction of a pipeline must catch up in full.
+                    self.forwarding().end_round();
+                }
                 check_cancel()?;
                 return Ok(Routed::Here);
             }
             // The catalog may be newer afterwards, so the statements are judged again.
             self.forwarding().staleness_ms = Some(staleness_ms);
-            self.forwarding().router.catch_up(staleness_ms).await?;
+            match has_written_here && statements.len() == 1 {
+                true => self.host.run(self.session.follow_leader()).await?,
+                false => self.forwarding().router.catch_up(staleness_ms).await?,
+            }
             self.forwarding().has_forwarded &= stays;
         }
     }
