@@ -92,7 +92,11 @@ def test_the_keys_of_shards_change_with_their_directory(tmp_path):
         cluster.found()
         cluster.value(f"{BANK}; {SHARD}")
         for node in NODES:
-            for command in ("add {} second --key-file old --new-key-file new", "remove {} default --key-file new", "rotate {} --key-file new"):
+            for command in (
+                "add {} second --key-file old --new-key-file new",
+                "remove {} default --key-file new",
+                "rotate {} --key-file new",
+            ):
                 done = cluster.orrery("key", *command.format(f"data{node}").split())
                 assert done.returncode == 0, done.stderr
         cluster.value("ALTER TABLE accounts SPLIT INTO 2")
