@@ -313,15 +313,9 @@ impl Store {
             }
         };
         let _guard = self.checkpointing.enter().await;
-        let sealed = self.pages.seal(cx, state.clone()).await;
-        if let Err(error) = sealed {
-            self.poison_if_pages_are(&error);
-            // A copy of it may have been written, and that one needs the log.
-            if let Some(log) = lock(&self.sequencer).log.as_mut() {
-                log.is_superblock_in_doubt = true;
-            }
-            return Err(error);
-        }
+        // Set first: if the write fails or this task is dropped, a copy that needs the log may be on disk.
+        lock(&self.sequencer).log.iter_mut().for_each(|log| log.is_superblock_in_doubt = true);
+        self.pages.seal(cx, state.clone()).await.inspect_err(|error| self.poison_if_pages_are(error))?;
         lock(&self.generations).push(state.log_position.batch_no);
         let mut sequencer = lock(&self.sequencer);
         sequencer.installed = state.log_position;
@@ -530,7 +524,12 @@ impl Store {
                 .await;
                 self.has_sync_timer.store(false, Ordering::Relaxed);
                 match background_task {
-                    BackgroundTask::Stop => return Ok(()),
+                    BackgroundTask::Stop => {
+                        // The engine drops its background work now, which must not cut off the write of a superblock.
+                        drop(self.growing.enter().await);
+                        drop(self.checkpointing.enter().await);
+                        return Ok(());
+                    }
                     BackgroundTask::Scrub => drop(self.scrub_step(cx).await),
                     BackgroundTask::Checkpoint(reason) => {
                         if self.checkpoint_for(cx, reason).await.is_err() {

@@ -100,7 +100,7 @@ pub struct LogState {
     pub unsynced: Vec<u64>,
     /// The superblock says that the log is empty. It must be rewritten before anything is logged.
     pub is_superblock_clean: bool,
-    /// That rewrite failed, so a copy that declares a log may be on disk, whatever `is_superblock_clean`
+    /// That rewrite has begun, so a copy that declares a log may be on disk, whatever `is_superblock_clean`
     /// says.
     pub is_superblock_in_doubt: bool,
 }

@@ -127,3 +127,47 @@ fn a_close_beside_a_commit_leaves_one_whole_file() {
         }
     }
 }
+
+/// The first commit may be dropped while it writes the superblock that names the log. The close may fail then, but must keep that log.
+#[test]
+fn a_close_after_a_dropped_first_commit_leaves_a_file_that_opens() {
+    for step_count in 1.. {
+        let (mut sim, store) = started(small());
+        sim.put(&store, 0, b"old").unwrap();
+        sim.close(&store).unwrap();
+        let store = sim.open(small()).unwrap();
+        let writer = store.clone();
+        let commit = sim.spawn(move |cx| async move { writer.put_one(&cx, map(), &1, &vec![7]).await });
+        if sim.0.run_steps(step_count) {
+            break;
+        }
+        sim.0.drop_task(commit);
+        drop(sim.close(&store));
+        let store = sim.open(small()).unwrap_or_else(|error| panic!("step {step_count}: {error}"));
+        assert_eq!(sim.get(&store, 0), Some(b"old".to_vec()));
+    }
+}
+
+/// The engine drops its background work when the store's housekeeping ends.
+#[test]
+fn a_close_succeeds_beside_a_commit_of_the_background_task() {
+    for step_count in 1..100 {
+        let (mut sim, store) = started(small());
+        sim.close(&store).unwrap();
+        let store = sim.open(small()).unwrap();
+        let writer = store.clone();
+        sim.spawn(move |cx| async move {
+            let (value, mut is_done, mut housekeeping) = (vec![7], false, writer.housekeeping(&cx));
+            let mut commit = Box::pin(writer.put_one(&cx, map(), &1, &value));
+            std::future::poll_fn(|context| {
+                let end = housekeeping.as_mut().poll(context);
+                is_done = is_done || end.is_ready() || commit.as_mut().poll(context).is_ready();
+                end
+            })
+            .await
+        });
+        (0..step_count).for_each(|_| _ = sim.0.step());
+        let reopened = sim.close(&store).and_then(|()| sim.open(small()));
+        assert_eq!(reopened.err().map(|it| it.to_string()), None, "step {step_count}");
+    }
+}
