@@ -198,3 +198,19 @@ fn large_commits_and_snapshots_cross_slow_links_without_an_election() {
     cluster.advance(10_000_000).unwrap();
     assert_eq!((cluster.commit_counts().0, cluster.is_whole(), term(&cluster)), (10, true, before));
 }
+
+#[test]
+fn a_writer_of_a_past_term_gets_no_new_snapshot() {
+    use orrery_base::kv::{Isolation, Transaction};
+    let (mut cluster, leader) = quiet(4, 200, 100);
+    let (store, member) =
+        (cluster.machines[leader].store().unwrap(), cluster.machines[leader].member().unwrap());
+    let options = orrery_store::TxnOptions { isolation: Isolation::ReadCommitted, read_only: false };
+    let [reader, writer] = [(); 2].map(|()| store.begin(options).unwrap());
+    writer.put(orrery_base::TreeId(5000), b"key", b"value").unwrap();
+    writer.begin_statement().unwrap();
+    cluster.spawn(leader, "transfer", move |_| async move { drop(member.transfer(None).await) });
+    cluster.advance(5_000_000).unwrap();
+    reader.begin_statement().unwrap();
+    assert_eq!(writer.begin_statement().unwrap_err().code(), orrery_base::SqlState::SERIALIZATION_FAILURE);
+}

@@ -128,7 +128,9 @@ impl<'a> Edit<'a> {
                 return Err(invalid(format!("shard {id} has too many moves under way")));
             }
             _ if !self.before.registry.available(&self.map).contains(&to) => {
-                return Err(invalid(format!("node {to} does not answer, or is being drained")));
+                return Err(invalid(format!(
+                    "node {to} takes no replicas: it is no voting member, does not answer, or is being drained"
+                )));
             }
             _ => {}
         }

@@ -45,6 +45,11 @@ impl Transaction for Txn {
         self.statement_start.store(mark, Ordering::Relaxed);
         if self.options.isolation == Isolation::ReadCommitted {
             self.renew_snapshot();
+            // It cannot commit (REPL4), and a later leader's commits ignore its locks and reuse the ids of its new trees.
+            let is_deposed = self.store.replica.get().is_some_and(|it| !it.lets_write(self.id));
+            if is_deposed && self.has_written() && !self.uses_leases() {
+                return Err(crate::replica::not_leader());
+            }
         }
         Ok(())
     }
