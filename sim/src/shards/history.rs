@@ -46,6 +46,8 @@ pub(super) struct History {
     pub transfers: BTreeMap<u64, bool>,
     /// No fault excuses a failed transaction.
     pub is_calm: bool,
+    /// A writer on a follower has begun a long pause before its commit.
+    pub has_paused_writer: bool,
     pub failure: Option<String>,
 }
 

@@ -132,6 +132,15 @@ impl Script {
                 draw if draw < 380 => self.start(place, true, |it| Box::pin(it.read())),
                 _ => self.start(place, true, |it| Box::pin(it.update())),
             }
+            if std::mem::take(&mut lock(&self.history).has_paused_writer)
+                && !is_calm
+                && self.world.rng.chance(1, 2)
+            {
+                // Random faults seldom end its leases and give their locks away within the pause.
+                self.transfer_home();
+                self.advance(200_000)?;
+                self.start(self.world.leader().unwrap_or(0), false, |it| Box::pin(it.hold_up_transfers()));
+            }
             self.advance(pause)?;
         }
         self.heal()?;
@@ -219,13 +228,17 @@ impl Script {
                 world.machines[place].clock_error =
                     *world.rng.pick(&[-3_600_000_000, -3_000_000, -200_000, 200_000, 3_000_000])
             }
-            TransferHome => world.spawn(leader.unwrap_or(0), |_, at| async move {
-                drop(at.home.and_then(|it| it.member()).expect("it has the home").transfer(None).await);
-            }),
+            TransferHome => self.transfer_home(),
             FailDisk => {
                 world.machines[place].disks.values_mut().for_each(|it| it.faults.sync_error_per_mille = 20)
             }
         }
+    }
+
+    fn transfer_home(&mut self) {
+        self.world.spawn(self.world.leader().unwrap_or(0), |_, at| async move {
+            drop(at.home.and_then(|it| it.member()).expect("it has the home").transfer(None).await);
+        });
     }
 
     fn heal(&mut self) -> Result<(), SeedOutcome> {

@@ -65,7 +65,7 @@ impl Client {
                 "INSERT INTO parents VALUES ({id}) ON CONFLICT DO NOTHING; BEGIN; INSERT INTO children VALUES ({id}); COMMIT"
             ),
             13 => format!("BEGIN; DELETE FROM parents WHERE id = {id}; COMMIT"),
-            14..16 if !session.is_on_follower() => return self.hold_up_transfers(&session).await,
+            14..16 if !session.is_on_follower() => return self.hold_up_transfers().await,
             _ if session.is_on_follower() && self.rng.chance(2, 3) => {
                 return self.transfer(&session, table).await;
             }
@@ -115,6 +115,7 @@ impl Client {
                 lock(&self.history).inserted.insert(self.number);
             }
             if session.writes_on_follower() && place + 2 == statements.len() && self.rng.chance(1, 8) {
+                lock(&self.history).has_paused_writer = true;
                 think(&self.cx, self.rng.below(3_000_000)).await;
             }
         }
@@ -126,7 +127,8 @@ impl Client {
         Ok(())
     }
 
-    async fn hold_up_transfers(&mut self, session: &Session) -> Result<()> {
+    pub async fn hold_up_transfers(&mut self) -> Result<()> {
+        let session = &self.session();
         let (cx, inserted) = (&self.cx, lock(&self.history).inserted.clone());
         query(cx, session, "BEGIN").await?;
         query(cx, session, "LOCK TABLE transfers IN SHARE MODE").await?;
