@@ -111,3 +111,17 @@ def test_a_killed_cluster_goes_on(home: Path) -> None:
         cluster.leader()
         cluster.value("insert into t (v) values ('now')")
         assert [cluster.value("select count(distinct id) from t", node) for node in NODES] == [551] * 3
+
+
+def test_a_killed_cluster_with_shards_and_its_archive(tmp_path: Path) -> None:
+    with tarfile.open(ARCHIVE.with_name("released-8153ecc.tar.gz")) as archive:
+        archive.extractall(tmp_path, filter="data")
+    query = "select count(*) || ' ' || sum(balance) from entries join accounts on id = account"
+    with cluster_in(tmp_path / "sharded", "--election-timeout", "1s") as cluster:
+        assert cluster.orrery("restore", "archive", "--data", "restored").returncode == 0
+        assert cluster.orrery("restored/postgres.db", "-Atc", query).stdout == "54 1620\n"
+        for node in NODES:
+            cluster.start(node, key="cluster.key")
+        cluster.leader()
+        cluster.value("update accounts set balance = 0 where owner = 'owner 7'")
+        assert [cluster.value(query, node) for node in NODES] == ["54 1613"] * 3
