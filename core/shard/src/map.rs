@@ -86,6 +86,11 @@ impl ShardMap {
         self.all().find(|it| it.id == id)
     }
 
+    /// Whether a shard was merged away or given up. Ids are never reused.
+    pub fn has_removed(&self, id: u64) -> bool {
+        id <= self.last_id && self.shard(id).is_none()
+    }
+
     /// The place of the shard with this position, or the number of shards.
     pub fn place_of(&self, position: &[u8]) -> usize {
         self.shards.partition_point(|it| *it.span.end <= *position)

@@ -317,6 +317,12 @@ impl Router {
         loop {
             match self.try_shard(cx, shard, request.clone()).await? {
                 Some(reply) => return Ok(reply),
+                None if self.map().has_removed(shard.id) => {
+                    return Err(Error::new(
+                        SqlState::CANNOT_CONNECT_NOW,
+                        format!("shard {} is gone", shard.id),
+                    ));
+                }
                 None => backoff.pause(self, cx).await?,
             }
         }
