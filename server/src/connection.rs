@@ -49,7 +49,7 @@ pub(crate) async fn serve(server: Arc<Server>, stream: Box<dyn Stream>, peer: Pe
     }
 }
 
-fn log_end(peer: &Peer, error: &Error) {
+pub(crate) fn log_end(peer: &Peer, error: &Error) {
     let (code, reason) = (error.code(), error.message());
     match code {
         SqlState::CONNECTION_FAILURE | SqlState::ADMIN_SHUTDOWN => {

@@ -24,6 +24,7 @@ mod login;
 mod metrics;
 pub mod platform;
 mod post;
+mod protocols;
 mod roles;
 mod rules;
 mod runner;

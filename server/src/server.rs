@@ -10,6 +10,7 @@ use crate::databases::Databases;
 use crate::descriptors::Descriptors;
 use crate::metrics::Metrics;
 use crate::platform::{Listener, Peer, Platform, Storage, Stream};
+use crate::protocols::{Accepted, Service};
 use crate::tenants::rates::Rates;
 use crate::tls::Tls;
 use crate::{connection, http};
@@ -42,6 +43,13 @@ pub enum Protocol {
     Nodes,
     /// `orrery cluster`.
     ClusterAdmin,
+}
+
+/// What a listener is for.
+#[derive(Clone, Copy)]
+pub(crate) enum Port {
+    Own(Protocol),
+    Other(&'static Service),
 }
 
 /// The configuration as it was last read, with what was made of it.
@@ -157,6 +165,10 @@ impl Server {
 
     /// Answers whoever connects there, until the server stops.
     pub fn listen(self: &Arc<Self>, listener: Box<dyn Listener>, protocol: Protocol) {
+        self.listen_on(listener, Port::Own(protocol));
+    }
+
+    pub(crate) fn listen_on(self: &Arc<Self>, listener: Box<dyn Listener>, protocol: Port) {
         let server = self.clone();
         self.spawn_until_stop(async move { server.accept_all(listener, protocol).await });
     }
@@ -211,17 +223,17 @@ impl Server {
         }
     }
 
-    async fn accept_all(self: &Arc<Self>, mut listener: Box<dyn Listener>, protocol: Protocol) {
+    async fn accept_all(self: &Arc<Self>, mut listener: Box<dyn Listener>, protocol: Port) {
         // Not shared with clients, so that they cannot cut a node off.
         let node_places = Arc::new(Semaphore::new(NODE_CONNECTION_COUNT));
         while let Ok(node_place) = node_places.clone().acquire_owned().await {
             match (listener.accept().await, protocol, self.cluster.clone()) {
-                (Ok((stream, peer)), Protocol::Postgres | Protocol::Http, _) => {
+                (Ok((stream, peer)), Port::Own(Protocol::Postgres | Protocol::Http) | Port::Other(_), _) => {
                     self.take_client(stream, peer, protocol).await
                 }
                 (Ok((stream, peer)), _, Some(node)) => self.platform.spawn(Box::pin(async move {
                     match protocol {
-                        Protocol::Nodes => node.take_call(stream, peer, node_place).await,
+                        Port::Own(Protocol::Nodes) => node.take_call(stream, peer, node_place).await,
                         _ => node.answer_admin(stream, peer).await,
                     }
                 })),
@@ -235,7 +247,7 @@ impl Server {
     }
 
     /// Finds a connection a place, and starts its task.
-    async fn take_client(self: &Arc<Self>, stream: Box<dyn Stream>, peer: Peer, protocol: Protocol) {
+    async fn take_client(self: &Arc<Self>, stream: Box<dyn Stream>, peer: Peer, protocol: Port) {
         let find_place = || self.descriptors.place(self.platform.now());
         let (mut found, mut waited) = (find_place(), Duration::ZERO);
         while found.is_none() && waited < PLACE_TIME {
@@ -243,7 +255,7 @@ impl Server {
             (found, waited) = (find_place(), waited + ACCEPT_PAUSE);
         }
         let Some((place, sent_away)) = found else {
-            if let Protocol::Postgres = protocol {
+            if let Port::Own(Protocol::Postgres) = protocol {
                 self.platform.within(ACCEPT_PAUSE, connection::refuse(stream)).await;
             }
             return tracing::warn!(%peer, "no place is left for a connection");
@@ -252,7 +264,10 @@ impl Server {
         self.platform.spawn(Box::pin(async move {
             let serving = async {
                 match protocol {
-                    Protocol::Http => Box::pin(http::serve(server, stream, peer, place)).await,
+                    Port::Other(it) => {
+                        (it.serve)(Accepted { server, protocol: it.name, stream, peer, place }).await
+                    }
+                    Port::Own(Protocol::Http) => Box::pin(http::serve(server, stream, peer, place)).await,
                     _ => connection::serve(server, stream, peer, place).await,
                 }
             };

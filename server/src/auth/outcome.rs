@@ -8,7 +8,7 @@ use orrery_engine::AuditedLogin;
 /// A login, as far as it is known. A name that is not known is empty.
 pub(crate) struct Attempt {
     pub(crate) peer: Peer,
-    /// `postgres`, `attach` or `http`.
+    /// `postgres`, `attach`, `http`, or the name of another protocol.
     pub(crate) protocol: &'static str,
     /// A rule's method, or the kind of a token.
     pub(crate) method: &'static str,

@@ -12,7 +12,8 @@ use crate::cluster::admin;
 use crate::config::{Config, invalid};
 use crate::http::Token;
 use crate::platform::{Listener, Platform, Stream, Usage};
-use crate::server::{Protocol, Server};
+use crate::protocols::{SERVICES, Service};
+use crate::server::{Port, Protocol, Server};
 use directory::Directory;
 use log::Log;
 use orrery_base::task::BoxFuture;
@@ -143,6 +144,7 @@ struct Listeners {
     tcp: Vec<Tcp>,
     unix: Unix,
     http: Vec<Tcp>,
+    others: Vec<(Tcp, &'static Service)>,
     of_cluster: Vec<(Box<dyn Listener>, Protocol)>,
     folder: PathBuf,
     port: u16,
@@ -169,7 +171,12 @@ impl Listeners {
             of_cluster.push((Box::new(admin), Protocol::ClusterAdmin));
         }
         let http = Tcp::bind_all(config.http.as_slice(), user_timeout)?;
-        Ok(Listeners { tcp, unix, http, of_cluster, folder, port })
+        let mut others = Vec::new();
+        for service in SERVICES {
+            let bound = Tcp::bind_all(service.listen_address(config).as_slice(), user_timeout)?;
+            others.extend(bound.into_iter().map(|it| (it, service)));
+        }
+        Ok(Listeners { tcp, unix, http, others, of_cluster, folder, port })
     }
 
     /// Hands them to the server. Returns what tells a person how to connect.
@@ -181,6 +188,10 @@ impl Listeners {
         tracing::info!(socket = %self.unix.path.display(), "listening");
         server.listen(Box::new(self.unix), Protocol::Postgres);
         self.of_cluster.into_iter().for_each(|(listener, protocol)| server.listen(listener, protocol));
+        for (listener, service) in self.others {
+            tracing::info!(protocol = service.name, on = %listener.address, "listening");
+            server.listen_on(Box::new(listener), Port::Other(service));
+        }
         let mut browser = None;
         for http in self.http {
             let url = format!(

@@ -66,9 +66,11 @@ const MAP: &[(&str, &[&str])] = &[
         "orrery-wire",
         &["orrery-base", "orrery-cipher", "orrery-types", "orrery-expr", "orrery-sql", "orrery-engine"],
     ),
+    ("orrery-gateway", &["orrery-base", "orrery-engine", "orrery-wire"]),
     (
         "orrery-server",
         &[
+            "orrery-gateway",
             "orrery-shard",
             "orrery-base",
             "orrery-cipher",

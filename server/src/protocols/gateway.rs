@@ -1,0 +1,107 @@
+//! The server's side of [`Gateway`].
+
+use super::{Accepted, login};
+use crate::descriptors::Place;
+use crate::host::Client;
+use crate::platform::Peer;
+use crate::rules::Method;
+use crate::server::Server;
+use crate::socket::{Socket, Watch, lost};
+use crate::tls::{Secured, negotiated};
+use orrery_base::{Error, Result, SqlState};
+use orrery_engine::Session;
+use orrery_gateway::{Gateway, Login, Transport};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::AsyncReadExt;
+use tokio::sync::oneshot;
+
+pub(super) struct Connection {
+    pub(super) server: Arc<Server>,
+    protocol: &'static str,
+    socket: Socket,
+    peer: Peer,
+    secured: Option<Secured>,
+    place: Place,
+    /// Dropped at the first login, which stops the login's timer.
+    login_pending: Option<oneshot::Sender<()>>,
+}
+
+impl Accepted {
+    /// Lets a protocol serve the connection, and logs why it ended.
+    pub(super) async fn serve<F: Future<Output = Result<()>>>(self, speak: impl FnOnce(Connection) -> F) {
+        let Accepted { server, protocol, stream, peer, place } = self;
+        let (login_pending, logged_in) = oneshot::channel();
+        let limit = Duration::from_secs(server.loaded().config.login_timeout_seconds);
+        let serving = speak(Connection {
+            server: server.clone(),
+            protocol,
+            socket: Socket::new(stream),
+            peer: peer.clone(),
+            secured: None,
+            place,
+            login_pending: Some(login_pending),
+        });
+        tokio::select! {
+            biased;
+            ended = serving => ended.unwrap_or_else(|error| crate::connection::log_end(&peer, &error)),
+            None = server.platform.within(limit, logged_in) => tracing::warn!(%peer, protocol, "a client did not log in in time"),
+        }
+    }
+}
+
+impl Transport for Connection {
+    fn receive(&mut self, into: &mut Vec<u8>) -> impl Future<Output = Result<()>> + Send {
+        self.socket.receive(into)
+    }
+
+    fn send(&mut self, bytes: &[u8]) -> impl Future<Output = Result<()>> + Send {
+        self.socket.send(bytes)
+    }
+}
+
+impl Gateway for Connection {
+    type Host = Client;
+
+    fn offers_tls(&self) -> bool {
+        self.login_pending.is_some() && self.secured.is_none() && self.server.loaded().tls.is_some()
+    }
+
+    async fn start_tls(&mut self, received: Vec<u8>) -> Result<()> {
+        let loaded = self.server.loaded();
+        let tls = loaded.tls.as_ref().filter(|_| self.offers_tls());
+        let tls = tls.ok_or_else(|| Error::new(SqlState::PROTOCOL_VIOLATION, "TLS is not offered"))?;
+        let plain = std::mem::replace(&mut self.socket, Socket::new(Box::new(tokio::io::empty())));
+        let (input, output) = tokio::io::split(plain.into_stream());
+        let stream = tokio::io::join(std::io::Cursor::new(received).chain(input), output);
+        let stream = tls.for_http.accept(stream).await.map_err(lost)?;
+        self.secured = Some(negotiated(stream.get_ref().1));
+        self.socket = Socket::new(Box::new(stream));
+        Ok(())
+    }
+
+    fn is_private(&self) -> bool {
+        login::is_private(&self.peer, self.secured.as_ref())
+    }
+
+    fn needs_secret(&self, user: &str, database: &str) -> bool {
+        let method = self.server.method_for(&self.peer, self.secured.as_ref(), user, database);
+        matches!(method, Ok(Method::Scram | Method::Token))
+    }
+
+    async fn log_in(&mut self, login: Login) -> Result<(Session, Client)> {
+        let from = (&self.peer, self.secured.as_ref());
+        let (session, mut client) = self.server.log_in_with_secret(self.protocol, from, login).await?;
+        if self.login_pending.take().is_some() {
+            self.place.keep();
+        }
+        let interval_ms = session.settings().map_or(0, |it| it.connection_check_ms);
+        client.runner.watch =
+            Some(Box::new(Watch::new(self.socket.clone(), session.mailbox().clone(), interval_ms)));
+        Ok((session, client))
+    }
+
+    fn fill_random(&self, bytes: &mut [u8]) {
+        self.server.platform.fill_random(bytes);
+    }
+}

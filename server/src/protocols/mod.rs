@@ -1,0 +1,38 @@
+//! The protocols that have a port of their own. Their crates are in `protocols`; this connects them to the server.
+
+mod gateway;
+pub(crate) mod login;
+
+use crate::config::Config;
+use crate::descriptors::Place;
+use crate::platform::{Peer, Stream};
+use crate::server::Server;
+use orrery_base::task::BoxFuture;
+use std::sync::Arc;
+
+/// A protocol and its port.
+pub(crate) struct Service {
+    /// As in its flag, the log and the audit log.
+    pub(crate) name: &'static str,
+    pub(crate) address: fn(&Config) -> Option<&String>,
+    pub(crate) serve: fn(Accepted) -> BoxFuture<'static, ()>,
+}
+
+pub(crate) const SERVICES: &[Service] = &[];
+
+/// A new connection.
+pub(crate) struct Accepted {
+    pub(crate) server: Arc<Server>,
+    pub(crate) protocol: &'static str,
+    pub(crate) stream: Box<dyn Stream>,
+    pub(crate) peer: Peer,
+    pub(crate) place: Place,
+}
+
+impl Service {
+    /// Where it listens, if it is on. A port alone means loopback.
+    pub(crate) fn listen_address(&self, config: &Config) -> Option<String> {
+        let address = (self.address)(config)?;
+        Some(address.parse::<u16>().map_or_else(|_| address.clone(), |port| format!("127.0.0.1:{port}")))
+    }
+}
