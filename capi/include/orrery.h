@@ -403,6 +403,11 @@ orrery_status orrery_commit(orrery_connection *connection);
 orrery_status orrery_rollback(orrery_connection *connection);
 
 /**
+ * Whether a transaction is open, be it failed; false for no connection.
+ */
+bool orrery_in_transaction(orrery_connection *connection);
+
+/**
  * Whether each statement outside of `orrery_begin` and `orrery_commit` commits by itself: the default.
  */
 orrery_status orrery_set_autocommit(orrery_connection *connection, bool autocommit);

@@ -265,6 +265,19 @@ pub extern "C" fn orrery_rollback(connection: *mut orrery_connection) -> orrery_
     guard(|| on(connection, orrerydb::Connection::rollback))
 }
 
+/// Whether a transaction is open, be it failed; false for no connection.
+#[unsafe(no_mangle)]
+pub extern "C" fn orrery_in_transaction(connection: *mut orrery_connection) -> bool {
+    let mut is_open = false;
+    guard(|| {
+        on(connection, |connection| {
+            is_open = connection.transaction_status().is_some();
+            Ok(())
+        })
+    });
+    is_open
+}
+
 /// Whether each statement outside of `orrery_begin` and `orrery_commit` commits by itself: the default.
 #[unsafe(no_mangle)]
 pub extern "C" fn orrery_set_autocommit(

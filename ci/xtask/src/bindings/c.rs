@@ -1,10 +1,9 @@
 //! The C interface: header, shared and static library, pkg-config file, examples in C and C++, misuse, under valgrind and gcc's
 //! address sanitizer.
 
-use super::{STEPS, blocks, compare, folder, header, hold, read, served, target_folder, write};
+use super::{STEPS, blocks, compare, folder, header, hold, read, served, target_folder};
 use crate::command::{Failure, Outcome, program};
 use crate::tools;
-use std::fs;
 use std::path::Path;
 
 const WARNINGS: &[&str] = &["-Wall", "-Wextra", "-pedantic", "-Werror", "-g"];
@@ -20,7 +19,14 @@ const VALGRIND: &[&str] = &[
 
 /// Builds and walks it.
 pub fn run() -> Result<Outcome, Failure> {
-    let wanted = [("gcc", "gcc"), ("g++", "g++"), ("valgrind", "valgrind"), ("pkg-config", "pkgconf")];
+    let wanted = [
+        ("gcc", "gcc"),
+        ("g++", "g++"),
+        ("cmake", "cmake"),
+        ("make", "make"),
+        ("valgrind", "valgrind"),
+        ("pkg-config", "pkgconf"),
+    ];
     let missing = wanted.into_iter().filter(|(tool, _)| !program(tool).args(["--version"]).succeeds());
     let missing: Vec<&str> = missing.map(|(_, package)| package).collect();
     if !missing.is_empty()
@@ -37,21 +43,23 @@ pub fn run() -> Result<Outcome, Failure> {
 
 /// Lays the library out as a package would.
 fn install(prefix: &Path) -> Result<(), Failure> {
-    let copy = |from: &Path, to: &Path| {
-        let copied = fs::create_dir_all(to.parent().unwrap_or(prefix)).and_then(|()| fs::copy(from, to));
-        copied.map(drop).map_err(|e| Failure::new(format!("{} to {}: {e}", from.display(), to.display())))
-    };
-    copy(Path::new("capi/include/orrery.h"), &prefix.join("include/orrery.h"))?;
-    for library in ["liborrery.so", "liborrery.a"] {
-        copy(&target_folder().join("debug").join(library), &prefix.join("lib").join(library))?;
-    }
-    let package = read("capi/orrery.pc.in")?.replace("@PREFIX@", &prefix.to_string_lossy());
-    let version = read("Cargo.toml")?;
-    let version = version.lines().find_map(|line| line.strip_prefix("version = "));
-    let package = package.replace("@VERSION@", version.unwrap_or_default().trim_matches('"'));
-    let folder = prefix.join("lib/pkgconfig");
-    fs::create_dir_all(&folder).map_err(|e| Failure::new(format!("{}: {e}", folder.display())))?;
-    write(folder.join("orrery.pc"), &package)
+    let (build, library) = (folder("cmake-install")?, target_folder().join("debug"));
+    let settings = [
+        format!("-DCMAKE_INSTALL_PREFIX={}", prefix.display()),
+        format!("-DORRERY_BUILD={}", library.display()),
+    ];
+    program("cmake").args(["-S", "capi", "-B"]).args([&build]).args(settings).output()?;
+    program("cmake").args(["--install"]).args([&build]).output().map(drop)
+}
+
+/// The C++ header, found by CMake.
+fn cpp(prefix: &Path) -> Result<(), Failure> {
+    let (build, path) = (folder("cmake-tests")?, format!("-DCMAKE_PREFIX_PATH={}", prefix.display()));
+    program("cmake").args([&path, "-S", "capi/tests", "-B"]).args([&build]).output()?;
+    program("cmake").args(["--build"]).args([&build]).args(["-j", "2"]).run()?;
+    let run = |name| program(&*build.join(name).to_string_lossy()).output();
+    run("wrapper")?;
+    page("cpp", &[run("shop")?])
 }
 
 fn flags(prefix: &Path, is_static: bool) -> Result<Vec<String>, Failure> {
@@ -68,8 +76,7 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
     let shared = flags(prefix, false)?;
     let built = |name: &str| out.join(name).to_string_lossy().into_owned();
     let gcc = |source: &str, name: &str, more: &[&str], link: &[String]| {
-        let compiler = if source.ends_with(".cpp") { ["g++", "-std=c++17"] } else { ["gcc", "-std=c11"] };
-        let build = program(compiler[0]).args([compiler[1]]).args(WARNINGS).args(more);
+        let build = program("gcc").args(["-std=c11"]).args(WARNINGS).args(more);
         build.args([source, "-o", &built(name)]).args(link).args(["-lpthread"]).run()
     };
     let run =
@@ -79,7 +86,6 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
     gcc("capi/tests/misuse.c", "misuse", &[], &shared)?;
     gcc("capi/tests/release_0_1.c", "release", &[], &shared)?;
     gcc("capi/examples/shop.c", "shop", &[], &shared)?;
-    gcc("capi/examples/shop.cpp", "shop-cpp", &[], &shared)?;
     gcc("capi/tests/conformance.c", "conformance-asan", &["-fsanitize=address"], &shared)?;
     gcc("capi/tests/misuse.c", "misuse-asan", &["-fsanitize=address"], &shared)?;
     gcc("capi/tests/subscriptions.c", "subscriptions-asan", &["-fsanitize=address"], &shared)?;
@@ -104,24 +110,21 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
     run(&[&built("subscriptions-asan")])?;
     let misuse = built("misuse");
     run(&[&["valgrind"], VALGRIND, &[&misuse]].concat())?;
-    page(&run(&[&built("shop")])?, &run(&[&built("shop-static")])?)?;
-    let squares = run(&[&built("shop-cpp")])?;
-    match squares.starts_with("333833500\n23505: ") {
-        true => Ok(Outcome::Passed),
-        false => Err(Failure::new(format!("shop.cpp printed {squares}"))),
-    }
+    page("c", &[run(&[&built("shop")])?, run(&[&built("shop-static")])?])?;
+    cpp(prefix).map(|()| Outcome::Passed)
 }
 
 /// The page's program is the example, and what it prints is what the page says.
-fn page(shared: &str, linked: &str) -> Result<(), Failure> {
-    let page = read("docs/c.md")?;
-    if blocks(&page, "c").first() != Some(&read("capi/examples/shop.c")?) {
-        return Err(Failure::new("docs/c.md: its first program is not capi/examples/shop.c"));
+fn page(language: &str, outputs: &[String]) -> Result<(), Failure> {
+    let (path, example) = (format!("docs/{language}.md"), format!("capi/examples/shop.{language}"));
+    let page = read(&path)?;
+    if blocks(&page, language).first() != Some(&read(&example)?) {
+        return Err(Failure::new(format!("{path}: its first program is not {example}")));
     }
-    for printed in [shared, linked] {
-        if blocks(&page, "text").first().map(String::as_str) != Some(printed) {
+    for printed in outputs {
+        if blocks(&page, "text").first() != Some(printed) {
             return Err(Failure::new(format!(
-                "docs/c.md says otherwise than its program, which prints\n{printed}"
+                "{path} says otherwise than its program, which prints\n{printed}"
             )));
         }
     }
