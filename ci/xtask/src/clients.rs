@@ -43,6 +43,7 @@ const ROWS_READ_FINDINGS_MAX: &str = "434";
 const COMPARISONS: &[&str] = &[
     "bench/server.py",
     "bench/disk.py",
+    "bench/graphs.py",
     "bench/shards.py",
     "bench/engines.py",
     "bench/embeddings.py",

@@ -23,6 +23,8 @@ pub struct Recursive {
     working: usize,
     /// UNION: the rows that came before.
     seen: Option<Deduplicator>,
+    /// How many leading columns it compares.
+    key_count: usize,
     /// What this round gave.
     fresh: Vec<Batch>,
     fresh_bytes: usize,
@@ -38,18 +40,19 @@ impl Recursive {
         anchor: BoxOperator,
         step: (PlanNode, usize),
         working: usize,
-        distinct: bool,
+        distinct: Option<usize>,
         types: &[SqlType],
         place: Place,
     ) -> Self {
         // What came before cannot be parted into files: each new row is asked for at once.
-        let seen = distinct.then(|| Deduplicator::new(types, LEVEL_MAX, &place));
+        let seen = distinct.map(|count| Deduplicator::new(&types[..count], LEVEL_MAX, &place));
         let reservation = place.reserve();
         Recursive {
             running: Some(anchor),
             step,
             working,
             seen,
+            key_count: distinct.unwrap_or(0),
             fresh: Vec::new(),
             fresh_bytes: 0,
             last_bytes: 0,
@@ -75,7 +78,11 @@ impl Recursive {
             let batch = match &mut self.seen {
                 None => batch,
                 Some(seen) => {
-                    let fresh = seen.offer(cx, &batch).await?;
+                    let keys = Batch {
+                        columns: batch.columns[..self.key_count].to_vec(),
+                        row_count: batch.row_count,
+                    };
+                    let fresh = seen.offer(cx, &keys).await?;
                     take(&batch, &fresh)?
                 }
             };

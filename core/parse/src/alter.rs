@@ -21,6 +21,9 @@ impl Parser<'_> {
         if self.accept("domain")? {
             return self.alter_domain();
         }
+        if self.accept_all(&["property", "graph"])? {
+            return self.alter_graph();
+        }
         if self.accept("view")? {
             return self.alter_view();
         }

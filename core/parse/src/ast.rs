@@ -11,6 +11,7 @@ mod cursors;
 mod definitions;
 mod exprs;
 mod functions;
+mod graphs;
 mod partitions;
 mod publications;
 mod server;
@@ -26,6 +27,7 @@ pub use cursors::*;
 pub use definitions::*;
 pub use exprs::*;
 pub use functions::*;
+pub use graphs::*;
 pub use partitions::*;
 pub use publications::*;
 pub use server::*;
@@ -81,6 +83,7 @@ pub enum Statement {
         if_exists: bool,
         cascade: bool,
     },
+    Graph(Box<GraphStatement>),
     Schema(SchemaStatement),
     Access(Arc<AccessStatement>),
     /// AUDIT, NOAUDIT, REVERT TRANSACTION
@@ -354,6 +357,8 @@ pub struct CommonTable {
     pub change: Option<Arc<Statement>>,
     /// WITH RECURSIVE: it may name itself.
     pub recursive: bool,
+    /// `DISTINCT ON (…)`: a recursive UNION compares only so many leading columns.
+    pub key_count: Option<usize>,
     /// Names after it in the list that its text has, though they need it, too.
     pub later: Vec<String>,
 }
@@ -528,6 +533,8 @@ pub struct OrderItem {
 /// Something in FROM.
 #[derive(Clone, Debug)]
 pub enum TableExpr {
+    /// GRAPH_TABLE
+    Graph { query: Box<GraphTable>, alias: Alias },
     /// A table or a name of WITH.
     Table {
         name: Name,
@@ -615,6 +622,7 @@ impl TableExpr {
             TableExpr::Function { call, .. } => call.name.at,
             TableExpr::Value { value, .. } => value.at,
             TableExpr::Rows { calls, .. } => calls.first().map_or(0, TableExpr::at),
+            TableExpr::Graph { query, .. } => query.graph.at,
             TableExpr::Subquery { at, .. } => *at,
             TableExpr::Join { left, .. } => left.at(),
             TableExpr::Aliased { inner, .. } | TableExpr::Sampled { table: inner, .. } => inner.at(),

@@ -14,7 +14,7 @@ impl Parser<'_> {
         self.expect("on")?;
         let on = if self.accept("table")? {
             Commented::Table(self.table_name()?)
-        } else if self.accept("view")? {
+        } else if self.accept("view")? || self.accept_all(&["property", "graph"])? {
             Commented::View(self.table_name()?)
         } else if self.accept("index")? {
             Commented::Index(self.table_name()?)

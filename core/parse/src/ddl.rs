@@ -41,6 +41,9 @@ impl Parser<'_> {
             let create = self.create_recursive_view(or_replace)?;
             return Ok(Statement::CreateView(CreateView { temporary, ..create }));
         }
+        if self.accept_all(&["property", "graph"])? {
+            return self.create_graph(temporary, or_replace);
+        }
         if self.accept("view")? {
             let create = self.create_view(or_replace)?;
             return Ok(Statement::CreateView(CreateView { temporary, ..create }));
@@ -89,6 +92,9 @@ impl Parser<'_> {
         if self.accept("schema")? {
             return self.drop_schema();
         }
+        if self.accept_all(&["property", "graph"])? {
+            return self.drop_graph();
+        }
         if let Some(kind) = self.routine_word()? {
             return self.drop_function(kind);
         }
@@ -131,7 +137,7 @@ impl Parser<'_> {
     /// Takes the words that make a view or a sequence temporary, if such a one follows.
     fn temporary_view_or_sequence(&mut self) -> Result<bool> {
         let Some(words) = self.temporary_words()? else { return Ok(false) };
-        for what in ["view", "recursive", "sequence"] {
+        for what in ["view", "recursive", "sequence", "property"] {
             if self.is_word_at(words, what)? {
                 for _ in 0..words {
                     self.take()?;

@@ -27,6 +27,7 @@ mod extensions;
 mod files;
 mod functions;
 mod generic;
+mod graphs;
 mod index_methods;
 mod insert;
 mod lexer;

@@ -126,6 +126,7 @@ impl Parser<'_> {
             let start = parser.peek()?.start;
             let name = parser.name()?;
             let mut columns = if parser.is_punct(b'(')? { parser.name_list()? } else { Vec::new() };
+            let key_count = if recursive { parser.recursion_key(&columns)? } else { None };
             parser.expect("as")?;
             // Whether it is kept or inlined changes no answer.
             if !parser.accept("materialized")? {
@@ -151,7 +152,7 @@ impl Parser<'_> {
             }
             let query = Arc::new(query);
             let text = parser.since(start);
-            Ok((CommonTable { name, columns, query, change, recursive, later: Vec::new() }, text))
+            Ok((CommonTable { name, columns, query, change, recursive, key_count, later: Vec::new() }, text))
         })?;
         Ok(if recursive { by_use(tables) } else { tables.into_iter().map(|it| it.0).collect() })
     }
@@ -505,6 +506,9 @@ impl Parser<'_> {
                 _ => {}
             }
             return Ok(inner);
+        }
+        if let Some(graph) = self.graph_table()? {
+            return Ok(graph);
         }
         if self.accept_all(&["rows", "from"])? {
             self.expect_punct(b'(')?;

@@ -30,6 +30,20 @@ struct Cycle {
 }
 
 impl Parser<'_> {
+    /// Takes `DISTINCT ON (…)` after the columns of a recursive query, if it comes, and returns how many it names.
+    pub(super) fn recursion_key(&mut self, columns: &[Name]) -> Result<Option<usize>> {
+        let at = self.at()?;
+        if !self.accept_all(&["distinct", "on"])? {
+            return Ok(None);
+        }
+        let key = self.name_list()?;
+        if !key.iter().map(|it| &it.text).eq(columns.iter().take(key.len()).map(|it| &it.text)) {
+            let message = "DISTINCT ON must name the first columns of the WITH query";
+            return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(at));
+        }
+        Ok(Some(key.len()))
+    }
+
     /// Takes SEARCH and CYCLE, if they come, and writes the query and its columns' names anew.
     pub(super) fn search_and_cycle(
         &mut self,

@@ -2,7 +2,7 @@
 
 use super::parser::Parser;
 
-const TAGS: [&str; 16] = [
+const TAGS: [&str; 19] = [
     "ALTER AGGREGATE",
     "ALTER DOMAIN",
     "ALTER FUNCTION",
@@ -10,20 +10,30 @@ const TAGS: [&str; 16] = [
     "ALTER MATERIALIZED VIEW",
     "ALTER OPERATOR",
     "ALTER PROCEDURE",
+    "ALTER PROPERTY GRAPH",
     "ALTER ROUTINE",
     "ALTER SEQUENCE",
     "ALTER TABLE",
     "ALTER TYPE",
     "ALTER VIEW",
+    "CREATE PROPERTY GRAPH",
     "DROP AGGREGATE",
     "DROP MATERIALIZED VIEW",
     "DROP OPERATOR",
+    "DROP PROPERTY GRAPH",
     "DROP ROUTINE",
 ];
 
 /// The tag of a statement that begins with such words.
 pub fn written_tag(text: &str) -> Option<&'static str> {
     let mut parser = Parser::new(text);
-    let mut is_at = |(place, word)| parser.is_word_at(place, word).unwrap_or(false);
+    let verb = parser.take().ok()?;
+    for word in ["or", "replace", "temp", "temporary"] {
+        parser.accept(word).ok()?;
+    }
+    let mut is_at = |(place, word): (usize, &str)| match place {
+        0 => parser.slice(verb).eq_ignore_ascii_case(word),
+        _ => parser.is_word_at(place - 1, word).unwrap_or(false),
+    };
     TAGS.into_iter().find(|tag| tag.split(' ').enumerate().all(&mut is_at))
 }

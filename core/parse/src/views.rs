@@ -126,6 +126,7 @@ impl Parser<'_> {
             query: Arc::new(inner),
             change: None,
             recursive: true,
+            key_count: None,
             later: Vec::new(),
         };
         let query = Query {

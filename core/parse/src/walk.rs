@@ -226,6 +226,12 @@ impl<'a> Children<'a> {
     fn of_from(&mut self, item: &'a mut TableExpr) {
         match item {
             TableExpr::Table { .. } => {}
+            TableExpr::Graph { query, .. } => {
+                self.exprs(
+                    query.paths.iter_mut().flat_map(|it| it.chain.filters_mut()).chain(&mut query.filter),
+                );
+                self.items(&mut query.columns);
+            }
             TableExpr::Subquery { query, .. } => self.0.push(Node::Query(query)),
             TableExpr::Function { call, .. } => self.call(call),
             TableExpr::Rows { calls, .. } => self.0.extend(calls.iter_mut().map(Node::From)),

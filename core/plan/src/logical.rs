@@ -132,8 +132,8 @@ pub enum Logical {
         columns: Vec<ColumnId>,
         /// Which working table it fills.
         working: usize,
-        /// UNION: rows that came before are dropped.
-        distinct: bool,
+        /// UNION: a row is dropped if an earlier one agrees with it in so many leading columns.
+        distinct: Option<usize>,
     },
     /// The rows that the last step of a recursion gave.
     Working { working: usize, columns: Vec<ColumnId> },

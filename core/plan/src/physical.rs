@@ -323,8 +323,8 @@ pub enum Op {
         step: Box<PlanNode>,
         /// Which working table the step reads.
         working: usize,
-        /// Rows that came before are dropped.
-        distinct: bool,
+        /// A row is dropped if an earlier one agrees with it in so many leading columns.
+        distinct: Option<usize>,
     },
     /// The rows that came last in a recursion.
     Working {

@@ -15,6 +15,7 @@ mod differential;
 mod disk;
 mod export_seeds;
 mod flights;
+mod graphs;
 mod hypertables;
 mod index_entries;
 mod index_methods;

@@ -22,6 +22,9 @@ pub(crate) fn creates_temporary_object(statement: &Statement) -> bool {
         Statement::CreateTable(create) => create.temporary,
         Statement::CreateTableAs(create) => create.temporary,
         Statement::CreateView(create) => create.temporary,
+        Statement::Graph(it) => {
+            matches!(**it, orrery_parse::ast::GraphStatement::Create { temporary: true, .. })
+        }
         Statement::CreateSequence(create) => create.temporary,
         Statement::CreateFunction(create) => {
             matches!(orrery_types::names::split_written(&create.name.text), Some(("pg_temp", _)))

@@ -101,7 +101,7 @@ impl Parser<'_> {
         // A table may be called `type` or `language`.
         let names_kind = matches!(self.peek_at(1)?.kind, Kind::Word | Kind::Quoted)
             && !(self.is_word_at(1, "to")? || self.is_word_at(1, "from")?);
-        if !names_kind {
+        if !names_kind || self.accept_all(&["property", "graph"])? {
             return Ok(Some(Objects::Named(ObjectKind::Table, self.list(Self::table_name)?)));
         }
         // Operators have no privileges, and those of aggregates are granted ON FUNCTION.

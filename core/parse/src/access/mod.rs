@@ -15,7 +15,8 @@ use orrery_types::catalog::access::{ObjectKind, Privileges};
 pub use roles::without_password;
 
 /// What may stand between ALTER and the name of what gets another owner, and the command's tag.
-const OWNED: [(&[&str], ObjectKind, &str); 7] = [
+const OWNED: [(&[&str], ObjectKind, &str); 8] = [
+    (&["property", "graph"], ObjectKind::Table, "ALTER PROPERTY GRAPH"),
     (&["view"], ObjectKind::Table, "ALTER VIEW"),
     (&["materialized", "view"], ObjectKind::Table, "ALTER MATERIALIZED VIEW"),
     (&["sequence"], ObjectKind::Sequence, "ALTER SEQUENCE"),

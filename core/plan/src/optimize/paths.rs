@@ -86,7 +86,7 @@ pub(super) enum PathOp {
         step: (Rc<Path>, Vec<ColumnId>),
         columns: Vec<ColumnId>,
         working: usize,
-        distinct: bool,
+        distinct: Option<usize>,
     },
     Working {
         working: usize,
@@ -351,7 +351,7 @@ impl Planner {
         step: &(Logical, Vec<ColumnId>),
         columns: &[ColumnId],
         working: usize,
-        distinct: bool,
+        distinct: Option<usize>,
         used: &ColumnSet,
     ) -> Rc<Path> {
         let best = |part: &(Logical, Vec<ColumnId>)| {

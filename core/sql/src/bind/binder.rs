@@ -231,14 +231,28 @@ impl<'a> Binder<'a> {
 
     /// Errors: 54001 when inlined WITH queries and views use too many relations.
     pub(super) fn count_relation(&mut self, at: u32) -> Result<()> {
-        self.shared.relation_count += 1;
-        if self.shared.relation_count > RELATION_COUNT_MAX {
-            // The next attempt computes the WITH queries that are used several times only once.
-            self.shared.with.uses.repeat_all_reused(&self.shared.with.own);
-            let message = format!("statement uses more than {RELATION_COUNT_MAX} relations");
-            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message).at(at));
+        const TOTAL_MAX: usize = 4096;
+        let shared = &mut *self.shared;
+        shared.relation_count += 1;
+        shared.total_relation_count += 1;
+        if shared.total_relation_count <= RELATION_COUNT_MAX {
+            return Ok(());
         }
-        Ok(())
+        // The next attempt computes the WITH queries that are used several times only once.
+        let repeated_count = shared.with.uses.repeated_count();
+        shared.with.uses.repeat_all_reused(&shared.with.own);
+        let limit = match shared.relation_count > RELATION_COUNT_MAX
+            || shared.with.uses.repeated_count() > repeated_count
+        {
+            true => RELATION_COUNT_MAX,
+            false if shared.total_relation_count > TOTAL_MAX => TOTAL_MAX,
+            false => return Ok(()),
+        };
+        Err(Error::new(
+            SqlState::STATEMENT_TOO_COMPLEX,
+            format!("statement uses more than {limit} relations"),
+        )
+        .at(at))
     }
 
     /// Binds a subquery or a LATERAL item, for which `scope` is an enclosing scope. Also returns the outer columns that it refers to.

@@ -21,6 +21,7 @@ pub mod change_stream;
 mod definitions;
 mod effects;
 mod expressions;
+mod graphs;
 mod limits;
 mod logical;
 pub mod maintain;

@@ -31,7 +31,10 @@ pub(super) struct Shared {
     pub(super) called: Option<Arc<orrery_parse::Called>>,
     /// The parsed texts of expanded views and functions. They stay alive because queries are identified by their address.
     pub(super) texts: Vec<orrery_parse::Parsed>,
+    /// Of the arms of a set operation only the largest counts, since each is planned by itself.
     pub(super) relation_count: usize,
+    /// With all arms.
+    pub(super) total_relation_count: usize,
     /// The expression will belong to no plan, so it can have no subquery: functions are run instead of being inlined.
     pub(super) inlines_nothing: bool,
     /// All columns of each subquery in FROM, including those that it does not output.

@@ -217,6 +217,7 @@ fn bind_command(binder: &mut Binder<'_>, parsed: &Parsed) -> Result<Bound> {
             binder.shared.with.allows_changes = false;
             DdlBinder::new(binder).create_view(create).map(Bound::Ddl)
         }
+        ast::Statement::Graph(statement) => DdlBinder::new(binder).graph_statement(statement).map(Bound::Ddl),
         ast::Statement::Copy(copy) => control(Control::Copy(DmlBinder::new(binder).copy(copy)?)),
         ast::Statement::CopyTo(copy) => {
             control(Control::CopyTo(DmlBinder::new(binder).copy_to(copy, parsed)?))
@@ -380,6 +381,7 @@ pub fn defines(statement: &ast::Statement) -> bool {
         statement,
         ast::Statement::CreateTable(_)
             | ast::Statement::CreateView(_)
+            | ast::Statement::Graph(_)
             | ast::Statement::CreateIndex(_)
             | ast::Statement::AlterTable(_)
             | ast::Statement::CreateType(_)

@@ -30,7 +30,10 @@ fn ordered(ty: SqlType) -> Result<()> {
 fn check(columns: &[ColumnInfo], root: &Logical) -> Result<()> {
     let ty = |id: &ColumnId| columns[*id].ty;
     match root {
-        Logical::Distinct { columns, .. } | Logical::Recursive { columns, distinct: true, .. } => {
+        Logical::Recursive { columns, distinct: Some(count), .. } => {
+            columns[..*count].iter().try_for_each(|id| equal(ty(id)))?;
+        }
+        Logical::Distinct { columns, .. } => {
             columns.iter().try_for_each(|id| equal(ty(id)))?;
         }
         Logical::Aggregate { groups, aggregates, .. } => {

@@ -206,6 +206,9 @@ impl FromBinder<'_, '_> {
             TableExpr::Rows { calls, ordinality, alias } => {
                 self.bind_lateral(|binder| binder.rows_from(calls, *ordinality, alias.as_ref()))
             }
+            TableExpr::Graph { query, alias } => {
+                self.bind_by_kind(&self.binder.expand_graph_table(query, alias)?)
+            }
             TableExpr::Sampled { table, sample } => Ok(self.bind_sampled(table, sample)?.into()),
             TableExpr::Aliased { inner, alias } => {
                 let mut item = self.bind_from_item(inner)?;
@@ -566,7 +569,7 @@ fn table_at(item: &TableExpr) -> u32 {
         | TableExpr::Value { alias, .. } => alias.as_ref().map_or(item.at(), |alias| alias.name.at),
         TableExpr::Sampled { table, .. } => table_at(table),
         TableExpr::Subquery { at, .. } | TableExpr::Join { at, .. } => *at,
-        TableExpr::Aliased { alias, .. } => alias.name.at,
+        TableExpr::Aliased { alias, .. } | TableExpr::Graph { alias, .. } => alias.name.at,
     }
 }
 

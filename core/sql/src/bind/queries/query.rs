@@ -76,6 +76,7 @@ impl Binder<'_> {
         probe.ctes.clone_from(self.ctes);
         probe.shared.called.clone_from(&self.shared.called);
         probe.shared.relation_count = self.shared.relation_count;
+        probe.shared.total_relation_count = self.shared.total_relation_count;
         probe.shared.with.probe_depth = self.shared.with.probe_depth + 1;
         probe.shared.with.change_names.clone_from(&self.shared.with.change_names);
         probe.shared.signature.clone_from(&self.shared.signature);
@@ -241,9 +242,12 @@ impl Binder<'_> {
             links.push((*kind, *all, right, *at));
             first = left;
         }
+        let before = self.shared.relation_count;
         let mut query = self.set_operand(first)?;
         for (kind, all, right, at) in links.into_iter().rev() {
+            let largest = std::mem::replace(&mut self.shared.relation_count, before);
             let right = self.next_arm(&mut query, right)?;
+            self.shared.relation_count = self.shared.relation_count.max(largest);
             query = self.set_operation(kind, all, query, right, at)?;
         }
         if append_depth(&query.root) > NESTING_DEPTH_MAX {

@@ -16,6 +16,26 @@ fn refuse(message: String, at: u32) -> Error {
 impl Binder<'_> {
     /// The query of a name of WITH RECURSIVE, the name's place among the others known.
     pub(crate) fn recursive_query(&mut self, cte: usize, definition: &ast::CommonTable) -> Result<Query> {
+        let working = self.shared.with.recursion_count + 1;
+        let mut query = self.recursive_union(cte, definition)?;
+        match (definition.key_count, &mut query.root) {
+            (None, _) => {}
+            (Some(count), Logical::Recursive { distinct: Some(all), working: own, .. })
+                if *own == working =>
+            {
+                *all = count.min(*all)
+            }
+            _ => {
+                return Err(refuse(
+                    "DISTINCT ON needs a recursive UNION without ALL".to_owned(),
+                    definition.name.at,
+                ));
+            }
+        }
+        Ok(query)
+    }
+
+    fn recursive_union(&mut self, cte: usize, definition: &ast::CommonTable) -> Result<Query> {
         let query = &definition.query;
         let ast::Query { with, body, order_by, limit, offset, with_ties: _, locks, at: _ } = &**query;
         let SetExpr::SetOperation { kind: SetKind::Union, all, left, right, at: at_union } = body else {
@@ -116,6 +136,7 @@ impl Binder<'_> {
         self.inherit_collations(&columns, &anchor.output);
         let anchor = Box::new((anchor.root, anchor.output));
         let step = Box::new((step.root, step.output));
+        let distinct = distinct.then_some(columns.len());
         let root = Logical::Recursive { anchor, step, columns: columns.clone(), working, distinct };
         Query { root, output: columns, fields }
     }

@@ -52,6 +52,7 @@ impl Binder<'_> {
     pub(crate) fn resolve_expression(&self, tree: &ast::Expr, place: Place<'_>) -> Result<Definition> {
         let mut tree = tree.clone();
         let own = if matches!(place, Place::Policy(_)) { OwnRow::Range } else { OwnRow::ByName };
+        self.expand_graph_tables(Node::Expr(&mut tree))?;
         let ranges = number::number(Node::Expr(&mut tree));
         let recorder = Rc::<RefCell<Recorder>>::default();
         unplaced(self.recording(&recorder).binder().bind_at(&tree, place, false))?;
@@ -96,6 +97,7 @@ impl Binder<'_> {
     fn resolve_statements(&self, statements: Vec<Statement>, bind: &BindStatement<'_>) -> Result<Definition> {
         let mut resolved = Vec::with_capacity(statements.len());
         for mut statement in statements {
+            self.expand_graph_tables(Node::Statement(&mut statement))?;
             let ranges = number::number(Node::Statement(&mut statement));
             let (recorder, numbered) = (Rc::<RefCell<Recorder>>::default(), Arc::new(statement));
             unplaced(bind(&numbered, &recorder))?;
@@ -114,7 +116,7 @@ impl Binder<'_> {
     }
 
     /// A context that resolves names as this binder does, and checks no privileges.
-    fn recording(&self, recorder: &Rc<RefCell<Recorder>>) -> BindContext<'_> {
+    pub(super) fn recording(&self, recorder: &Rc<RefCell<Recorder>>) -> BindContext<'_> {
         let mut context = BindContext::new(self.catalog, &[], 0);
         context.actor = self.access().onlooker();
         context.reading = Reading { defines: true, ..self.reading };

@@ -85,7 +85,7 @@ impl Numbers {
                 self.give(at);
                 None
             }
-            TableExpr::Sampled { .. } => return,
+            TableExpr::Sampled { .. } | TableExpr::Graph { .. } => return,
         };
         let alias = alias.map_or(String::new(), |alias| {
             self.give(&mut alias.name.at);

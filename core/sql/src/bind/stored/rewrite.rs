@@ -365,7 +365,7 @@ impl Rewriter<'_> {
             }
             TableExpr::Rows { alias, .. } | TableExpr::Value { alias, .. } => (alias, true),
             TableExpr::Join { condition, .. } => return self.join(condition, at),
-            TableExpr::Sampled { .. } | TableExpr::Aliased { .. } => return,
+            TableExpr::Sampled { .. } | TableExpr::Aliased { .. } | TableExpr::Graph { .. } => return,
         };
         // A function inside ROWS FROM is no item of its own.
         let Some(range) = self.range(at).filter(|_| !lists_columns || columns.is_some()) else { return };

@@ -100,6 +100,10 @@ impl<'t> Printer<'t> {
             if !table.columns.is_empty() {
                 printer.names(&table.columns);
             }
+            if let Some(count) = table.key_count {
+                printer.push(" DISTINCT ON ");
+                printer.names(&table.columns[..count]);
+            }
             printer.push(" AS (");
             printer.line("", 0);
             match &table.change {

@@ -1,0 +1,4 @@
+//! The grammar of SQL/PGQ.
+
+mod definitions;
+mod patterns;
