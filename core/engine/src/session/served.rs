@@ -24,6 +24,9 @@ use orrery_types::datum::Datum;
 use std::sync::Arc;
 use std::task::Poll;
 
+/// No identifier is empty, so SQL cannot name this savepoint.
+const STATEMENT_SAVEPOINT: &str = "";
+
 impl Session {
     /// Turns this into the session of a server's client: results keep user-defined types, and RESET returns
     /// to `settings`. Errors: those of SET.
@@ -254,6 +257,23 @@ impl Session {
     /// Fails the open transaction block, for an error that arose outside a statement.
     pub fn fail_transaction(&self) {
         self.handle.slot.fail_transaction();
+    }
+
+    /// In a usable transaction block, moves a hidden savepoint here, for clients that expect an error to undo only its statement.
+    /// Errors: 55006 while a statement runs.
+    pub fn mark_statement(&self) -> Result<()> {
+        let mut state = self.handle.slot.take()?;
+        state.mark_succeeded();
+        let Some(block) = state.explicit.as_mut().filter(|it| !it.failed) else { return Ok(()) };
+        block.forget_savepoint(STATEMENT_SAVEPOINT);
+        control::savepoint(&mut state, STATEMENT_SAVEPOINT)
+    }
+
+    /// Rolls back to [`Session::mark_statement`], which makes a failed block usable again. Errors: 25P01, 3B001 without that mark.
+    pub fn undo_statement(&self) -> Result<()> {
+        let mut state = self.handle.slot.take()?;
+        state.mark_succeeded();
+        control::roll_back_to(&mut state, STATEMENT_SAVEPOINT)
     }
 
     /// Errors: 25P02 in a failed block, unless the statement may end it.

@@ -161,6 +161,13 @@ impl TransactionBlock {
         })
     }
 
+    /// Forgets the latest savepoint of this name, and no other.
+    pub(crate) fn forget_savepoint(&mut self, name: &str) {
+        if let Some(at) = self.savepoints.iter().rposition(|it| it.name == name) {
+            self.savepoints.remove(at);
+        }
+    }
+
     /// Runs RELEASE: forgets this savepoint and later ones, and keeps their changes. Errors: 3B001.
     pub(crate) fn release(&mut self, name: &str) -> Result<()> {
         let at = self.find(name)?;

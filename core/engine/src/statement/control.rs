@@ -59,6 +59,23 @@ pub(crate) async fn immediate(
     Some(run_immediate(session, cx, state, control).await)
 }
 
+/// Runs SAVEPOINT. Errors: 25P01.
+pub(crate) fn savepoint(state: &mut StateGuard, name: &str) -> Result<()> {
+    let settings = state.settings.clone();
+    let marks = Marks { cursors: state.cursors.count(), channels: state.channels.mark() };
+    block(state, "SAVEPOINT")?.savepoint(name.to_owned(), &settings, marks);
+    Ok(())
+}
+
+/// Runs ROLLBACK TO. Errors: 25P01, 3B001.
+pub(crate) fn roll_back_to(state: &mut StateGuard, name: &str) -> Result<()> {
+    let (settings, marks) = block(state, "ROLLBACK TO SAVEPOINT")?.rollback_to(name)?;
+    state.settings = Arc::new(settings);
+    state.cursors.rolled_back_to(marks.cursors);
+    state.channels.roll_back_to(marks.channels);
+    Ok(())
+}
+
 async fn run_immediate(
     session: &SessionHandle,
     cx: &Cx,
@@ -89,9 +106,7 @@ async fn run_immediate(
         Control::Fetch(fetch) => return cursors::fetch(session, cx, state, fetch).await,
         Control::Close(name) => cursors::close(state, name.as_deref())?,
         Control::Savepoint(name) => {
-            let settings = state.settings.clone();
-            let marks = Marks { cursors: state.cursors.count(), channels: state.channels.mark() };
-            block(state, "SAVEPOINT")?.savepoint(name.clone(), &settings, marks);
+            savepoint(state, name)?;
             Tag::command("SAVEPOINT")
         }
         Control::Release(name) => {
@@ -99,10 +114,7 @@ async fn run_immediate(
             Tag::command("RELEASE")
         }
         Control::RollbackTo(name) => {
-            let (settings, marks) = block(state, "ROLLBACK TO SAVEPOINT")?.rollback_to(name)?;
-            state.settings = Arc::new(settings);
-            state.cursors.rolled_back_to(marks.cursors);
-            state.channels.roll_back_to(marks.channels);
+            roll_back_to(state, name)?;
             Tag::command("ROLLBACK")
         }
         Control::SetTransaction { modes, session: true } => {
