@@ -21,6 +21,12 @@ pub struct ServeArguments {
     /// Where to answer HTTP: SQL, metrics, and a page for a browser
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<String>,
+    /// Where to answer MySQL's clients; a port alone is on loopback
+    #[arg(long, value_name = "[HOST:]PORT")]
+    mysql: Option<String>,
+    /// Where to answer Arrow Flight SQL and the advisor's gRPC service; a port alone is on loopback
+    #[arg(long, value_name = "[HOST:]PORT")]
+    flight: Option<String>,
     /// A TOML file with these and more; the command line overrides it
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -94,6 +100,8 @@ fn configured(arguments: ServeArguments) -> Result<Config> {
     let mut config = config.as_deref().map_or_else(|| Ok(Config::default()), read)?;
     config.data = data.or(config.data);
     config.http = http.or(config.http);
+    config.mysql = arguments.mysql.or(config.mysql);
+    config.flight = arguments.flight.or(config.flight);
     config.socket = socket.unwrap_or(config.socket);
     if !listen.is_empty() {
         config.listen = listen.into_iter().filter(|address| address != "none").collect();

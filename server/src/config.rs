@@ -22,6 +22,10 @@ pub struct Config {
     pub socket: PathBuf,
     /// `HOST:PORT` for HTTP.
     pub http: Option<String>,
+    /// `[HOST:]PORT` for MySQL's protocol.
+    pub mysql: Option<String>,
+    /// `[HOST:]PORT` for Arrow Flight SQL.
+    pub flight: Option<String>,
     pub tokens: Vec<Token>,
     /// The issuers whose JSON Web Tokens are accepted.
     pub jwt: Vec<crate::JwtIssuer>,
@@ -114,6 +118,8 @@ impl Default for Config {
             listen: vec!["127.0.0.1:5432".to_owned()],
             socket: "/tmp".into(),
             http: None,
+            mysql: None,
+            flight: None,
             tokens: Vec::new(),
             jwt: Vec::new(),
             access_token_seconds: 15 * 60,
@@ -227,6 +233,8 @@ impl Config {
             listen,
             socket,
             http,
+            mysql,
+            flight,
             max_connections,
             max_active,
             tcp_user_timeout_seconds,

@@ -21,6 +21,7 @@ const PROTOCOL: &[u8] = b"postgresql";
 
 pub(crate) struct Tls {
     pub(crate) for_http: TlsAcceptor,
+    pub(crate) for_grpc: TlsAcceptor,
     for_postgres: TlsAcceptor,
     /// What SCRAM binds to; `None` for a signature that defines no hash.
     pub(crate) end_point: Option<Vec<u8>>,
@@ -64,8 +65,11 @@ impl Tls {
             .with_cert_resolver(resolver);
         let mut for_postgres = for_http.clone();
         for_postgres.alpn_protocols = vec![PROTOCOL.to_vec()];
+        let mut for_grpc = for_http.clone();
+        for_grpc.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Tls {
             for_http: Arc::new(for_http).into(),
+            for_grpc: Arc::new(for_grpc).into(),
             for_postgres: Arc::new(for_postgres).into(),
             end_point,
         })

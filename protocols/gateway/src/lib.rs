@@ -2,6 +2,8 @@
 //! in; the protocol then runs statements with [`Session::run`], between [`Host::admit`] and [`Host::release`], and reports each to
 //! [`Host::observe`]. It ends the connection when the session's mailbox says so.
 
+pub mod served;
+
 use orrery_base::Result;
 use orrery_engine::{Host, Session};
 pub use orrery_wire::Transport;

@@ -15,7 +15,7 @@ use orrery_wire::startup;
 use std::sync::Arc;
 
 /// The length of the session's cancellation secret. It is never sent, but must not be guessable.
-const SECRET_BYTES: usize = 32;
+pub(super) const SECRET_BYTES: usize = 32;
 
 /// Whether nobody on the network can read what the client sends.
 pub(crate) fn is_private(peer: &Peer, secured: Option<&Secured>) -> bool {

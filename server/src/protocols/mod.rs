@@ -1,5 +1,6 @@
 //! The protocols that have a port of their own. Their crates are in `protocols`; this connects them to the server.
 
+mod flight;
 mod gateway;
 pub(crate) mod login;
 
@@ -18,7 +19,14 @@ pub(crate) struct Service {
     pub(crate) serve: fn(Accepted) -> BoxFuture<'static, ()>,
 }
 
-pub(crate) const SERVICES: &[Service] = &[];
+pub(crate) const SERVICES: &[Service] = &[
+    Service {
+        name: "mysql",
+        address: |it| it.mysql.as_ref(),
+        serve: |it| Box::pin(it.serve(orrery_mysql::serve)),
+    },
+    Service { name: "flight", address: |it| it.flight.as_ref(), serve: |it| Box::pin(flight::serve(it)) },
+];
 
 /// A new connection.
 pub(crate) struct Accepted {

@@ -13,11 +13,14 @@
 
 pub mod disk;
 pub mod files;
+pub mod flight;
 pub mod image;
 pub mod log;
 pub mod memory;
 pub mod mutate;
+pub mod mysql;
 pub mod protocol;
+mod served;
 pub mod statements;
 pub mod visit;
 
@@ -39,15 +42,21 @@ pub enum Target {
     Sql,
     /// A client's messages.
     Protocol,
+    /// A MySQL client's packets.
+    Mysql,
+    /// A Flight SQL client's calls.
+    Flight,
 }
 
 impl Target {
     /// All of them, with their names.
-    pub const ALL: [(Target, &'static str); 4] = [
+    pub const ALL: [(Target, &'static str); 6] = [
         (Target::Pages, "pages"),
         (Target::Log, "log"),
         (Target::Sql, "sql"),
         (Target::Protocol, "protocol"),
+        (Target::Mysql, "mysql"),
+        (Target::Flight, "flight"),
     ];
 }
 
@@ -108,6 +117,8 @@ impl Fuzzer {
             Target::Pages => files::iteration(rng.pick(&self.images), &mut rng, &mut seen),
             Target::Log => log::iteration(rng.pick(&self.images), &mut rng, &mut seen),
             Target::Protocol => protocol::iteration(&mut rng, &mut seen),
+            Target::Mysql => mysql::iteration(&mut rng, &mut seen),
+            Target::Flight => flight::iteration(&mut rng, &mut seen),
             Target::Sql => statements::iteration(&self.scripts, &mut rng, &mut seen),
         });
         let result = std::panic::catch_unwind(run).unwrap_or_else(|panic| {

@@ -66,11 +66,15 @@ const MAP: &[(&str, &[&str])] = &[
         "orrery-wire",
         &["orrery-base", "orrery-cipher", "orrery-types", "orrery-expr", "orrery-sql", "orrery-engine"],
     ),
-    ("orrery-gateway", &["orrery-base", "orrery-engine", "orrery-wire"]),
+    ("orrery-gateway", &["orrery-base", "orrery-types", "orrery-engine", "orrery-wire"]),
+    ("orrery-mysql", &["orrery-base", "orrery-types", "orrery-engine", "orrery-gateway"]),
+    ("orrery-flight", &["orrery-base", "orrery-types", "orrery-engine", "orrery-gateway", "orrery-arrow"]),
     (
         "orrery-server",
         &[
             "orrery-gateway",
+            "orrery-mysql",
+            "orrery-flight",
             "orrery-shard",
             "orrery-base",
             "orrery-cipher",
@@ -123,7 +127,20 @@ const MAP: &[(&str, &[&str])] = &[
         ],
     ),
     ("orrery-chaos", &["orrery-base", "orrery-drivers", "orrery-server", "orrery-sim"]),
-    ("orrery-fuzz", &["orrery-base", "orrery-drivers", "orrery-engine", "orrery-wire", "orrerydb"]),
+    (
+        "orrery-fuzz",
+        &[
+            "orrery-base",
+            "orrery-drivers",
+            "orrery-engine",
+            "orrery-wire",
+            "orrerydb",
+            "orrery-gateway",
+            "orrery-mysql",
+            "orrery-flight",
+            "orrery-types",
+        ],
+    ),
     (
         "orrerydb-testing",
         &["orrery-base", "orrery-store", "orrery-types", "orrery-engine", "orrery-sim", "orrerydb"],

@@ -7,6 +7,7 @@ mod by_url;
 mod client;
 mod http;
 mod logins;
+mod mysql;
 mod operation;
 mod portals;
 mod protocol;

@@ -1,0 +1,244 @@
+//! Runs one statement under MySQL's rules for where transactions begin and end, and sends its rows.
+
+use super::{Connection, Done};
+use crate::errors::syntax;
+use crate::results::RowWriter;
+use crate::sql::{Command, Translated};
+use orrery_base::Result;
+use orrery_engine::{Execution, Host, Prepared, Request, RowSet, Rows, TaskRunner, TraceEvent};
+use orrery_gateway::Gateway;
+use orrery_gateway::served::{Served, quote_name};
+use orrery_types::columns::datum_at;
+use orrery_types::datum::Datum;
+use orrery_types::notice::{Notice, Severity};
+use std::sync::Arc;
+
+/// How many warnings of a statement are kept.
+const WARNING_COUNT_MAX: usize = 64;
+
+/// What becomes of a statement's rows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sink {
+    Text,
+    Binary,
+    /// The first is the id of an INSERT.
+    InsertId,
+}
+
+impl<G: Gateway> Connection<'_, G> {
+    /// `params` are those of a prepared statement.
+    pub(super) async fn run(&mut self, command: Command, params: Option<Vec<Datum>>) -> Result<Done> {
+        match command {
+            Command::Sql(statement) => self.run_sql(&statement, None, params).await,
+            Command::Use(database) => Box::pin(self.use_database(database)).await,
+            Command::Set(assignments) => Box::pin(self.set(assignments)).await,
+            Command::Kill { connection_id, only_query } => {
+                Box::pin(self.kill(connection_id, only_query)).await
+            }
+        }
+    }
+
+    /// `parsed` is the statement, if it was parsed before.
+    pub(super) async fn run_sql(
+        &mut self,
+        statement: &Translated,
+        parsed: Option<&Arc<Prepared>>,
+        params: Option<Vec<Datum>>,
+    ) -> Result<Done> {
+        if !statement.keeps_warnings {
+            self.state.warnings.clear();
+        }
+        if params.is_none() && statement.parameter_count > 0 {
+            return Err(syntax("only a prepared statement can have parameters"));
+        }
+        self.served.admit(&statement.sql).await?;
+        let id_column = match &statement.insert {
+            Some(insert) => self.state.id_columns.find(&mut self.served, &insert.table).await?,
+            None => None,
+        };
+        let returning = id_column
+            .as_ref()
+            .filter(|it| it.is_readable)
+            .map(|it| format!("{} RETURNING {}", statement.sql, quote_name(&it.name)));
+        let (sql, sink) = match &returning {
+            Some(sql) => (sql, Sink::InsertId),
+            None => (&statement.sql, if params.is_some() { Sink::Binary } else { Sink::Text }),
+        };
+        self.served.host.trace(TraceEvent::Text(sql));
+        let (prepared, params) = match (parsed.filter(|_| returning.is_none()), params) {
+            (Some(parsed), Some(params)) => (parsed.clone(), params),
+            (None, Some(params)) => (self.served.session.prepare(sql)?, params),
+            (_, None) => self.served.session.prepare_text(sql).map(|it| (it.prepared, it.params))?,
+        };
+        self.served.host.trace(TraceEvent::Parsed);
+        let done = self.in_transaction(statement, &prepared, params, sink).await?;
+        if let (Some(insert), Some(column), Done::Changed { row_count: 1.., insert_id }) =
+            (&statement.insert, id_column, &done)
+            && (!column.is_readable || insert.generates(&column.name))
+        {
+            self.state.last_insert_id = *insert_id;
+        }
+        Ok(done)
+    }
+
+    async fn in_transaction(
+        &mut self,
+        statement: &Translated,
+        prepared: &Arc<Prepared>,
+        params: Vec<Datum>,
+        sink: Sink,
+    ) -> Result<Done> {
+        let has_modes = self.state.next_isolation.or(self.state.next_access).is_some();
+        // A transaction that is begun for this statement alone.
+        let mut is_own = false;
+        if statement.commits || prepared.begins_block() {
+            self.served.commit().await?;
+        } else if !self.served.is_in_transaction() {
+            if prepared.ends_block() {
+                return Ok(Done::OK);
+            }
+            if (self.state.is_manual || has_modes)
+                && prepared.starts_manual_transaction()
+                && !prepared.runs_alone()
+            {
+                Box::pin(self.begin()).await?;
+                is_own = !self.state.is_manual;
+            } else if statement.insert.is_none() && may_fail_after_commit(prepared) {
+                self.served.session.begin_implicit_block(self.served.host.now());
+                is_own = true;
+            }
+        }
+        let begun = self.served.host.now();
+        let outcome = self.execute(prepared, params, sink).await;
+        self.served.observe(prepared, begun, outcome.as_ref().err());
+        match &outcome {
+            Ok(_) if is_own => self.served.commit().await?,
+            Err(_) if is_own => self.served.roll_back().await?,
+            Ok(_) if has_modes && prepared.begins_block() => Box::pin(self.begin()).await?,
+            Ok(_) if prepared.ends_block() && !prepared.is_rollback() => {
+                self.state.has_set_in_transaction = false
+            }
+            Ok(_) if prepared.ends_failed_block() => self.restore_settings().await?,
+            _ => {}
+        }
+        self.warn(self.served.session.take_notices());
+        outcome
+    }
+
+    /// Gives a new transaction the modes that SET TRANSACTION has asked for.
+    async fn begin(&mut self) -> Result<()> {
+        let verb = if self.served.is_in_transaction() { "SET TRANSACTION" } else { "BEGIN" };
+        let isolation =
+            self.state.next_isolation.take().map_or_else(String::new, |it| format!(" ISOLATION LEVEL {it}"));
+        let sql = format!("{verb}{isolation} {}", self.state.next_access.take().unwrap_or_default());
+        self.served.query(sql.trim_end(), Vec::new()).await?;
+        self.served.session.mark_statement()
+    }
+
+    async fn execute(&mut self, prepared: &Arc<Prepared>, params: Vec<Datum>, sink: Sink) -> Result<Done> {
+        self.served.check(prepared).await?;
+        let execution = if prepared.command().is_some() {
+            self.served.host.pace(&self.served.session, prepared).await?;
+            if let Some(done) = self.execute_fast(prepared, &params, sink).await? {
+                return Ok(done);
+            }
+            self.served.host.run(self.served.session.execute(prepared, params)).await?
+        } else {
+            self.served
+                .session
+                .run(&mut self.served.host, Request::new(prepared, params))
+                .await?
+                .into_execution()
+        };
+        match execution {
+            Execution::Done(tag) => {
+                self.warn(tag.notices());
+                Ok(Done::Changed { row_count: tag.row_count.unwrap_or(0), insert_id: 0 })
+            }
+            Execution::Rows(rows) => Box::pin(self.send_rows(rows, sink)).await,
+        }
+    }
+
+    /// The rows of the fast path go straight into the output. Returns `None` if the statement needs the general path.
+    async fn execute_fast(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        params: &[Datum],
+        sink: Sink,
+    ) -> Result<Option<Done>> {
+        let status = self.status();
+        let (Served { session, host, .. }, output) = (&mut self.served, &mut self.channel.output);
+        let (start, mut insert_id) = (output.position(), 0);
+        let mut writer = RowWriter::new(sink == Sink::Binary, session.format());
+        let take = |rows: &RowSet<'_>| match rows.fields() {
+            None => true,
+            Some(_) if sink == Sink::InsertId => {
+                rows.row(0).is_none_or(|row| row.value(0).map(|it| insert_id = id_of(&it.into())).is_ok())
+            }
+            Some(fields) => {
+                output.begin_rows(fields, status).is_ok()
+                    && rows.rows().all(|row| {
+                        writer.row(output, fields, |index| row.value(index).map(Datum::from)).is_ok()
+                    })
+            }
+        };
+        match session.run_fast(host, prepared, params, take).await {
+            Ok(Some(row_count)) if output.position() == start => {
+                Ok(Some(Done::Changed { row_count, insert_id }))
+            }
+            Ok(Some(_)) => Ok(Some(Done::Rows)),
+            other => {
+                output.rewind(start);
+                other.map(|_| None)
+            }
+        }
+    }
+
+    async fn send_rows(&mut self, rows: Rows, sink: Sink) -> Result<Done> {
+        let (mut writer, fields) =
+            (RowWriter::new(sink == Sink::Binary, rows.format()), rows.fields().to_vec());
+        let (status, mut insert_id, mut row_count) = (self.status(), 0, 0);
+        // The columns wait for the first batch, so that an early error is the whole answer.
+        let (mut rows, mut next) = self.served.host.run(rows.next_batch()).await?;
+        if sink != Sink::InsertId {
+            self.channel.output.begin_rows(&fields, status)?;
+        }
+        while let Some(batch) = next {
+            for row in 0..batch.row_count {
+                let value = |index: usize| datum_at(&*batch.columns[index], fields[index].ty, row);
+                match sink {
+                    Sink::InsertId if row_count == 0 => insert_id = id_of(&value(0)?),
+                    Sink::InsertId => {}
+                    Sink::Text | Sink::Binary => writer.row(&mut self.channel.output, &fields, value)?,
+                }
+                row_count += 1;
+                if self.channel.output.is_full() {
+                    self.flush().await?;
+                }
+            }
+            (rows, next) = self.served.host.run(rows.next_batch()).await?;
+        }
+        Ok(if sink == Sink::InsertId { Done::Changed { row_count, insert_id } } else { Done::Rows })
+    }
+
+    fn warn(&mut self, notices: impl IntoIterator<Item = Notice>) {
+        let leveled =
+            |it: Notice| (if it.severity == Severity::Warning { "Warning" } else { "Note" }, it.report);
+        self.state.warnings.extend(notices.into_iter().map(leveled));
+        self.state.warnings.truncate(WARNING_COUNT_MAX);
+    }
+}
+
+/// Whether it may write and then return a value that the protocol cannot hold. It must commit only after its rows are encoded.
+fn may_fail_after_commit(prepared: &Prepared) -> bool {
+    prepared.is_insert() || prepared.has_returning() || prepared.is_query() && prepared.may_write()
+}
+
+fn id_of(value: &Datum) -> i64 {
+    match *value {
+        Datum::Int2(id) => id.into(),
+        Datum::Int4(id) => id.into(),
+        Datum::Int8(id) => id,
+        _ => 0,
+    }
+}

@@ -1,0 +1,247 @@
+//! Writes MySQL's tokens as the engine reads them. Each token is written so that it cannot join its neighbour to open a string or a comment
+//! (MYSQL1).
+
+use super::lexer::{Kind, Token};
+use super::variables::{self, Context};
+use super::{Parser, literal};
+use crate::errors::syntax;
+use orrery_base::{Error, Result, SqlState};
+use orrery_gateway::served::quote_name;
+use orrery_types::text::from_utf8;
+
+/// The clauses that can follow a select list.
+const AFTER_LIST: &[&str] =
+    &["FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "UNION", "EXCEPT", "INTERSECT"];
+
+#[derive(Default)]
+pub(crate) struct Translated {
+    pub(crate) sql: String,
+    pub(crate) parameter_count: usize,
+    /// It holds values of the session, so it is good for one execution.
+    pub(crate) is_volatile: bool,
+    /// As in MySQL, it commits the open transaction, and begins none.
+    pub(crate) commits: bool,
+    pub(crate) keeps_warnings: bool,
+    /// Set for an INSERT without RETURNING.
+    pub(crate) insert: Option<Insert>,
+}
+
+pub(crate) struct Insert {
+    /// Quoted.
+    pub(crate) table: String,
+    columns: Vec<String>,
+    has_default: bool,
+}
+
+impl Insert {
+    /// Whether the statement leaves the value of a column to the database.
+    pub(crate) fn generates(&self, column: &str) -> bool {
+        self.has_default || !self.columns.is_empty() && self.columns.iter().all(|it| it != column)
+    }
+
+    fn parse(mut parser: Parser<'_>) -> Option<Insert> {
+        if !parser.take("INSERT INTO") || parser.0.iter().any(|it| it.is("RETURNING")) {
+            return None;
+        }
+        let (table, mut columns) = (parser.table().ok()?, Vec::new());
+        while parser.take_any(&["(", ","]).is_some() {
+            columns.extend(parser.name().ok());
+        }
+        Some(Insert { table, columns, has_default: parser.0.iter().any(|it| it.is("DEFAULT")) })
+    }
+}
+
+pub(super) fn statement(tokens: &[Token<'_>], cx: &Context<'_>) -> Result<Translated> {
+    let mut head = Parser(tokens);
+    let verb = head.take_any(&["CREATE", "ALTER", "DROP", "TRUNCATE", "GRANT", "REVOKE"]);
+    let is_temporary = head.take_any(&["TEMPORARY", "TEMP"]).is_some();
+    let mut writer = Writer {
+        parser: Parser(tokens),
+        cx,
+        out: Translated {
+            commits: verb.is_some() && !is_temporary,
+            insert: Insert::parse(Parser(tokens)),
+            ..Translated::default()
+        },
+        is_definition: verb.is_some(),
+        defines_table: verb.is_some() && head.take("TABLE"),
+        depth: 0,
+        is_in_select_list: false,
+        begins_item: false,
+    };
+    while let Some(token) = writer.parser.0.first() {
+        writer.write(token)?;
+        if writer.out.sql.len() > 3 * crate::PACKET_BYTES_MAX {
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "the statement is too long"));
+        }
+    }
+    Ok(writer.out)
+}
+
+struct Writer<'a> {
+    parser: Parser<'a>,
+    cx: &'a Context<'a>,
+    out: Translated,
+    is_definition: bool,
+    defines_table: bool,
+    /// Of parentheses and brackets.
+    depth: i32,
+    /// In the outermost one.
+    is_in_select_list: bool,
+    begins_item: bool,
+}
+
+impl Writer<'_> {
+    /// Writes the next token, or the phrase that it begins.
+    fn write(&mut self, token: &Token<'_>) -> Result<()> {
+        let last = self.out.sql.bytes().next_back();
+        // No space is added without need, so that the statement log has the client's spelling.
+        let is_apart = match token.kind {
+            Kind::Symbol if !token.is("?") => {
+                matches!((last, token.text), (Some(b'-'), b"-") | (Some(b'/'), b"*"))
+            }
+            _ => last.is_some_and(|it| !b"()[.,:=<>+-*/%|".contains(&it)),
+        };
+        if last.is_some() && (token.is_spaced || is_apart) {
+            self.out.sql.push(' ');
+        }
+        if token.kind != Kind::Word || last == Some(b'.') || !self.phrase()? {
+            self.single()?;
+        }
+        self.depth += i32::from(token.is_any(&["(", "["])) - i32::from(token.is_any(&[")", "]"]));
+        if self.depth == 0 {
+            self.is_in_select_list =
+                token.is("SELECT") || self.is_in_select_list && !token.is_any(AFTER_LIST);
+        }
+        self.begins_item = self.depth == 0 && self.is_in_select_list && token.is_any(&["SELECT", ","]);
+        Ok(())
+    }
+
+    fn single(&mut self) -> Result<()> {
+        if self.parser.0[0].kind == Kind::String {
+            let text = literal(from_utf8(&self.strings())?);
+            self.out.sql += &text;
+            return Ok(());
+        }
+        let token = self.parser.next()?;
+        let text = from_utf8(token.text)?;
+        match token.kind {
+            Kind::Name => self.out.sql += &quote_name(&token.value()?),
+            Kind::Hex => self.bytea(digits(text, 16)?),
+            Kind::Bits => self.out.sql += &format!("b'{}'", digits(text, 2)?),
+            Kind::Variable => self.session_value(&variables::read(text, self.cx)?, text)?,
+            Kind::Symbol if text == "?" => {
+                let parameter = self.parameter();
+                self.out.sql += &parameter;
+            }
+            _ => self.out.sql += text,
+        }
+        Ok(())
+    }
+
+    /// Writes a phrase that the engine spells differently. Returns whether one was next.
+    fn phrase(&mut self) -> Result<bool> {
+        let is_count = |it: &Token<'_>| it.kind == Kind::Number || it.is("?");
+        match self.parser.0 {
+            [name, open, close, rest @ ..] if open.is("(") && close.is(")") => {
+                let name = name.value()?;
+                let Some(value) = variables::call(&name, self.cx) else { return Ok(false) };
+                self.parser.0 = rest;
+                self.session_value(&value, &format!("{name}()"))?;
+            }
+            [limit, offset, comma, count, rest @ ..]
+                if limit.is("LIMIT") && comma.is(",") && is_count(offset) && is_count(count) =>
+            {
+                let [offset, count] =
+                    [offset, count].map(|it| if it.is("?") { Ok(self.parameter()) } else { it.value() });
+                self.out.sql += &format!("OFFSET {} LIMIT {}", offset?, count?);
+                self.parser.0 = rest;
+            }
+            [introducer, Token { kind: kind @ (Kind::String | Kind::Hex), .. }, ..]
+                if introducer.is("_binary") =>
+            {
+                self.parser.next()?;
+                if *kind == Kind::String {
+                    let nibbles = self.strings().into_iter().flat_map(|it| [it >> 4, it & 15]);
+                    self.bytea(&nibbles.filter_map(|it| char::from_digit(it.into(), 16)).collect::<String>());
+                }
+            }
+            [introducer, Token { kind: Kind::String, is_spaced, .. }, ..]
+                if introducer.is_any(&["_utf8", "_utf8mb3", "_utf8mb4"])
+                    || introducer.is("N") && !is_spaced =>
+            {
+                self.parser.next()?;
+            }
+            _ => return self.keywords(),
+        }
+        Ok(true)
+    }
+
+    fn keywords(&mut self) -> Result<bool> {
+        if let Some(refused) =
+            self.parser.take_any(&["ON DUPLICATE KEY UPDATE", "SQL_CALC_FOUND_ROWS", "INTO OUTFILE"])
+        {
+            return Err(Error::unsupported(refused));
+        }
+        // In a query, `engine = …` is a comparison.
+        self.defines_table &= !self.parser.0[0].is("SELECT");
+        if !self.defines_table {
+            return Ok(self.parser.take_any(&["FROM DUAL"]).is_some());
+        }
+        if self.parser.take("AUTO_INCREMENT =") {
+            return Err(Error::unsupported("the table option AUTO_INCREMENT"));
+        }
+        if self.parser.take("AUTO_INCREMENT") {
+            self.out.sql += "GENERATED BY DEFAULT AS IDENTITY";
+            return Ok(true);
+        }
+        // These ask for what every table has.
+        Ok(self.depth == 0
+            && self
+                .parser
+                .take_any(&["ENGINE = InnoDB", "DEFAULT CHARSET = utf8mb4", "CHARSET = utf8mb4"])
+                .is_some())
+    }
+
+    /// Adjacent strings are one.
+    fn strings(&mut self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        while let [token @ Token { kind: Kind::String, .. }, rest @ ..] = self.parser.0 {
+            bytes.extend(token.bytes());
+            self.parser.0 = rest;
+        }
+        bytes
+    }
+
+    fn bytea(&mut self, hex: &str) {
+        self.out.sql.extend(["'\\x", if hex.len() % 2 == 1 { "0" } else { "" }, hex, "'::bytea"]);
+    }
+
+    fn parameter(&mut self) -> String {
+        self.out.parameter_count += 1;
+        format!("${}", self.out.parameter_count)
+    }
+
+    /// Clients look such a column up by the text that they wrote.
+    fn session_value(&mut self, value: &str, written: &str) -> Result<()> {
+        if self.is_definition {
+            return Err(Error::unsupported(format!("{written} in a definition")));
+        }
+        self.out.is_volatile = true;
+        self.out.sql += value;
+        if self.begins_item && self.parser.0.first().is_none_or(|it| it.is(",") || it.is_any(AFTER_LIST)) {
+            self.out.sql += &format!(" AS {}", quote_name(written));
+        }
+        Ok(())
+    }
+}
+
+/// The digits of `x'…'`, `b'…'` or `0x…`.
+fn digits(text: &str, radix: u32) -> Result<&str> {
+    let digits = text[2..].strip_suffix('\'').unwrap_or(&text[2..]);
+    digits
+        .chars()
+        .all(|it| it.is_digit(radix))
+        .then_some(digits)
+        .ok_or_else(|| syntax(format!("invalid constant of base {radix}")))
+}

@@ -1,0 +1,97 @@
+//! A database in memory for the targets `mysql` and `flight`, and what both check at the end: no XX000, and no lock left.
+
+use crate::Tally;
+use orrery_base::task::BoxFuture;
+use orrery_base::time::Micros;
+use orrery_base::{Error, Result};
+use orrery_drivers::{Driver, MemoryDriver};
+use orrery_engine::{
+    Database, DatabaseCommand, DatabaseOptions, Host, Prepared, Session, Settings, Tag, Task, TaskRunner,
+};
+use orrery_gateway::served::Served;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+pub(crate) struct Fixture {
+    database: Database,
+    disk: Arc<MemoryDriver>,
+}
+
+impl Fixture {
+    /// `talk` is a client, and returns the codes of its errors.
+    pub(crate) fn judge(
+        tally: &mut Tally,
+        talk: impl AsyncFnOnce(&Fixture) -> Result<Vec<String>>,
+    ) -> Result<(), String> {
+        let iteration = async {
+            let disk = Arc::new(MemoryDriver::new());
+            let fixture = Fixture {
+                database: disk.run(Database::open(disk.hooks(), DatabaseOptions::default()))?,
+                disk,
+            };
+            fixture
+                .run(&[
+                    "create table t (id serial primary key, a text)",
+                    "insert into t (a) values ('a'), (null)",
+                ])
+                .await?;
+            let codes = talk(&fixture).await?;
+            fixture.run(&["begin", "lock t nowait", "table t"]).await.map(|()| codes)
+        };
+        let Poll::Ready(codes) = std::pin::pin!(iteration).poll(&mut Context::from_waker(Waker::noop()))
+        else {
+            return Err("it waits, although its input has ended".to_owned());
+        };
+        for code in codes.map_err(|it| it.to_string())? {
+            if code.starts_with("XX") {
+                return Err(format!("an error {code}"));
+            }
+            *tally.entry(code).or_default() += 1;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn client(&self) -> Result<(Session, OnTheSpot)> {
+        let session = self.database.session();
+        session.serve(&[], None).map(|()| (session, OnTheSpot(self.disk.clone())))
+    }
+
+    async fn run(&self, statements: &[&str]) -> Result<()> {
+        let mut served = Served::new(self.client()?);
+        for sql in statements {
+            served.query(sql, Vec::new()).await?;
+        }
+        Ok(())
+    }
+}
+
+/// A host that owns its disk, runs tasks at once, and lets no time pass.
+pub(crate) struct OnTheSpot(Arc<MemoryDriver>);
+
+impl TaskRunner for OnTheSpot {
+    fn now(&self) -> Micros {
+        self.0.now()
+    }
+
+    async fn run<T: Send>(&mut self, task: Task<T>) -> T {
+        self.0.run(task)
+    }
+}
+
+impl Host for OnTheSpot {
+    fn sleep(&self, _: u64) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
+
+    async fn admit(&mut self, _: &Session, _: &[u8]) -> Result<()> {
+        Ok(())
+    }
+
+    fn release(&mut self) {}
+
+    fn manage<'a>(&'a mut self, _: &'a Session, command: &'a DatabaseCommand) -> BoxFuture<'a, Result<Tag>> {
+        Box::pin(async { Err(Error::unsupported(command.tag())) })
+    }
+
+    fn observe(&mut self, _: &Prepared, _: Micros, _: &Settings, _: Option<&Error>) {}
+}
