@@ -62,12 +62,12 @@ def make_certificate(folder: Path, options: str = "") -> Path:
 
 
 @contextmanager
-def serve(home: Path) -> Iterator[Server]:
+def serve(home: Path, *flags: str) -> Iterator[Server]:
     """Runs the program that ORRERY names; at the end it must stop cleanly."""
     certificate = make_certificate(home)
     (home / "orrery.toml").write_text("tls_certificate = 'certificate.pem'\ntls_key = 'key.pem'\nlog_level = 'warn'\n")
     arguments = f"serve --data data --socket . --listen {HOST}:0 --http {HOST}:0 --config orrery.toml".split()
-    with subprocess.Popen([os.environ["ORRERY"], *arguments], cwd=home, stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen([os.environ["ORRERY"], *arguments, *flags], cwd=home, stdout=subprocess.PIPE, text=True) as process:
         try:
             assert process.stdout
             greeting = process.stdout.readline() + process.stdout.readline()

@@ -60,6 +60,9 @@ const COMPARISONS: &[&str] = &[
     "bench/routines.py",
     "bench/result_cache.py",
     "bench/migrate.py",
+    "bench/protocols/flight.py",
+    "bench/protocols/mysql.py",
+    "bench/protocols/two_ports.py",
     "bench/loads.py",
     "bench/tpcc.py",
     "bench/tpcc_schema.py",
@@ -111,6 +114,7 @@ pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
     let types = module("mypy").args(["--config-file", LINT_CONFIG]).args(MODULE_SOURCES);
     types.env("MYPY_CACHE_DIR", target_folder().join("bindings/mypy-module")).run()?;
     copy_files(NODE_TESTS, &node)?;
+    copy(Path::new("tests/clients/protocols/mysql_flight/mysql2.js"), &node.join("mysql2.js"))?;
     copy_files("tests/clients/node/console", &node.join("console"))?;
     for folder in ["page", "page/ui", "page/query", "page/views"] {
         copy_files(&format!("server/{folder}"), &node.join(folder))?;

@@ -10,6 +10,7 @@ mod clients;
 mod command;
 mod console;
 mod metadata;
+mod mysql_flight;
 mod npm;
 mod operator;
 mod step;

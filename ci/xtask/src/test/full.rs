@@ -59,6 +59,7 @@ pub const SLICES: &[Step] = &[
     Step::optional("npm-package", bindings::javascript::run),
     Step::optional("sqlalchemy", bindings::python::sqlalchemy_suite),
     Step::optional("console", crate::console::run),
+    Step::optional("mysql-flight", crate::mysql_flight::run),
     Step::required("threads", || Checked::build("orrery-threads", &[])?.program("orrery-threads").run()),
     Step::optional("gpu", gpu),
     Step::optional("files", files),
@@ -120,7 +121,7 @@ fn files() -> Result<Outcome, Failure> {
 fn fuzz() -> Result<Outcome, Failure> {
     let built = Checked::build("orrery-fuzz", &[])?;
     let target = |name| built.program("orrery-fuzz").args([name, "--iterations", "20000"]);
-    run_side_by_side(["pages", "log", "sql", "protocol"].map(target))
+    run_side_by_side(["pages", "log", "sql", "protocol", "mysql", "flight"].map(target))
 }
 
 fn chaos_at_length() -> Result<Outcome, Failure> {
