@@ -35,6 +35,8 @@ struct Source<'a> {
     layer: Layer,
     /// How many `super::` lead from its module to the crate's root.
     depth: usize,
+    /// The lines that may define a type. Each `impl` looks through those of all files.
+    type_lines: Vec<&'a str>,
 }
 
 /// Checks every file of the engine.
@@ -43,8 +45,10 @@ pub fn findings(tree: &Tree) -> Vec<String> {
     for file in tree.rust_files() {
         let Some(path) = file.path.strip_prefix(ROOT).filter(|path| *path != "lib.rs") else { continue };
         let modules: Vec<&str> = path.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
+        let type_lines =
+            file.code.lines().filter(|it| it.contains("struct") || it.contains("enum")).collect();
         match layer_of(modules[0]) {
-            Some(layer) => sources.push(Source { file, layer, depth: modules.len() }),
+            Some(layer) => sources.push(Source { file, layer, depth: modules.len(), type_lines }),
             None => findings.push(format!(
                 "{}:1: in no layer: move it, or add it to MODULES in {}",
                 file.path,
@@ -127,7 +131,7 @@ impl Source<'_> {
     fn defines_visible_type(&self, name: &str, user: &Source<'_>) -> bool {
         let folder = self.file.path.rsplit_once('/').map_or("", |it| it.0);
         let is_near = user.file.path.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/'));
-        self.file.code.lines().any(|line| {
+        self.type_lines.iter().filter(|it| it.contains(name)).any(|line| {
             let defines = ["struct", "enum"].iter().any(|kind| names_after(line, kind).contains(&name));
             defines && (is_near || line.starts_with("pub"))
         })
@@ -170,11 +174,12 @@ fn is_in_inline_module(code: &str, at: usize) -> bool {
 
 /// Whether the code has `.name(` or `::name`.
 fn calls(code: &str, name: &str) -> bool {
-    words(code).any(|(at, word)| {
-        word == name
-            && (code[..at].ends_with("::")
-                || code[..at].ends_with('.') && code[at + word.len()..].starts_with('('))
-    })
+    code.contains(name)
+        && words(code).any(|(at, word)| {
+            word == name
+                && (code[..at].ends_with("::")
+                    || code[..at].ends_with('.') && code[at + word.len()..].starts_with('('))
+        })
 }
 
 /// The words that follow a keyword.
