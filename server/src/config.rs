@@ -102,6 +102,9 @@ pub struct Config {
     /// The endpoint for questions in words.
     pub ask: crate::assist::AskConfig,
     pub mcp: mcp::McpConfig,
+    /// The web pages that may use WebSocket, `/sql`, REST and the write routes.
+    pub http_origins: Vec<String>,
+    pub rest: crate::http::RestConfig,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -152,6 +155,8 @@ impl Default for Config {
             archive_verify_interval: None,
             ask: Default::default(),
             mcp: Default::default(),
+            http_origins: Vec::new(),
+            rest: Default::default(),
             peers: Vec::new(),
             cluster_key: None,
             cluster_listen: None,

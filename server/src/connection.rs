@@ -8,10 +8,11 @@ use crate::platform::{Peer, Stream};
 use crate::server::Server;
 use crate::socket::{Socket, Watch, lost};
 use crate::tls::{Secured, Tls};
+use orrery_base::task::BoxFuture;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Mailbox, Session};
 use orrery_wire::startup::{self, Opening};
-use orrery_wire::{Backend, Channel};
+use orrery_wire::{Backend, CancelKey, Channel};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,21 +21,32 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 /// The first byte of a TLS handshake. No start-up packet is that long.
 const TLS_HANDSHAKE: u8 = 0x16;
 
+/// `None`: the client came to cancel a statement, or was refused.
+pub(crate) type Entered = Option<(Channel<Socket>, Session, Client)>;
+
 /// Tells a client for which there is no place.
 pub(crate) async fn refuse(stream: Box<dyn Stream>) {
     Channel::new(Socket::new(stream)).send_fatal(&too_many_clients()).await;
 }
 
 pub(crate) async fn serve(server: Arc<Server>, stream: Box<dyn Stream>, peer: Peer, place: Place) {
+    serve_entering(&server, &peer, &place, Box::pin(enter(&server, stream, &peer))).await
+}
+
+/// Awaits a login, and serves its session. It is boxed, so that an idle connection does not keep the memory that a handshake takes.
+pub(crate) async fn serve_entering(
+    server: &Server,
+    peer: &Peer,
+    place: &Place,
+    entering: BoxFuture<'_, Result<Entered>>,
+) {
     let limit = Duration::from_secs(server.loaded().config.login_timeout_seconds);
-    // Boxed, so that an idle connection does not keep the memory that a handshake takes.
-    let (channel, session, mut client) =
-        match Box::pin(server.platform.within(limit, enter(&server, stream, &peer))).await {
-            Some(Ok(Some(entered))) => entered,
-            Some(Ok(None)) => return,
-            Some(Err(error)) => return log_end(&peer, &error),
-            None => return tracing::warn!(%peer, "a client did not log in in time"),
-        };
+    let (channel, session, mut client) = match server.platform.within(limit, entering).await {
+        Some(Ok(Some(entered))) => entered,
+        Some(Ok(None)) => return,
+        Some(Err(error)) => return log_end(peer, &error),
+        None => return tracing::warn!(%peer, "a client did not log in in time"),
+    };
     tracing::debug!(%peer, user = client.user, database = client.database.name, session = session.id(), "connected");
     place.keep();
     let interval_ms = session.settings().map_or(0, |it| it.connection_check_ms);
@@ -45,7 +57,7 @@ pub(crate) async fn serve(server: Arc<Server>, stream: Box<dyn Stream>, peer: Pe
     let backend =
         route.into_iter().fold(Backend::new(channel, session, client), |it, route| it.with_router(route));
     if let Err(error) = backend.serve(&key).await {
-        log_end(&peer, &error);
+        log_end(peer, &error);
     }
 }
 
@@ -59,12 +71,7 @@ pub(crate) fn log_end(peer: &Peer, error: &Error) {
     }
 }
 
-/// `None`: it came to cancel a statement, or was refused.
-async fn enter(
-    server: &Arc<Server>,
-    stream: Box<dyn Stream>,
-    peer: &Peer,
-) -> Result<Option<(Channel<Socket>, Session, Client)>> {
+async fn enter(server: &Arc<Server>, stream: Box<dyn Stream>, peer: &Peer) -> Result<Entered> {
     let loaded = server.loaded();
     let tls = loaded.tls.as_ref().filter(|_| matches!(peer, Peer::Remote(..)));
     let (stream, mut encryption) = match tls {
@@ -82,8 +89,7 @@ async fn enter(
                 (channel, encryption) = (Channel::new(Socket::new(stream)), Some(negotiated));
             }
             Ok(Opening::Cancel(key)) => {
-                server.clients.signal(|entry| entry.key.matches(&key), Mailbox::cancel);
-                server.cluster.iter().for_each(|node| node.cancel_elsewhere(&key));
+                cancel(server, &key);
                 // libpq takes an end without TLS's farewell for a failure.
                 return channel.into_transport().into_stream().shutdown().await.map(|()| None).map_err(lost);
             }
@@ -102,7 +108,22 @@ async fn enter(
             Err(error) => break Err(error),
         }
     };
-    server.record_login(&attempt, entered.as_ref().map(drop));
+    conclude(server, channel, &attempt, entered).await
+}
+
+pub(crate) fn cancel(server: &Server, key: &CancelKey) {
+    server.clients.signal(|entry| entry.key.matches(key), Mailbox::cancel);
+    server.cluster.iter().for_each(|node| node.cancel_elsewhere(key));
+}
+
+/// Records a login, and tells the client if it was refused.
+pub(crate) async fn conclude(
+    server: &Server,
+    mut channel: Channel<Socket>,
+    attempt: &Attempt,
+    entered: Result<(Session, Client)>,
+) -> Result<Entered> {
+    server.record_login(attempt, entered.as_ref().map(drop));
     if let Some(error) = entered.as_ref().err().filter(|it| it.code() != SqlState::CONNECTION_FAILURE) {
         server.metrics.refused_logins.inc();
         channel.send_fatal(error).await;

@@ -38,5 +38,5 @@ mod traces;
 
 pub use auth::jwt::JwtIssuer;
 pub use config::{Config, LogFormat};
-pub use http::Token;
+pub use http::{RestConfig, Token};
 pub use server::{Protocol, Server};

@@ -2,6 +2,7 @@
 
 use super::JSON;
 use super::request::{Framing, NDJSON, RowForm, Work};
+use super::sink::{Sink, check_document};
 use crate::assist::{ENDPOINT_FAILED, Limits};
 use crate::auth::{SECOND, throttle};
 use axum::body::{Body, Bytes, HttpBody};
@@ -25,8 +26,6 @@ use tokio::sync::mpsc;
 
 /// Buffered lines are sent when they reach this size.
 const CHUNK_BYTES: usize = 64 << 10;
-/// An answer that is one document is held until its transaction has committed.
-const DOCUMENT_BYTES_MAX: usize = 64 << 20;
 
 pub(super) type Chunk = Result<String, Failure>;
 
@@ -111,7 +110,7 @@ pub(super) async fn response(
     let first = first_chunk(&mut chunks).await?;
     Ok(match framing {
         Framing::Lines => ([(CONTENT_TYPE, NDJSON)], streamed(first, chunks)).into_response(),
-        Framing::One | Framing::List => ([(CONTENT_TYPE, JSON)], first).into_response(),
+        Framing::One | Framing::List | Framing::Job => ([(CONTENT_TYPE, JSON)], first).into_response(),
     })
 }
 
@@ -142,7 +141,7 @@ impl HttpBody for Lines {
     }
 }
 
-/// Writes results: for each [`Writer::begin`], any number of [`Writer::rows`], and [`Writer::end`].
+/// Writes the results of `/api/v1`.
 pub(super) struct Writer<'a> {
     form: RowForm,
     framing: Framing,
@@ -151,7 +150,7 @@ pub(super) struct Writer<'a> {
     /// Of the current result.
     row_count: usize,
     /// The limits allow no further row of it.
-    pub(super) is_truncated: bool,
+    is_truncated: bool,
     chunks: &'a mpsc::Sender<Chunk>,
 }
 
@@ -161,9 +160,11 @@ impl<'a> Writer<'a> {
         let text = if framing == Framing::List { r#"{"results":["# } else { "" };
         Writer { form, framing, text: text.to_owned(), limits, row_count: 0, is_truncated: false, chunks }
     }
+}
 
+impl Sink for Writer<'_> {
     /// Errors: 42701 for objects that would have a member twice.
-    pub(super) fn begin(&mut self, fields: &[Field]) -> Result<()> {
+    fn begin(&mut self, fields: &[Field]) -> Result<()> {
         (self.row_count, self.is_truncated) = (0, false);
         let mut names = BTreeSet::new();
         if let Some(twice) = fields.iter().find(|it| self.form == RowForm::Objects && !names.insert(&it.name))
@@ -181,7 +182,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Errors: 54000 for a document that grows too large; 08006.
-    pub(super) async fn rows(&mut self, of: &mut Rows, batch: &Batch) -> Result<()> {
+    async fn rows(&mut self, of: &mut Rows, batch: &Batch) -> Result<()> {
         for row in 0..batch.row_count {
             if self.framing != Framing::Lines {
                 let start = self.text.len();
@@ -196,11 +197,8 @@ impl<'a> Writer<'a> {
                     self.is_truncated = true;
                     break;
                 }
-                if self.text.len() > DOCUMENT_BYTES_MAX {
-                    let message = format!("the answer would be larger than {} MiB", DOCUMENT_BYTES_MAX >> 20);
-                    let hint = format!("Ask for it with `Accept: {NDJSON}`.");
-                    return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message).with_hint(hint));
-                }
+                check_document(self.text.len())
+                    .map_err(|it| it.with_hint(format!("Ask for it with `Accept: {NDJSON}`.")))?;
                 continue;
             }
             self.text.push_str(r#"{"row":"#);
@@ -213,7 +211,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    pub(super) fn end(&mut self, tag: &Tag, notices: &[orrery_engine::Notice]) {
+    fn end(&mut self, tag: &Tag, notices: &[orrery_engine::Notice]) {
         let before = if self.framing == Framing::Lines { "{" } else { "]," };
         let is_counted = !self.is_truncated || tag.command != "SELECT";
         let (command, row_count) = (json!(tag.command), json!(tag.row_count.filter(|_| is_counted)));
@@ -234,6 +232,12 @@ impl<'a> Writer<'a> {
         self.text.push_str(&format!(r#"{before}"command":{command},"row_count":{row_count}{notice}}}"#));
     }
 
+    fn is_truncated(&self) -> bool {
+        self.is_truncated
+    }
+}
+
+impl Writer<'_> {
     /// What was not sent yet. It has the last result's end, which says that all is committed.
     pub(super) fn finish(self) -> String {
         self.text + if self.framing == Framing::List { "]}\n" } else { "\n" }

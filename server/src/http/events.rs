@@ -5,6 +5,7 @@ use super::answer::{self, Chunk, Failure, Writer, gone};
 use super::arguments::Arguments;
 use super::request::{self, Statement, Work};
 use super::routes::Route;
+use super::sink::Sink;
 use super::statements::{Caller, RequestSession};
 use crate::auth::SECOND;
 use axum::extract::Request;
@@ -130,7 +131,7 @@ impl Feed {
                     self.chunks.send(Ok(text)).await.map_err(|_| gone())?;
                 }
             }
-            self.visit.bearer(&self.headers).await?;
+            self.visit.bearer("http", super::tokens::authorization(&self.headers, "bearer")).await?;
             // A node that is cut off from its cluster must not look like one where nothing changes.
             let client = &self.request.client;
             if client.server.cluster.is_some() {

@@ -12,8 +12,10 @@ mod health;
 mod login;
 mod mcp;
 mod openapi;
+mod protocols;
 mod request;
 mod routes;
+mod sink;
 mod statements;
 mod tokens;
 
@@ -34,11 +36,13 @@ use axum::{Extension, Router};
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use orrery_base::task::lock;
+pub use protocols::RestConfig;
 use routes::{Handler, Route};
 use serde_json::json;
 use statements::Caller;
 pub(crate) use statements::{answer_forwarded, refuse_transaction_control};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 pub use tokens::Token;
 
@@ -55,6 +59,8 @@ struct Visit {
     peer: Peer,
     secured: Option<Secured>,
     place: Arc<Place>,
+    /// Set by the request that turns the connection into a WebSocket.
+    upgrade: Arc<Mutex<Option<hyper::upgrade::OnUpgrade>>>,
 }
 
 /// Answers the requests of one connection; under TLS if the server has a certificate.
@@ -70,7 +76,16 @@ pub(crate) async fn serve(server: Arc<Server>, mut stream: Box<dyn Stream>, peer
             _ => return tracing::debug!(%peer, "no TLS handshake"),
         }
     }
-    let visit = Visit { server: server.clone(), peer, secured, place: Arc::new(place) };
+    let visit = Visit { server, peer, secured, place: Arc::new(place), upgrade: Arc::default() };
+    answer_requests(visit.clone(), stream, login_timeout).await;
+    let upgrade = lock(&visit.upgrade).take();
+    if let Some(upgrade) = upgrade {
+        Box::pin(protocols::websocket::serve(visit, upgrade)).await;
+    }
+}
+
+async fn answer_requests(visit: Visit, stream: Box<dyn Stream>, login_timeout: Duration) {
+    let server = visit.server.clone();
     let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
         request.extensions_mut().insert(visit.clone());
         ROUTER.call(request)
@@ -79,7 +94,8 @@ pub(crate) async fn serve(server: Arc<Server>, mut stream: Box<dyn Stream>, peer
     let connection = http
         .timer(TokioTimer::new())
         .header_read_timeout(login_timeout)
-        .serve_connection(TokioIo::new(stream), service);
+        .serve_connection(TokioIo::new(stream), service)
+        .with_upgrades();
     let mut connection = std::pin::pin!(connection);
     let ended = tokio::select! {
         biased;
@@ -95,7 +111,7 @@ pub(crate) async fn serve(server: Arc<Server>, mut stream: Box<dyn Stream>, peer
 }
 
 fn router() -> Router {
-    let mut router = files::router();
+    let mut router = files::router().merge(protocols::router());
     for route in routes::ROUTES {
         let (method, path) = route.method_and_path();
         let method =

@@ -18,7 +18,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 pub(super) const NDJSON: &str = "application/x-ndjson";
-const BODY_BYTES_MAX: usize = 16 << 20;
+pub(super) const BODY_BYTES_MAX: usize = 16 << 20;
 
 /// What a request asks for.
 #[derive(Default, Deserialize, Serialize)]
@@ -30,6 +30,7 @@ pub(super) struct Work {
     pub(super) framing: Framing,
     pub(super) limits: Option<Limits>,
     pub(super) traceparent: Option<String>,
+    pub(super) job: Option<Box<super::protocols::Job>>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -68,6 +69,8 @@ pub(super) enum Framing {
     List,
     /// A line a row, sent as they come.
     Lines,
+    /// As the job has it. A leader of a release without jobs does not know this variant, and so runs nothing.
+    Job,
 }
 
 #[derive(Deserialize)]
@@ -170,7 +173,12 @@ pub(super) fn parse<T: DeserializeOwned>(server: &Server, bytes: &[u8]) -> Resul
     let parse = || {
         serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes)).map_err(malformed)
     };
-    if bytes.len() > orrery_engine::SHORT_TEXT_BYTES { server.platform.blocking(parse) } else { parse() }
+    off_thread(server, bytes.len(), parse)
+}
+
+/// Before work on many bytes, moves the other connections to another thread.
+pub(super) fn off_thread<T>(server: &Server, byte_count: usize, work: impl FnOnce() -> T) -> T {
+    if byte_count > orrery_engine::SHORT_TEXT_BYTES { server.platform.blocking(work) } else { work() }
 }
 
 /// A JSON value as a parameter whose place asks for `ty`. A string is what it would be in quotes in the statement, a number what it

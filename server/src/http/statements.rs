@@ -4,7 +4,10 @@ use super::Visit;
 use super::answer::{self, Chunk, Failure, Writer};
 use super::arguments::Arguments;
 use super::forward;
+use super::protocols::Job;
 use super::request::{self, Framing, RowForm, Statement, Work};
+use super::sink::Sink;
+use super::tokens::authorization;
 use crate::assist::{Batch, Table, confinement};
 use crate::auth::Bearer;
 use crate::auth::outcome::Attempt;
@@ -40,9 +43,22 @@ pub(super) struct Caller {
 impl Caller {
     /// Errors: 28P01, 57P03.
     pub(super) async fn new(visit: &Visit, headers: &HeaderMap) -> Result<Caller> {
-        let (bearer, attempt) = visit.bearer(headers).await?;
+        Ok(Caller::verified(visit, visit.bearer("http", authorization(headers, "bearer")).await?, headers))
+    }
+
+    pub(super) fn verified(
+        visit: &Visit,
+        (bearer, attempt): (Bearer, Attempt),
+        headers: &HeaderMap,
+    ) -> Caller {
         let traceparent = headers.get("traceparent").and_then(|it| it.to_str().ok()).map(str::to_owned);
-        Ok(Caller { visit: visit.clone(), bearer, attempt, traceparent })
+        Caller { visit: visit.clone(), bearer, attempt, traceparent }
+    }
+
+    /// The job's answer, once it is committed.
+    pub(super) async fn run(&mut self, job: Job, work: Work) -> Result<String> {
+        let mut chunks = self.start(Work { job: Some(Box::new(job)), framing: Framing::Job, ..work }).await?;
+        answer::first_chunk(&mut chunks).await.map_err(|it| it.error)
     }
 
     pub(super) async fn answer(&mut self, work: Work) -> Result<Response, Failure> {
@@ -132,12 +148,19 @@ async fn log_in(visit: &Visit, bearer: Bearer, work: &Work, attempt: &mut Attemp
         return Err(Error::denied(format!("permission denied for database \"{database}\"")));
     }
     let found = server.find_database(&database).await?;
-    let settings = [&[("application_name".to_owned(), "http".to_owned())], &work.settings[..]].concat();
+    let settings =
+        [&[("application_name".to_owned(), attempt.protocol.to_owned())], &work.settings[..]].concat();
     let login = Login { user, database, settings, secret_bytes: SECRET_BYTES, is_replication: false };
     let encryption = secured.as_ref().map(|it| it.encryption.clone());
     let (session, client) = server.let_in(found, login, (peer, encryption), bearer.grant).await?;
     client.refuse_if_expired()?;
     Ok(RequestSession { session, client, is_forwarded: false })
+}
+
+pub(super) enum Params<'a> {
+    /// In JSON.
+    Of(&'a Statement),
+    Values(Vec<Datum>),
 }
 
 pub(super) struct RequestSession {
@@ -151,15 +174,15 @@ impl RequestSession {
     async fn all(&mut self, work: &Work, chunks: &mpsc::Sender<Chunk>) -> Chunk {
         let first = work.statements.first().map_or("", |it| &it.sql);
         self.client.admit(&self.session, first.as_bytes()).await?;
-        if let Some(route) = self.client.route.clone().filter(|_| self.session.is_on_follower()) {
-            let statements =
-                work.statements.iter().filter_map(|it| self.session.prepare(&it.sql).ok()).collect();
-            if self.client.run(self.session.need(statements, false)).await? >= Need::PrefersLeader
-                && let Some(leader) = route.call_leader(Purpose::Http).await?
-            {
-                self.is_forwarded = true;
-                return forward::to_leader(leader, work, chunks).await;
-            }
+        if let Some(route) = self.client.route.clone().filter(|_| self.session.is_on_follower())
+            && self.need(work).await? >= Need::PrefersLeader
+            && let Some(leader) = route.call_leader(Purpose::Http).await?
+        {
+            self.is_forwarded = true;
+            return forward::to_leader(leader, work, chunks).await;
+        }
+        if let Some(job) = &work.job {
+            return Box::pin(self.run_job(job, work)).await;
         }
         let (platform, running) = (self.client.server.platform.clone(), self.all_here(work, chunks));
         let Some(limits) = work.limits else { return running.await };
@@ -168,18 +191,29 @@ impl RequestSession {
         last.unwrap_or_else(|| Err(orrery_base::governor::timed_out().into()))
     }
 
+    async fn need(&mut self, work: &Work) -> Result<Need> {
+        let planned = match work.job.as_deref() {
+            Some(Job::Ingest(_)) => return Ok(Need::Leader),
+            Some(Job::Rest(request)) => Some(self.plan_rest(request).await?.statement.sql),
+            Some(Job::Neon(_)) | None => None,
+        };
+        let texts = work.statements.iter().map(|it| &it.sql).chain(&planned);
+        let statements = texts.filter_map(|it| self.session.prepare(it).ok()).collect();
+        self.client.run(self.session.need(statements, false)).await
+    }
+
     async fn all_here(&mut self, work: &Work, chunks: &mpsc::Sender<Chunk>) -> Chunk {
         let mut writer = Writer::new(work, chunks);
         for (index, statement) in work.statements.iter().enumerate() {
             let place = (work.framing == Framing::List).then_some(index);
-            self.one(statement, place.is_none(), &mut writer)
+            self.one(&statement.sql, Params::Of(statement), place.is_none(), &mut writer)
                 .await
                 .map_err(|error| Failure { error, statement: place })?;
         }
         Ok(writer.finish())
     }
 
-    async fn commit(&mut self) -> Result<()> {
+    pub(super) async fn commit(&mut self) -> Result<()> {
         let (commit, platform) = (self.session.commit()?, self.client.server.platform.clone());
         let given_up = async {
             poll_fn(|context| self.session.mailbox().poll_end(context.waker())).await;
@@ -192,9 +226,16 @@ impl RequestSession {
         }
     }
 
-    async fn one(&mut self, statement: &Statement, is_alone: bool, writer: &mut Writer<'_>) -> Result<()> {
-        self.client.trace(TraceEvent::Text(&statement.sql));
-        let prepared = self.session.prepare(&statement.sql)?;
+    /// Runs a statement in the request's transaction.
+    pub(super) async fn one(
+        &mut self,
+        sql: &str,
+        params: Params<'_>,
+        is_alone: bool,
+        writer: &mut impl Sink,
+    ) -> Result<()> {
+        self.client.trace(TraceEvent::Text(sql));
+        let prepared = self.session.prepare(sql)?;
         self.client.trace(TraceEvent::Parsed);
         let begun = self.client.now();
         refuse_transaction_control(&prepared).map_err(|it| match is_alone {
@@ -204,7 +245,7 @@ impl RequestSession {
         if !is_alone || !prepared.runs_alone() {
             self.session.begin_implicit_block(begun);
         }
-        let outcome = self.execute(&prepared, statement, writer).await;
+        let outcome = self.execute(&prepared, params, writer).await;
         self.client.observe(
             &prepared,
             begun,
@@ -217,10 +258,13 @@ impl RequestSession {
     async fn execute(
         &mut self,
         prepared: &Arc<Prepared>,
-        statement: &Statement,
-        writer: &mut Writer<'_>,
+        params: Params<'_>,
+        writer: &mut impl Sink,
     ) -> Result<()> {
-        let params = self.parameters(prepared, statement).await?;
+        let params = match params {
+            Params::Of(statement) => self.parameters(prepared, statement).await?,
+            Params::Values(values) => values,
+        };
         let answer = self.session.run(&mut self.client, Request::new(prepared, params)).await?;
         let mut rows = match answer.into_execution() {
             Execution::Done(tag) => {
@@ -229,7 +273,7 @@ impl RequestSession {
             Execution::Rows(rows) => rows,
         };
         writer.begin(rows.fields())?;
-        while !writer.is_truncated {
+        while !writer.is_truncated() {
             let batch;
             (rows, batch) = self.client.run(rows.next_batch()).await?;
             let Some(batch) = batch else { break };

@@ -32,15 +32,29 @@ impl Token {
     }
 }
 
+/// The credentials of the header `Authorization`, if they have this scheme.
+pub(super) fn authorization<'a>(headers: &'a HeaderMap, scheme: &str) -> Option<&'a str> {
+    let (shown, credentials) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    shown.eq_ignore_ascii_case(scheme).then(|| credentials.trim())
+}
+
 impl Visit {
     /// Verifies the token that a request shows. Errors: 28P01, 57P03.
-    pub(super) async fn bearer(&self, headers: &HeaderMap) -> Result<(Bearer, Attempt)> {
-        let shown = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()?.split_once(' '));
-        let mut attempt = Attempt::new(&self.peer, "http", "token");
-        let verified = match shown.filter(|it| it.0.eq_ignore_ascii_case("bearer")) {
-            Some((_, token)) => self.server.bearer(token.trim(), &mut attempt).await,
+    pub(super) async fn bearer(
+        &self,
+        protocol: &'static str,
+        token: Option<&str>,
+    ) -> Result<(Bearer, Attempt)> {
+        let mut attempt = Attempt::new(&self.peer, protocol, "token");
+        let verified = match token {
+            Some(token) => self.server.bearer(token, &mut attempt).await,
             None => Err(no_valid_token().with_hint("Send the header `Authorization: Bearer TOKEN`.")),
         };
+        self.conclude(verified, attempt)
+    }
+
+    /// Records a refusal, or keeps the connection's place.
+    pub(super) fn conclude(&self, verified: Result<Bearer>, attempt: Attempt) -> Result<(Bearer, Attempt)> {
         let bearer = verified.inspect_err(|error| {
             self.server.metrics.refused_logins.inc();
             self.server.record_login(&attempt, Err(error));
@@ -49,7 +63,7 @@ impl Visit {
         Ok((bearer, attempt))
     }
 
-    /// The same for status and metrics, which tell of all tenants. Errors: also 42501.
+    /// Verifies a token for status and metrics, which tell of all tenants. Errors: also 42501.
     pub(super) async fn operator(&self, headers: &HeaderMap) -> Result<Bearer> {
         let mut caller = super::statements::Caller::new(self, headers).await?;
         if caller.bearer.grant.is_some() && !caller.enter(&Default::default()).await?.client.is_superuser {

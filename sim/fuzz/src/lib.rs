@@ -14,6 +14,7 @@
 pub mod disk;
 pub mod files;
 pub mod flight;
+pub mod http;
 pub mod image;
 pub mod log;
 pub mod memory;
@@ -46,17 +47,26 @@ pub enum Target {
     Mysql,
     /// A Flight SQL client's calls.
     Flight,
+    /// WebSocket frames, and requests to `/sql`.
+    Neon,
+    /// REST requests.
+    Rest,
+    /// The line protocol, and remote write.
+    Ingest,
 }
 
 impl Target {
     /// All of them, with their names.
-    pub const ALL: [(Target, &'static str); 6] = [
+    pub const ALL: [(Target, &'static str); 9] = [
         (Target::Pages, "pages"),
         (Target::Log, "log"),
         (Target::Sql, "sql"),
         (Target::Protocol, "protocol"),
         (Target::Mysql, "mysql"),
         (Target::Flight, "flight"),
+        (Target::Neon, "neon"),
+        (Target::Rest, "rest"),
+        (Target::Ingest, "ingest"),
     ];
 }
 
@@ -119,6 +129,9 @@ impl Fuzzer {
             Target::Protocol => protocol::iteration(&mut rng, &mut seen),
             Target::Mysql => mysql::iteration(&mut rng, &mut seen),
             Target::Flight => flight::iteration(&mut rng, &mut seen),
+            Target::Neon => http::neon(&mut rng, &mut seen),
+            Target::Rest => http::rest(&mut rng, &mut seen),
+            Target::Ingest => http::ingest(&mut rng, &mut seen),
             Target::Sql => statements::iteration(&self.scripts, &mut rng, &mut seen),
         });
         let result = std::panic::catch_unwind(run).unwrap_or_else(|panic| {

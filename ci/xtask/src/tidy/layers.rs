@@ -69,9 +69,15 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-gateway", &["orrery-base", "orrery-types", "orrery-engine", "orrery-wire"]),
     ("orrery-mysql", &["orrery-base", "orrery-types", "orrery-engine", "orrery-gateway"]),
     ("orrery-flight", &["orrery-base", "orrery-types", "orrery-engine", "orrery-gateway", "orrery-arrow"]),
+    ("orrery-neon", &["orrery-base", "orrery-types", "orrery-expr", "orrery-sql", "orrery-engine"]),
+    ("orrery-rest", &["orrery-base", "orrery-types", "orrery-expr", "orrery-engine"]),
+    ("orrery-ingest", &["orrery-base", "orrery-types"]),
     (
         "orrery-server",
         &[
+            "orrery-neon",
+            "orrery-rest",
+            "orrery-ingest",
             "orrery-gateway",
             "orrery-mysql",
             "orrery-flight",
@@ -130,6 +136,9 @@ const MAP: &[(&str, &[&str])] = &[
     (
         "orrery-fuzz",
         &[
+            "orrery-neon",
+            "orrery-rest",
+            "orrery-ingest",
             "orrery-base",
             "orrery-drivers",
             "orrery-engine",

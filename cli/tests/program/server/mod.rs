@@ -6,6 +6,7 @@ mod backups;
 mod by_url;
 mod client;
 mod http;
+mod http_protocols;
 mod logins;
 mod mysql;
 mod operation;

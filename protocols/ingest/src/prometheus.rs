@@ -1,0 +1,168 @@
+//! Remote write 1.0: a `WriteRequest` in Protocol Buffers. It is read in place, so the limits hold before anything is allocated.
+
+use crate::table::{Role, TableRows, series_id};
+use crate::{BYTES_MAX, VALUE_COUNT_MAX, at_most, malformed, text};
+use orrery_base::{Error, Result};
+use orrery_types::datum::Datum;
+use orrery_types::{SqlType, json};
+use std::collections::BTreeMap;
+
+const LABEL_COUNT_MAX: usize = 1000;
+/// Each row repeats the labels of its series.
+const LABEL_BYTES_MAX: usize = 4 * BYTES_MAX;
+/// The NaN by which Prometheus says that a series has ended.
+const STALE_MARKER: u64 = 0x7ff0_0000_0000_0002;
+const NAME_LABEL: &str = "__name__";
+
+pub(crate) fn parse(bytes: &[u8]) -> Result<Vec<TableRows>> {
+    let mut table = TableRows::new("prometheus", "name, _series, time", false)?;
+    let name_column = table.column("name", SqlType::Text, Role::Tag)?;
+    let labels_column = table.column("labels", SqlType::Jsonb, Role::Tag)?;
+    let value_column = table.column("value", SqlType::Float8, Role::Field)?;
+    let (mut request, mut sample_count, mut label_bytes) = (Message(bytes), 0, 0);
+    // Prometheus repeats the labels for each sample.
+    let mut known = BTreeMap::new();
+    while let Some(field) = request.field()? {
+        // The other field is metadata, which Prometheus sends unasked.
+        let (1, Value::Bytes(bytes)) = field else { continue };
+        let start = through_labels(bytes)?;
+        let (series, row_bytes) = match known.get(start) {
+            Some(found) => *found,
+            None => {
+                *known.entry(start).or_insert(add_series(&mut table, (name_column, labels_column), start)?)
+            }
+        };
+        at_most(known.len(), VALUE_COUNT_MAX, "series")?;
+        let mut message = Message(bytes);
+        while let Some(field) = message.field()? {
+            let (value, millis) = match field {
+                (2, Value::Bytes(bytes)) => sample(Message(bytes))?,
+                (3, _) => return Err(Error::unsupported("storing exemplars")),
+                (4, _) => return Err(Error::unsupported("storing native histograms")),
+                _ => continue,
+            };
+            (sample_count, label_bytes) = (sample_count + 1, label_bytes + row_bytes);
+            at_most(sample_count, VALUE_COUNT_MAX, "samples")?;
+            at_most(label_bytes, LABEL_BYTES_MAX, "bytes of labels over all samples")?;
+            if value != STALE_MARKER {
+                table.add_value(value_column, Datum::Float8(f64::from_bits(value)));
+            }
+            table.end_point(series, millis.saturating_mul(1000), 0)?;
+        }
+    }
+    Ok(Vec::from_iter((sample_count > 0).then_some(table)))
+}
+
+/// A series' message up to the end of its last label.
+fn through_labels(bytes: &[u8]) -> Result<&[u8]> {
+    let (mut message, mut end) = (Message(bytes), 0);
+    while let Some((number, _)) = message.field()? {
+        if number == 1 {
+            end = bytes.len() - message.0.len();
+        }
+    }
+    Ok(&bytes[..end])
+}
+
+/// Returns its number, and the size of its labels.
+fn add_series(
+    table: &mut TableRows,
+    (name_column, labels_column): (usize, usize),
+    bytes: &[u8],
+) -> Result<(usize, usize)> {
+    let mut labels = labels(Message(bytes))?;
+    let id = series_id(&mut labels)?;
+    let name = labels.iter().position(|it| it.0 == NAME_LABEL);
+    let name = labels.remove(name.ok_or_else(|| malformed("a series has no label __name__"))?).1;
+    let object = json_object(&labels);
+    let tags = vec![
+        (name_column, Datum::Text(name.into())),
+        (labels_column, orrery_types::text::parse(&object, SqlType::Jsonb)?),
+    ];
+    Ok((table.add_series(id, tags), name.len() + object.len()))
+}
+
+/// A label with an empty value is the same as none.
+fn labels(mut series: Message<'_>) -> Result<Vec<(&str, &str)>> {
+    let mut labels = Vec::new();
+    while let Some(field) = series.field()? {
+        let (1, Value::Bytes(bytes)) = field else { continue };
+        let (mut label, mut name, mut value) = (Message(bytes), "", "");
+        while let Some(field) = label.field()? {
+            match field {
+                (1, Value::Bytes(bytes)) => name = text(bytes)?,
+                (2, Value::Bytes(bytes)) => value = text(bytes)?,
+                _ => {}
+            }
+        }
+        labels.extend((!value.is_empty()).then_some((name, value)));
+        at_most(labels.len(), LABEL_COUNT_MAX, "labels for one series")?;
+    }
+    Ok(labels)
+}
+
+/// The bits of its value, and its time.
+fn sample(mut sample: Message<'_>) -> Result<(u64, i64)> {
+    let (mut value, mut millis) = (0, 0);
+    while let Some(field) = sample.field()? {
+        match field {
+            (1, Value::Fixed64(bits)) => value = bits,
+            (2, Value::Varint(number)) => millis = number as i64,
+            (1 | 2, _) => return Err(damaged()),
+            _ => {}
+        }
+    }
+    Ok((value, millis))
+}
+
+fn json_object(labels: &[(&str, &str)]) -> String {
+    let mut object = "{".to_owned();
+    for (index, (name, value)) in labels.iter().enumerate() {
+        object.push_str(if index > 0 { "," } else { "" });
+        json::quote(&mut object, name);
+        object.push(':');
+        json::quote(&mut object, value);
+    }
+    object + "}"
+}
+
+/// The unread part of a message.
+struct Message<'a>(&'a [u8]);
+
+enum Value<'a> {
+    Varint(u64),
+    Fixed64(u64),
+    Bytes(&'a [u8]),
+    Fixed32,
+}
+
+impl<'a> Message<'a> {
+    /// The next field's number and value.
+    fn field(&mut self) -> Result<Option<(u64, Value<'a>)>> {
+        if self.0.is_empty() {
+            return Ok(None);
+        }
+        let key = self.varint()?;
+        let value = match key & 7 {
+            0 => Value::Varint(self.varint()?),
+            1 => Value::Fixed64(u64::from_le_bytes(self.take(8)?.try_into().expect("eight bytes"))),
+            2 => Value::Bytes(self.varint().and_then(|length| self.take(length))?),
+            5 => self.take(4).map(|_| Value::Fixed32)?,
+            _ => return Err(damaged()),
+        };
+        Ok(Some((key >> 3, value)))
+    }
+
+    fn varint(&mut self) -> Result<u64> {
+        let last = self.0.iter().take(10).position(|it| *it < 0x80).ok_or_else(damaged)?;
+        Ok(self.take(last as u64 + 1)?.iter().rfold(0, |sum, byte| sum << 7 | u64::from(byte & 0x7f)))
+    }
+
+    fn take(&mut self, count: u64) -> Result<&'a [u8]> {
+        usize::try_from(count).ok().and_then(|it| self.0.split_off(..it)).ok_or_else(damaged)
+    }
+}
+
+fn damaged() -> Error {
+    malformed("the body is not a WriteRequest in Protocol Buffers")
+}

@@ -1,0 +1,122 @@
+//! InfluxDB's write routes, and Prometheus remote write.
+
+use super::{Job, header, refusal};
+use crate::http::Visit;
+use crate::http::request::{self, BODY_BYTES_MAX, Work, malformed};
+use crate::http::sink::FirstValue;
+use crate::http::statements::{Caller, Params, RequestSession};
+use crate::http::tokens::authorization;
+use axum::extract::Request;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use orrery_base::{Duty, Error, Result};
+use orrery_engine::TaskRunner;
+use orrery_ingest::{Compression, Format, Payload, Precision, TableRows};
+
+pub(super) const PROMETHEUS_PATH: &str = "/prometheus/write";
+/// A table needs up to three definitions, and other requests may race for each.
+const DEFINITION_ATTEMPT_COUNT: usize = 10;
+
+pub(super) async fn ping(_: Visit, _: Request) -> Response {
+    (StatusCode::NO_CONTENT, [("x-influxdb-version", concat!("orrery-", env!("CARGO_PKG_VERSION")))])
+        .into_response()
+}
+
+pub(super) async fn refuse_query(_: Visit, _: Request) -> Response {
+    refuse(&Error::unsupported("a query in Flux or InfluxQL"), None)
+}
+
+pub(super) async fn answer(visit: Visit, request: Request) -> Response {
+    if header(request.headers(), "content-type").is_some_and(|it| it.contains("io.prometheus.write.v2")) {
+        return refuse(&Error::unsupported("remote write 2.0"), Some(415));
+    }
+    let Err(error) = write(&visit, request).await else { return StatusCode::NO_CONTENT.into_response() };
+    let status = match &error.code().0 {
+        // Clients split a batch after 413, send it again after 503, and drop it after 400.
+        b"54000" => Some(413),
+        [b'4', b'0', ..] | b"55P03" | b"57014" | b"25006" | b"08007" => Some(503),
+        _ => None,
+    };
+    refuse(&error, status)
+}
+
+/// InfluxDB's clients read `message` or, those of version 1, `error`.
+fn refuse(error: &Error, status: Option<u16>) -> Response {
+    refusal(
+        error,
+        status,
+        serde_json::json!({ "code": error.code().as_str(), "message": error.message(), "error": error.message() }),
+    )
+}
+
+async fn write(visit: &Visit, mut request: Request) -> Result<()> {
+    let headers = std::mem::take(request.headers_mut());
+    let pairs = orrery_rest::query_pairs(request.uri().query().unwrap_or_default())
+        .map_err(|it| malformed(it.message()))?;
+    let argument = |name| pairs.iter().find(|it| it.0 == name).map(|it| it.1.as_str());
+    let database = ["bucket", "db", "database"].into_iter().find_map(argument);
+    let (protocol, format, encoding) = match request.uri().path() {
+        PROMETHEUS_PATH => ("prometheus", Format::Prometheus, "snappy"),
+        _ => (
+            "influx",
+            Format::Lines(Precision::parse(argument("precision").unwrap_or_default())?),
+            "identity",
+        ),
+    };
+    let compression = Compression::parse(header(&headers, "content-encoding").unwrap_or(encoding))?;
+    let mut caller = caller(visit, protocol, &headers, database).await?;
+    let bytes = request::bytes(&visit.server, request, BODY_BYTES_MAX).await?;
+    let work = Work { database: database.map(str::to_owned), ..Work::default() };
+    caller.run(Job::Ingest(Payload { format, compression, bytes }), work).await.map(drop)
+}
+
+async fn caller(
+    visit: &Visit,
+    protocol: &'static str,
+    headers: &HeaderMap,
+    database: Option<&str>,
+) -> Result<Caller> {
+    let basic = authorization(headers, "basic")
+        .and_then(|it| String::from_utf8(BASE64_STANDARD.decode(it).ok()?).ok());
+    if let Some((user, password)) = basic.as_ref().and_then(|it| it.split_once(':')) {
+        return visit
+            .caller_by_password(protocol, password.to_owned(), (user, database.unwrap_or(user)), headers)
+            .await;
+    }
+    let token = authorization(headers, "token").or(authorization(headers, "bearer"));
+    Ok(Caller::verified(visit, visit.bearer(protocol, token).await?, headers))
+}
+
+impl RequestSession {
+    pub(super) async fn run_ingest(&mut self, payload: &Payload) -> Result<()> {
+        let now = self.client.now() as i64;
+        let tables = self.client.server.platform.blocking(|| payload.decode(now))?;
+        for table in &tables {
+            Box::pin(self.define(table)).await?;
+        }
+        for table in &tables {
+            let sql = table.upsert();
+            for arrays in table.parameters() {
+                self.one(&sql, Params::Values(arrays), false, &mut FirstValue::default()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Each definition commits by itself, so that no request holds a table's exclusive lock while it writes or waits for another.
+    async fn define(&mut self, table: &TableRows) -> Result<()> {
+        let mut failed: Option<(String, Error)> = None;
+        for _ in 0..DEFINITION_ATTEMPT_COUNT {
+            let catalog = self.client.run(self.session.catalog()).await?;
+            let Some(sql) = table.missing_definition(&catalog)? else { return Ok(()) };
+            // If the same is still missing, the cause was not that another request came first.
+            if failed.as_ref().is_some_and(|it| it.0 == sql && it.1.duty() != Duty::Retry) {
+                break;
+            }
+            let outcome = self.one(&sql, Params::Values(Vec::new()), false, &mut FirstValue::default()).await;
+            failed = outcome.and(self.commit().await).err().map(|error| (sql, error));
+        }
+        failed.map_or(Ok(()), |it| Err(it.1))
+    }
+}
