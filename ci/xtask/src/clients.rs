@@ -57,6 +57,7 @@ const COMPARISONS: &[&str] = &[
     "bench/columns.py",
     "bench/encryption.py",
     "bench/tenants.py",
+    "bench/protocols/http_port.py",
     "bench/routines.py",
     "bench/result_cache.py",
     "bench/migrate.py",
@@ -115,6 +116,7 @@ pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
     types.env("MYPY_CACHE_DIR", target_folder().join("bindings/mypy-module")).run()?;
     copy_files(NODE_TESTS, &node)?;
     copy(Path::new("tests/clients/protocols/mysql_flight/mysql2.js"), &node.join("mysql2.js"))?;
+    copy_files(crate::http_protocols::FOLDER, &node.join("http-protocols"))?;
     copy_files("tests/clients/node/console", &node.join("console"))?;
     for folder in ["page", "page/ui", "page/query", "page/views"] {
         copy_files(&format!("server/{folder}"), &node.join(folder))?;

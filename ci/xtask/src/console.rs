@@ -30,7 +30,7 @@ pub fn run() -> Result<Outcome, Failure> {
         .run()
 }
 
-fn prometheus_folder() -> Result<Option<PathBuf>, Failure> {
+pub fn prometheus_folder() -> Result<Option<PathBuf>, Failure> {
     let unpacked = target_folder().join("prometheus");
     let programs = unpacked.join("usr/bin");
     let path = std::env::var_os("PATH").unwrap_or_default();

@@ -9,6 +9,7 @@ mod cargo_deny;
 mod clients;
 mod command;
 mod console;
+mod http_protocols;
 mod metadata;
 mod mysql_flight;
 mod npm;

@@ -46,6 +46,7 @@ pub const SLICES: &[Step] = &[
         Checked::build("orrery-cli", &[])?;
         crate::clients::shards(&target_folder().join("checked/orrery"))
     }),
+    Step::optional("http-protocols", crate::http_protocols::run),
     Step::optional("sdks", crate::clients::sdks),
     Step::required("differential", differential),
     Step::optional("plans", || {
@@ -121,7 +122,7 @@ fn files() -> Result<Outcome, Failure> {
 fn fuzz() -> Result<Outcome, Failure> {
     let built = Checked::build("orrery-fuzz", &[])?;
     let target = |name| built.program("orrery-fuzz").args([name, "--iterations", "20000"]);
-    run_side_by_side(["pages", "log", "sql", "protocol", "mysql", "flight"].map(target))
+    run_side_by_side(["pages", "log", "sql", "protocol", "mysql", "flight", "neon", "rest", "ingest"].map(target))
 }
 
 fn chaos_at_length() -> Result<Outcome, Failure> {

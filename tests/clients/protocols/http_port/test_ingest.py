@@ -1,0 +1,106 @@
+"""InfluxDB's client, and a real Prometheus."""
+
+import gzip
+import json
+import os
+import ssl
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import httpx
+import pytest
+from influxdb_client import InfluxDBClient, Point
+from influxdb_client.client.write_api import SYNCHRONOUS
+from nodes import HOST, free_ports, until
+from sites import value
+
+
+@pytest.fixture
+def post(server, database):
+    tls, token = ssl.create_default_context(cafile=server.certificate), {"Authorization": f"Token {server.token}"}
+    with httpx.Client(base_url=server.url, verify=tls, params={"db": database}, headers=token, trust_env=False, timeout=None) as http:
+        yield lambda body, path="/write", **more: http.post(path, content=body, **more)
+
+
+def test_influxdb_client(server, database, connection):
+    odd = 'a "b", c=é\\d'
+    point = Point("my weather").tag("the city", odd).field('x"; --', odd + "\n").field("n", -2).field("f", 0.5).field("ok", True)
+    with InfluxDBClient(
+        server.url, server.token, org="any", ssl_ca_cert=str(server.certificate), enable_gzip=True, timeout=100_000
+    ) as client:
+        assert client.ping()
+        for time, unit in [(1, "s"), (1000, "ms"), (10**9, "ns"), (10**9 + 1, "ns")]:
+            client.write_api(SYNCHRONOUS).write(database, record=point.time(time, unit))
+    rows = connection.execute('SELECT _nanos, extract(epoch FROM time), "the city", "x""; --", n, f, ok FROM "my weather" ORDER BY 1')
+    assert rows.fetchall() == [(nanos, 1, odd, odd + "\n", -2, 0.5, True) for nanos in (0, 1)]
+    assert value(connection, "SELECT hypertable_name FROM timescaledb_information.hypertables") == "my weather"
+
+
+def test_points_merge(post, connection):
+    for body in ["# note\r\nm a=1,b=1 -1\r\n\nm a=2 -1", f"m u={2**64 - 1}u -1\nm,t=x a=3 -1"]:
+        assert post(body).text == ""
+    assert connection.execute("SELECT t, a, b, u FROM m ORDER BY a").fetchall() == [(None, 2, 1, 2**64 - 1), ("x", 3, None, None)]
+
+
+@pytest.mark.parametrize("width", [64, 65, 1000])
+def test_wide_points(post, connection, width):
+    wide = f'm s="é\\"",ok=t,x={0.1 + 0.2},' + ",".join(f"f{n}=1i" for n in range(width - 6))
+    assert post(f"{wide} 1001" + "".join(f"\nm f1=1i {n}" for n in range(150))).text == ""
+    rows = connection.execute("SELECT extract(epoch FROM time) * 1e9 + _nanos, s, ok, x FROM m WHERE f0 = 1")
+    assert rows.fetchall() == [(1001, 'é"', True, 0.1 + 0.2)]
+    assert value(connection, "SELECT sum(f1) FROM m") == 151
+    assert post(f"{wide},more=1").status_code == (413 if width == 1000 else 204)
+
+
+def test_a_bad_request_stores_nothing(post, connection):
+    assert post("m v=1 1").status_code == 204
+    for line in ["m", "m v=NaN", 'm s="open', "m v=1 soon", "m v=1i", "m,a=1,a=2 v=1", "m,a= v=1", "m time=1", "m" * 64 + " v=1"]:
+        response = post(f"m v=2 2\n{line}")
+        assert (response.status_code, response.json()["message"][:6]) == (400, "line 2")
+    assert "field type conflict" in post("m v=true").text
+    assert post(gzip.compress(b"\n" * (33 << 20)), headers={"Content-Encoding": "gzip"}).status_code == 413
+    assert post(b"\xff\xff\xff\x07", "/prometheus/write").status_code == 400
+    assert value(connection, "SELECT count(*) FROM m") == 1
+
+
+def test_writers_race_for_tables_and_columns(post, connection):
+    bodies = ["\n".join(f"{table},host=h{n % 2} f{n}=1 {day * 86400 * 10**9}" for table in "ab" for day in range(20)) for n in range(8)]
+    with ThreadPoolExecutor(8) as pool:
+        assert [it.text for it in pool.map(post, bodies)] == [""] * 8
+    assert value(connection, "SELECT array[count(*), count(f0 + f2 + f4 + f6), count(f1 + f3 + f5 + f7)] FROM b") == [40, 20, 20]
+
+
+def test_the_role_needs_its_privileges(post, connection, database):
+    connection.execute(f"CREATE USER {database} PASSWORD 'secret'")
+    assert post("m v=1", auth=(database, "secret")).status_code == 403
+    connection.execute(f"ALTER DATABASE {database} OWNER TO {database}")
+    assert post("m v=1", auth=(database, "secret")).text == ""
+
+
+def test_prometheus_sends_everything_twice(server, database, connection, tmp_path):
+    address = f"{HOST}:{free_ports(1)[0]}"
+    remote = {
+        "url": f"{server.url}prometheus/write?database={database}",
+        "authorization": {"credentials": server.token},
+        "tls_config": {"ca_file": str(server.certificate)},
+        "queue_config": {"batch_send_deadline": "200ms"},
+        "metadata_config": {"send_interval": "1s"},
+    }
+    scrape = {"job_name": "self", "scrape_interval": "1s", "static_configs": [{"targets": [address]}]}
+    (tmp_path / "prometheus.yml").write_text(
+        json.dumps({"scrape_configs": [scrape], "remote_write": [{**remote, "name": it} for it in "ab"]})
+    )
+    flags = ["--config.file=prometheus.yml", "--storage.tsdb.path=data", f"--web.listen-address={address}"]
+    name = "go_memstats_alloc_bytes_total"
+    samples = (
+        f"SELECT extract(epoch FROM time)::float8, value FROM prometheus WHERE name = '{name}' AND labels ->> 'job' = 'self' ORDER BY 1"
+    )
+    with subprocess.Popen([Path(os.environ["PROMETHEUS_TOOLS"]) / "prometheus", *flags], cwd=tmp_path) as process:
+        try:
+            until(lambda: value(connection, "SELECT to_regclass('prometheus')") and connection.execute(samples).rowcount >= 3)
+            own = httpx.get(f"http://{address}/api/v1/query?query={name}[1h]", trust_env=False, timeout=None).json()
+        finally:
+            process.terminate()
+    assert connection.execute(samples).fetchmany(3) == [(time, float(text)) for time, text in own["data"]["result"][0]["values"][:3]]
+    assert value(connection, "SELECT max(value) FROM prometheus WHERE name ~ 'remote_storage_(samples|metadata)_failed_total'") == 0
