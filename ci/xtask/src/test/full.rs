@@ -122,7 +122,9 @@ fn files() -> Result<Outcome, Failure> {
 fn fuzz() -> Result<Outcome, Failure> {
     let built = Checked::build("orrery-fuzz", &[])?;
     let target = |name| built.program("orrery-fuzz").args([name, "--iterations", "20000"]);
-    run_side_by_side(["pages", "log", "sql", "protocol", "mysql", "flight", "neon", "rest", "ingest"].map(target))
+    run_side_by_side(
+        ["pages", "log", "sql", "protocol", "mysql", "flight", "neon", "rest", "ingest"].map(target),
+    )
 }
 
 fn chaos_at_length() -> Result<Outcome, Failure> {

@@ -343,27 +343,28 @@ impl Binder<'_> {
         if parts.len() == 1 {
             return parts.into_iter().next().ok_or_else(|| Error::internal("a list of one is empty"));
         }
-        let mut all: Option<(Logical, ColumnId)> = None;
-        for part in parts {
+        self.joined_by_place(parts).map(|it| it.0)
+    }
+
+    /// Also returns the column with each row's place. The joins form a balanced tree, since a chain of hundreds would overflow the stack.
+    fn joined_by_place(&mut self, mut parts: Vec<Logical>) -> Result<(Logical, ColumnId)> {
+        let second_half = parts.split_off(parts.len().div_ceil(2));
+        if second_half.is_empty() {
+            let input =
+                Box::new(parts.pop().ok_or_else(|| Error::internal("no series to be put side by side"))?);
             let number = self.column(SqlType::Int8);
             let calls = vec![(number, crate::bind::queries::select::ranking(WindowFunction::RowNumber))];
             let (partition, order) = (Vec::new(), Vec::new());
-            let part = Logical::Window { input: Box::new(part), partition, order, calls, row_limit: None };
-            let Some((left, before)) = all else {
-                all = Some((part, number));
-                continue;
-            };
-            let sides = vec![(self.column_expr(before), 0), (self.column_expr(number), 0)];
-            let on = vec![self.operator("=", sides, 0)?];
-            let (left, right) = (Box::new(left), Box::new(part));
-            let join = Logical::Join { left, right, kind: JoinKind::Full, on };
-            let place = self.column(SqlType::Int8);
-            let args = vec![self.column_expr(before), self.column_expr(number)];
-            let either = Expr::Coalesce { args, ty: SqlType::Int8 };
-            let root = Logical::Extend { input: Box::new(join), exprs: vec![(place, either)] };
-            all = Some((root, place));
+            return Ok((Logical::Window { input, partition, order, calls, row_limit: None }, number));
         }
-        all.map(|it| it.0).ok_or_else(|| Error::internal("no series to be put side by side"))
+        let (left, right) = (self.joined_by_place(parts)?, self.joined_by_place(second_half)?);
+        let args = vec![self.column_expr(left.1), self.column_expr(right.1)];
+        let on = vec![self.operator("=", args.iter().map(|it| (it.clone(), 0)).collect(), 0)?];
+        let join =
+            Logical::Join { left: Box::new(left.0), right: Box::new(right.0), kind: JoinKind::Full, on };
+        let place = self.column(SqlType::Int8);
+        let exprs = vec![(place, Expr::Coalesce { args, ty: SqlType::Int8 })];
+        Ok((Logical::Extend { input: Box::new(join), exprs }, place))
     }
 }
 
