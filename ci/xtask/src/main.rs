@@ -41,7 +41,7 @@ const USAGE: &str = "usage: cargo xtask COMMAND
                      build the core for WASM, fail if it imports anything; then the npm package, and hold its size
   npm-package FOLDER build the npm package into a folder
   sim ARGS...        run the simulator (orrery-sim) with these arguments
-  fuzz [pages|log|sql|protocol]... [--iterations N] [--seed S]
+  fuzz [pages|log|sql|protocol|neon|redis|rest|mysql|flight|ingest]... [--iterations N] [--seed S]
                      mutate data files, logs, statements and a client's messages
   bench ARGS...      run the benchmarks against the peers (the build of packages)
   train              measure generated workloads, and train the cost model that ships (core/learn/model.bin)

@@ -1,4 +1,4 @@
-//! `orrery-fuzz [pages|log|sql|protocol|mysql|flight]... [--iterations N] [--seed S]`: runs N iterations of each target (all, if none is named), seeds S,
+//! `orrery-fuzz [pages|log|sql|protocol|neon|redis|rest|mysql|flight|ingest]... [--iterations N] [--seed S]`: runs N iterations of each target (all, if none is named), seeds S,
 //! S + 1, … Prints what was seen and how fast; stops at the first finding with the words that have it again. Exit status: 0 nothing
 //! found, 1 a finding, 2 an iteration that does not end, 4 usage.
 
@@ -27,7 +27,7 @@ struct Wanted {
 fn main() -> ExitCode {
     let Some(wanted) = wanted() else {
         eprintln!(
-            "usage: orrery-fuzz [pages|log|sql|protocol|mysql|flight]... [--iterations N] [--seed S] [--all-findings]"
+            "usage: orrery-fuzz [pages|log|sql|protocol|neon|redis|rest|mysql|flight|ingest]... [--iterations N] [--seed S] [--all-findings]"
         );
         return ExitCode::from(4);
     };
