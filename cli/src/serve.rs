@@ -27,6 +27,9 @@ pub struct ServeArguments {
     /// Where to answer Arrow Flight SQL and the advisor's gRPC service; a port alone is on loopback
     #[arg(long, value_name = "[HOST:]PORT")]
     flight: Option<String>,
+    /// Where to answer Redis clients; a port alone is on loopback
+    #[arg(long, value_name = "[HOST:]PORT")]
+    redis: Option<String>,
     /// A TOML file with these and more; the command line overrides it
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -102,6 +105,7 @@ fn configured(arguments: ServeArguments) -> Result<Config> {
     config.http = http.or(config.http);
     config.mysql = arguments.mysql.or(config.mysql);
     config.flight = arguments.flight.or(config.flight);
+    config.redis = arguments.redis.or(config.redis);
     config.socket = socket.unwrap_or(config.socket);
     if !listen.is_empty() {
         config.listen = listen.into_iter().filter(|address| address != "none").collect();

@@ -26,6 +26,12 @@ pub struct Config {
     pub mysql: Option<String>,
     /// `[HOST:]PORT` for Arrow Flight SQL.
     pub flight: Option<String>,
+    /// `[HOST:]PORT` for the Redis protocol.
+    pub redis: Option<String>,
+    /// The database that has its keys, if not `database`.
+    pub redis_database: Option<String>,
+    /// The role of Redis's user `default`, if not the server's system user.
+    pub redis_user: Option<String>,
     pub tokens: Vec<Token>,
     /// The issuers whose JSON Web Tokens are accepted.
     pub jwt: Vec<crate::JwtIssuer>,
@@ -123,6 +129,9 @@ impl Default for Config {
             http: None,
             mysql: None,
             flight: None,
+            redis: None,
+            redis_database: None,
+            redis_user: None,
             tokens: Vec::new(),
             jwt: Vec::new(),
             access_token_seconds: 15 * 60,
@@ -240,6 +249,9 @@ impl Config {
             http,
             mysql,
             flight,
+            redis,
+            redis_database,
+            redis_user,
             max_connections,
             max_active,
             tcp_user_timeout_seconds,

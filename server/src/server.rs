@@ -76,6 +76,7 @@ pub struct Server {
     pub(crate) rates: Mutex<Rates>,
     pub(crate) descriptors: Arc<Descriptors>,
     pub(crate) metrics: Metrics,
+    pub(crate) redis: orrery_redis::Hub,
     pub(crate) archive: std::sync::OnceLock<Arc<crate::archive::Archive>>,
     pub(crate) traces: std::sync::OnceLock<Arc<crate::traces::Exporter>>,
     /// Held while an MCP client's trial has its copy.
@@ -121,6 +122,7 @@ impl Server {
             archive: Default::default(),
             traces: Default::default(),
             trial_turn: Default::default(),
+            redis: Default::default(),
             started: platform.now(),
             loaded: Mutex::new(loaded),
             reload_count: AtomicU64::new(0),

@@ -37,9 +37,28 @@ impl Socket {
         input.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner).stream
     }
 
-    fn has_ended(&self, context: &mut Context<'_>) -> bool {
+    /// Sends to a client that may not read before it has sent all. Errors: 08006; 54000 once `bytes_max` of its input wait.
+    pub(crate) async fn send_reading_ahead(&self, bytes: &[u8], bytes_max: usize) -> Result<()> {
+        let mut output = self.clone();
+        let mut sending = pin!(output.send(bytes));
+        poll_fn(|context| match sending.as_mut().poll(context) {
+            Poll::Pending
+                if !self.has_ended(context, bytes_max) && lock(&self.0).ahead.len() >= bytes_max =>
+            {
+                Poll::Ready(Err(Error::new(
+                    SqlState::PROGRAM_LIMIT_EXCEEDED,
+                    "the client does not read its replies",
+                )))
+            }
+            sent => sent,
+        })
+        .await
+    }
+
+    /// Reads up to `bytes_max` ahead.
+    fn has_ended(&self, context: &mut Context<'_>, bytes_max: usize) -> bool {
         let Input { stream, ahead } = &mut *lock(&self.0);
-        while ahead.len() < AHEAD_BYTES_MAX {
+        while ahead.len() < bytes_max {
             match pin!(stream.read_buf(ahead)).poll(context) {
                 Poll::Ready(Ok(0) | Err(_)) => return true,
                 Poll::Ready(Ok(_)) => {}
@@ -111,7 +130,7 @@ impl Watch {
             (lock(&self.timer), || platform.sleep(Duration::from_millis(self.interval_ms)));
         while timer.get_or_insert_with(start).as_mut().poll(context).is_ready() {
             *timer = None;
-            if self.socket.has_ended(context) {
+            if self.socket.has_ended(context, AHEAD_BYTES_MAX) {
                 return self.mailbox.terminate();
             }
         }

@@ -71,6 +71,7 @@ const COMPARISONS: &[&str] = &[
     "bench/cost_model.py",
     "bench/plan_samples.py",
     "bench/random_queries.py",
+    "bench/protocols/redis.py",
     "bench/replication.py",
     "bench/ycsb.py",
     "tests/plans_on_postgres.py",

@@ -14,6 +14,7 @@ mod metadata;
 mod mysql_flight;
 mod npm;
 mod operator;
+mod redis;
 mod step;
 mod test;
 mod tidy;

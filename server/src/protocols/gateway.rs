@@ -18,6 +18,8 @@ use tokio::sync::oneshot;
 
 pub(super) struct Connection {
     pub(super) server: Arc<Server>,
+    /// After the login, how much of the client's input is read while a send waits.
+    pub(super) read_ahead_bytes: Option<usize>,
     protocol: &'static str,
     socket: Socket,
     peer: Peer,
@@ -35,6 +37,7 @@ impl Accepted {
         let limit = Duration::from_secs(server.loaded().config.login_timeout_seconds);
         let serving = speak(Connection {
             server: server.clone(),
+            read_ahead_bytes: None,
             protocol,
             socket: Socket::new(stream),
             peer: peer.clone(),
@@ -55,8 +58,11 @@ impl Transport for Connection {
         self.socket.receive(into)
     }
 
-    fn send(&mut self, bytes: &[u8]) -> impl Future<Output = Result<()>> + Send {
-        self.socket.send(bytes)
+    async fn send(&mut self, bytes: &[u8]) -> Result<()> {
+        match self.read_ahead_bytes.filter(|_| self.login_pending.is_none()) {
+            Some(bytes_max) => self.socket.send_reading_ahead(bytes, bytes_max).await,
+            None => self.socket.send(bytes).await,
+        }
     }
 }
 

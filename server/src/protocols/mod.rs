@@ -3,6 +3,7 @@
 mod flight;
 mod gateway;
 pub(crate) mod login;
+mod redis;
 
 use crate::config::Config;
 use crate::descriptors::Place;
@@ -20,6 +21,7 @@ pub(crate) struct Service {
 }
 
 pub(crate) const SERVICES: &[Service] = &[
+    redis::SERVICE,
     Service {
         name: "mysql",
         address: |it| it.mysql.as_ref(),

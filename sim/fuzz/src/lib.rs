@@ -21,6 +21,7 @@ pub mod memory;
 pub mod mutate;
 pub mod mysql;
 pub mod protocol;
+pub mod redis;
 mod served;
 pub mod statements;
 pub mod visit;
@@ -53,11 +54,13 @@ pub enum Target {
     Rest,
     /// The line protocol, and remote write.
     Ingest,
+    /// A Redis client's commands.
+    Redis,
 }
 
 impl Target {
     /// All of them, with their names.
-    pub const ALL: [(Target, &'static str); 9] = [
+    pub const ALL: [(Target, &'static str); 10] = [
         (Target::Pages, "pages"),
         (Target::Log, "log"),
         (Target::Sql, "sql"),
@@ -67,6 +70,7 @@ impl Target {
         (Target::Neon, "neon"),
         (Target::Rest, "rest"),
         (Target::Ingest, "ingest"),
+        (Target::Redis, "redis"),
     ];
 }
 
@@ -132,6 +136,7 @@ impl Fuzzer {
             Target::Neon => http::neon(&mut rng, &mut seen),
             Target::Rest => http::rest(&mut rng, &mut seen),
             Target::Ingest => http::ingest(&mut rng, &mut seen),
+            Target::Redis => redis::iteration(&mut rng, &mut seen),
             Target::Sql => statements::iteration(&self.scripts, &mut rng, &mut seen),
         });
         let result = std::panic::catch_unwind(run).unwrap_or_else(|panic| {

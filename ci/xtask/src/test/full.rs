@@ -48,6 +48,7 @@ pub const SLICES: &[Step] = &[
     }),
     Step::optional("http-protocols", crate::http_protocols::run),
     Step::optional("sdks", crate::clients::sdks),
+    Step::optional("redis", crate::redis::run),
     Step::required("differential", differential),
     Step::optional("plans", || {
         Checked::build("orrery-cli", &[])?;
@@ -123,7 +124,7 @@ fn fuzz() -> Result<Outcome, Failure> {
     let built = Checked::build("orrery-fuzz", &[])?;
     let target = |name| built.program("orrery-fuzz").args([name, "--iterations", "20000"]);
     run_side_by_side(
-        ["pages", "log", "sql", "protocol", "mysql", "flight", "neon", "rest", "ingest"].map(target),
+        ["pages", "log", "sql", "protocol", "mysql", "flight", "neon", "rest", "ingest", "redis"].map(target),
     )
 }
 

@@ -72,6 +72,7 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-neon", &["orrery-base", "orrery-types", "orrery-expr", "orrery-sql", "orrery-engine"]),
     ("orrery-rest", &["orrery-base", "orrery-types", "orrery-expr", "orrery-engine"]),
     ("orrery-ingest", &["orrery-base", "orrery-types"]),
+    ("orrery-redis", &["orrery-base", "orrery-types", "orrery-engine", "orrery-gateway"]),
     (
         "orrery-server",
         &[
@@ -81,6 +82,7 @@ const MAP: &[(&str, &[&str])] = &[
             "orrery-gateway",
             "orrery-mysql",
             "orrery-flight",
+            "orrery-redis",
             "orrery-shard",
             "orrery-base",
             "orrery-cipher",
@@ -139,6 +141,7 @@ const MAP: &[(&str, &[&str])] = &[
             "orrery-neon",
             "orrery-rest",
             "orrery-ingest",
+            "orrery-redis",
             "orrery-base",
             "orrery-drivers",
             "orrery-engine",

@@ -12,6 +12,7 @@ mod mysql;
 mod operation;
 mod portals;
 mod protocol;
+mod redis;
 mod reload;
 mod roles;
 mod subscriptions;

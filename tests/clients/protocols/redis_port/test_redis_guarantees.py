@@ -1,0 +1,221 @@
+"""Atomicity, durability, logins, limits and clusters, through redis-py."""
+
+import itertools
+import socket
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import pytest
+import redis
+from harness import HOST, make_certificate
+from nodes import NODES, cluster_in, free_ports, until
+
+from .servers import connect, orrery
+
+
+def together(count, work):
+    with ThreadPoolExecutor(count) as pool:
+        return list(pool.map(work, range(count)))
+
+
+def await_blocked(client, count):
+    until(lambda: client.info()["blocked_clients"] == count)
+
+
+def test_transactions_are_whole_for_readers_and_after_kills(tmp_path):
+    acknowledged, names = [], itertools.count()
+
+    def check(client):
+        known = set(acknowledged)
+        count, log, debt, scored = client.pipeline().get("count").lrange("log", 0, -1).hget("h", "debt").zcount("z", 0, 1).execute()
+        assert int(count or 0) == len(log) == len(set(log)) == -int(debt or 0) == scored
+        assert known <= set(map(int, log))
+
+    def work(number):
+        with suppress(redis.ConnectionError):
+            while len(acknowledged) < goal:
+                if number < 2:
+                    check(client)
+                else:
+                    name = next(names)
+                    client.pipeline().incr("count").rpush("log", name).hincrby("h", "debt", -1).zadd("z", {name: 1}).execute()
+                    acknowledged.append(name)
+        server.process.kill()
+
+    for goal in (150, 300, 450, 0):
+        with orrery(tmp_path, "--trust") as server:
+            client = connect(server.port)
+            check(client)
+            together(10, work)
+            assert len(acknowledged) >= goal
+
+
+def test_no_update_is_lost_among_watchers_and_sql(served):
+    client = connect(served.port)
+
+    def add_one(pipe):
+        value = int(pipe.hget("h", "n") or 0)
+        pipe.multi()
+        pipe.hset("h", "n", value + 1).incr("n")
+
+    def work(_):
+        with served.sql() as sql:
+            for _ in range(15):
+                client.transaction(add_one, "h")
+                sql.execute("UPDATE redis.keys SET value = convert_to((encode(value, 'escape')::int + 1)::text, 'utf8') WHERE key = 'n'")
+
+    together(5, work)
+    assert (client.hget("h", "n"), client.get("n")) == (b"75", b"150")
+
+
+def test_an_element_reaches_one_blocked_client(served):
+    client, taken = connect(served.port), []
+    with socket.create_connection((HOST, served.port)) as leaving:
+        leaving.sendall(b"BLPOP q 0\r\n")
+        await_blocked(client, 1)
+    await_blocked(client, 0)
+
+    def work(number):
+        for it in range(60 if number < 2 else 0):
+            client.rpush("q", 60 * number + it)
+        while len(taken) < 120:
+            taken.extend((client.blpop("q", 0.005) or [])[1:])
+
+    together(7, work)
+    assert sorted(map(int, taken)) == list(range(120))
+
+
+def test_streams_wake_their_readers(served):
+    client = connect(served.port, protocol=2)
+    client.xgroup_create("s", "g", mkstream=True)
+    with ThreadPoolExecutor() as pool:
+        readers = [pool.submit(client.xread, {"s": "$"}, block=0), pool.submit(client.xreadgroup, "g", "ann", {"s": ">"}, block=0)]
+        await_blocked(client, 2)
+        entry = client.xadd("s", {"f": "v"})
+        assert [it.result() for it in readers] == [[[b"s", [(entry, {b"f": b"v"})]]]] * 2
+    assert [(it["pending"], it["lag"]) for it in client.xinfo_groups("s")] == [(1, 0)]
+    assert client.memory_usage("s") > 0
+
+
+def test_a_failure_stays_with_its_command(served):
+    client = connect(served.port)
+    client.set("n", 0)
+    with served.sql() as sql:
+        sql.execute("ALTER TABLE redis.keys ADD CHECK (key <> 'bad')")
+
+    def work(_):
+        for _ in range(5):
+            replies = client.pipeline(transaction=False).incr("n").set("bad", 1).incr("n").execute(raise_on_error=False)
+            assert [type(it) for it in replies] == [int, redis.ResponseError, int]
+            with pytest.raises(redis.ResponseError, match="23514"):
+                client.pipeline().incr("n").set("bad", 1).execute()
+
+    together(4, work)
+    assert client.get("n") == b"40"
+
+
+def test_expired_rows_go_and_look_ups_read_few_rows(served):
+    client = connect(served.port)
+    client.zadd("z", {it: it for it in range(600)})
+    for it in range(20):
+        assert client.zrange("z", 0, 0) == [client.zpopmin("z")[0][0]] == [b"%d" % it]
+    client.pexpire("z", 100)
+    with served.sql() as sql:
+        until(lambda: sql.execute("SELECT count(*) FROM redis.sorted_sets").fetchone() == (0,))
+        client.connection_pool.disconnect()
+        query = "SELECT sum(rows_scanned) FROM orrery.statements WHERE statement ~ '^select (score|member)' HAVING sum(calls) >= 639"
+        assert until(lambda: sql.execute(query).fetchone())[0] < 2000
+
+
+def test_roles_keep_their_own_privileges_under_tls(tmp_path):
+    tls = {"ssl": True, "ssl_ca_certs": str(make_certificate(tmp_path))}
+    with (
+        orrery(tmp_path, config="tls_certificate = 'certificate.pem'\ntls_key = 'key.pem'\nredis_user = 'ann'") as server,
+        server.sql() as sql,
+    ):
+        sql.execute("CREATE USER ann PASSWORD 'a'; CREATE USER bob PASSWORD 'b'; GRANT CREATE ON DATABASE postgres TO ann")
+        for password in (None, "b"):
+            with pytest.raises(redis.AuthenticationError):
+                connect(server.port, password=password, **tls).get("n")
+        ann, bob = connect(server.port, password="a", **tls), connect(server.port, username="bob", password="b", protocol=2, **tls)
+        ann.set("n", 0)
+        for refused in ("GET n", "EVAL return 0", "PUBLISH c m", "SUBSCRIBE c", "CONFIG SET notify-keyspace-events KEA"):
+            with pytest.raises(redis.exceptions.NoPermissionError):
+                bob.execute_command(*refused.split())
+        sql.execute("GRANT USAGE ON SCHEMA redis TO bob; GRANT SELECT ON ALL TABLES IN SCHEMA redis TO bob")
+
+        def work(number):
+            for _ in range(20):
+                with suppress(redis.exceptions.NoPermissionError):
+                    (ann, bob)[number % 2].incrby("n", (1, 1000)[number % 2])
+
+        together(6, work)
+        assert bob.get("n") == b"60"
+        assert {it["user"] for it in bob.client_list()} == {"bob"}
+
+
+def test_a_long_pipeline_is_answered_and_a_stalled_subscriber_is_closed(served):
+    client, large = connect(served.port), b"x" * (1 << 20)
+    pipe = client.pipeline(transaction=False)
+    for _ in range(48):
+        pipe.echo(large)
+    assert pipe.execute().count(large) == 48
+    with socket.create_connection((HOST, served.port)) as stalled:
+        stalled.sendall(b"SUBSCRIBE c\r\n")
+        until(lambda: client.publish("c", ""))
+        assert any(client.publish("c", large) == 0 for _ in range(200))
+
+
+def test_scripts_are_atomic_and_confined(served):
+    client = connect(served.port)
+    add = client.register_script("return redis.call('set', KEYS[1], (redis.call('get', KEYS[1]) or 0) + ARGV[1] / 2)")
+    together(4, lambda _: [add(["n"], [2]) for _ in range(10)])
+    with client.lock("lock", timeout=600) as lock:
+        assert lock.extend(1) and not client.lock("lock").acquire(blocking=False)
+    assert client.eval("local t = {} for i = 1, 9999 do table.insert(t, -i) end table.sort(t) return t", 0) == list(range(-9999, 0))
+    for script, error in {
+        **{f"return {it}": f"'{it}' is not defined" for it in ("os", "io", "load", "dofile", "debug", "getmetatable", "_G", "cjson")},
+        "\x1bLua": "binary chunk",
+        "redis.call('incr', 'n') while true do pcall(function() while true do end end) end": "too long",
+        "table.sort({1, 2}, function() while true do pcall(function() while true do end end) end end)": "too long",
+        "return ('x'):rep(1e9)": "memory",
+        "return ('a'):rep(500):find(('a*'):rep(20) .. 'b')": "too complex",
+        "local t = {} t[1] = t return t": "stack overflow|too long",
+        "local t = {} for i = 1, 99 do t = {t} end return t": "too deep",
+        "local function f() return ('a'):gsub('a', f) end return f()": "stack overflow",
+        "return redis.call('eval', 'return 1', 0)": "not allowed",
+    }.items():
+        with pytest.raises(redis.ResponseError, match=error):
+            client.eval(script, 0)
+    assert (client.get("n"), client.exists("lock")) == (b"40", 0)
+
+
+def test_a_stop_ends_blocked_clients(served):
+    client = connect(served.port)
+    with ThreadPoolExecutor() as pool:
+        blocked = pool.submit(client.blpop, "q")
+        await_blocked(client, 1)
+        served.process.terminate()
+        assert isinstance(blocked.exception(), redis.ConnectionError)
+    assert served.process.wait() == 0
+
+
+def test_followers_read_what_is_current_and_refuse_the_rest(tmp_path):
+    with cluster_in(tmp_path) as cluster:
+        ports = dict(zip(NODES, free_ports(len(NODES)), strict=True))
+        for node, port in ports.items():
+            cluster.start(node, "--redis", str(port))
+        first = cluster.leader()
+        leader, follower = connect(ports[first]), connect(ports[cluster.follower()])
+        for _ in range(20):
+            assert leader.hincrby("h", "n") == int(follower.hget("h", "n"))
+        for refused in ("SET k v", "BLPOP q 0", "WATCH k", "PUBLISH c m", "SUBSCRIBE c"):
+            with pytest.raises(redis.ReadOnlyError):
+                follower.execute_command(*refused.split())
+        with ThreadPoolExecutor() as pool:
+            blocked = pool.submit(leader.blpop, "q")
+            await_blocked(leader, 1)
+            cluster.command(first, "transfer", str(cluster.follower()))
+            assert isinstance(blocked.exception(), redis.ConnectionError)
+        cluster.kill(first)
+        assert connect(ports[cluster.leader()]).hincrby("h", "n") == 21
