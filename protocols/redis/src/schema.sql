@@ -9,8 +9,7 @@ CREATE TABLE redis.hashes (
 CREATE TABLE redis.sets (db bigint, key bytea, hash bigint, member bytea, long_member bytea, PRIMARY KEY (db, key, hash, member));
 CREATE TABLE redis.sorted_sets (
     db bigint, key bytea, hash bigint, member bytea, long_member bytea, score float8 NOT NULL, PRIMARY KEY (db, key, hash, member));
--- No score is NaN. The condition keeps look-ups of one member off this index, which the planner prefers while the table is small.
-CREATE INDEX sorted_sets_by_score ON redis.sorted_sets (db, key, score, member) WHERE score <> 'NaN';
+CREATE INDEX sorted_sets_by_score ON redis.sorted_sets (db, key, score, member);
 CREATE TABLE redis.lists (db bigint, key bytea, place bigint, value bytea NOT NULL, PRIMARY KEY (db, key, place));
 CREATE TABLE redis.streams (db bigint, key bytea, id bytea, id_text text NOT NULL, fields bytea[] NOT NULL, PRIMARY KEY (db, key, id));
 CREATE TABLE redis.stream_groups (db bigint, key bytea, group_name bytea, last_id bytea NOT NULL, PRIMARY KEY (db, key, group_name));

@@ -96,9 +96,20 @@ impl Planner {
         let output = self.passing(table, predicates, &tables);
         let mut paths = Vec::new();
         let indexes = self.usable_indexes(table, columns, predicates);
+        let mut of_whole_key = Vec::new();
         for index in std::iter::once(None).chain(indexes.into_iter().map(Some)) {
             let mut matched =
                 self.match_bounds(&self.key_parts(key_columns(table, index), columns), predicates);
+            let fixed_count: usize =
+                matched.bounds.equal.iter().filter(|it| it.is_single()).map(|it| it.width()).sum();
+            if index.is_none() && fixed_count == table.primary_key.len() {
+                of_whole_key.clone_from(&matched.exact);
+            } else if matched.exact.len() < of_whole_key.len()
+                && matched.exact.iter().all(|it| of_whole_key.contains(it))
+            {
+                // Both may be estimated at one row, but only for the whole key does that stay true.
+                continue;
+            }
             let conditions = self.conditions_of(table, index, columns).unwrap_or_default();
             let is_whole = matched.bounds.is_unbounded() && conditions.is_empty();
             let entries = self.count_entries(&mut matched, table, (predicates, &output), conditions, &tables);

@@ -24,7 +24,7 @@ macro_rules! select {
         concat!(
             "SELECT ",
             $columns,
-            " FROM redis.sorted_sets WHERE db = $1 AND key = $2 AND score <> 'NaN' \
+            " FROM redis.sorted_sets WHERE db = $1 AND key = $2 \
             AND score BETWEEN $3 AND $4 AND member >= $5 AND member < $6",
             $order
         )

@@ -11,9 +11,9 @@ pub(super) const COMMANDS: &[Command] = &commands! {
     "zrevrank", 2..=3, Read, rank(AFTER);
 };
 
-const BEFORE: &str = "SELECT count(*) FROM redis.sorted_sets WHERE db = $1 AND key = $2 AND score <> 'NaN' \
+const BEFORE: &str = "SELECT count(*) FROM redis.sorted_sets WHERE db = $1 AND key = $2 \
     AND score <= $3 AND (score <> $3 OR member < $4)";
-const AFTER: &str = "SELECT count(*) FROM redis.sorted_sets WHERE db = $1 AND key = $2 AND score <> 'NaN' \
+const AFTER: &str = "SELECT count(*) FROM redis.sorted_sets WHERE db = $1 AND key = $2 \
     AND score >= $3 AND (score <> $3 OR member > $4)";
 
 async fn add(txn: &mut Txn<'_>, mut args: Args<'_>) -> Answer {
