@@ -6,6 +6,7 @@
 
 #include "orrery.h"
 
+#include <cmath>
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
@@ -113,6 +114,9 @@ template <class T> T read(const orrery_statement *row, std::size_t column)
         double wide = 0;
         check(orrery_column_double(row, column, &wide));
         value = static_cast<T>(wide);
+        if (std::isinf(value) && !std::isinf(wide)) {
+            throw Error("22003", "the number is out of range for a float");
+        }
     } else if constexpr (std::is_same_v<T, Bytes>) {
         const std::uint8_t *bytes = nullptr;
         std::uintptr_t length = 0;

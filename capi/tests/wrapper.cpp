@@ -41,6 +41,7 @@ static void types(orrery::Connection db)
     THROWS("22003", db.execute("select ?::bigint", UINT64_MAX));
     THROWS("22003", db.query<short>("select 40000").one());
     THROWS("22003", db.query<std::uint64_t>("select -1").one());
+    THROWS("22003", db.query<float>("select 1e300::float8").one());
     THROWS("22021", db.execute("select ?", "a\0b"s));
     THROWS("42804", db.query<int>("select 'a'").one());
     THROWS("42804", db.query<int>("select 1, 2").one());
