@@ -5,9 +5,10 @@ use super::variables::{Group, Variables};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions;
 use orrery_parse::ast::{Callee, Expr, ExprKind, FunctionCall, OrderItem, PathPattern, PathStep, TableExpr};
-use orrery_parse::walk::operands;
+use orrery_parse::walk::{Node, operands, walk};
 use orrery_types::catalog::Catalog;
 use orrery_types::names;
+use std::collections::BTreeMap;
 
 /// The qualifier of the columns that stand for states, each named by its index. No identifier has a NUL.
 pub(super) const STATES: &str = "\0states";
@@ -116,24 +117,30 @@ impl Extractor<'_> {
                 .values()
                 .any(|it| it.aggregate().is_some() && names::last(&it.name) == function)
         };
-        if call.over.is_none() && functions::aggregates(function).is_empty() && !is_users() {
+        if call.over.is_none()
+            && call.within.is_empty()
+            && functions::aggregates(function).is_empty()
+            && !is_users()
+        {
             return Ok(None);
         }
-        if call.over.is_some()
-            || call.filter.is_some()
-            || !call.order_by.is_empty()
-            || !call.within.is_empty()
-        {
-            return Err(Error::unsupported("OVER, FILTER, ORDER BY or WITHIN GROUP in GRAPH_TABLE").at(at));
+        if call.over.is_some() {
+            return Err(Error::unsupported("a window function in GRAPH_TABLE").at(at));
         }
-        if let ("count", false, Some(group)) =
-            (function, call.distinct, self.variables.0.get(bare).and_then(|it| it.group))
+        let is_plain = !call.distinct
+            && call.args.len() == 1
+            && call.filter.is_none()
+            && call.order_by.is_empty()
+            && call.within.is_empty()
+            && !is_users();
+        if let ("count", true, Some(group)) =
+            (function, is_plain, self.variables.0.get(bare).and_then(|it| it.group))
         {
             return Ok(Some(self.state(group, number(0), Fold::Repetitions)));
         }
-        let mut argument = call.args.first().cloned().unwrap_or(number(0));
+        let mut whole = node(ExprKind::Function(Box::new(call.clone())));
         let Some(group) =
-            self.variables.used_by(&mut argument)?.iter().find_map(|it| self.variables.0[&it.text].group)
+            self.variables.used_by(&mut whole)?.iter().find_map(|it| self.variables.0[&it.text].group)
         else {
             return Err(Error::new(
                 SqlState::GROUPING_ERROR,
@@ -141,19 +148,55 @@ impl Extractor<'_> {
             )
             .at(at));
         };
-        self.variables.check(&mut argument, Some(group))?;
+        self.variables.check(&mut whole, Some(group))?;
         let count = self.found.len();
-        self.replace_all(&mut argument)?;
+        operands(&mut whole).into_iter().try_for_each(|it| self.replace_all(it))?;
         if self.found.len() > count {
             return Err(
                 Error::new(SqlState::GROUPING_ERROR, "aggregate function calls cannot be nested").at(at)
             );
         }
-        let is_plain = !call.distinct && call.args.len() == 1 && !is_users();
         Ok(Some(match FOLDS.into_iter().find(|it| it.0 == function && is_plain) {
-            Some((_, fold)) => self.state(group, argument, fold),
-            None => over_array(call.clone(), self.state(group, argument, Fold::Array)),
+            Some((_, fold)) => self.state(group, call.args[0].clone(), fold),
+            None => self.over_arrays(whole, group),
         }))
+    }
+
+    /// Any other aggregate becomes a subquery over an array for each property that it reads.
+    fn over_arrays(&mut self, mut aggregate: Expr, group: Group) -> Expr {
+        const ROWS: &str = "along the path";
+        let (mut places, mut arrays) = (BTreeMap::new(), Vec::new());
+        walk(Node::Expr(&mut aggregate), &mut |node| {
+            if let Node::Expr(expr) = node
+                && let ExprKind::Column { table: Some(table), name } = &expr.kind
+                && self.variables.0.get(&table.text).is_some_and(|it| it.group.is_some())
+            {
+                let place = *places.entry((table.text.clone(), name.text.clone())).or_insert(arrays.len());
+                arrays.extend((place == arrays.len()).then(|| self.state(group, expr.clone(), Fold::Array)));
+                expr.kind = column(ROWS, &format!("path value {place}")).kind;
+            }
+        });
+        let names = Vec::from_iter((0..=arrays.len()).map(|it| format!("path value {it}")));
+        if let ExprKind::Function(call) = &mut aggregate.kind
+            && !call.distinct
+            && call.within.is_empty()
+        {
+            call.order_by.push(OrderItem {
+                expr: column(ROWS, &names[arrays.len()]),
+                descending: false,
+                nulls_first: None,
+            });
+        }
+        let call = Box::new(FunctionCall {
+            callee: Callee::BuiltIn,
+            ..FunctionCall::plain(syntax::name("unnest"), arrays)
+        });
+        let alias = syntax::alias(ROWS, &Vec::from_iter(names.iter().map(String::as_str)));
+        syntax::scalar_subquery(
+            aggregate,
+            TableExpr::Function { call, ordinality: true, alias, definitions: Vec::new() },
+            Vec::new(),
+        )
     }
 
     fn state(&mut self, group: Group, argument: Expr, fold: Fold) -> Expr {
@@ -172,25 +215,4 @@ impl Extractor<'_> {
             }
         })
     }
-}
-
-/// Any aggregate, with the elements of an array as its first argument.
-fn over_array(mut call: FunctionCall, array: Expr) -> Expr {
-    const ROWS: &str = "along the path";
-    call.args[0] = column(ROWS, "path value");
-    if !call.distinct {
-        call.order_by =
-            vec![OrderItem { expr: column(ROWS, "path place"), descending: false, nulls_first: None }];
-    }
-    let unnest = Box::new(FunctionCall {
-        callee: Callee::BuiltIn,
-        ..FunctionCall::plain(syntax::name("unnest"), vec![array])
-    });
-    let rows = TableExpr::Function {
-        call: unnest,
-        ordinality: true,
-        alias: syntax::alias(ROWS, &["path value", "path place"]),
-        definitions: Vec::new(),
-    };
-    syntax::scalar_subquery(node(ExprKind::Function(Box::new(call))), rows, Vec::new())
 }
