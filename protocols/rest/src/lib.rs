@@ -6,6 +6,8 @@
 //! - REST3: a filter that is not understood is an error. Ignoring it would change more rows than were meant.
 
 mod error;
+mod joins;
+mod origins;
 mod plan;
 mod relations;
 mod request;

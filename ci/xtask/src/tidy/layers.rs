@@ -70,7 +70,7 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-mysql", &["orrery-base", "orrery-types", "orrery-engine", "orrery-gateway"]),
     ("orrery-flight", &["orrery-base", "orrery-types", "orrery-engine", "orrery-gateway", "orrery-arrow"]),
     ("orrery-neon", &["orrery-base", "orrery-types", "orrery-expr", "orrery-sql", "orrery-engine"]),
-    ("orrery-rest", &["orrery-base", "orrery-types", "orrery-expr", "orrery-engine"]),
+    ("orrery-rest", &["orrery-base", "orrery-types", "orrery-parse", "orrery-expr", "orrery-engine"]),
     ("orrery-ingest", &["orrery-base", "orrery-types"]),
     ("orrery-redis", &["orrery-base", "orrery-types", "orrery-engine", "orrery-gateway"]),
     (

@@ -15,7 +15,7 @@ impl<'a> Builder<'a> {
         let (request, query) = (self.request, &parsed.query);
         let (function, arguments) = match request.method {
             Method::Get | Method::Head => self.arguments_of_url(&parsed.arguments)?,
-            Method::Post => self.arguments_of_body()?,
+            Method::Post => self.arguments_of_body(parsed.columns.as_deref())?,
             _ => return Err(Code::FunctionMethod.error("a function is called with GET, HEAD or POST")),
         };
         let (call, result) = (
@@ -63,9 +63,10 @@ impl<'a> Builder<'a> {
         Ok((function, list(arguments)))
     }
 
-    fn arguments_of_body(&mut self) -> Result<(&'a Function, String)> {
+    fn arguments_of_body(&mut self, listed: Option<&[String]>) -> Result<(&'a Function, String)> {
         let body = Some(self.request.body.as_str()).filter(|it| !it.is_empty()).unwrap_or("{}");
-        let named = json(body).and_then(|it: Object<'_>| {
+        let named = json(body).and_then(|mut it: Object<'_>| {
+            it.retain(|key, _| listed.is_none_or(|all| all.contains(key)));
             Ok((self.overload(&Vec::from_iter(it.keys().map(String::as_str)))?, it))
         });
         let takes_body = |it: &&Function| matches!(it.inputs()[..], [only] if only.name.is_none() && is_json(only.ty.plain()));
@@ -103,7 +104,7 @@ impl<'a> Builder<'a> {
     }
 
     /// A JSON value, read as a column of the type would read it.
-    fn structure(&mut self, json: &str, ty: ValueType) -> String {
+    pub(super) fn structure(&mut self, json: &str, ty: ValueType) -> String {
         let object = self.param(&format!(r#"{{"v":{json}}}"#));
         format!("(SELECT v FROM json_to_record({object}::json) AS argument(v {}))", self.type_sql(ty))
     }
@@ -114,8 +115,8 @@ impl<'a> Builder<'a> {
         format!("{variadic}{name}CAST({value} AS {})", self.type_sql(parameter.ty))
     }
 
-    /// A domain counts as its base type, and is checked by the call.
-    fn type_sql(&self, ty: ValueType) -> String {
+    /// A domain counts as its base type, and is checked by the call or the assignment.
+    pub(super) fn type_sql(&self, ty: ValueType) -> String {
         let (ty, catalog) = (ty.plain().unwrap_or(SqlType::Text), self.schema.catalog);
         let element = ty.element().unwrap_or(ty);
         let name = catalog

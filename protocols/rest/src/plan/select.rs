@@ -2,7 +2,7 @@
 
 use super::{Builder, Page, Source, clause, list};
 use crate::error::{Code, at_most};
-use crate::relations::{Join, Link};
+use crate::joins::{Join, Link};
 use crate::syntax::{Column, Embed, Field, Item, Order, Query, not_embedded};
 use orrery_base::{Error, Result};
 use orrery_types::catalog::full_name;
@@ -121,7 +121,7 @@ impl<'a> Builder<'a> {
         outputs: &mut Outputs,
     ) -> Result<()> {
         let (Joined { source, from, ties, is_to_one }, query) = (self.join(parent, embed)?, &embed.query);
-        if query.items.is_empty() {
+        if query.selects_nothing() {
             return Ok(());
         }
         if embed.is_spread && self.is_aggregated(&source, query) {
@@ -156,7 +156,12 @@ impl<'a> Builder<'a> {
     /// Whether the parent's row has a row of the resource that passes its filters.
     pub(super) fn exists(&mut self, parent: &Source<'a>, embed: &Embed) -> Result<String> {
         let Joined { source, from, ties, .. } = self.join(parent, embed)?;
-        Ok(format!("EXISTS (SELECT FROM {from}{})", self.where_clause(&source, ties, &embed.query)?))
+        let mut sql =
+            format!("EXISTS (SELECT FROM {from}{}", self.where_clause(&source, ties, &embed.query)?);
+        if embed.query.offset > 0 || embed.query.limit == Some(0) {
+            sql += &format!(" LIMIT {} OFFSET {}", embed.query.limit.unwrap_or(1), embed.query.offset);
+        }
+        Ok(sql + ")")
     }
 
     fn order(
@@ -185,7 +190,7 @@ impl<'a> Builder<'a> {
         at_most(self.subquery_count, SUBQUERY_COUNT_MAX, "uses of embedded resources")?;
         let (join, relation) = self.schema.join(&parent.relation, embed)?;
         let alias = format!("t{}", self.subquery_count);
-        let (from, ties) = match join {
+        let (from, ties) = match &join {
             Join::Direct(link) => (format!("{} {alias}", relation.sql), self.ties(parent, link, &alias)),
             Join::Computed(function) => {
                 (format!("{} {alias}", self.call_on_row(parent, function)), Vec::new())
@@ -195,7 +200,7 @@ impl<'a> Builder<'a> {
                     Source { relation: Default::default(), alias: format!("j{}", self.subquery_count) };
                 let from = format!(
                     "{} {}, {} {alias}",
-                    full_name(self.schema.catalog, &first.to.name),
+                    full_name(self.schema.catalog, &first.owner.name),
                     junction.alias,
                     relation.sql
                 );
@@ -209,7 +214,7 @@ impl<'a> Builder<'a> {
         Ok(Joined { source: Source { relation, alias }, from, ties, is_to_one: join.is_to_one() })
     }
 
-    fn ties(&mut self, parent: &Source<'a>, link: Link<'a>, alias: &str) -> Vec<String> {
+    fn ties(&mut self, parent: &Source<'a>, link: &Link<'a>, alias: &str) -> Vec<String> {
         link.pairs()
             .map(|(near, far)| format!("{alias}.{} = {}", quoted(far), self.column(parent, near)))
             .collect()

@@ -1,4 +1,4 @@
-//! INSERT, upsert, UPDATE and DELETE. One row's values are parameters, for the fast path. Many rows are one parameter, which the table's row type reads.
+//! INSERT, upsert, UPDATE and DELETE. One row's values are parameters, for the fast path. Many rows are one JSON parameter.
 
 use super::{Builder, Object, Output, Page, Plan, ROOT, Source, json, list};
 use crate::error::{Code, at_most};
@@ -6,6 +6,8 @@ use crate::relations::Relation;
 use crate::request::{Method, Resolution};
 use crate::syntax::{Condition, Query, QueryString, Test};
 use orrery_base::{Error, Result};
+use orrery_types::SqlType;
+use orrery_types::catalog::ValueType;
 use orrery_types::names::quoted;
 use serde_json::value::RawValue;
 
@@ -70,11 +72,12 @@ impl<'a> Builder<'a> {
         on_conflict: Option<Vec<String>>,
     ) -> Result<String> {
         let (table, prefer) = (&root.relation.sql, &self.request.prefer);
-        let values =
-            match rows.has_gaps && prefer.defaults || rows.objects.len() == 1 && !rows.columns.is_empty() {
-                true => self.values(&root.relation, rows)?,
-                false => format!("SELECT {} FROM {} body", names(&rows.columns), self.records(table, rows)),
-            };
+        let values = match rows.has_gaps && prefer.defaults
+            || rows.objects.len() == 1 && !rows.columns.is_empty()
+        {
+            true => self.values(&root.relation, rows)?,
+            false => format!("SELECT {} FROM {}", names(&rows.columns), self.records(&root.relation, rows)),
+        };
         let key = on_conflict.unwrap_or_else(|| root.relation.primary_key());
         let conflict = prefer.resolution.map_or(Ok(String::new()), |it| conflict_clause(it, &key, rows))?;
         let columns =
@@ -102,10 +105,8 @@ impl<'a> Builder<'a> {
         let Some(value) = object.get(name) else {
             return if self.request.prefer.defaults { "DEFAULT" } else { "NULL" }.to_owned();
         };
-        self.scalar(value, relation.column(name).map(|it| it.1)).unwrap_or_else(|| {
-            let member = self.param(&format!("{{{}:{value}}}", serde_json::json!(name)));
-            format!("(json_populate_record(NULL::{}, {member}::json)).{}", relation.sql, quoted(name))
-        })
+        let ty = type_of(relation, name);
+        self.scalar(value, ty.plain()).unwrap_or_else(|| self.structure(value.get(), ty))
     }
 
     /// The filters apply to the body, so one with another key writes no row, and the encoder refuses that.
@@ -126,11 +127,11 @@ impl<'a> Builder<'a> {
         if rows.objects.len() != 1 || !key.iter().all(|it| rows.columns.contains(it)) {
             return Err(Code::PutKey.error("the body must be one object with the primary key"));
         }
-        let (columns, records) = (names(&rows.columns), self.records(table, rows));
+        let (columns, records) = (names(&rows.columns), self.records(&root.relation, rows));
         let (filter, conflict) =
             (self.where_clause(root, Vec::new(), query)?, conflict_clause(Resolution::Merge, &key, rows)?);
         Ok(format!(
-            "INSERT INTO {table} AS {ROOT} ({columns}) SELECT {columns} FROM {records} {ROOT}{filter}{conflict}"
+            "INSERT INTO {table} AS {ROOT} ({columns}) SELECT {columns} FROM {records}{filter}{conflict}"
         ))
     }
 
@@ -147,12 +148,20 @@ impl<'a> Builder<'a> {
         Ok(format!("UPDATE {table} {ROOT} SET {assignments}{}", self.where_clause(root, Vec::new(), query)?))
     }
 
-    fn records(&mut self, table: &str, rows: &Rows<'_>) -> String {
+    /// Not by the table's row type, which would check the domains of the columns that are left out.
+    fn records(&mut self, relation: &Relation<'_>, rows: &Rows<'_>) -> String {
         let (function, body) = match rows.objects[..] {
-            [one] => ("json_populate_record", one.get()),
-            _ => ("json_populate_recordset", self.request.body.as_str()),
+            [one] => ("json_to_record", one.get()),
+            _ => ("json_to_recordset", self.request.body.as_str()),
         };
-        format!("{function}(NULL::{table}, {}::json)", self.param(body))
+        let columns = list(
+            rows.columns.iter().map(|it| format!("{} {}", quoted(it), self.type_sql(type_of(relation, it)))),
+        );
+        format!(
+            "{function}({}::json) AS {ROOT}({})",
+            self.param(body),
+            if columns.is_empty() { "unused json" } else { &columns }
+        )
     }
 }
 
@@ -197,4 +206,8 @@ fn conflict_clause(resolution: Resolution, key: &[String], rows: &Rows<'_>) -> R
 
 fn names(columns: &[String]) -> String {
     list(columns.iter().map(|it| quoted(it)))
+}
+
+fn type_of(relation: &Relation<'_>, column: &str) -> ValueType {
+    ValueType::Plain(relation.column(column).map_or(SqlType::Text, |it| it.1))
 }

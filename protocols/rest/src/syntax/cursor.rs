@@ -73,6 +73,7 @@ impl<'a> Cursor<'a> {
     pub(super) fn nested<T>(&mut self, rule: impl Fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {
         self.depth += 1;
         at_most(self.depth, DEPTH_MAX, "levels of parentheses")?;
+        self.skip_blanks();
         let items = if self.rest.starts_with(')') { Vec::new() } else { self.list(rule)? };
         self.depth -= 1;
         self.require(")").map(|()| items)

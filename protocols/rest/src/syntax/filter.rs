@@ -56,13 +56,15 @@ pub(crate) enum Test {
 impl Cursor<'_> {
     pub(super) fn condition(&mut self) -> Result<Condition> {
         self.skip_blanks();
-        if let Some(start) = ["and(", "or(", "not.and(", "not.or("].into_iter().find(|it| self.eat(it)) {
+        let opened = |word| Some((word, self.rest.strip_prefix(word)?.trim_ascii_start().strip_prefix('(')?));
+        if let Some((start, rest)) = ["and", "or", "not.and", "not.or"].into_iter().find_map(opened) {
+            self.rest = rest;
             let members = Some(self.nested(Cursor::condition)?)
                 .filter(|it| !it.is_empty())
                 .ok_or_else(|| self.expected("a filter"))?;
             return Ok(Condition::Group {
                 is_negated: start.starts_with("not"),
-                is_or: start.ends_with("or("),
+                is_or: start.ends_with("or"),
                 members,
             });
         }

@@ -79,6 +79,11 @@ impl Query {
         self.items.iter().filter_map(|it| if let Item::Embed(embed) = it { Some(embed) } else { None })
     }
 
+    /// Such an embedding only filters.
+    pub(crate) fn selects_nothing(&self) -> bool {
+        self.items.iter().all(|it| matches!(it, Item::Embed(embed) if embed.query.selects_nothing()))
+    }
+
     fn add(&mut self, key: &str, value: &str) -> Result<()> {
         let count =
             || value.parse::<u64>().map_err(|_| Code::Range.error(format!("{key} must be a whole number")));

@@ -87,3 +87,18 @@ def test_put_ranges_and_limits(site):
 def test_postgraphile(connection, tmp_path):
     connection.execute(LIBRARY)
     node("postgraphile.js", tmp_path)
+
+
+def test_views_inherit_foreign_keys_and_omitted_domains_are_not_checked(site):
+    site.sql(
+        "CREATE VIEW public.people AS WITH a AS (TABLE public.authors) SELECT id AS no, name FROM (TABLE a) b",
+        "CREATE DOMAIN public.given AS int NOT NULL DEFAULT 7; CREATE TABLE public.lists (a int[], d public.given)",
+    )
+    headers = {"Authorization": f"Bearer {site.token}", "Prefer": "return=representation"}
+    with httpx.Client(base_url=site.url, headers=headers, verify=site.api.tls, trust_env=False, timeout=None) as http:
+        assert http.get("titles?id=eq.2&select=people(no),tags(id)").json() == [{"people": {"no": 1}, "tags": [{"id": 1}]}]
+        assert http.get("people?or=(and (no.eq.2),no.in.( ))&select=no,titles(tags())").json() == [{"no": 2}]
+        assert http.get("people?no=lte.3&select=no,portraits!inner()&portraits.offset=1").json() == []
+        assert http.post("rpc/plus?columns=a", json={"a": 1, "other": 0}).json() == 2
+        for count in (1, 2):
+            assert http.post("lists", json=[{"a": [1]}] * count).json() == [{"a": [1], "d": 7}] * count
