@@ -78,6 +78,16 @@ end
 -- Scripts are written for Lua 5.1.
 function table.getn(list) return #list end
 function math.pow(base, exponent) return base ^ exponent end
+local INFINITIES = { inf = math.huge, ["+inf"] = math.huge, ["-inf"] = -math.huge }
+local function as_number(value, ...) return tonumber(value, ...) or INFINITIES[value] end
+for _, name in ipairs { "max", "min" } do
+    local original = math[name]
+    math[name] = function(...)
+        local numbers = { ... }
+        for index = 1, select("#", ...) do numbers[index] = as_number(numbers[index]) or error("number expected", 2) end
+        return original(unpack(numbers))
+    end
+end
 
 local function strict(names)
     local function refuse(_, name) error(format("'%s' is not defined, or not supported in scripts", name), 2) end
@@ -103,7 +113,7 @@ math.randomseed(seed)
 local script, problem = load(source, "=user_script", "t", strict {
     KEYS = keys, ARGV = arguments, redis = redis, server = redis, math = math, string = string, table = table,
     assert = assert, error = error, ipairs = ipairs, next = next, pairs = pairs, pcall = pcall, rawequal = rawequal, rawget = rawget,
-    rawset = rawset, select = select, tonumber = tonumber, type = type, unpack = unpack,
+    rawset = rawset, select = select, tonumber = as_number, type = type, unpack = unpack,
     tostring = function(value) return type(value) == "number" and format("%.14g", value) or tostring(value) end,
 })
 if not script then return "-ERR Error compiling script: " .. problem end

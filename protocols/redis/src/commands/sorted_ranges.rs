@@ -52,13 +52,15 @@ pub(super) struct Selection {
     is_reversed: bool,
     offset: i64,
     count: i64,
+    /// How many members follow it, if that is known.
+    rest_count: Option<i64>,
 }
 
 impl Selection {
     pub(super) fn first(count: i64, is_reversed: bool) -> Selection {
         let (scores, names) =
             ([f64::NEG_INFINITY, f64::INFINITY], [Bytes::default(), AFTER_ALL_NAMES.into()]);
-        Selection { scores, names, is_reversed, offset: 0, count }
+        Selection { scores, names, is_reversed, offset: 0, count, rest_count: None }
     }
 
     fn parse(object: &Object, by: By, [from, to]: [&Bytes; 2], is_reversed: bool) -> Step<Selection> {
@@ -68,7 +70,12 @@ impl Selection {
             By::Rank => {
                 let (first, last) = args::integer(from).zip(args::integer(to)).ok_or(NOT_INTEGER)?;
                 let range = index_range(first, last, object.length);
-                Selection { offset: range.start, count: range.end - range.start, ..all }
+                Selection {
+                    offset: range.start,
+                    count: range.end - range.start,
+                    rest_count: Some(object.length - range.end),
+                    ..all
+                }
             }
             By::Score => match score_bound(low, f64::next_up)?.zip(score_bound(high, f64::next_down)?) {
                 Some(scores) => Selection { scores: scores.into(), ..all },
@@ -86,14 +93,18 @@ impl Selection {
         if self.count == 0 {
             return Ok(Vec::new());
         }
-        let params = [&self.bounds()[..], &[Int8(self.offset), Int8(self.count)]].concat();
-        Ok(txn
-            .run(if self.is_reversed { DESCENDING } else { ASCENDING }, key, &params)
+        // An offset takes time, so it reads from the nearer end.
+        let from_end = self.rest_count.filter(|it| *it < self.offset);
+        let params =
+            [&self.bounds()[..], &[Int8(from_end.unwrap_or(self.offset)), Int8(self.count)]].concat();
+        let mut rows = txn
+            .run(if self.is_reversed == from_end.is_some() { ASCENDING } else { DESCENDING }, key, &params)
             .await?
-            .rows
-            .iter()
-            .map(Member::read)
-            .collect())
+            .rows;
+        if from_end.is_some() {
+            rows.reverse();
+        }
+        Ok(rows.iter().map(Member::read).collect())
     }
 }
 

@@ -106,7 +106,10 @@ impl<G: Gateway> Connection<'_, G> {
         let sections = [
             (
                 "Server",
-                format!("redis_version:{REDIS_VERSION}\norrery_version:{version}\nredis_mode:standalone"),
+                format!(
+                    "redis_version:{REDIS_VERSION}\norrery_version:{version}\nredis_mode:standalone\narch_bits:{}",
+                    usize::BITS
+                ),
             ),
             ("Clients", format!("connected_clients:{connected}\nblocked_clients:{blocked}")),
             ("Memory", "maxmemory:0\nmaxmemory_policy:noeviction".to_owned()),

@@ -80,6 +80,8 @@ struct State {
     tick: Option<BoxFuture<'static, ()>>,
     /// After a failed sweep, it leaves sweeping to others until then.
     sweeps_from_ms: i64,
+    /// When a subscriber's privilege was last checked.
+    checked_ms: i64,
 }
 
 impl<G: Gateway> Connection<'_, G> {
@@ -101,6 +103,7 @@ impl<G: Gateway> Connection<'_, G> {
 
     /// Answers the requests that have arrived whole.
     async fn answer_all(&mut self) -> Result<()> {
+        self.check_subscriber().await?;
         while !self.state.has_quit {
             match self.next_request() {
                 Ok(Some(words)) => self.dispatch(words).await?,

@@ -2,12 +2,17 @@
 
 use super::Connection;
 use crate::args::Args;
+use crate::commands::keys;
 use crate::fault::{Answer, ensure, refused, unsupported};
 use crate::limits::{LABEL_BYTES_MAX, SUBSCRIPTION_COUNT_MAX};
 use crate::reply::Reply;
 use crate::{Bytes, glob};
 use orrery_base::task::lock;
+use orrery_base::{Error, Result};
 use orrery_gateway::Gateway;
+
+/// A subscriber gets messages for at most so long after it has lost its privilege.
+const CHECK_MS: u64 = 1000;
 
 /// The index of channels, or of patterns.
 fn family(args: Args<'_>) -> usize {
@@ -17,6 +22,20 @@ fn family(args: Args<'_>) -> usize {
 impl<G: Gateway> Connection<'_, G> {
     pub(super) fn subscription_count(&self) -> usize {
         self.state.subscriptions.iter().map(|it| it.len()).sum()
+    }
+
+    /// Errors: 42501.
+    pub(super) async fn check_subscriber(&mut self) -> Result<()> {
+        if self.subscription_count() == 0
+            || self.backend().now_ms().abs_diff(self.state.checked_ms) < CHECK_MS
+        {
+            return Ok(());
+        }
+        self.state.checked_ms = self.backend().now_ms();
+        match self.run_internal(&keys::FINGERPRINTS, &[Bytes::default()]).await? {
+            Reply::Error(_) => Err(Error::denied("the subscriber cannot read the keys any more")),
+            _ => Ok(()),
+        }
     }
 
     /// RESP 2 cannot tell messages from replies.

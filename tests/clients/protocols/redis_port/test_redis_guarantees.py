@@ -152,6 +152,11 @@ def test_roles_keep_their_own_privileges_under_tls(tmp_path):
         together(6, work)
         assert bob.get("n") == b"60"
         assert {it["user"] for it in bob.client_list()} == {"bob"}
+        subscriber = bob.pubsub()
+        subscriber.subscribe("c")
+        assert subscriber.get_message(timeout=None)["type"] == "subscribe"
+        sql.execute("REVOKE SELECT ON redis.keys FROM bob")
+        until(lambda: ann.publish("c", "m") == 0)
 
 
 def test_a_long_pipeline_is_answered_and_a_stalled_subscriber_is_closed(served):
@@ -173,6 +178,7 @@ def test_scripts_are_atomic_and_confined(served):
     with client.lock("lock", timeout=600) as lock:
         assert lock.extend(1) and not client.lock("lock").acquire(blocking=False)
     assert client.eval("local t = {} for i = 1, 9999 do table.insert(t, -i) end table.sort(t) return t", 0) == list(range(-9999, 0))
+    assert client.eval("return math.max(ARGV[1], ARGV[2], '-inf')", 0, 10, 9) == 10
     for script, error in {
         **{f"return {it}": f"'{it}' is not defined" for it in ("os", "io", "load", "dofile", "debug", "getmetatable", "_G", "cjson")},
         "\x1bLua": "binary chunk",
