@@ -22,7 +22,7 @@ use std::sync::Arc;
 const HEADER_BYTES_MAX: usize = 4 << 20;
 /// A batch may grow to this size when its dictionaries and views are written out.
 const EXPANDED_BYTES_MAX: usize = 8 * MESSAGE_BYTES_MAX;
-const DAY_MICROS: i64 = 86_400_000_000;
+pub(crate) const DAY_MICROS: i64 = 86_400_000_000;
 
 #[derive(Default)]
 pub(crate) struct Decoder {

@@ -2,11 +2,13 @@
 
 use crate::internal;
 use crate::protobuf::Message;
+use arrow_array::cast::AsArray;
+use arrow_array::types::Time64MicrosecondType;
 use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions, StringArray};
 use arrow_ipc::writer::{DictionaryTracker, EncodedData, IpcDataGenerator, IpcWriteOptions, write_message};
 use arrow_schema::{Schema, SchemaRef};
 use orrery_arrow::{column_out, field_out, refuse_infinity};
-use orrery_base::Result;
+use orrery_base::{Error, Result, SqlState};
 use orrery_engine::Field;
 use orrery_types::columns::{Batch, datum_at};
 use orrery_types::{SqlType, text};
@@ -38,6 +40,15 @@ pub fn record_batch(batch: &Batch, fields: &[Field]) -> Result<RecordBatch> {
             return Ok(Arc::new((0..batch.row_count).map(text).collect::<Result<StringArray>>()?));
         }
         refuse_infinity(column, name, *ty)?;
+        if column
+            .as_primitive_opt::<Time64MicrosecondType>()
+            .is_some_and(|all| all.iter().flatten().any(|it| it == crate::ipc_in::DAY_MICROS))
+        {
+            return Err(Error::new(
+                SqlState::DATETIME_FIELD_OVERFLOW,
+                format!("column \"{name}\" has the time 24:00, which Arrow cannot hold"),
+            ));
+        }
         column_out(column, *ty)
     };
     let columns = batch.columns.iter().zip(fields).map(column).collect::<Result<_>>()?;

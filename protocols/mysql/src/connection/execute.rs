@@ -29,7 +29,7 @@ impl<G: Gateway> Connection<'_, G> {
     /// `params` are those of a prepared statement.
     pub(super) async fn run(&mut self, command: Command, params: Option<Vec<Datum>>) -> Result<Done> {
         match command {
-            Command::Sql(statement) => self.run_sql(&statement, None, params).await,
+            Command::Sql(statement) => self.run_with_constants(&statement, params).await,
             Command::Use(database) => Box::pin(self.use_database(database)).await,
             Command::Set(assignments) => Box::pin(self.set(assignments)).await,
             Command::Kill { connection_id, only_query } => {
@@ -95,6 +95,9 @@ impl<G: Gateway> Connection<'_, G> {
             self.served.commit().await?;
         } else if !self.served.is_in_transaction() {
             if prepared.ends_block() {
+                if statement.chains {
+                    Box::pin(self.begin()).await?;
+                }
                 return Ok(Done::OK);
             }
             if (self.state.is_manual || has_modes)

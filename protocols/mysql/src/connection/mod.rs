@@ -1,5 +1,6 @@
 //! The command loop of one connection.
 
+mod constants;
 mod execute;
 mod insert_id;
 mod prepared;

@@ -58,6 +58,7 @@ impl<G: Gateway> Connection<'_, G> {
         let kept = self.served.session.keep(STATEMENT_BYTES + TREE_BYTES_PER_BYTE * text.len())?;
         let (mut source, mut wanted, mut fields) = (Source::Text(text.to_vec()), Vec::new(), Vec::new());
         if let Command::Sql(statement) = self.parse(&mut Lexer::new(text), text.len(), false)? {
+            let statement = self.respell(&statement, false).await?.unwrap_or(statement);
             self.served.admit(&statement.sql).await?;
             let prepared = self.served.session.prepare(&statement.sql)?;
             if let Some(description) = self.describe(&prepared).await? {
@@ -129,10 +130,7 @@ impl<G: Gateway> Connection<'_, G> {
                         SqlState::AMBIGUOUS_FUNCTION | SqlState::INDETERMINATE_DATATYPE
                     ) =>
             {
-                if self.served.is_in_transaction() {
-                    self.served.session.undo_statement()?;
-                }
-                Ok(None)
+                self.undo_failure().map(|()| None)
             }
             described => described.map(Some),
         }

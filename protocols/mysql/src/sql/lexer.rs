@@ -120,6 +120,11 @@ impl<'a> Lexer<'a> {
         loop {
             let length = match self.rest {
                 [b' ' | b'\t'..=b'\r', ..] => 1,
+                // As a comment, an operator of `jsonb` would silently take the rest of the line, such as a WHERE clause.
+                [b'#', b'>', ..] | [b'#', b'-', b' ' | b'\'' | b'?', ..] => {
+                    return Err(Error::unsupported("#>, #>> or #-, since # begins a comment,")
+                        .with_hint("Use the functions of jsonb."));
+                }
                 [b'#', ..] | [b'-', b'-'] | [b'-', b'-', ..=b' ', ..] => span(self.rest, |it| it != b'\n'),
                 [b'/', b'*', b'!', rest @ ..] if version(rest).0 <= crate::VERSION_NUMBER => {
                     self.is_in_executable_comment = true;

@@ -14,7 +14,7 @@ use lexer::{Kind, Token};
 use orrery_base::{Error, Result};
 use orrery_gateway::served::quote_name;
 pub(crate) use set::Assignment;
-pub(crate) use translate::Translated;
+pub(crate) use translate::{Constant, ConstantKind, Translated};
 use variables::Context;
 
 /// Statements of MySQL's that the engine would only call a syntax error.
@@ -74,6 +74,11 @@ pub(crate) fn parse(tokens: &[Token<'_>], cx: &Context<'_>) -> Result<Command> {
 /// A string constant for the engine.
 pub(crate) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
+}
+
+pub(crate) fn bytea_literal(bytes: &[u8]) -> String {
+    let nibbles = bytes.iter().flat_map(|it| [it >> 4, it & 15]);
+    format!("'\\x{}'::bytea", String::from_iter(nibbles.filter_map(|it| char::from_digit(it.into(), 16))))
 }
 
 /// The tokens that are left.

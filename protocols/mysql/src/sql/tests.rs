@@ -27,7 +27,7 @@ fn texts_are_read_by_mysqls_rules() {
         ("select 1--1, 1.5e-3, .5, t.`a`", "select 1- -1, 1.5e-3, .5, t.\"a\""),
         ("select /* /* */ 1 /*!40101 +2 */ /*!90000 +3 */", "select 1 +2"),
         (r"select e'\\', u&'a', $$'?$$", r"select e '\', u& 'a', $$'?$$"),
-        (r"select x'0a', 0xA, _binary'\0a'", r"select '\x0a'::bytea, '\x0A'::bytea, '\x0061'::bytea"),
+        (r"select x'0a', 0xA, _binary'\0a'", r"select '\x0a'::bytea, '\x0a'::bytea, '\x0061'::bytea"),
         ("select a from t limit ?, ?", "select a from t OFFSET $1 LIMIT $2"),
         (
             "select @@autocommit, last_insert_id() i from dual",
@@ -44,6 +44,7 @@ fn texts_are_read_by_mysqls_rules() {
         ("use a b", "1064"),
         ("/* */", "1065"),
         ("select @@nothing", "1193"),
+        ("update t set j = j #- '{a}' where false", "1235"),
         ("select @a", "1235"),
         ("set names gbk", "1235"),
         ("set sql_mode = 'NO_BACKSLASH_ESCAPES'", "1235"),

@@ -3,7 +3,7 @@
 
 use super::lexer::{Kind, Token};
 use super::variables::{self, Context};
-use super::{Parser, literal};
+use super::{Parser, bytea_literal, literal};
 use crate::errors::syntax;
 use orrery_base::{Error, Result, SqlState};
 use orrery_gateway::served::quote_name;
@@ -24,8 +24,30 @@ pub(crate) struct Translated {
     pub(crate) keeps_warnings: bool,
     /// Set for an INSERT without RETURNING.
     pub(crate) insert: Option<Insert>,
+    /// It ends in AND CHAIN.
+    pub(crate) chains: bool,
+    pub(crate) constants: Vec<Constant>,
 }
 
+/// A constant whose spelling depends on the type that its place takes.
+pub(crate) struct Constant {
+    /// In [`Translated::sql`].
+    pub(crate) place: std::ops::Range<usize>,
+    pub(crate) kind: ConstantKind,
+    pub(crate) bytes: Vec<u8>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ConstantKind {
+    /// It has a backslash, which `bytea` would read as an escape.
+    String,
+    /// In a row of VALUES or after `=`. A column of texts would store their hexadecimal form.
+    StoredBytes,
+    /// 0 or 1
+    Truth,
+}
+
+#[derive(Clone)]
 pub(crate) struct Insert {
     /// Quoted.
     pub(crate) table: String,
@@ -40,6 +62,13 @@ impl Insert {
     }
 
     fn parse(mut parser: Parser<'_>) -> Option<Insert> {
+        if parser.take("WITH") {
+            let mut depth = 0;
+            while depth > 0 || !parser.0.first()?.is("INSERT") {
+                let token = parser.next().ok()?;
+                depth += i32::from(token.is("(")) - i32::from(token.is(")"));
+            }
+        }
         if !parser.take("INSERT INTO") || parser.0.iter().any(|it| it.is("RETURNING")) {
             return None;
         }
@@ -61,6 +90,7 @@ pub(super) fn statement(tokens: &[Token<'_>], cx: &Context<'_>) -> Result<Transl
         out: Translated {
             commits: verb.is_some() && !is_temporary,
             insert: Insert::parse(Parser(tokens)),
+            chains: matches!(tokens, [.., and, chain] if and.is("AND") && chain.is("CHAIN")),
             ..Translated::default()
         },
         is_definition: verb.is_some(),
@@ -68,6 +98,7 @@ pub(super) fn statement(tokens: &[Token<'_>], cx: &Context<'_>) -> Result<Transl
         depth: 0,
         is_in_select_list: false,
         begins_item: false,
+        has_values: false,
     };
     while let Some(token) = writer.parser.0.first() {
         writer.write(token)?;
@@ -89,6 +120,8 @@ struct Writer<'a> {
     /// In the outermost one.
     is_in_select_list: bool,
     begins_item: bool,
+    /// An outermost VALUES has come.
+    has_values: bool,
 }
 
 impl Writer<'_> {
@@ -110,6 +143,7 @@ impl Writer<'_> {
         }
         self.depth += i32::from(token.is_any(&["(", "["])) - i32::from(token.is_any(&[")", "]"]));
         if self.depth == 0 {
+            self.has_values |= token.is("VALUES");
             self.is_in_select_list =
                 token.is("SELECT") || self.is_in_select_list && !token.is_any(AFTER_LIST);
         }
@@ -119,15 +153,27 @@ impl Writer<'_> {
 
     fn single(&mut self) -> Result<()> {
         if self.parser.0[0].kind == Kind::String {
-            let text = literal(from_utf8(&self.strings())?);
-            self.out.sql += &text;
+            let bytes = self.strings();
+            match from_utf8(&bytes).map(literal) {
+                Ok(text) if bytes.contains(&b'\\') => self.constant(&text, ConstantKind::String, bytes),
+                Err(_) if self.is_stored() => self.bytea(bytes),
+                text => self.out.sql += &text?,
+            }
             return Ok(());
         }
         let token = self.parser.next()?;
         let text = from_utf8(token.text)?;
         match token.kind {
             Kind::Name => self.out.sql += &quote_name(&token.value()?),
-            Kind::Hex => self.bytea(digits(text, 16)?),
+            Kind::Hex => {
+                let byte = |pair: &[u8]| {
+                    pair.iter().fold(0, |sum, it| sum << 4 | char::from(*it).to_digit(16).unwrap_or(0) as u8)
+                };
+                self.bytea(digits(text, 16)?.as_bytes().rchunks(2).rev().map(byte).collect());
+            }
+            Kind::Number if matches!(text, "0" | "1") && self.is_stored() => {
+                self.constant(text, ConstantKind::Truth, text.into())
+            }
             Kind::Bits => self.out.sql += &format!("b'{}'", digits(text, 2)?),
             Kind::Variable => self.session_value(&variables::read(text, self.cx)?, text)?,
             Kind::Symbol if text == "?" => {
@@ -162,8 +208,8 @@ impl Writer<'_> {
             {
                 self.parser.next()?;
                 if *kind == Kind::String {
-                    let nibbles = self.strings().into_iter().flat_map(|it| [it >> 4, it & 15]);
-                    self.bytea(&nibbles.filter_map(|it| char::from_digit(it.into(), 16)).collect::<String>());
+                    let bytes = self.strings();
+                    self.bytea(bytes);
                 }
             }
             [introducer, Token { kind: Kind::String, is_spaced, .. }, ..]
@@ -213,8 +259,30 @@ impl Writer<'_> {
         bytes
     }
 
-    fn bytea(&mut self, hex: &str) {
-        self.out.sql.extend(["'\\x", if hex.len() % 2 == 1 { "0" } else { "" }, hex, "'::bytea"]);
+    /// Whether the next value is one of a row, or is assigned or compared.
+    fn is_stored(&self) -> bool {
+        let before = self.out.sql.trim_end();
+        !self.is_definition
+            && (before.ends_with('=')
+                || before.ends_with("<>")
+                || self.has_values && self.depth == 1 && before.ends_with(['(', ',']))
+    }
+
+    fn bytea(&mut self, bytes: Vec<u8>) {
+        match self.is_stored() {
+            true => self.constant(&bytea_literal(&bytes), ConstantKind::StoredBytes, bytes),
+            false => self.out.sql += &bytea_literal(&bytes),
+        }
+    }
+
+    fn constant(&mut self, text: &str, kind: ConstantKind, bytes: Vec<u8>) {
+        let start = self.out.sql.len();
+        self.out.sql += text;
+        self.out.constants.extend((!self.is_definition).then_some(Constant {
+            place: start..self.out.sql.len(),
+            kind,
+            bytes,
+        }));
     }
 
     fn parameter(&mut self) -> String {

@@ -217,3 +217,17 @@ def test_a_follower_reads_the_newest_rows_and_refuses_writes(tmp_path):
         until(lambda: not cluster.value("SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'mysql%'", former))
         follower.rollback()
         assert follower.cursor().execute("DELETE FROM t") == 29
+
+
+def test_constants_take_the_type_of_their_place(db):
+    rows(db, "CREATE TABLE c (bytes bytea, body text, flag boolean, n int)")
+    rows(db, r"INSERT INTO c VALUES ('\\x41', %s, %s, 1), ('\0', '\\', 0, 0)", b"hello", True)
+    assert refusal(rows, db, "UPDATE c SET body = x'ff'") == 1366
+    assert rows(db, "SELECT * FROM c WHERE flag = 1 OR n = 0 ORDER BY n") == [(b"\0", "\\", 0, 0), (rb"\x41", "hello", 1, 1)]
+
+
+def test_a_chain_begins_a_transaction_and_with_keeps_the_insert_id(db):
+    db.autocommit(True)
+    for sql in ("COMMIT AND CHAIN", "WITH w AS (SELECT 'a') INSERT INTO t (name) TABLE w", "ROLLBACK"):
+        rows(db, sql)
+    assert rows(db, "SELECT count(*), LAST_INSERT_ID() FROM t") == [(0, 1)]
