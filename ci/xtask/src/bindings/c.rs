@@ -57,7 +57,7 @@ fn cpp(prefix: &Path) -> Result<(), Failure> {
     let (build, path) = (folder("cmake-tests")?, format!("-DCMAKE_PREFIX_PATH={}", prefix.display()));
     program("cmake").args([&path, "-S", "capi/tests", "-B"]).args([&build]).output()?;
     program("cmake").args(["--build"]).args([&build]).args(["-j", "2"]).run()?;
-    let run = |name| program(&*build.join(name).to_string_lossy()).output();
+    let run = |name| program(&build.join(name).to_string_lossy()).output();
     run("wrapper")?;
     page("cpp", &[run("shop")?])
 }
