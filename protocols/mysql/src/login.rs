@@ -34,6 +34,7 @@ const OFFERED: u32 = LONG_PASSWORD
 
 const SHA2_PLUGIN: &str = "caching_sha2_password";
 const CLEAR_PLUGIN: &str = "mysql_clear_password";
+const NATIVE_PLUGIN: &str = "mysql_native_password";
 const PERFORM_FULL_AUTHENTICATION: [u8; 2] = [1, 4];
 const LOGIN_BYTES_MAX: usize = 64 << 10;
 /// For a client that names no database.
@@ -121,7 +122,14 @@ impl Handshake {
         let secret =
             match channel.transport.is_private() && channel.transport.needs_secret(claim.user, database) {
                 true => self.password(channel, &claim).await?,
-                false => Vec::new(),
+                false
+                    if !channel.transport.is_private()
+                        || ["", SHA2_PLUGIN, NATIVE_PLUGIN].contains(&claim.plugin) =>
+                {
+                    Vec::new()
+                }
+                // A client that could not load our plugin takes the next packet for a switch.
+                false => self.switch(channel, NATIVE_PLUGIN).await.map(|_| Vec::new())?,
             };
         Ok(Login {
             user: claim.user.to_owned(),
@@ -131,16 +139,20 @@ impl Handshake {
         })
     }
 
+    async fn switch(&self, channel: &mut Channel<impl Gateway>, plugin: &str) -> Result<Vec<u8>> {
+        channel
+            .output
+            .packet(|out| out.extend([&[0xfe], plugin.as_bytes(), &[0], &self.nonce, &[0]].concat()));
+        ask(channel).await
+    }
+
     async fn password(&self, channel: &mut Channel<impl Gateway>, claim: &Claim<'_>) -> Result<Vec<u8>> {
-        let switch = |plugin: &str| [&[0xfe], plugin.as_bytes(), &[0], &self.nonce, &[0]].concat();
         if !self.is_encrypted {
-            channel.output.packet(|out| out.extend(switch(CLEAR_PLUGIN)));
-            return ask(channel).await;
+            return self.switch(channel, CLEAR_PLUGIN).await;
         }
         let mut has_password = claim.has_password;
         if claim.plugin != SHA2_PLUGIN {
-            channel.output.packet(|out| out.extend(switch(SHA2_PLUGIN)));
-            has_password = ask(channel).await?.len() > 1;
+            has_password = self.switch(channel, SHA2_PLUGIN).await?.len() > 1;
         }
         if !has_password {
             return Ok(Vec::new());

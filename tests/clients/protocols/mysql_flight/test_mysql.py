@@ -204,6 +204,8 @@ def test_a_follower_reads_the_newest_rows_and_refuses_writes(tmp_path):
             cluster.start(node, "--mysql", str(ports[node]))
         cluster.found()
         leader, follower = (pymysql.connect(host=HOST, port=ports[it], user=cluster.user) for it in (cluster.leader(), cluster.follower()))
+        # Even with --trust, a client that lacks a plugin waits for a switch to another.
+        run("mariadb", "--no-defaults", f"-h{HOST}", f"-P{ports[1]}", f"-u{cluster.user}", "--default-auth=missing", given="SELECT 1")
         rows(leader, "CREATE TABLE t (id serial)")
         rows(leader, "CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_advisory_lock(1); RETURN 1; END $$")
         for count in range(1, 30):
