@@ -1,6 +1,7 @@
 //! Calls of Flight SQL, the advisor and reflection, with their bodies changed, and with calls abandoned or left open beside others.
 
-use crate::served::{Fixture, OnTheSpot};
+use crate::mock::OnTheSpot;
+use crate::served::Fixture;
 use crate::{Tally, mutate};
 use orrery_base::Result;
 use orrery_base::rng::Rng;

@@ -18,6 +18,7 @@ pub mod http;
 pub mod image;
 pub mod log;
 pub mod memory;
+mod mock;
 pub mod mutate;
 pub mod mysql;
 pub mod protocol;

@@ -1,12 +1,11 @@
 //! A client's side of a conversation in MySQL's protocol, with packets changed and words exchanged, arriving in pieces of any size. Whatever came,
 //! the answers are whole packets.
 
-use crate::served::{Fixture, OnTheSpot};
+use crate::mock::Pipe;
+use crate::served::Fixture;
 use crate::{Tally, mutate};
+use orrery_base::Error;
 use orrery_base::rng::Rng;
-use orrery_base::{Error, Result, SqlState};
-use orrery_engine::Session;
-use orrery_gateway::{Gateway, Login, Transport};
 
 const QUERIES: &[&str] = &[
     "begin ; savepoint s ; insert into `t` ( a ) values ( \"b\\\"\" ) , ( N'c' 'd' ) ; rollback to s",
@@ -36,7 +35,8 @@ pub fn iteration(rng: &mut Rng, tally: &mut Tally) -> Result<(), String> {
     let input = conversation(rng);
     Fixture::judge(tally, async |fixture| {
         let mut output = Vec::new();
-        let ended = orrery_mysql::serve(Pipe { fixture, input: &input, output: &mut output, rng }).await;
+        let ended =
+            orrery_mysql::serve(fixture.connection(Pipe { input: &input, output: &mut output, rng })).await;
         let (mut rest, mut codes) =
             (&output[..], Vec::from_iter(ended.err().map(|it| it.code().to_string())));
         while !rest.is_empty() {
@@ -79,56 +79,4 @@ fn conversation(rng: &mut Rng) -> Vec<u8> {
         mutate::bytes(&mut bytes, usize::MAX, rng);
     }
     bytes
-}
-
-struct Pipe<'a> {
-    fixture: &'a Fixture,
-    input: &'a [u8],
-    output: &'a mut Vec<u8>,
-    rng: &'a mut Rng,
-}
-
-impl Transport for Pipe<'_> {
-    async fn receive(&mut self, into: &mut Vec<u8>) -> Result<()> {
-        let count = (*self.rng.pick(&[1, 8, 50, 1000])).min(self.input.len()).max(1);
-        into.extend(
-            self.input
-                .split_off(..count)
-                .ok_or_else(|| Error::new(SqlState::CONNECTION_FAILURE, "the end"))?,
-        );
-        Ok(())
-    }
-
-    async fn send(&mut self, bytes: &[u8]) -> Result<()> {
-        self.output.extend(bytes);
-        Ok(())
-    }
-}
-
-impl Gateway for Pipe<'_> {
-    type Host = OnTheSpot;
-
-    fn offers_tls(&self) -> bool {
-        false
-    }
-
-    async fn start_tls(&mut self, _: Vec<u8>) -> Result<()> {
-        Err(Error::unsupported("TLS"))
-    }
-
-    fn is_private(&self) -> bool {
-        true
-    }
-
-    fn needs_secret(&self, user: &str, _: &str) -> bool {
-        user == "u"
-    }
-
-    async fn log_in(&mut self, _: Login) -> Result<(Session, OnTheSpot)> {
-        self.fixture.client()
-    }
-
-    fn fill_random(&self, bytes: &mut [u8]) {
-        bytes.fill(1);
-    }
 }

@@ -1,17 +1,15 @@
 //! A client's side of a conversation in PostgreSQL's protocol: messages changed, left out, repeated and put out of order, arriving in
 //! pieces of any size. Whatever came, the answers are whole messages, none is XX000, and the next client finds no lock left.
 
+use crate::mock::{OnTheSpot, Pipe};
 use crate::{Tally, mutate};
 use orrery_base::rng::Rng;
-use orrery_base::task::BoxFuture;
-use orrery_base::time::Micros;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Result};
 use orrery_drivers::{Driver, MemoryDriver};
-use orrery_engine::{
-    Database, DatabaseCommand, DatabaseOptions, Host, Prepared, Session, Settings, Tag, Task, TaskRunner,
-};
+use orrery_engine::{Database, DatabaseOptions};
 use orrery_wire::startup::{self, Opening};
-use orrery_wire::{Backend, CancelKey, Channel, Transport, scram};
+use orrery_wire::{Backend, CancelKey, Channel, scram};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 /// Its type byte (none for the first packets) and its body.
@@ -27,7 +25,7 @@ const VALUES: &str = include_str!("../../../core/sql/src/binary/golden.tsv");
 /// # Errors
 /// A finding.
 pub fn iteration(rng: &mut Rng, tally: &mut Tally) -> Result<(), String> {
-    let disk = MemoryDriver::new();
+    let disk = Arc::new(MemoryDriver::new());
     let database =
         disk.run(Database::open(disk.hooks(), DatabaseOptions::default())).map_err(|it| it.to_string())?;
     let talk = |input: &[u8], rng: &mut Rng| {
@@ -174,7 +172,7 @@ fn errors_in(mut output: &[u8]) -> Result<Vec<String>, String> {
     Ok(codes)
 }
 
-async fn serve(mut channel: Channel<Pipe<'_>>, database: &Database, disk: &MemoryDriver) -> Result<()> {
+async fn serve(mut channel: Channel<Pipe<'_>>, database: &Database, disk: &Arc<MemoryDriver>) -> Result<()> {
     let Opening::Login(login) = startup::opening(&mut channel, false).await? else { return Ok(()) };
     if login.user == "guest" {
         let challenge = scram::Challenge {
@@ -189,59 +187,7 @@ async fn serve(mut channel: Channel<Pipe<'_>>, database: &Database, disk: &Memor
     }
     let session = database.session();
     session.serve(&login.settings, None)?;
-    Backend::new(channel, session, Inline(disk)).serve(&CancelKey { process: 1, secret: vec![0; 4] }).await
-}
-
-struct Pipe<'a> {
-    input: &'a [u8],
-    output: &'a mut Vec<u8>,
-    rng: &'a mut Rng,
-}
-
-impl Transport for Pipe<'_> {
-    async fn receive(&mut self, into: &mut Vec<u8>) -> Result<()> {
-        let count = (*self.rng.pick(&[1, 8, 50, 1000])).min(self.input.len()).max(1);
-        into.extend(
-            self.input
-                .split_off(..count)
-                .ok_or_else(|| Error::new(SqlState::CONNECTION_FAILURE, "the end"))?,
-        );
-        Ok(())
-    }
-
-    async fn send(&mut self, bytes: &[u8]) -> Result<()> {
-        self.output.extend(bytes);
-        Ok(())
-    }
-}
-
-/// Runs tasks on the spot, and lets no time pass.
-struct Inline<'a>(&'a MemoryDriver);
-
-impl TaskRunner for Inline<'_> {
-    fn now(&self) -> Micros {
-        self.0.now()
-    }
-
-    async fn run<T: Send>(&mut self, task: Task<T>) -> T {
-        self.0.run(task)
-    }
-}
-
-impl Host for Inline<'_> {
-    fn sleep(&self, _: u64) -> BoxFuture<'static, ()> {
-        Box::pin(std::future::pending())
-    }
-
-    async fn admit(&mut self, _: &Session, _: &[u8]) -> Result<()> {
-        Ok(())
-    }
-
-    fn release(&mut self) {}
-
-    fn manage<'a>(&'a mut self, _: &'a Session, command: &'a DatabaseCommand) -> BoxFuture<'a, Result<Tag>> {
-        Box::pin(async { Err(Error::unsupported(command.tag())) })
-    }
-
-    fn observe(&mut self, _: &Prepared, _: Micros, _: &Settings, _: Option<&Error>) {}
+    Backend::new(channel, session, OnTheSpot::new(disk))
+        .serve(&CancelKey { process: 1, secret: vec![0; 4] })
+        .await
 }

@@ -3,15 +3,12 @@
 //!
 //! A line of `redis_commands.txt` is a command: `|` separates choices, a comma the words of one choice, and `$` starts a placeholder.
 
+use crate::mock::{Connection, OnTheSpot, Pipe};
 use crate::{Tally, mutate};
 use orrery_base::rng::Rng;
-use orrery_base::time::Micros;
-use orrery_base::{BoxFuture, Error, Result, SqlState};
 use orrery_drivers::{Driver, MemoryDriver};
-use orrery_engine::{
-    Database, DatabaseCommand, DatabaseOptions, Host, Prepared, Session, Settings, Tag, Task, TaskRunner,
-};
-use orrery_gateway::{Gateway, Login, Transport};
+use orrery_engine::{Database, DatabaseOptions};
+use orrery_gateway::Login;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
@@ -60,7 +57,9 @@ pub fn iteration(rng: &mut Rng, tally: &mut Tally) -> Result<(), String> {
     for _ in 0..4 {
         let (mut input, mut output) = (b"incr clients\r\n".to_vec(), Vec::new());
         (0..40).for_each(|_| input.extend(request(rng.pick::<&str>(&forms), rng)));
-        let pipe = Pipe { input: &input, output: &mut output, rng, database: &database, disk: &disk };
+        let host = OnTheSpot { do_timers_ring: true, ..OnTheSpot::new(&disk) };
+        let pipe =
+            Connection { pipe: Pipe { input: &input, output: &mut output, rng }, database: &database, host };
         let mut serving = Box::pin(orrery_redis::serve(pipe, &hub, Login::default(), String::new()));
         if !(0..POLL_COUNT_MAX)
             .any(|_| serving.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready())
@@ -125,89 +124,4 @@ fn request(form: &str, rng: &mut Rng) -> Vec<u8> {
         mutate::bytes(&mut bytes, usize::MAX, rng);
     }
     bytes
-}
-
-struct Pipe<'a> {
-    input: &'a [u8],
-    output: &'a mut Vec<u8>,
-    rng: &'a mut Rng,
-    database: &'a Database,
-    disk: &'a Arc<MemoryDriver>,
-}
-
-impl Transport for Pipe<'_> {
-    async fn receive(&mut self, into: &mut Vec<u8>) -> Result<()> {
-        let count = (*self.rng.pick(&[1, 8, 50, 1000])).min(self.input.len()).max(1);
-        into.extend(
-            self.input
-                .split_off(..count)
-                .ok_or_else(|| Error::new(SqlState::CONNECTION_FAILURE, "the end"))?,
-        );
-        Ok(())
-    }
-
-    async fn send(&mut self, bytes: &[u8]) -> Result<()> {
-        self.output.extend(bytes);
-        Ok(())
-    }
-}
-
-impl Gateway for Pipe<'_> {
-    type Host = Inline;
-
-    fn offers_tls(&self) -> bool {
-        false
-    }
-
-    async fn start_tls(&mut self, _: Vec<u8>) -> Result<()> {
-        Err(Error::unsupported("TLS"))
-    }
-
-    fn is_private(&self) -> bool {
-        true
-    }
-
-    fn needs_secret(&self, _: &str, _: &str) -> bool {
-        false
-    }
-
-    async fn log_in(&mut self, login: Login) -> Result<(Session, Inline)> {
-        let session = self.database.session();
-        session.serve(&login.settings, None).map(|()| (session, Inline(self.disk.clone())))
-    }
-
-    fn fill_random(&self, bytes: &mut [u8]) {
-        self.rng.clone().fill(bytes);
-    }
-}
-
-/// Runs tasks on the spot. Its timers ring at once.
-struct Inline(Arc<MemoryDriver>);
-
-impl TaskRunner for Inline {
-    fn now(&self) -> Micros {
-        self.0.now()
-    }
-
-    async fn run<T: Send>(&mut self, task: Task<T>) -> T {
-        self.0.run(task)
-    }
-}
-
-impl Host for Inline {
-    fn sleep(&self, _: u64) -> BoxFuture<'static, ()> {
-        Box::pin(async {})
-    }
-
-    async fn admit(&mut self, _: &Session, _: &[u8]) -> Result<()> {
-        Ok(())
-    }
-
-    fn release(&mut self) {}
-
-    fn manage<'a>(&'a mut self, _: &'a Session, command: &'a DatabaseCommand) -> BoxFuture<'a, Result<Tag>> {
-        Box::pin(async { Err(Error::unsupported(command.tag())) })
-    }
-
-    fn observe(&mut self, _: &Prepared, _: Micros, _: &Settings, _: Option<&Error>) {}
 }

@@ -1,13 +1,10 @@
 //! A database in memory for the targets `mysql` and `flight`, and what both check at the end: no XX000, and no lock left.
 
 use crate::Tally;
-use orrery_base::task::BoxFuture;
-use orrery_base::time::Micros;
-use orrery_base::{Error, Result};
+use crate::mock::{Connection, OnTheSpot, Pipe};
+use orrery_base::Result;
 use orrery_drivers::{Driver, MemoryDriver};
-use orrery_engine::{
-    Database, DatabaseCommand, DatabaseOptions, Host, Prepared, Session, Settings, Tag, Task, TaskRunner,
-};
+use orrery_engine::{Database, DatabaseOptions, Session};
 use orrery_gateway::served::Served;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -53,7 +50,11 @@ impl Fixture {
 
     pub(crate) fn client(&self) -> Result<(Session, OnTheSpot)> {
         let session = self.database.session();
-        session.serve(&[], None).map(|()| (session, OnTheSpot(self.disk.clone())))
+        session.serve(&[], None).map(|()| (session, OnTheSpot::new(&self.disk)))
+    }
+
+    pub(crate) fn connection<'a>(&'a self, pipe: Pipe<'a>) -> Connection<'a> {
+        Connection { pipe, database: &self.database, host: OnTheSpot::new(&self.disk) }
     }
 
     async fn run(&self, statements: &[&str]) -> Result<()> {
@@ -63,35 +64,4 @@ impl Fixture {
         }
         Ok(())
     }
-}
-
-/// A host that owns its disk, runs tasks at once, and lets no time pass.
-pub(crate) struct OnTheSpot(Arc<MemoryDriver>);
-
-impl TaskRunner for OnTheSpot {
-    fn now(&self) -> Micros {
-        self.0.now()
-    }
-
-    async fn run<T: Send>(&mut self, task: Task<T>) -> T {
-        self.0.run(task)
-    }
-}
-
-impl Host for OnTheSpot {
-    fn sleep(&self, _: u64) -> BoxFuture<'static, ()> {
-        Box::pin(std::future::pending())
-    }
-
-    async fn admit(&mut self, _: &Session, _: &[u8]) -> Result<()> {
-        Ok(())
-    }
-
-    fn release(&mut self) {}
-
-    fn manage<'a>(&'a mut self, _: &'a Session, command: &'a DatabaseCommand) -> BoxFuture<'a, Result<Tag>> {
-        Box::pin(async { Err(Error::unsupported(command.tag())) })
-    }
-
-    fn observe(&mut self, _: &Prepared, _: Micros, _: &Settings, _: Option<&Error>) {}
 }
