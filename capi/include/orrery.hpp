@@ -182,12 +182,10 @@ public:
             if (size() != sizeof...(T)) {
                 throw Error("42804", "the result has " + std::to_string(size()) + " columns, not " + std::to_string(sizeof...(T)));
             }
-            std::size_t column = 0;
-            std::tuple<T...> all{get<T>(column++)...};
             if constexpr (sizeof...(T) == 1) {
-                return std::get<0>(std::move(all));
+                return get<T...>(0);
             } else {
-                return all;
+                return as_tuple<T...>(std::index_sequence_for<T...>());
             }
         }
     }
@@ -198,6 +196,8 @@ public:
     }
 
 private:
+    template <class... T, std::size_t... Column> std::tuple<T...> as_tuple(std::index_sequence<Column...>) const { return {get<T>(Column)...}; }
+
     std::size_t checked(std::size_t column) const
     {
         return column < size() ? column : throw Error("42703", "the result has no column " + std::to_string(column));
