@@ -1,4 +1,4 @@
-"""GRAPH_TABLE beside handwritten queries on a random graph: `ORRERY=target/dist/orrery PYTHONPATH=tests/clients python3 bench/graphs.py`."""
+"""GRAPH_TABLE beside handwritten queries: `ORRERY=target/dist/orrery PYTHONPATH=tests/clients python3 bench/graphs.py`."""
 
 import statistics
 import tempfile
