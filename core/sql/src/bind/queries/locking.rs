@@ -2,6 +2,7 @@
 //! is computed from the rows as they are once they are locked.
 
 use crate::bind::binder::Binder;
+use crate::bind::expressions::names::output_name;
 use crate::bind::queries::scope::Scope;
 use crate::bind::state::Level;
 use crate::bind::writes::dml::TableScope;
@@ -32,21 +33,13 @@ impl Binder<'_> {
     ) -> Result<(Query, Rc<Scope>)> {
         let [lock, ..] = locks else { return Err(Error::internal("no row locking clause")) };
         let SetExpr::Select(select) = body else { return refuse(lock, "anything but a SELECT") };
-        if is_cursor || self.shared.keys.marks.wants_more() || !self.is_one_table(&select.from) {
+        let is_simple = !is_cursor && !self.shared.keys.marks.wants_more() && self.is_one_table(&select.from);
+        let keys: Option<Vec<_>> =
+            order_by.iter().map(|it| Some((sort_key(&it.expr, &select.items)?, it))).collect();
+        let Some(keys) = keys.filter(|_| is_simple) else {
             return self.locked_many(select, order_by, locks, is_cursor);
-        }
-        let Select {
-            distinct,
-            distinct_on,
-            items,
-            from,
-            filter,
-            group_by,
-            group_distinct: _,
-            having,
-            windows,
-            at: _,
-        } = &**select;
+        };
+        let Select { distinct, distinct_on, items, from, filter, group_by, having, windows, .. } = &**select;
         if *distinct || !distinct_on.is_empty() {
             return refuse(lock, "DISTINCT");
         }
@@ -78,7 +71,7 @@ impl Binder<'_> {
             root = Logical::Filter { input: Box::new(root), predicates };
             predicate = Some(bound);
         }
-        root = child.sorted_before_lock(root, &scope, items, order_by)?;
+        root = child.sorted_before_lock(root, &scope, &keys)?;
         let locked = TableScope::new(child, &table, &shown.text).at(shown.at);
         let (first, first_locked) = (scope.ids.first().copied(), locked.ids.first().copied());
         let moved = |expr: Expr| {
@@ -140,16 +133,14 @@ impl Binder<'_> {
         &mut self,
         root: Logical,
         scope: &TableScope,
-        items: &[SelectItem],
-        order_by: &[OrderItem],
+        order_by: &[(&ast::Expr, &OrderItem)],
     ) -> Result<Logical> {
         if order_by.is_empty() {
             return Ok(root);
         }
         self.level.forbidden = Some("ORDER BY");
         let (mut keys, mut exprs) = (Vec::with_capacity(order_by.len()), Vec::new());
-        for OrderItem { expr, descending, nulls_first } in order_by {
-            let tree = meant(expr, items)?;
+        for (tree, OrderItem { expr, descending, nulls_first }) in order_by {
             let bound = self.expr(&scope.scope, tree)?;
             let bound = self.known(bound, expr.at)?;
             let column = match bound {
@@ -196,29 +187,30 @@ pub(crate) fn combined<'l>(mut all: impl Iterator<Item = &'l Locking>) -> Option
     Some(chosen)
 }
 
-/// The expression that an ORDER BY item means: of an output column, by number or name, or its own. Errors: 0A000 for the number
-/// of a column of `*`.
-fn meant<'a>(expr: &'a ast::Expr, items: &'a [SelectItem]) -> Result<&'a ast::Expr> {
-    let item = match &expr.kind {
-        ExprKind::Number(number) => {
-            let place = number.parse::<usize>().ok().and_then(|place| place.checked_sub(1));
-            let before = &items[..place.unwrap_or(0).min(items.len())];
-            match place.and_then(|place| items.get(place)) {
-                Some(SelectItem::Expr { expr, .. })
-                    if before.iter().all(|it| matches!(it, SelectItem::Expr { .. })) =>
-                {
-                    Some(expr)
-                }
-                _ => {
-                    return Err(Error::unsupported("this ORDER BY under a row locking clause").at(expr.at));
-                }
-            }
-        }
-        ExprKind::Column { table: None, name } => items.iter().find_map(|item| match item {
-            SelectItem::Expr { expr, alias: Some(alias) } if alias.text == name.text => Some(expr),
-            _ => None,
-        }),
+/// What an ORDER BY item means in terms of the table. `None` if only the bound select list can tell, or if it names a computed output.
+fn sort_key<'a>(key: &'a ast::Expr, items: &'a [SelectItem]) -> Option<&'a ast::Expr> {
+    let plain_column = |item: &'a SelectItem| match item {
+        SelectItem::Expr { expr, .. } if matches!(expr.kind, ExprKind::Column { .. }) => Some(expr),
         _ => None,
     };
-    Ok(item.unwrap_or(expr))
+    match &key.kind {
+        ExprKind::Number(number) => {
+            let through = items.get(..number.parse().ok()?)?;
+            plain_column(through.last()?).filter(|_| through.iter().all(|it| plain_column(it).is_some()))
+        }
+        ExprKind::Column { table: None, name } => {
+            let is_named = |item: &&SelectItem| match item {
+                SelectItem::Expr { alias: Some(alias), .. } => alias.text == name.text,
+                SelectItem::Expr { expr, alias: None } => output_name(expr) == name.text,
+                SelectItem::Star { .. } => false,
+            };
+            match Vec::from_iter(items.iter().filter(is_named))[..] {
+                [] => Some(key),
+                [item] if items.iter().all(|it| matches!(it, SelectItem::Expr { .. })) => plain_column(item),
+                _ => None,
+            }
+        }
+        ExprKind::String(_) | ExprKind::Bool(_) | ExprKind::Null => None,
+        _ => Some(key),
+    }
 }
