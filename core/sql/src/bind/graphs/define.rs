@@ -6,13 +6,17 @@ use crate::bind::binder::BindContext;
 use crate::bind::definitions::DdlBinder;
 use crate::bind::queries::scope::no_column;
 use crate::ddl::Ddl;
+use crate::system::collations::language_tag;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{
     AlterView, CreateView, EdgeEnd, ElementTable, Expr, ExprKind, GraphChange, GraphStatement, LabelChange,
     LabelDefinition, Name, Properties, SetExpr, ViewSecurity,
 };
 use orrery_parse::walk::{Node, walk};
+use orrery_plan::logical::ColumnId;
 use orrery_plan::{Field, RELATION_COUNT_MAX};
+use orrery_types::SqlType;
+use orrery_types::catalog::declared::collate_clause;
 use orrery_types::catalog::{View, is_temporary};
 use orrery_types::names;
 use std::collections::{BTreeMap, BTreeSet};
@@ -188,7 +192,7 @@ impl DdlBinder<'_, '_> {
         let equalities = pairs
             .iter()
             .map(|it| syntax::binary(edge.values[it.0].clone(), "=", vertex.values[it.1].clone()));
-        self.fields_of(syntax::select(Vec::new(), vec![edge.table(), vertex.table()], equalities.collect()))
+        self.types_of(syntax::select(Vec::new(), vec![edge.table(), vertex.table()], equalities.collect()))
             .map_err(|it| it.moved_to(Some(at)))?;
         Ok(End { vertex: vertex.name.clone(), pairs })
     }
@@ -290,12 +294,12 @@ impl DdlBinder<'_, '_> {
         }
         // As a condition, it can have no aggregate, window or set-returning function.
         let condition = syntax::node(ExprKind::IsNull { input: Box::new(value.clone()), negated: false });
-        self.fields_of(syntax::select(Vec::new(), vec![element.table()], vec![condition]))?;
+        self.types_of(syntax::select(Vec::new(), vec![element.table()], vec![condition]))?;
         element.values.push(value);
         Ok(element.values.len() - 1)
     }
 
-    /// A label has the same properties in all tables, and a property the same type.
+    /// A label has the same properties in all tables, and a property the same type and collation.
     fn check_graph(&self, graph: &Graph) -> Result<()> {
         let (mut labels, mut types) = (BTreeMap::new(), BTreeMap::new());
         for (index, element) in graph.elements.iter().enumerate() {
@@ -307,28 +311,30 @@ impl DdlBinder<'_, '_> {
                     )));
                 }
             }
-            for ((name, _), field) in element
-                .properties()
-                .zip(self.fields_of(graph.rows(index, element.properties().map(|it| it.1)))?)
-            {
-                let first = *types.entry(name).or_insert(field.ty);
-                if first != field.ty {
-                    return Err(invalid(format!(
-                        "property \"{name}\" has the types {} and {}",
-                        first.name(),
-                        field.ty.name()
-                    ))
-                    .with_hint("Cast or rename one of them in a PROPERTIES clause."));
+            let own = self.types_of(graph.rows(index, element.properties().map(|it| it.1)))?;
+            for ((name, _), ty) in element.properties().zip(own) {
+                let first = types.entry(name).or_insert_with(|| ty.clone());
+                if *first != ty {
+                    let [first, second] =
+                        [&*first, &ty].map(|it| it.0.name() + &collate_clause(it.1.as_deref()));
+                    return Err(invalid(format!("property \"{name}\" has the types {first} and {second}"))
+                        .with_hint("Cast or rename one of them in a PROPERTIES clause."));
                 }
             }
         }
         Ok(())
     }
 
-    /// Binds a query apart from the statement.
-    fn fields_of(&self, body: SetExpr) -> Result<Vec<Field>> {
+    /// Binds a query apart from the statement. Returns its columns' types, and those collations that do not order by bytes.
+    fn types_of(&self, body: SetExpr) -> Result<Vec<(SqlType, Option<String>)>> {
         let mut context: BindContext<'_> = self.binder.recording(&Default::default());
-        context.binder().query(&syntax::query(Vec::new(), body)).map(|it| it.fields)
+        let mut binder = context.binder();
+        let query = binder.query(&syntax::query(Vec::new(), body))?;
+        let describe = |(field, id): (&Field, &ColumnId)| {
+            let collation = binder.collation_name(&binder.column_expr(*id))?;
+            Ok((field.ty, collation.filter(|it| !matches!(language_tag(self.catalog, it), Ok(None)))))
+        };
+        query.fields.iter().zip(&query.output).map(describe).collect()
     }
 }
 
