@@ -1,10 +1,10 @@
 //! Arrow streams into tables: which table and columns they mean, and the statements that make and fill them.
 
 use crate::connection::{Connection, quote_name};
-use crate::types::{self, Field};
+use crate::types::Field;
 use arrow_array::RecordBatchReader;
 use arrow_schema::{ArrowError, DataType, Field as ArrowField, Schema};
-use orrery_arrow::{column_in, item_of, sql_type};
+use orrery_arrow::{column_in, item_of, sql_type, sql_type_for};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::columns::Batch;
@@ -78,18 +78,9 @@ impl Connection {
         let (mut indexes, mut names, mut types) = (Vec::new(), Vec::new(), Vec::new());
         for (index, field) in data_fields(&schema, columns) {
             let column = column_named(columns, field.name());
-            let is_list = item_of(field.data_type()).is_some();
             indexes.push(index);
             names.push(quote_name(column.map_or(field.name(), |it| &it.name)));
-            types.push(match (sql_type(field)?, column.map(|it| it.ty)) {
-                (_, Some(types::SqlType::Json | types::SqlType::Jsonb)) if is_list => SqlType::Jsonb,
-                (SqlType::Jsonb, Some(ty @ types::SqlType::Array(_)))
-                    if is_list && !ty.to_engine().holds_vectors() =>
-                {
-                    SqlType::Text
-                }
-                (ty, _) => ty,
-            });
+            types.push(sql_type_for(field, column.map_or(SqlType::Unknown, |it| it.ty.to_engine()))?);
         }
         let places: Vec<_> = (1..=names.len()).map(|number| format!("${number}")).collect();
         let statement = self.prepare(&format!(

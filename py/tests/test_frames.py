@@ -135,3 +135,18 @@ def test_the_end_of_a_day_does_not_become_null(con, value):
 def test_objects_keep_their_values(con, values, texts):
     con.register("t", pandas.DataFrame({"x": [*values, None]}, dtype=object))
     assert [row[0] for row in con.execute("select x::text from t")] == [*texts, None]
+
+
+@pytest.mark.parametrize(
+    ("name", "values"),
+    [
+        ("date", pyarrow.array([2**31 - 2], pyarrow.date32())),
+        ("time", pyarrow.array([-1], pyarrow.time64("us"))),
+        ("timestamp", pyarrow.array([-(2**62)], pyarrow.timestamp("us"))),
+        ("date[]", pyarrow.array([[2**31 - 2]], pyarrow.list_(pyarrow.date32()))),
+    ],
+)
+def test_a_value_that_only_arrow_can_hold_is_refused(con, name, values):
+    con.execute(f"create table far (a {name})")
+    with pytest.raises(orrerydb.DataError, match="out of range"):
+        con.insert_arrow("far", pyarrow.table({"a": values}))

@@ -3,14 +3,14 @@
 use crate::nested;
 use arrow_array::cast::AsArray;
 use arrow_array::types as arrow;
-use arrow_array::{Array, ArrayRef, PrimitiveArray, UInt32Array};
+use arrow_array::{Array, ArrayRef, ArrowPrimitiveType, PrimitiveArray, UInt32Array};
 use arrow_schema::{DataType, Field as ArrowField, IntervalUnit, TimeUnit};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
 use orrery_types::columns::{ColumnBuilder, datum_at, nulls_of};
 use orrery_types::datum::{Datum, Interval};
-use orrery_types::kernels;
+use orrery_types::{civil, kernels};
 use std::sync::Arc;
 
 /// The SQL type that takes a field's values.
@@ -62,8 +62,53 @@ fn unsupported(field: &ArrowField) -> Error {
     Error::unsupported(format!("column \"{}\" of Arrow type {}", field.name(), field.data_type()))
 }
 
-/// The column in the layout of `ty`, which is its [`sql_type`]; or `jsonb`, for lists.
+/// [`sql_type`] for values that go where `wanted` is taken: a list can be an array or JSON.
+pub fn sql_type_for(field: &ArrowField, wanted: SqlType) -> Result<SqlType> {
+    let is_list = nested::item_of(field.data_type()).is_some();
+    Ok(match (sql_type(field)?, wanted) {
+        (_, SqlType::Json | SqlType::Jsonb) if is_list => SqlType::Jsonb,
+        (SqlType::Jsonb, SqlType::Array(_)) if is_list && !wanted.holds_vectors() => SqlType::Text,
+        (ty, _) => ty,
+    })
+}
+
+/// The column in the layout of `ty`, which [`sql_type`] or [`sql_type_for`] has given. Errors: 22003, 22008.
 pub fn column_in(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
+    let column = converted(column, ty)?;
+    check_range(&column, ty).map(|()| column)
+}
+
+/// Arrow's types hold values that SQL's do not, and a column that has the right layout is stored as it is.
+fn check_range(column: &ArrayRef, ty: SqlType) -> Result<()> {
+    fn all<T: ArrowPrimitiveType>(column: &ArrayRef, fits: impl Fn(T::Native) -> bool) -> Result<()> {
+        if column.as_primitive::<T>().iter().flatten().all(fits) { Ok(()) } else { Err(out_of_range()) }
+    }
+    // The extremes are the infinities.
+    match ty {
+        SqlType::Date => all::<arrow::Date32Type>(column, |it| {
+            civil::is_date(it.into()) || matches!(it, i32::MIN | i32::MAX)
+        }),
+        SqlType::Timestamp | SqlType::Timestamptz => all::<arrow::TimestampMicrosecondType>(column, |it| {
+            civil::is_timestamp(it.into()) || matches!(it, i64::MIN | i64::MAX)
+        }),
+        SqlType::Time => all::<arrow::Time64MicrosecondType>(column, |it| (0..=civil::DAY).contains(&it)),
+        SqlType::Decimal { precision, .. }
+            if !(1..=38).contains(&precision)
+                || column
+                    .as_primitive::<arrow::Decimal128Type>()
+                    .validate_decimal_precision(precision)
+                    .is_err() =>
+        {
+            Err(Error::new(
+                SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
+                format!("a value is out of range for type {ty}"),
+            ))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn converted(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
     if nested::is_nested(column.data_type())
         || ty == SqlType::Jsonb && nested::item_of(column.data_type()).is_some()
     {
@@ -80,7 +125,7 @@ pub fn column_in(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
         return Ok(Arc::new(plain.with_timezone_opt(None::<Arc<str>>)));
     }
     if let Some(dictionary) = column.as_any_dictionary_opt() {
-        let values = column_in(dictionary.values(), ty)?;
+        let values = converted(dictionary.values(), ty)?;
         if values.is_empty() {
             return nulls_of(ty, column.len());
         }

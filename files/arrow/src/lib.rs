@@ -5,6 +5,6 @@ mod nested;
 mod outgoing;
 mod vectors;
 
-pub use incoming::{column_in, sql_type};
+pub use incoming::{column_in, sql_type, sql_type_for};
 pub use nested::item_of;
 pub use outgoing::{TYPE_KEY, column_out, field_out, refuse_infinity};

@@ -5,15 +5,14 @@ use crate::ipc_out::{DATA_BODY, DATA_HEADER};
 use crate::malformed;
 use crate::protobuf::Fields;
 use arrow_array::cast::AsArray;
-use arrow_array::types::{Date32Type, Decimal128Type, Time64MicrosecondType, TimestampMicrosecondType};
 use arrow_array::{Array, ArrayRef, RecordBatch, make_array};
 use arrow_buffer::Buffer;
 use arrow_ipc::reader::{read_dictionary, read_record_batch};
 use arrow_schema::{DataType, SchemaRef};
-use orrery_arrow::{column_in, sql_type};
+use orrery_arrow::{column_in, sql_type, sql_type_for};
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::SqlType;
 use orrery_types::columns::Batch;
-use orrery_types::{SqlType, civil};
 use std::collections::{BTreeMap, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -22,7 +21,6 @@ use std::sync::Arc;
 const HEADER_BYTES_MAX: usize = 4 << 20;
 /// A batch may grow to this size when its dictionaries and views are written out.
 const EXPANDED_BYTES_MAX: usize = 8 * MESSAGE_BYTES_MAX;
-pub(crate) const DAY_MICROS: i64 = 86_400_000_000;
 
 #[derive(Default)]
 pub(crate) struct Decoder {
@@ -33,7 +31,7 @@ pub(crate) struct Decoder {
 }
 
 impl Decoder {
-    /// Takes a `FlightData`, and returns its rows if it has any. After an error the decoder must be dropped. Errors: 08P01, 0A000, 22003, 54000.
+    /// Takes a `FlightData`, and returns its rows if it has any. After an error the decoder must be dropped. Errors: 08P01, 0A000, 22003, 22008, 54000.
     pub(crate) fn decode(&mut self, data: Fields<'_>) -> Result<Option<Batch>> {
         let (header, body) = (data.bytes(DATA_HEADER), data.bytes(DATA_BODY));
         if header.is_empty() {
@@ -42,6 +40,15 @@ impl Decoder {
         // The library panics at some inconsistent input.
         catch_unwind(AssertUnwindSafe(|| self.read(header, body)))
             .unwrap_or_else(|_| Err(malformed("the Arrow data is inconsistent")))
+    }
+
+    /// Reads the coming batches as parameters of these types.
+    pub(crate) fn expect(&mut self, parameters: &[SqlType]) -> Result<()> {
+        let fields = self.schema.iter().flat_map(|it| it.fields());
+        for ((ty, field), wanted) in self.types.iter_mut().zip(fields).zip(parameters) {
+            *ty = sql_type_for(field, *wanted)?;
+        }
+        Ok(())
     }
 
     fn read(&mut self, header: &[u8], body: &[u8]) -> Result<Option<Batch>> {
@@ -91,13 +98,7 @@ impl Decoder {
             )
             .with_hint("Send smaller batches."));
         }
-        let column = |(column, &ty): (&ArrayRef, &SqlType)| match column_in(column, ty)? {
-            column if is_in_range(&column, ty) => Ok(column),
-            _ => Err(Error::new(
-                SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
-                format!("a value is out of range for type {ty}"),
-            )),
-        };
+        let column = |(column, &ty): (&ArrayRef, &SqlType)| column_in(column, ty);
         let columns = batch.columns().iter().zip(&self.types).map(column).collect::<Result<_>>()?;
         Ok(Some(Batch { columns, row_count: batch.num_rows() }).filter(|it| it.row_count > 0))
     }
@@ -159,29 +160,5 @@ fn widest_value(values: &ArrayRef) -> Option<usize> {
         DataType::Utf8View => values.as_string_view().lengths().max().map(|it| it as usize),
         DataType::Binary => values.as_binary::<i32>().offsets().lengths().max(),
         other => other.primitive_width(),
-    }
-}
-
-/// Arrow's types hold values that SQL's do not, and a column that has the right layout is stored as it is.
-fn is_in_range(column: &ArrayRef, ty: SqlType) -> bool {
-    match ty {
-        SqlType::Date => {
-            column.as_primitive::<Date32Type>().iter().flatten().all(|it| civil::is_date(it.into()))
-        }
-        SqlType::Time => column
-            .as_primitive::<Time64MicrosecondType>()
-            .iter()
-            .flatten()
-            .all(|it| (0..=DAY_MICROS).contains(&it)),
-        SqlType::Timestamp | SqlType::Timestamptz => column
-            .as_primitive::<TimestampMicrosecondType>()
-            .iter()
-            .flatten()
-            .all(|it| civil::is_timestamp(it.into())),
-        SqlType::Decimal { precision, .. } => {
-            (1..=38).contains(&precision)
-                && column.as_primitive::<Decimal128Type>().validate_decimal_precision(precision).is_ok()
-        }
-        _ => true,
     }
 }

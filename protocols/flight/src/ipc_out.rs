@@ -42,7 +42,7 @@ pub fn record_batch(batch: &Batch, fields: &[Field]) -> Result<RecordBatch> {
         refuse_infinity(column, name, *ty)?;
         if column
             .as_primitive_opt::<Time64MicrosecondType>()
-            .is_some_and(|all| all.iter().flatten().any(|it| it == crate::ipc_in::DAY_MICROS))
+            .is_some_and(|all| all.iter().flatten().any(|it| it == orrery_types::civil::DAY))
         {
             return Err(Error::new(
                 SqlState::DATETIME_FIELD_OVERFLOW,

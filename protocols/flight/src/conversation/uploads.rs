@@ -6,6 +6,7 @@ use super::{Conversation, Event};
 use crate::ipc_in::Decoder;
 use crate::malformed;
 use crate::protobuf::{Fields, Message};
+use orrery_arrow::item_of;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Execution, Host, Prepared, Request};
 use orrery_types::SqlType;
@@ -92,6 +93,7 @@ impl<H: Host> Conversation<H> {
     }
 
     async fn receive(&mut self, upload: &mut Upload, bytes: &[u8]) -> Result<()> {
+        let lacked_schema = upload.decoder.schema.is_none();
         let batch =
             self.served.session.off_thread(bytes.len(), || upload.decoder.decode(Fields::new(bytes)?))?;
         let (types, now) = (&upload.decoder.types, self.served.host.now());
@@ -122,7 +124,20 @@ impl<H: Host> Conversation<H> {
             }
             _ => {}
         }
-        Ok(())
+        if lacked_schema { self.type_lists(upload).await } else { Ok(()) }
+    }
+
+    /// Asks the statement whether the stream's lists are arrays or JSON.
+    async fn type_lists(&mut self, Upload { purpose, decoder, .. }: &mut Upload) -> Result<()> {
+        let has_lists =
+            decoder.schema.iter().flat_map(|it| it.fields()).any(|it| item_of(it.data_type()).is_some());
+        let prepared = match purpose {
+            Purpose::Update(prepared) if has_lists => prepared.clone(),
+            Purpose::Bind(handle) if has_lists => self.statement(handle)?.prepared.clone(),
+            _ => return Ok(()),
+        };
+        let described = self.served.host.run(self.served.session.declare(Some(prepared), Vec::new())).await?;
+        decoder.expect(&described.description.parameters)
     }
 
     async fn finish(&mut self, upload: Upload) -> Result<Option<Message>> {

@@ -79,7 +79,8 @@ def test_ingest_keeps_types_and_obeys_its_mode(db):
         for name, data, mode, code in [
             ('a"; b', table, "create", "42P07"),
             ("missing", table, "append", "42P01"),
-            ("far", pa.table({"a": pa.array([2**31 - 2], pa.date32())}), "create", "22003"),
+            ("far", pa.table({"a": pa.array([2**31 - 2], pa.date32())}), "create", "22008"),
+            ("far", pa.table({"a": pa.array([[2**31 - 2]], pa.list_(pa.date32()))}), "create", "22008"),
             ("huge", pa.table({"a": pa.DictionaryArray.from_arrays([0] * 10000, ["x" * 100000])}), "create", "54000"),
         ]:
             with pytest.raises(dbapi.Error, match=code):
@@ -87,6 +88,10 @@ def test_ingest_keeps_types_and_obeys_its_mode(db):
             db.rollback()
         cursor.adbc_ingest("t", pa.table({"a": pa.array(["x"]).dictionary_encode(), "b": [[1, 2]], "c": [{"d": 1}]}), temporary=True)
         assert rows(db, "SELECT *, (1, a), 1.5::numeric FROM pg_temp.t") == [("x", "{1,2}", '{"d": 1}', "(1,x)", "1.5")]
+        cursor.execute("CREATE TABLE lists (document jsonb, matrix int[])")
+        cursor.adbc_ingest("lists", pa.table({"document": [[], [1]], "matrix": [[[1], [2]], None]}), "append")
+        assert rows(db, "TABLE lists") == [("[]", "{{1},{2}}"), ("[1]", None)]
+        assert cursor.execute("SELECT $1::jsonb", [[1, 2]]).fetchall() == [("[1, 2]",)]
 
 
 def test_prepared_statements_and_transactions(db, connection):
