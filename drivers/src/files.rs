@@ -31,6 +31,7 @@ use crate::direct::Direct;
 use crate::fork::{Birth, CloseOnFork};
 use crate::output_file::{self, Protection};
 use crate::pool::Pool;
+use crate::write_back::WriteBack;
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult, FileId};
 use orrery_base::task::{SubTask, lock};
 use orrery_base::{AlignedBuf, Error, Result, SqlState};
@@ -82,6 +83,12 @@ impl FileDriver {
         })
     }
 
+    /// Syncs a file whenever so much was written to it. That slows checkpoints, and shortens the commits beside them.
+    pub fn with_bytes_per_sync(self, bytes: u64) -> FileDriver {
+        self.disk.bytes_per_sync.store(bytes, Ordering::Relaxed);
+        self
+    }
+
     /// The data file's path.
     pub fn path(&self) -> &Path {
         &self.disk.data_path
@@ -121,6 +128,7 @@ pub(crate) struct FileDisk {
     data: Arc<OpenFile>,
     others: Mutex<BTreeMap<FileId, Arc<OpenFile>>>,
     next_stream: AtomicU64,
+    bytes_per_sync: AtomicU64,
     /// Whether the log's directory is known durable: it is when the first log is.
     log_dir_synced: AtomicBool,
     read_only: bool,
@@ -132,13 +140,19 @@ pub(crate) struct FileDisk {
 struct OpenFile {
     file: File,
     direct: Direct,
+    write_back: WriteBack,
     /// Whether the directory entry is known durable.
     entry_synced: AtomicBool,
 }
 
 impl OpenFile {
     fn new(file: File, entry_synced: bool) -> Self {
-        OpenFile { file, direct: Direct::default(), entry_synced: AtomicBool::new(entry_synced) }
+        OpenFile {
+            file,
+            direct: Direct::default(),
+            write_back: WriteBack::default(),
+            entry_synced: AtomicBool::new(entry_synced),
+        }
     }
 }
 
@@ -180,6 +194,7 @@ impl FileDisk {
             data: Arc::new(OpenFile::new(file, true)),
             others: Mutex::default(),
             next_stream: AtomicU64::new(0),
+            bytes_per_sync: AtomicU64::new(u64::MAX),
             log_dir_synced: AtomicBool::new(false),
             read_only,
             birth: Birth::here(),
@@ -255,6 +270,9 @@ impl FileDisk {
             }
             DiskOp::Write { file, offset, data } => {
                 let open = self.find(file, true)?;
+                if file == FileId::Data {
+                    self.pace(&open, data.len() as u64);
+                }
                 let done = match file {
                     FileId::Log(_) => open.direct.write(&open.file, &data, offset)?,
                     _ => 0,
@@ -264,7 +282,7 @@ impl FileDisk {
             }
             DiskOp::Sync { file } => {
                 let open = self.find(file, false)?;
-                open.file.sync_data()?;
+                open.write_back.sync(|| open.file.sync_data())?;
                 self.sync_entry(file, &open)?;
                 DiskReply::Done
             }
@@ -282,6 +300,11 @@ impl FileDisk {
             }
             DiskOp::OpenStream { name, write } => DiskReply::Stream(self.open_stream(&name, write)?),
         })
+    }
+
+    fn pace(&self, open: &OpenFile, write_bytes: u64) {
+        open.write_back
+            .pace(write_bytes, self.bytes_per_sync.load(Ordering::Relaxed), || open.file.sync_data());
     }
 
     fn list(&self) -> io::Result<Vec<(FileId, u64)>> {
@@ -371,12 +394,15 @@ impl FileDisk {
             // A sync of a block that was reserved and never written must also log the change of its extent, and that
             // costs the commit path a second disk write.
             if fill {
-                write_zeros(&open.file, old_len, len)?;
+                for from in (old_len..len).step_by(ZEROS_BYTES) {
+                    self.pace(&open, ZEROS_BYTES as u64);
+                    write_zeros(&open.file, from, len.min(from + ZEROS_BYTES as u64))?;
+                }
             } else {
                 reserve(&open.file, old_len, len)?;
             }
             if !matches!(file, FileId::Log(_)) {
-                open.file.sync_all()?;
+                open.write_back.sync_unasked(|| open.file.sync_all())?;
             }
         }
         self.sync_entry(file, &open)

@@ -31,6 +31,8 @@ pub mod resources;
 pub mod served;
 mod streams;
 pub mod test;
+#[cfg(unix)]
+mod write_back;
 
 pub use cooperative::CooperativeDriver;
 #[cfg(unix)]

@@ -119,14 +119,13 @@ impl Storage for Directory {
     }
 
     fn open(&self, name: &str) -> Result<Arc<dyn Driver>> {
-        open_private(self.file_of(name))
+        Ok(Arc::new(open_private(self.file_of(name))?))
     }
 
     fn open_shard(&self, database: u64, volume: u64) -> Result<Arc<dyn Driver>> {
-        open_private(
-            shard_files::prepare(&self.path, database, volume)
-                .map_err(failed("make the folder of a shard"))?,
-        )
+        let file = shard_files::prepare(&self.path, database, volume)
+            .map_err(failed("make the folder of a shard"))?;
+        Ok(Arc::new(open_private(file)?.with_bytes_per_sync(shard_files::BYTES_PER_SYNC)))
     }
 
     fn shard_volumes(&self, database: u64) -> Vec<u64> {
@@ -255,14 +254,14 @@ impl Storage for Directory {
     }
 }
 
-fn open_private(file: PathBuf) -> Result<Arc<dyn Driver>> {
+fn open_private(file: PathBuf) -> Result<FileDriver> {
     // The log and temporary files get the mode of this one.
     match File::options().write(true).create_new(true).mode(PRIVATE).open(&file) {
         Ok(_) => {}
         Err(_) if file.exists() => warn_unless_private(&file),
         Err(error) => return Err(failed(format!("make {}", file.display()))(error)),
     }
-    Ok(Arc::new(FileDriver::open(file, &FileOptions::default())?))
+    FileDriver::open(file, &FileOptions::default())
 }
 
 /// A file keeps the mode that it was given: others may be meant to read it, as for backups.

@@ -5,6 +5,9 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+/// A split or a move writes a whole shard to a disk on which others commit.
+pub(super) const BYTES_PER_SYNC: u64 = 2 << 20;
+
 /// Of one volume, or of all.
 pub(super) fn folder(data: &Path, database: u64, volume: Option<u64>) -> PathBuf {
     let all = data.join(SHARDS_FOLDER).join(format!("{database:016x}"));
