@@ -10,10 +10,17 @@ use std::time::Duration;
 /// Between two divisions.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// A store, with the name of its database and its volume there.
-type Named = ((String, u64), Arc<Store>);
-/// Each store's counters after the last division.
-type Seen = BTreeMap<(String, u64), StoreStats>;
+/// The name of a store's database, and its volume there.
+type Name = (String, u64);
+/// Each store's counters at the last division.
+type Seen = BTreeMap<Name, StoreStats>;
+
+/// The counters are read once a round, because that takes many locks.
+struct Sample {
+    name: Name,
+    store: Arc<Store>,
+    stats: StoreStats,
+}
 
 impl Databases {
     /// Divides the budgets that the words of `options` do not set, again and again. Returns at once if there is nothing to divide.
@@ -21,46 +28,55 @@ impl Databases {
         let is_set = |name| options.split_whitespace().any(|word| word.starts_with(name));
         let mut seen = Seen::new();
         while !is_set("memory=") {
-            let all = self.stores();
+            let mut all = self.sample_stores();
             if !is_set("pool=") {
-                self.divide_pool(&all, &seen);
+                self.divide_pool(&mut all, &seen);
             }
             self.divide_memtables(&all, &seen);
-            seen = all.into_iter().map(|it| (it.0, it.1.stats())).collect();
+            seen = all.into_iter().map(|it| (it.name, it.stats)).collect();
             self.platform.sleep(PAUSE).await;
         }
     }
 
-    fn stores(&self) -> Vec<Named> {
+    fn sample_stores(&self) -> Vec<Sample> {
         let mut all = Vec::new();
         for database in self.all() {
             let shards = database.shard_node().into_iter().flat_map(|it| it.stores());
             let stores = shards.chain([(orrery_shard::HOME, database.engine.store().clone())]);
-            all.extend(stores.map(|(volume, store)| ((database.name.clone(), volume), store)));
+            all.extend(stores.map(|(volume, store)| Sample {
+                name: (database.name.clone(), volume),
+                stats: store.stats(),
+                store,
+            }));
         }
         all
     }
 
-    fn divide_pool(&self, all: &[Named], seen: &Seen) {
+    fn divide_pool(&self, all: &mut [Sample], seen: &Seen) {
         let whole = self.options.for_store(|| 0).pool_budget_bytes;
-        let demand = |(name, store): &Named| {
-            let (now, then) = (store.stats().pool, seen.get(name).map(|it| &it.pool));
+        let demand = |Sample { name, stats, .. }: &Sample| {
+            let (now, then) = (&stats.pool, seen.get(name).map(|it| &it.pool));
             let has_grown =
                 then.is_some_and(|it| now.used_bytes > it.used_bytes || now.evicted_count > it.evicted_count);
             if has_grown { u64::MAX } else { now.used_bytes }
         };
         let shares = fair_shares(whole, &Vec::from_iter(all.iter().map(demand)));
-        all.iter().zip(shares).for_each(|((_, store), bytes)| store.share_pool_budget(bytes));
+        for (Sample { store, stats, .. }, bytes) in all.iter_mut().zip(shares) {
+            store.share_pool_budget(bytes);
+            // What a smaller budget evicts is no sign of demand.
+            if bytes < stats.pool.used_bytes {
+                stats.pool = store.stats().pool;
+            }
+        }
     }
 
-    fn divide_memtables(&self, all: &[Named], seen: &Seen) {
-        let demand = |(name, store): &Named| {
-            let now = store.stats();
+    fn divide_memtables(&self, all: &[Sample], seen: &Seen) {
+        let demand = |Sample { name, stats: now, .. }: &Sample| {
             let is_written = seen.get(name).is_some_and(|it| now.commit_count > it.commit_count);
             if is_written { u64::MAX } else { now.memtable_bytes }
         };
         let shares = fair_shares(self.options.memory_bytes / 8, &Vec::from_iter(all.iter().map(demand)));
-        all.iter().zip(shares).for_each(|((_, store), bytes)| store.share_memtable_budget(bytes));
+        all.iter().zip(shares).for_each(|(it, bytes)| it.store.share_memtable_budget(bytes));
     }
 }
 
