@@ -46,11 +46,17 @@ impl PathAggregate {
             return node(ExprKind::Cast { input: Box::new(number(0)), ty: orrery_types::SqlType::Int8 });
         };
         let nothing = syntax::select(vec![("value".to_owned(), argument)], Vec::new(), syntax::never());
-        syntax::scalar_subquery(
+        let typed = syntax::scalar_subquery(
             call(function, vec![column("nothing", "value")]),
             syntax::derived(nothing, "nothing", &[]),
             Vec::new(),
-        )
+        );
+        // The planner folds this to NULL, and the first step then to its value.
+        node(ExprKind::Case {
+            operand: None,
+            branches: vec![(node(ExprKind::Bool(false)), typed)],
+            otherwise: None,
+        })
     }
 
     /// `is_backward`: the path is followed from its end.
