@@ -56,6 +56,8 @@ pub(crate) struct Entry {
     /// The generic plan.
     pub(crate) planned: Planned,
     pub(crate) locks: OnceLock<Vec<(TreeId, TableLock)>>,
+    /// The same at SERIALIZABLE; `None` if that level needs the general path.
+    pub(crate) serializable_locks: OnceLock<Option<Vec<(TreeId, TableLock)>>>,
     /// Whether its role cannot read all that it writes.
     pub(crate) hides_values: OnceLock<bool>,
     pub(crate) audit: super::audit::trail::PlanAudit,
@@ -185,7 +187,8 @@ impl SessionPlans {
             )
         };
         let planned = db.binding(prepared, &seen, bind).ok()?;
-        let (locks, hides_values, counts, untimed_count, unobserved_rows) = Default::default();
+        let (locks, serializable_locks, hides_values, counts, untimed_count, unobserved_rows) =
+            Default::default();
         let entry = Entry {
             epoch: Some(epoch),
             settings: settings.clone(),
@@ -194,6 +197,7 @@ impl SessionPlans {
             catalog,
             planned,
             locks,
+            serializable_locks,
             hides_values,
             audit: Default::default(),
             counts,

@@ -424,16 +424,15 @@ fn enter_block(
 #[inline]
 fn begin_statement(db: &DatabaseState, txn: &Txn, entry: &Entry, takes_locks: bool) -> Option<()> {
     txn.begin_statement().ok().filter(|()| !(takes_locks && txn.is_on_follower()))?;
-    if txn.isolation() == Isolation::Serializable
-        && super::chunks::has_accesses(&entry.catalog, &entry.planned.bound)
-    {
-        return None;
-    }
-    let locks = entry.locks.get_or_init(|| strongest(bind::table_locks(&entry.planned.bound)));
-    (locks
-        .iter()
-        .chain(&bind::index_locks(txn, &entry.planned.bound))
-        .all(|&(table, mode)| txn.try_lock_table(table, mode) == Ok(true))
+    let bound = &entry.planned.bound;
+    let list_locks = || strongest([bind::table_locks(bound), bind::index_locks(txn, bound)].concat());
+    let locks = if txn.isolation() == Isolation::Serializable {
+        let if_fast = || (!super::chunks::has_accesses(&entry.catalog, bound)).then(list_locks);
+        entry.serializable_locks.get_or_init(if_fast).as_ref()?
+    } else {
+        entry.locks.get_or_init(list_locks)
+    };
+    (locks.iter().all(|&(table, mode)| txn.try_lock_table(table, mode) == Ok(true))
         && db.schema.quiet_epoch() == entry.epoch)
         .then_some(())
 }

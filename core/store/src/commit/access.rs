@@ -5,12 +5,14 @@ use crate::mem::bounds_of;
 use orrery_base::TreeId;
 use orrery_base::kv::KeyRange;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 
 /// With more keys and ranges than this in one tree, the set escalates to the whole tree.
 const COUNT_MAX: usize = 1 << 16;
 /// The approximate overhead of a key in memory.
 const KEY_BYTES: usize = 32;
+/// How many keys [`AccessSet::append`] keeps before it sorts them and drops their duplicates.
+const UNSORTED_COUNT_MAX: usize = 1 << 13;
 
 /// The target of one read or write.
 #[derive(Clone, Copy)]
@@ -30,10 +32,24 @@ struct OfTree {
     is_whole: bool,
 }
 
+/// Keys in the order of their arrival, in one buffer.
+#[derive(Default)]
+struct Unsorted {
+    bytes: Vec<u8>,
+    keys: Vec<(TreeId, Range<usize>)>,
+}
+
+impl Unsorted {
+    fn iter(&self) -> impl Iterator<Item = (TreeId, &[u8])> {
+        self.keys.iter().map(|(tree, place)| (*tree, &self.bytes[place.clone()]))
+    }
+}
+
 /// A set of keys, ranges and whole trees.
 #[derive(Default)]
 pub struct AccessSet {
     trees: BTreeMap<TreeId, OfTree>,
+    unsorted: Unsorted,
     byte_count: usize,
     is_all: bool,
 }
@@ -64,6 +80,23 @@ impl AccessSet {
         }
     }
 
+    /// [`AccessSet::add`] for a set that will probably never be searched. It is several times cheaper, but a search takes linear time
+    /// until [`AccessSet::sort`].
+    pub fn append(&mut self, what: Access<'_>) {
+        let Access::Key(tree, key) = what else { return self.add(what) };
+        let Unsorted { bytes, keys } = &mut self.unsorted;
+        keys.push((tree, bytes.len()..bytes.len() + key.len()));
+        bytes.extend_from_slice(key);
+        if keys.len() == UNSORTED_COUNT_MAX {
+            self.sort();
+        }
+    }
+
+    /// Makes the appended keys quick to find.
+    pub fn sort(&mut self) {
+        std::mem::take(&mut self.unsorted).iter().for_each(|(tree, key)| self.add(Access::Key(tree, key)));
+    }
+
     /// Makes the set match everything from now on.
     pub fn add_all(&mut self) {
         self.is_all = true;
@@ -72,6 +105,14 @@ impl AccessSet {
     /// Whether the set overlaps `what`.
     pub fn meets(&self, what: Access<'_>) -> bool {
         let (Access::Key(tree, _) | Access::Range(tree, _) | Access::Tree(tree)) = what;
+        let is_met = |key: &[u8]| match what {
+            Access::Key(_, wanted) => key == wanted,
+            Access::Range(_, range) => range.contains(key),
+            Access::Tree(_) => true,
+        };
+        if self.unsorted.iter().any(|(it, key)| it == tree && is_met(key)) {
+            return true;
+        }
         let Some(recorded) = self.trees.get(&tree) else { return self.is_all };
         self.is_all
             || recorded.is_whole
@@ -88,28 +129,26 @@ impl AccessSet {
 
     /// Whether the two sets overlap.
     pub fn meets_any(&self, other: &AccessSet) -> bool {
-        let meets = |(&tree, recorded): (&TreeId, &OfTree)| {
-            recorded.is_whole && self.meets(Access::Tree(tree))
-                || recorded.keys.iter().any(|key| self.meets(Access::Key(tree, key)))
-                || recorded.ranges.iter().any(|range| self.meets(Access::Range(tree, range)))
-        };
-        other.trees.iter().any(meets)
+        other.iter().any(|it| self.meets(it))
     }
 
     /// Adds everything in `other`.
     pub fn add_set(&mut self, other: &AccessSet) {
-        for (&tree, recorded) in &other.trees {
-            recorded.keys.iter().for_each(|key| self.add(Access::Key(tree, key)));
-            recorded.ranges.iter().for_each(|range| self.add(Access::Range(tree, range)));
-            if recorded.is_whole {
-                self.add(Access::Tree(tree));
-            }
-        }
+        other.iter().for_each(|it| self.add(it));
     }
 
     /// Returns the approximate size in memory.
     pub fn byte_count(&self) -> usize {
-        self.byte_count
+        self.byte_count + self.unsorted.bytes.len() + KEY_BYTES * self.unsorted.keys.len()
+    }
+
+    fn iter(&self) -> impl Iterator<Item = Access<'_>> {
+        let sorted = self.trees.iter().flat_map(|(&tree, recorded)| {
+            let keys = recorded.keys.iter().map(move |key| Access::Key(tree, key));
+            let ranges = recorded.ranges.iter().map(move |range| Access::Range(tree, range));
+            keys.chain(ranges).chain(recorded.is_whole.then_some(Access::Tree(tree)))
+        });
+        sorted.chain(self.unsorted.iter().map(|(tree, key)| Access::Key(tree, key)))
     }
 }
 
@@ -141,9 +180,36 @@ mod tests {
 
     #[test]
     fn keys_ranges_and_trees_meet() {
+        let (mut added, mut appended, mut copied) = <(AccessSet, AccessSet, AccessSet)>::default();
+        for what in [Access::Key(TREE, b"absent"), Access::Range(TREE, &KeyRange::prefix(b"p"))] {
+            added.add(what);
+            appended.append(what);
+        }
+        copied.add_set(&appended);
+        [&added, &appended, &copied].into_iter().for_each(check_meetings);
+        appended.sort();
+        check_meetings(&appended);
+    }
+
+    #[test]
+    fn appended_keys_meet_other_sets() {
+        let set = |key: &[u8]| {
+            let mut set = AccessSet::default();
+            set.append(Access::Key(TREE, key));
+            set
+        };
+        assert!(set(b"a").meets_any(&set(b"a")) && !set(b"a").meets_any(&set(b"ab")));
+        assert!(set(b"").meets(Access::Tree(TREE)) && !set(b"").meets(Access::Tree(TreeId(1001))));
+    }
+
+    #[test]
+    fn a_repeated_key_takes_bounded_memory() {
         let mut recorded = AccessSet::default();
-        recorded.add(Access::Key(TREE, b"absent"));
-        recorded.add(Access::Range(TREE, &KeyRange::prefix(b"p")));
+        (0..10 * UNSORTED_COUNT_MAX).for_each(|_| recorded.append(Access::Key(TREE, b"key")));
+        assert_eq!(recorded.byte_count(), KEY_BYTES + 3);
+    }
+
+    fn check_meetings(recorded: &AccessSet) {
         assert!(recorded.meets(Access::Key(TREE, b"absent")) && recorded.meets(Access::Key(TREE, b"p1")));
         assert!(!recorded.meets(Access::Key(TREE, b"q")) && !recorded.meets(Access::Key(TreeId(1001), b"p")));
         let range = |start: &[u8], end: &[u8]| KeyRange {

@@ -133,6 +133,11 @@ impl Conflicts {
             before: BTreeSet::new(),
             after: BTreeSet::new(),
         };
+        // A sole member only appends to its sets, since nobody searches them.
+        if let (1, Some(sole)) = (state.members.len(), state.members.values_mut().next()) {
+            sole.reads.sort();
+            sole.writes.sort();
+        }
         let replaced = state.members.insert(txn, member);
         assert!(replaced.is_none(), "a transaction is tracked under one snapshot at a time");
         snapshot
@@ -141,8 +146,13 @@ impl Conflicts {
     /// Records a snapshot read. Errors: 40001.
     pub fn read(&self, txn: TxnId, what: Access<'_>) -> Result<()> {
         let mut state = lock(&self.state);
+        let is_sole = state.members.len() == 1;
         let Some(me) = state.members.get_mut(&txn) else { return Ok(()) };
         check(me)?;
+        if is_sole {
+            me.reads.append(what);
+            return Ok(());
+        }
         me.reads.add(what);
         let me = &state.members[&txn];
         let is_met = |it: &Member| !me.sees(it) && it.writes.meets(what);
@@ -165,8 +175,13 @@ impl Conflicts {
     /// Records a write that is about to happen. Errors: 40001.
     pub fn write(&self, txn: TxnId, what: Access<'_>) -> Result<()> {
         let mut state = lock(&self.state);
+        let is_sole = state.members.len() == 1;
         let Some(me) = state.members.get_mut(&txn) else { return Ok(()) };
         check(me)?;
+        if is_sole {
+            me.writes.append(what);
+            return Ok(());
+        }
         me.writes.add(what);
         let readers = state.concurrent(txn, |it| it.reads.meets(what));
         readers.into_iter().try_for_each(|reader| self.order(&mut state, txn, reader, txn))

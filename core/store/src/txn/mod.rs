@@ -508,7 +508,7 @@ impl Txn {
         match mode {
             ReadMode::Snapshot => self.store.conflicts.read(self.id, what),
             ReadMode::Current => {
-                lock(&self.read_under_locks).get_or_insert_default().add(what);
+                lock(&self.read_under_locks).get_or_insert_default().append(what);
                 Ok(())
             }
         }
