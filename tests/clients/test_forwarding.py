@@ -56,6 +56,12 @@ def test_a_transaction_moves_at_its_first_write_and_reads_come_back(client):
         client.execute("COMMIT")
 
 
+def test_a_follower_explains_writes(client):
+    with client.transaction():
+        assert "Update" in one(client, "EXPLAIN UPDATE t SET v = 'a' WHERE id = 1")
+        assert one(client, HERE)
+
+
 def test_writes_that_the_text_does_not_show(client):
     body = "BEGIN INSERT INTO t DEFAULT VALUES; RETURN 1; EXCEPTION WHEN OTHERS THEN RETURN 0; END"
     client.execute(f"CREATE OR REPLACE FUNCTION f() RETURNS int LANGUAGE plpgsql AS '{body}'")

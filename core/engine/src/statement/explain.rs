@@ -33,15 +33,13 @@ pub(crate) async fn explain(
     if let Some(guided) = &mut running.scope.guided {
         (guided.logged, guided.is_explained) = (running.session.db.statements.of(&prepared), true);
     }
-    let mut ready = bind::prepare_to_run(&running.session.db, running.cx, running.scope, &prepared, given)
+    let mut ready = plan(running, options, &prepared, given)
         .await
         .map_err(|error| shift(error, statement.offset_chars))?;
     let mut params = given.values().to_vec();
     if let Bound::Control(Control::Execute { name, args, into: None }) = &*ready.bound {
         (prepared, params) = control::prepared_with_arguments(running, name, args, &ready).await?;
-        ready =
-            bind::prepare_to_run(&running.session.db, running.cx, running.scope, &prepared, &Params::NONE)
-                .await?;
+        ready = plan(running, options, &prepared, &Params::NONE).await?;
     }
     let ready = running.plan_for_values(&prepared, ready, &params)?;
     let Bound::Dml(planned) = &*ready.bound else {
@@ -104,6 +102,20 @@ pub(crate) async fn explain(
     }
     let rows = Rows::of_lines("QUERY PLAN", lines, "EXPLAIN", link);
     Ok(Execution::Rows(if options.format == ast::ExplainFormat::Json { rows.into_json() } else { rows }))
+}
+
+/// Without ANALYZE nothing runs, so a read-only transaction and a follower can explain a write.
+async fn plan(
+    running: &mut Running<'_>,
+    options: ast::ExplainOptions,
+    prepared: &Prepared,
+    params: &Params,
+) -> Result<Ready> {
+    let was_read_only = running.scope.read_only;
+    running.scope.read_only &= options.analyze || running.scope.is_time_travel;
+    let ready = bind::prepare_to_run(&running.session.db, running.cx, running.scope, prepared, params).await;
+    running.scope.read_only = was_read_only;
+    ready
 }
 
 async fn run_for_metrics(
