@@ -16,12 +16,13 @@ const SLICE_INSTRUCTION_COUNT: c_int = 1000;
 /// A callback of `table.sort` or `string.gsub` cannot pause, so its slices are counted instead.
 const UNPAUSED_SLICE_COUNT_MAX: usize = 20_000;
 
-const LIBRARIES: [(&CStr, lua_CFunction); 5] = [
+const LIBRARIES: [(&CStr, lua_CFunction); 6] = [
     (c"_G", luaopen_base),
     (c"coroutine", luaopen_coroutine),
     (c"math", luaopen_math),
     (c"string", luaopen_string),
     (c"table", luaopen_table),
+    (c"utf8", luaopen_utf8),
 ];
 
 unsafe extern "C" {
@@ -59,7 +60,7 @@ impl Lua {
     /// The first [`Lua::resume`] passes the program's arguments.
     pub(crate) fn new(program: &'static str) -> Lua {
         let usage = Box::into_raw(Box::<Usage>::default());
-        // SAFETY: `usage` outlives the state, and at most 6 of a new stack's 20 slots are used.
+        // SAFETY: `usage` outlives the state, and at most 7 of a new stack's 20 slots are used.
         unsafe {
             let main = lua_newstate(allocate, usage.cast());
             assert!(!main.is_null(), "there is memory for a Lua state");

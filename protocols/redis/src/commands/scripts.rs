@@ -1,8 +1,8 @@
 //! EVAL and SCRIPT. A script's commands are part of its transaction. As in Redis, an error of the script keeps its earlier writes; a
 //! timeout or an error of the database undoes them.
 
-use super::Access;
 use super::prelude::*;
+use super::{Access, sandbox};
 use crate::limits::{SCRIPT_BYTES_MAX, SCRIPT_CACHE_BYTES_MAX, SCRIPT_MICROS_MAX, VALUE_BYTES_MAX};
 use crate::lua::{Lua, Stop};
 use crate::transaction::Call;
@@ -85,8 +85,10 @@ async fn run(txn: &mut Txn<'_>, source: &Bytes, [keys, values]: [Reply; 2]) -> A
     ensure(source.len() <= SCRIPT_BYTES_MAX, refused("ERR the script is too long"))?;
     let (db, may_write, deadline) = (txn.db, txn.is_writing, txn.clock() + SCRIPT_MICROS_MAX);
     let too_large = || Fault::from(exceeded("the script's data is too large or too deep"));
-    let mut lua = Lua::new(include_str!("sandbox.lua"));
-    let mut input = Some(Reply::Array(vec![source.into(), (txn.rng.next_u64() as i64).into(), keys, values]));
+    let mut lua = Lua::new(sandbox::PROGRAM);
+    let (script, libraries) = (sandbox::adapted(source).into(), Reply::array(sandbox::libraries_of(source)));
+    let seed = txn.rng.next_u64() as i64;
+    let mut input = Some(Reply::Array(vec![Reply::Bulk(script), seed.into(), keys, values, libraries]));
     while txn.clock() < deadline {
         let mut encoded = Vec::new();
         if let Some(input) = &input {
@@ -110,6 +112,11 @@ async fn call(txn: &mut Txn<'_>, db: i64, may_write: bool, mut args: Vec<Bytes>)
     txn.charge(args.iter().map(|it| it.len() + crate::limits::ITEM_BYTES).sum())?;
     let command = super::find(&args.remove(0))?;
     let name = command.name;
+    match (name, &args[..]) {
+        ("ping", []) => return Ok(Reply::Status("PONG".into())),
+        ("ping" | "echo", [text]) => return Ok(text.into()),
+        _ => {}
+    }
     if command.handler.is_none() || name.starts_with("eval") || name == "script" {
         return Err(formatted(format!("ERR '{name}' is not allowed from scripts")));
     }

@@ -180,7 +180,11 @@ def test_scripts_are_atomic_and_confined(served):
     assert client.eval("local t = {} for i = 1, 9999 do table.insert(t, -i) end table.sort(t) return t", 0) == list(range(-9999, 0))
     assert client.eval("return math.max(ARGV[1], ARGV[2], '-inf')", 0, 10, 9) == 10
     for script, error in {
-        **{f"return {it}": f"'{it}' is not defined" for it in ("os", "io", "load", "dofile", "debug", "getmetatable", "_G", "cjson")},
+        **{f"return {it}": f"'{it}' is not defined" for it in ("os", "io", "load", "dofile", "debug", "getmetatable", "_G", "struct", "utf8")},
+        "local t = {} t[1] = t return cjson.encode(t)": "excessive nesting",
+        "return cjson.decode(('['):rep(1e6))": "less nesting",
+        "return cmsgpack.unpack(('\\145'):rep(1e6))": "Bad data format",
+        "return cjson.encode_max_depth(9)": "'encode_max_depth' is not defined",
         "\x1bLua": "binary chunk",
         "redis.call('incr', 'n') while true do pcall(function() while true do end end) end": "too long",
         "table.sort({1, 2}, function() while true do pcall(function() while true do end end) end end)": "too long",

@@ -1,5 +1,6 @@
 """Random commands get the same replies as from Valkey."""
 
+import json
 import os
 import random
 import socket
@@ -60,3 +61,59 @@ def test_replies_equal_valkeys(served, tmp_path, protocol):
                 f"{seed}: {str(words):.150} {str(ours):.150} {str(theirs):.150}" for words, ours, theirs in replies if ours != theirs
             ][:1]
     assert not differences, "\n".join(differences)
+
+
+NUMBERS = [sign * (2**bits + step) for sign in (1, -1) for bits in (0, 4, 5, 7, 8, 15, 16, 31, 32, 44) for step in (-1, 0, 1)]
+NUMBERS += [0.5, 1.5, -2.5, 0.1, 1e-7, 3.0]
+TEXTS = ["", "a/b", '"\\', "\0\b\t\n\f\r\x1f\x7f", "é€😀", "x" * 31, "x" * 32, "x" * 256, "x" * 70000]
+# A table is only written with one name, because the order of names is undefined.
+PACKED = "cmsgpack.pack(cjson.decode(ARGV[1]))"
+OF_DOCUMENTS = ["cjson.encode(cjson.decode(ARGV[1]))", PACKED, f"cjson.encode(cmsgpack.unpack({PACKED}))"]
+MALFORMED = ["", "[1,]", "[1 2]", '{"a"}', "{1:2}", '"a', '"\\x"', '"\\ud800"', '"\\udc00"', "nul", "1 1", "[1}", '{"a":1,}']
+EXPRESSIONS = [
+    "cjson.encode({[1] = 1, [4] = 4})",
+    "cjson.encode({[100] = 1})",
+    "cjson.encode({[-1.5] = 1})",
+    "cjson.encode({[true] = 1})",
+    "cjson.encode(1 / 0)",
+    "cjson.encode(type)",
+    "{cjson.encode(nil), type(cjson.null), cjson.decode('null') == cjson.null, 'k' .. cjson.decode('2.0')}",
+    "cjson.decode(' { \"a\" : [ 1 , 2 ] , \"b\" : 3 } ').a",
+    "{cmsgpack.unpack(cmsgpack.pack(1, 'a', {2}))}",
+    "{cmsgpack.unpack_one(cmsgpack.pack(1, 2, 3), 1)}",
+    "{cmsgpack.unpack_limit(cmsgpack.pack(1, 2, 3), 5, 1)}",
+    "'k' .. cmsgpack.unpack('\\203\\64\\0\\0\\0\\0\\0\\0\\0')",
+    "cmsgpack.pack({[2] = 1})",
+    "(function() local t = {} t[1] = t return cmsgpack.pack(t) end)()",
+    *(f"cmsgpack.unpack('{it}')" for it in ("\\205\\1", "\\163a", "\\221\\127\\0\\0\\0", "\\193")),
+    "redis.log(redis.LOG_DEBUG, 'text')",
+    "{redis.call('ping'), redis.call('echo', 'a')}",
+    "{'k' .. 120 / 60 .. ':' .. 2 ^ 3, 1.5 * 2 .. '', 1 .. 2 + 3, 'a' .. 1700000000000001, 'a' .. 'b' == 'ab', #('a' .. 1)}",
+    "{'..' .. \"\\\"..\" .. [[..]] .. [=[]]..]=] --[[ ' ]] .. 4 / 2 -- ..'\n .. '' .. 6 / 2, (function(...) return ... end)(1)}",
+    "'a' .. nil",
+    "{} .. 'a'",
+    "{table.concat({4 / 2, 'a', 0.5}, 2 / 2), table.concat({1, 2, 3}, ',', 2), table.concat({})}",
+    "table.concat({{}})",
+    "string.format('%s %d%% %5.1f %x %s %d', 4 / 2, 2.7, 2, 255.5, 'a', '-3.5')",
+]
+
+
+def document(rng, depth):
+    kind = rng.randrange(6 if depth else 4)
+    if kind == 4:
+        return [document(rng, depth - 1) for _ in range(rng.choice([0, 1, 2, 15, 16]))]
+    if kind == 5:
+        return {rng.choice(TEXTS[:-1]): document(rng, depth - 1)}
+    return rng.choice([NUMBERS, NUMBERS, TEXTS[:-1], [None, True, False]][kind])
+
+
+def test_scripts_equal_valkeys(served, tmp_path):
+    rng = random.Random(0)
+    documents = [json.dumps(it) for it in [*NUMBERS, *TEXTS, *(document(rng, 2) for _ in range(100))]] + MALFORMED
+    calls = [[it, text] for it in OF_DOCUMENTS for text in documents] + [[it] for it in EXPRESSIONS]
+    for name in "tobit bnot band bor bxor lshift rshift arshift rol ror bswap tohex".split():
+        calls += [[f"bit.{name}(ARGV[1], ARGV[2])", str(it), str(rng.randint(-9, 33))] for it in NUMBERS]
+    commands = [["eval", f"return {expression}", "0", *arguments] for expression, *arguments in calls]
+    with valkey(tmp_path) as peer:
+        replies = list(zip(commands, ask(served.port, commands), ask(peer, commands), strict=True))
+    assert not [f"{str(words):.150} {str(ours):.150} {str(theirs):.150}" for words, ours, theirs in replies if ours != theirs]

@@ -3,7 +3,7 @@
 
 -- The script can change the library tables.
 local find, format, gsub, match, rep, sub = string.find, string.format, string.gsub, string.match, string.rep, string.sub
-local modf, tointeger, unpack, yield = math.modf, math.tointeger, table.unpack, coroutine.yield
+local gmatch, modf, tointeger, unpack, yield = string.gmatch, math.modf, math.tointeger, table.unpack, coroutine.yield
 
 local MATCH_STEPS_MAX = 1e9
 
@@ -78,6 +78,7 @@ end
 -- Scripts are written for Lua 5.1.
 function table.getn(list) return #list end
 function math.pow(base, exponent) return base ^ exponent end
+math.mod = math.fmod
 local INFINITIES = { inf = math.huge, ["+inf"] = math.huge, ["-inf"] = -math.huge }
 local function as_number(value, ...) return tonumber(value, ...) or INFINITIES[value] end
 for _, name in ipairs { "max", "min" } do
@@ -88,6 +89,38 @@ for _, name in ipairs { "max", "min" } do
         return original(unpack(numbers))
     end
 end
+
+local function number_text(value) return type(value) == "number" and format("%.14g", value) or value end
+local concat = table.concat
+function table.concat(list, separator, first, last)
+    local items = {}
+    first, last = first or 1, last or #list
+    for index = first, last do items[index] = number_text(list[index]) or error("the list has a value that is no text", 2) end
+    return concat(items, number_text(separator), first, last)
+end
+function string.format(pattern, ...)
+    local values, index = { ... }, 0
+    for letter in gmatch(pattern, "%%[^%a%%]*(.?)") do
+        index = index + (letter == "%" and 0 or 1)
+        local value = values[index]
+        if letter == "s" or letter == "q" then values[index] = number_text(value)
+        elseif find(letter, "[cdioxX]") and tonumber(value) then values[index] = modf(value) end
+    end
+    return format(pattern, unpack(values, 1, select("#", ...)))
+end
+-- `a .. b` arrives as `a .. __concat .. b`, which is evaluated from the right (see source.rs).
+local right_operand
+local function operand_text(value)
+    if type(value) == "string" then return value end
+    return type(value) == "number" and number_text(value) or error(format("attempt to concatenate a %s value", type(value)), 3)
+end
+local joining = setmetatable({}, { __concat = function(left) return operand_text(left) .. right_operand end })
+local concatenation = setmetatable({}, {
+    __concat = function(_, right)
+        right_operand = operand_text(right)
+        return joining
+    end,
+})
 
 local function strict(names)
     local function refuse(_, name) error(format("'%s' is not defined, or not supported in scripts", name), 2) end
@@ -104,18 +137,32 @@ local redis = strict {
     error_reply = function(text) return { err = text } end,
     status_reply = function(text) return { ok = text } end,
     replicate_commands = function() return true end,
+    log = function() end,
+    LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
 }
 
+-- A whole number becomes an integer, which is how Redis's libraries encode it.
+local function normalise(number) return tointeger(number) or number end
+
 -- Without keys, the script is only compiled.
-local source, seed, keys, arguments = unpack((decode(..., 1)))
+local source, seed, keys, arguments, libraries = unpack((decode(..., 1)))
 math.randomseed(seed)
 -- Finalizers and the handlers of `xpcall` could run with the hook off, so there are neither.
-local script, problem = load(source, "=user_script", "t", strict {
+local globals = {
     KEYS = keys, ARGV = arguments, redis = redis, server = redis, math = math, string = string, table = table,
     assert = assert, error = error, ipairs = ipairs, next = next, pairs = pairs, pcall = pcall, rawequal = rawequal, rawget = rawget,
-    rawset = rawset, select = select, tonumber = as_number, type = type, unpack = unpack,
-    tostring = function(value) return type(value) == "number" and format("%.14g", value) or tostring(value) end,
-})
+    rawset = rawset, select = select, tonumber = as_number, unpack = unpack,
+    type = function(value) return type(value) == "thread" and "userdata" or type(value) end,
+    tostring = function(value) return tostring(number_text(value)) end,
+    __concat = concatenation,
+}
+-- Their patterns take linear time, so they get the functions without the guard.
+local original = { find = find, gsub = gsub, match = match, utf8_char = utf8.char }
+for index = 1, #libraries, 2 do
+    local name = libraries[index]
+    globals[name] = strict(load(libraries[index + 1], "=" .. name, "t")(original, normalise))
+end
+local script, problem = load(source, "=user_script", "t", strict(globals))
 if not script then return "-ERR Error compiling script: " .. problem end
 
 local is_done, result = pcall(function() return encode(keys and script(), {}) end)
