@@ -555,8 +555,20 @@ impl Operator for Measured {
 
 /// Reserves the values that the binder's own `nextval` takes when `exprs` are evaluated over `row_count` rows.
 pub async fn reserve_sequences(cx: &Cx, shared: &Shared, exprs: &[Expr], row_count: usize) -> Result<()> {
+    reserve_for_lists(cx, shared, &[exprs], row_count).await
+}
+
+/// [`reserve_sequences`] for several lists at once, so that their values are consecutive.
+pub(crate) async fn reserve_for_lists(
+    cx: &Cx,
+    shared: &Shared,
+    lists: &[impl AsRef<[Expr]>],
+    row_count: usize,
+) -> Result<()> {
     let mut needed = Vec::new();
-    exprs.iter().for_each(|expr| each_sequence(expr, &mut |sequence, step| needed.push((sequence, step))));
+    for expr in lists.iter().flat_map(AsRef::as_ref) {
+        each_sequence(expr, &mut |sequence, step| needed.push((sequence, step)));
+    }
     needed.sort();
     for calls in needed.chunk_by(|a, b| a.0 == b.0) {
         let (sequence, step) = calls[0];

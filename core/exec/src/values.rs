@@ -1,10 +1,11 @@
 //! Rows of expressions without columns.
 
 use super::Batch;
-use super::query::{Operator, Place, reserve_sequences};
+use super::query::{Operator, Place, reserve_for_lists, reserve_sequences};
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_expr::Expr;
+use orrery_expr::functions::asks_sequence;
 use orrery_types::SqlType;
 use orrery_types::columns::ColumnBuilder;
 
@@ -22,7 +23,16 @@ impl Values {
         Values { rows, done_count: 0, types, place }
     }
 
+    /// Whether it may use a sequence between the defaults of two rows.
+    fn may_draw_values(&self, expr: &Expr) -> bool {
+        self.place.shared.needs_single_rows(expr)
+            || expr.any(&mut |it| matches!(it, Expr::Call { function, .. } if asks_sequence(function)))
+    }
+
     async fn step(&mut self, cx: &Cx) -> Result<Option<Batch>> {
+        if self.done_count == 0 && !self.rows.iter().flatten().any(|it| self.may_draw_values(it)) {
+            reserve_for_lists(cx, &self.place.shared, &self.rows, 1).await?;
+        }
         let rows = &self.rows[self.done_count..];
         let rows = &rows[..rows.len().min(BATCH_ROW_COUNT)];
         if rows.is_empty() {

@@ -611,3 +611,23 @@ fn merge_looks_at_the_newest_version() {
     holder.run("update t set n = 7").unwrap();
     assert_eq!(code(reader.run(sql)), SqlState::SERIALIZATION_FAILURE);
 }
+
+#[test]
+fn the_rows_of_one_insert_get_consecutive_values() {
+    const STATEMENT_COUNT: usize = 30;
+    let db = database("create table t (id serial primary key, statement integer)");
+    // A block of reserved values has room for all but the last.
+    let writers = [1, 3, 20, 100].map(|row_count: usize| {
+        let mut connection = db.connect();
+        std::thread::spawn(move || {
+            for statement in row_count * STATEMENT_COUNT..(row_count + 1) * STATEMENT_COUNT {
+                let rows = vec![format!("({statement})"); row_count].join(", ");
+                connection.run(&format!("insert into t (statement) values {rows}")).unwrap();
+            }
+        })
+    });
+    writers.into_iter().for_each(|it| it.join().unwrap());
+    let consecutive = "select from t group by statement having max(id) - min(id) + 1 = count(*)";
+    let count = number(&mut db.connect(), &format!("select count(*) from ({consecutive}) x"));
+    assert_eq!(count, 4 * STATEMENT_COUNT as i64);
+}

@@ -8,6 +8,9 @@
 //! At most one reservation per sequence is in progress. It is recorded under the row lock of the stored
 //! position, and the next session to get that lock commits it again instead of reserving another. So
 //! reservations stay in order, and a dropped task loses none.
+//!
+//! The values of one request are consecutive, unless the sequence reaches its limit or others keep draining it.
+//! MySQL's drivers compute the ids of an INSERT from the first.
 
 use crate::state::database::DatabaseState;
 use orrery_base::codec::{Bytes, Stored};
@@ -60,13 +63,19 @@ impl Block {
         let is_ahead = self.left > 0 || self.in_progress.is_some();
         is_ahead.then(|| self.last.map_or((self.next, false), |last| (last, true)))
     }
+
+    /// Whether `run` goes on where this block ends.
+    fn is_continued_by(&self, run: SequenceRange, sequence: &Sequence) -> bool {
+        self.end.checked_add(sequence.increment) == Some(run.0)
+    }
 }
 
 impl Sequences {
-    /// Takes at most `count` consecutive values of what is reserved.
-    fn take(&self, sequence: &Sequence, count: u32) -> Option<SequenceRange> {
+    /// Takes at most `count` consecutive values of what is reserved, if the block suits the caller.
+    fn take(&self, sequence: &Sequence, count: u32, suits: impl Fn(&Block) -> bool) -> Option<SequenceRange> {
         let mut state = lock(&self.0);
-        let block = state.blocks.get_mut(&sequence.value_id).filter(|block| block.left > 0)?;
+        let block =
+            state.blocks.get_mut(&sequence.value_id).filter(|block| block.left > 0 && suits(block))?;
         let run = (block.next, count.min(block.left));
         let last = block.next + i64::from(run.1 - 1) * sequence.increment;
         block.left -= run.1;
@@ -88,12 +97,12 @@ impl Sequences {
         lock(&self.0).setval_counts.get(&value_id).copied().unwrap_or(0)
     }
 
-    /// Tells the holder of the sequence's row lock whether it must reserve a new block.
-    fn reservation(&self, value_id: u32) -> Reservation {
+    /// Tells the holder of the sequence's row lock whether it must reserve more, so that `least` values are left.
+    fn reservation(&self, value_id: u32, least: u32) -> Reservation {
         match lock(&self.0).blocks.get(&value_id) {
-            Some(block) if block.left > 0 => Reservation::Available,
+            Some(block) if block.left >= least => Reservation::Available,
             Some(Block { in_progress: Some(run), .. }) => Reservation::InProgress(*run),
-            _ => Reservation::Needed,
+            block => Reservation::Needed(block.copied().filter(|it| it.left > 0)),
         }
     }
 
@@ -105,14 +114,17 @@ impl Sequences {
 
     /// Makes a committed range available, unless another session already did or `setval` was called since
     /// `setval_count`.
-    fn reserved(&self, value_id: u32, run: SequenceRange, end: i64, setval_count: u64) {
-        let mut state = lock(&self.0);
+    fn reserved(&self, sequence: &Sequence, run: SequenceRange, end: i64, setval_count: u64) {
+        let (mut state, value_id) = (lock(&self.0), sequence.value_id);
         if state.setval_counts.get(&value_id).copied().unwrap_or(0) != setval_count {
             return;
         }
         if let Some(block) = state.blocks.get_mut(&value_id).filter(|block| block.in_progress == Some(run)) {
-            assert_eq!(block.left, 0, "a run is begun when no value is left");
-            (block.next, block.left, block.end, block.in_progress) = (run.0, run.1, end, None);
+            // Even a block that was empty may have been given values back.
+            if block.left == 0 || !block.is_continued_by(run, sequence) {
+                (block.next, block.left) = (run.0, 0);
+            }
+            (block.left, block.end, block.in_progress) = (block.left.saturating_add(run.1), end, None);
         }
     }
 
@@ -150,7 +162,8 @@ enum Reservation {
     Available,
     /// Another session began to reserve this range and did not finish.
     InProgress(SequenceRange),
-    Needed,
+    /// With the block, if it has values left.
+    Needed(Option<Block>),
 }
 
 /// The internal sequence that generates value ids. It has the highest id itself.
@@ -170,14 +183,24 @@ pub(crate) async fn reserve(
     sequence: &Sequence,
     count: u32,
 ) -> Result<Vec<SequenceRange>> {
+    // Other sessions take values during a reservation, so each attempt asks for more.
+    const ATTEMPT_COUNT: u32 = 16;
+    for attempt in (1..=ATTEMPT_COUNT).take_while(|_| count > 1) {
+        if let Some(run) = db.sequences.take(sequence, count, |block| block.left >= count) {
+            return Ok(vec![run]);
+        }
+        if !reserve_block(db, cx, sequence, count.saturating_mul(attempt), count).await? {
+            break;
+        }
+    }
     let (mut runs, mut missing) = (Vec::new(), count);
     while missing > 0 {
-        match db.sequences.take(sequence, missing) {
+        match db.sequences.take(sequence, missing, |_| true) {
             Some(run) => {
                 missing -= run.1;
                 runs.push(run);
             }
-            None => reserve_block(db, cx, sequence, missing).await?,
+            None => _ = reserve_block(db, cx, sequence, missing, 1).await?,
         }
     }
     Ok(runs)
@@ -218,22 +241,35 @@ fn malformed() -> Error {
     Error::internal("a message about a sequence is malformed")
 }
 
-/// Reserves a block durably, or finds that another session did.
-async fn reserve_block(db: &Arc<DatabaseState>, cx: &Cx, sequence: &Sequence, count: u32) -> Result<()> {
+/// Fills the block durably up to `count` values, unless `least` are left by now. Returns false if the new values would not follow
+/// those that are left.
+async fn reserve_block(
+    db: &Arc<DatabaseState>,
+    cx: &Cx,
+    sequence: &Sequence,
+    count: u32,
+    least: u32,
+) -> Result<bool> {
     let txn = begin(db)?;
     let key = sequence.value_id.to_be_bytes();
     txn.lock(cx, SEQUENCE_VALUES, &key, RowLock::Update, Wait::Block).await?;
     let setval_count = db.sequences.setval_count(sequence.value_id);
     let end_of = |run: SequenceRange| run.0 + i64::from(run.1 - 1) * sequence.increment;
-    let run = match db.sequences.reservation(sequence.value_id) {
+    let run = match db.sequences.reservation(sequence.value_id, least) {
         Reservation::Available => {
             txn.rollback();
-            return Ok(());
+            return Ok(true);
         }
         Reservation::InProgress(run) => run,
-        Reservation::Needed => {
+        Reservation::Needed(block) => {
             let position = read_position(&txn, cx, sequence.value_id).await?.unwrap_or(sequence.position);
-            let run = next_run(sequence, position, count)?;
+            let run = next_run(sequence, position, count - block.map_or(0, |it| it.left));
+            if block.is_some_and(|block| !run.as_ref().is_ok_and(|run| block.is_continued_by(*run, sequence)))
+            {
+                txn.rollback();
+                return Ok(false);
+            }
+            let run = run?;
             db.sequences.begin(sequence.value_id, run, end_of(run));
             run
         }
@@ -241,8 +277,8 @@ async fn reserve_block(db: &Arc<DatabaseState>, cx: &Cx, sequence: &Sequence, co
     let end = end_of(run);
     txn.put(SEQUENCE_VALUES, &key, &encode((end, true)))?;
     txn.commit(cx).await?;
-    db.sequences.reserved(sequence.value_id, run, end, setval_count);
-    Ok(())
+    db.sequences.reserved(sequence, run, end, setval_count);
+    Ok(true)
 }
 
 /// Returns the range after `position`: `count` values or the sequence's cache size, whichever is larger, and
@@ -346,8 +382,9 @@ pub(crate) async fn latest_position(
 pub(crate) struct Reserved<'a>(pub(crate) &'a DatabaseState, pub(crate) &'a Catalog);
 
 impl orrery_exec::row::RowSequences for Reserved<'_> {
-    fn take(&self, sequence: u32) -> Option<i64> {
-        self.0.sequences.take(self.1.sequences.get(&sequence)?, 1).map(|run| run.0)
+    fn take(&self, sequence: u32, previous: Option<i64>) -> Option<i64> {
+        let follows = |block: &Block| previous.is_none() || block.last == previous;
+        self.0.sequences.take(self.1.sequences.get(&sequence)?, 1, follows).map(|run| run.0)
     }
 
     fn give_back(&self, sequence: u32, value: i64) {

@@ -41,7 +41,8 @@ pub struct RowContext<'a> {
 
 /// The values of sequences that are reserved already.
 pub trait RowSequences: Sync {
-    fn take(&self, sequence: u32) -> Option<i64>;
+    /// `None` if no value is left, or if the next one does not follow `previous`.
+    fn take(&self, sequence: u32, previous: Option<i64>) -> Option<i64>;
     /// Undoes [`RowSequences::take`], unless another session has taken a value since.
     fn give_back(&self, sequence: u32, value: i64);
 }
@@ -240,7 +241,10 @@ impl<'a> Frame<'a> {
     }
 
     pub(super) fn next_value(&mut self, sequence: u32, is_row_id: bool) -> Step<i64> {
-        let value = self.context.sequences.take(sequence).ok_or(Stop::Fallback)?;
+        // If another session draws in between, the batch executor starts over with consecutive values.
+        let previous = self.scratch.drawn.iter().rfind(|it| it.sequence == sequence).filter(|_| !is_row_id);
+        let value =
+            self.context.sequences.take(sequence, previous.map(|it| it.value)).ok_or(Stop::Fallback)?;
         self.scratch.drawn.push(Drawn { sequence, value, is_row_id });
         Ok(value)
     }
