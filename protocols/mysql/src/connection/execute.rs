@@ -1,10 +1,11 @@
 //! Runs one statement under MySQL's rules for where transactions begin and end, and sends its rows.
 
+use super::insert_id::InsertIds;
 use super::{Connection, Done};
 use crate::errors::syntax;
 use crate::results::RowWriter;
 use crate::sql::{Command, Translated};
-use orrery_base::Result;
+use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Execution, Host, Prepared, Request, RowSet, Rows, TaskRunner, TraceEvent};
 use orrery_gateway::Gateway;
 use orrery_gateway::served::{Served, quote_name};
@@ -21,8 +22,16 @@ const WARNING_COUNT_MAX: usize = 64;
 enum Sink {
     Text,
     Binary,
-    /// The first is the id of an INSERT.
-    InsertId,
+    /// They are the ids of an INSERT, which the database has generated or not.
+    InsertId {
+        is_generated: bool,
+    },
+}
+
+impl Sink {
+    fn takes_ids(self) -> bool {
+        matches!(self, Sink::InsertId { .. })
+    }
 }
 
 impl<G: Gateway> Connection<'_, G> {
@@ -60,8 +69,13 @@ impl<G: Gateway> Connection<'_, G> {
             .as_ref()
             .filter(|it| it.is_readable)
             .map(|it| format!("{} RETURNING {}", statement.sql, quote_name(&it.name)));
+        let is_generated = statement
+            .insert
+            .as_ref()
+            .zip(id_column.as_ref())
+            .is_some_and(|(it, column)| it.generates(&column.name));
         let (sql, sink) = match &returning {
-            Some(sql) => (sql, Sink::InsertId),
+            Some(sql) => (sql, Sink::InsertId { is_generated }),
             None => (&statement.sql, if params.is_some() { Sink::Binary } else { Sink::Text }),
         };
         self.served.host.trace(TraceEvent::Text(sql));
@@ -72,9 +86,8 @@ impl<G: Gateway> Connection<'_, G> {
         };
         self.served.host.trace(TraceEvent::Parsed);
         let done = self.in_transaction(statement, &prepared, params, sink).await?;
-        if let (Some(insert), Some(column), Done::Changed { row_count: 1.., insert_id }) =
-            (&statement.insert, id_column, &done)
-            && (!column.is_readable || insert.generates(&column.name))
+        if let (Some(column), Done::Changed { row_count: 1.., insert_id }) = (id_column, &done)
+            && (!column.is_readable || is_generated)
         {
             self.state.last_insert_id = *insert_id;
         }
@@ -171,12 +184,12 @@ impl<G: Gateway> Connection<'_, G> {
     ) -> Result<Option<Done>> {
         let status = self.status();
         let (Served { session, host, .. }, output) = (&mut self.served, &mut self.channel.output);
-        let (start, mut insert_id) = (output.position(), 0);
+        let (start, mut ids) = (output.position(), InsertIds::default());
         let mut writer = RowWriter::new(sink == Sink::Binary, session.format());
         let take = |rows: &RowSet<'_>| match rows.fields() {
             None => true,
-            Some(_) if sink == Sink::InsertId => {
-                rows.row(0).is_none_or(|row| row.value(0).map(|it| insert_id = id_of(&it.into())).is_ok())
+            Some(_) if sink.takes_ids() => {
+                rows.rows().all(|row| row.value(0).map(|it| ids.push(&it.into())).is_ok())
             }
             Some(fields) => {
                 output.begin_rows(fields, status).is_ok()
@@ -187,7 +200,7 @@ impl<G: Gateway> Connection<'_, G> {
         };
         match session.run_fast(host, prepared, params, take).await {
             Ok(Some(row_count)) if output.position() == start => {
-                Ok(Some(Done::Changed { row_count, insert_id }))
+                Ok(Some(self.changed(row_count, &ids, sink)))
             }
             Ok(Some(_)) => Ok(Some(Done::Rows)),
             other => {
@@ -200,18 +213,17 @@ impl<G: Gateway> Connection<'_, G> {
     async fn send_rows(&mut self, rows: Rows, sink: Sink) -> Result<Done> {
         let (mut writer, fields) =
             (RowWriter::new(sink == Sink::Binary, rows.format()), rows.fields().to_vec());
-        let (status, mut insert_id, mut row_count) = (self.status(), 0, 0);
+        let (status, mut ids, mut row_count) = (self.status(), InsertIds::default(), 0);
         // The columns wait for the first batch, so that an early error is the whole answer.
         let (mut rows, mut next) = self.served.host.run(rows.next_batch()).await?;
-        if sink != Sink::InsertId {
+        if !sink.takes_ids() {
             self.channel.output.begin_rows(&fields, status)?;
         }
         while let Some(batch) = next {
             for row in 0..batch.row_count {
                 let value = |index: usize| datum_at(&*batch.columns[index], fields[index].ty, row);
                 match sink {
-                    Sink::InsertId if row_count == 0 => insert_id = id_of(&value(0)?),
-                    Sink::InsertId => {}
+                    Sink::InsertId { .. } => ids.push(&value(0)?),
                     Sink::Text | Sink::Binary => writer.row(&mut self.channel.output, &fields, value)?,
                 }
                 row_count += 1;
@@ -221,7 +233,18 @@ impl<G: Gateway> Connection<'_, G> {
             }
             (rows, next) = self.served.host.run(rows.next_batch()).await?;
         }
-        Ok(if sink == Sink::InsertId { Done::Changed { row_count, insert_id } } else { Done::Rows })
+        Ok(if sink.takes_ids() { self.changed(row_count, &ids, sink) } else { Done::Rows })
+    }
+
+    fn changed(&mut self, row_count: u64, ids: &InsertIds, sink: Sink) -> Done {
+        if ids.reported().is_none() && sink == (Sink::InsertId { is_generated: true }) {
+            let message = "the generated ids are not consecutive, so the last insert id is 0: use RETURNING";
+            self.warn([Notice {
+                severity: Severity::Warning,
+                report: Error::new(SqlState::WARNING, message),
+            }]);
+        }
+        Done::Changed { row_count, insert_id: ids.reported().unwrap_or(0) }
     }
 
     fn warn(&mut self, notices: impl IntoIterator<Item = Notice>) {
@@ -235,13 +258,4 @@ impl<G: Gateway> Connection<'_, G> {
 /// Whether it may write and then return a value that the protocol cannot hold. It must commit only after its rows are encoded.
 fn may_fail_after_commit(prepared: &Prepared) -> bool {
     prepared.is_insert() || prepared.has_returning() || prepared.is_query() && prepared.may_write()
-}
-
-fn id_of(value: &Datum) -> i64 {
-    match *value {
-        Datum::Int2(id) => id.into(),
-        Datum::Int4(id) => id.into(),
-        Datum::Int8(id) => id,
-        _ => 0,
-    }
 }

@@ -21,6 +21,32 @@ pub(super) struct IdColumn {
     pub(super) is_readable: bool,
 }
 
+/// The ids that an INSERT returns.
+#[derive(Default)]
+pub(super) struct InsertIds {
+    first: Option<i64>,
+    next: i64,
+    has_gap: bool,
+}
+
+impl InsertIds {
+    pub(super) fn push(&mut self, value: &Datum) {
+        let id = match *value {
+            Datum::Int2(id) => id.into(),
+            Datum::Int4(id) => id.into(),
+            Datum::Int8(id) => id,
+            _ => 0,
+        };
+        self.has_gap |= self.first.is_some() && id != self.next;
+        (self.first, self.next) = (self.first.or(Some(id)), id.wrapping_add(1));
+    }
+
+    /// The first id. `None` after a gap, because drivers count up from it, and would name other clients' rows.
+    pub(super) fn reported(&self) -> Option<i64> {
+        (!self.has_gap).then(|| self.first.unwrap_or(0))
+    }
+}
+
 #[derive(Default)]
 pub(super) struct IdColumns {
     /// The session's view of the catalog, which changes with the schema, the role and the search path.

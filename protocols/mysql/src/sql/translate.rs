@@ -191,7 +191,10 @@ impl Writer<'_> {
         match self.parser.0 {
             [name, open, close, rest @ ..] if open.is("(") && close.is(")") => {
                 let name = name.value()?;
-                let Some(value) = variables::call(&name, self.cx) else { return Ok(false) };
+                let Some(mut value) = variables::call(&name, self.cx) else { return Ok(false) };
+                if value == variables::DATABASE && self.is_compared_with_schema() {
+                    value = "current_schema()".into();
+                }
                 self.parser.0 = rest;
                 self.session_value(&value, &format!("{name}()"))?;
             }
@@ -266,6 +269,16 @@ impl Writer<'_> {
             && (before.ends_with('=')
                 || before.ends_with("<>")
                 || self.has_values && self.depth == 1 && before.ends_with(['(', ',']))
+    }
+
+    /// In MySQL a database is a schema, so clients find their tables by `table_schema = DATABASE()`.
+    fn is_compared_with_schema(&self) -> bool {
+        let Some(left) = self.out.sql.trim_end().strip_suffix('=') else { return false };
+        let name =
+            left.trim_end_matches([' ', '"']).rsplit(|it: char| !it.is_alphabetic() && it != '_').next();
+        ["table_schema", "constraint_schema"]
+            .iter()
+            .any(|it| name.is_some_and(|name| name.eq_ignore_ascii_case(it)))
     }
 
     fn bytea(&mut self, bytes: Vec<u8>) {

@@ -17,6 +17,8 @@ pub(crate) struct Context<'a> {
     pub(crate) warnings: &'a [(&'static str, Error)],
 }
 
+/// What `DATABASE()` stands for.
+pub(super) const DATABASE: &str = "current_database()";
 /// The modes that say how the engine behaves.
 pub(super) const SQL_MODE: &str = "PIPES_AS_CONCAT,ONLY_FULL_GROUP_BY,NO_AUTO_VALUE_ON_ZERO,STRICT_TRANS_TABLES,STRICT_ALL_TABLES,\
     NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,TRADITIONAL,NO_ENGINE_SUBSTITUTION";
@@ -101,7 +103,7 @@ pub(super) fn call(name: &str, cx: &Context<'_>) -> Option<String> {
     Some(match name.to_ascii_lowercase().as_str() {
         "connection_id" => format!("{}::bigint", cx.connection_id),
         "current_user" => "current_user".into(),
-        "database" | "schema" => "current_database()".into(),
+        "database" | "schema" => DATABASE.into(),
         "last_insert_id" => format!("({})::bigint", cx.last_insert_id),
         "session_user" | "system_user" | "user" => "session_user".into(),
         "version" => format!("{}::text", literal(crate::VERSION)),

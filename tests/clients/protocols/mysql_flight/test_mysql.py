@@ -228,6 +228,35 @@ def test_constants_take_the_type_of_their_place(db):
     assert rows(db, "SELECT * FROM c WHERE flag = 1 OR n = 0 ORDER BY n") == [(b"\0", "\\", 0, 0), (rb"\x41", "hello", 1, 1)]
 
 
+@pytest.mark.parametrize("row_count", [3, 20, 500])
+def test_ids_count_up_from_the_reported_one(db, login, row_count):
+    rows(db, "CREATE TABLE k (id int AUTO_INCREMENT PRIMARY KEY, who int)")
+
+    def insert(who):
+        with pymysql.connect(**login, autocommit=True) as client, client.cursor() as cursor:
+            ids = []
+            for _ in range(20):
+                cursor.execute("INSERT INTO k (who) VALUES " + ", ".join([f"({who})"] * row_count))
+                ids += [(cursor.lastrowid + it, who) for it in range(row_count)]
+            return ids
+
+    with ThreadPoolExecutor(4) as pool:
+        claimed = sorted(it for ids in pool.map(insert, range(4)) for it in ids)
+    assert rows(db, "SELECT * FROM k ORDER BY id") == claimed
+
+
+def test_ids_with_a_gap_are_not_reported(db):
+    cursor = db.cursor()
+    for values in ("(name) VALUES ('a'), ('a'), ('b') ON CONFLICT DO NOTHING", "VALUES (60, 'c'), (DEFAULT, 'd')"):
+        assert (cursor.execute(f"INSERT INTO t {values}"), cursor.lastrowid) == (2, 0)
+        assert "not consecutive" in rows(db, "SHOW WARNINGS")[0][2]
+        assert rows(db, "SELECT LAST_INSERT_ID()") == [(0,)]
+
+
+def test_a_table_is_found_in_the_schema_of_the_database(db):
+    assert rows(db, "SELECT table_name FROM information_schema.tables AS x WHERE x.TABLE_SCHEMA = DATABASE()") == [("t",)]
+
+
 def test_a_chain_begins_a_transaction_and_with_keeps_the_insert_id(db):
     db.autocommit(True)
     for sql in ("COMMIT AND CHAIN", "WITH w AS (SELECT 'a') INSERT INTO t (name) TABLE w", "ROLLBACK"):
