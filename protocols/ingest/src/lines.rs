@@ -102,7 +102,9 @@ impl<'a> Parser<'a> {
         while let Some(tag) = rest.strip_prefix(',') {
             rest = tag;
             let key = unescaped(take_until(&mut rest, b'=', b','), KEY_ESCAPES);
-            let value = take_until(&mut rest, b',', b',').strip_prefix('=').filter(|it| !it.is_empty());
+            // A second `=` means that a backslash at the end of a value has escaped the comma.
+            let value = take_until(&mut rest, b',', b',').strip_prefix('=');
+            let value = value.filter(|it| !it.is_empty() && take_until(&mut { *it }, b'=', b'=') == *it);
             let value = unescaped(value.ok_or_else(|| malformed("expected tag=value"))?, KEY_ESCAPES);
             values.push((
                 self.tables[table].column(&key, SqlType::Text, Role::Tag)?,

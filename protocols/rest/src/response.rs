@@ -1,9 +1,9 @@
 //! A statement's rows as JSON or CSV, with the status and the headers. It is finished before the commit, so its errors undo a write.
 
-use crate::error::Code;
+use crate::error::{Code, error_json, error_status};
 use crate::plan::{Output, Paging, Plan};
 use crate::request::{Media, Method, Request};
-use orrery_base::Result;
+use orrery_base::{Error, Result};
 use orrery_engine::{Field, Tag};
 use orrery_expr::functions::write_json;
 use orrery_types::columns::{Batch, datum_at};
@@ -88,7 +88,12 @@ impl<'a> Encoder<'a> {
         let skipped = if paging == Paging::InStatement { page.offset } else { 0 };
         let total = total.unwrap_or(skipped.saturating_add(self.row_count));
         let length = self.page_length(total);
-        self.check(length, total)?;
+        match self.check(length, total) {
+            Err(error) if request.is_read() && error_status(&error, false) == Some(416) => {
+                return Ok(beyond_the_rows(&error, total));
+            }
+            checked => checked?,
+        }
         let has_body = if request.is_write() { request.prefer.representation } else { !is_void };
         let is_insert = request.is_write() && request.method == Method::Post;
         let status = match has_body {
@@ -137,6 +142,15 @@ impl<'a> Encoder<'a> {
         // Clients look for these words to tell no row from several.
         Err(error.with_detail(format!("The result contains {count} rows")))
     }
+}
+
+/// Unlike other errors, it says in a header how many rows there are.
+fn beyond_the_rows(error: &Error, total: u64) -> (Head, String) {
+    let headers = vec![
+        ("content-range".to_owned(), format!("*/{total}")),
+        ("content-type".to_owned(), "application/json; charset=utf-8".to_owned()),
+    ];
+    (Head { status: 416, headers }, error_json(error).to_string())
 }
 
 fn csv_cell(text: String) -> String {

@@ -55,7 +55,8 @@ def test_wide_points(post, connection, width):
 
 def test_a_bad_request_stores_nothing(post, connection):
     assert post("m v=1 1").status_code == 204
-    for line in ["m", "m v=NaN", 'm s="open', "m v=1 soon", "m v=1i", "m,a=1,a=2 v=1", "m,a= v=1", "m time=1", "m" * 64 + " v=1"]:
+    bad_tags = ["m,a=1,a=2 v=1", "m,a= v=1", r"m,a=C:\,b=1 v=1"]
+    for line in ["m", "m v=NaN", 'm s="open', "m v=1 soon", "m v=1i", *bad_tags, "m time=1", "m" * 64 + " v=1"]:
         response = post(f"m v=2 2\n{line}")
         assert (response.status_code, response.json()["message"][:6]) == (400, "line 2")
     assert "field type conflict" in post("m v=true").text
