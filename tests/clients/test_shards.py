@@ -199,6 +199,29 @@ def test_a_table_becomes_sharded_beside_a_writer(cluster):
         assert "rows of live are in shards" in str(writer.execute("EXPLAIN TABLE live").fetchall())
 
 
+def test_an_index_is_built_beside_a_steady_writer_on_a_follower(cluster):
+    with cluster.connect(cluster.follower()) as writer, ThreadPoolExecutor() as pool:
+        begin_on_follower(writer, MOVE.format(0, 3))
+        writer.execute("COMMIT")
+        with cluster.connect(None, "-c lock_timeout=60s") as owner:
+            for sql in ("CREATE INDEX CONCURRENTLY steady ON orders (total)", "DROP INDEX CONCURRENTLY steady"):
+                changing = pool.submit(owner.execute, sql)
+                while not changing.done():
+                    writer.execute(MOVE.format(0, 3))
+                changing.result()
+
+
+def test_split_points_end_with_the_encoding_of_their_key(cluster):
+    starts = "SELECT string_agg(start_key, ' ') FROM orrery.shards WHERE relation = 'scaled'"
+    cluster.value("CREATE TABLE scaled (k numeric(5, 1) PRIMARY KEY); INSERT INTO scaled VALUES (1), (9)")
+    cluster.value("ALTER TABLE scaled SHARD BY RANGE (k)")
+    cluster.value("ALTER TABLE scaled SPLIT AT VALUES (3.5)")
+    for ty, expected in [("numeric(4, 1)", "3.5"), ("numeric(8, 3)", None)]:
+        cluster.value(f"ALTER TABLE scaled ALTER k TYPE {ty}")
+        assert (cluster.value(starts), cluster.value("SELECT sum(k) FROM scaled")) == (expected, 10)
+    cluster.value("DROP TABLE scaled")
+
+
 def test_a_backup_is_one_plain_file(cluster):
     cluster.value("CREATE TABLE gone AS SELECT 'a dropped ' || 'row' AS body; ALTER TABLE gone SHARD BY HASH")
     cluster.value("DROP TABLE gone")

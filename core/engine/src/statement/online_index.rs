@@ -30,6 +30,9 @@ use std::task::Poll;
 const LOCK_WAIT_MICROS_MIN: Micros = 20_000;
 const LOCK_WAIT_SHARE: u64 = 500;
 const LOCK_WAIT_MICROS_MAX: Micros = 2_000_000;
+/// With shards, the leader keeps the table locks of a follower's writers after they end, and grants new ones in each pause. So once
+/// requests have failed for this long, each waits at least as long.
+const LEASE_WAIT_MICROS: Micros = 500_000;
 /// The pause after a request, in multiples of its wait.
 const PAUSE_FACTOR: u64 = 4;
 /// The most writes that are caught up with under the lock, unless this many catch-ups did not get below it.
@@ -210,10 +213,12 @@ async fn try_locks(
     timeout_min: Micros,
 ) -> Result<bool> {
     let (cx, txn) = (running.cx, &*running.scope.txn);
-    let (start, wait) = (
-        txn.savepoint(),
-        (cx.now().saturating_sub(since) / LOCK_WAIT_SHARE).clamp(LOCK_WAIT_MICROS_MIN, LOCK_WAIT_MICROS_MAX),
-    );
+    let (start, waited) = (txn.savepoint(), cx.now().saturating_sub(since));
+    let least = match waited >= LEASE_WAIT_MICROS && running.session.db.store.has_sharded_trees() {
+        true => LEASE_WAIT_MICROS,
+        false => LOCK_WAIT_MICROS_MIN,
+    };
+    let wait = (waited / LOCK_WAIT_SHARE).clamp(least, LOCK_WAIT_MICROS_MAX);
     txn.set_lock_timeout(Some(wait));
     // The shortest timeout makes it the victim of any deadlock.
     txn.set_deadlock_timeout(1);

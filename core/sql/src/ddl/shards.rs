@@ -99,7 +99,10 @@ impl Change {
                 .with_hint("Run ALTER TABLE … UNSHARD first."));
             }
             let widths = widths_of(table, &table.primary_key[..count])?;
-            if widths != scheme.widths {
+            let is_rewritten = table.tree != old.tree && !self.shards.schemes.contains_key(&table.id);
+            if widths != scheme.widths
+                || is_rewritten && key_encodings(table, count) != key_encodings(old, count)
+            {
                 // The boundaries of its key space are values of the old types.
                 (scheme.space, scheme.widths) = (table.tree.0, widths);
             }
@@ -279,6 +282,19 @@ pub fn widths_of(table: &Table, ordinals: &[usize]) -> Result<Vec<Option<usize>>
             .with_hint("Without a list of columns, the table is sharded by its whole primary key.")),
     };
     ordinals.iter().map(|it| width(table.columns[*it].ty)).collect()
+}
+
+/// The types of a shard key of `count` named columns, without what does not show in a key's bytes.
+fn key_encodings(table: &Table, count: usize) -> Vec<SqlType> {
+    let columns =
+        encode::primary_key_columns(table).into_iter().take(if count == 0 { usize::MAX } else { count });
+    let encoding = |(ty, _)| match ty {
+        SqlType::Varchar(_) => SqlType::Text,
+        SqlType::Timestamptz => SqlType::Timestamp,
+        SqlType::Decimal { scale, .. } => SqlType::Decimal { precision: 0, scale },
+        ty => ty,
+    };
+    columns.map(encoding).collect()
 }
 
 fn not_sharded(name: &str) -> Error {
