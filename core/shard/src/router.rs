@@ -68,9 +68,14 @@ pub(crate) struct Backoff {
     attempt_count: u32,
     spent_ticks: u64,
     last_tick: Option<u64>,
+    is_for_home: bool,
 }
 
 impl Backoff {
+    fn for_home() -> Backoff {
+        Backoff { is_for_home: true, ..Backoff::default() }
+    }
+
     /// Errors: 57P03 when it is time to give up, 57014.
     pub async fn pause(&mut self, router: &Router, cx: &Cx) -> Result<()> {
         let now = router.ticks();
@@ -79,10 +84,10 @@ impl Backoff {
             (now - self.last_tick.replace(now).unwrap_or(now)).min(2 * router.silence_ticks());
         self.attempt_count += 1;
         if self.spent_ticks > PATIENCE_TICKS {
-            return Err(Error::new(
-                SqlState::CANNOT_CONNECT_NOW,
-                "a shard has no leader that this node can reach",
-            ));
+            let group = if self.is_for_home { "the cluster" } else { "a shard" };
+            let message = format!("{group} has no leader that this node can reach");
+            return Err(Error::new(SqlState::CANNOT_CONNECT_NOW, message)
+                .with_hint("Run orrery cluster status to see which nodes and shards do not answer."));
         }
         router.sleep(cx, (125 << self.attempt_count.min(8)) - 250).await
     }
@@ -287,7 +292,7 @@ impl Router {
     }
 
     pub async fn ask_home(&self, cx: &Cx, request: HomeRequest) -> Result<Reply> {
-        let mut backoff = Backoff::default();
+        let mut backoff = Backoff::for_home();
         loop {
             match self.try_home(cx, request.clone()).await? {
                 Some(reply) => return Ok(reply),
@@ -428,7 +433,7 @@ impl Router {
         fetches: &Batched<Option<ClosedTime>>,
         request: HomeRequest,
     ) -> Result<ClosedTime> {
-        let mut backoff = Backoff::default();
+        let mut backoff = Backoff::for_home();
         loop {
             let fetch = async {
                 let reply = self.try_home(cx, request.clone()).await;

@@ -48,9 +48,13 @@ impl ClusterNode {
                 .map(|(node, name)| format!("node {node} has not joined database \"{name}\" yet")),
         );
         for group in self.groups() {
-            warnings.extend(
-                group.database().err().map(|it| format!("database \"{}\": {}", group.name, it.message())),
-            );
+            let problems = match group.database() {
+                Ok(database) => {
+                    database.engine.store().unavailable_shards().iter().map(shard_outage).collect()
+                }
+                Err(error) => vec![error.message().to_owned()],
+            };
+            warnings.extend(problems.iter().map(|it| format!("database \"{}\": {it}", group.name)));
         }
         warnings
     }
@@ -169,4 +173,8 @@ fn log_members(before: &ClusterStatus, now: &ClusterStatus) {
     {
         tracing::info!(address = gone.address, "node {} is removed from the cluster", gone.number);
     }
+}
+
+fn shard_outage((id, silent): &(u64, Vec<u16>)) -> String {
+    format!("shard {id} has no majority without the nodes {silent:?}")
 }

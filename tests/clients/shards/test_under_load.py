@@ -52,3 +52,18 @@ def test_three_nodes_grow_to_five_and_shrink_without_a_failed_transaction(cluste
     with cluster.connect(2) as connection:
         for name, (one, other) in CONSISTENCY.items():
             assert sorted(connection.execute(one)) == sorted(connection.execute(other)), name
+
+
+def test_a_shard_without_a_majority_is_reported(cluster):
+    cluster.value("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1); ALTER TABLE t SHARD BY RANGE (id)")
+    shard = cluster.value("SELECT shard FROM orrery.shards")
+    for old, new in [(2, 4), (3, 5)]:
+        cluster.add(new)
+        until(lambda: time.sleep(1) or cluster.value("SELECT NOT is_changing FROM orrery.shards"))
+        cluster.value(f"ALTER SYSTEM MOVE SHARD {shard} FROM NODE {old} TO NODE {new}")
+    until(lambda: cluster.value("SELECT replicas = '{1,4,5}' AND NOT is_changing FROM orrery.shards"))
+    cluster.kill(4)
+    cluster.kill(5)
+    until(lambda: f"shard {shard} has no majority without the nodes [4, 5]" in cluster.command(2, "status"))
+    alert = f"SELECT max(severity) FROM orrery.alerts WHERE subject = 'shard {shard}' AND state = 'firing'"
+    assert [until(lambda node=node: time.sleep(1) or cluster.value(alert, node)) for node in NODES] == ["critical"] * 3

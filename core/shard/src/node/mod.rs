@@ -319,6 +319,10 @@ impl Shards for Node {
         })
     }
 
+    fn replicas(&self) -> Vec<(u64, Vec<u16>)> {
+        self.router.map().shards.iter().map(|it| (it.id, it.nodes())).collect()
+    }
+
     fn catch_up<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move { self.router.catch_up(cx).await.map(drop) })
     }

@@ -80,6 +80,9 @@ pub trait Shards: Send + Sync {
 
     fn status<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<(Vec<ShardStatus>, Vec<ShardDecision>)>>;
 
+    /// Each shard's id and the nodes of its replicas, by this node's copy of the map.
+    fn replicas(&self) -> Vec<(u64, Vec<u16>)>;
+
     /// Waits until a new snapshot has every commit that was acknowledged before the call. Errors: 57P03, 57014.
     fn catch_up<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>>;
 }
@@ -219,6 +222,19 @@ impl Store {
             Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "sharded tables need a running cluster")
                 .with_hint("Use a server that was started with --node.")
         })
+    }
+
+    /// The shards that have lost a majority of their replicas, each with its nodes that do not answer the leader. It sends no message.
+    pub fn unavailable_shards(self: &Arc<Self>) -> Vec<(u64, Vec<u16>)> {
+        let (Ok(shards), Some(member)) = (self.shards(), self.member()) else { return Vec::new() };
+        let status = member.status();
+        let is_silent = |node: &u16| status.members.iter().any(|it| it.number == *node && !it.is_heard);
+        let if_unavailable = |(id, nodes): (u64, Vec<u16>)| {
+            let mut silent = Vec::from_iter(nodes.iter().copied().filter(is_silent));
+            silent.sort_unstable();
+            (2 * silent.len() > nodes.len()).then_some((id, silent))
+        };
+        shards.replicas().into_iter().filter(|_| status.leader.is_some()).filter_map(if_unavailable).collect()
     }
 
     /// Whether it has a shard map. That never ends.

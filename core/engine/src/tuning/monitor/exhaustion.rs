@@ -13,7 +13,7 @@ use crate::tuning::own_indexes::span;
 use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Transaction};
 use orrery_base::resources::Capacity;
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Duty, Error, Result, stored};
+use orrery_base::{Cx, Duty, Error, Result, SqlState, stored};
 use orrery_learn::forecast::DAY_HOURS;
 use orrery_learn::growth::{FULL, Growth};
 use orrery_store::{Txn, TxnOptions};
@@ -104,12 +104,14 @@ impl Tuner {
     /// Reads the last row of each table with a narrow key. Errors: 57014; those of reading the catalog.
     pub(super) async fn check_exhaustion(&self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
         self.check_capacity(db, cx.now());
-        if self.runs(MonitorPart::Alerts) {
-            self.judge_readings(
-                &[AlertKind::Sequence, AlertKind::IntegerKey],
-                read_counters(db, cx).await?,
-                cx.now(),
-            );
+        // During the outage of a shard the last readings stand: waiting for its rows would hold up the alert about it.
+        if self.runs(MonitorPart::Alerts) && db.store.unavailable_shards().is_empty() {
+            match read_counters(db, cx).await {
+                Err(error) if error.code() == SqlState::CANNOT_CONNECT_NOW => {}
+                survey => {
+                    self.judge_readings(&[AlertKind::Sequence, AlertKind::IntegerKey], survey?, cx.now())
+                }
+            }
         }
         Ok(())
     }

@@ -22,9 +22,10 @@ impl Tuner {
         let status = db.store.member().map(|it| it.status());
         let mut found = long_transactions(db, now);
         found.extend(failing_disk(&db.store, status.as_ref()));
-        found.extend(
-            status.iter().filter(|_| now.abs_diff(db.opened) >= START_MICROS).flat_map(failing_nodes),
-        );
+        if let Some(status) = status.filter(|_| now.abs_diff(db.opened) >= START_MICROS) {
+            found.extend(failing_nodes(&status));
+            found.extend(db.store.unavailable_shards().into_iter().map(unavailable_shard));
+        }
         self.update_alerts(&[AlertKind::Disk, AlertKind::Node, AlertKind::LongTransaction], found, now);
     }
 }
@@ -99,6 +100,12 @@ fn failing_nodes(status: &ClusterStatus) -> Vec<Alert> {
         )
     });
     alerts.collect()
+}
+
+fn unavailable_shard((id, silent): (u64, Vec<u16>)) -> Alert {
+    let message = format!("it has no majority without the nodes {silent:?}, so statements that need it fail");
+    let advice = "Restart those nodes or repair their network. orrery.shards lists its tables.";
+    Alert { is_critical: true, ..Alert::new(AlertKind::Node, format!("shard {id}"), message, advice) }
 }
 
 fn long_transactions(db: &DatabaseState, now: Micros) -> Vec<Alert> {
