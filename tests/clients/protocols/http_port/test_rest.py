@@ -79,7 +79,7 @@ def test_put_ranges_and_limits(site):
     assert send("GET", "numbers?order=n", Range="2-3").body == [{"n": 2}, {"n": 3}]
     assert send("GET", "numbers?offset=1", Prefer="count=exact").headers["content-range"] == "1-5/10"
     beyond = send("GET", "numbers?offset=11", Prefer="count=exact")
-    assert (beyond.status_code, beyond.headers["content-range"], beyond.json()["code"]) == (416, "*/10", "PGRST103")
+    assert (beyond.status, beyond.headers["content-range"], beyond.body["code"]) == (416, "*/10", "PGRST103")
     assert send("GET", "rpc/spread?n=1&n=2").body == [1, 2]
     assert send("GET", "authors?select=" + "authors(" * 1000).body["code"] == "54000"
     assert send("GET", "authors?id=eq.3&select=" + "authors!inner(" * 6 + "id" + ")" * 6).body == []
