@@ -119,6 +119,8 @@ impl Conflicts {
     pub fn begin<S>(&self, txn: TxnId, read_only: bool, snapshot: impl FnOnce() -> (Timestamp, S)) -> S {
         let mut state = lock(&self.state);
         let (timestamp, snapshot) = snapshot();
+        // A writer ends before its commit is published, so it could not be forgotten then.
+        self.prune(&mut state, timestamp);
         state.order += 1;
         let member = Member {
             snapshot: timestamp,
@@ -513,6 +515,19 @@ mod tests {
             }
         }
         refused.join(" ")
+    }
+
+    #[test]
+    fn a_writer_is_forgotten_by_the_first_snapshot_that_sees_it() {
+        for (snapshot, member_count) in [(Timestamp(10), 2), (Timestamp(11), 1)] {
+            let conflicts = Conflicts::new(1 << 20, SimHooks::quiet());
+            conflicts.begin(TxnId(1), false, || (Timestamp(10), ()));
+            conflicts.write(TxnId(1), Access::Key(TREE, b"x")).unwrap();
+            conflicts.commit(TxnId(1), Some(Timestamp(11))).unwrap();
+            conflicts.end(TxnId(1), Timestamp(10));
+            conflicts.begin(TxnId(2), false, || (snapshot, ()));
+            assert_eq!(lock(&conflicts.state).members.len(), member_count);
+        }
     }
 
     #[test]
