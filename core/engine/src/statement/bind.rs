@@ -91,7 +91,9 @@ async fn bind_and_lock(
         if (scope.read_only || kept.is_some())
             && let Some(what) = writing_command(&bound)
         {
-            return Err(match scope.read_only {
+            let is_frozen = scope.calls.frame.as_ref().is_some_and(|it| it.is_frozen);
+            // A non-volatile function cannot write on the leader either, so a follower must not suggest a retry.
+            return Err(match scope.read_only && (kept.is_none() || is_frozen) {
                 true => with_leader(
                     db,
                     Error::new(
@@ -99,7 +101,7 @@ async fn bind_and_lock(
                         format!("cannot execute {what} in a read-only transaction"),
                     ),
                 ),
-                false if scope.calls.frame.as_ref().is_some_and(|it| it.is_frozen) => {
+                false if is_frozen => {
                     Error::unsupported(format!("{what} in a function that a schema change calls"))
                 }
                 false => Error::new(
