@@ -3,7 +3,7 @@
 
     python3 tests/random_on_postgres.py --port 5432 [--from 1] [--seeds 20] [--statements 150] [--reduce]
 
-It needs the Python module `orrerydb` (docs/python.md), and a PostgreSQL server that lets `trust` connections in on 127.0.0.1. A
+It needs the Python module `orrerydb` (docs/clients/python.md), and a PostgreSQL server that lets `trust` connections in on 127.0.0.1. A
 seed is a few tables with rows, then queries, and writes whose tables are compared after each. A finding is printed with its
 seed; `--print` shows a seed's script and runs nothing, `--reduce` looks for a smaller statement that shows the same. The exit
 status is 1 when there was a finding.
@@ -35,7 +35,7 @@ from verify_on_postgres import Connection, ServerError
 try:
     import orrerydb
 except ImportError:
-    sys.exit("the Python module orrerydb is not installed: docs/python.md says how")
+    sys.exit("the Python module orrerydb is not installed: docs/clients/python.md says how")
 
 # Columns by table: the name and its kind.
 TABLES = {

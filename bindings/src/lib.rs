@@ -138,7 +138,7 @@ pub use subscription::{Events, KnownSettings, Subscription};
 
 /// The ten-minute page, followed literally.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/rust.md")]
+#[doc = include_str!("../../docs/clients/rust.md")]
 struct Page;
 
 /// What the head of this page says of threads, held by the compiler.

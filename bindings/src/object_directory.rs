@@ -1,4 +1,4 @@
-//! Object storage in the directory `orrery-objects` beside a data file, if the operator has made one (`docs/tiers.md`).
+//! Object storage in the directory `orrery-objects` beside a data file, if the operator has made one (`docs/operating/tiers.md`).
 //!
 //! Requests are performed by the thread that polls them, as those for the data file are.
 

@@ -1,4 +1,4 @@
-/* The example of docs/c.md. */
+/* The example of docs/clients/c.md. */
 
 #include <inttypes.h>
 #include <orrery.h>

@@ -92,7 +92,7 @@ template <class T> orrery_status bind(orrery_statement *statement, std::size_t i
     } else if constexpr (std::is_pointer_v<T>) {
         return value ? orrery_bind_text(statement, index, value) : orrery_bind_null(statement, index);
     } else {
-        static_assert(std::is_convertible_v<const T &, std::string_view>, "no SQL type for this parameter: see docs/cpp.md");
+        static_assert(std::is_convertible_v<const T &, std::string_view>, "no SQL type for this parameter: see docs/clients/cpp.md");
         return orrery_bind_text(statement, index, terminated(value).c_str());
     }
 }
@@ -129,7 +129,7 @@ template <class T> T read(const orrery_statement *row, std::size_t column)
         value.resize(count);
         check(orrery_column_floats(row, column, count ? value.data() : &none, count, &count));
     } else {
-        static_assert(std::is_same_v<T, std::string>, "a column cannot be read as this type: see docs/cpp.md");
+        static_assert(std::is_same_v<T, std::string>, "a column cannot be read as this type: see docs/clients/cpp.md");
         value = or_empty(orrery_column_text(row, column));
     }
     return value;

@@ -1,4 +1,4 @@
-//! The real server in trouble, judged by what its clients were told: see `docs/simulation.md`.
+//! The real server in trouble, judged by what its clients were told: see `docs/internals/simulation.md`.
 //!
 //! One workload ([`bank`]) is used by all scenarios but [`roles`].
 //! In the simulated ones each seed runs twice, and both journals must be the same bytes.

@@ -1,4 +1,4 @@
-//! The Kubernetes operator (docs/kubernetes.md). Each round of [`reconcile`] observes a cluster, and takes the one step that [`plan`] picks.
+//! The Kubernetes operator (docs/operating/kubernetes.md). Each round of [`reconcile`] observes a cluster, and takes the one step that [`plan`] picks.
 
 mod error;
 mod manifests;

@@ -46,7 +46,7 @@ def test_bad_arguments():
 
 def test_the_manual():
     names = {}
-    for example in re.findall(r"```python\n(.*?)```", (ROOT / "docs/encrypted-columns.md").read_text(), re.S):
+    for example in re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/encrypted-columns.md").read_text(), re.S):
         exec(example, names)
     [(stored,)] = names["con"].execute("SELECT email FROM customer").fetchall()
     assert Keyring({2: names["new_key"]}).column("customer.email").decrypt_text(stored) == "ann@example.com"

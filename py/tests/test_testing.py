@@ -19,7 +19,7 @@ from orrerydb.testing import Replay, SimulationFailure, connect, engine, simulat
 from sqlalchemy.orm import sessionmaker
 
 COUNTER = "CREATE TABLE t (n int); INSERT INTO t VALUES (0)"
-MANUAL = (Path(__file__).parents[2] / "docs/testing-your-application.md").read_text()
+MANUAL = (Path(__file__).parents[2] / "docs/guides/testing-your-application.md").read_text()
 
 
 @pytest.fixture(autouse=True)

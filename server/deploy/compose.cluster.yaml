@@ -1,4 +1,4 @@
-# Three nodes on one machine (preview): see docs/cluster.md.
+# Three nodes on one machine (preview): see docs/operating/cluster.md.
 #
 # (umask 077; echo "ORRERY_CLUSTER_KEY=$(openssl rand -hex 32)" > .env)
 # docker compose -f compose.cluster.yaml up --wait

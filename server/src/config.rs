@@ -1,4 +1,4 @@
-//! What can be said of a server, as its TOML file has it. `docs/server.md` has the same for users.
+//! What can be said of a server, as its TOML file has it. `docs/operating/server.md` has the same for users.
 
 use crate::assist::mcp;
 use crate::http::Token;

@@ -105,7 +105,7 @@ fn lose_logs(disk: &mut Disk) -> bool {
     lost.iter().filter(|log| disk.remove_file(**log)).count() > 0
 }
 
-/// The superblocks' places and the field that orders them (docs/file-format.md).
+/// The superblocks' places and the field that orders them (docs/internals/format.md).
 const SUPERBLOCK_PLACES: [[u64; 2]; 2] = [[0, 524_288], [8_192, 532_480]];
 const SUPERBLOCK_BYTES: usize = 4096;
 

@@ -1,5 +1,5 @@
 //! Deterministic simulation: one seed gives a virtual disk, a clock, a scheduler, faults and a workload, and
-//! the same run every time. See docs/simulation.md.
+//! the same run every time. See docs/internals/simulation.md.
 //!
 //! [`run_seed`] is the entry point: `orrery-sim`, `orrery sim` and the injected bugs' runner all go through it.
 

@@ -13,7 +13,7 @@ fn a_seed_is_one_run() {
     }
 }
 
-/// What a seed is (docs/simulation.md): at least three sessions, 500 operations, a crash with a recovery.
+/// What a seed is (docs/internals/simulation.md): at least three sessions, 500 operations, a crash with a recovery.
 #[test]
 fn a_seed_works_crashes_and_recovers() {
     for seed in 100..120 {

@@ -51,7 +51,7 @@ def call(site, description):
 
 
 def test_the_description_matches_the_routes_and_the_manual(site, description, call):
-    manual = (HERE / "../../docs/http.md").read_text()
+    manual = (HERE / "../../docs/clients/http.md").read_text()
     for key, item in description["paths"].items():
         path = re.sub("{.*}", "1", key)
         assert key.removeprefix("/api/v1") + "`" in manual

@@ -1,4 +1,4 @@
-"""Continuous backup as docs/backup.md describes it."""
+"""Continuous backup as docs/operating/backup.md describes it."""
 
 import itertools
 import json

@@ -1,4 +1,4 @@
-"""A cluster as docs/cluster.md has its users run it, through libpq."""
+"""A cluster as docs/operating/cluster.md has its users run it, through libpq."""
 
 import gzip
 import re

@@ -112,7 +112,7 @@ def shop(tmp_path_factory):
 
 
 def test_mistakes_are_refused_or_reported(shop):
-    for example in re.findall(r"^apiVersion:.*?(?=^YAML)", (ROOT / "docs/kubernetes.md").read_text(), re.M | re.S) or pytest.fail():
+    for example in re.findall(r"^apiVersion:.*?(?=^YAML)", (ROOT / "docs/operating/kubernetes.md").read_text(), re.M | re.S) or pytest.fail():
         shop.kubectl("create", "--dry-run=server", "-f", "-", given=example)
     shop.kubectl("create", "configmap", "shop", "--from-literal=of=another")
     shop.create(image=MISSING_IMAGE, storage={"className": "fast"})

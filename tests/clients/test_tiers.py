@@ -1,4 +1,4 @@
-"""Tables in object storage on a server and in a cluster, as docs/tiers.md describes them."""
+"""Tables in object storage on a server and in a cluster, as docs/operating/tiers.md describes them."""
 
 from pathlib import Path
 

@@ -29,7 +29,7 @@ class Statement:
 
 
 def generate(schema: Schema, seed: int, shape: str) -> Statement:
-    # Orrery refuses row locks on a partitioned table (docs/sql-support.md).
+    # Orrery refuses row locks on a partitioned table (docs/reference/sql-support.md).
     tables = [it for it in schema.tables if not (it.partitions and "for update" in SHAPES[shape])]
     # Each shape has its own generator, so that `--only` and new shapes do not change a statement.
     builder = Builder(Random(f"{seed} {shape}"), tables, wants_plain_index="{predicate}" not in SHAPES[shape])

@@ -1,4 +1,4 @@
-// Columns that are encrypted in the client, for any driver. `docs/encrypted-columns.md` has the format, which Python shares.
+// Columns that are encrypted in the client, for any driver. `docs/guides/encrypted-columns.md` has the format, which Python shares.
 // It needs only WebCrypto, and does not load the database.
 
 const [PLAIN, SEARCHABLE] = [1, 2];

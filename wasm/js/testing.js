@@ -1,5 +1,5 @@
 // `orrerydb/testing`: runs your transactions as concurrent clients of a simulated database, in any test runner.
-// The manual is docs/testing-your-application.md.
+// The manual is docs/guides/testing-your-application.md.
 
 import { OrreryError } from "./error.js";
 import { Actor } from "./testing-actor.js";

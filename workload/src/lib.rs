@@ -1,5 +1,5 @@
 //! Synthetic workloads from a seed: a schema with primary keys only, rows with skew and correlation, an endless stream of
-//! statements with daily and weekly patterns, a drift, and the indexes that the stream wants (docs/workloads.md).
+//! statements with daily and weekly patterns, a drift, and the indexes that the stream wants (docs/guides/workloads.md).
 //!
 //! Invariants:
 //! 1. Schema, seed and scale decide every byte, on every platform: all draws are integers.

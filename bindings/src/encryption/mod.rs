@@ -1,4 +1,4 @@
-//! Encryption at rest (`docs/security.md`): keys, their changes, and the conversion of files.
+//! Encryption at rest (`docs/operating/security.md`): keys, their changes, and the conversion of files.
 
 #[cfg(unix)]
 mod convert;

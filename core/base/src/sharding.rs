@@ -1,4 +1,4 @@
-//! What SQL, the store and the shards agree on (docs/sharding.md).
+//! What SQL, the store and the shards agree on (docs/operating/sharding.md).
 //!
 //! Each key of a sharded tree has a *position*: its key space, then the key itself or the hash of its shard key. A shard holds a [`Span`]
 //! of positions. Trees of one key space are colocated.

@@ -1,4 +1,4 @@
-//! Encryption at rest. `docs/security.md` has the threat model, and `docs/format.md` the bytes.
+//! Encryption at rest. `docs/operating/security.md` has the threat model, and `docs/internals/format.md` the bytes.
 //!
 //! A user's [`Secret`] opens a *slot* of a [`Keyring`], which holds the *data keys*, one for each *epoch*. Nothing is
 //! encrypted with a data key itself: each burst of writing gets a [`Sealer`], whose key is derived from the data key and

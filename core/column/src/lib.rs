@@ -1,4 +1,4 @@
-//! Column blocks: a run of rows in key order, stored field by field. A column leaf of the store is one block, and `docs/format.md` has its bytes.
+//! Column blocks: a run of rows in key order, stored field by field. A column leaf of the store is one block, and `docs/internals/format.md` has its bytes.
 //!
 //! Each field is stored as *codes*, one for each row, and a *mapping* from codes to values: a base and a step, or a sorted dictionary. Codes take
 //! 0, 1, 2, 4 or 8 bytes, so one value is one load, and filters compare codes without decoding them.

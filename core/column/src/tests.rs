@@ -279,7 +279,7 @@ fn packed_codes_take_only_their_bits() {
     }
 }
 
-/// Golden bytes: part of the file format (docs/format.md).
+/// Golden bytes: part of the file format (docs/internals/format.md).
 #[test]
 fn golden_packed_bytes() {
     let stripes = [[0b1000_1000; 8], [0b1100_0110; 8], [0b1111_1010; 8]].concat();
@@ -287,7 +287,7 @@ fn golden_packed_bytes() {
     assert_eq!(unpacked(&packed), Some([42].into_iter().chain((0..64).map(|it| it / 8)).collect()));
 }
 
-/// Golden bytes: part of the file format (docs/format.md).
+/// Golden bytes: part of the file format (docs/internals/format.md).
 #[test]
 fn golden_bytes() {
     let number = |row: usize| (row != 1).then(|| (10 * row as i16 - 5).to_le_bytes().to_vec());

@@ -1,6 +1,6 @@
 //! Writes and reads B-tree entries of any length. An empty key stands for the entry that a row does not have in a sparse index.
 //!
-//! A key above the store's limit is stored as its first [`PREFIX_BYTES`] and its SHA-256, with the rest in the value (docs/format.md). Stored
+//! A key above the store's limit is stored as its first [`PREFIX_BYTES`] and its SHA-256, with the rest in the value (docs/internals/format.md). Stored
 //! order is therefore key order, except within a group of entries that share such a prefix. [`EntryScan`] sorts each group.
 
 use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink, Scan, Transaction, prefix_end};

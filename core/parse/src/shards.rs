@@ -1,4 +1,4 @@
-//! The clauses for sharded tables (docs/sharding.md).
+//! The clauses for sharded tables (docs/operating/sharding.md).
 
 use super::ast::{AlterAction, ShardKey, SplitPoints};
 use super::parser::Parser;

@@ -1,4 +1,4 @@
-//! Shards: the rows of sharded tables in many Raft groups, with transactions across them (docs/sharding.md).
+//! Shards: the rows of sharded tables in many Raft groups, with transactions across them (docs/operating/sharding.md).
 //!
 //! Each shard is a replicated store. The database's own store, the *home*, has the shard map and is the timestamp oracle. A [`Node`] is what one
 //! process runs for one database, and its [`Host`] gives it tasks, files and a network. From the bottom up:

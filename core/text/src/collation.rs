@@ -1,4 +1,4 @@
-//! Sort keys by the rules of a language, from ICU4X (docs/collations.md).
+//! Sort keys by the rules of a language, from ICU4X (docs/reference/collations.md).
 //!
 //! A key is a text: a character for each byte of ICU's key, a separator, and the original. So keys are equal only for equal texts.
 

@@ -1,4 +1,4 @@
-//! Text search and trigrams (docs/text-search.md). Vectors and queries come and go as their normal texts, which
+//! Text search and trigrams (docs/guides/text-search.md). Vectors and queries come and go as their normal texts, which
 //! [`orrery_types::text_backed`] defines. Nothing here reads the catalog: a [`Configuration`] describes itself.
 
 pub mod collation;

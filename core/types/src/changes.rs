@@ -1,4 +1,4 @@
-//! The records of the change log (docs/format.md), and the table definitions that they refer to.
+//! The records of the change log (docs/internals/format.md), and the table definitions that they refer to.
 
 use crate::catalog::publications::Route;
 use crate::catalog::{Catalog, Table, codec, is_temporary};

@@ -1,5 +1,5 @@
 //! Arrow Flight SQL, the advisor service and gRPC reflection, over a session. The server speaks HTTP/2 and checks credentials; this crate
-//! gets the messages of each call, and makes its answers. `docs/protocols/flight.md` is the manual.
+//! gets the messages of each call, and makes its answers. `docs/clients/protocols/flight.md` is the manual.
 //!
 //! - FLIGHT1: a statement runs at `GetFlightInfo`, once, whether or not its ticket is redeemed.
 //! - FLIGHT2: an upload is atomic, and commits only after its stream has ended in order.

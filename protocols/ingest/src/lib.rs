@@ -1,5 +1,5 @@
 //! InfluxDB's line protocol and Prometheus remote write, without I/O: a [`Payload`] becomes [`TableRows`], which give the statements that
-//! define a hypertable and write to it. `docs/protocols/ingest.md` describes the tables.
+//! define a hypertable and write to it. `docs/clients/protocols/ingest.md` describes the tables.
 //!
 //! A row's key is a hash of its tags, and its time. So a repeated request adds nothing, and a new tag does not change the primary key.
 

@@ -1,5 +1,5 @@
 //! MySQL's client/server protocol, text and prepared, over a session. It serves MySQL's clients, not its dialect: statements are read with
-//! MySQL's lexical rules, and then have PostgreSQL's grammar and meaning. `docs/protocols/mysql.md` is the manual.
+//! MySQL's lexical rules, and then have PostgreSQL's grammar and meaning. `docs/clients/protocols/mysql.md` is the manual.
 //!
 //! - MYSQL1: a string or a name ends where MySQL ends it, so what a client has escaped stays data.
 //! - MYSQL2: an error undoes only its statement. A deadlock or a serialization failure undoes the transaction.

@@ -1,5 +1,5 @@
 //! The two transports of Neon's serverless driver, without I/O: [`websocket`] carries PostgreSQL's protocol, and the rest is `POST /sql`.
-//! `docs/protocols/neon.md` describes them for users.
+//! `docs/clients/protocols/neon.md` describes them for users.
 
 mod request;
 mod results;

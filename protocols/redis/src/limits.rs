@@ -1,4 +1,4 @@
-//! The limits that `docs/protocols/redis.md` states.
+//! The limits that `docs/clients/protocols/redis.md` states.
 
 pub(crate) const DATABASE_COUNT: i64 = 16;
 pub(crate) const VALUE_BYTES_MAX: usize = 64 << 20;

@@ -1,5 +1,5 @@
 //! PostgREST's interface, without I/O. A [`Request`] and the catalog give a [`Plan`], and an [`Encoder`] makes the response of its rows.
-//! `docs/protocols/rest.md` describes it for users.
+//! `docs/clients/protocols/rest.md` describes it for users.
 //!
 //! - REST1: nothing here checks a privilege. The statement runs as the caller's role, under row security.
 //! - REST2: a request's values are parameters, and its names and JSON keys are quoted. A cast is one word of ASCII letters, digits and `_`.

@@ -1,4 +1,4 @@
-"""Columns that are encrypted in the client, for any driver. `docs/encrypted-columns.md` has the format, which JavaScript shares."""
+"""Columns that are encrypted in the client, for any driver. `docs/guides/encrypted-columns.md` has the format, which JavaScript shares."""
 
 import hmac
 import os

@@ -1,4 +1,4 @@
-# Alert rules for Orrery: see docs/monitoring.md. Each has a case in tests/clients/test_monitoring.py.
+# Alert rules for Orrery: see docs/operating/monitoring.md. Each has a case in tests/clients/test_monitoring.py.
 groups:
   - name: orrery-server
     rules:
@@ -135,7 +135,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The archive has raised an alert
-          description: Look up its kind in docs/backup.md.
+          description: Look up its kind in docs/operating/backup.md.
       # A gap that is found at start-up is counted before the first scrape, so it shows no increase.
       - alert: OrreryArchiveGap
         expr: >-

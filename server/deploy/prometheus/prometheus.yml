@@ -1,4 +1,4 @@
-# A scrape job for one server or cluster: see docs/monitoring.md. The job's name must begin with "orrery".
+# A scrape job for one server or cluster: see docs/operating/monitoring.md. The job's name must begin with "orrery".
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

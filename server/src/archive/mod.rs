@@ -1,4 +1,4 @@
-//! Continuous backup of all databases and roles of a server, to a directory or a bucket (`docs/backup.md`).
+//! Continuous backup of all databases and roles of a server, to a directory or a bucket (`docs/operating/backup.md`).
 //!
 //! The archive is immutable objects and one [`manifest`] that lists them. A server first becomes the archive's
 //! writer ([`lease`], [`writer`]). Then a [`stream`] for each open database uploads its bases and its log.

@@ -1,5 +1,5 @@
 //! Language models as users: questions in words, and the Model Context Protocol (MCP). The shell, `orrery mcp`
-//! and the HTTP routes share this code; each brings its own session. `docs/assistants.md` is the manual.
+//! and the HTTP routes share this code; each brings its own session. `docs/clients/assistants.md` is the manual.
 //!
 //! Nothing here judges SQL by its text. A model's statements run under `orrery.sandbox`, which the engine enforces.
 

@@ -1,5 +1,5 @@
 //! Credentials other than a password on the wire: tokens of the configuration, API keys, JSON Web Tokens, the tokens of
-//! `POST /api/v1/login`, and client certificates. `docs/tokens.md` describes them for users.
+//! `POST /api/v1/login`, and client certificates. `docs/operating/tokens.md` describes them for users.
 
 pub(crate) mod api_keys;
 pub(crate) mod der;

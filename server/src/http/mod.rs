@@ -1,4 +1,4 @@
-//! SQL, status and metrics over HTTP, and a page for people. `docs/http.md` has the requests and their answers.
+//! SQL, status and metrics over HTTP, and a page for people. `docs/clients/http.md` has the requests and their answers.
 //!
 //! Everything under `/api` but the health checks, the login and the OpenAPI description takes a bearer token, also from loopback: any page that a user's browser shows can reach that address.
 

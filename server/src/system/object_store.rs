@@ -1,4 +1,4 @@
-//! The object storage of the server's databases (`docs/tiers.md`): a bucket, or the directory that embedded databases use too.
+//! The object storage of the server's databases (`docs/operating/tiers.md`): a bucket, or the directory that embedded databases use too.
 //!
 //! A dropped database that has objects is renamed to `dropped-FOLDER`, and removed after them. So neither a crash nor an outage leaks them.
 

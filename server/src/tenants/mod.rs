@@ -1,4 +1,4 @@
-//! Keeps the databases of one server from starving each other, and meters them (`docs/tenants.md`). A tenant is a database.
+//! Keeps the databases of one server from starving each other, and meters them (`docs/operating/tenants.md`). A tenant is a database.
 //!
 //! This file is what happens before each statement of a client: its token must still be valid, and it must be within its rates.
 

@@ -1,4 +1,4 @@
-//! OpenTelemetry traces of statements, exported over OTLP/HTTP. `docs/tracing.md` is the manual.
+//! OpenTelemetry traces of statements, exported over OTLP/HTTP. `docs/operating/tracing.md` is the manual.
 //!
 //! - TRACE1: no span has a literal, a parameter, a comment or the message of an error.
 //! - TRACE2: no statement waits for the collector. Spans that do not fit into the queue are dropped and counted.

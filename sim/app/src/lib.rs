@@ -1,4 +1,4 @@
-//! Tests an application's transactions under deterministic simulation. See docs/testing-your-application.md.
+//! Tests an application's transactions under deterministic simulation. See docs/guides/testing-your-application.md.
 //!
 //! Rust tests use [`Test`] and [`Replay`]. The layers below them, from the lowest:
 //!
@@ -46,5 +46,5 @@ pub mod harness {
 
 /// The manual's Rust example.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/testing-your-application.md")]
+#[doc = include_str!("../../../docs/guides/testing-your-application.md")]
 struct Page;

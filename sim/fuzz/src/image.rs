@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// The page unit of the files made here.
 pub const UNIT_BYTES: usize = 8192;
-/// Where superblock copies are, and how long they are (docs/format.md).
+/// Where superblock copies are, and how long they are (docs/internals/format.md).
 pub const COPIES: [usize; 4] = [0, 8_192, 524_288, 532_480];
 /// Bytes of a copy.
 pub const COPY_BYTES: usize = 4096;

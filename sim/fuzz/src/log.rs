@@ -17,7 +17,7 @@ struct Batch {
     len: usize,
 }
 
-/// One damage, and a visit. What the log held may be gone without a word where its last batch is damaged (docs/log-format.md), so
+/// One damage, and a visit. What the log held may be gone without a word where its last batch is damaged (docs/internals/log-format.md), so
 /// answers are not held against the right ones.
 ///
 /// # Errors

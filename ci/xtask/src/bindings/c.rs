@@ -116,7 +116,7 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
 
 /// The page's program is the example, and what it prints is what the page says.
 fn page(language: &str, outputs: &[String]) -> Result<(), Failure> {
-    let (path, example) = (format!("docs/{language}.md"), format!("capi/examples/shop.{language}"));
+    let (path, example) = (format!("docs/clients/{language}.md"), format!("capi/examples/shop.{language}"));
     let page = read(&path)?;
     if blocks(&page, language).first() != Some(&read(&example)?) {
         return Err(Failure::new(format!("{path}: its first program is not {example}")));

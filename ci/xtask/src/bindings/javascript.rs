@@ -109,7 +109,7 @@ fn walk_node(built: &Path) -> Result<Outcome, Failure> {
     let native = native_shell()?;
     run_node(&project, &["tests/node.js".into(), text(&native)])?;
     run_node(&project, &["tests/subscriptions.js".into()])?;
-    let manual = text(root.join("docs/testing-your-application.md"));
+    let manual = text(root.join("docs/guides/testing-your-application.md"));
     run_node(&project, &["tests/testing.js".into(), text(&native), manual])?;
     let vectors = text(root.join("tests/conformance/encrypted_columns.json"));
     run_node(&project, &["tests/encryption.js".into(), vectors])?;
@@ -119,7 +119,7 @@ fn walk_node(built: &Path) -> Result<Outcome, Failure> {
     let page = folder("node-page")?;
     link(&project.join("node_modules"), &page.join("node_modules"))?;
     write(page.join("package.json"), "{ \"private\": true, \"type\": \"module\" }\n")?;
-    run_node(&page, &[text(root.join("wasm/tests/follow.js")), text(root.join("docs/javascript.md"))])
+    run_node(&page, &[text(root.join("wasm/tests/follow.js")), text(root.join("docs/clients/javascript.md"))])
 }
 
 /// The browser, installed if need be; or what is missing here.

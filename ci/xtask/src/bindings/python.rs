@@ -40,7 +40,7 @@ pub fn run() -> Result<Outcome, Failure> {
         .run()?;
     served::with_database(|file| run(&["py/tests/joined.py", file]).run())?;
     let root = repository_root();
-    let page = run(&[]).args([root.join("py/tests/follow.py"), root.join("docs/python.md")]);
+    let page = run(&[]).args([root.join("py/tests/follow.py"), root.join("docs/clients/python.md")]);
     page.folder(folder("python-page")?).run()
 }
 

@@ -45,7 +45,7 @@ fn assemble(how: Build) -> Result<Result<PathBuf, String>, Failure> {
     let bind = cargo(&["run", "--locked", "-q", "-p", "orrery-wasm-bind", "--"]);
     bind.args([&module, &package]).run()?;
     copy_files("wasm/js", &package)?;
-    for (from, to) in [("wasm/package.json", "package.json"), ("docs/javascript.md", "README.md")] {
+    for (from, to) in [("wasm/package.json", "package.json"), ("docs/clients/javascript.md", "README.md")] {
         copy(Path::new(from), &package.join(to))?;
     }
     let simulator = compile(&toolchain, how, "orrery-wasm-sim")?.join("orrery_wasm_sim.wasm");

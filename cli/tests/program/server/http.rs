@@ -1,4 +1,4 @@
-//! The HTTP interface, as `docs/http.md` has it.
+//! The HTTP interface, as `docs/clients/http.md` has it.
 
 use super::Server;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! What a database's host gives to its monitor, and the alerts that it gets back (`docs/forecasts.md`).
+//! What a database's host gives to its monitor, and the alerts that it gets back (`docs/operating/forecasts.md`).
 
 use orrery_base::resources::Resources;
 use orrery_base::stored;

@@ -1,4 +1,4 @@
-//! Tells the store the option `tier` of each table, and runs its rounds of moves in the background (`docs/tiers.md`).
+//! Tells the store the option `tier` of each table, and runs its rounds of moves in the background (`docs/operating/tiers.md`).
 
 use super::catalog_cache::newest;
 use super::database::DatabaseState;

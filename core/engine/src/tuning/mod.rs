@@ -1,4 +1,4 @@
-//! Self-tuning (*preview*; `docs/tuning.md`). The lower layers reach it only through
+//! Self-tuning (*preview*; `docs/guides/tuning.md`). The lower layers reach it only through
 //! [`crate::state::tuning_hooks::TuningHooks`], implemented in [`hooks`].
 //!
 //! It sees a statement twice: before planning ([`steering`]) and after execution ([`watch`]). The

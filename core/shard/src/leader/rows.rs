@@ -1,4 +1,4 @@
-//! The rows of a shard's store (docs/format.md). Each but the descriptor has a position, so a split copies them without knowing what they are.
+//! The rows of a shard's store (docs/internals/format.md). Each but the descriptor has a position, so a split copies them without knowing what they are.
 //!
 //! A user's tree has the newest version of each key. That points to the version before it in the undo log, which is in the order of time.
 

@@ -1,4 +1,4 @@
-//! Sharded tables (docs/sharding.md). The catalog does not know of them: the store does, by tree. A schema change builds new trees as for any
+//! Sharded tables (docs/operating/sharding.md). The catalog does not know of them: the store does, by tree. A schema change builds new trees as for any
 //! table, and moves them to the shards at its end.
 
 use super::Ddl;

@@ -1,4 +1,4 @@
-//! The relations in which self-tuning tells what it knows and what it did. `docs/tuning.md` says what their columns mean.
+//! The relations in which self-tuning tells what it knows and what it did. `docs/guides/tuning.md` says what their columns mean.
 
 use super::system_views::SYSTEM_VIEW_SCHEMA;
 use super::{BOOL, TEXT, array_of};

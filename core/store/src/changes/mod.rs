@@ -1,6 +1,6 @@
 //! The change log: what transactions say of their changes, in commit order. The store does not look into the records.
 //!
-//! It consists of ordinary rows (docs/format.md), so it is logged, replicated, encrypted and backed up with the data. A commit has one
+//! It consists of ordinary rows (docs/internals/format.md), so it is logged, replicated, encrypted and backed up with the data. A commit has one
 //! *entry*, keyed by the position of its end, which holds its first records. Further ones are *parts*, written while the transaction runs.
 //!
 //! - CHANGES1: positions grow with commit timestamps, so a snapshot sees a prefix of the log, and exactly the changes of its own rows.

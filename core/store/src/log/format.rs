@@ -1,4 +1,4 @@
-//! The encoder and decoder of the WAL. `docs/log-format.md` has the layout by offset.
+//! The encoder and decoder of the WAL. `docs/internals/log-format.md` has the layout by offset.
 //!
 //! A batch is a 64-byte header and frames, and starts on a sector boundary. A frame is a 32-byte header and a payload.
 //! All integers are little-endian. Two checksums stand in a batch header: one of the header alone, by which recovery

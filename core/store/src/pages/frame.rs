@@ -2,7 +2,7 @@
 //!
 //! The first [`SINGLE_BYTES_MAX`] of a pool are allocations of their own. What comes then is in regions of 2 MiB, for each of
 //! which the system is asked for one huge page: a read of a random row looks at five or so places that no cache
-//! holds, and with small pages the processor looks up the address of each of them in memory, too (`docs/decisions.md` has
+//! holds, and with small pages the processor looks up the address of each of them in memory, too (`docs/internals/decisions.md` has
 //! what it saves). Gaps of a region are joined when frames are freed. Regions without frames stay, as many as there are with some, while all
 //! are within the pool's budget: pages come and go by the thousand at a checkpoint, and the first touch of fresh memory costs
 //! more than what is written there.

@@ -272,7 +272,7 @@ mod tests {
         assert_eq!(inner.child_index(b"0same-head"), 0);
     }
 
-    /// Golden bytes: part of the file format (docs/format.md).
+    /// Golden bytes: part of the file format (docs/internals/format.md).
     #[test]
     fn golden_bytes() {
         let mut page = page_of(&[b"", b"k-is-longer", b"k1"], 1);

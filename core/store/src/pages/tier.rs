@@ -1,4 +1,4 @@
-//! Where a tree's pages are kept (`docs/tiers.md`), and loading those that are pinned in memory.
+//! Where a tree's pages are kept (`docs/operating/tiers.md`), and loading those that are pinned in memory.
 
 use super::objects::{is_remote, pointer_offsets};
 use super::{PageStore, page};

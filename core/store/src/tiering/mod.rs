@@ -1,4 +1,4 @@
-//! Brings trees to their tiers (`docs/tiers.md`), in rounds that run beside checkpoints.
+//! Brings trees to their tiers (`docs/operating/tiers.md`), in rounds that run beside checkpoints.
 //!
 //! - TIERING1: a move changes no row and is not logged. Each node of a cluster moves its own trees, to objects of its own.
 //! - TIERING2: a commit brings back the remote trees that it writes to before it is sequenced. So a failure of object storage fails that

@@ -1,4 +1,4 @@
-//! Which forms the rows of a catalog may have (docs/format.md).
+//! Which forms the rows of a catalog may have (docs/internals/format.md).
 
 use orrery_base::{Error, Result, SqlState};
 

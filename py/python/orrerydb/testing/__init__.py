@@ -2,7 +2,7 @@
 
     simulate(setup, [withdraw, withdraw], invariant, faults=["crash"])
 
-The manual is docs/testing-your-application.md.
+The manual is docs/guides/testing-your-application.md.
 """
 
 from ._actors import Result, connect, engine

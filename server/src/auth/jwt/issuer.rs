@@ -26,7 +26,7 @@ const READ_TIME: Duration = Duration::from_secs(5);
 const OUTAGE_MAX: Micros = 24 * 3600 * SECOND;
 const DOCUMENT_BYTES_MAX: usize = 256 << 10;
 
-/// A `[[jwt]]` entry of the configuration. See `docs/tokens.md`.
+/// A `[[jwt]]` entry of the configuration. See `docs/operating/tokens.md`.
 #[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct JwtIssuer {

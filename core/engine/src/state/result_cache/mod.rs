@@ -1,4 +1,4 @@
-//! The result cache (`docs/result-cache.md`). It also remembers slow calls whose results it does not hold: they tell self-tuning which
+//! The result cache (`docs/guides/result-cache.md`). It also remembers slow calls whose results it does not hold: they tell self-tuning which
 //! statements repeat, which to compute ahead of a peak, and which would gain from a maintained view.
 //!
 //! - CACHE1: a result is used only under the catalog that it was computed under. A session's catalog includes its roles and search path.

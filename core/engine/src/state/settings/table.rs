@@ -1,4 +1,4 @@
-//! The table of all settings, one row each. `docs/configuration.md` lists the same settings, and a test
+//! The table of all settings, one row each. `docs/reference/configuration.md` lists the same settings, and a test
 //! compares the two.
 
 use super::Settings;

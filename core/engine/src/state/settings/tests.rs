@@ -1,4 +1,4 @@
-//! Tests of the settings table, and of its agreement with `docs/configuration.md`.
+//! Tests of the settings table, and of its agreement with `docs/reference/configuration.md`.
 
 use super::Settings;
 use super::setting::Context;
@@ -74,7 +74,7 @@ fn a_rows_default_is_the_initial_value_and_what_reset_restores() {
 
 #[test]
 fn the_configuration_page_has_every_setting_with_its_default() {
-    let page = include_str!("../../../../../docs/configuration.md");
+    let page = include_str!("../../../../../docs/reference/configuration.md");
     for setting in TABLE {
         let start = match setting.default {
             "" => format!("| `{}` |", setting.name),
@@ -82,7 +82,7 @@ fn the_configuration_page_has_every_setting_with_its_default() {
         };
         assert!(
             page.lines().any(|line| line.starts_with(&start)),
-            "docs/configuration.md lacks the row {start}"
+            "docs/reference/configuration.md lacks the row {start}"
         );
     }
 }

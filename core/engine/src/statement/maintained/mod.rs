@@ -1,4 +1,4 @@
-//! Incrementally maintained views (docs/views.md). Writers only add to the change log. A *fold* applies the changes to a view's rows.
+//! Incrementally maintained views (docs/guides/views.md). Writers only add to the change log. A *fold* applies the changes to a view's rows.
 //!
 //! - VIEW1: the stored rows are the query's result at the stored position of the change log. Both change in one commit.
 //! - VIEW2: a reader folds the later changes of its snapshot, and its own, in a scratch transaction that it never commits.

@@ -1,4 +1,4 @@
-//! What a maintained view stores (docs/format.md): its rows with their indexes, its groups, and its progress.
+//! What a maintained view stores (docs/internals/format.md): its rows with their indexes, its groups, and its progress.
 
 use orrery_base::codec::Stored;
 use orrery_base::kv::{self, KeyRange, ReadMode, Transaction};

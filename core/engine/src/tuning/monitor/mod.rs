@@ -1,4 +1,4 @@
-//! The monitor (`docs/forecasts.md`). Every five minutes it adds a sample to the metrics [`history`], checks for [`alerts`], and in `auto`
+//! The monitor (`docs/operating/forecasts.md`). Every five minutes it adds a sample to the metrics [`history`], checks for [`alerts`], and in `auto`
 //! mode acts: it warms the caches up ([`warm_up`]), starts postponed jobs ([`quiet_hours`]) and tries other settings ([`experiments`]).
 //!
 //! - MONITOR1: all that it keeps is bounded, and holds no literal and no key.

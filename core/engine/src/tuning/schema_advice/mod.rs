@@ -1,4 +1,4 @@
-//! `orrery.schema_advice` (`docs/schema-advice.md`): changes of the schema that its definitions, its rows or the logged joins suggest.
+//! `orrery.schema_advice` (`docs/guides/schema-advice.md`): changes of the schema that its definitions, its rows or the logged joins suggest.
 //!
 //! - ADVICE1: advice depends on a column's values only if the reader may read that column in all rows. It never quotes a value.
 //! - ADVICE2: a statement loses nothing. Where a row that was not read contradicts it, it fails whole.

@@ -1,5 +1,5 @@
 //! The index of an exclusion constraint. An entry's key has the hash of the values compared with `=`, and the [`Interval`] of the first value
-//! compared with `&&` or `-|-`. Its value has the values themselves, which decide (docs/format.md).
+//! compared with `&&` or `-|-`. Its value has the values themselves, which decide (docs/internals/format.md).
 //!
 //! Invariant EXC1: before it looks for conflicts, a transaction locks the interval under that hash. Of two transactions with rows that
 //! conflict, the second therefore waits for the first, and then sees its entry.

@@ -1,4 +1,4 @@
-//! GIN, the inverted index: for each term, the keys of the rows that have it (docs/format.md).
+//! GIN, the inverted index: for each term, the keys of the rows that have it (docs/internals/format.md).
 //!
 //! Posting lists are packed in blocks, which writers never touch. A writer adds a pending entry for each term that its row gains or loses,
 //! so writers of different rows share no key. [`merge_pending`] moves pending entries into blocks.

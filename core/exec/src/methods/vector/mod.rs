@@ -1,4 +1,4 @@
-//! The vector indexes `ivfflat` and `hnsw` (docs/vectors.md, docs/format.md).
+//! The vector indexes `ivfflat` and `hnsw` (docs/guides/vectors.md, docs/internals/format.md).
 //!
 //! Both are segments, which writers never touch: the lists of an inverted file, or graphs. A writer adds a pending entry for each vector that
 //! it adds or removes, and [`Builder::maintain`] moves those into the segments.

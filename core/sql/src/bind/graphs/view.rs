@@ -1,5 +1,5 @@
 //! How a property graph is stored: as a view, whose WITH queries have the values of the element tables, and whose rows say what those
-//! values are (`docs/format.md`). So a graph has a view's owner, privileges and dependencies, follows renames, and passes through `pg_dump`.
+//! values are (`docs/internals/format.md`). So a graph has a view's owner, privileges and dependencies, follows renames, and passes through `pg_dump`.
 //!
 //! Anybody can write such a view by hand, so [`decode`] trusts nothing.
 

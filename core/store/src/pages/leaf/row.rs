@@ -402,7 +402,7 @@ mod tests {
         assert_eq!((leaf.search(b"kex"), leaf.search(b"key"), leaf.search(b"kez")), (Err(0), Err(0), Err(3)));
     }
 
-    /// Golden bytes: part of the file format (docs/format.md).
+    /// Golden bytes: part of the file format (docs/internals/format.md).
     #[test]
     fn golden_bytes() {
         let page = sample();

@@ -1,4 +1,4 @@
-//! Trees in object storage (`docs/tiers.md`). Such a *remote* tree is one immutable object that holds all its pages.
+//! Trees in object storage (`docs/operating/tiers.md`). Such a *remote* tree is one immutable object that holds all its pages.
 //!
 //! A pointer says by itself where its page is ([`address`]), so readers load remote pages through the pool like any other, and check
 //! them against their pointers.

@@ -1,4 +1,4 @@
-//! The stored form of a prepared transaction (docs/format.md): a header, and its locks and writes in numbered parts.
+//! The stored form of a prepared transaction (docs/internals/format.md): a header, and its locks and writes in numbered parts.
 
 use super::{PREPARED_TREE, PreparedTxn};
 use crate::lock::LockId;

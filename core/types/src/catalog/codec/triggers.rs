@@ -1,4 +1,4 @@
-//! A trigger, as a part of its relation's row of security (docs/format.md).
+//! A trigger, as a part of its relation's row of security (docs/internals/format.md).
 
 use super::{Reader, Writer};
 use crate::catalog::triggers::{Firing, Operation, Timing, Trigger, TriggerFunction, TriggerKind};
