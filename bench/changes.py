@@ -2,7 +2,8 @@
 
     python3 bench/changes.py target/dist/orrery [--async-commit]
 
-Four servers take turns under pgbench's TPC-B with eight clients, and under updates of 10,000 rows. They differ only in what follows changes.
+Four servers take turns under pgbench's TPC-B with eight clients, and under updates of 10,000 rows.
+They differ only in what follows changes.
 """
 
 import time
@@ -10,6 +11,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 
 from engines import Engine, argument_parser, interleave, parse, require_equal, started
+
 from server import run
 
 CLIENTS = 8

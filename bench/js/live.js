@@ -6,8 +6,13 @@ import http from "node:http";
 import path from "node:path";
 import puppeteer from "puppeteer-core";
 
+/** @import { AddressInfo } from "node:net" */
+/** @typedef {(update: { rows: readonly Record<string, unknown>[] }) => void} OnUpdate */
+
 const [folder, chromium, rowCount = 100_000, commitCount = 200] = process.argv.slice(2);
+/** @type {Record<string, string>} */
 const ROOTS = { orrery: folder, pglite: "node_modules/@electric-sql/pglite/dist" };
+/** @type {Record<string, string>} */
 const TYPES = { ".js": "text/javascript", ".wasm": "application/wasm" };
 const SYSTEMS = ["Orrery", "Orrery, worker", "PGlite query", "PGlite incrementalQuery"];
 const QUERIES = {
@@ -17,23 +22,45 @@ const QUERIES = {
   "top 10": "select id, a from t order by a desc, id limit 10",
 };
 
-/** Runs in the page: milliseconds for each query. */
+/**
+ * Runs in the page: milliseconds for each query.
+ * @param {string} system
+ * @param {string[]} queries
+ * @param {number} rowCount
+ * @param {number} commitCount
+ */
 async function measure(system, queries, rowCount, commitCount) {
-  let db, follow;
+  /**
+   * @type {{ exec(sql: string): Promise<unknown>, query(sql: string, params: number[]): Promise<unknown> }}
+   */
+  let db;
+  /** @type {(sql: string, onUpdate: OnUpdate) => Promise<() => Promise<void>>} */
+  let follow;
   if (system.startsWith("Orrery")) {
-    db = await (await import("/orrery/index.js")).open("memory", { worker: system !== "Orrery" });
-    follow = (sql, onUpdate) => db.liveQuery(sql, [], { onUpdate }).then((it) => () => it.close());
+    const orrery = await (await import("/orrery/index.js")).open("memory", { worker: system !== "Orrery" });
+    db = orrery;
+    follow = (sql, onUpdate) => orrery.liveQuery(sql, [], { onUpdate }).then((it) => () => it.close());
   } else {
     const [{ PGlite }, { live }] = await Promise.all([import("/pglite/index.js"), import("/pglite/live/index.js")]);
-    db = await PGlite.create({ extensions: { live } });
-    follow = (query, callback) => db.live[system.split(" ")[1]]({ query, key: "id", callback }).then((it) => () => it.unsubscribe());
+    const pglite = await PGlite.create({ extensions: { live } });
+    const method = /** @type {"query" | "incrementalQuery"} */ (system.split(" ")[1]);
+    /**
+     * @type {(options: { query: string, key: string, callback: OnUpdate }) => Promise<{ unsubscribe():
+     *   Promise<void> }>}
+     */
+    const subscribe = pglite.live[method].bind(pglite.live);
+    db = pglite;
+    follow = (query, callback) => subscribe({ query, key: "id", callback }).then((result) => () => result.unsubscribe());
   }
   await db.exec(`create table t (id integer primary key, part integer, a integer);
     insert into t select n, n % 100, 0 from generate_series(0, ${rowCount - 1}) n; analyze t`);
-  const [millis, warmUpCount] = [[], Math.ceil(commitCount / 10)];
+  const millis = [];
+  const warmUpCount = Math.ceil(commitCount / 10);
   let value = 0;
   for (const sql of queries) {
-    let [seen, total] = [null, 0];
+    /** @type {((at: number) => void) | null} */
+    let seen = null;
+    let total = 0;
     const stop = await follow(sql, ({ rows }) => Number(rows.find((it) => it.id === 7)?.a) === value && seen?.(performance.now()));
     for (let count = -warmUpCount; count < commitCount; count++) {
       const [called, start] = [new Promise((resolve) => (seen = resolve)), performance.now()];
@@ -48,21 +75,21 @@ async function measure(system, queries, rowCount, commitCount) {
 }
 
 const server = http.createServer((request, response) => {
-  const [, root, ...rest] = new URL(request.url, "http://localhost").pathname.split("/");
+  const [, root, ...rest] = new URL(/** @type {string} */ (request.url), "http://localhost").pathname.split("/");
   const file = Object.hasOwn(ROOTS, root) && path.join(ROOTS[root], ...rest);
   // An isolated page gets a finer clock.
   const isolation = { "cross-origin-opener-policy": "same-origin", "cross-origin-embedder-policy": "require-corp" };
-  response.writeHead(200, { ...isolation, "content-type": TYPES[path.extname(request.url)] ?? "text/html" });
+  response.writeHead(200, { ...isolation, "content-type": TYPES[path.extname(/** @type {string} */ (request.url))] ?? "text/html" });
   response.end(file && fs.existsSync(file) ? fs.readFileSync(file) : "");
 });
-await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
+await new Promise((resolve) => server.listen(0, "127.0.0.1", () => resolve(undefined)));
 const args = ["--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-component-update", "--disable-dev-shm-usage"];
 const browser = await puppeteer.launch({ executablePath: chromium, headless: true, args, protocolTimeout: 0 });
 try {
   const columns = [];
   for (const system of SYSTEMS) {
     const page = await browser.newPage();
-    await page.goto(`http://127.0.0.1:${server.address().port}/`);
+    await page.goto(`http://127.0.0.1:${/** @type {AddressInfo} */ (server.address()).port}/`);
     columns.push(await page.evaluate(measure, system, Object.values(QUERIES), Number(rowCount), Number(commitCount)));
     await page.close();
   }

@@ -1,16 +1,28 @@
 // Draws one Raft group: its nodes, their messages and their logs.
 
-import { button, byId, make, play, run, setVerdict } from "./run.js";
+import { button, byId, find, make, play, run, setVerdict } from "./run.js";
+
+/** @import { Picture } from "./run.js" */
+/**
+ * A node that does not run has only its role.
+ * @typedef {{
+ *   role: string, term?: number, last?: number, commit?: number, applied?: number, terms?: number[],
+ * }} RaftNode
+ */
+/** @typedef {[from: number, to: number, sent: number, arrives: number, kind: keyof typeof COLOURS]} Packet */
+/** @typedef {Picture & { nodes: RaftNode[], packets: Packet[], cuts: [number, number][] }} ClusterPicture */
 
 const COLOURS = { entries: "#1f5f8b", answer: "#6fa8d0", heartbeat: "#b8c0cc", campaign: "#c77700", vote: "#e9b44c", read: "#3f9b63", snapshot: "#8a4fa8", join: "#d1608f" };
 const ACTIONS = { k: "Kill", p: "Pull the plug", w: "Lose the disk", s: "Start", c: "Cut off" };
 const COLUMN_COUNT = 32;
 
+/** @param {number} place */
 function card(place) {
   const buttons = Object.entries(ACTIONS).map(([letter, words]) => button(words, letter, place));
   return make("div", { class: "card" }, make("div", { class: "bar" }, make("span", { class: "facts" }), ...buttons), make("div", { class: "log" }));
 }
 
+/** @param {ClusterPicture} now */
 function drawSky({ nodes, packets, cuts }) {
   const places = nodes.map((_, place) => (2 * Math.PI * place) / nodes.length).map((angle) => [115 * Math.sin(angle), 8 - 115 * Math.cos(angle)]);
   const links = places.flatMap(([x1, y1], from) => places.slice(0, from).map(([x2, y2], to) => {
@@ -30,14 +42,15 @@ function drawSky({ nodes, packets, cuts }) {
   byId("sky").replaceChildren(...links, ...dots, ...discs);
 }
 
+/** @param {ClusterPicture} now */
 function drawCards({ nodes }) {
   const first = Math.max(1, Math.max(...nodes.map(({ last }) => last ?? 0)) - COLUMN_COUNT + 1);
-  nodes.forEach(({ role, term, last, commit, applied, terms }, place) => {
+  nodes.forEach(({ role, term, last = 0, commit = 0, applied, terms }, place) => {
     const own = byId("nodes").children[place];
     const facts = terms ? `, term ${term}, log to ${last}, applied ${applied}` : "";
-    own.querySelector(".facts").replaceChildren(make("b", {}, `Node ${place + 1}`), ` ${role}${facts}`);
+    find(own, ".facts").replaceChildren(make("b", {}, `Node ${place + 1}`), ` ${role}${facts}`);
     own.querySelectorAll("button").forEach((button) => {
-      const { letter } = button.dataset;
+      const { letter } = /** @type {{ letter: string }} */ (button.dataset);
       button.disabled = letter === "s" ? role !== "down" : "kp".includes(letter) && role === "down";
     });
     const cells = Array.from({ length: COLUMN_COUNT }, (_, column) => {
@@ -46,10 +59,11 @@ function drawCards({ nodes }) {
       if (itsTerm === undefined) return make("span", {});
       return make("span", { class: index <= commit ? "entry committed" : "entry", style: `--hue: ${(itsTerm * 67 + 70) % 360}`, title: `entry ${index}` }, `${itsTerm}`);
     });
-    own.querySelector(".log").replaceChildren(...cells);
+    find(own, ".log").replaceChildren(...cells);
   });
 }
 
+/** @param {ClusterPicture} now */
 function draw(now) {
   const passed = "Checked: nothing acknowledged is lost, no read was stale or wrong, and all nodes hold the same rows.";
   const stuck = "The cluster cannot heal: a majority of its disks is lost.";

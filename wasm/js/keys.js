@@ -1,9 +1,17 @@
 // The options that give the key of an encrypted database.
 import { OrreryError } from "./error.js";
 
+/** @import { Key } from "./calls.js" */
+/** @import { KeyOptions } from "./index.js" */
+
+/** @type {(keyof KeyOptions)[]} */
 export const KEY_OPTIONS = ["key", "passphrase", "key_file", "key_command"];
 
-/** The name of the option that is given, and its bytes; null if there is none. */
+/**
+ * The name of the option that is given, and its bytes; null if there is none.
+ * @param {KeyOptions} options
+ * @returns {Promise<Key | null>}
+ */
 export async function keyOf(options) {
   const given = KEY_OPTIONS.filter((name) => name in options);
   if (given.length === 0) return null;
@@ -14,12 +22,12 @@ export async function keyOf(options) {
   if (name === "key" ? !(value instanceof Uint8Array) : typeof value !== "string") {
     throw new OrreryError("22023", `${name} must be a ${name === "key" ? "Uint8Array" : "string"}`);
   }
-  if (name === "key") return [name, value];
-  if (name === "passphrase") return [name, new TextEncoder().encode(value)];
+  if (name === "key") return [name, /** @type {Uint8Array} */ (value)];
+  if (name === "passphrase") return [name, new TextEncoder().encode(/** @type {string} */ (value))];
   if (globalThis.process?.versions?.node === undefined) throw new OrreryError("0A000", `${name} needs Node`);
   try {
     return [name, (await import("./node-disk.js")).readKey(name, value)];
   } catch (error) {
-    throw new OrreryError("28K01", `${name}: ${error.message}`);
+    throw new OrreryError("28K01", `${name}: ${/** @type {Error} */ (error).message}`);
   }
 }

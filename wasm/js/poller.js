@@ -4,31 +4,50 @@
 import { readArguments } from "./codec.js";
 import { isBlocked } from "./error.js";
 
+/** @import { Batch, Resolvers } from "./calls.js" */
+/** @import { Value } from "./index.js" */
+/** @typedef {{ poll(): number, address(): number, position(): string | undefined, free(): void }} Source */
+/** @typedef {{ wasm: Source, tab: string | null, position?: string }} Entry */
+/** @typedef {Entry & Resolvers<Batch | null>} PolledEntry */
+
 export class Poller {
   #memory;
   #explain;
+  /** @type {Map<number, Entry>} */
   #all = new Map();
+  /** @type {Set<Entry>} */
   #waiting = new Set();
   #isScheduled = false;
 
-  /** `explain` turns what the module threw into the error for the program. */
+  /**
+   * `explain` turns what the module threw into the error for the program.
+   * @param {WebAssembly.Memory} memory
+   * @param {(error: unknown) => unknown} explain
+   */
   constructor(memory, explain) {
     this.#memory = memory;
     this.#explain = explain;
   }
 
+  /** @param {number} id @param {Source} wasm @param {string | null} tab */
   add(id, wasm, tab) {
     this.#all.set(id, { wasm, tab });
   }
 
-  /** `{ columns, events, position }`; `null` if the subscription is gone. With `waits` false, the events may be none. */
+  /**
+   * `{ columns, events, position }`; `null` if the subscription is gone. With `waits` false, the events may
+   * be none.
+   * @param {number} id
+   * @param {boolean} waits
+   * @returns {Promise<Batch | null> | null}
+   */
   poll(id, waits) {
     const entry = this.#all.get(id);
     if (entry === undefined) return null;
     return new Promise((resolve, reject) => {
       Object.assign(entry, { resolve, reject });
       this.#waiting.add(entry);
-      this.#answer(entry);
+      this.#answer(/** @type {PolledEntry} */ (entry));
       if (!waits && this.#waiting.delete(entry)) resolve({ columns: [], events: [], position: entry.wasm.position() });
     });
   }
@@ -38,20 +57,25 @@ export class Poller {
     this.#isScheduled = true;
     queueMicrotask(() => {
       this.#isScheduled = false;
-      for (const entry of this.#waiting) this.#answer(entry);
+      for (const entry of this.#waiting) this.#answer(/** @type {PolledEntry} */ (entry));
     });
   }
 
-  /** Removes those for which `matches(id, tab)` holds. After a panic the module must not be called, not even to free them. */
+  /**
+   * Removes those for which `matches(id, tab)` holds. After a panic the module must not be called, not even
+   * to free them.
+   * @param {(id: number, tab: string | null) => boolean} matches
+   */
   remove(matches, frees = true) {
     for (const [id, entry] of this.#all) {
       if (!matches(id, entry.tab)) continue;
       this.#all.delete(id);
-      if (this.#waiting.delete(entry)) entry.resolve(null);
+      if (this.#waiting.delete(entry)) /** @type {PolledEntry} */ (entry).resolve(null);
       if (frees) entry.wasm.free();
     }
   }
 
+  /** @param {PolledEntry} entry */
   #answer(entry) {
     try {
       const count = entry.wasm.poll();
@@ -69,15 +93,15 @@ export class Poller {
   }
 }
 
-/** Reads what `src/subscription.rs` writes. */
+/** Reads what `src/subscription.rs` writes. @param {Value[]} values */
 function decode(values) {
   let at = 0;
   const next = () => values[at++];
-  const columns = Array.from({ length: next() }, () => ({ name: next(), type: next() }));
+  const columns = Array.from({ length: /** @type {number} */ (next()) }, () => ({ name: next(), type: next() }));
   const row = () => (next() ? Object.fromEntries(columns.map(({ name }) => [name, next()])) : null);
   const events = [];
   while (at < values.length) {
     events.push({ operation: next(), position: next(), commitTime: next(), index: next(), old: row(), new: row() });
   }
-  return { columns, events };
+  return /** @type {Omit<Batch, "position">} */ ({ columns, events });
 }

@@ -3,13 +3,18 @@
 
 import { OrreryError, isBlocked, plain } from "./error.js";
 
+/** @import { Answer, Call, CallMessage, Channel, Forward, FromOwner } from "./calls.js" */
+/** @import { JoinMessage, Key, Method, ToOwner } from "./calls.js" */
+/** @typedef {{ from: string, id?: number, method: Method | "leave", args: unknown[] }} TabRequest */
+/** @typedef {TabRequest & { needsTurn: boolean }} QueuedRequest */
+
 /** They wait for another tab's transaction before they start: a script could not be run again. */
 const EXCLUSIVE = new Set(["begin", "exec", "export"]);
 
-/** Shows that a tab has the owner's key, without sending it. */
+/** Shows that a tab has the owner's key, without sending it. @param {string} owner @param {Key | null} key */
 export async function fingerprint(owner, key) {
   if (key === null) return null;
-  const bytes = await new Blob([owner, ...key]).arrayBuffer();
+  const bytes = await new Blob(/** @type {BlobPart[]} */ ([owner, ...key])).arrayBuffer();
   return new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)).join();
 }
 
@@ -18,17 +23,30 @@ export class Owner {
   #key;
   #call;
   #toSelf;
+  /** @type {Map<string, Channel<FromOwner>>} */
   #channels = new Map();
+  /** @type {QueuedRequest[]} */
   #queue = [];
-  /** The tab that is in a transaction. */
+  /** The tab that is in a transaction. @type {string | null} */
   #holder = null;
+  /** @type {Promise<void> | null} */
   #working = null;
   #closed = new AbortController();
 
+  /**
+   * @param {string} name
+   * @param {string | null} key
+   * @param {Call} call
+   * @param {(message: FromOwner) => void} toSelf
+   */
   constructor(name, key, call, toSelf) {
-    [this.#name, this.#key, this.#call, this.#toSelf] = [name, key, call, toSelf];
+    this.#name = name;
+    this.#key = key;
+    this.#call = call;
+    this.#toSelf = toSelf;
   }
 
+  /** @param {ToOwner} message */
   receive(message) {
     if (this.#closed.signal.aborted) return;
     if (message.kind === "join") this.#join(message);
@@ -46,6 +64,7 @@ export class Owner {
     await this.#call("close");
   }
 
+  /** @param {JoinMessage} message */
   async #join({ from, key, settings }) {
     this.#channels.set(from, from === this.#name ? { postMessage: this.#toSelf, close() {} } : new BroadcastChannel(from));
     const leave = () => {
@@ -63,15 +82,19 @@ export class Owner {
     }
   }
 
-  /** A poll may wait for long, and must not hold up the calls that will end it. */
+  /**
+   * A poll may wait for long, and must not hold up the calls that will end it.
+   * @param {CallMessage} message
+   */
   async #runBeside({ from, id, method, args }) {
     try {
-      this.#tell(from, { kind: "answer", id, value: await this.#call(method, ...args) });
+      this.#tell(from, { kind: "answer", id, value: await /** @type {Forward} */ (this.#call)(method, ...args) });
     } catch (error) {
       this.#tell(from, { kind: "answer", id, error: plain(error) });
     }
   }
 
+  /** @param {TabRequest} request */
   #enqueue(request) {
     this.#queue.push({ ...request, needsTurn: EXCLUSIVE.has(request.method) });
     this.#working ??= Promise.resolve().then(async () => {
@@ -88,12 +111,15 @@ export class Owner {
     });
   }
 
+  /** @param {string} tab */
   #isOthersTurn(tab) {
     return this.#holder !== null && this.#holder !== tab;
   }
 
+  /** @param {QueuedRequest} request */
   async #run(request) {
     const { from, id, method, args } = request;
+    /** @type {Answer} */
     let answer;
     try {
       answer = await this.#call("forTab", from, method, args);
@@ -111,10 +137,12 @@ export class Owner {
     this.#tell(from, { kind: "answer", id, ...answer });
   }
 
+  /** @param {string} tab @param {Omit<FromOwner, "from">} message */
   #tell(tab, message) {
     this.#channels.get(tab)?.postMessage({ ...message, from: this.#name });
   }
 
+  /** @param {string} tab */
   #forget(tab) {
     this.#channels.get(tab)?.close();
     this.#channels.delete(tab);

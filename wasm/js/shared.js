@@ -8,6 +8,19 @@ import { OrreryError } from "./error.js";
 import { keyOf } from "./keys.js";
 import { Owner, fingerprint } from "./shared-owner.js";
 
+/**
+ * @import { Call, Channel, Forward, FromOwner, Key, Message, Method, Resolvers, ToOwner } from "./calls.js"
+ */
+/** @import { OpenOptions } from "./index.js" */
+/** @typedef {(options: OpenOptions) => Promise<Call>} Connect */
+/** @typedef {{ name: string, channel: Channel<ToOwner>, isReady: boolean }} Link */
+/**
+ * @typedef {Resolvers<unknown> & {
+ *   id: number, method: Method, args: unknown[], isOfTransaction: boolean, isSent: boolean,
+ *   answer: Promise<unknown>,
+ * }} PendingCall
+ */
+
 /** The previous owner's worker may have the files for a moment longer. */
 const OPEN_TRIES = 100;
 const OPEN_WAIT_MILLIS = 50;
@@ -18,7 +31,13 @@ const REPEATABLE = new Set([
 /** Their first argument is 1 in a transaction. */
 const STATEMENTS = new Set(["query", "run", "execute", "many", "exec", "arrow", "copy", "prepare", "openCursor"]);
 
-/** What calls the database. `connect(options)` opens it in this tab. */
+/**
+ * What calls the database. `connect(options)` opens it in this tab.
+ * @param {string} target
+ * @param {OpenOptions} options
+ * @param {Connect} connect
+ * @returns {Promise<Forward>}
+ */
 export async function share(target, options, connect) {
   if (!target.startsWith("opfs:") || globalThis.navigator?.locks === undefined) {
     throw new OrreryError("0A000", 'only an "opfs:" database in a browser can be shared');
@@ -35,25 +54,37 @@ class Tab {
   #connect;
   /** Also the name of its lock and of its channel. */
   #name;
+  /** @type {BroadcastChannel | undefined} */
   #inbox;
+  /** @type {BroadcastChannel | undefined} */
   #everyone;
   #ended = new AbortController();
-  /** Set while this tab is the owner, or becomes it. */
+  /** Set while this tab is the owner, or becomes it. @type {Promise<Owner> | null} */
   #owning = null;
-  /** The way to the owner: `{ name, channel, isReady }`. */
+  /** The way to the owner. @type {Link | null} */
   #link = null;
+  /** @type {Link | null} */
   #transactionLink = null;
+  /** @type {Set<string>} */
   #pastOwners = new Set();
+  /** @type {Map<number, PendingCall>} */
   #requests = new Map();
   #nextId = 1;
-  /** The roles and settings of its two sessions. */
+  /** The roles and settings of its two sessions. @type {string[]} */
   #settings = [];
+  /** @type {Resolvers<void> | null} */
   #started = null;
+  /** @type {unknown} */
   #failure = null;
+  /** @type {Promise<void> | null} */
   #closing = null;
 
+  /** @param {string} group @param {Key | null} key @param {OpenOptions} options @param {Connect} connect */
   constructor(group, key, options, connect) {
-    [this.#group, this.#key, this.#options, this.#connect] = [group, key, { ...options }, connect];
+    this.#group = group;
+    this.#key = key;
+    this.#options = { ...options };
+    this.#connect = connect;
     this.#name = `${group}:${crypto.randomUUID()}`;
   }
 
@@ -67,11 +98,12 @@ class Tab {
     return started;
   }
 
+  /** @param {Method} method @param {unknown[]} args */
   call(method, args) {
     if (this.#failure !== null) throw this.#failure;
     if (method === "createFunction") throw new OrreryError("0A000", "a shared database cannot call a tab's functions");
     const isOfTransaction = method === "commit" || method === "rollback" || (STATEMENTS.has(method) && args[0] === 1);
-    const request = { id: this.#nextId++, method, args, isOfTransaction, isSent: false };
+    const request = /** @type {PendingCall} */ ({ id: this.#nextId++, method, args, isOfTransaction, isSent: false });
     request.answer = new Promise((resolve, reject) => Object.assign(request, { resolve, reject }));
     this.#requests.set(request.id, request);
     this.#send(request);
@@ -93,17 +125,23 @@ class Tab {
     }));
   }
 
+  /** @param {unknown} error */
   #fail(error) {
     this.#failure ??= error;
     for (const request of this.#requests.values()) this.#settle(request, this.#failure);
-    const report = () => this.#started.reject(error);
+    const report = () => /** @type {Resolvers<void>} */ (this.#started).reject(error);
     this.close().then(report, report);
   }
 
-  /** Resolves once it has the lock, which it keeps until it closes. */
+  /**
+   * Resolves once it has the lock, which it keeps until it closes.
+   * @param {string} name
+   * @returns {Promise<void>}
+   */
   #hold(name) {
     const { signal } = this.#ended;
     return new Promise((resolve, reject) => {
+      /** @returns {Promise<Event | void>} */
       const keep = () => new Promise((release) => {
         if (signal.aborted) return release();
         signal.addEventListener("abort", release);
@@ -117,7 +155,7 @@ class Tab {
     this.#owning = this.#open();
     const owner = await this.#owning;
     if (this.#ended.signal.aborted) return owner.close();
-    this.#everyone.postMessage({ kind: "owner", from: this.#name });
+    /** @type {BroadcastChannel} */ (this.#everyone).postMessage({ kind: "owner", from: this.#name });
     // Its own calls take no detour through the browser.
     return this.#join(this.#name, { postMessage: (message) => owner.receive(structuredClone(message)), close() {} });
   }
@@ -129,12 +167,13 @@ class Tab {
         delete this.#options.import;
         return new Owner(this.#name, await fingerprint(this.#name, this.#key), call, (message) => this.#receive(message));
       } catch (error) {
-        if (error.code !== "55006" || count === OPEN_TRIES) throw error;
+        if (/** @type {OrreryError} */ (error).code !== "55006" || count === OPEN_TRIES) throw error;
         await new Promise((resolve) => setTimeout(resolve, OPEN_WAIT_MILLIS));
       }
     }
   }
 
+  /** @param {string} name @param {Channel<ToOwner>} channel */
   async #join(name, channel) {
     if (this.#link !== null) this.#lose(this.#link.name, false);
     const link = (this.#link = { name, channel, isReady: false });
@@ -144,10 +183,11 @@ class Tab {
     if (this.#link === link) channel.postMessage({ kind: "join", from: this.#name, key, settings: this.#settings });
   }
 
+  /** @param {Message} message */
   #receive(message) {
     const { kind, from } = message;
     if (kind === "hello") {
-      if (this.#link?.name === this.#name) this.#everyone.postMessage({ kind: "owner", from: this.#name });
+      if (this.#link?.name === this.#name) /** @type {BroadcastChannel} */ (this.#everyone).postMessage({ kind: "owner", from: this.#name });
     } else if (kind === "owner") {
       if (this.#owning !== null || from === this.#link?.name || this.#pastOwners.has(from)) return;
       // An announcement may arrive after its sender has gone, and must not displace the next owner.
@@ -156,26 +196,28 @@ class Tab {
         return isNew ? this.#join(from, new BroadcastChannel(from)) : null;
       }).catch((error) => this.#fail(error));
     } else if (kind === "join" || kind === "call") {
-      this.#owning.then((owner) => owner.receive(message));
+      /** @type {Promise<Owner>} */ (this.#owning).then((owner) => owner.receive(message));
     } else if (from === this.#link?.name) {
       this.#hearFromOwner(message);
     }
   }
 
+  /** @param {FromOwner} message */
   #hearFromOwner({ kind, from, id, value, error, settings }) {
     if (kind === "leaving") return this.#lose(from, true);
     if (kind === "joined") {
       if (error !== undefined) return this.#fail(OrreryError.revive(error));
-      this.#link.isReady = true;
+      /** @type {Link} */ (this.#link).isReady = true;
       for (const request of this.#requests.values()) this.#send(request);
-      return this.#started.resolve();
+      return /** @type {Resolvers<void>} */ (this.#started).resolve();
     }
-    const request = this.#requests.get(id);
+    const request = this.#requests.get(/** @type {number} */ (id));
     this.#settings = settings ?? this.#settings;
     if (request?.method === "begin") this.#transactionLink = this.#link;
     if (request !== undefined) this.#settle(request, error && OrreryError.revive(error), value);
   }
 
+  /** @param {PendingCall} request */
   #send(request) {
     const { id, method, args } = request;
     if (request.isOfTransaction && this.#transactionLink !== this.#link) {
@@ -186,12 +228,16 @@ class Tab {
         request.isSent = true;
         this.#link.channel.postMessage({ kind: "call", from: this.#name, id, method, args });
       } catch (error) {
-        this.#settle(request, new OrreryError("0A000", `a parameter cannot be sent to the database's tab: ${error.message}`));
+        this.#settle(request, new OrreryError("0A000", `a parameter cannot be sent to the database's tab: ${/** @type {Error} */ (error).message}`));
       }
     }
   }
 
-  /** An owner that closes cleanly has answered every call that it ran. */
+  /**
+   * An owner that closes cleanly has answered every call that it ran.
+   * @param {string} name
+   * @param {boolean} isClean
+   */
   #lose(name, isClean) {
     if (this.#link?.name !== name) return;
     this.#pastOwners.add(name);
@@ -209,6 +255,7 @@ class Tab {
     }
   }
 
+  /** @param {PendingCall} request @param {unknown} error @param {unknown} [value] */
   #settle(request, error, value) {
     this.#requests.delete(request.id);
     if (error === undefined) request.resolve(value);

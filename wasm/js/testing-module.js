@@ -3,6 +3,10 @@
 import { readArguments, writeParams } from "./codec.js";
 import { OrreryError } from "./error.js";
 
+/** @import { Params, PlainError } from "./calls.js" */
+/** @import { Exports, JsonError, Simulator } from "./testing-commands.js" */
+
+/** @type {Promise<WebAssembly.Module> | null} */
 let compiling = null;
 
 async function compile() {
@@ -11,13 +15,19 @@ async function compile() {
   return WebAssembly.compile(await (await fetch(url)).arrayBuffer());
 }
 
-export const revive = (plain) => OrreryError.revive(Object.fromEntries(Object.entries(plain).filter(([, it]) => it !== null)));
+/** @param {JsonError} plain */
+export function revive(plain) {
+  const fields = Object.fromEntries(Object.entries(plain).filter(([, value]) => value !== null));
+  return OrreryError.revive(/** @type {JsonError & PlainError} */ (fields));
+}
 
-/** A fresh instance, for one test or one replay. */
+/** A fresh instance, for one test or one replay. @returns {Promise<Simulator>} */
 export async function instantiate() {
-  const { exports } = await WebAssembly.instantiate(await (compiling ??= compile()), {});
+  const { exports } = /** @type {{ exports: Exports }} */ (await WebAssembly.instantiate(await (compiling ??= compile()), {}));
+  /** @param {number} count */
   const read = (count) => readArguments(exports.memory, exports.orrery_answer(), count);
   return {
+    /** @param {string | object} command @param {Params} values */
     call(command, values = []) {
       const length = writeParams(exports.memory, { room: exports.orrery_room }, [JSON.stringify(command), ...values]);
       try {

@@ -2,6 +2,7 @@
 
 import { replay } from "./orrerydb/testing.js";
 
+/** @type {import("./orrerydb/testing.js").Replay} */
 let opened;
 
 self.onmessage = async ({ data: { file, sql, at }, ports: [port] }) => {
@@ -9,6 +10,7 @@ self.onmessage = async ({ data: { file, sql, at }, ports: [port] }) => {
     if (file !== undefined) opened = await replay(await file.arrayBuffer());
     port.postMessage({ value: file === undefined ? await opened.query(sql, at) : { ...opened, query: null } });
   } catch (error) {
-    port.postMessage({ error: [error.message, error.hint].filter(Boolean).join(". ") });
+    const { message, hint } = /** @type {Error & { hint?: string }} */ (error);
+    port.postMessage({ error: [message, hint].filter(Boolean).join(". ") });
   }
 };

@@ -1,5 +1,8 @@
 // `shared: true` in Chromium, for `browser.js`.
 
+// The functions that run in a page keep these on its `window`.
+/* global blocked, codeOf, db, doubtful, open_, streamed */
+
 import assert from "node:assert/strict";
 
 const until = (page, condition) => page.waitForFunction(condition, { polling: 10, timeout: 100_000 });

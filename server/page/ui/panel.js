@@ -9,6 +9,7 @@ class Panel extends HTMLElement {
   /** @type {() => Promise<Child>} */
   load = async () => null;
   refreshSeconds = 0;
+  /** @type {ReturnType<typeof setTimeout> | number} */
   #timer = 0;
   /** Counts loads, so that a slow answer cannot replace a newer one. */
   #generation = 0;
