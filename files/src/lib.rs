@@ -23,7 +23,7 @@ mod text_source;
 
 pub use cast::cast_column;
 pub use options::{invalid_option, parse_count};
-pub use orrery_plan::external::FileFormat;
+pub use orrery_plan::external::{FileFormat, starts_as_parquet};
 pub use text_rows::TextRows;
 
 use orrery_base::{Error, Governor, Result, SqlState};
@@ -72,7 +72,7 @@ pub trait Source: Send {
     ) -> Result<Box<dyn FileRows>>;
 }
 
-/// What only a build with the feature `full` has. Each method refuses unless it is overridden.
+/// What only a build with the feature `formats` has. Each method refuses unless it is overridden.
 pub trait Formats: Send + Sync {
     /// Opens a Parquet or Arrow file, which messages call `name`.
     fn open(
@@ -105,7 +105,7 @@ pub trait Formats: Send + Sync {
     }
 }
 
-/// The formats of a build without the feature `full`: none.
+/// The formats of a build without the feature `formats`: none.
 pub struct Lean;
 
 impl Formats for Lean {}
@@ -122,5 +122,5 @@ impl ExternalFiles for Files {
 
 fn lean(format: &str) -> Error {
     Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("this build has no {format} support"))
-        .with_hint("Build it with the feature full: cargo install --locked --path cli --features full")
+        .with_hint("Enable the feature formats of the crate orrerydb.")
 }

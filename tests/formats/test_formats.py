@@ -1,6 +1,6 @@
 """Parquet, Arrow, xlsx and zstd, with files that DuckDB, pyarrow and openpyxl write and read. `cargo xtask test --full files` runs this.
 
-ORRERY names a program that was built with the feature `formats`.
+ORRERY names the program.
 """
 
 import csv
@@ -187,8 +187,7 @@ def test_what_cannot_be_written():
     assert "0A000" in error("COPY (SELECT '{{1},{2}}'::int[] AS a) TO 'x.parquet'")
     assert "holds infinity" in error("COPY (SELECT 'infinity'::date AS d) TO 'x.parquet'")
     assert "42701" in error("COPY (SELECT 1 AS a, 2 AS a) TO 'x.parquet'")
-    assert "no option header" in error("COPY (SELECT 1) TO 'x.parquet' (HEADER)")
-    assert "has no Parquet" in error(r"\copy (SELECT 1) TO 'x.parquet'")
+    assert "no option header" in error("COPY (SELECT 1) TO 'x.parquet' (FORMAT parquet, HEADER)")
     assert "0A000" in error("COPY (SELECT 1) TO STDOUT (FORMAT parquet)")
     assert sql("COPY (SELECT 1 AS a WHERE false) TO 'x.parquet'", "SELECT count(a) FROM 'x.parquet'") == [["0"]]
     assert "55006" in error("COPY (SELECT * FROM '*.parquet') TO 'x.parquet'")

@@ -142,9 +142,7 @@ impl Source {
         let has = |part: &&str| head.windows(part.len()).any(|it| it == part.as_bytes());
         let is_workbook = || ["[Content_Types].xml", "_rels/", "docProps/", "xl/"].iter().any(has);
         Ok(match head[..] {
-            [b'P', b'A', b'R', b'1', next, ..] if !next.is_ascii_graphic() && !next.is_ascii_whitespace() => {
-                Content::Columns(FileFormat::Parquet)
-            }
+            _ if orrery_files::starts_as_parquet(&head) => Content::Columns(FileFormat::Parquet),
             [b'A', b'R', b'R', b'O', b'W', b'1', 0, ..] | [0xff, 0xff, 0xff, 0xff, ..] => {
                 Content::Columns(FileFormat::Arrow)
             }

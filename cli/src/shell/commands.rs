@@ -305,15 +305,15 @@ impl<W: Write, E: Write> Shell<'_, W, E> {
             ShellError::Usage("\\copy TABLE FROM 'file' [options], \\copy (QUERY) TO 'file' [options]".into())
         };
         let (is_from, before, file, options) = copy_parts(text).ok_or_else(usage)?;
-        if options.trim().is_empty() && file.to_ascii_lowercase().ends_with(".parquet") {
-            return Err(ShellError::Usage("\\copy has no Parquet: use COPY, or orrery import".into()));
-        }
         let statement =
             format!("COPY {before} {} {options}", if is_from { "FROM STDIN" } else { "TO STDOUT" });
         if !is_from {
             let is_here = matches!(file.to_ascii_lowercase().as_str(), "stdout" | "pstdout");
             if is_here {
                 return self.run_statement(&statement);
+            }
+            if options.trim().is_empty() && file.to_ascii_lowercase().ends_with(".parquet") {
+                self.say("WARNING:  \\copy writes text, whatever the file's name; COPY writes Parquet\n")?;
             }
             let made = orrery_drivers::output_file::create(&file).map_err(ShellError::io(&file))?;
             let mut sink = Bytes(BufWriter::new(made));
@@ -327,6 +327,9 @@ impl<W: Write, E: Write> Shell<'_, W, E> {
             true => Box::new(BufReader::new(io::stdin())),
             false => Box::new(BufReader::new(File::open(&file).map_err(ShellError::io(&file))?)),
         };
+        if !is_here && orrery_files::starts_as_parquet(input.fill_buf().map_err(ShellError::io(&file))?) {
+            return Err(ShellError::Usage("\\copy has no Parquet: use COPY, or orrery import".into()));
+        }
         let guard = self.interrupts.statement(self.session.canceller());
         let count = self.session.copy_in(&statement, &mut || {
             let mut line = Vec::new();

@@ -2,8 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use crate::common::{data, run};
+use crate::common::{Run, data, run};
 use std::fs;
+use std::path::Path;
 
 #[test]
 fn a_partition_that_the_filter_rules_out_is_not_opened() {
@@ -36,22 +37,55 @@ fn the_rows_of_a_packed_file_are_estimated_from_a_sample() {
     assert!((20_000..34_000).contains(&estimate), "27,004 rows: {plan}");
 }
 
+/// Runs statements on a new database that has the table `t (code text)`.
+fn with_table(home: &Path, statements: &[&str]) -> Run {
+    let mut arguments = vec![":memory:", "-qAt", "-c", "CREATE TABLE t (code text)"];
+    arguments.extend(statements.iter().flat_map(|statement| ["-c", statement]));
+    run(home, &arguments, "")
+}
+
 #[test]
-#[cfg(not(any(feature = "full", feature = "formats")))]
-fn a_lean_build_names_the_command_that_builds_a_full_one() {
-    let home = tempfile::tempdir().unwrap();
-    let files: [(&str, &[u8]); 3] =
-        [("a.parquet", b"PAR1\x15"), ("a.csv.zst", b"\x28\xb5\x2f\xfd"), ("a.xlsx", b"PK\x03\x04xl/")];
-    files.iter().for_each(|(name, bytes)| fs::write(home.path().join(name), bytes).unwrap());
-    let imports = files.map(|it| vec!["import", ":memory:", "t", it.0, "--create"]);
-    let statements =
-        ["SELECT * FROM 'a.parquet'", "SELECT * FROM 'a.csv.zst'", "COPY (SELECT 1) TO 'a.parquet'"];
-    for arguments in imports.into_iter().chain(statements.map(|it| vec![":memory:", "-c", it])) {
-        let done = run(home.path(), &arguments, "");
-        assert!(
-            done.err.contains("(0A000)") && done.err.contains("--features full"),
-            "{arguments:?}: {done:?}"
-        );
+fn parquet_is_written_copied_and_imported() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = folder.path();
+    with_table(home, &["COPY (SELECT 'a' AS code) TO 'x.parquet'"]).ok();
+    assert!(fs::read(home.join("x.parquet")).unwrap().ends_with(b"PAR1"));
+    let copies = ["COPY t FROM 'x.parquet'", "COPY t FROM '*.parquet'", "TABLE t"];
+    assert_eq!(with_table(home, &copies).ok(), "a\na\n");
+    run(home, &["import", "a.db", "t", "x.parquet", "--create"], "").ok();
+    assert_eq!(run(home, &["a.db", "-Atc", "TABLE t"], "").ok(), "a\n");
+    assert!(with_table(home, &["\\copy t FROM 'x.parquet'"]).err.contains("has no Parquet"));
+}
+
+/// PostgreSQL and commit 432e227c write text, whatever the name is.
+#[test]
+fn a_text_file_with_the_name_of_a_parquet_file_is_copied_as_text() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = folder.path();
+    for text in ["a\nb\n", "", "PAR1\nPAR1\n", "PAR1é\n"] {
+        fs::write(home.join("x.parquet"), text).unwrap();
+        for copy in
+            ["COPY t FROM 'x.parquet'", "COPY t FROM 'x.parquet' (NULL '-')", "\\copy t FROM 'x.parquet'"]
+        {
+            assert_eq!(with_table(home, &[copy, "TABLE t"]).ok(), text, "{copy}");
+        }
+        assert!(with_table(home, &["COPY t FROM 'x.parquet' (FORMAT parquet)"]).err.contains("22P04"));
     }
-    assert_eq!(fs::read(home.path().join("a.parquet")).unwrap(), files[0].1);
+    with_table(home, &["COPY (SELECT 1, 2) TO 'x.parquet' (DELIMITER '|')"]).ok();
+    assert_eq!(fs::read_to_string(home.join("x.parquet")).unwrap(), "1|2\n");
+    assert!(with_table(home, &["\\copy (SELECT 3) TO 'x.parquet'"]).err.contains("writes text"));
+    assert_eq!(fs::read_to_string(home.join("x.parquet")).unwrap(), "3\n");
+}
+
+#[test]
+fn a_truncated_or_missing_parquet_file_is_not_taken_for_text() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = folder.path();
+    assert!(with_table(home, &["COPY t FROM 'x.parquet'"]).err.contains("58P01"));
+    with_table(home, &["COPY (SELECT 'a' AS code) TO 'x.parquet'"]).ok();
+    let whole = fs::read(home.join("x.parquet")).unwrap();
+    for length in [5, whole.len() / 2, whole.len() - 1] {
+        fs::write(home.join("x.parquet"), &whole[..length]).unwrap();
+        assert!(with_table(home, &["COPY t FROM 'x.parquet'"]).err.contains("22P04"), "{length}");
+    }
 }

@@ -165,6 +165,14 @@ impl FileFormat {
     }
 }
 
+/// Whether a file that starts with `head` is Parquet, whole or not.
+pub fn starts_as_parquet(head: &[u8]) -> bool {
+    // A text may start with the same letters. But Thrift follows them here, whose first field has the header
+    // 0x15 and whose structs end in a NUL. `PARE` marks an encrypted footer.
+    let after_magic = head.strip_prefix(b"PAR1").or_else(|| head.strip_prefix(b"PARE"));
+    after_magic.is_some_and(|thrift| thrift.starts_with(&[0x15]) || thrift.contains(&0))
+}
+
 impl Condition {
     pub const TRUE: Condition = Condition::All(Vec::new());
 }

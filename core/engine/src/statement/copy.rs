@@ -15,7 +15,8 @@ use orrery_base::kv::{Savepoint, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{AlignedBuf, Cx, Error, Result, SqlState};
 use orrery_exec::ExecContext;
-use orrery_sql::bind::{Bound, Control, CopyFrom, CopyTo};
+use orrery_plan::external::starts_as_parquet;
+use orrery_sql::bind::{Bound, Control, CopyFrom, CopyParquet, CopyTo};
 use orrery_sql::copy::{self, CopyData};
 use std::sync::Arc;
 
@@ -36,10 +37,10 @@ pub(crate) async fn from_file(
     };
     let cx = running.cx;
     running.state.settings.sandbox.check_file_access()?;
-    if let Some(options) = &copy.format.parquet {
+    let Some(TextFile { file, head }) = open_text(cx, name, copy.format.parquet.as_ref()).await? else {
+        let options = copy.format.parquet.as_ref().map(CopyParquet::options).unwrap_or_default();
         return Box::pin(super::copy_parquet::from_files(running, copy, ready, name, options)).await;
-    }
-    let file = open(cx, name, false).await?;
+    };
     let context = running.context(&ready.catalog, &[], &[])?;
     let mut into = copy::CopyIn::new(
         copy.clone(),
@@ -49,19 +50,46 @@ pub(crate) async fn from_file(
     );
     let load = async {
         let mut offset = 0;
-        loop {
-            let chunk = cx.read(file, offset, READ_BYTES).await?;
-            if chunk.is_empty() {
-                return into.finish(cx).await;
-            }
+        let mut chunk = head;
+        while !chunk.is_empty() {
             offset += chunk.len() as u64;
             into.write(cx, &chunk).await?;
+            chunk = cx.read(file, offset, READ_BYTES).await?;
         }
+        into.finish(cx).await
     };
     let outcome = running.serve_calls(&context, Box::pin(load)).await;
-    // `Remove` closes the stream. Its result does not matter.
-    drop(cx.submit(DiskOp::Remove { file }));
+    close(cx, file);
     Ok(Execution::Done(Tag::rows("COPY", outcome?)))
+}
+
+/// An open file in one of PostgreSQL's formats.
+struct TextFile {
+    file: FileId,
+    /// The bytes that are read already. A pipe would not give them again.
+    head: AlignedBuf,
+}
+
+/// Opens the file of a COPY FROM, or returns `None` if it is for the Parquet reader.
+async fn open_text(cx: &Cx, name: &str, parquet: Option<&CopyParquet>) -> Result<Option<TextFile>> {
+    let text = async {
+        let file = open(cx, name, false).await?;
+        let head = cx.read(file, 0, READ_BYTES).await.inspect_err(|_| close(cx, file))?;
+        Ok(TextFile { file, head })
+    };
+    match parquet {
+        None => text.await.map(Some),
+        Some(CopyParquet::Requested(_)) => Ok(None),
+        Some(CopyParquet::ByName) => match text.await {
+            Ok(text) if starts_as_parquet(&text.head) => {
+                close(cx, text.file);
+                Ok(None)
+            }
+            Ok(text) => Ok(Some(text)),
+            // The name may be a pattern. If it is not, the Parquet reader meets the same error and reports it.
+            Err(_) => Ok(None),
+        },
+    }
 }
 
 /// The error for a statement that is not the expected kind of COPY.
@@ -119,7 +147,9 @@ pub(crate) async fn to(
         ready.catalog.clone(),
     )?;
     let mut parquet = match &copy.format.parquet {
-        Some(options) => Some(running.scope.settings.files.files()?.parquet_encoder(rows.fields(), options)?),
+        Some(parquet) => {
+            Some(running.scope.settings.files.files()?.parquet_encoder(rows.fields(), parquet.options())?)
+        }
         None => None,
     };
     if source.reads_file(name) {
@@ -152,8 +182,7 @@ pub(crate) async fn to(
         // Some of the rows could be taken for all of them. If this fails too, the first error is the one to tell.
         drop(cx.disk(DiskOp::Truncate { file, len: 0 }).await);
     }
-    // `Remove` closes the stream.
-    drop(cx.submit(DiskOp::Remove { file }));
+    close(cx, file);
     Ok(Execution::Done(Tag::rows("COPY", outcome?)))
 }
 
@@ -169,6 +198,11 @@ async fn open(cx: &Cx, name: &str, write: bool) -> Result<FileId> {
         DiskReply::Stream(file) => Ok(file),
         _ => Err(Error::internal("the driver opened no stream")),
     }
+}
+
+/// `Remove` closes a stream, and leaves the user's file as it is.
+fn close(cx: &Cx, file: FileId) {
+    drop(cx.submit(DiskOp::Remove { file }));
 }
 
 /// What a client is told before the data of a COPY.

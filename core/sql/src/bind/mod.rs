@@ -334,6 +334,24 @@ pub struct CopyFormat {
     pub force_quote: ForceQuote,
     /// What the text is written in, if not in the client's encoding.
     pub encoding: Option<Charset>,
-    /// Parquet, with its options: no other field counts.
-    pub parquet: Option<Vec<plan::external::FileOption>>,
+    /// If the file is Parquet, no other field counts.
+    pub parquet: Option<CopyParquet>,
+}
+
+/// Why COPY takes a file for Parquet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CopyParquet {
+    /// The statement asks for it, with these options.
+    Requested(Vec<plan::external::FileOption>),
+    /// Only its name says so. PostgreSQL writes text under such a name, so COPY FROM looks at the content.
+    ByName,
+}
+
+impl CopyParquet {
+    pub fn options(&self) -> &[plan::external::FileOption] {
+        match self {
+            CopyParquet::Requested(options) => options,
+            CopyParquet::ByName => &[],
+        }
+    }
 }

@@ -3,7 +3,7 @@
 use crate::bind::definitions::materialized::{is_materialized, refuse_change};
 use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::{TableScope, target_columns};
-use crate::bind::{CopyFormat, CopyFrom, CopyTo, ForceQuote, ForcedNull};
+use crate::bind::{CopyFormat, CopyFrom, CopyParquet, CopyTo, ForceQuote, ForcedNull};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::Parsed;
@@ -220,7 +220,12 @@ fn file_format(file: Option<&str>, options: &[(Name, CopyValue)], to: bool) -> R
     let is_parquet = match options.iter().find(|it| it.0.text == "format") {
         Some((_, CopyValue::Word(word) | CopyValue::String(word))) => word.eq_ignore_ascii_case("parquet"),
         Some(_) => false,
-        None => file.is_some_and(|it| it.to_ascii_lowercase().ends_with(".parquet")),
+        None if !file.is_some_and(|name| name.to_ascii_lowercase().ends_with(".parquet")) => false,
+        None if options.is_empty() => {
+            return Ok(CopyFormat { parquet: Some(CopyParquet::ByName), ..copy_format(options, to)? });
+        }
+        // The two formats share no option, so those of the text format outweigh the name.
+        None => copy_format(options, to).is_err(),
     };
     if !is_parquet {
         return copy_format(options, to);
@@ -244,7 +249,7 @@ fn file_format(file: Option<&str>, options: &[(Name, CopyValue)], to: bool) -> R
         };
         own.push(FileOption { name: name.text.clone(), values: vec![text.to_owned()] });
     }
-    Ok(CopyFormat { parquet: Some(own), ..copy_format(&[], to)? })
+    Ok(CopyFormat { parquet: Some(CopyParquet::Requested(own)), ..copy_format(&[], to)? })
 }
 
 /// COPY's options; `to`: of COPY TO. Errors: 42601 for unknown ones and bad values, 22023 and 0A000 as in PostgreSQL, 0A000 for those
