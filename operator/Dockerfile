@@ -1,5 +1,5 @@
-# From the root of the repository, after the server's image: docker build -t orrery-operator:0.1.0 operator
-ARG SERVER_IMAGE=orrery:0.1.0
+# From the root of the repository, after the server's image: docker build -t orrery-operator:0.1.1 operator
+ARG SERVER_IMAGE=orrery:0.1.1
 
 FROM rust:1.95-bookworm AS build
 WORKDIR /source

@@ -1,4 +1,4 @@
-//! The readers of files as tables. Parquet, Arrow files, xlsx and zstd are only in builds with the feature `full`.
+//! The readers of files as tables. Parquet, Arrow files, xlsx and zstd come with the default feature `formats`.
 
 use crate::Database;
 use orrery_files::Files;

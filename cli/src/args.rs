@@ -13,7 +13,7 @@ use crate::format::Format;
 #[derive(Debug, Parser)]
 #[command(
     name = "orrery",
-    version,
+    version = concat!(env!("CARGO_PKG_VERSION"), " (", env!("ORRERY_COMMIT"), ")"),
     about = "A SQL database built like clockwork",
     args_conflicts_with_subcommands = true,
     subcommand_negates_reqs = true

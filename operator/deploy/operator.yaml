@@ -46,7 +46,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: operator
-          image: orrery-operator:0.1.0
+          image: orrery-operator:0.1.1
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -1,7 +1,9 @@
-# From the root of the repository: docker build -f server/deploy/Dockerfile -t orrery:0.1.0 .
+# From the root of the repository: docker build -f server/deploy/Dockerfile -t orrery:0.1.1 .
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
+# For `orrery --version`: --build-arg ORRERY_COMMIT=$(git rev-parse --short=8 HEAD)
+ARG ORRERY_COMMIT
 RUN cargo build --locked --profile dist -p orrery-cli --features full
 
 FROM debian:bookworm-slim

@@ -276,3 +276,13 @@ fn the_demo_of_a_week_has_each_alert_and_action() {
         assert!(shown.contains(action), "{action}: {shown}");
     }
 }
+
+#[test]
+fn the_version_names_the_release_and_the_commit() {
+    let home = tempfile::tempdir().unwrap();
+    let release = env!("CARGO_PKG_VERSION");
+    let printed = run(home.path(), &["--version"], "").ok();
+    assert_eq!(printed, format!("orrery {release} ({})\n", env!("ORRERY_COMMIT")));
+    let in_sql = run(home.path(), &[":memory:", "-Atc", "SELECT version()"], "").ok();
+    assert_eq!(in_sql, format!("PostgreSQL 15.0 (Orrery {release})\n"));
+}

@@ -1,4 +1,4 @@
-//! The formats that take heavy libraries: Parquet, Arrow IPC, xlsx and zstd. Only builds with the feature `full` have this crate.
+//! The formats that take heavy libraries: Parquet, Arrow IPC, xlsx and zstd.
 //!
 //! Its tests are `tests/formats`, against DuckDB and pyarrow.
 

@@ -383,7 +383,7 @@ impl Binder<'_> {
         let mut args = args.into_iter();
         let Some((first, at_first)) = args.next() else {
             return match name.text.as_str() {
-                "version" => Ok(text("PostgreSQL 15.0 (Orrery 0.1.0)")),
+                "version" => Ok(text(concat!("PostgreSQL 15.0 (Orrery ", env!("CARGO_PKG_VERSION"), ")"))),
                 "pg_my_temp_schema" => self.coerce_reg(text("0"), Reg::Oid, at),
                 _ => Err(wrong()),
             };

@@ -361,7 +361,8 @@ pub(super) static TABLE: &[Setting] = &[
             None => stored_text(it),
         }),
     Setting::preset("server_encoding", "UTF8").about(PRESET, "The database's encoding."),
-    Setting::preset("server_version", "15.0 (Orrery 0.1.0)").about(PRESET, "The version."),
+    Setting::preset("server_version", concat!("15.0 (Orrery ", env!("CARGO_PKG_VERSION"), ")"))
+        .about(PRESET, "The version."),
     Setting::preset("server_version_num", "150000").kind(Integer).about(PRESET, "The version as a number."),
     Setting::fixed("standard_conforming_strings", "on")
         .kind(Bool)
