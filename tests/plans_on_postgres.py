@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Runs random prepared statements on Orrery and PostgreSQL, and compares the answers and the numbers of rows read.
 
-    python3 tests/plans_on_postgres.py --orrery target/release/orrery [--from 1] [--seeds 20] [--only keyset,any]
+    python3 tests/plans_on_postgres.py --orrery target/release/orrery [--from 1] [--seeds 20] [--only keyset,any] [--known FILE]
 
 It needs psycopg and PostgreSQL 15's programs (found by `pg_config`), and starts both servers in a temporary folder. A seed is a
 schema and one statement of each shape in `plan_generator/shapes.py`, executed with several values and rolled back. A finding is a
-different answer or SQLSTATE, or Orrery reading more than 2,500 rows and more than 10 times PostgreSQL's. With one, the exit status is 1.
+different answer or SQLSTATE, or Orrery reading more than 2,500 rows and more than 10 times PostgreSQL's. With one, the exit status is 1,
+unless `--known` lists it. An entry of that list whose statement runs without the finding fails the run too.
 """
 
 import argparse
@@ -18,6 +19,7 @@ from dataclasses import dataclass
 from itertools import zip_longest
 from pathlib import Path
 
+from plan_generator.known import FindingName, read_known, write_known
 from plan_generator.schema import Schema
 from plan_generator.sessions import Orrery, Outcome, Postgres, Session, StatementError
 from plan_generator.shapes import SHAPES
@@ -104,7 +106,8 @@ def loaded(server: Server, engine: type[Session], script: list[str]) -> Iterator
     server.sql("drop database plans with (force)")
 
 
-def run_seed(args: argparse.Namespace, seed: int, ours: Server, theirs: Server, counts: Counter[str]) -> None:
+def run_seed(args: argparse.Namespace, seed: int, ours: Server, theirs: Server, counts: Counter[str]) -> set[FindingName]:
+    found = set()
     schema = Schema(seed)
     script = schema.script()
     with loaded(ours, Orrery, script) as orrery, loaded(theirs, Postgres, script) as postgres:
@@ -116,9 +119,28 @@ def run_seed(args: argparse.Namespace, seed: int, ours: Server, theirs: Server, 
                 raise SystemExit(f"seed {seed}, {shape}: {error}\n{statement.sql}\n{(ours.home / 'log').read_text()[-2000:]}") from error
             for finding in findings:
                 counts.update(["findings", f"of kind '{finding.kind}'"])
-                print(f"seed {seed}, {shape}, {finding.kind}: {finding.summary}", flush=True)
+                name = FindingName(seed, shape, finding.kind)
+                found.add(name)
+                print(f"{name}: {finding.summary}", flush=True)
                 for line in [] if args.brief else [statement.sql, f"time zone: {schema.zone}", *finding.details]:
                     print(f"  {line}" if len(line) <= 360 else f"  {line[:240]} … {line[-110:]}")
+    return found
+
+
+def differs_from_known(args: argparse.Namespace, found: set[FindingName], known: set[FindingName]) -> bool:
+    """Entries for statements that did not run are neither stale nor rewritten."""
+    not_run = {name for name in known if name.shape not in args.shapes or not args.first <= name.seed < args.first + args.seeds}
+    if args.write_known:
+        write_known(args.known, found | not_run)
+        known = read_known(args.known)
+    unknown = found - known
+    stale = known - not_run - found
+    for name in sorted(unknown):
+        print(f"not on the list: {name}")
+    for name in sorted(stale):
+        print(f"stale, remove it with --write-known: {name}")
+    print(f"{args.known}: {len(found & known)} known, {len(unknown)} not on the list, {len(stale)} stale, {len(not_run)} not run")
+    return bool(unknown or stale)
 
 
 def print_script(seed: int, shapes: list[str]) -> None:
@@ -141,13 +163,16 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seeds", type=int, default=20)
     parser.add_argument("--only", default="", help="run the shapes whose names start with one of these words")
     parser.add_argument("--skip", default="", help="leave out the shapes with exactly these names")
-    parser.add_argument("--tolerate", type=int, default=0, help="how many findings about rows read do not fail the run")
+    parser.add_argument("--known", type=Path, help="the list of the findings about rows read that the run must have, and no others")
+    parser.add_argument("--write-known", action="store_true", help="rewrite that list for the selected seeds and shapes")
     parser.add_argument("--brief", action="store_true", help="print one line for each finding")
     parser.add_argument("--print", action="store_true", help="print the first seed as a SQL script, and start no server")
     args = parser.parse_args()
     args.shapes = [it for it in SHAPES if it.startswith(tuple(args.only.split(","))) and it not in args.skip.split(",")]
     if not args.shapes:
         parser.error(f"no shape is selected; there are {', '.join(SHAPES)}")
+    if args.write_known and not args.known:
+        parser.error("--write-known needs --known")
     return args
 
 
@@ -157,6 +182,10 @@ def main() -> bool:
         print_script(args.first, args.shapes)
         return False
     counts = Counter({"seeds": args.seeds, "executions": 0, "errors on PostgreSQL": 0, "findings": 0})
+    if args.write_known:
+        args.known.touch()
+    known = read_known(args.known) if args.known else set()
+    found: set[FindingName] = set()
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         folder.chmod(0o755)
@@ -168,10 +197,9 @@ def main() -> bool:
         for sql in ("alter system set autovacuum = off", "alter system set fsync = off", "select pg_reload_conf()"):
             theirs.sql(sql)
         for seed in range(args.first, args.first + args.seeds):
-            run_seed(args, seed, ours, theirs, counts)
+            found |= run_seed(args, seed, ours, theirs, counts)
     print(", ".join(f"{count} {name}" for name, count in counts.items()))
-    slow = sum(count for name, count in counts.items() if "rows read" in name)
-    return counts["findings"] > slow or slow > int(args.tolerate)
+    return differs_from_known(args, found, known) if args.known else bool(found)
 
 
 if __name__ == "__main__":

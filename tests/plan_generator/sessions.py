@@ -83,6 +83,8 @@ class Orrery(Session):
     name = "Orrery"
     # The plan guard, the network and `auto` depend on measured times, so a seed would not replay with them.
     settings = ["orrery.tuning = advise", "orrery.tuning_guard = off", "orrery.tuning_network = off"]
+    # How far parallel scans read ahead depends on the cores and on timing.
+    settings += ["max_parallel_workers_per_gather = 0"]
 
     def total(self) -> int:
         return int(self.run("select sum(rows_scanned) from orrery.statements where statement not like '%rows_scanned%'")[0][0] or 0)
@@ -97,7 +99,11 @@ class Orrery(Session):
 class Postgres(Session):
     name = "PostgreSQL"
     # The transaction's counters do not include what parallel workers read.
-    settings = ["max_parallel_workers_per_gather = 0", "jit = off", "synchronous_commit = off"]
+    settings = ["max_parallel_workers_per_gather = 0", "jit = off"]
+    # After an asynchronous commit, the WAL writer's timing would decide which pages VACUUM marks all-visible, and so the plans.
+    settings += ["synchronous_commit = on"]
+    # ANALYZE samples 300 rows for each unit of this target. That is more than any table has, so nothing is left to chance.
+    settings += ["default_statistics_target = 100"]
     COUNTERS = """
         select oid, pg_stat_get_xact_tuples_returned(oid), pg_stat_get_xact_numscans(oid),
             case when relkind = 'i' and relnatts > 1 then pg_stat_get_xact_blocks_fetched(oid) else 0 end
