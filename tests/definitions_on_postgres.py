@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Makes definitions, alters what they use at random, and compares Orrery's answers, refusals and exports with PostgreSQL's.
 
-    python3 tests/definitions_on_postgres.py --port 5432 --orrery target/release/orrery [--from 1] [--seeds 20]
+    python3 tests/definitions_on_postgres.py --orrery target/release/orrery [--port 5432] [--from 1] [--seeds 20]
 
-It needs PostgreSQL 15 with `trust` on 127.0.0.1, and `psql`. A seed is a script. Each statement must end with the same SQLSTATE
+It needs `psql`, and starts a scratch PostgreSQL 15 unless `--port` names a running one (see tests/README.md).
+A seed is a script. Each statement must end with the same SQLSTATE
 on both, and every so often all views, functions and tables must give the same rows, and the catalog the same texts. At the end
 Orrery's export is loaded into PostgreSQL and into Orrery, and must give the same rows there. `--print` shows a seed's script;
 `--slt` writes it with PostgreSQL's answers, as a test that needs no server. The exit status is 1 when there was a finding.
@@ -19,7 +20,9 @@ import tempfile
 import time
 from pathlib import Path
 
-from verify_on_postgres import TYPE_LETTERS, Connection, ServerError, show
+from postgres_oracle.connection import Address, Connection, ServerError
+from postgres_oracle.records import show, type_letters
+from postgres_oracle.scratch import add_server_arguments, postgres_for
 
 SETUP = [
     "create schema s",
@@ -143,7 +146,7 @@ def answer(connection, sql):
         oids, rows, _ = connection.run(sql)
     except ServerError as error:
         return error.state
-    return "".join(TYPE_LETTERS.get(oid, "T") for oid in oids or []), sorted([show(it) for it in row] for row in rows)
+    return type_letters(connection, oids or []), sorted([show(it) for it in row] for row in rows)
 
 
 def reads(postgres):
@@ -170,7 +173,7 @@ def fresh(args, name):
 
 def run(args, seed, orrery):
     """Yields the findings of one seed. With no `orrery` it prints the records of a test."""
-    postgres = fresh(args, "definitions")
+    postgres = fresh(args.postgres, "definitions")
     for at, statement in enumerate(script(seed, args.statements)):
         is_stop = at % 25 == 24 or at + 1 == len(SETUP) + args.statements
         for step in range(1 + is_stop):
@@ -208,7 +211,7 @@ def export(args, postgres):
     for (name,) in answer(postgres, "select oid::regclass::text from pg_class where relkind = 'm' order by oid")[1] * 4:
         postgres.run(f"refresh materialized view {name}")
     text = subprocess.run([args.orrery, "export", args.file], capture_output=True, text=True, check=True).stdout
-    for where, server in (("PostgreSQL", args), ("Orrery", args.served)):
+    for where, server in (("PostgreSQL", args.postgres), ("Orrery", args.served)):
         copy = fresh(server, "restored")
         client = ["psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-h", server.host, "-p", str(server.port), "-U", server.user, "restored"]
         loaded = subprocess.run(client, input=text, capture_output=True, text=True, check=False)
@@ -226,7 +229,7 @@ def serve(args, folder):
         probe.bind(("127.0.0.1", 0))
         port = probe.getsockname()[1]
     args.file = str(Path(folder) / "definitions.db")
-    args.served = argparse.Namespace(host="127.0.0.1", port=port, user="orrery")
+    args.served = Address(host="127.0.0.1", port=port, user="orrery")
     command = [args.orrery, "serve", "--data", folder, "--socket", folder, "--listen", f"127.0.0.1:{port}", "--trust"]
     server = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     for _ in range(300):
@@ -241,9 +244,7 @@ def serve(args, folder):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--host", default="127.0.0.1")
-    parser.add_argument("--port", type=int, default=5432)
-    parser.add_argument("--user", default="postgres")
+    add_server_arguments(parser)
     parser.add_argument("--orrery", default="target/release/orrery")
     parser.add_argument("--from", dest="first", type=int, default=1)
     parser.add_argument("--seeds", type=int, default=20)
@@ -255,9 +256,10 @@ def main():
         return print("".join(f"{sql};\n" for sql in script(args.first, args.statements)))
     if args.slt:
         print(f"# Written by tests/definitions_on_postgres.py --slt --from {args.first} --statements {args.statements}\n")
-        return any(run(args, args.first, None))
+        with postgres_for(args) as args.postgres:
+            return any(run(args, args.first, None))
     count = 0
-    with tempfile.TemporaryDirectory() as folder:
+    with postgres_for(args) as args.postgres, tempfile.TemporaryDirectory() as folder:
         server = serve(args, folder)
         try:
             for seed in range(args.first, args.first + args.seeds):

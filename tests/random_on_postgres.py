@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Runs random statements on Orrery and on PostgreSQL, and says where their rows differ.
 
-    python3 tests/random_on_postgres.py --port 5432 [--from 1] [--seeds 20] [--statements 150] [--reduce]
+    python3 tests/random_on_postgres.py [--port 5432] [--from 1] [--seeds 20] [--statements 150] [--reduce]
 
-It needs the Python module `orrerydb` (docs/clients/python.md), and a PostgreSQL server that lets `trust` connections in on 127.0.0.1. A
+It needs the Python module `orrerydb` (docs/clients/python.md), and starts a scratch PostgreSQL 15 unless `--port` names one. A
 seed is a few tables with rows, then queries, and writes whose tables are compared after each. A finding is printed with its
 seed; `--print` shows a seed's script and runs nothing, `--reduce` looks for a smaller statement that shows the same. The exit
 status is 1 when there was a finding.
@@ -27,10 +27,12 @@ import struct
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import nullcontext
 from decimal import Decimal
 from typing import Any, NamedTuple
 
-from verify_on_postgres import Connection, ServerError
+from postgres_oracle.connection import Address, Connection, ServerError
+from postgres_oracle.scratch import add_server_arguments, postgres_for
 
 try:
     import orrerydb
@@ -697,15 +699,19 @@ def arguments(words: list[str], at: int) -> Iterator[tuple[int, int]]:
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--host", default="127.0.0.1")
-    parser.add_argument("--port", type=int, default=5432, help="PostgreSQL's")
-    parser.add_argument("--user", default="postgres")
+    add_server_arguments(parser)
     parser.add_argument("--from", dest="first", type=int, default=1)
     parser.add_argument("--seeds", type=int, default=20)
     parser.add_argument("--statements", type=int, default=150)
     parser.add_argument("--reduce", action="store_true", help="print a smaller statement for each finding")
     parser.add_argument("--print", action="store_true", help="print the first seed's script")
     args = parser.parse_args()
+    with nullcontext() if args.print else postgres_for(args) as postgres:
+        return run_seeds(args, postgres)
+
+
+def run_seeds(args: argparse.Namespace, postgres: Address | None) -> int:
+    """Returns the exit status. Without a server it prints the first seed's script."""
     counts = dict.fromkeys(("equal", "finding", "refused"), 0)
     for seed in range(args.first, args.first + args.seeds):
         script = Script(seed)
@@ -715,11 +721,11 @@ def main():
         path = ", ".join(script.schemas)
         schemas = [f"drop schema if exists {path} cascade", *(f"create schema {schema}" for schema in script.schemas),
                    f"set search_path = {path}, public"]
-        if args.print:
+        if postgres is None:
             print("".join(f"{sql};\n" for sql in [MOOD, *schemas, *tables]), end="")
             print("".join(f"{statement}\n" for statement in views + statements), end="")
             return 0
-        both = Server(args, "postgres"), Embedded()
+        both = Server(postgres, "postgres"), Embedded()
         for connection in both:
             answer(connection, MOOD)
             for sql in schemas + tables:
@@ -734,7 +740,7 @@ def main():
         for outcome, count in comparison.counts.items():
             counts[outcome] += count
     print(f"{args.seeds} seeds: {counts['equal']} equal, {counts['finding']} findings, {counts['refused']} refused by one or both")
-    return 1 if counts["finding"] else 0
+    return 1 if counts["finding"] or not counts["equal"] else 0
 
 
 if __name__ == "__main__":
