@@ -43,21 +43,26 @@ class Cluster:
         self.user, self.host = "", HOST
         # The words that precede a node's command.
         self.launchers: dict[int, list[str]] = {}
+        # The program of each node that runs another one than ORRERY.
+        self.programs: dict[int, str] = {}
         (home / "key").write_text(secrets.token_hex(32) + "\n")
 
-    def orrery(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        return subprocess.run([os.environ["ORRERY"], *arguments], cwd=self.home, capture_output=True, text=True, check=False)
+    def program(self, node: int | None) -> str:
+        return self.programs[node] if node in self.programs else os.environ["ORRERY"]
+
+    def orrery(self, *arguments: str, node: int | None = None) -> subprocess.CompletedProcess[str]:
+        return subprocess.run([self.program(node), *arguments], cwd=self.home, capture_output=True, text=True, check=False)
 
     def command(self, node: int, *words: str) -> str:
         """`orrery cluster …` at a node: what it prints, or its error."""
-        done = self.orrery("cluster", *words, "--data", f"data{node}")
+        done = self.orrery("cluster", *words, "--data", f"data{node}", node=node)
         return done.stdout + done.stderr
 
     def start(self, node: int, *more: str, key: str = "key") -> None:
         arguments = f"serve --data data{node} --node {node} --peers {self.peers} --cluster-key {key} -o format=preview"
         arguments += f" --listen {HOST}:{self.ports[node]} --socket . --trust"
         with (self.home / f"log{node}").open("ab") as log:
-            command = [*self.launchers.get(node, []), os.environ["ORRERY"], *arguments.split(), *self.options, *more]
+            command = [*self.launchers.get(node, []), self.program(node), *arguments.split(), *self.options, *more]
             self.processes[node] = process = subprocess.Popen(command, cwd=self.home, stdout=subprocess.PIPE, stderr=log)
         assert process.stdout
         with process.stdout as out:

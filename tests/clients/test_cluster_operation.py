@@ -1,6 +1,5 @@
 """Forming a cluster, several databases, and an operator's commands and accidents."""
 
-import os
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
@@ -187,24 +186,3 @@ def test_a_clone_is_refused_and_a_needed_voter_is_kept(cluster):
     cluster.command(2, "remove", "3")
     cluster.start(3)
     until(lambda: cluster.status(3).get("role") == "removed")
-
-
-@pytest.mark.skipif("ORRERY_RELEASED" not in os.environ, reason="it needs the program of commit 432e227c")
-def test_a_rolling_upgrade(cluster, monkeypatch):
-    with monkeypatch.context() as patch:
-        patch.setenv("ORRERY", os.environ["ORRERY_RELEASED"])
-        cluster.found()
-    cluster.value("CREATE TABLE t (id serial); CREATE USER app; GRANT SELECT ON t TO app")
-    for upgraded in NODES:
-        with pytest.raises(errors.FeatureNotSupported):
-            cluster.value("CREATE DATABASE early")
-        cluster.stop(upgraded)
-        cluster.start(upgraded)
-        for leader in reversed(NODES):
-            until(lambda leader=leader: cluster.command(cluster.leader(), "transfer", str(leader)) and cluster.leader() == leader)
-            cluster.value(f"ALTER TABLE t ADD c{upgraded}{leader} int; INSERT INTO t DEFAULT VALUES")
-            assert len({cluster.value("SELECT string_agg(t::text, '') FROM t", node) for node in NODES}) == 1
-    cluster.value("CREATE DATABASE shop OWNER app", 3)
-    run(cluster, 2, "shop", "CREATE TABLE t ()", user="app")
-    assert run(cluster, 2, "postgres", "SELECT count(*) FROM t", user="app") == 9
-    assert not list(cluster.home.glob("data*/aside-*"))
