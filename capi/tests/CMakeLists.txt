@@ -13,3 +13,7 @@ target_compile_features(shop PRIVATE cxx_std_20)
 add_executable(wrapper wrapper.cpp)
 target_compile_options(wrapper PRIVATE -fsanitize=address)
 target_link_libraries(wrapper Orrery::orrery -fsanitize=address)
+
+add_executable(frozen_ec3c169 frozen_ec3c169.cpp)
+target_link_libraries(frozen_ec3c169 Orrery::orrery Threads::Threads)
+set_target_properties(frozen_ec3c169 PROPERTIES CXX_STANDARD 17)

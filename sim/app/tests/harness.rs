@@ -1,6 +1,8 @@
 //! The harness for Rust, what each fault does to a commit, and replay files. The known bugs are in `py/tests/test_known_bugs.py`.
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod frozen_ec3c169;
+
 use orrery_sim::replay_file::{SeedFile, seal, unseal};
 use orrery_sim::{SeedOptions, Workload, run_seed};
 use orrerydb::{Connection, Result};

@@ -59,6 +59,7 @@ fn cpp(prefix: &Path) -> Result<(), Failure> {
     program("cmake").args(["--build"]).args([&build]).args(["-j", "2"]).run()?;
     let run = |name| program(&build.join(name).to_string_lossy()).output();
     run("wrapper")?;
+    run("frozen_ec3c169")?;
     page("cpp", &[run("shop")?])
 }
 
@@ -85,6 +86,7 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
     gcc("capi/tests/joined.c", "joined", &[], &shared)?;
     gcc("capi/tests/misuse.c", "misuse", &[], &shared)?;
     gcc("capi/tests/release_0_1.c", "release", &[], &shared)?;
+    gcc("capi/tests/frozen_ec3c169.c", "frozen_ec3c169", &[], &shared)?;
     gcc("capi/examples/shop.c", "shop", &[], &shared)?;
     gcc("capi/tests/conformance.c", "conformance-asan", &["-fsanitize=address"], &shared)?;
     gcc("capi/tests/misuse.c", "misuse-asan", &["-fsanitize=address"], &shared)?;
@@ -105,6 +107,7 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
         compare(&format!("C, {name}{valgrind}"), &run(&command)?)?;
     }
     hold("C, a program of release 0.1", &run(&[&built("release")])?, "capi/tests/release_0_1.txt")?;
+    run(&[&built("frozen_ec3c169"), &folder("c-scratch")?.to_string_lossy()])?;
     served::with_database(|file| run(&[&built("joined"), file]))?;
     run(&[&built("misuse-asan")])?;
     run(&[&built("subscriptions-asan")])?;

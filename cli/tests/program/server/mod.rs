@@ -5,6 +5,7 @@ mod attached;
 mod backups;
 mod by_url;
 mod client;
+mod frozen_ec3c169;
 mod http;
 mod http_protocols;
 mod logins;
