@@ -249,7 +249,7 @@ def test_a_simulation_that_fails_and_its_replay():
 def test_the_pytest_plugin():
     Path("test_own.py").write_text(
         "from orrerydb.testing import simulate\n"
-        "def test_passes(): simulate('select 1', [lambda: None])\n"
+        "def test_passes(): simulate('select 1', [lambda con: con.execute('select 1')])\n"
         "def test_fails(): simulate('select 1', [lambda: 1 / 0])\n"
     )
     assert "3 seeds passed" in python("-m", "pytest", "--orrery-seeds=3")
