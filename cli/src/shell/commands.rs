@@ -338,7 +338,7 @@ impl<W: Write, E: Write> Shell<'_, W, E> {
         });
         drop(guard);
         let tag = format!("COPY {}", count?);
-        self.writer.tag(&tag).map_err(ShellError::io("output"))
+        if self.is_quiet { Ok(()) } else { self.writer.tag(&tag).map_err(ShellError::io("output")) }
     }
 
     fn echo(&mut self, to: Echo, text: &str, has_end: bool) -> Result<()> {
