@@ -27,6 +27,18 @@ const UNSTABLE: [&str; 13] = [
 /// A view cannot have these.
 const NOT_IN_VIEWS: [&str; 2] = [" returning ", "as of system time"];
 
+/// The only errors with which a query that runs may be refused as a view: the SQLSTATE, and a part of the message.
+const REFUSALS: &[(&str, &str)] = &[
+    // PostgreSQL refuses these too.
+    ("42P16", "has pseudo-type"),
+    // Only a statement's own WITH queries are computed once to stay within the limit on relations.
+    ("54001", "relations"),
+];
+
+fn is_expected_refusal(error: &str) -> bool {
+    REFUSALS.iter().any(|(state, words)| error.contains(state) && error.contains(words))
+}
+
 /// The rows, sorted, or the error's text.
 fn rows(session: &mut TestSession, sql: &str) -> Result<Vec<Vec<String>>, String> {
     match session.run(sql).map_err(|error| format!("{error}\n  in {sql}"))? {
@@ -57,10 +69,7 @@ impl Trial {
             (given == expected).then_some(()).ok_or(format!("{given:?} for {expected:?}\n  from {text}"))
         };
         match check(self, sql) {
-            // Views have no columns of pseudo-types, and do not write.
-            Err(error) if error.contains("42P16") || error.contains("0A000") => return Ok(false),
-            // Only a statement's own WITH queries are computed once to stay within the limit on relations.
-            Err(error) if error.contains("relations") && error.contains("54001") => return Ok(false),
+            Err(error) if is_expected_refusal(&error) => return Ok(false),
             other => other?,
         }
         let Some(texts) = self.texts() else { return Ok(true) };
@@ -100,7 +109,8 @@ fn file(path: &Path, failures: &mut Vec<String>) -> usize {
     count
 }
 
-fn topics(topics: &[&str]) {
+/// `count_min` is raised as queries are added, and never lowered.
+fn topics(topics: &[&str], count_min: usize) {
     let (mut failures, mut count) = (Vec::new(), 0);
     for topic in topics {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("slt").join(topic);
@@ -111,15 +121,15 @@ fn topics(topics: &[&str]) {
             .sum::<usize>();
     }
     assert!(failures.is_empty(), "{} of {count}:\n{}", failures.len(), failures.join("\n"));
-    assert!(count > 300, "{count}");
+    assert!(count >= count_min, "only {count} queries were tried");
 }
 
 #[test]
 fn clauses() {
-    topics(&["select", "joins", "subqueries", "aggregates", "windows"]);
+    topics(&["select", "joins", "subqueries", "aggregates", "windows"], 1157);
 }
 
 #[test]
 fn expressions() {
-    topics(&["functions", "types"]);
+    topics(&["functions", "types"], 1307);
 }
