@@ -3,7 +3,7 @@
 import os
 import secrets
 import shutil
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from pathlib import Path
 
 import psycopg
@@ -17,6 +17,16 @@ def pytest_configure() -> None:
     # The caller's settings must not lead a client to another server.
     for name in [name for name in os.environ if name.startswith(("PG", "OTEL_", "ORRERY_ASK_"))]:
         del os.environ[name]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """A skipped test fails, since its step would otherwise pass without it. Only a run on PostgreSQL leaves tests out."""
+    report = yield
+    if report.skipped and not POSTGRES_PORT:
+        report.outcome = "failed"
+        report.longrepr = f"no test may be skipped: {report.longrepr}"
+    return report
 
 
 @pytest.fixture(scope="session")

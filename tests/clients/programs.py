@@ -1,4 +1,4 @@
-"""Programs that only the slices `operations`, `operator` and `console` of `cargo xtask test --full` install."""
+"""Programs that `cargo xtask test` installs only for the tests marked `own_suite`."""
 
 import os
 import subprocess
@@ -6,12 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-import pytest
-
 TOOLS = Path(os.environ.get("OPERATIONS_TOOLS", ""))
-in_full_tier = pytest.mark.skipif("OPERATIONS_TOOLS" not in os.environ, reason="run by `cargo xtask test --full operations`")
 PROMETHEUS_TOOLS = Path(os.environ.get("PROMETHEUS_TOOLS", ""))
-in_console_slice = pytest.mark.skipif("PROMETHEUS_TOOLS" not in os.environ, reason="run by `cargo xtask test --full console`")
 
 
 @contextmanager

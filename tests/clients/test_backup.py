@@ -15,7 +15,7 @@ import pytest
 from bucket import Archiver, Site, site_in
 from harness import run
 from nodes import HOST, NODES, cluster_in, free_ports, until
-from programs import daemon, in_full_tier
+from programs import daemon
 
 CREATE = "CREATE TABLE t (id int, v text)"
 COUNT = "SELECT count(*) FROM t"
@@ -79,7 +79,7 @@ def test_an_outage_stops_no_commit_and_leaves_no_gap(site: Site) -> None:
     until(lambda: not server.status()["alerts"])
 
 
-@in_full_tier
+@pytest.mark.own_suite
 def test_a_gap_and_a_second_writer_are_alerts(site: Site) -> None:
     server = Archiver(site)
     server.sql(CREATE)
@@ -100,7 +100,7 @@ def test_a_gap_and_a_second_writer_are_alerts(site: Site) -> None:
     assert site.restored(COUNT) == "1"
 
 
-@in_full_tier
+@pytest.mark.own_suite
 def test_a_trial_restore_finds_damage_and_a_new_base_ends_it(site: Site) -> None:
     server = Archiver(site, "--archive-verify-interval", "2s")
     server.wait()
@@ -120,7 +120,7 @@ def test_a_trial_restore_finds_damage_and_a_new_base_ends_it(site: Site) -> None
     assert "manifest had disappeared" in server.log.read_text()
 
 
-@in_full_tier
+@pytest.mark.own_suite
 @pytest.mark.timeout(900)
 def test_it_is_restorable_after_any_request(site: Site) -> None:
     """Servers are killed in requests and answers are lost, while bases begin and expire. Each state of the bucket is then restored."""
@@ -159,7 +159,7 @@ def test_it_is_restorable_after_any_request(site: Site) -> None:
     assert counts == sorted(counts)
 
 
-@in_full_tier
+@pytest.mark.own_suite
 def test_another_node_continues_a_shared_archive(site: Site) -> None:
     site.archive = "archive"
     with cluster_in(site.home, "--archive", "archive") as cluster:
@@ -182,7 +182,7 @@ def test_another_node_continues_a_shared_archive(site: Site) -> None:
     assert site.restored(COUNT) == "502"
 
 
-@in_full_tier
+@pytest.mark.own_suite
 def test_a_cluster_is_restored_as_a_server_and_as_a_cluster(site: Site) -> None:
     site.archive = "archive"
     owner = "SELECT rolname || rolconnlimit FROM pg_roles r JOIN pg_database ON datdba = r.oid WHERE datname = 'shop'"
@@ -251,7 +251,7 @@ def seaweed(site: Site) -> Iterator[Site]:
         yield site
 
 
-@in_full_tier
+@pytest.mark.own_suite
 def test_seaweedfs(seaweed: Site) -> None:
     seaweed.archive = "s3://backups/a b+c/é&=/"
     (seaweed.home / "debug.toml").write_text("log_level = 'debug'")

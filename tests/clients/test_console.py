@@ -5,10 +5,9 @@ import hashlib
 import pytest
 from harness import HOST, run
 from nodes import NODES, cluster_in, free_ports
-from programs import in_console_slice
 from sites import site_in
 
-pytestmark = [in_console_slice, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.own_suite, pytest.mark.timeout(900)]
 
 
 @pytest.fixture

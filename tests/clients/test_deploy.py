@@ -11,11 +11,11 @@ import pytest
 from harness import HERE, run
 from kube import Kubernetes, kubernetes_in
 from nodes import NODES, until
-from programs import TOOLS, in_full_tier
+from programs import TOOLS
 
 DEPLOY = (HERE / "../../server/deploy").resolve()
 CHART = str(DEPLOY / "helm/orrery")
-pytestmark = [in_full_tier, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.own_suite, pytest.mark.timeout(900)]
 
 
 @pytest.fixture(scope="module")

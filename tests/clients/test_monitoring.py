@@ -13,9 +13,9 @@ from urllib.parse import urlencode
 import pytest
 from harness import HERE, HOST, run
 from nodes import NODES, cluster_in, free_ports, until
-from programs import PROMETHEUS_TOOLS, daemon, in_console_slice
+from programs import PROMETHEUS_TOOLS, daemon
 
-pytestmark = in_console_slice
+pytestmark = pytest.mark.own_suite
 
 DEPLOY = HERE.parent.parent / "server/deploy"
 RULES = DEPLOY / "prometheus/alerts.yml"

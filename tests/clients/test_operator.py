@@ -17,10 +17,7 @@ from kube import kubernetes_in
 from kubelet import MISSING_IMAGE
 from sites import value
 
-pytestmark = [
-    pytest.mark.skipif("ORRERY_OPERATOR" not in os.environ, reason="run by `cargo xtask test --full operator`"),
-    pytest.mark.timeout(1200),
-]
+pytestmark = [pytest.mark.own_suite, pytest.mark.timeout(1200)]
 ROOT = HERE.parent.parent
 SHARDED = "CREATE TABLE t (id int PRIMARY KEY); ALTER TABLE t SHARD BY HASH (id); ALTER TABLE t SPLIT INTO 4"
 HOLDERS = "SELECT array_agg(DISTINCT node ORDER BY node) FROM orrery.shards, unnest(replicas) node"
@@ -112,7 +109,8 @@ def shop(tmp_path_factory):
 
 
 def test_mistakes_are_refused_or_reported(shop):
-    for example in re.findall(r"^apiVersion:.*?(?=^YAML)", (ROOT / "docs/operating/kubernetes.md").read_text(), re.M | re.S) or pytest.fail():
+    manual = (ROOT / "docs/operating/kubernetes.md").read_text()
+    for example in re.findall(r"^apiVersion:.*?(?=^YAML)", manual, re.M | re.S) or pytest.fail():
         shop.kubectl("create", "--dry-run=server", "-f", "-", given=example)
     shop.kubectl("create", "configmap", "shop", "--from-literal=of=another")
     shop.create(image=MISSING_IMAGE, storage={"className": "fast"})

@@ -20,19 +20,12 @@ thread_local! {
 #[derive(Debug)]
 pub struct Failure {
     reason: String,
-    /// A tool could not be had: that says nothing of the project.
-    pub is_of_tools: bool,
 }
 
 impl Failure {
     /// A failure with its reason, for people.
     pub fn new(reason: impl Into<String>) -> Self {
-        Failure { reason: reason.into(), is_of_tools: false }
-    }
-
-    /// The same, of a tool that could not be had.
-    pub fn of_tools(self) -> Self {
-        Failure { is_of_tools: true, ..self }
+        Failure { reason: reason.into() }
     }
 }
 
@@ -47,7 +40,7 @@ impl fmt::Display for Failure {
 pub enum Outcome {
     /// It ran and held.
     Passed,
-    /// Something it needs is missing here; says what. With CI=true only [`crate::step::Step::optional`] steps may be skipped.
+    /// Something it needs is missing here; says what. Only the steps of `ci/skips.txt` may end so.
     Skipped(String),
 }
 
@@ -93,11 +86,6 @@ pub fn run_side_by_side<const N: usize>(programs: [Program; N]) -> Result<Outcom
     results.into_iter().try_fold(Outcome::Passed, |all, result| Ok(all.and(result?)))
 }
 
-/// Whether this is a CI run.
-pub fn is_ci() -> bool {
-    std::env::var("CI").is_ok_and(|value| value == "true")
-}
-
 /// A program to run, with no standard input.
 pub struct Program {
     command: Command,
@@ -107,19 +95,29 @@ pub struct Program {
 /// Starts a cargo command with the cargo that runs us.
 pub fn cargo(arguments: &[&str]) -> Program {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut program = Program { command: Command::new(cargo), shown: "cargo".into() };
-    program.command.stdin(Stdio::null());
-    program.args(arguments)
+    Program::new(cargo, "cargo").args(arguments)
 }
 
 /// Starts any other command.
 pub fn program(name: &str) -> Program {
-    let mut program = Program { command: Command::new(name), shown: name.into() };
-    program.command.stdin(Stdio::null());
-    program
+    Program::new(name, name)
 }
 
 impl Program {
+    fn new(path: impl AsRef<OsStr>, shown: &str) -> Program {
+        let mut command = Command::new(path);
+        command.stdin(Stdio::null());
+        // `cargo run` has described this package in the environment. The build script of `ring` watches those
+        // variables, so `cargo build` and a build from here would each compile the server anew after the other.
+        for (name, _) in std::env::vars_os() {
+            if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|start| name.to_string_lossy().starts_with(start))
+            {
+                command.env_remove(name);
+            }
+        }
+        Program { command, shown: shown.into() }
+    }
+
     /// Adds arguments.
     pub fn args<S: AsRef<OsStr>>(mut self, arguments: impl IntoIterator<Item = S>) -> Self {
         for argument in arguments {
@@ -158,11 +156,6 @@ impl Program {
             Some(SKIPPED_STATUS) => Ok(Outcome::Skipped(format!("see the output of {}", self.shown))),
             _ => Err(Failure::new(format!("{} ended with {status}", self.shown))),
         }
-    }
-
-    /// Runs what brings a tool here from elsewhere.
-    pub fn install(self) -> Result<Outcome, Failure> {
-        self.run().map_err(Failure::of_tools)
     }
 
     /// Runs it and gives its standard output; its standard error is shown.

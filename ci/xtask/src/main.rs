@@ -8,13 +8,12 @@ mod bindings;
 mod cargo_deny;
 mod clients;
 mod command;
-mod console;
-mod http_protocols;
+mod lint;
 mod metadata;
-mod mysql_flight;
 mod npm;
 mod operator;
-mod redis;
+mod profile;
+mod released;
 mod step;
 mod test;
 mod tidy;
@@ -22,6 +21,7 @@ mod tools;
 mod wasm;
 
 use command::{Failure, Outcome, cargo, repository_root};
+use profile::Profile::Checked;
 
 const USAGE: &str = "usage: cargo xtask COMMAND
   test               the quick tier: format, tidy, one build, tests, some seeds; installs nothing
@@ -29,8 +29,10 @@ const USAGE: &str = "usage: cargo xtask COMMAND
   test --full [SLICE...]
                      the slow slices, each at most 40 minutes
   test STEP...       steps of any tier by name; test --list names them
+  test --rotation DAY
+                     print the slices that the scheduled workflow runs on a day of the week, as JSON
   tidy [--shrink]    layering, file heads, sizes, banned words, documents; --shrink lowers ci/ratchet.txt
-  deny               licences, sources and duplicate versions of the dependencies
+  deny [advisories]  cargo-deny: licences, sources and duplicate versions of the dependencies; or their advisories
   bindings [c|python|node|browser|quick]
                      build the C library, the Python wheel and the npm package, and walk each from a clean environment;
                      quick: Node and browser with the module that `test` builds
@@ -77,7 +79,7 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         ("test", _) => test::run(&words),
         ("tidy", []) => tidy::run(),
         ("tidy", [flag]) if flag == "--shrink" => tidy::shrink(),
-        ("deny", []) => cargo_deny::run(),
+        ("deny", _) => cargo_deny::run(&words),
         ("bindings" | "doors", []) => bindings::run(),
         ("bindings" | "doors", [binding]) if binding == "c" => bindings::c::run(),
         ("bindings" | "doors", [binding]) if binding == "python" => bindings::python::run(),
@@ -85,7 +87,7 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         ("bindings" | "doors", [binding]) if binding == "browser" => bindings::javascript::browser(),
         ("bindings" | "doors", [binding]) if binding == "quick" => bindings::javascript::run_quickly(),
         ("chaos", _) => test::ci::chaos(&words),
-        ("clients", rest) => clients::run(rest),
+        ("clients", rest) => clients::suites::DRIVERS.pytest(Checked)?.args(rest).run(),
         ("header", []) => bindings::header::update(),
         ("wasm", []) => match wasm::run()? {
             Outcome::Passed => wasm::package::run(),
@@ -94,10 +96,8 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         ("wasm", [part]) if part == "core" => wasm::run(),
         ("wasm", [part]) if part == "package" => wasm::package::run(),
         ("npm-package", [folder]) => wasm::package::install_into(folder),
-        ("sim", rest) => {
-            cargo(&["run", "--locked", "-p", "orrery-sim", "--bin", "orrery-sim", "--"]).args(rest).run()
-        }
-        ("fuzz", rest) => cargo(&["run", "--locked", "--bin", "orrery-fuzz", "--"]).args(rest).run(),
+        ("sim", rest) => Checked.program("orrery-sim")?.args(rest).run(),
+        ("fuzz", rest) => Checked.program("orrery-fuzz")?.args(rest).run(),
         ("bench-js", []) => bindings::javascript::bench(),
         ("bench", rest) => cargo(BENCH).args(rest).run(),
         ("train", []) => {

@@ -15,10 +15,6 @@ pub struct Package {
     pub id: String,
     /// Its name.
     pub name: String,
-    /// Its version.
-    pub version: String,
-    /// The SPDX expression of its manifest, if it has one.
-    pub licence: Option<String>,
     /// Where it comes from: `None` for a package of this repository.
     pub source: Option<String>,
     /// Path of its manifest.
@@ -89,8 +85,6 @@ fn package(value: &Value) -> Package {
     Package {
         id: text(value, "id"),
         name: text(value, "name"),
-        version: text(value, "version"),
-        licence: value["license"].as_str().map(str::to_string),
         source: value["source"].as_str().map(str::to_string),
         manifest_path: text(value, "manifest_path"),
         dependencies: array(value, "dependencies").iter().map(dependency).collect(),

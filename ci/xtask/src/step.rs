@@ -2,27 +2,28 @@
 
 use std::time::{Duration, Instant};
 
-use crate::command::{Failure, Outcome, in_background, is_ci, target_folder};
+use crate::command::{Failure, Outcome, in_background, target_folder};
+
+/// The steps that may be skipped, each with its reason.
+const SKIPS: &str = include_str!("../../skips.txt");
 
 /// One row of a table of steps.
 pub struct Step {
     /// What the summary and the command line call it.
     pub name: &'static str,
-    /// It needs tools, data or rights that a machine may lack. Only such a step may be skipped in CI.
-    is_optional: bool,
     run: fn() -> Result<Outcome, Failure>,
 }
 
 impl Step {
-    /// A step that must run in CI.
-    pub const fn required(name: &'static str, run: fn() -> Result<Outcome, Failure>) -> Step {
-        Step { name, is_optional: false, run }
+    pub const fn new(name: &'static str, run: fn() -> Result<Outcome, Failure>) -> Step {
+        Step { name, run }
     }
+}
 
-    /// A step that is reported as skipped where it cannot run.
-    pub const fn optional(name: &'static str, run: fn() -> Result<Outcome, Failure>) -> Step {
-        Step { name, is_optional: true, run }
-    }
+/// The names of the steps that may be skipped. A line without a reason allows nothing.
+pub fn skippable() -> impl Iterator<Item = &'static str> {
+    let rows = SKIPS.lines().filter(|line| !line.starts_with('#'));
+    rows.filter_map(|row| row.trim().split_once(" | ")).map(|(name, _reason)| name)
 }
 
 /// One line of the summary.
@@ -89,18 +90,13 @@ fn run_logged(step: &Step) -> Line {
 
 fn timed(step: &Step, run: impl FnOnce() -> Result<Outcome, Failure>) -> Line {
     let start = Instant::now();
-    let result = verdict(run(), step.is_optional, is_ci());
-    Line { name: step.name, took: start.elapsed(), result }
-}
-
-fn verdict(result: Result<Outcome, Failure>, is_optional: bool, is_ci: bool) -> Result<Outcome, Failure> {
-    match result {
-        Ok(Outcome::Skipped(why)) if is_ci && !is_optional => {
-            Err(Failure::new(format!("skipped, which CI does not allow: {why}")))
+    let result = match run() {
+        Ok(Outcome::Skipped(why)) if !skippable().any(|name| name == step.name) => {
+            Err(Failure::new(format!("skipped, which ci/skips.txt does not allow: {why}")))
         }
-        Err(failure) if failure.is_of_tools && is_optional => Ok(Outcome::Skipped(failure.to_string())),
         other => other,
-    }
+    };
+    Line { name: step.name, took: start.elapsed(), result }
 }
 
 fn summarise(lines: &[Line], start: Instant) -> Result<Outcome, Failure> {
@@ -123,8 +119,8 @@ fn summarise(lines: &[Line], start: Instant) -> Result<Outcome, Failure> {
 mod tests {
     use super::*;
 
-    const GOOD: Step = Step::required("good", || Ok(Outcome::Passed));
-    const BAD: Step = Step::required("bad", || Err(Failure::new("it broke")));
+    const GOOD: Step = Step::new("good", || Ok(Outcome::Passed));
+    const BAD: Step = Step::new("bad", || Err(Failure::new("it broke")));
 
     #[test]
     fn a_failure_in_either_lane_fails_the_run_and_names_the_step() {
@@ -142,14 +138,10 @@ mod tests {
     }
 
     #[test]
-    fn a_skip_is_a_failure_on_ci_only() {
-        let skip = || Ok(Outcome::Skipped("no tool".into()));
-        assert!(verdict(skip(), false, true).is_err());
-        assert!(verdict(skip(), false, false).is_ok());
-        assert!(verdict(skip(), true, true).is_ok());
-        let lacks = || Err(Failure::new("no way there").of_tools());
-        assert!(matches!(verdict(lacks(), true, true), Ok(Outcome::Skipped(_))));
-        assert!(verdict(lacks(), false, true).is_err());
-        assert!(verdict((BAD.run)(), true, true).is_err());
+    fn a_skip_fails_unless_it_is_listed() {
+        let skip = || Ok(Outcome::Skipped("no data".into()));
+        assert!(run_all(&[Step::new("clients", skip)], &[]).is_err());
+        assert!(run_all(&[Step::new("tpch", skip)], &[]).is_ok());
+        assert!(run_all(&[Step::new("tpch", BAD.run)], &[]).is_err());
     }
 }

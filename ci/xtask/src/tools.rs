@@ -18,9 +18,9 @@ pub fn install_debian(packages: &[&str]) -> Result<Outcome, Failure> {
             "needs the Debian packages {wanted}, and only root on Debian can install them"
         )));
     }
-    program("apt-get").args(["update", "-qq"]).install()?;
+    program("apt-get").args(["update", "-qq"]).run()?;
     let install = program("apt-get").args(["install", "-y", "-qq", "--no-install-recommends"]).args(packages);
-    install.env("DEBIAN_FRONTEND", "noninteractive").install()
+    install.env("DEBIAN_FRONTEND", "noninteractive").run()
 }
 
 /// The same, unless they are installed.
@@ -31,12 +31,17 @@ pub fn need_debian(packages: &[&str]) -> Result<Outcome, Failure> {
     }
 }
 
-/// Installs packages of conda-forge below the target folder, unless the program `marker` is there. Returns the folder of their programs.
-pub fn install_conda(name: &str, marker: &str, packages: &[&str]) -> Result<PathBuf, Failure> {
-    let folder = target_folder().join(name);
+/// Installs packages of conda-forge below the target folder, unless they are there. Returns the folder of their
+/// programs, among which must be `marker`.
+pub fn install_conda(marker: &str, packages: &[&str]) -> Result<PathBuf, Failure> {
+    // The folder's name has the versions, so that a new version is installed anew.
+    let folder = target_folder().join("conda").join(packages.join("_").replace('=', "-"));
     if !folder.join("bin").join(marker).exists() {
+        if !program("micromamba").args(["--version"]).succeeds() {
+            return Err(Failure::new(format!("needs micromamba, to install {}", packages.join(" "))));
+        }
         program("micromamba")
-            .args(["create", "--yes", "--override-channels", "--channel", "conda-forge"])
+            .args(["create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge"])
             .args(["--prefix", &folder.to_string_lossy()])
             .args(packages)
             .run()?;

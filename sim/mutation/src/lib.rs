@@ -42,6 +42,9 @@ pub const QUICK: &[InjectedBug] = &[
     InjectedBug::RaftReadBeforeOwnCommit,
     InjectedBug::RaftJointIgnoresOutgoing,
     InjectedBug::RaftVoteIgnoresLog,
+    InjectedBug::ReplicaAnswersUnsynced,
+    InjectedBug::ShardReadSkipsIntents,
+    InjectedBug::ShardCommitsBelowRead,
 ];
 /// Seeds for each of them.
 pub const QUICK_SEED_COUNT: u64 = 100;

@@ -106,6 +106,7 @@ fn walk_node(built: &Path) -> Result<Outcome, Failure> {
     compare("Node", &transcript.output()?)?;
     let released = program("node").args(["tests/release-0.1.js"]).folder(&project).output()?;
     hold("Node, a program of release 0.1", &released, "wasm/tests/release-0.1.txt")?;
+    run_node(&project, &["tests/frozen-ec3c169.js".into()])?;
     let native = native_shell()?;
     run_node(&project, &["tests/node.js".into(), text(&native)])?;
     run_node(&project, &["tests/subscriptions.js".into()])?;

@@ -2,24 +2,13 @@
 
 use super::{STEPS, compare, folder, hold, served, target_folder};
 use crate::command::{Failure, Outcome, Program, program, repository_root, run_side_by_side};
+use crate::profile::Profile;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 const MISSING: &str = "the Python binding needs python3, 3.10 or newer, with venv";
 const KNOWN_BUGS: &str = "py/tests/test_known_bugs.py";
-const PYTEST_FILES: &[&str] = &[
-    "py/tests/test_testing.py",
-    "py/tests/test_cluster.py",
-    "py/tests/test_connections.py",
-    "py/tests/test_functions.py",
-    "py/tests/test_subscriptions.py",
-    "py/tests/test_vectors.py",
-    "py/tests/test_encrypted_files.py",
-    "py/tests/test_encryption.py",
-    "py/tests/test_frames.py",
-    "py/tests/test_sqlalchemy.py",
-];
 
 /// Builds and walks it.
 pub fn run() -> Result<Outcome, Failure> {
@@ -34,8 +23,13 @@ pub fn run() -> Result<Outcome, Failure> {
     hold("Python, a program of release 0.1", &released, "py/tests/release_0_1.txt")?;
     run(&["py/tests/test_orrerydb.py"]).run()?;
     run(&["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"])
-        .args(PYTEST_FILES)
-        .env("ORRERY", crate::clients::server()?)
+        // The first of these has just run, and slices run the other two.
+        .args(
+            ["py/tests/test_orrerydb.py", KNOWN_BUGS, "py/tests/sqlalchemy_suite"]
+                .map(|path| format!("--ignore={path}")),
+        )
+        .args(["py/tests"])
+        .env("ORRERY", crate::clients::orrery(Profile::Dev)?)
         .env("PYTHONPATH", crate::clients::TESTS)
         .run()?;
     served::with_database(|file| run(&["py/tests/joined.py", file]).run())?;
@@ -62,7 +56,7 @@ pub fn applications() -> Result<Outcome, Failure> {
     if !is_installed() {
         return Ok(Outcome::Skipped(MISSING.into()));
     }
-    let python = install("release", "python-release")?;
+    let python = install("checked", "python-checked")?;
     pip(&python, &["-c", "py/tests/requirements.txt", "pytest"])?;
     let pytest = |which: &str| {
         let pytest =
@@ -98,7 +92,7 @@ fn install(profile: &str, name: &str) -> Result<PathBuf, Failure> {
     let wheels = folder("wheels")?;
     let build = program(&maturin.to_string_lossy());
     build
-        .args(["build", "--locked", "--profile", profile, "--features", "lean", "-m", "py/Cargo.toml", "-o"])
+        .args(["build", "--locked", "--profile", profile, "-m", "py/Cargo.toml", "-o"])
         .args([&wheels])
         .run()?;
     let python = environment(&folder(name)?)?;
@@ -122,7 +116,7 @@ pub fn environment(path: &Path) -> Result<PathBuf, Failure> {
 
 /// Installs into the environment of this interpreter.
 pub fn pip(python: &Path, arguments: &[&str]) -> Result<Outcome, Failure> {
-    pip_of(python).args(arguments).install()
+    pip_of(python).args(arguments).run()
 }
 
 fn pip_of(python: &Path) -> Program {

@@ -2,48 +2,77 @@
 //!
 //! It has two lanes. The first often waits for a download, a browser or one large crate, and the second keeps the other core busy.
 
-use super::quick::built;
 use super::suite::{self, Need, given, ignored};
+use crate::clients::suites;
 use crate::command::{Failure, Outcome, cargo, program, target_folder};
+use crate::profile::Profile::Dev;
 use crate::step::Step;
-use crate::{bindings, cargo_deny, clients, tools, wasm};
+use crate::{bindings, cargo_deny, clients, lint, operator, tools, wasm};
 
 /// Steps whose real servers hold elections come last, when the other lane has ended.
 pub const STEPS: &[Step] = &[
-    Step::required("deny", cargo_deny::run),
-    Step::required("xtask", || cargo(&["test", "--locked", "--quiet", "-p", "xtask"]).run()),
-    Step::required("clippy", clippy),
-    Step::required("wasm", wasm::run_quickly),
-    Step::optional("wasm-traces", wasm::traces::run),
-    Step::required("more-tests", || suite::run(suite::CI_TIER.iter().copied())),
-    Step::required("doctests", || cargo(&["test", "--locked", "--quiet", "--doc"]).run()),
-    Step::optional("disk-tests", || ignored(&[Need::Root], &["disk::"])),
-    Step::optional("flights", || ignored(&[Need::PythonSqlite], &["a_month_of_flights"])),
-    Step::optional("tpch", || ignored(&[Need::Shared("corpora/tpch")], &["at_a_hundredth"])),
-    Step::optional("estimates", || ignored(&[Need::Shared("data/stats")], &["real_data_are"])),
-    Step::optional("c", bindings::c::run),
-    Step::optional("python", bindings::python::run),
-    Step::optional("javascript", bindings::javascript::run_quickly),
-    Step::optional("clients", || clients::run(&[])),
-    Step::optional("chaos-processes", || chaos(&["processes"])),
-    Step::optional("chaos-cluster", || chaos_in_namespaces("1")),
+    Step::new("deny", || cargo_deny::run(&[])),
+    Step::new("lint", lint::run),
+    Step::new("xtask", || cargo(&["test", "--locked", "--quiet", "-p", "xtask"]).run()),
+    Step::new("clippy", clippy),
+    Step::new("wasm", wasm::run_quickly),
+    Step::new("wasm-traces", wasm::traces::run),
+    Step::new("more-tests", || suite::run(suite::CI_TIER.iter().copied())),
+    Step::new("doctests", || cargo(&["test", "--locked", "--quiet", "--doc"]).run()),
+    Step::new("disk-tests", || ignored(&[Need::Root], &["disk::"])),
+    Step::new("flights", || ignored(&[Need::PythonSqlite], &["a_month_of_flights"])),
+    Step::new("tpch", || ignored(&[Need::Shared("corpora/tpch")], &["at_a_hundredth"])),
+    Step::new("estimates", || ignored(&[Need::Shared("data/stats")], &["real_data_are"])),
+    Step::new("c", bindings::c::run),
+    Step::new("python", bindings::python::run),
+    Step::new("javascript", bindings::javascript::run_quickly),
+    Step::new("gpu", gpu),
+    Step::new("files", || suites::FILES.run(Dev)),
+    Step::new("slt-on-postgres", || {
+        clients::python_with(&[suites::POSTGRES])?.args(["tests/verify_on_postgres.py"]).run()
+    }),
+    Step::new("sdks", || suites::SDKS.run(Dev)),
+    Step::new("dashboards", || suites::CONSOLE.run_matching(Dev, "test_monitoring")),
+    Step::new("deploy", || suites::OPERATIONS.run_matching(Dev, "compose or every_option")),
+    Step::new("redis", || suites::REDIS.run(Dev)),
+    Step::new("mysql-flight", || suites::MYSQL_FLIGHT.run(Dev)),
+    Step::new("http-protocols", || suites::HTTP_PROTOCOLS.run(Dev)),
+    Step::new("slt-on-shards", || {
+        suites::SHARDS.run_matching(Dev, "test_slt and (constraints/ or row_security)")
+    }),
+    Step::new("clients", || suites::DRIVERS.run(Dev)),
+    Step::new("chaos-processes", || chaos(&["processes"])),
+    Step::new("chaos-cluster", || chaos_in_namespaces("1")),
 ];
 
 /// These never need cargo's lock on the target folder: they run what is built already, or build in a folder of their own.
 pub const BACKGROUND_STEPS: &[Step] = &[
-    Step::required("more-seeds", simulate),
-    Step::required("fuzz", || built("orrery-fuzz")?.args(["--iterations", "100"]).run()),
-    Step::required("limits", || built("orrery-limits")?.args(["--quick"]).run()),
-    Step::required("turmoil", turmoil),
-    Step::optional("sqlite-corpus", sqlite_corpus),
-    Step::required("train", check_train),
+    Step::new("more-seeds", simulate),
+    Step::new("fuzz", || Dev.program("orrery-fuzz")?.args(["--iterations", "100"]).run()),
+    Step::new("limits", || Dev.program("orrery-limits")?.args(["--quick"]).run()),
+    Step::new("turmoil", turmoil),
+    Step::new("sqlite-corpus", sqlite_corpus),
+    Step::new("operator-tests", operator::check),
 ];
 
-/// One pass over the whole workspace, so that every crate is checked with one set of features. The slices `gpu` and `files` check those left out.
+/// One pass over the whole workspace, so that every crate is checked with one set of features. Then the Rust API alone
+/// and without features, as a dependant may build it.
 fn clippy() -> Result<Outcome, Failure> {
-    cargo(&["clippy", "--workspace", "--exclude", "orrery-gpu", "--exclude", "orrery-formats", "--examples"])
-        .args(suite::TARGETS)
-        .args(["--", "-D", "warnings"])
+    let workspace = cargo(&["clippy", "--workspace", "--features", "orrerydb/full", "--examples"]);
+    workspace.args(suite::TARGETS).args(["--", "-D", "warnings"]).run()?;
+    cargo(&["clippy", "--locked", "-p", "orrerydb", "--no-default-features", "--", "-D", "warnings"]).run()
+}
+
+/// The shader against the CPU, then SQL with and without it. Debian's lavapipe stands in for a device.
+fn gpu() -> Result<Outcome, Failure> {
+    let drivers = std::fs::read_dir("/usr/share/vulkan/icd.d");
+    let has_driver = cfg!(target_os = "macos") || drivers.is_ok_and(|mut files| files.next().is_some());
+    if !has_driver
+        && let skipped @ Outcome::Skipped(_) = tools::install_debian(&["libvulkan1", "mesa-vulkan-drivers"])?
+    {
+        return Ok(skipped);
+    }
+    cargo(&["test", "--locked", "--lib", "-p", "orrery-gpu", "-p", "orrerydb", "--features", "orrerydb/full"])
         .run()
 }
 
@@ -63,7 +92,7 @@ fn simulate() -> Result<Outcome, Failure> {
         (&[], 20, 70),
     ];
     for (workload, twice_count, count) in workloads {
-        let sim = || Ok::<_, Failure>(built("orrery-sim")?.args(["--jobs", "1"]).args(workload));
+        let sim = || Ok::<_, Failure>(Dev.program("orrery-sim")?.args(["--jobs", "1"]).args(workload));
         let (twice, once) = (twice_count.to_string(), (count - twice_count).to_string());
         sim()?.args(["--twice", "--seeds", &twice]).run()?;
         sim()?.args(["--from", &twice, "--seeds", &once]).run()?;
@@ -80,20 +109,14 @@ fn turmoil() -> Result<Outcome, Failure> {
 fn sqlite_corpus() -> Result<Outcome, Failure> {
     let parts = ["evidence", "select", "groupby", "slt_good_129", "/1000"];
     given(&[Need::Shared("corpora/sqlite-slt.tar.gz")], || {
-        built("corpus")?.args(["--jobs", "1"]).args(parts).run()
+        Dev.program("corpus")?.args(["--jobs", "1"]).args(parts).run()
     })
-}
-
-/// `train` is a workspace of its own.
-fn check_train() -> Result<Outcome, Failure> {
-    let check = cargo(&["check", "--locked", "--all-targets", "--manifest-path", "train/Cargo.toml"]);
-    check.env("CARGO_TARGET_DIR", target_folder().join("train")).run()
 }
 
 /// Runs `orrery-chaos`.
 pub fn chaos(arguments: &[&str]) -> Result<Outcome, Failure> {
     if arguments.first() != Some(&"madsim") {
-        return built("orrery-chaos")?.args(arguments).run();
+        return Dev.program("orrery-chaos")?.args(arguments).run();
     }
     // madsim is switched on by a `cfg` flag, which cargo gives to every crate. So it has a build of its own, without optimisation.
     cargo(&["run", "--locked", "--profile", "unoptimised", "-p", "orrery-chaos"])

@@ -5,67 +5,55 @@
 use super::ci::{chaos, chaos_in_namespaces};
 use super::coverage;
 use super::suite::{Need, given, ignored};
-use crate::bindings;
-use crate::command::{Failure, Outcome, Program, cargo, program, run_side_by_side, target_folder};
+use crate::clients::{self, suites};
+use crate::command::{Failure, Outcome, cargo, program, run_side_by_side, target_folder};
+use crate::profile::Profile::Checked;
 use crate::step::Step;
+use crate::{bindings, operator, released, tools};
 
 pub const SLICES: &[Step] = &[
-    Step::required("sim-1", || simulate("", 0, 5000, "probes")),
-    Step::required("sim-2", || simulate("", 5000, 5000, "probes")),
-    Step::required("sim-3", || simulate("", 10_000, 5000, "probes")),
-    Step::required("sim-4", || simulate("", 15_000, 5000, "probes")),
-    Step::required("sim-tuning", || simulate("tuning", 0, 200, "tuning-probes")),
-    Step::required("sim-forecasts", || simulate("forecasts", 0, 100, "forecasts-probes")),
-    Step::required("demo-week", || ignored(&[], &["the_demo_of_a_week"])),
-    Step::required("sim-bookings", || simulate("bookings", 0, 500, "bookings-probes")),
-    Step::required("sim-vectors", || simulate("vectors", 0, 100, "vectors-probes")),
-    Step::required("sim-columns", || simulate("columns", 0, 300, "columns-probes")),
-    Step::required("sim-changes", || simulate("changes", 0, 10_000, "changes-probes")),
-    Step::required("sim-erasure", || simulate("erasure", 0, 400, "erasure-probes")),
-    Step::required("sim-raft", || simulate("raft", 0, 20_000, "raft-probes")),
-    Step::required("sim-cluster-1", || simulate("cluster", 0, 2500, "cluster-probes")),
-    Step::required("sim-cluster-2", || simulate("cluster", 2500, 2500, "cluster-probes")),
-    Step::required("sim-shards-1", || simulate("shards", 0, 10_000, "shards-probes")),
-    Step::required("sim-shards-2", || simulate("shards", 10_000, 10_000, "shards-probes")),
-    Step::optional("sim-applications", bindings::python::applications),
-    Step::required("mutation-all", || {
-        Checked::build("orrery-mutation", &[])?.program("orrery-mutation").run()
-    }),
-    Step::required("fuzz-long", fuzz),
-    Step::required("limits-all", || Checked::build("orrery-fuzz", &[])?.program("orrery-limits").run()),
-    Step::optional("chaos-long", chaos_at_length),
-    Step::optional("operations", crate::clients::operations),
-    Step::optional("operator", crate::operator::run),
-    Step::required("madsim", || chaos(&["madsim", "--seeds", "20"])),
-    Step::optional("corpora", || given(&[Need::Shared("corpora/postgres")], corpora)),
-    Step::optional("changes", || {
-        Checked::build("orrery-cli", &[])?;
-        crate::clients::changes(&target_folder().join("checked/orrery"))
-    }),
-    Step::optional("shards", || {
-        Checked::build("orrery-cli", &[])?;
-        crate::clients::shards(&target_folder().join("checked/orrery"))
-    }),
-    Step::optional("http-protocols", crate::http_protocols::run),
-    Step::optional("sdks", crate::clients::sdks),
-    Step::optional("redis", crate::redis::run),
-    Step::required("differential", differential),
-    Step::optional("plans", || {
-        Checked::build("orrery-cli", &[])?;
-        crate::clients::compare_plans(&target_folder().join("checked/orrery"))
-    }),
-    Step::optional("tpch-large", || ignored(&[Need::Shared("corpora/tpch")], &["at_a_tenth_and_at_one"])),
-    Step::optional("flights-year", || {
+    Step::new("sim-1", || simulate("", 0, 5000, "probes")),
+    Step::new("sim-2", || simulate("", 5000, 5000, "probes")),
+    Step::new("sim-3", || simulate("", 10_000, 5000, "probes")),
+    Step::new("sim-4", || simulate("", 15_000, 5000, "probes")),
+    Step::new("sim-tuning", || simulate("tuning", 0, 200, "tuning-probes")),
+    Step::new("sim-forecasts", || simulate("forecasts", 0, 100, "forecasts-probes")),
+    Step::new("demo-week", || ignored(&[], &["the_demo_of_a_week"])),
+    Step::new("sim-bookings", || simulate("bookings", 0, 500, "bookings-probes")),
+    Step::new("sim-vectors", || simulate("vectors", 0, 100, "vectors-probes")),
+    Step::new("sim-columns", || simulate("columns", 0, 300, "columns-probes")),
+    Step::new("sim-changes", || simulate("changes", 0, 10_000, "changes-probes")),
+    Step::new("sim-erasure", || simulate("erasure", 0, 400, "erasure-probes")),
+    Step::new("sim-raft", || simulate("raft", 0, 20_000, "raft-probes")),
+    Step::new("sim-cluster-1", || simulate("cluster", 0, 2500, "cluster-probes")),
+    Step::new("sim-cluster-2", || simulate("cluster", 2500, 2500, "cluster-probes")),
+    Step::new("sim-shards-1", || simulate("shards", 0, 10_000, "shards-probes")),
+    Step::new("sim-shards-2", || simulate("shards", 10_000, 10_000, "shards-probes")),
+    Step::new("sim-applications", bindings::python::applications),
+    Step::new("mutation-all", || Checked.program("orrery-mutation")?.run()),
+    Step::new("fuzz-long", fuzz),
+    Step::new("limits-all", || Checked.program("orrery-limits")?.run()),
+    Step::new("chaos-long", chaos_at_length),
+    Step::new("operations", || suites::OPERATIONS.run(Checked)),
+    Step::new("operator", operator::on_kubernetes),
+    Step::new("madsim", || chaos(&["madsim", "--seeds", "20"])),
+    Step::new("corpora", || given(&[Need::Shared("corpora/postgres")], corpora)),
+    Step::new("changes", || suites::CHANGES.run(Checked)),
+    Step::new("shards", || suites::SHARDS.run(Checked)),
+    Step::new("upgrade", released::upgrade),
+    Step::new("differential", differential),
+    Step::new("postgres", compare_with_postgres),
+    Step::new("plans", compare_plans),
+    Step::new("tpch-large", || ignored(&[Need::Shared("corpora/tpch")], &["at_a_tenth_and_at_one"])),
+    Step::new("flights-year", || {
         ignored(&[Need::Flights, Need::PythonSqlite], &["the_whole_year", "all_flights"])
     }),
-    Step::optional("npm-package", bindings::javascript::run),
-    Step::optional("sqlalchemy", bindings::python::sqlalchemy_suite),
-    Step::optional("console", crate::console::run),
-    Step::optional("mysql-flight", crate::mysql_flight::run),
-    Step::required("threads", || Checked::build("orrery-threads", &[])?.program("orrery-threads").run()),
-    Step::optional("gpu", gpu),
-    Step::optional("files", files),
-    Step::optional("coverage", coverage::run),
+    Step::new("npm-package", bindings::javascript::run),
+    Step::new("sqlalchemy", bindings::python::sqlalchemy_suite),
+    Step::new("console", || suites::CONSOLE.run(Checked)),
+    Step::new("threads", || Checked.program("orrery-threads")?.run()),
+    Step::new("train", check_train),
+    Step::new("coverage", coverage::run),
 ];
 
 /// The least share of PostgreSQL's regression statements that must pass. It is raised with the score, never lowered.
@@ -73,25 +61,9 @@ const REGRESS_LEAST_PERCENT: &str = "90";
 /// The same for the interleavings of PostgreSQL's isolation specs.
 const ISOLATION_LEAST_PERCENT: &str = "92";
 
-/// A package whose programs are built in the profile `checked`.
-struct Checked;
-
-impl Checked {
-    fn build(package: &str, options: &[&str]) -> Result<Checked, Failure> {
-        cargo(&["build", "--locked", "--profile", "checked", "-p", package])
-            .args(options)
-            .run()
-            .map(|_| Checked)
-    }
-
-    fn program(&self, name: &str) -> Program {
-        program(&target_folder().join("checked").join(name).to_string_lossy())
-    }
-}
-
 /// An empty `workload` lets each seed choose. The run must reach every rare state that `tests/seeds/PROBES.txt` lists.
 fn simulate(workload: &str, from: u64, count: u64, probes: &str) -> Result<Outcome, Failure> {
-    let mut sim = Checked::build("orrery-sim", &[])?.program("orrery-sim");
+    let mut sim = Checked.program("orrery-sim")?;
     if !workload.is_empty() {
         sim = sim.args(["--workload", workload]);
     }
@@ -99,55 +71,79 @@ fn simulate(workload: &str, from: u64, count: u64, probes: &str) -> Result<Outco
     sim.args(seeds).args(["--probes", &format!("tests/seeds/{probes}.txt")]).run()
 }
 
-/// The shader against the CPU, then SQL with and without it. Debian's lavapipe stands in for a device.
-fn gpu() -> Result<Outcome, Failure> {
-    let has_driver = cfg!(target_os = "macos") || std::path::Path::new("/usr/share/vulkan/icd.d").exists();
-    if !has_driver
-        && let skipped @ Outcome::Skipped(_) =
-            crate::tools::install_debian(&["libvulkan1", "mesa-vulkan-drivers"])?
-    {
-        return Ok(skipped);
-    }
-    cargo(&["clippy", "--locked", "-p", "orrery-gpu", "--all-targets", "--", "-D", "warnings"]).run()?;
-    cargo(&["test", "--locked", "-p", "orrery-gpu", "--lib"]).run()?;
-    cargo(&["test", "--locked", "-p", "orrerydb", "--features", "full", "--lib", "gpu"]).run()
+/// Generated statements and definitions beside PostgreSQL 15, and the .slt files of vectors on pgvector.
+fn compare_with_postgres() -> Result<Outcome, Failure> {
+    let python = || clients::python_with(&[suites::POSTGRES]);
+    let definitions = python()?.args(["tests/definitions_on_postgres.py", "--seeds", "10", "--orrery"]);
+    definitions.args([clients::orrery(Checked)?]).run()?;
+    let with_module = bindings::python::installed()?.map_err(Failure::new)?;
+    program(&with_module.to_string_lossy())
+        .args(["-B", "tests/random_on_postgres.py", "--seeds", "17"])
+        .run()?;
+
+    // conda-forge has this version of pgvector only for a newer PostgreSQL.
+    let programs = tools::install_conda("postgres", &["postgresql=17", "pgvector=0.8"])?;
+    let files = program("git").args(["ls-files", "tests/slt/vectors/*.slt"]).output()?;
+    python()?
+        .args(["tests/verify_on_postgres.py", "--strict"])
+        .args(files.lines())
+        .env("POSTGRES_BIN", programs)
+        .run()
 }
 
-/// Parquet, Arrow, xlsx and zstd, against the programs that write them.
-fn files() -> Result<Outcome, Failure> {
-    cargo(&["clippy", "--locked", "-p", "orrery-formats", "--all-targets", "--", "-D", "warnings"]).run()?;
-    cargo(&["build", "--locked", "-p", "orrery-cli", "--features", "formats"]).run()?;
-    crate::clients::formats(&target_folder().join("debug/orrery"))
+/// Compares the answers and the rows read of generated statements with PostgreSQL's.
+fn compare_plans() -> Result<Outcome, Failure> {
+    clients::python_with(&[suites::POSTGRES])?
+        .args(["tests/plans_on_postgres.py", "--brief", "--seeds", "20"])
+        .args(["--known", "tests/plan_generator/known_findings.txt", "--orrery"])
+        .args([clients::orrery(Checked)?])
+        .run()
 }
 
 fn fuzz() -> Result<Outcome, Failure> {
-    let built = Checked::build("orrery-fuzz", &[])?;
-    let target = |name| built.program("orrery-fuzz").args([name, "--iterations", "20000"]);
+    let fuzzer = Checked.build("orrery-fuzz")?;
+    let target = |name| program(&fuzzer.to_string_lossy()).args([name, "--iterations", "20000"]);
     run_side_by_side(
         ["pages", "log", "sql", "protocol", "mysql", "flight", "neon", "rest", "ingest", "redis"].map(target),
     )
 }
 
 fn chaos_at_length() -> Result<Outcome, Failure> {
-    let built = Checked::build("orrery-chaos", &[])?;
-    let simulated = |(name, count)| built.program("orrery-chaos").args([name, "--seeds", count]);
+    let built = Checked.build("orrery-chaos")?;
+    let simulated = |(name, count)| program(&built.to_string_lossy()).args([name, "--seeds", count]);
     run_side_by_side([("turmoil", "100"), ("turmoil-cluster", "100")].map(simulated))?;
     Ok(chaos(&["processes", "--kills", "50"])?.and(chaos_in_namespaces("3")?))
 }
 
 /// SQLite's whole sample, and PostgreSQL's regression files and isolation specs.
 fn corpora() -> Result<Outcome, Failure> {
-    let built = Checked::build("orrery-tests", &[])?;
     run_side_by_side([
-        built.program("corpus"),
-        built.program("regress").args(["--least", REGRESS_LEAST_PERCENT]),
-        built.program("isolation").args(["--least", ISOLATION_LEAST_PERCENT]),
+        Checked.program("corpus")?,
+        Checked.program("regress")?.args(["--least", REGRESS_LEAST_PERCENT]),
+        Checked.program("isolation")?.args(["--least", ISOLATION_LEAST_PERCENT]),
     ])
 }
 
 /// Generated queries, compared with other plans and with SQLite.
 fn differential() -> Result<Outcome, Failure> {
-    let built = Checked::build("orrery-tests", &["--bin", "differential", "--features", "sqlite"])?;
-    let part = |from| built.program("differential").args(["--from", from, "--seeds", "150"]);
+    cargo(&[
+        "build",
+        "--locked",
+        "--profile",
+        "checked",
+        "--bin",
+        "differential",
+        "--features",
+        "orrery-tests/sqlite",
+    ])
+    .run()?;
+    let built = target_folder().join("checked/differential");
+    let part = |from| program(&built.to_string_lossy()).args(["--from", from, "--seeds", "150"]);
     run_side_by_side(["0", "150"].map(part))
+}
+
+/// `train` is a workspace of its own, and in no build of the database.
+fn check_train() -> Result<Outcome, Failure> {
+    let check = cargo(&["check", "--locked", "--all-targets", "--manifest-path", "train/Cargo.toml"]);
+    check.env("CARGO_TARGET_DIR", target_folder().join("train")).run()
 }

@@ -2,8 +2,8 @@
 //!
 //! | tier | command | needs | limit, cold on two cores |
 //! |---|---|---|---|
-//! | [`quick`] | `cargo xtask test` | Rust, a C compiler, git | 20 minutes |
-//! | [`ci`] | `cargo xtask test --ci` | installs what it needs | 45 minutes with the first |
+//! | [`quick`] | `cargo xtask test` | Rust, a C compiler, git | 25 minutes |
+//! | [`ci`] | `cargo xtask test --ci` | installs what it needs | 60 minutes with the first |
 //! | [`full`] | `cargo xtask test --full [SLICE]` | the same | 40 minutes a slice |
 //!
 //! Counts are fixed, never seconds, so that a slow machine runs the same tests.
@@ -12,6 +12,7 @@ pub mod ci;
 mod coverage;
 mod full;
 mod quick;
+mod rotation;
 mod suite;
 
 use crate::command::{Failure, Outcome};
@@ -26,7 +27,11 @@ pub fn run(arguments: &[&str]) -> Result<Outcome, Failure> {
             run_all(ci::STEPS, ci::BACKGROUND_STEPS)
         }
         ["--full"] => run_all(full::SLICES, &[]),
-        ["--full", names @ ..] => run_named(&[full::SLICES], names),
+        ["--rotation", day] => {
+            let day = day.parse().map_err(|_| Failure::new(format!("{day} is not the number of a day")))?;
+            println!("{}", serde_json::json!(rotation::slices_of(day)));
+            Ok(Outcome::Passed)
+        }
         ["--list"] => {
             for (title, steps) in TIERS {
                 let names: Vec<&str> = steps.iter().map(|step| step.name).collect();
@@ -34,7 +39,7 @@ pub fn run(arguments: &[&str]) -> Result<Outcome, Failure> {
             }
             Ok(Outcome::Passed)
         }
-        names => run_named(&TIERS.map(|(_, steps)| steps), names),
+        ["--full", names @ ..] | names => run_named(&TIERS.map(|(_, steps)| steps), names),
     }
 }
 
@@ -54,5 +59,12 @@ mod tests {
         let names: Vec<&str> =
             TIERS.iter().flat_map(|(_, steps)| steps.iter().map(|step| step.name)).collect();
         assert_eq!(names.len(), names.iter().collect::<std::collections::BTreeSet<_>>().len(), "{names:?}");
+    }
+
+    #[test]
+    fn only_steps_are_listed_as_skippable() {
+        for name in crate::step::skippable() {
+            assert!(TIERS.iter().any(|(_, steps)| steps.iter().any(|step| step.name == name)), "{name}");
+        }
     }
 }

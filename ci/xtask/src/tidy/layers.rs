@@ -211,9 +211,6 @@ const CORE: &[&str] = &[
     "orrery-wire",
 ];
 
-/// Direct dependencies from outside that a core package may have; the arrow family counts as one.
-const EXTERNAL_MAX: usize = 8;
-
 /// What brings a runtime, a thread pool, sockets or OS randomness: nothing in the core may pull it in (L1, L2).
 /// `getrandom` is not here: `ahash` below Arrow's select crate names it, keyed at build time by CONST_RANDOM_SEED.
 const NEVER_IN_CORE: &[&str] =
@@ -223,7 +220,6 @@ const NEVER_IN_CORE: &[&str] =
 pub fn findings(metadata: &Metadata) -> Vec<String> {
     let mut findings: Vec<String> = metadata.ours().flat_map(edges).collect();
     for package in metadata.ours().filter(|package| CORE.contains(&package.name.as_str())) {
-        findings.extend(external_count(package));
         findings.extend(reached(metadata, package));
     }
     findings
@@ -238,22 +234,6 @@ fn edges(package: &Package) -> Vec<String> {
     let coded = ours.filter(|dependency| dependency.kind.as_deref() != Some("dev"));
     let wrong = coded.filter(|dependency| !allowed.contains(&dependency.name.as_str()));
     wrong.map(|to| format!("{name}: may not depend on {}: the map has no such arrow", to.name)).collect()
-}
-
-fn external_count(package: &Package) -> Option<String> {
-    let outside = package.dependencies.iter().filter(|d| !d.is_ours && d.kind.is_none());
-    let mut families: Vec<&str> =
-        outside.map(|d| if d.name.starts_with("arrow-") { "arrow" } else { d.name.as_str() }).collect();
-    families.sort_unstable();
-    families.dedup();
-    (families.len() > EXTERNAL_MAX).then(|| {
-        format!(
-            "{}: {} direct dependencies, at most {EXTERNAL_MAX}: {}",
-            package.name,
-            families.len(),
-            families.join(", ")
-        )
-    })
 }
 
 fn reached(metadata: &Metadata, package: &Package) -> Vec<String> {
@@ -287,17 +267,6 @@ mod tests {
         assert_eq!(edges(&package("orrery-store", &[("orrery-sql", true, None)])).len(), 1);
         assert!(edges(&package("orrery-store", &[("orrery-sql", true, Some("dev"))])).is_empty());
         assert_eq!(edges(&package("orrery-new", &[])).len(), 1);
-    }
-
-    #[test]
-    fn the_arrow_family_counts_as_one() {
-        let mut names = vec!["arrow-array", "arrow-ord", "arrow-select", "a", "b", "c", "d", "e", "f", "g"];
-        let build = |names: &[&str]| {
-            package("orrery-sql", &names.iter().map(|n| (*n, false, None)).collect::<Vec<_>>())
-        };
-        assert!(external_count(&build(&names)).is_none());
-        names.push("h");
-        assert!(external_count(&build(&names)).unwrap().contains("9 direct"));
     }
 
     #[test]

@@ -9,6 +9,7 @@ mod documents;
 mod engine_layers;
 mod labels;
 mod layers;
+mod manifests;
 mod marks;
 mod one_build;
 mod sizes;
@@ -33,6 +34,7 @@ pub fn run() -> Result<Outcome, Failure> {
     findings.extend(labels::findings(&tree));
     findings.extend(words::findings(&tree)?);
     findings.extend(documents::findings(&tree, &metadata));
+    findings.extend(manifests::findings(&tree));
     findings.extend(one_build::findings()?);
     findings.sort();
     for finding in &findings {

@@ -10,13 +10,17 @@ use crate::metadata::PLATFORMS;
 const BUILT_ALONE: &[&str] = &[
     "orrery-capi",
     "orrery-cli",
+    "orrery-cli --features full",
     "orrery-engine",
     "orrery-fuzz",
     "orrery-py",
+    "orrery-py --features full",
     "orrery-sim",
     "orrery-store",
     "orrery-tests",
     "orrerydb",
+    "orrerydb --features full",
+    "orrerydb --no-default-features",
 ];
 
 /// The edges that `cargo build` follows.
@@ -33,7 +37,8 @@ pub fn findings() -> Result<Vec<String>, Failure> {
         format!("Cargo.toml: a dev-dependency adds features to {name} (`{features}`), so tests compile it and its users again")
     }));
     for package in BUILT_ALONE {
-        let alone = resolved(BUILD, &["-p", package])?;
+        let chosen: Vec<&str> = ["-p"].into_iter().chain(package.split(' ')).collect();
+        let alone = resolved(BUILD, &chosen)?;
         findings.extend(alone.difference(&shared).filter(|it| below.contains(&it.0)).map(
             |(name, features)| {
                 format!(
@@ -42,10 +47,6 @@ pub fn findings() -> Result<Vec<String>, Failure> {
             },
         ));
     }
-    let with_formats = resolved(BUILD, &["--features", "orrery-cli/formats"])?;
-    findings.extend(shared.difference(&with_formats).filter(|it| below.contains(&it.0)).map(|(name, _)| {
-        format!("ci/features/Cargo.toml: the feature formats builds {name} anew, with more features")
-    }));
     Ok(findings)
 }
 

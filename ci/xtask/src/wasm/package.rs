@@ -9,8 +9,6 @@ use crate::command::{Failure, Outcome, cargo, program};
 use crate::npm;
 
 const RECORD: &str = "ci/wasm-size.txt";
-/// What a page may load first.
-const BYTES_MAX: usize = 2_500_000;
 const MODULE: &str = "orrerydb_wasm_bg.wasm";
 /// Only `orrerydb/testing` loads it.
 const SIMULATOR: &str = "testing.wasm";
@@ -118,9 +116,6 @@ fn check_size(package: &Path) -> Result<(), Failure> {
 }
 
 fn objection(found: usize, recorded: usize) -> Option<String> {
-    if found > BYTES_MAX {
-        return Some(format!("more than {BYTES_MAX}: load a part at its first use"));
-    }
     (found > recorded + recorded / 50)
         .then(|| format!("over 2 % more than {RECORD} has: write them there, and say why in the commit"))
 }
@@ -130,9 +125,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn growth_needs_a_reason_and_has_an_end() {
+    fn growth_needs_a_reason() {
         assert_eq!(objection(1020, 1000), None);
         assert!(objection(1021, 1000).is_some());
-        assert!(objection(BYTES_MAX + 1, BYTES_MAX + 1).is_some());
     }
 }

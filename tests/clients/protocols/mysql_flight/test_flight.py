@@ -194,7 +194,7 @@ def test_refusals(client, session, server, address, connection):
 def test_the_advisor_by_reflection(server, address, database, connection):
     def grpcurl(*words, token=server.token):
         headers = ["-H", f"authorization: Bearer {token}", "-H", f"database: {database}"]
-        return run(os.environ["GRPCURL"], "-cacert", server.certificate, *headers, *words)
+        return run(os.path.join(os.environ["GRPC_TOOLS"], "grpcurl"), "-cacert", server.certificate, *headers, *words)
 
     connection.execute("CREATE TABLE t AS SELECT n AS a, n::text AS b FROM generate_series(1, 30000) n; ANALYZE t")
     for n in range(30):

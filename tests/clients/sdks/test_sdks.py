@@ -1,20 +1,17 @@
-"""The official MCP clients and an OpenAPI validator. `cargo xtask test --full sdks` installs them."""
+"""The official MCP clients and an OpenAPI validator. `cargo xtask test sdks` installs them."""
 
 import asyncio
 import os
 import shutil
-
-import pytest
-from harness import HERE, run
-from sites import site_in
-
-if "SDKS" not in os.environ:
-    pytest.skip("part of `cargo xtask test --full sdks`", allow_module_level=True)
+from pathlib import Path
 
 import httpx2
 import mcp
 import openapi_spec_validator
+import pytest
+from harness import HERE, run
 from mcp.client.streamable_http import streamable_http_client
+from sites import site_in
 
 
 @pytest.fixture(scope="module")
@@ -49,7 +46,7 @@ def test_python(site, transport, mode, version):
 def test_typescript(site, monkeypatch):
     monkeypatch.setenv("NODE_EXTRA_CA_CERTS", str(site.certificate))
     monkeypatch.setenv("TOKEN", site.token)
-    assert run("node", shutil.copy(HERE / "sdks/mcp.js", os.environ["SDKS"]), site.file, site.url) == "42\n42\n"
+    assert run("node", shutil.copy(HERE / "sdks/mcp.js", Path(os.environ["NODE_MODULES"]).parent), site.file, site.url) == "42\n42\n"
 
 
 def test_the_description_is_valid_openapi(site):
