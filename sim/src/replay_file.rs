@@ -9,8 +9,8 @@ use orrery_base::{Error, Result, SqlState};
 
 const MAGIC: &str = "orrery-replay";
 const FORMAT: &str = "1";
-/// Another release may plan, lock and time differently, so it would not give the same run.
-const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The release that introduced the format. A later one may plan, lock and time differently, which the trace hash shows.
+const VERSION: &str = "0.1.0";
 
 /// The largest file that is read.
 pub const BYTES_MAX: usize = 64 << 20;
@@ -40,7 +40,7 @@ pub fn unseal(bytes: &[u8]) -> Result<(&str, &str)> {
             let [format, version] =
                 [format, version].map(|it| it.escape_debug().take(20).collect::<String>());
             let message = format!(
-                "the replay file is of Orrery {version} (format {format}), and this is Orrery {VERSION} (format {FORMAT})"
+                "the replay file is of Orrery {version} (format {format}), and this build reads those of Orrery {VERSION} (format {FORMAT})"
             );
             Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
                 .with_hint("Replay it with that version, or run the test again with this one."))

@@ -24,3 +24,11 @@ fn a_file_is_shown_walked_and_queried() {
     let refused = replay(&[], "");
     assert!(refused.status == 1 && refused.err.contains("the replay file is damaged"), "{refused:?}");
 }
+
+#[test]
+fn a_file_of_release_0_1_0_is_replayed() {
+    let home = tempfile::tempdir().unwrap();
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/lost-update-0.1.0.replay");
+    let arguments = ["replay", file, "--format", "csv", "--step", "8", "-c", "TABLE a"];
+    assert_eq!(run(home.path(), &arguments, "").ok(), "b\n90\n");
+}

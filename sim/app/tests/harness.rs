@@ -103,12 +103,7 @@ fn a_damaged_file_is_refused() {
         bytes[at] ^= 1;
         assert!(Replay::from_bytes(&bytes).is_err() && Replay::from_bytes(&bytes[..at]).is_err(), "{at}");
     }
-    let changed = [
-        ("UPDATE", "update"),
-        ("replay 1", "replay 2"),
-        (env!("CARGO_PKG_VERSION"), "0.0.1"),
-        ("orrery", ""),
-    ];
+    let changed = [("UPDATE", "update"), ("replay 1", "replay 2"), ("0.1.0", "0.0.1"), ("orrery", "")];
     let codes = changed.map(|(from, to)| code(Replay::from_bytes(file.replacen(from, to, 1).as_bytes())));
     assert_eq!(codes, ["XX001", "0A000", "0A000", "22023"]);
     assert_eq!(code(forged(&file, r#""actor":1"#, r#""actor":9"#)), "XX001");

@@ -34,8 +34,9 @@ use orrery_types::text::FormatSettings;
 /// wants.
 pub const OPTION: &str = "_pq_.orrery_join";
 
-/// The package's version, and after the slash a number that grows with each change of the encoding (ATTACH1).
-pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "/5");
+/// The release that last changed the encoding of calls or of values, and after the slash a number that grows with each
+/// such change (ATTACH1). A release that changes neither keeps it, so that programs of the one before still attach.
+pub const VERSION: &str = "0.1.0/5";
 
 pub(crate) const CALL: u8 = b'F';
 const ANSWER: u8 = b'V';
