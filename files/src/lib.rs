@@ -23,7 +23,7 @@ mod text_source;
 
 pub use cast::cast_column;
 pub use options::{invalid_option, parse_count};
-pub use orrery_plan::external::{FileFormat, starts_as_parquet};
+pub use orrery_plan::external::{FileFormat, has_parquet_name, starts_as_parquet};
 pub use text_rows::TextRows;
 
 use orrery_base::{Error, Governor, Result, SqlState};

@@ -312,7 +312,7 @@ impl<W: Write, E: Write> Shell<'_, W, E> {
             if is_here {
                 return self.run_statement(&statement);
             }
-            if options.trim().is_empty() && file.to_ascii_lowercase().ends_with(".parquet") {
+            if options.trim().is_empty() && orrery_files::has_parquet_name(&file) {
                 self.say("WARNING:  \\copy writes text, whatever the file's name; COPY writes Parquet\n")?;
             }
             let made = orrery_drivers::output_file::create(&file).map_err(ShellError::io(&file))?;

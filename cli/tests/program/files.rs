@@ -62,7 +62,7 @@ fn parquet_is_written_copied_and_imported() {
 fn a_text_file_with_the_name_of_a_parquet_file_is_copied_as_text() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
-    for text in ["a\nb\n", "", "PAR1\nPAR1\n", "PAR1é\n"] {
+    for text in ["a\nb\n", "PAR1\nPAR1\n", "PAR1é\n"] {
         fs::write(home.join("x.parquet"), text).unwrap();
         for copy in
             ["COPY t FROM 'x.parquet'", "COPY t FROM 'x.parquet' (NULL '-')", "\\copy t FROM 'x.parquet'"]
@@ -71,7 +71,11 @@ fn a_text_file_with_the_name_of_a_parquet_file_is_copied_as_text() {
         }
         assert!(with_table(home, &["COPY t FROM 'x.parquet' (FORMAT parquet)"]).err.contains("22P04"));
     }
-    with_table(home, &["COPY (SELECT 1, 2) TO 'x.parquet' (DELIMITER '|')"]).ok();
+    fs::write(home.join("x.parquet"), "").unwrap();
+    let empty = with_table(home, &["COPY t FROM 'x.parquet'"]);
+    assert!(empty.status == 0 && empty.err.contains("is empty"), "{empty:?}");
+    let written = with_table(home, &["COPY (SELECT 1, 2) TO 'x.parquet' (DELIMITER '|')"]);
+    assert!(written.err.contains("not written as Parquet"), "{written:?}");
     assert_eq!(fs::read_to_string(home.join("x.parquet")).unwrap(), "1|2\n");
     assert!(with_table(home, &["\\copy (SELECT 3) TO 'x.parquet'"]).err.contains("writes text"));
     assert_eq!(fs::read_to_string(home.join("x.parquet")).unwrap(), "3\n");
@@ -84,7 +88,7 @@ fn a_truncated_or_missing_parquet_file_is_not_taken_for_text() {
     assert!(with_table(home, &["COPY t FROM 'x.parquet'"]).err.contains("58P01"));
     with_table(home, &["COPY (SELECT 'a' AS code) TO 'x.parquet'"]).ok();
     let whole = fs::read(home.join("x.parquet")).unwrap();
-    for length in [5, whole.len() / 2, whole.len() - 1] {
+    for length in [4, 5, whole.len() / 2, whole.len() - 1] {
         fs::write(home.join("x.parquet"), &whole[..length]).unwrap();
         assert!(with_table(home, &["COPY t FROM 'x.parquet'"]).err.contains("22P04"), "{length}");
     }

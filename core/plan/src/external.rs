@@ -165,12 +165,17 @@ impl FileFormat {
     }
 }
 
+pub fn has_parquet_name(path: &str) -> bool {
+    path.to_ascii_lowercase().ends_with(".parquet")
+}
+
 /// Whether a file that starts with `head` is Parquet, whole or not.
 pub fn starts_as_parquet(head: &[u8]) -> bool {
     // A text may start with the same letters. But Thrift follows them here, whose first field has the header
-    // 0x15 and whose structs end in a NUL. `PARE` marks an encrypted footer.
+    // 0x15 and whose structs end in a NUL. A writer that was interrupted may have left the magic alone.
+    // `PARE` marks an encrypted footer.
     let after_magic = head.strip_prefix(b"PAR1").or_else(|| head.strip_prefix(b"PARE"));
-    after_magic.is_some_and(|thrift| thrift.starts_with(&[0x15]) || thrift.contains(&0))
+    after_magic.is_some_and(|thrift| matches!(thrift, [] | [0x15, ..]) || thrift.contains(&0))
 }
 
 impl Condition {

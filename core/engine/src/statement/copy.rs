@@ -15,7 +15,7 @@ use orrery_base::kv::{Savepoint, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{AlignedBuf, Cx, Error, Result, SqlState};
 use orrery_exec::ExecContext;
-use orrery_plan::external::starts_as_parquet;
+use orrery_plan::external::{has_parquet_name, starts_as_parquet};
 use orrery_sql::bind::{Bound, Control, CopyFrom, CopyParquet, CopyTo};
 use orrery_sql::copy::{self, CopyData};
 use std::sync::Arc;
@@ -41,7 +41,10 @@ pub(crate) async fn from_file(
         let options = copy.format.parquet.as_ref().map(CopyParquet::options).unwrap_or_default();
         return Box::pin(super::copy_parquet::from_files(running, copy, ready, name, options)).await;
     };
-    let context = running.context(&ready.catalog, &[], &[])?;
+    // An empty file is the text of no rows, but also what a failed export to Parquet leaves.
+    let notice = (head.is_empty() && copy.format.parquet.is_some())
+        .then(|| format!("file \"{name}\" is empty, and so not a Parquet file"));
+    let context = running.context(&ready.catalog, &[], &[]).inspect_err(|_| close(cx, file))?;
     let mut into = copy::CopyIn::new(
         copy.clone(),
         context.clone(),
@@ -60,13 +63,13 @@ pub(crate) async fn from_file(
     };
     let outcome = running.serve_calls(&context, Box::pin(load)).await;
     close(cx, file);
-    Ok(Execution::Done(Tag::rows("COPY", outcome?)))
+    Ok(Execution::Done(Tag { notice, ..Tag::rows("COPY", outcome?) }))
 }
 
 /// An open file in one of PostgreSQL's formats.
 struct TextFile {
     file: FileId,
-    /// The bytes that are read already. A pipe would not give them again.
+    /// The bytes that are read already.
     head: AlignedBuf,
 }
 
@@ -183,7 +186,10 @@ pub(crate) async fn to(
         drop(cx.disk(DiskOp::Truncate { file, len: 0 }).await);
     }
     close(cx, file);
-    Ok(Execution::Done(Tag::rows("COPY", outcome?)))
+    let notice = (parquet.is_none() && has_parquet_name(name)).then(|| {
+        format!("file \"{name}\" was not written as Parquet, because the options choose another format")
+    });
+    Ok(Execution::Done(Tag { notice, ..Tag::rows("COPY", outcome?) }))
 }
 
 /// Opens a file of the user's.

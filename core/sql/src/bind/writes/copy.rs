@@ -10,7 +10,7 @@ use orrery_parse::Parsed;
 use orrery_parse::ast::{
     self, CopySource, CopyValue, Expr as Tree, ExprKind, Name, SelectItem, SetExpr, TableExpr,
 };
-use orrery_plan::external::FileOption;
+use orrery_plan::external::{FileOption, has_parquet_name};
 use orrery_types::catalog::Table;
 use orrery_types::catalog::access::Privileges;
 use orrery_types::catalog::triggers::Operation;
@@ -220,7 +220,7 @@ fn file_format(file: Option<&str>, options: &[(Name, CopyValue)], to: bool) -> R
     let is_parquet = match options.iter().find(|it| it.0.text == "format") {
         Some((_, CopyValue::Word(word) | CopyValue::String(word))) => word.eq_ignore_ascii_case("parquet"),
         Some(_) => false,
-        None if !file.is_some_and(|name| name.to_ascii_lowercase().ends_with(".parquet")) => false,
+        None if !file.is_some_and(has_parquet_name) => false,
         None if options.is_empty() => {
             return Ok(CopyFormat { parquet: Some(CopyParquet::ByName), ..copy_format(options, to)? });
         }
