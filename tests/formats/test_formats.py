@@ -1,4 +1,4 @@
-"""Parquet, Arrow, xlsx and zstd, with files that DuckDB, pyarrow and openpyxl write and read. `cargo xtask test --full files` runs this.
+"""Parquet, Arrow, xlsx and zstd, with files that DuckDB, pyarrow and openpyxl write and read. `cargo xtask test files` runs this.
 
 ORRERY names the program.
 """

@@ -55,10 +55,10 @@ const BENCH: &[&str] = &["run", "--locked", "--profile", "dist", "-p", "orrery-b
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match run(&arguments) {
-        Ok(outcome) => {
-            if let Outcome::Skipped(why) = outcome {
-                println!("skipped: {why}");
-            }
+        Ok(Outcome::Passed) => {}
+        Ok(Outcome::Skipped(why)) => {
+            eprintln!("xtask: skipped: {why}");
+            std::process::exit(1);
         }
         Err(failure) => {
             eprintln!("xtask: {failure}");

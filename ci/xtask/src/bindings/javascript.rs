@@ -14,22 +14,15 @@ const BROWSERS: &[&str] = &[CHROMIUM, "/usr/bin/chromium-browser", "/usr/bin/goo
 
 /// Builds the package and walks it in Node.
 pub fn node() -> Result<Outcome, Failure> {
-    match build(Build::Shipped)? {
+    match package::build(Build::Shipped)? {
         Ok(built) => walk_node(&built),
         Err(missing) => Ok(Outcome::Skipped(missing)),
     }
 }
 
-fn build(how: Build) -> Result<Result<PathBuf, String>, Failure> {
-    if how == Build::Shipped {
-        wasm::clippy()?;
-    }
-    package::build(how)
-}
-
 /// Builds the package and walks it in Chromium.
 pub fn browser() -> Result<Outcome, Failure> {
-    match build(Build::Shipped)? {
+    match package::build(Build::Shipped)? {
         Ok(built) => walk_browser(&built, Build::Shipped),
         Err(missing) => Ok(Outcome::Skipped(missing)),
     }
@@ -46,7 +39,7 @@ pub fn run_quickly() -> Result<Outcome, Failure> {
 }
 
 fn walk(how: Build) -> Result<Outcome, Failure> {
-    let built = match build(how)? {
+    let built = match package::build(how)? {
         Ok(built) => built,
         Err(missing) => return Ok(Outcome::Skipped(missing)),
     };

@@ -21,6 +21,11 @@ pub const STEPS: &[Step] = &[
     Step::new("doctests", || cargo(&["test", "--locked", "--quiet", "--doc"]).run()),
     Step::new("disk-tests", || ignored(&[Need::Root], &["disk::"])),
     Step::new("flights", || ignored(&[Need::PythonSqlite], &["a_month_of_flights"])),
+    Step::new("raft-traces", || {
+        given(&[Need::Shared("corpora/raft")], || {
+            cargo(&["test", "--locked", "--test", "traces", "--", "--include-ignored"]).run()
+        })
+    }),
     Step::new("tpch", || ignored(&[Need::Shared("corpora/tpch")], &["at_a_hundredth"])),
     Step::new("estimates", || ignored(&[Need::Shared("data/stats")], &["real_data_are"])),
     Step::new("c", bindings::c::run),

@@ -49,9 +49,12 @@ pub const SLICES: &[Step] = &[
         ignored(&[Need::Flights, Need::PythonSqlite], &["the_whole_year", "all_flights"])
     }),
     Step::new("npm-package", bindings::javascript::run),
+    Step::new("wasm-clippy", crate::wasm::clippy),
     Step::new("sqlalchemy", bindings::python::sqlalchemy_suite),
     Step::new("console", || suites::CONSOLE.run(Checked)),
-    Step::new("threads", || Checked.program("orrery-threads")?.run()),
+    Step::new("threads", || {
+        cargo(&["run", "--locked", "--profile", "checked", "-p", "orrery-threads"]).run()
+    }),
     Step::new("train", check_train),
     Step::new("coverage", coverage::run),
 ];

@@ -66,13 +66,13 @@ pub fn cluster_module(build: Build) -> Result<Result<PathBuf, String>, Failure> 
 }
 
 /// Looks at what depends on the target, where the compiler that has the lints can build for it.
-pub fn clippy() -> Result<(), Failure> {
-    if has_std("rustc") {
-        let crates = ["-p", "orrery-wasm", "-p", "orrerydb", "-p", "orrery-drivers", "--target", TARGET];
-        let clippy = cargo(&["clippy", "--locked"]).args(crates).args(["--", "-D", "warnings"]);
-        clippy.env("CARGO_TARGET_DIR", target_dir()).run()?;
+pub fn clippy() -> Result<Outcome, Failure> {
+    if !has_std("rustc") {
+        return Ok(Outcome::Skipped(format!("needs `rustup target add {TARGET}`")));
     }
-    Ok(())
+    let crates = ["-p", "orrery-wasm", "-p", "orrerydb", "-p", "orrery-drivers", "--target", TARGET];
+    let clippy = cargo(&["clippy", "--locked"]).args(crates).args(["--", "-D", "warnings"]);
+    clippy.env("CARGO_TARGET_DIR", target_dir()).run()
 }
 
 /// Builds the module of a package; the folder it is in.

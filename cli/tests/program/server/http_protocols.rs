@@ -1,4 +1,4 @@
-//! WebSocket, `/sql`, REST and the line protocol, in brief. The slice `http-protocols` runs their real clients.
+//! WebSocket, `/sql`, REST and the line protocol, in brief. The step `http-protocols` runs their real clients.
 
 use super::Server;
 use serde_json::{Value, json};
