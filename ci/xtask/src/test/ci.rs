@@ -9,15 +9,12 @@ use crate::profile::Profile::Dev;
 use crate::step::Step;
 use crate::{bindings, cargo_deny, clients, lint, operator, tools, wasm};
 
+/// Steps that use one core come first, beside the other lane, and from `clippy` on those that use both.
 /// Steps whose real servers hold elections come last, when the other lane has ended.
 pub const STEPS: &[Step] = &[
     Step::new("deny", || cargo_deny::run(&[])),
     Step::new("lint", lint::run),
     Step::new("xtask", || cargo(&["test", "--locked", "--quiet", "-p", "xtask"]).run()),
-    Step::new("clippy", clippy),
-    Step::new("wasm", wasm::run_quickly),
-    Step::new("wasm-traces", wasm::traces::run),
-    Step::new("more-tests", || suite::run(suite::CI_TIER.iter().copied())),
     Step::new("doctests", || cargo(&["test", "--locked", "--quiet", "--doc"]).run()),
     Step::new("disk-tests", || ignored(&[Need::Root], &["disk::"])),
     Step::new("flights", || ignored(&[Need::PythonSqlite], &["a_month_of_flights"])),
@@ -29,9 +26,6 @@ pub const STEPS: &[Step] = &[
     Step::new("tpch", || ignored(&[Need::Shared("corpora/tpch")], &["at_a_hundredth"])),
     Step::new("estimates", || ignored(&[Need::Shared("data/stats")], &["real_data_are"])),
     Step::new("c", bindings::c::run),
-    Step::new("python", bindings::python::run),
-    Step::new("javascript", bindings::javascript::run_quickly),
-    Step::new("gpu", gpu),
     Step::new("files", || suites::FILES.run(Dev)),
     Step::new("slt-on-postgres", || {
         clients::python_with(&[suites::POSTGRES])?.args(["tests/verify_on_postgres.py"]).run()
@@ -39,6 +33,13 @@ pub const STEPS: &[Step] = &[
     Step::new("sdks", || suites::SDKS.run(Dev)),
     Step::new("dashboards", || suites::CONSOLE.run_matching(Dev, "test_monitoring")),
     Step::new("deploy", || suites::OPERATIONS.run_matching(Dev, "compose or every_option")),
+    Step::new("clippy", clippy),
+    Step::new("wasm", wasm::run_quickly),
+    Step::new("wasm-traces", wasm::traces::run),
+    Step::new("more-tests", || suite::run(suite::CI_TIER.iter().copied())),
+    Step::new("python", bindings::python::run),
+    Step::new("javascript", bindings::javascript::run_quickly),
+    Step::new("gpu", gpu),
     Step::new("redis", || suites::REDIS.run(Dev)),
     Step::new("mysql-flight", || suites::MYSQL_FLIGHT.run(Dev)),
     Step::new("http-protocols", || suites::HTTP_PROTOCOLS.run(Dev)),
