@@ -7,6 +7,7 @@ from sites import site_in
 
 
 def test_a_released_program_attaches(tmp_path):
-    with site_in(tmp_path) as site:
-        run(os.environ["ORRERY_RELEASED"], site.file, "-c", "CREATE TABLE attached AS SELECT 42")
-        assert run(os.environ["ORRERY"], site.file, "-Atc", "TABLE attached") == "42\n"
+    file = tmp_path / "data/postgres.db"
+    with site_in(tmp_path):
+        run(os.environ["ORRERY_RELEASED"], file, "-c", "CREATE TABLE attached AS SELECT 42")
+        assert run(os.environ["ORRERY"], file, "-Atc", "TABLE attached") == "42\n"
