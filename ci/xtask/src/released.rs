@@ -16,6 +16,15 @@ const RELEASES: &[Release] = &[
     Release { commit: "432e227c", variable: "ORRERY_RELEASED_432E227" },
 ];
 
+/// These programs handle few rows, so optimising them would take far longer than it saves.
+const QUICK_BUILD: &[&str] = &[
+    "profile.dev.opt-level=0",
+    "profile.dev.package.'*'.opt-level=0",
+    "profile.dev.debug=false",
+    "profile.dev.incremental=false",
+    "profile.dev.codegen-units=1",
+];
+
 pub fn upgrade() -> Result<Outcome, Failure> {
     let mut tests = suites::UPGRADE.pytest(Profile::Checked)?;
     for release in RELEASES {
@@ -35,7 +44,8 @@ impl Release {
         }
         program("git").args(["checkout", "--quiet", "--detach", self.commit]).folder(&clone).run()?;
         let build = cargo(&["build", "--locked", "-p", "orrery-cli", "--target-dir", "target"]);
-        build.env("CARGO_INCREMENTAL", "0").folder(&clone).run()?;
+        let settings = QUICK_BUILD.iter().flat_map(|setting| ["--config", setting]);
+        build.args(settings).folder(&clone).run()?;
         Ok(clone.join("target/debug/orrery"))
     }
 }
