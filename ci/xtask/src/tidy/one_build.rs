@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::command::{Failure, cargo};
 use crate::metadata::PLATFORMS;
 
-/// What is built alone, by people and by CI. `orrery-bench` is not here: its peers want more of a few small crates.
+/// What is built alone, by people and by CI.
 const BUILT_ALONE: &[&str] = &[
     "orrery-capi",
     "orrery-cli",
@@ -36,13 +36,15 @@ pub fn findings() -> Result<Vec<String>, Failure> {
     findings.extend(shared.difference(&with_tests).map(|(name, features)| {
         format!("Cargo.toml: a dev-dependency adds features to {name} (`{features}`), so tests compile it and its users again")
     }));
-    for package in BUILT_ALONE {
-        let chosen: Vec<&str> = ["-p"].into_iter().chain(package.split(' ')).collect();
+    // Clippy checks the whole workspace, and then one package.
+    let choices = BUILT_ALONE.iter().map(|package| format!("-p {package}")).chain(["--workspace".into()]);
+    for choice in choices {
+        let chosen: Vec<&str> = choice.split(' ').collect();
         let alone = resolved(BUILD, &chosen)?;
         findings.extend(alone.difference(&shared).filter(|it| below.contains(&it.0)).map(
             |(name, features)| {
                 format!(
-                    "ci/features/Cargo.toml: {package} builds {name} anew, with the features `{features}`"
+                    "ci/features/Cargo.toml: `{choice}` builds {name} anew, with the features `{features}`"
                 )
             },
         ));
