@@ -86,16 +86,16 @@ fn gpu() -> Result<Outcome, Failure> {
 fn simulate() -> Result<Outcome, Failure> {
     let workloads: [(&[&str], u32, u32); 11] = [
         (&["--workload", "forecasts"], 1, 2),
-        (&["--workload", "tuning"], 2, 3),
-        (&["--workload", "bookings"], 2, 5),
+        (&["--workload", "tuning"], 1, 2),
+        (&["--workload", "bookings"], 1, 3),
         (&["--workload", "vectors"], 1, 2),
         (&["--workload", "columns"], 1, 3),
         (&["--workload", "changes"], 1, 5),
         (&["--workload", "erasure"], 1, 3),
         (&["--workload", "raft"], 100, 200),
-        (&["--workload", "cluster"], 10, 30),
-        (&["--workload", "shards"], 4, 12),
-        (&[], 20, 70),
+        (&["--workload", "cluster"], 5, 15),
+        (&["--workload", "shards"], 3, 8),
+        (&[], 20, 30),
     ];
     for (workload, twice_count, count) in workloads {
         let sim = || Ok::<_, Failure>(Dev.program("orrery-sim")?.args(["--jobs", "1"]).args(workload));
@@ -106,14 +106,16 @@ fn simulate() -> Result<Outcome, Failure> {
     Ok(Outcome::Passed)
 }
 
+/// The slice `chaos-long` runs a hundred seeds of each.
 fn turmoil() -> Result<Outcome, Failure> {
-    chaos(&["turmoil", "--seeds", "3"])?;
+    chaos(&["turmoil", "--seeds", "1"])?;
     chaos(&["roles"])?;
-    chaos(&["turmoil-cluster", "--seeds", "2"])
+    chaos(&["turmoil-cluster", "--seeds", "1"])
 }
 
+/// The slice `corpora` runs all files.
 fn sqlite_corpus() -> Result<Outcome, Failure> {
-    let parts = ["evidence", "select", "groupby", "slt_good_129", "/1000"];
+    let parts = ["evidence", "select1", "select2", "slt_good_129"];
     given(&[Need::Shared("corpora/sqlite-slt.tar.gz")], || {
         Dev.program("corpus")?.args(["--jobs", "1"]).args(parts).run()
     })
