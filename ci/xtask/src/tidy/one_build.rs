@@ -28,8 +28,8 @@ const BUILD: &str = "normal,build";
 
 /// Compares the features that each package gives to what is below the engine with those of the default build.
 pub fn findings() -> Result<Vec<String>, Failure> {
-    let below: BTreeSet<String> =
-        resolved(BUILD, &["-p", "orrery-engine"])?.into_iter().map(|it| it.0).collect();
+    let of_engine = resolved(BUILD, &["-p", "orrery-engine"])?;
+    let below: BTreeSet<&String> = of_engine.iter().map(|(name, _)| name).collect();
     let shared = resolved(BUILD, &[])?;
     let mut findings = Vec::new();
     let with_tests = resolved("normal,build,dev", &[])?;
@@ -37,14 +37,16 @@ pub fn findings() -> Result<Vec<String>, Failure> {
         format!("Cargo.toml: a dev-dependency adds features to {name} (`{features}`), so tests compile it and its users again")
     }));
     // Clippy checks the whole workspace, and then one package.
-    let choices = BUILT_ALONE.iter().map(|package| format!("-p {package}")).chain(["--workspace".into()]);
-    for choice in choices {
-        let chosen: Vec<&str> = choice.split(' ').collect();
+    findings.extend(of_engine.difference(&resolved(BUILD, &["--workspace"])?).map(|(name, _)| {
+        format!("ci/features/Cargo.toml: the whole workspace builds {name} with other features")
+    }));
+    for package in BUILT_ALONE {
+        let chosen: Vec<&str> = ["-p"].into_iter().chain(package.split(' ')).collect();
         let alone = resolved(BUILD, &chosen)?;
         findings.extend(alone.difference(&shared).filter(|it| below.contains(&it.0)).map(
             |(name, features)| {
                 format!(
-                    "ci/features/Cargo.toml: `{choice}` builds {name} anew, with the features `{features}`"
+                    "ci/features/Cargo.toml: {package} builds {name} anew, with the features `{features}`"
                 )
             },
         ));
