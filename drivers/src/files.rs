@@ -25,23 +25,30 @@
 //! 7. `Remove` of a stream closes it; the user's file stays. A stream is never opened to write over a database (`output_file.rs`).
 //! 8. In a forked child every request fails, and closing does nothing: files, lock and log are the parent's.
 //! 9. Whoever may not read the database may not read its log: both have the same permissions.
+//! 10. Files are addressed through the open folder of `NAME`. Once another file has that name, what is in `NAME-log` is left to it.
+//! 11. A `Sync` of the log fails once the log or the data file was deleted, because nobody could recover the commit.
 
 use crate::Driver;
 use crate::direct::Direct;
+use crate::folder::{Entry, Folder, ITSELF};
 use crate::fork::{Birth, CloseOnFork};
-use crate::output_file::{self, Protection};
+use crate::output_file::Protection;
 use crate::pool::Pool;
+use crate::streams::Streams;
 use crate::write_back::WriteBack;
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult, FileId};
 use orrery_base::task::{SubTask, lock};
 use orrery_base::{AlignedBuf, Error, Result, SqlState};
+use rustix::fs::OFlags;
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions, Permissions, TryLockError};
-use std::io;
-use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
+use std::io::{self, Write};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+
+pub use crate::folder::if_found;
 
 /// How to open.
 #[derive(Clone, Debug)]
@@ -121,13 +128,18 @@ pub fn log_dir_of(database: &Path) -> PathBuf {
 /// The files themselves, shared with the pool's threads.
 pub(crate) struct FileDisk {
     data_path: PathBuf,
+    folder: Folder,
+    /// The names of the data file and of the log's directory in `folder`.
+    data_name: PathBuf,
     log_dir: PathBuf,
+    /// Some file systems report no links for any file.
+    counts_links: bool,
     // Dropped before `data`.
     _close_on_fork: CloseOnFork,
     _protection: Protection,
     data: Arc<OpenFile>,
     others: Mutex<BTreeMap<FileId, Arc<OpenFile>>>,
-    next_stream: AtomicU64,
+    streams: Streams,
     bytes_per_sync: AtomicU64,
     /// Whether the log's directory is known durable: it is when the first log is.
     log_dir_synced: AtomicBool,
@@ -165,11 +177,11 @@ impl FileDisk {
             refused.message = format!("could not open {}: {}", given.display(), refused.message);
             Error::from(refused)
         };
-        let file = match read_only {
-            true => OpenOptions::new().read(true).open(path),
-            false => OpenOptions::new().read(true).write(true).create(create).truncate(false).open(path),
-        };
-        let file = file.map_err(refuse)?;
+        let folder = Folder::open(&parent_of(path)).map_err(refuse)?;
+        let data_name = PathBuf::from(path.file_name().unwrap_or(path.as_os_str()));
+        let mut flags = if read_only { OFlags::RDONLY } else { OFlags::RDWR };
+        flags.set(OFlags::CREATE, create && !read_only);
+        let file = folder.open_file(&data_name, flags, 0o666).map_err(refuse)?;
         let close_on_fork = CloseOnFork::new(&file);
         let found = file.metadata().map_err(refuse)?;
         if found.is_dir() {
@@ -184,16 +196,19 @@ impl FileDisk {
         // Also of a file whose maker died before it came to this.
         if found.len() == 0 && !read_only {
             without_copies(&file);
-            sync_dir(&parent_of(path)).map_err(refuse)?;
+            folder.sync(ITSELF).map_err(refuse)?;
         }
         let disk = FileDisk {
             data_path: path.to_owned(),
             _close_on_fork: close_on_fork,
             _protection: Protection::new(&found, &log_dir),
-            log_dir,
+            folder,
+            log_dir: log_dir_of(&data_name),
+            data_name,
+            counts_links: found.nlink() > 0,
             data: Arc::new(OpenFile::new(file, true)),
             others: Mutex::default(),
-            next_stream: AtomicU64::new(0),
+            streams: Streams::default(),
             bytes_per_sync: AtomicU64::new(u64::MAX),
             log_dir_synced: AtomicBool::new(false),
             read_only,
@@ -209,11 +224,9 @@ impl FileDisk {
 
     /// Removes what a crashed process left of its temporary files.
     fn sweep_temp(&self) -> io::Result<()> {
-        let Ok(entries) = std::fs::read_dir(&self.log_dir) else { return Ok(()) };
-        for entry in entries {
-            let entry = entry?;
-            if entry.file_name().to_string_lossy().starts_with("temp-") {
-                std::fs::remove_file(entry.path())?;
+        for name in self.folder.list(&self.log_dir)? {
+            if name.to_string_lossy().starts_with("temp-") {
+                self.folder.remove_file(&self.log_dir.join(name))?;
             }
         }
         Ok(())
@@ -223,18 +236,38 @@ impl FileDisk {
     fn sign(&self) {
         let owner = format!("process {} on {}", std::process::id(), host_name());
         if self.make_log_dir().is_ok() {
-            let _ = std::fs::write(self.log_dir.join("owner"), owner);
+            let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC;
+            let file = self.folder.open_file(self.log_dir.join("owner"), flags, 0o666);
+            let _ = file.and_then(|mut file| file.write_all(owner.as_bytes()));
         }
     }
 
     fn make_log_dir(&self) -> io::Result<()> {
         // Who may read may enter.
         let mode = self.mode | (self.mode & 0o444) >> 2;
-        match std::fs::create_dir(&self.log_dir) {
-            Ok(()) => std::fs::set_permissions(&self.log_dir, Permissions::from_mode(mode)),
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-            Err(error) => Err(error),
+        self.folder.create_folder(&self.log_dir, mode)
+    }
+
+    /// Whether the database's name now belongs to another file (10).
+    fn is_replaced(&self) -> io::Result<bool> {
+        Ok(self.folder.compare(&self.data_name, &self.data.file)? == Entry::Other)
+    }
+
+    fn refuse_if_deleted(&self, file: &File) -> io::Result<()> {
+        match self.counts_links && file.metadata()?.nlink() == 0 {
+            true => Err(deleted()),
+            false => Ok(()),
         }
+    }
+
+    /// Whether somebody has opened another database under this one's name.
+    fn has_open_successor(&self) -> bool {
+        let is_locked = |file: File| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock));
+        self.is_replaced().unwrap_or(true)
+            && self
+                .folder
+                .open_file(&self.data_name, OFlags::RDONLY | OFlags::NONBLOCK, 0)
+                .is_ok_and(is_locked)
     }
 
     pub(crate) fn is_inherited(&self) -> bool {
@@ -243,6 +276,9 @@ impl FileDisk {
 
     /// Performs one request.
     pub(crate) fn perform(&self, op: DiskOp) -> DiskResult {
+        if op.is_of_stream() && !self.is_inherited() {
+            return self.streams.perform(op);
+        }
         let file = op.file();
         self.try_perform(op).map_err(|error| {
             let mut error = disk_error(&error);
@@ -283,6 +319,10 @@ impl FileDisk {
             DiskOp::Sync { file } => {
                 let open = self.find(file, false)?;
                 open.write_back.sync(|| open.file.sync_data())?;
+                if let FileId::Log(_) = file {
+                    self.refuse_if_deleted(&open.file)?;
+                    self.refuse_if_deleted(&self.data.file)?;
+                }
                 self.sync_entry(file, &open)?;
                 DiskReply::Done
             }
@@ -298,7 +338,7 @@ impl FileDisk {
                 self.remove(file)?;
                 DiskReply::Done
             }
-            DiskOp::OpenStream { name, write } => DiskReply::Stream(self.open_stream(&name, write)?),
+            DiskOp::OpenStream { .. } => unreachable!("`perform` hands streams on"),
         })
     }
 
@@ -309,12 +349,9 @@ impl FileDisk {
 
     fn list(&self) -> io::Result<Vec<(FileId, u64)>> {
         let mut files = vec![(FileId::Data, self.data.file.metadata()?.len())];
-        if let Ok(entries) = std::fs::read_dir(&self.log_dir) {
-            for entry in entries {
-                let entry = entry?;
-                if let Some(number) = log_number(&entry.file_name().to_string_lossy()) {
-                    files.push((FileId::Log(number), entry.metadata()?.len()));
-                }
+        for name in self.folder.list(&self.log_dir)? {
+            if let Some(number) = log_number(&name.to_string_lossy()) {
+                files.push((FileId::Log(number), self.folder.file_len(&self.log_dir.join(name))?));
             }
         }
         for (file, open) in lock(&self.others).iter() {
@@ -347,13 +384,17 @@ impl FileDisk {
 
     fn open_log(&self, number: u64, create: bool) -> io::Result<OpenFile> {
         let path = self.log_path(number);
-        match OpenOptions::new().read(true).write(!self.read_only).open(&path) {
+        if self.is_replaced()? {
+            return Err(deleted());
+        }
+        let access = if self.read_only { OFlags::RDONLY } else { OFlags::RDWR };
+        match self.folder.open_file(&path, access, 0) {
             // The crash of another process may have come between making it and syncing its directory.
             Ok(file) => Ok(OpenFile::new(file, false)),
             Err(error) if error.kind() == io::ErrorKind::NotFound && create => {
+                self.refuse_if_deleted(&self.data.file)?;
                 self.make_log_dir()?;
-                let mut options = OpenOptions::new();
-                let file = options.read(true).write(true).create_new(true).mode(0o600).open(&path)?;
+                let file = self.folder.open_file(&path, access | OFlags::CREATE | OFlags::EXCL, 0o600)?;
                 file.set_permissions(Permissions::from_mode(self.mode))?;
                 without_copies(&file);
                 Ok(OpenFile::new(file, false))
@@ -363,23 +404,23 @@ impl FileDisk {
     }
 
     fn open_temp(&self, number: u64) -> io::Result<OpenFile> {
-        let path = if self.read_only {
-            std::env::temp_dir().join(format!("orrery-{}-temp-{number}", std::process::id()))
-        } else {
-            self.make_log_dir()?;
-            self.log_dir.join(format!("temp-{number}"))
-        };
-        let mut options = OpenOptions::new();
-        let file = options.read(true).write(true).create(true).truncate(true).mode(0o600).open(&path)?;
-        std::fs::remove_file(&path)?;
+        if self.read_only || self.is_replaced()? {
+            let path = std::env::temp_dir().join(format!("orrery-temp-{:016x}", crate::entropy()));
+            let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
+            return std::fs::remove_file(&path).map(|()| OpenFile::new(file, true));
+        }
+        self.make_log_dir()?;
+        let path = self.log_dir.join(format!("temp-{number}"));
+        let file = self.folder.open_file(&path, OFlags::RDWR | OFlags::CREATE | OFlags::TRUNC, 0o600)?;
+        self.folder.remove_file(&path)?;
         Ok(OpenFile::new(file, true))
     }
 
     fn sync_entry(&self, file: FileId, open: &OpenFile) -> io::Result<()> {
         if matches!(file, FileId::Log(_)) && !open.entry_synced.load(Ordering::Acquire) {
-            sync_dir(&self.log_dir)?;
+            self.folder.sync(&self.log_dir)?;
             if !self.log_dir_synced.load(Ordering::Acquire) {
-                sync_dir(&parent_of(&self.log_dir))?;
+                self.folder.sync(ITSELF)?;
                 self.log_dir_synced.store(true, Ordering::Release);
             }
             open.entry_synced.store(true, Ordering::Release);
@@ -409,32 +450,23 @@ impl FileDisk {
     }
 
     fn remove(&self, file: FileId) -> io::Result<()> {
-        let path = match file {
-            FileId::Data => self.data_path.clone(),
-            FileId::Log(number) => self.log_path(number),
-            FileId::Temp(_) | FileId::Stream(_) => {
-                lock(&self.others).remove(&file);
-                return Ok(());
+        let open = lock(&self.others).remove(&file);
+        match file {
+            FileId::Data if !self.is_replaced()? => {
+                self.folder.remove_file(&self.data_name)?;
+                self.folder.sync(ITSELF)
             }
-        };
-        lock(&self.others).remove(&file);
-        match std::fs::remove_file(&path) {
-            // A log that is back after a crash is told from a newer one by its salt, so nobody waits for the directory.
-            Ok(()) if file != FileId::Data => Ok(()),
-            Ok(()) => sync_dir(&parent_of(&path)),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(error),
+            FileId::Log(number) => {
+                let path = self.log_path(number);
+                let is_ours = match open {
+                    Some(open) => self.folder.compare(&path, &open.file)? == Entry::Same,
+                    None => !self.is_replaced()?,
+                };
+                // A log that is back after a crash is told from a newer one by its salt, so nobody waits for the directory.
+                if is_ours { self.folder.remove_file(&path) } else { Ok(()) }
+            }
+            FileId::Data | FileId::Temp(_) | FileId::Stream(_) => Ok(()),
         }
-    }
-
-    fn open_stream(&self, name: &str, write: bool) -> io::Result<FileId> {
-        let file = if write { output_file::create(name)? } else { File::open(name)? };
-        if file.metadata()?.is_dir() {
-            return Err(io::ErrorKind::IsADirectory.into());
-        }
-        let id = FileId::Stream(self.next_stream.fetch_add(1, Ordering::Relaxed));
-        lock(&self.others).insert(id, Arc::new(OpenFile::new(file, true)));
-        Ok(id)
     }
 
     fn log_path(&self, number: u64) -> PathBuf {
@@ -448,11 +480,17 @@ impl Drop for FileDisk {
             return;
         }
         // Best effort: what stays behind is swept or ignored by the next opener.
-        let _ = std::fs::remove_file(self.log_dir.join("owner"));
-        let _ = std::fs::remove_dir(&self.log_dir);
+        if !self.has_open_successor() {
+            let _ = self.folder.remove_file(&self.log_dir.join("owner"));
+            let _ = self.folder.remove_empty_folder(&self.log_dir);
+        }
         // A child that is between fork and exec may still have the handle.
         let _ = self.data.file.unlock();
     }
+}
+
+fn deleted() -> io::Error {
+    io::Error::other("the database's files were deleted or replaced while it was open")
 }
 
 /// Whether a request changes the database's own files.
@@ -505,7 +543,7 @@ fn write_zeros(file: &File, from: u64, to: u64) -> io::Result<()> {
 
 /// Reserves space that reads as zeros, so that a later write cannot meet a full disk.
 #[cfg(target_os = "linux")]
-fn reserve(file: &File, from: u64, to: u64) -> io::Result<()> {
+pub(crate) fn reserve(file: &File, from: u64, to: u64) -> io::Result<()> {
     use rustix::fs::{FallocateFlags, fallocate};
     use rustix::io::Errno;
     loop {
@@ -532,17 +570,13 @@ fn without_copies(file: &File) {
 fn without_copies(_: &File) {}
 
 #[cfg(not(target_os = "linux"))]
-fn reserve(file: &File, from: u64, to: u64) -> io::Result<()> {
+pub(crate) fn reserve(file: &File, from: u64, to: u64) -> io::Result<()> {
     write_zeros(file, from, to)
 }
 
-/// Makes a folder's entries durable. Some file systems (of networks and of other machines' folders) know no sync of folders and say
-/// EINVAL: there is nothing that could be done.
+/// Makes a folder's entries durable.
 pub fn sync_dir(path: &Path) -> io::Result<()> {
-    match File::open(path)?.sync_all() {
-        Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
-        synced => synced,
-    }
+    Folder::open(path)?.sync(ITSELF)
 }
 
 /// Where the file is, or will be: absolute, without symbolic links.
@@ -566,7 +600,7 @@ pub(crate) fn resolve(path: &Path) -> PathBuf {
     }
 }
 
-fn parent_of(path: &Path) -> PathBuf {
+pub(crate) fn parent_of(path: &Path) -> PathBuf {
     match path.parent() {
         Some(parent) if parent != Path::new("") => parent.to_owned(),
         _ => PathBuf::from("."),

@@ -16,6 +16,8 @@ mod direct;
 #[cfg(unix)]
 pub mod files;
 #[cfg(unix)]
+mod folder;
+#[cfg(unix)]
 mod fork;
 mod huge_pages;
 pub mod memory;
@@ -25,6 +27,8 @@ mod overflow;
 mod park;
 #[cfg(unix)]
 mod pool;
+#[cfg(unix)]
+pub mod replacement;
 #[cfg(unix)]
 pub mod resources;
 #[cfg(unix)]

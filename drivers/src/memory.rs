@@ -150,7 +150,7 @@ impl MemoryDriver {
 
 impl Driver for MemoryDriver {
     fn perform(&self, op: DiskOp) -> DiskResult {
-        if matches!(op, DiskOp::OpenStream { .. }) || matches!(op.file(), Some(FileId::Stream(_))) {
+        if op.is_of_stream() {
             return self.streams.perform(op);
         }
         if let (Some(FileId::Temp(number)), Some(overflow)) = (op.file(), &self.overflow)

@@ -1,4 +1,4 @@
-//! Files of the user's (import, export) for a driver that has no file system of its own.
+//! Files of the user's (import, export).
 //!
 //! On systems without positioned I/O the user has no files: opening one is refused.
 
@@ -11,20 +11,49 @@ pub(crate) use unix::Streams;
 mod unix {
     use super::{DiskError, DiskErrorKind, DiskOp, DiskResult};
     use crate::files::{disk_error, read_whole};
+    use crate::replacement::Replacement;
     use orrery_base::disk::{DiskReply, FileId};
     use orrery_base::task::lock;
     use std::collections::BTreeMap;
     use std::fs::File;
     use std::io;
     use std::os::unix::fs::FileExt;
-    use std::sync::atomic::{AtomicU64, Ordering};
+    use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
     use std::sync::{Arc, Mutex};
 
     /// The open files, by the number of their [`FileId::Stream`].
     #[derive(Default)]
     pub(crate) struct Streams {
-        open: Mutex<BTreeMap<u64, Arc<File>>>,
+        open: Mutex<BTreeMap<u64, Arc<Stream>>>,
         next: AtomicU64,
+    }
+
+    enum Stream {
+        Input(File),
+        Output { replacement: Replacement, has_failed: AtomicBool },
+    }
+
+    impl Stream {
+        fn perform(&self, op: DiskOp) -> io::Result<DiskReply> {
+            match self {
+                Stream::Input(file) => on_file(file, op),
+                Stream::Output { replacement, has_failed } => {
+                    if let DiskOp::Write { .. } | DiskOp::Truncate { .. } = op {
+                        has_failed.store(matches!(op, DiskOp::Truncate { len: 0, .. }), Ordering::Relaxed);
+                    }
+                    on_file(replacement.file(), op)
+                }
+            }
+        }
+
+        fn close(&self) -> io::Result<()> {
+            match self {
+                Stream::Output { replacement, has_failed } if !has_failed.load(Ordering::Relaxed) => {
+                    replacement.finish()
+                }
+                Stream::Input(_) | Stream::Output { .. } => Ok(()),
+            }
+        }
     }
 
     impl Streams {
@@ -37,22 +66,28 @@ mod unix {
                 return Err(DiskError::new(DiskErrorKind::Other, "not a request about a stream"));
             };
             if let DiskOp::Remove { .. } = op {
-                lock(&self.open).remove(&number);
+                let stream = lock(&self.open).remove(&number);
+                stream.map_or(Ok(()), |stream| stream.close()).map_err(|error| disk_error(&error))?;
                 return Ok(DiskReply::Done);
             }
             let file = lock(&self.open).get(&number).cloned();
             let file =
                 file.ok_or_else(|| DiskError::new(DiskErrorKind::NotFound, "the stream is not open"))?;
-            on_file(&file, op).map_err(|error| disk_error(&error))
+            file.perform(op).map_err(|error| disk_error(&error))
         }
 
         fn open(&self, name: &str, write: bool) -> io::Result<DiskReply> {
-            let file = if write { crate::output_file::create(name)? } else { File::open(name)? };
-            if file.metadata()?.is_dir() {
-                return Err(io::ErrorKind::IsADirectory.into());
-            }
+            let stream = if write {
+                Stream::Output { replacement: Replacement::create(name)?, has_failed: AtomicBool::new(false) }
+            } else {
+                let file = File::open(name)?;
+                if file.metadata()?.is_dir() {
+                    return Err(io::ErrorKind::IsADirectory.into());
+                }
+                Stream::Input(file)
+            };
             let number = self.next.fetch_add(1, Ordering::Relaxed);
-            lock(&self.open).insert(number, Arc::new(file));
+            lock(&self.open).insert(number, Arc::new(stream));
             Ok(DiskReply::Stream(FileId::Stream(number)))
         }
     }

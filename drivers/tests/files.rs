@@ -234,3 +234,72 @@ fn allocated_log_space_reads_as_zeros() {
     let read = driver.perform(DiskOp::Read { file: FileId::Log(2), offset: len - 4, len: 8 }).unwrap();
     assert!(matches!(read, DiskReply::Read(bytes) if bytes[..] == [0; 4]));
 }
+
+fn commit(driver: &FileDriver, log_number: u64) -> orrery_base::disk::DiskResult {
+    let file = FileId::Log(log_number);
+    driver.perform(DiskOp::Write { file, offset: 0, data: AlignedBuf::zeroed(8) })?;
+    driver.perform(DiskOp::Sync { file })
+}
+
+#[test]
+fn an_old_driver_leaves_the_log_of_its_successor_alone() {
+    for removes_folder in [true, false] {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = dir.path().join("out");
+        let open = || {
+            std::fs::create_dir_all(&folder).unwrap();
+            let driver = FileDriver::open(folder.join("db"), &options()).unwrap();
+            commit(&driver, 1).unwrap();
+            driver
+        };
+        let old = open();
+        std::fs::remove_file(folder.join("db")).unwrap();
+        std::fs::remove_dir_all(if removes_folder { folder.clone() } else { folder.join("db-log") }).unwrap();
+        let new = open();
+        commit(&new, 2).unwrap();
+        for log_number in 1..=3 {
+            assert!(commit(&old, log_number).unwrap_err().message.contains("deleted or replaced"));
+            old.perform(DiskOp::Remove { file: FileId::Log(log_number) }).unwrap();
+        }
+        drop(old);
+        assert_eq!(names(&folder.join("db-log")), ["0000000001.log", "0000000002.log", "owner"]);
+    }
+}
+
+#[test]
+fn the_log_follows_a_folder_that_is_moved() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir(dir.path().join("before")).unwrap();
+    let driver = FileDriver::open(dir.path().join("before/db"), &options()).unwrap();
+    std::fs::rename(dir.path().join("before"), dir.path().join("after")).unwrap();
+    commit(&driver, 1).unwrap();
+    drop(driver);
+    assert_eq!(names(&dir.path().join("after/db-log")), ["0000000001.log"]);
+}
+
+#[test]
+fn output_replaces_a_file_whole_and_keeps_its_mode_and_links() {
+    use orrery_drivers::replacement::Replacement;
+    use std::io::Write;
+    use std::os::unix::fs::PermissionsExt;
+    let dir = tempfile::tempdir().unwrap();
+    let [file, symbolic, hard] = ["file", "symbolic", "hard"].map(|name| dir.path().join(name));
+    std::fs::write(&file, "earlier").unwrap();
+    std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o640)).unwrap();
+    std::os::unix::fs::symlink("file", &symbolic).unwrap();
+    let write = |text: &str| {
+        let replacement = Replacement::create(&symbolic).unwrap();
+        replacement.file().write_all(text.as_bytes()).unwrap();
+        replacement
+    };
+    drop(write("abandoned"));
+    assert_eq!(std::fs::read(&file).unwrap(), b"earlier");
+    write("second").finish().unwrap();
+    assert_eq!(std::fs::read(&file).unwrap(), b"second");
+    std::fs::hard_link(&file, &hard).unwrap();
+    write("third").finish().unwrap();
+    assert_eq!(std::fs::read(&hard).unwrap(), b"third");
+    assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o640);
+    assert!(symbolic.is_symlink());
+    assert_eq!(names(dir.path()), ["file", "hard", "symbolic"]);
+}

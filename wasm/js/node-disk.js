@@ -6,6 +6,7 @@ import fs from "node:fs";
 import { hostname } from "node:os";
 import path from "node:path";
 import { OrreryError, inUse } from "./error.js";
+import { Replacement } from "./node-output.js";
 
 const DATA = 0;
 const LOG = 1;
@@ -81,7 +82,7 @@ export async function openNodeDisk(name, { create = true } = {}) {
   try {
     held = await lockOrFail(name);
     if (!existed) syncFolder(path.dirname(name));
-    return new NodeDisk(name, data, held);
+    return new NodeDisk(path.resolve(name), data, held);
   } catch (error) {
     held?.stdin.destroy();
     fs.closeSync(data);
@@ -110,6 +111,7 @@ class NodeDisk {
   #held;
   #others = new Map();
   #synced = new Set();
+  #outputs = new Map();
   #nextStream = 0;
   #isClosing = false;
 
@@ -140,8 +142,18 @@ class NodeDisk {
     }
   }
 
+  /** Node cannot address files through an open folder, so a name is used only while it still leads to this database. */
+  #lookForFile() {
+    const named = fs.statSync(this.#name, { bigint: true, throwIfNoEntry: false });
+    const open = fs.fstatSync(this.#data, { bigint: true });
+    if (named?.dev !== open.dev || named.ino !== open.ino) {
+      this.lost ??= new OrreryError("58030", `${this.#name} was deleted, moved or replaced while it was open`);
+    }
+  }
+
   /** Before anything is changed: another program may have the file by now. */
   #checkLock() {
+    this.#lookForFile();
     this.#lookForLock();
     if (this.lost !== null) throw this.lost;
   }
@@ -155,6 +167,7 @@ class NodeDisk {
     const key = kind * 2 ** 50 + number;
     let fd = this.#others.get(key);
     if (fd !== undefined) return fd;
+    this.#checkLock();
     if (kind === LOG) {
       const name = this.#logPath(number);
       if (!fs.existsSync(name) && !create) throw problem("ENOENT", `there is no log file ${number}`);
@@ -231,6 +244,7 @@ class NodeDisk {
   }
 
   truncate(kind, number, length) {
+    if (kind === STREAM && this.#outputs.has(number)) this.#outputs.get(number).hasFailed = length === 0;
     this.#checkLock();
     fs.ftruncateSync(this.#find(kind, number, false), length);
   }
@@ -239,8 +253,13 @@ class NodeDisk {
     if (kind === DATA || kind === LOG) this.#checkLock();
     const key = kind * 2 ** 50 + number;
     const fd = this.#others.get(key);
-    if (fd !== undefined) fs.closeSync(fd);
-    this.#others.delete(key);
+    try {
+      if (kind === STREAM) this.#outputs.get(number)?.finish();
+    } finally {
+      if (kind === STREAM) this.#outputs.delete(number);
+      if (fd !== undefined) fs.closeSync(fd);
+      this.#others.delete(key);
+    }
     if (kind === TEMP || kind === STREAM) return;
     fs.rmSync(kind === LOG ? this.#logPath(number) : this.#name, { force: true });
     this.#synced.delete(number);
@@ -264,8 +283,9 @@ class NodeDisk {
     if (write && this.#isOwnFile(name)) {
       throw Object.assign(new Error("it is a file of an open database, which writing would destroy"), { code: "EACCES" });
     }
-    const fd = fs.openSync(name, write ? "w+" : "r");
     const number = this.#nextStream++;
+    if (write) this.#outputs.set(number, new Replacement(name));
+    const fd = write ? this.#outputs.get(number).fd : fs.openSync(name, "r");
     this.#others.set(STREAM * 2 ** 50 + number, fd);
     return number;
   }
@@ -273,6 +293,11 @@ class NodeDisk {
   /** Its answer comes when the lock is free for others. */
   close() {
     this.#isClosing = true;
+    this.#lookForFile();
+    for (const output of this.#outputs.values()) {
+      output.hasFailed = true;
+      output.finish();
+    }
     for (const fd of this.#others.values()) fs.closeSync(fd);
     fs.closeSync(this.#data);
     // What lies beside the file may be another program's.

@@ -167,6 +167,34 @@ const tests = {
     await db.close();
   },
 
+  async "a failed COPY TO keeps the earlier file"() {
+    const db = await open(fileOf("reports.orrery"));
+    const report = fileOf("report.txt");
+    await db.query(`copy (select 1) to '${report}'`);
+    await db.query(`copy (select 2) to '${report}'`);
+    await assert.rejects(db.query(`copy (select 1 / n from generate_series(0, 1) n) to '${report}'`), code("22012"));
+    assert.strictEqual(fs.readFileSync(report, "utf8"), "2\n");
+    await db.close();
+  },
+
+  async "an old connection leaves the log of its successor alone"() {
+    const folder = fileOf("rebuilt");
+    const build = async () => {
+      fs.rmSync(folder, { recursive: true, force: true });
+      fs.mkdirSync(folder);
+      const db = await open(path.join(folder, "db"));
+      await db.exec("create table t (n integer)");
+      return db;
+    };
+    const old = await build();
+    const successor = await build();
+    const log = fs.readdirSync(path.join(folder, "db-log"));
+    await assert.rejects(old.exec("insert into t values (1)"), code("58030"));
+    await Promise.allSettled([old.close()]);
+    assert.deepStrictEqual(fs.readdirSync(path.join(folder, "db-log")), log);
+    await successor.close();
+  },
+
   async "large results, cursors, many rows, COPY"() {
     const db = await open("memory");
     await db.exec("create table t (id integer primary key, a text)");

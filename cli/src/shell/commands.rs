@@ -1,5 +1,6 @@
 //! What the backslash commands do.
 
+use orrery_drivers::replacement::Replacement;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Write};
 use std::path::Path;
@@ -315,12 +316,13 @@ impl<W: Write, E: Write> Shell<'_, W, E> {
             if options.trim().is_empty() && orrery_files::has_parquet_name(&file) {
                 self.say("WARNING:  \\copy writes text, whatever the file's name; COPY writes Parquet\n")?;
             }
-            let made = orrery_drivers::output_file::create(&file).map_err(ShellError::io(&file))?;
-            let mut sink = Bytes(BufWriter::new(made));
+            let made = Replacement::create(&file).map_err(ShellError::io(&file))?;
+            let mut sink = Bytes(BufWriter::new(made.file()));
             let guard = self.interrupts.statement(self.session.canceller());
             let result = self.session.execute(&statement, &mut sink);
             drop(guard);
-            return result.and_then(|()| sink.0.flush().map_err(ShellError::io(&file)));
+            return result
+                .and_then(|()| sink.0.flush().and_then(|()| made.finish()).map_err(ShellError::io(&file)));
         }
         let is_here = matches!(file.to_ascii_lowercase().as_str(), "stdin" | "pstdin");
         let mut input: Box<dyn BufRead> = match is_here {
@@ -420,9 +422,9 @@ impl RowSink for Rows {
 }
 
 /// Takes what COPY writes.
-struct Bytes(BufWriter<File>);
+struct Bytes<'a>(BufWriter<&'a File>);
 
-impl RowSink for Bytes {
+impl RowSink for Bytes<'_> {
     fn data(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.0.write_all(bytes)
     }

@@ -66,7 +66,8 @@ pub enum DiskOp {
     /// Removes the file; no error when it is absent. A log may be there again after a crash, until another one is allocated or,
     /// for the first time since the driver was made, synced.
     Remove { file: FileId },
-    /// Opens a file of the user's by name for [`FileId::Stream`].
+    /// Opens a file of the user's by name for [`FileId::Stream`]. `Remove` closes it. A driver may hold back what is written until
+    /// then; a `Truncate` to 0 as the last change tells it that the output has failed, so that it can keep the earlier file.
     OpenStream {
         /// A path, as the user wrote it.
         name: String,
@@ -150,6 +151,11 @@ impl From<DiskError> for crate::Error {
 }
 
 impl DiskOp {
+    /// Whether it concerns a file of the user's.
+    pub fn is_of_stream(&self) -> bool {
+        matches!(self, DiskOp::OpenStream { .. }) || matches!(self.file(), Some(FileId::Stream(_)))
+    }
+
     /// The file it is about, if one.
     pub fn file(&self) -> Option<FileId> {
         match self {

@@ -114,11 +114,14 @@ fn statistics_are_the_same_from_columns_and_from_rows() {
 }
 
 #[test]
-fn a_failed_copy_leaves_no_rows_in_its_file() {
+fn a_failed_copy_leaves_its_file_as_it_was() {
     let folder = tempfile::tempdir().unwrap();
     let connection = &mut Database::open(folder.path().join("db")).unwrap().connect();
     let file = folder.path().join("out.csv");
     let query = "select repeat('x', 100), 1 / (n - 20000) from generate_series(1, 20000) n";
     connection.run(&format!("copy ({query}) to '{}'", file.display())).unwrap_err();
-    assert_eq!(fs::metadata(file).unwrap().len(), 0);
+    assert!(!file.exists());
+    connection.run(&format!("copy (select 1) to '{}'", file.display())).unwrap();
+    connection.run(&format!("copy ({query}) to '{}'", file.display())).unwrap_err();
+    assert_eq!(fs::read(file).unwrap(), b"1\n");
 }

@@ -102,7 +102,7 @@ pub fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
 
 /// What a page loads, compressed as servers do it for browsers: Node has brotli.
 const MEASURE: &str = "const { readdirSync, readFileSync } = require('fs'), zlib = require('zlib'); \
-    const files = readdirSync('.').filter((name) => /\\.(js|wasm)$/.test(name) && !/^(node-disk|testing)/.test(name)); \
+    const files = readdirSync('.').filter((name) => /\\.(js|wasm)$/.test(name) && !/^(node-|testing)/.test(name)); \
     console.log(files.reduce((sum, name) => sum + zlib.brotliCompressSync(readFileSync(name)).length, 0))";
 
 fn check_size(package: &Path) -> Result<(), Failure> {

@@ -41,7 +41,7 @@ pub(crate) async fn from_file(
         let options = copy.format.parquet.as_ref().map(CopyParquet::options).unwrap_or_default();
         return Box::pin(super::copy_parquet::from_files(running, copy, ready, name, options)).await;
     };
-    // An empty file is the text of no rows, but also what a failed export to Parquet leaves.
+    // An empty file is the text of no rows, but also what a failed export to Parquet may leave.
     let notice = (head.is_empty() && copy.format.parquet.is_some())
         .then(|| format!("file \"{name}\" is empty, and so not a Parquet file"));
     let context = running.context(&ready.catalog, &[], &[]).inspect_err(|_| close(cx, file))?;
@@ -182,14 +182,17 @@ pub(crate) async fn to(
     }
     .await;
     if outcome.is_err() {
-        // Some of the rows could be taken for all of them. If this fails too, the first error is the one to tell.
+        // This keeps the earlier file, or else empties one whose rows could be taken for all. If this fails too, the first error is the one to tell.
         drop(cx.disk(DiskOp::Truncate { file, len: 0 }).await);
     }
-    close(cx, file);
+    // Closing puts the output in the file's place, which can fail.
+    let closed = cx.disk(DiskOp::Remove { file }).await;
+    let row_count = outcome?;
+    closed?;
     let notice = (parquet.is_none() && has_parquet_name(name)).then(|| {
         format!("file \"{name}\" was not written as Parquet, because the options choose another format")
     });
-    Ok(Execution::Done(Tag { notice, ..Tag::rows("COPY", outcome?) }))
+    Ok(Execution::Done(Tag { notice, ..Tag::rows("COPY", row_count) }))
 }
 
 /// Opens a file of the user's.

@@ -1,0 +1,111 @@
+//! Output that replaces a user's file only when it is complete: it is written beside the file, and then renamed.
+//!
+//! The file keeps its mode, its owner and the symbolic links to it. Where a rename would lose the owner or a hard link, or is refused, the
+//! complete output is copied into the file. Devices, pipes and files in a folder that takes no new ones are written in place.
+
+use crate::files::{parent_of, reserve, resolve};
+use crate::folder::{Folder, if_found};
+use crate::fork::Birth;
+use rustix::fs::OFlags;
+use std::fs::File;
+use std::io::{self, Seek};
+use std::os::unix::fs::{MetadataExt, fchown};
+use std::path::{Path, PathBuf};
+
+/// Dropping it before [`Replacement::finish`] leaves the earlier file as it was.
+pub struct Replacement {
+    file: File,
+    /// `None` if `file` is the target itself.
+    draft: Option<Draft>,
+}
+
+struct Draft {
+    folder: Folder,
+    name: PathBuf,
+    target_name: PathBuf,
+    earlier: Option<File>,
+    birth: Birth,
+}
+
+impl Replacement {
+    /// Errors: those of [`crate::output_file::check`], and the system's if the file may not be written.
+    pub fn create(path: impl AsRef<Path>) -> io::Result<Replacement> {
+        let path = path.as_ref();
+        crate::output_file::check(path)?;
+        let in_place = || File::create(path).map(|file| Replacement { file, draft: None });
+        let is_special = if_found(path.metadata())?.is_some_and(|found| !found.is_file());
+        let target = resolve(path);
+        let Some(target_name) = target.file_name().filter(|_| !is_special && !names_descriptor(path)) else {
+            return in_place();
+        };
+        let folder = Folder::open(&parent_of(&target))?;
+        // A rename asks only for the folder's permission, so this asks for the file's.
+        let earlier = if_found(folder.open_file(target_name, OFlags::WRONLY, 0))?;
+        let name = PathBuf::from(format!(".orrery-{:016x}.part", crate::entropy()));
+        let mode = if earlier.is_some() { 0o600 } else { 0o666 };
+        match folder.open_file(&name, OFlags::RDWR | OFlags::CREATE | OFlags::EXCL, mode) {
+            Ok(file) => {
+                let draft =
+                    Draft { folder, name, target_name: target_name.into(), earlier, birth: Birth::here() };
+                Ok(Replacement { file, draft: Some(draft) })
+            }
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem
+                ) =>
+            {
+                in_place()
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Where the output is written.
+    pub fn file(&self) -> &File {
+        &self.file
+    }
+
+    /// Puts the output in the file's place.
+    pub fn finish(&self) -> io::Result<()> {
+        let Some(draft) = &self.draft else { return Ok(()) };
+        let rename = || draft.folder.rename(&draft.name, &draft.target_name);
+        let Some(mut earlier) = draft.earlier.as_ref() else { return rename() };
+        let found = earlier.metadata()?;
+        let can_rename = found.nlink() <= 1
+            && fchown(&self.file, Some(found.uid()), Some(found.gid())).is_ok()
+            && self.file.set_permissions(found.permissions()).is_ok();
+        if can_rename {
+            // Otherwise a power cut could leave neither the earlier bytes nor the new ones.
+            self.file.sync_data()?;
+            // A file that is mounted alone into a container cannot be renamed over.
+            if rename().is_ok() {
+                return Ok(());
+            }
+        }
+        // A full disk must show before the first byte is overwritten.
+        let len = self.file.metadata()?.len();
+        if len > found.len()
+            && let Err(error) = reserve(earlier, found.len(), len)
+        {
+            return earlier.set_len(found.len()).and(Err(error));
+        }
+        let mut output = &self.file;
+        output.rewind()?;
+        io::copy(&mut output, &mut earlier)?;
+        earlier.set_len(len)
+    }
+}
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        if !self.birth.is_inherited() {
+            let _ = self.folder.remove_file(&self.name);
+        }
+    }
+}
+
+/// Such a name may lead to a regular file, whose open descriptor would not follow a rename.
+fn names_descriptor(path: &Path) -> bool {
+    ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|prefix| path.starts_with(prefix))
+}
