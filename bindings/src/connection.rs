@@ -29,7 +29,7 @@ pub struct Connection {
 /// How far a statement is; see [`Connection::on_progress`].
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
-    /// Since this piece of work (a statement, or the next batch of its rows) began.
+    /// How long this piece of work has taken: a statement, the next batch of its rows, or all batches so far.
     pub elapsed: Duration,
 }
 
@@ -40,10 +40,36 @@ pub(crate) struct Watch {
     call: Arc<dyn Fn(Progress) -> bool + Send + Sync>,
 }
 
+/// The time that the batches of one result have taken.
+#[derive(Default)]
+pub(crate) struct FetchTime {
+    total: Duration,
+    /// The total at the watcher's last call.
+    watched: Duration,
+}
+
 impl Watch {
     pub(crate) fn run<T>(&self, driver: &dyn Driver, task: Task<T>) -> T {
         let (start, cancel) = (Instant::now(), task.cancel_handle());
         orrery_drivers::run_watched(driver, task, self.every, || self.look(start, &cancel))
+    }
+
+    /// Fetches one batch of a result. Batches that each end within the interval add up in `fetch_time`, so they are watched too.
+    pub(crate) fn fetch<T>(
+        &self,
+        fetch_time: &mut FetchTime,
+        fetch: impl FnOnce() -> Result<T>,
+    ) -> Result<T> {
+        let start = Instant::now();
+        let batch = fetch()?;
+        fetch_time.total += start.elapsed();
+        if fetch_time.total - fetch_time.watched >= self.every {
+            fetch_time.watched = fetch_time.total;
+            if !(self.call)(Progress { elapsed: fetch_time.total }) {
+                return Err(orrery_base::governor::cancelled());
+            }
+        }
+        Ok(batch)
     }
 
     /// One call, for work that began at `start`.
@@ -538,7 +564,7 @@ impl Connection {
     pub fn copy_statement_out(&mut self, statement: &Statement) -> Result<CopyOut<'_>> {
         self.before(statement)?;
         let (tag, copy) = self.session.copy_out(&self.link, &statement.0)?;
-        Ok(CopyOut { connection: self, copy: Some(copy), tag })
+        Ok(CopyOut { fetch_time: FetchTime::default(), connection: self, copy: Some(copy), tag })
     }
 
     /// Describes the tables as this connection sees them now, by name: columns, indexes, constraints, sizes. Reads no rows.
@@ -653,6 +679,7 @@ impl CopyIn<'_> {
 
 /// `COPY … TO STDOUT` under way: its text in pieces of whole rows, never all of it in memory. Dropping it ends it.
 pub struct CopyOut<'c> {
+    fetch_time: FetchTime,
     connection: &'c mut Connection,
     copy: Option<Work<orrery_engine::CopyOut>>,
     tag: Tag,
@@ -662,7 +689,8 @@ impl CopyOut<'_> {
     /// The next bytes; `None` at the end. Errors: what the query meets; nothing comes after one.
     pub fn read(&mut self) -> Result<Option<Vec<u8>>> {
         let Some(copy) = self.copy.take() else { return Ok(None) };
-        let (bytes, tag, copy) = copy.read(&self.connection.link)?;
+        let link = &self.connection.link;
+        let (bytes, tag, copy) = link.fetch(&mut self.fetch_time, || copy.read(link))?;
         self.tag = tag;
         if bytes.is_some() {
             self.copy = Some(copy);

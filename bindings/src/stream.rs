@@ -5,7 +5,7 @@
 //!   So is one outside of a block whose thread or connection wants to change the definition of a table ([`OpenResults`]).
 //! - O2: a result whose transaction was rolled back gives 24000, never rows of another state.
 
-use crate::connection::Watch;
+use crate::connection::{FetchTime, Watch};
 use crate::database::Shared;
 use crate::rows::Row;
 use crate::session::Work;
@@ -46,6 +46,18 @@ impl Link {
         self.shared.explain(self.drive(task))
     }
 
+    /// See [`Watch::fetch`].
+    pub(crate) fn fetch<T>(
+        &self,
+        fetch_time: &mut FetchTime,
+        fetch: impl FnOnce() -> Result<T>,
+    ) -> Result<T> {
+        match &self.watch {
+            None => fetch(),
+            Some(watch) => watch.fetch(fetch_time, fetch),
+        }
+    }
+
     pub(crate) fn drive<T>(&self, task: Task<T>) -> T {
         let driver = &*self.shared.driver;
         match &self.watch {
@@ -68,6 +80,7 @@ pub(crate) struct State {
     /// Whose result it is, and the thread that asked for rows last.
     session: u64,
     thread: ThreadId,
+    fetch_time: FetchTime,
 }
 
 /// The results of a database that may have rows to give. Outside of transaction blocks each has a snapshot of its own, and keeps its
@@ -111,13 +124,23 @@ pub(crate) fn lock(state: &SharedState) -> MutexGuard<'_, State> {
 impl State {
     fn of_tag(tag: Tag) -> State {
         let (ahead, places, thread) = (VecDeque::new(), Places::default(), std::thread::current().id());
-        State { rows: None, ahead, error: None, tag, places, session: 0, thread }
+        State {
+            rows: None,
+            ahead,
+            error: None,
+            tag,
+            places,
+            session: 0,
+            thread,
+            fetch_time: FetchTime::default(),
+        }
     }
 
     fn pull(&mut self, link: &Link) -> Result<Option<Batch>> {
         link.shared.check_process()?;
         let Some(rows) = self.rows.take() else { return Ok(None) };
-        let (batch, tag, rows) = rows.next_batch(link).map_err(|error| self.places.restore(error))?;
+        let fetched = link.fetch(&mut self.fetch_time, || rows.next_batch(link));
+        let (batch, tag, rows) = fetched.map_err(|error| self.places.restore(error))?;
         self.tag = tag;
         if batch.is_some() {
             self.rows = Some(rows);

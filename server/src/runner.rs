@@ -21,6 +21,8 @@ use std::time::Duration;
 
 /// Slices in a row before the runtime gets its turn.
 const SLICE_COUNT_MAX: usize = 256;
+/// Tasks in a row before it does. A caller that loops over tasks which are ready at once would otherwise keep its worker thread.
+const TASK_COUNT_MAX: usize = 128;
 
 /// Runs one task at a time over one database's disk.
 pub(crate) struct Runner {
@@ -28,6 +30,8 @@ pub(crate) struct Runner {
     disk: Arc<dyn Driver>,
     alarm: Arc<Alarm>,
     waker: Waker,
+    /// Tasks since the last suspension.
+    task_count: usize,
     /// Of the client whose statements it runs.
     pub(crate) watch: Option<Box<Watch>>,
 }
@@ -56,10 +60,15 @@ impl Wake for Alarm {
 impl Runner {
     pub(crate) fn new(platform: Arc<dyn Platform>, disk: Arc<dyn Driver>) -> Self {
         let alarm = Arc::<Alarm>::default();
-        Runner { platform, disk, waker: alarm.clone().into(), alarm, watch: None }
+        Runner { platform, disk, waker: alarm.clone().into(), alarm, task_count: 0, watch: None }
     }
 
     pub(crate) async fn run<T>(&mut self, mut task: Task<T>) -> T {
+        self.task_count += 1;
+        if self.task_count > TASK_COUNT_MAX {
+            self.waker.wake_by_ref();
+            self.suspend(None).await;
+        }
         let mut is_busy = false;
         loop {
             // A task that has used up its slices goes on where it may take long.
@@ -105,7 +114,8 @@ impl Runner {
     }
 
     /// Gives the runtime its turn, and stays away until the task is woken or its time has come.
-    async fn suspend(&self, until: Option<u64>) {
+    async fn suspend(&mut self, until: Option<u64>) {
+        self.task_count = 0;
         let left = until.map(|until| Duration::from_micros(until.saturating_sub(self.platform.now())));
         let (mut timer, mut has_yielded) = (left.map(|left| self.platform.sleep(left)), false);
         poll_fn(|context| {

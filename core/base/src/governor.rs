@@ -78,6 +78,11 @@ impl Governor {
         if before / CHECK_INTERVAL == after / CHECK_INTERVAL { Ok(()) } else { self.check() }
     }
 
+    /// Whether the running clock has reached `time`; `false` without a clock.
+    pub fn has_reached(&self, time: Micros) -> bool {
+        self.clock.as_ref().is_some_and(|now| now() >= time)
+    }
+
     /// The sum of [`Governor::spend`].
     pub fn spent(&self) -> u64 {
         self.work.load(Relaxed)
@@ -89,7 +94,7 @@ impl Governor {
             return Err(cancelled());
         }
         let deadline = self.deadline.load(Relaxed);
-        if deadline != u64::MAX && self.clock.as_ref().is_some_and(|now| now() >= deadline) {
+        if deadline != u64::MAX && self.has_reached(deadline) {
             return Err(timed_out());
         }
         if self.work.load(Relaxed) > self.work_max {

@@ -14,6 +14,8 @@ use std::sync::Arc;
 
 /// The host gets the chance to cancel, and to run other tasks, after so many instructions.
 const PAUSE_INTERVAL: u32 = 256;
+/// Instructions may be slow, so the host reads its clock after so many.
+const CLOCK_INTERVAL: u32 = 16;
 const CASE_NOT_FOUND: SqlState = SqlState(*b"20000");
 
 /// An entry of the control stack.
@@ -49,7 +51,9 @@ impl<'a> Call<'a> {
         while let Some(instruction) = self.program.code.get(self.address) {
             count = count.wrapping_add(1);
             // No handler sees this error, so no loop outlives its cancellation.
-            if count.is_multiple_of(PAUSE_INTERVAL) {
+            if count.is_multiple_of(CLOCK_INTERVAL)
+                && (count.is_multiple_of(PAUSE_INTERVAL) || self.host.is_pause_due())
+            {
                 self.host.pause().await.map_err(|error| self.with_location(error))?;
             }
             let flow = match self.step_at_once(&instruction.op) {

@@ -158,8 +158,12 @@ impl Host for NoSession<'_> {
         EvalContext { subplan_cache: Default::default(), ..*self.context }
     }
 
+    fn is_pause_due(&self) -> bool {
+        self.context.governor.check().is_err()
+    }
+
     fn pause(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(ready(self.context.governor.spend(1 << 14)))
+        Box::pin(ready(self.context.governor.spend(1 << 14).and_then(|()| self.context.governor.check())))
     }
 
     fn execute<'a>(

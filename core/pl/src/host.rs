@@ -31,6 +31,8 @@ pub trait Host: Send + Sync {
     fn catalog(&self) -> &Arc<Catalog>;
     fn format(&self) -> FormatSettings;
     fn context(&self) -> EvalContext<'_>;
+    /// Whether a pause is due by the clock, however few instructions have run.
+    fn is_pause_due(&self) -> bool;
     /// Lets other tasks run. Errors: 57014.
     fn pause(&self) -> BoxFuture<'_, Result<()>>;
     /// Runs a statement to its end.

@@ -84,3 +84,22 @@ fn assert_soon(connection: &mut Connection, statements: &[&str]) {
     }
     assert!(late.is_empty(), "{}", late.join("\n"));
 }
+
+#[test]
+fn a_timeout_ends_a_short_loop_of_slow_calls() {
+    let mut connection = Database::in_memory().unwrap().connect();
+    connection.run("create extension pgcrypto; set statement_timeout = 50").unwrap();
+    let block =
+        "do $$declare h text; begin for i in 1..60 loop h := crypt('p', gen_salt('bf', 10)); end loop; end$$";
+    assert_eq!(connection.run(block).unwrap_err().code(), orrerydb::SqlState::QUERY_CANCELED);
+}
+
+#[test]
+fn the_watcher_sees_a_result_of_many_quick_batches() {
+    let mut connection = Database::in_memory().unwrap().connect();
+    connection.on_progress(Duration::from_millis(200), Some(std::sync::Arc::new(|_| false)));
+    let mut copy =
+        connection.copy_out("copy (select g from generate_series(1, 100000000) g) to stdout").unwrap();
+    let error = std::iter::from_fn(|| copy.read().transpose()).find_map(Result::err).unwrap();
+    assert_eq!(error.code(), orrerydb::SqlState::QUERY_CANCELED);
+}

@@ -54,6 +54,23 @@ fn events_resume_hold_no_turn_and_end_with_the_server() {
 }
 
 #[test]
+fn streams_rest_after_a_change_of_roles() {
+    let server = shop("");
+    let route = "GET /api/v1/changes?database=postgres&table=t";
+    let mut streams = [(); 4].map(|()| reader(server.send(route, &server.bearer(), "")));
+    server.await_true("count(*) = 4 from pg_stat_activity where application_name = 'http'");
+    let mut admin = server.connect();
+    admin.ok("alter role clerk password 'other'");
+    // Each read of a stream counts as a statement. A stream that spins makes many during the sleep.
+    let count = "select sum(statements) from orrery.usage";
+    let before: u64 = admin.value(count).parse().unwrap();
+    admin.ok("select pg_sleep(0.5)");
+    assert!(admin.value(count).parse::<u64>().unwrap() < before + 30);
+    admin.ok("insert into t values (2, null)");
+    streams.iter_mut().for_each(|next| assert_eq!(next()["new"]["id"], 2));
+}
+
+#[test]
 fn events_need_privileges_and_end_with_their_token() {
     let server = shop("access_token_seconds = 3");
     assert_eq!(server.http("GET /api/v1/changes?table=t", "Accept: */*", "").0, 401);

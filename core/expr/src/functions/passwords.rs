@@ -6,6 +6,7 @@ use super::{EvalContext, Scalar, Value, scalar, volatile};
 use base64::Engine as _;
 use base64::alphabet::BCRYPT;
 use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
+use orrery_base::governor::Governor;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::columns::{array_of, datum_at};
@@ -16,19 +17,21 @@ const COSTS: std::ops::RangeInclusive<i32> = 4..=31;
 const DEFAULT_COST: i32 = 6;
 /// One hash cannot be cancelled: this one takes a quarter of a second, and each step beyond twice as long.
 const COST_MAX: i32 = 12;
+/// One round of bcrypt in the governor's units.
+const ROUND_WORK: usize = 1 << 14;
 /// What counts of a password and the zero after it.
 const KEY_BYTES_MAX: usize = 72;
 
 pub(super) static ENTRIES: [Scalar; 3] = [
-    scalar!("crypt", [Text, Text] => Text, |_, args, count| rows(args, count, SqlType::Text, |row, builder| {
-        builder.push_bytes(crypt(row.text(0)?, row.text(1)?)?.as_bytes())
+    scalar!("crypt", [Text, Text] => Text, |context, args, count| rows(args, count, SqlType::Text, |row, builder| {
+        builder.push_bytes(crypt(row.text(0)?, row.text(1)?, context.governor)?.as_bytes())
     })),
     volatile("gen_salt", &[SqlType::Text], SqlType::Text, salts),
     volatile("gen_salt", &[SqlType::Text, SqlType::Int4], SqlType::Text, salts),
 ];
 
 /// `setting` is a salt, or a hash that begins with one. Errors: 22023, 0A000, 54000.
-fn crypt(password: &str, setting: &str) -> Result<String> {
+fn crypt(password: &str, setting: &str, governor: &Governor) -> Result<String> {
     let rest = setting
         .strip_prefix("$2a$")
         .ok_or_else(|| Error::unsupported("a salt that does not begin with $2a$"))?;
@@ -45,6 +48,7 @@ fn crypt(password: &str, setting: &str) -> Result<String> {
             format!("crypt takes costs up to {COST_MAX}"),
         ));
     }
+    governor.spend(ROUND_WORK << cost)?;
     let key: Vec<u8> = password.bytes().chain([0]).take(KEY_BYTES_MAX).collect();
     Ok(setting_of(cost, &salt) + &BASE64.encode(&bcrypt::bcrypt(cost as u32, salt, &key)[..23]))
 }

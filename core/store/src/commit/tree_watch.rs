@@ -68,6 +68,11 @@ impl TreeWatch {
         Timestamp(self.written_at.load(Ordering::SeqCst))
     }
 
+    /// Whether it reports a write after every snapshot from now on. Whoever waits on it must take a new watch.
+    pub fn has_expired(&self) -> bool {
+        self.written_at() == Timestamp::MAX
+    }
+
     /// Whether a commit after `snapshot` may have written one of the trees. If not, the next one wakes `waker`, in place of an earlier one.
     pub fn poll_after(&self, snapshot: Timestamp, waker: &Waker) -> bool {
         let mut waiting = lock(&self.waker);

@@ -8,6 +8,7 @@ mod refresh;
 mod result_list;
 
 use crate::session::Session;
+use crate::state::changes::Wakeup;
 use crate::state::changes::wait_for_commit;
 use crate::state::params::Params;
 use crate::state::prepared::Prepared;
@@ -76,7 +77,11 @@ impl LiveQuery {
     /// Waits until it is due. Returns `false` at `until`.
     pub(crate) async fn wait(&self, cx: &Cx, until: Option<Micros>) -> Result<bool> {
         let Some((watch, snapshot)) = lock(&self.state.seen).clone() else { return Ok(true) };
-        wait_for_commit(cx, &watch, snapshot, until).await
+        Ok(match wait_for_commit(cx, &watch, snapshot, until).await? {
+            // The refresh takes a new watch.
+            Wakeup::Commit | Wakeup::Expired => true,
+            Wakeup::Timeout => false,
+        })
     }
 
     /// Whether [`LiveQuery::next`] has work to do.

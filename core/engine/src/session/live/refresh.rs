@@ -127,7 +127,7 @@ impl LiveState {
         let mut keys = baseline.as_ref().map(|it| it.keys.clone()).unwrap_or_default();
         let mut known = lock(&self.plan).take().filter(|it| it.query.is_none() || baseline.is_some());
         for _ in 0..RESTART_COUNT_MAX {
-            known.take_if(|it| it.watch.written_at() == Timestamp::MAX);
+            known.take_if(|plan| plan.watch.has_expired());
             catalog_cache::newest(db, cx).await?;
             running.scope.txn.restart_snapshot()?;
             running.scope.own = Default::default();

@@ -6,7 +6,7 @@ use super::position::Position;
 use super::start::Reading;
 use super::{Event, Events, Operation};
 use crate::state::changes::reader::{ChangeBatch, ChangeReader};
-use crate::state::changes::{Hold, wait_for_commit};
+use crate::state::changes::{Hold, Wakeup, wait_for_commit};
 use crate::state::database::DatabaseState;
 use crate::state::session::SessionHandle;
 use crate::statement::result::Rows;
@@ -14,7 +14,7 @@ use orrery_base::kv::Transaction;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Result, SqlState, Timestamp};
-use orrery_store::{CHANGE_TREES, TreeWatch};
+use orrery_store::{CHANGE_TREES, Store, TreeWatch};
 use orrery_types::catalog::trees;
 use orrery_types::changes::ChangeKind;
 use std::sync::{Arc, Mutex};
@@ -25,7 +25,8 @@ pub(super) const TRIMMED: &str = "the changes after it are no longer kept";
 pub(super) struct ChangeStream {
     table: u32,
     sends_snapshots: bool,
-    watch: Arc<TreeWatch>,
+    store: Arc<Store>,
+    watch: Mutex<Arc<TreeWatch>>,
     hold: Hold,
     place: Mutex<Place>,
     /// What is left of the snapshot that is being sent. If reading it fails, another snapshot is sent.
@@ -72,11 +73,8 @@ impl ChangeStream {
         ChangeStream {
             table: start.table,
             sends_snapshots: options.snapshot,
-            watch: db.store.watch_trees(CHANGE_TREES.into_iter().chain([
-                trees::TABLES,
-                trees::ROLES,
-                trees::SECURITY,
-            ])),
+            store: db.store.clone(),
+            watch: Mutex::new(new_watch(&db.store)),
             hold,
             place: Mutex::new(Place::new(start, phase)),
             snapshot: Mutex::default(),
@@ -85,12 +83,22 @@ impl ChangeStream {
     }
 
     pub(super) fn is_due(&self) -> bool {
-        !matches!(lock(&self.place).phase, Phase::CaughtUp(at) if self.watch.written_at() <= at)
+        !matches!(lock(&self.place).phase, Phase::CaughtUp(at) if lock(&self.watch).written_at() <= at)
     }
 
     pub(super) async fn wait(&self, cx: &Cx, until: Option<Micros>) -> Result<bool> {
         let Phase::CaughtUp(at) = lock(&self.place).phase else { return Ok(true) };
-        wait_for_commit(cx, &self.watch, at, until).await
+        let watch = lock(&self.watch).clone();
+        Ok(match wait_for_commit(cx, &watch, at, until).await? {
+            Wakeup::Commit => true,
+            Wakeup::Expired => {
+                // The next read checks the privileges again, whether or not there are changes.
+                lock(&self.place).phase = Phase::Behind;
+                *lock(&self.watch) = new_watch(&self.store);
+                true
+            }
+            Wakeup::Timeout => false,
+        })
     }
 
     pub(super) async fn next(
@@ -222,4 +230,8 @@ impl ChangeStream {
             }
         }
     }
+}
+
+fn new_watch(store: &Store) -> Arc<TreeWatch> {
+    store.watch_trees(CHANGE_TREES.into_iter().chain([trees::TABLES, trees::ROLES, trees::SECURITY]))
 }

@@ -68,19 +68,30 @@ impl DatabaseState {
     }
 }
 
-/// Waits for a commit after `snapshot` to the watched trees. Returns `false` at `until`. Errors: 57014.
+/// Why [`wait_for_commit`] has returned.
+#[must_use]
+pub(crate) enum Wakeup {
+    Commit,
+    /// The roles have changed or the store has closed. Waiting on the same watch again would return at once.
+    Expired,
+    Timeout,
+}
+
+/// Waits for a commit after `snapshot` to the watched trees, at most until `until`. Errors: 57014.
 pub(crate) async fn wait_for_commit(
     cx: &Cx,
     watch: &TreeWatch,
     snapshot: Timestamp,
     until: Option<Micros>,
-) -> Result<bool> {
+) -> Result<Wakeup> {
     std::future::poll_fn(|context| {
         cx.wake_on_cancel(context.waker());
         cx.check_cancel()?;
-        let is_written = watch.poll_after(snapshot, context.waker());
-        if is_written || until.is_some_and(|it| cx.now() >= it) {
-            return Poll::Ready(Ok(is_written));
+        if watch.poll_after(snapshot, context.waker()) {
+            return Poll::Ready(Ok(if watch.has_expired() { Wakeup::Expired } else { Wakeup::Commit }));
+        }
+        if until.is_some_and(|until| cx.now() >= until) {
+            return Poll::Ready(Ok(Wakeup::Timeout));
         }
         until.inspect(|it| cx.wake_no_later_than(*it));
         Poll::Pending

@@ -27,6 +27,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 const INVALID_TRANSACTION_TERMINATION: SqlState = SqlState(*b"2D000");
+/// A routine gives way once it has run for so long.
+const SLICE_MICROS: u64 = 10_000;
 /// The name of the savepoints of blocks with handlers. No user can write it.
 const SUBTRANSACTION: &str = "\0";
 
@@ -220,8 +222,15 @@ impl Host for SessionHost<'_> {
         }
     }
 
+    fn is_pause_due(&self) -> bool {
+        self.running.scope.governor.has_reached(self.running.cx.now().saturating_add(SLICE_MICROS))
+    }
+
     fn pause(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async {
+            if self.is_pause_due() {
+                self.running.cx.yield_now().await;
+            }
             self.running.cx.charge(16 << 10).await.and_then(|()| self.running.cx.check_cancel())
         })
     }
