@@ -49,7 +49,7 @@ impl Connection {
     }
 
     fn drop_registered(&mut self, table: &str) -> Result<bool> {
-        let sql = "select 1 where pg_catalog.obj_description(pg_catalog.to_regclass($1), 'pg_class') = $2";
+        let sql = "select /*+ builtin */ 1 where pg_catalog.obj_description(pg_catalog.to_regclass($1), 'pg_class') = $2";
         if self.columns_of(table).is_none() || self.execute(sql, &[table.into(), REGISTERED.into()])? == 0 {
             return Ok(false);
         }
@@ -108,7 +108,7 @@ impl Connection {
 
     /// The quoted name of a table to make. A dot separates a schema only where there is such a schema.
     fn new_name(&mut self, name: &str) -> Result<String> {
-        let sql = "select 1 from pg_catalog.pg_namespace where nspname = $1";
+        let sql = "select /*+ builtin */ 1 from pg_catalog.pg_namespace where nspname = $1";
         match name_parts(name).as_slice() {
             [schema, table]
                 if self.columns_of(&quote_name(name)).is_none()

@@ -46,10 +46,10 @@ pub fn run(verb: &AuditVerb) -> Result<()> {
     let after = if let AuditVerb::Export { after, .. } = verb { *after } else { 0 };
     session.execute(&format!("SET orrery.audit_after = {after}; SET timezone = 'UTC'"), &mut out)?;
     let query = match verb {
-        AuditVerb::Export { .. } => "SELECT row_to_json(a) FROM orrery.audit a",
+        AuditVerb::Export { .. } => "SELECT /*+ builtin */ row_to_json(a) FROM orrery.audit a",
         AuditVerb::Verify { hash, .. } => {
             hash.iter().try_for_each(|it| require_hash(session.as_mut(), it))?;
-            "SELECT coalesce(entries || ' entries verified, up to id ' || last_id || ', hash ' || hash, 'the audit log is empty') FROM orrery.audit_chain"
+            "SELECT /*+ builtin */ coalesce(entries || ' entries verified, up to id ' || last_id || ', hash ' || hash, 'the audit log is empty') FROM orrery.audit_chain"
         }
     };
     session.execute(query, &mut out)?;
@@ -64,7 +64,10 @@ fn parse_hash(text: &str) -> std::result::Result<String, &'static str> {
 
 fn require_hash(session: &mut dyn Session, hash: &str) -> Result<()> {
     let mut found = Lines(Vec::new());
-    session.execute(&format!("SELECT id FROM orrery.audit WHERE hash = '{hash}' LIMIT 1"), &mut found)?;
+    session.execute(
+        &format!("SELECT /*+ builtin */ id FROM orrery.audit WHERE hash = '{hash}' LIMIT 1"),
+        &mut found,
+    )?;
     if found.0.is_empty() {
         let message =
             "the audit log does not have this hash: it was rewritten or cut short, or that entry has expired";

@@ -163,21 +163,21 @@ impl Found {
     fn of(session: &mut dyn Session, name: &str) -> Result<Option<Found>> {
         let table = format!("to_regclass('{}')", name.replace('\'', "''"));
         let own = format!(
-            "SELECT CASE n.nspname WHEN 'public' THEN c.relname ELSE n.nspname || '.' || c.relname END, \
+            "SELECT /*+ builtin */ CASE n.nspname WHEN 'public' THEN c.relname ELSE n.nspname || '.' || c.relname END, \
              obj_description(c.oid, 'pg_class') \
              FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = {table}"
         );
         let Some(own) = rows_of(session, &own)?.pop() else { return Ok(None) };
         let columns = format!(
-            "SELECT attname, format_type(atttypid, atttypmod), col_description(attrelid, attnum) \
+            "SELECT /*+ builtin */ attname, format_type(atttypid, atttypmod), col_description(attrelid, attnum) \
              FROM pg_attribute WHERE attrelid = {table} AND attnum > 0 AND NOT attisdropped"
         );
         let foreign_keys = format!(
-            "SELECT quote_ident(conname) || ' ' || pg_get_constraintdef(oid) FROM pg_constraint \
+            "SELECT /*+ builtin */ quote_ident(conname) || ' ' || pg_get_constraintdef(oid) FROM pg_constraint \
              WHERE conrelid = {table} AND contype = 'f' ORDER BY 1"
         );
         let references = format!(
-            "SELECT 'TABLE ' || conrelid::regclass::text || ' CONSTRAINT ' || quote_ident(conname) || ' ' || pg_get_constraintdef(oid) \
+            "SELECT /*+ builtin */ 'TABLE ' || conrelid::regclass::text || ' CONSTRAINT ' || quote_ident(conname) || ' ' || pg_get_constraintdef(oid) \
              FROM pg_constraint WHERE confrelid = {table} AND contype = 'f' ORDER BY 1"
         );
         let mut lines = |sql: &str| -> Result<Vec<String>> {

@@ -46,7 +46,7 @@ impl List {
     /// The question whose answer is the list; `pattern` as in psql, `with_comments` for `+`.
     pub fn question(self, pattern: Option<&str>, with_comments: bool) -> String {
         let (columns, comment, from, name, order) = self.parts();
-        let mut sql = format!("SELECT {columns}");
+        let mut sql = format!("SELECT /*+ builtin */ {columns}");
         if with_comments {
             sql.push_str(&format!(", {comment} AS comment"));
         }
@@ -149,7 +149,7 @@ pub fn is_pattern(name: &str) -> bool {
 /// The relations that a pattern means, as names for `::regclass`.
 pub fn relations(pattern: &str) -> String {
     format!(
-        "SELECT format('%I.%I', n.nspname, c.relname) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace{} \
+        "SELECT /*+ builtin */ format('%I.%I', n.nspname, c.relname) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace{} \
          AND c.relkind IN ('r', 'p', 'v', 'm') ORDER BY 1",
         condition(Some(pattern), "c.relname", true)
     )

@@ -78,7 +78,7 @@ fn import(database: &str, network: &Network) -> Result<String> {
     let digits: String = network.to_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
     let (mut session, mut state) = (db::open(database, false)?, Cells::default());
     session.execute(&format!("ALTER SYSTEM SET orrery.tuning_model = '{digits}'"), &mut state)?;
-    session.execute("SELECT state FROM orrery.tuning WHERE part = 'network'", &mut state)?;
+    session.execute("SELECT /*+ builtin */ state FROM orrery.tuning WHERE part = 'network'", &mut state)?;
     session.close()?;
     Ok(format!("{database}: the model is {}", state.0.concat()))
 }

@@ -17,14 +17,15 @@ impl Members {
     /// `known` fills in the addresses that this node cannot tell, as after its restart.
     pub(crate) fn read(connection: &mut Connection, known: BTreeMap<i32, Host>) -> Result<Members> {
         let mut members = Members::default();
-        let rows =
-            match connection.query("SELECT node, role = 'leader', client_address FROM orrery.cluster", &[]) {
-                // An earlier release.
-                Err(error) if error.code() == SqlState::UNDEFINED_COLUMN => {
-                    return Ok(Members { hosts: known, leader: None });
-                }
-                rows => rows?,
-            };
+        let rows = match connection
+            .query("SELECT /*+ builtin */ node, role = 'leader', client_address FROM orrery.cluster", &[])
+        {
+            // An earlier release.
+            Err(error) if error.code() == SqlState::UNDEFINED_COLUMN => {
+                return Ok(Members { hosts: known, leader: None });
+            }
+            rows => rows?,
+        };
         for row in rows {
             let row = row?;
             let (node, address) = (row.get(0)?, row.text(2)?.unwrap_or_default());
@@ -51,7 +52,7 @@ pub(crate) struct TableMap {
 impl TableMap {
     /// Errors: 42P01.
     pub(crate) fn read(connection: &mut Connection, table: &str) -> Result<TableMap> {
-        const ROUTES: &str = "SELECT is_hashed, key_types, key_modifiers, start_position, leader FROM orrery.shard_routes WHERE relid = $1 ORDER BY 4";
+        const ROUTES: &str = "SELECT /*+ builtin */ is_hashed, key_types, key_modifiers, start_position, leader FROM orrery.shard_routes WHERE relid = $1 ORDER BY 4";
         let oid: i64 = connection
             .query("SELECT $1::text::regclass::oid", &[table.into()])?
             .next()

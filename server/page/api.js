@@ -62,7 +62,7 @@ export async function logIn(credentials) {
 
 /** Checks a token, and adds the user and the database that it stands for. @param {Session} candidate @returns {Promise<Session>} */
 export async function identify(candidate) {
-  const body = { sql: "SELECT session_user AS user, current_database() AS database", database: candidate.database };
+  const body = { sql: "SELECT /*+ builtin */ session_user AS user, current_database() AS database", database: candidate.database };
   try {
     return { ...candidate, ...(await (await send("query", candidate.token, body)).json()).rows[0] };
   } catch (error) {
@@ -114,9 +114,12 @@ export async function transaction(texts, signal) {
   return (await response.json()).results;
 }
 
+/** Keeps a query of the console's own from calling users' functions and operators. @param {string} sql */
+export const withBuiltinHint = (sql) => sql.replace(/^\s*(SELECT|WITH)\b/i, "$1 /*+ builtin */");
+
 /** A query's rows, by column name. @param {string} sql @param {unknown[]} params @returns {Promise<Row[]>} */
 export async function records(sql, ...params) {
-  const { columns, rows } = await query(sql, { params });
+  const { columns, rows } = await query(withBuiltinHint(sql), { params });
   return rows.map((row) => Object.fromEntries(columns.map(({ name }, at) => [name, row[at]])));
 }
 

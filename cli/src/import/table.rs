@@ -110,7 +110,7 @@ fn positional(mut all: Vec<Column>, rows: &Rows) -> Result<Target> {
 fn columns_of(session: &mut dyn Session, table: &str) -> Result<Vec<Column>> {
     let literal = table.replace('\'', "''");
     let sql = format!(
-        "SELECT attname, CASE typtype WHEN 'd' THEN format_type(typbasetype, typtypmod) ELSE format_type(atttypid, atttypmod) END \
+        "SELECT /*+ builtin */ attname, CASE typtype WHEN 'd' THEN format_type(typbasetype, typtypmod) ELSE format_type(atttypid, atttypmod) END \
          FROM pg_attribute LEFT JOIN pg_type ON pg_type.oid = atttypid \
          WHERE attrelid = '{literal}'::regclass AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY attnum"
     );

@@ -160,7 +160,8 @@ impl<W: Write, E: Write> Shell<'_, W, E> {
                 self.session.execute(&question, &mut Quiet(&mut self.writer))?;
             }
             Command::Definition(call, name) => {
-                let question = format!("SELECT {}", call.replace("{}", &name.replace('\'', "''")));
+                let question =
+                    format!("SELECT /*+ builtin */ {}", call.replace("{}", &name.replace('\'', "''")));
                 let found = rows_of(self.session, &question)?;
                 let text = found.first().and_then(|row| row.first()).cloned().unwrap_or_default();
                 self.write(&format!("{}\n", text.trim_end()))?;

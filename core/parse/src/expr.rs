@@ -528,7 +528,8 @@ impl Parser<'_> {
         let at = token.at;
         if self.peek_at(1)?.kind == Kind::Punct(b'(') {
             let name = self.function_name()?;
-            let is_built_in = self.dialect != Dialect::User && !name.text.starts_with('\0');
+            let is_built_in =
+                (self.dialect != Dialect::User || self.has_builtin_hint) && !name.text.starts_with('\0');
             return self.function(name, if is_built_in { Callee::BuiltIn } else { Callee::Any });
         }
         let name = self.name()?;

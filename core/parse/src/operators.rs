@@ -67,7 +67,11 @@ impl Parser<'_> {
 
     /// A stored definition names users' operators by id, so a later one cannot capture its symbols.
     pub(super) fn operator_lookup(&self) -> OperatorLookup {
-        if self.dialect == Dialect::User { OperatorLookup::Path } else { OperatorLookup::BuiltIn }
+        match self.dialect {
+            Dialect::User if self.has_builtin_hint => OperatorLookup::OfOperands,
+            Dialect::User => OperatorLookup::Path,
+            Dialect::Stored | Dialect::Annotated => OperatorLookup::BuiltIn,
+        }
     }
 
     fn schema_and_symbol(&mut self) -> Result<(Option<String>, String)> {

@@ -35,6 +35,8 @@ pub(super) enum Dialect {
 /// A parser over one statement.
 pub(super) struct Parser<'a> {
     pub(super) dialect: Dialect,
+    /// See [`orrery_types::builtin_hint`].
+    pub(super) has_builtin_hint: bool,
     pub(super) text: &'a str,
     lexer: Lexer<'a>,
     /// The next tokens; the first `ahead_count` are there.
@@ -148,6 +150,7 @@ impl<'a> Parser<'a> {
         let blank = Token { kind: Kind::End, start: 0, end: 0, at: 1 };
         Parser {
             dialect,
+            has_builtin_hint: orrery_types::builtin_hint::has_builtin_hint(text),
             text,
             lexer: Lexer::of(text, dialect != Dialect::User),
             ahead: [blank; 5],

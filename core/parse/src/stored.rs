@@ -40,3 +40,8 @@ pub fn system_statements(text: &str) -> Result<Vec<Parsed>> {
 pub fn has_name(definition: &Definition, name: &str) -> bool {
     super::has_name_in(definition.code(), definition.is_resolved(), name)
 }
+
+/// The statements of a function's body.
+pub fn body(function: &orrery_types::catalog::Function) -> Result<Vec<Parsed>> {
+    if function.is_built_in() { system_statements(function.body.code()) } else { statements(&function.body) }
+}

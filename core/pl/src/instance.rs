@@ -68,7 +68,7 @@ impl Instance {
         let function = &*routine.function;
         let (program, name) = match function.language {
             Language::Sql => (
-                plpgsql::of_statements(function, orrery_parse::stored::statements(&function.body)?),
+                plpgsql::of_statements(function, orrery_parse::stored::body(function)?),
                 format!("SQL function \"{}\"", names::last(&function.name)),
             ),
             _ => {

@@ -3,6 +3,7 @@
 pub mod allocation;
 pub mod array;
 pub mod blanks;
+pub mod builtin_hint;
 pub mod byte_search;
 pub mod catalog;
 pub mod changes;

@@ -3,6 +3,7 @@
 
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Execution, Field, Host, Mailbox, Need, Prepared, Request, Session, Tag, TraceEvent};
+use orrery_types::builtin_hint::with_builtin_hint;
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
 use std::future::poll_fn;
@@ -73,6 +74,11 @@ impl<H: Host> Served<H> {
 
     /// Runs a statement of the protocol's own, whose result is small.
     pub async fn query(&mut self, sql: &str, params: Vec<Datum>) -> Result<Table> {
+        self.query_as_written(&with_builtin_hint(sql), params).await
+    }
+
+    /// The same for a statement with an expression of the client's, which may call users' functions.
+    pub async fn query_as_written(&mut self, sql: &str, params: Vec<Datum>) -> Result<Table> {
         let (prepared, begun) = (self.session.prepare(sql)?, self.host.now());
         let outcome = Box::pin(self.collect(&prepared, params)).await;
         self.observe(&prepared, begun, outcome.as_ref().err());

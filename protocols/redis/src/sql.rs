@@ -5,6 +5,7 @@ use crate::fault::exceeded;
 use crate::limits::{ITEM_BYTES, TRANSACTION_BYTES_MAX};
 use orrery_base::{BoxFuture, Error, Result, SqlState, Timestamp};
 use orrery_engine::{Execution, Host, OwnedRows, Prepared, RowSet, Session};
+use orrery_types::builtin_hint::with_builtin_hint;
 use orrery_types::datum::Datum;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -146,7 +147,11 @@ impl<H: Host> Backend<H> {
         let address = (text.as_ptr().addr(), text.len());
         match self.statements.get(&address) {
             Some(known) => Ok(known.clone()),
-            None => Ok(self.statements.entry(address).or_insert(self.session.prepare(text)?).clone()),
+            None => Ok(self
+                .statements
+                .entry(address)
+                .or_insert(self.session.prepare(&with_builtin_hint(text))?)
+                .clone()),
         }
     }
 

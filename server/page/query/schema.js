@@ -1,6 +1,6 @@
 // Reads the catalog for the tree and for completion. The server quotes the names, since it knows which words are reserved.
 
-import { transaction } from "../api.js";
+import { transaction, withBuiltinHint } from "../api.js";
 
 /** @typedef {{ name: string, sql: string, detail: string }} Name */
 /** @typedef {Name & { schema: string, schemaSql: string, isVisible: boolean, columns: Name[], indexes: Name[] }} Relation */
@@ -21,7 +21,7 @@ const STATEMENTS = [
 
 /** @returns {Promise<Schema>} */
 export async function loadSchema() {
-  const results = await transaction(STATEMENTS);
+  const results = await transaction(STATEMENTS.map(withBuiltinHint));
   const [relations, columns, indexes, functions] = results.map(({ rows }) => rows.map((row) => row.map(String)));
   /** @type {Map<string, Relation>} */
   const byOid = new Map();

@@ -1,6 +1,6 @@
 // Modal dialogs, and the confirmation that every change outside the editor goes through.
 
-import { call, describe, query } from "../api.js";
+import { call, describe, query, withBuiltinHint } from "../api.js";
 import { bar, button, h } from "./dom.js";
 import { codeBlock } from "./lexer.js";
 import { reloadPanels } from "./panel.js";
@@ -23,7 +23,7 @@ export function openDialog(title, ...content) {
  * Shows a statement and runs it on confirmation. A failure stays in the dialog; closing the dialog cancels the statement.
  * @param {{ verb: string, label?: string, subject: string, sql: string, note?: Child, run?: (signal: AbortSignal) => Promise<unknown> }} action
  */
-export function confirmAction({ verb, label = verb, subject, sql, note, run = (signal) => query(sql, { signal }) }) {
+export function confirmAction({ verb, label = verb, subject, sql, note, run = (signal) => query(withBuiltinHint(sql), { signal }) }) {
   const controller = new AbortController();
   const failure = h("pre", { class: "error", role: "alert" });
   const confirm = button(label, submit, { class: "primary" });

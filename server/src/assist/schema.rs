@@ -9,7 +9,8 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 
 /// One JSON document for each table or view.
-pub const SCHEMA_SQL: &str = concat!("SELECT row_to_json(s) FROM (", include_str!("schema.sql"), ") s");
+pub const SCHEMA_SQL: &str =
+    concat!("SELECT /*+ builtin */ row_to_json(s) FROM (", include_str!("schema.sql"), ") s");
 
 /// Definitions take at most this much of a model's context, and the names of the remaining relations a quarter more.
 const TEXT_BYTES_MAX: usize = 48 << 10;

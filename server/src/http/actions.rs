@@ -7,6 +7,7 @@ use super::statements::Caller;
 use crate::assist::{Batch, Endpoint, Limits, Question, SCHEMA_SQL, Sql, mcp};
 use axum::response::Response;
 use orrery_base::{Error, SqlState};
+use orrery_types::builtin_hint::with_builtin_hint;
 use orrery_types::names::quoted;
 use serde_json::json;
 
@@ -47,7 +48,7 @@ pub(super) async fn apply(caller: &mut Caller, arguments: &Arguments) -> Result<
         _ => "SELECT FROM orrery.alerts WHERE statement = $1 AND state = 'firing'",
     };
     let script = arguments.required("statement");
-    let lookup = Sql { text: lookup.to_owned(), params: vec![Some(script.to_owned())] };
+    let lookup = Sql { text: with_builtin_hint(lookup), params: vec![Some(script.to_owned())] };
     if caller.tables(arguments.work(vec![lookup])).await?.iter().all(|it| it.rows.is_empty()) {
         return Err(Error::new(
             SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,

@@ -37,6 +37,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use orrery_base::task::lock;
+use orrery_types::builtin_hint::with_builtin_hint;
 pub use protocols::RestConfig;
 use routes::{Handler, Route};
 use serde_json::json;
@@ -157,7 +158,7 @@ async fn run_statements(route: &Route, caller: &mut Caller, request: Request) ->
             let sql = match handler {
                 Handler::Sql(text) => {
                     let params = route.arguments.iter().map(|it| arguments.get(it.name).map(str::to_owned));
-                    Sql { text: text.to_owned(), params: params.collect() }
+                    Sql { text: with_builtin_hint(text), params: params.collect() }
                 }
                 Handler::Command(text) => Sql::new(text(&arguments)),
                 Handler::Apply => return Box::pin(actions::apply(caller, &arguments)).await,

@@ -2,6 +2,7 @@
 
 mod as_of;
 mod backup;
+mod builtin_names;
 mod cancel;
 mod catalog;
 mod check;

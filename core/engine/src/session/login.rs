@@ -6,6 +6,7 @@ use crate::state::activity::Connection;
 use crate::state::catalog_cache;
 use crate::state::identity::Login;
 use crate::state::quotas::Quotas;
+use crate::state::settings::Settings;
 use crate::statement::privileges;
 use orrery_base::Result;
 use orrery_base::task::Task;
@@ -46,7 +47,13 @@ pub struct Credentials {
 impl Credentials {
     fn of(access: &Access, role: &Role, now: Micros) -> Credentials {
         let is_valid = role.valid_until.is_none_or(|until| i128::from(now) <= i128::from(until));
-        let settings = [&access.of(DATABASE).settings, &role.settings, &role.database_settings];
+        // A database's owner must not choose which entries of the audit log others see.
+        let of_database = access
+            .of(DATABASE)
+            .settings
+            .iter()
+            .filter(|(name, _)| !name.eq_ignore_ascii_case(Settings::AUDIT_AFTER));
+        let settings = of_database.chain(&role.settings).chain(&role.database_settings);
         Credentials {
             can_login: role.has(Attribute::Login),
             can_connect: access.allows(role.id, DATABASE, ObjectKind::Database, Privileges::CONNECT),
@@ -59,7 +66,7 @@ impl Credentials {
             owns_database: access.owns(role.id, DATABASE),
             connection_limit: role.connection_limit,
             verifier: role.verifier.clone().filter(|it| is_valid && it.starts_with(scram::PREFIX)),
-            settings: settings.into_iter().flatten().filter(|it| !Quotas::is_name(&it.0)).cloned().collect(),
+            settings: settings.filter(|it| !Quotas::is_name(&it.0)).cloned().collect(),
         }
     }
 }

@@ -32,6 +32,7 @@ pub(crate) mod quotas;
 pub(crate) mod replication;
 pub(crate) mod result_cache;
 pub(crate) mod retention;
+pub(crate) mod run_as;
 pub(crate) mod sequences;
 pub(crate) mod server;
 pub(crate) mod session;

@@ -115,6 +115,8 @@ pub(crate) struct SessionState {
     pub(crate) routines: super::calls::IdleRoutines,
     /// The owner of the running SECURITY DEFINER function.
     pub(crate) definer: Option<orrery_types::catalog::access::RoleId>,
+    /// See [`SessionState::run_as`].
+    pub(super) is_restricted: bool,
     /// Views that it had before. Calls of functions with their own role or path go back and forth between them.
     recent_views: Vec<Arc<CatalogView>>,
     /// The snapshot of the latest statement outside a transaction block.
@@ -326,6 +328,7 @@ impl Drop for StateGuard {
             return;
         }
         self.definer = None;
+        self.is_restricted = false;
         if self.has_statement_block() {
             self.roll_back_block();
         }

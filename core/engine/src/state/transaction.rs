@@ -43,7 +43,7 @@ pub(crate) struct TransactionBlock {
     /// The settings before the transaction's first SET, which ROLLBACK restores.
     settings_at_begin: Option<Box<Settings>>,
     /// The settings without the effects of SET LOCAL, which COMMIT restores.
-    settings_session: Option<Box<Settings>>,
+    pub(super) settings_session: Option<Box<Settings>>,
     /// The deferred foreign-key checks.
     pub(crate) deferred: Arc<Deferred>,
     /// Has a strong reference while a result of this transaction is being read.

@@ -470,6 +470,7 @@ pub(crate) async fn in_transaction(
 ) -> Result<Execution> {
     match control {
         Control::Prepare { name, types, statement } => {
+            running.state.refuse_if_restricted("execute PREPARE")?;
             // A parameter has no typmod, so numeric(5,1) means numeric.
             let types =
                 types.iter().map(|ty| if matches!(ty, SqlType::Reg(_)) { *ty } else { ty.base() }).collect();
@@ -620,9 +621,17 @@ async fn table_as(
         });
     };
     let insert = Arc::new(Prepared::new(insert.clone(), ready.given_types.to_vec()));
+    let refreshed = match &create.table {
+        ddl::Ddl::Truncate { tables, .. } => tables.first(),
+        _ => None,
+    };
+    let as_owner = refreshed.map(|view| running.state.run_as(ready.catalog.access.of(view.id.0).owner));
     // The recursion is one level deep, because the inner statement is an INSERT.
-    let filled = Box::pin(running.prepared(&insert, Params::Cast(params.to_vec()))).await?;
-    match filled {
+    let filled = Box::pin(running.prepared(&insert, Params::Cast(params.to_vec()))).await;
+    if let Some(as_owner) = as_owner {
+        as_owner.end(running.state);
+    }
+    match filled? {
         Execution::Done(_) if matches!(create.table, ddl::Ddl::Truncate { .. }) => Ok(made),
         Execution::Done(tag) => Ok(Execution::Done(Tag { command: "SELECT", ..tag })),
         rows @ Execution::Rows(_) => Ok(rows),

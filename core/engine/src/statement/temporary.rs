@@ -41,6 +41,7 @@ fn number_of(name: &str) -> Option<u64> {
 
 /// Gives the session a temporary namespace if it has none, and drops orphaned temporary objects.
 pub(crate) async fn claim(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) -> Result<()> {
+    state.refuse_if_restricted("create temporary table")?;
     if state.temporary.is_some() {
         return Ok(());
     }

@@ -149,6 +149,8 @@ pub struct CreateOperator {
 /// Which operators a symbol may mean.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OperatorLookup {
+    /// The built-in ones, and those that the owner of an operand's type has defined for it.
+    OfOperands,
     BuiltIn,
     /// The built-in ones, and those in `search_path`.
     Path,

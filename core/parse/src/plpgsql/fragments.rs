@@ -82,7 +82,11 @@ impl<'a> Compiler<'a> {
     pub(super) fn fragment(&mut self, prefix: &str, text: &str, tokens: Range<usize>) -> Result<SqlId> {
         let (text, at) = (format!("{prefix}{text}"), self.token(tokens.start).at);
         // The routine that folds an aggregate names its functions by id.
-        let dialect = if self.function.body.is_resolved() { Dialect::Stored } else { Dialect::User };
+        let dialect = if self.function.body.is_resolved() || self.function.is_built_in() {
+            Dialect::Stored
+        } else {
+            Dialect::User
+        };
         let parsed = match parser::statement(&text, dialect, Some(self.governor)) {
             Ok(first) => Ok(crate::Parsed { param_count: 0, ..first.parsed(&text, 0, 0) }),
             Err(error) if error.code() == SqlState::FEATURE_NOT_SUPPORTED => Err(error),

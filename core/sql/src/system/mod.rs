@@ -59,7 +59,7 @@ pub use routines::{function_definition, path, type_text};
 use std::sync::Arc;
 pub use support_functions::{operator_identity, operator_name};
 pub use system_views::{SEQUENCE_POSITIONS, SYSTEM_VIEW_SCHEMA, system_view, system_views};
-pub use texts::{Written, is_written, written_functions, written_relation};
+pub use texts::{Written, is_written, runs_as_table_owner, written_functions, written_relation};
 pub use time_series::shows_chunks;
 pub use types::{
     VOID_OID, column_modifier, declared_oid, format_type, modifier as type_modifier, pseudo_type,

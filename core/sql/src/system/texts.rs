@@ -14,7 +14,7 @@ const TEXT: &str = concat!(
 );
 
 /// The least of the ids that they have. Nothing else gets so far.
-pub(super) const FIRST: u32 = u32::MAX - (1 << 20);
+pub(super) const FIRST: u32 = orrery_types::catalog::Function::FIRST_BUILT_IN_ID;
 
 /// A relation or function that is written in SQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +36,13 @@ impl Written {
 /// Whether an id is one of theirs.
 pub fn is_written(id: u32) -> bool {
     id >= FIRST
+}
+
+/// Whether this is a built-in function that is declared SECURITY DEFINER. Having no owner, it runs as the owner of the table whose OID is
+/// its argument.
+pub fn runs_as_table_owner(id: u32) -> bool {
+    let statement = id.checked_sub(FIRST).and_then(|start| TEXT.get(start as usize..));
+    statement.and_then(|text| text.lines().next()).is_some_and(|head| head.contains(" SECURITY DEFINER "))
 }
 
 /// All of them by what they are and their names in full: `VIEW pg_catalog.pg_class`.

@@ -246,6 +246,15 @@ BEGIN
     RETURN QUERY SELECT unnest(doomed);
 END $$;
 
+-- The present of a hypertable on integer time. Its owner chose the function, so this runs as that role.
+CREATE FUNCTION timescaledb._timescaledb_present(relation bigint) RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+    present bigint;
+BEGIN
+    EXECUTE format('SELECT %s()', _timescaledb_option(relation::oid::regclass, 'integer_now_func')::regproc::text) INTO present;
+    RETURN present;
+END $$;
+
 -- One run of a retention policy. The background task calls it as the hypertable's owner.
 CREATE FUNCTION timescaledb._timescaledb_retain(relation regclass) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
@@ -257,7 +266,7 @@ BEGIN
     ELSIF NOT (SELECT is_integer FROM pg_catalog.hypertables WHERE relid = relation::oid) THEN
         RETURN (SELECT count(*) FROM drop_chunks(relation, age::interval));
     END IF;
-    EXECUTE format('SELECT %s()', _timescaledb_option(relation, 'integer_now_func')::regproc::text) INTO present;
+    present := _timescaledb_present(relation::oid::bigint);
     RETURN (SELECT count(*) FROM drop_chunks(relation, present - age::bigint));
 END $$;
 
@@ -338,7 +347,7 @@ DECLARE
     chunk oid;
 BEGIN
     IF (SELECT is_integer FROM pg_catalog.hypertables WHERE relid = relation::oid) THEN
-        EXECUTE format('SELECT %s()', _timescaledb_option(relation, 'integer_now_func')::regproc::text) INTO present;
+        present := _timescaledb_present(relation::oid::bigint);
         chosen := ARRAY(SELECT s.it::oid FROM show_chunks(relation, present - age::bigint) AS s (it) WHERE present IS NOT NULL);
     ELSE
         chosen := ARRAY(SELECT s.it::oid FROM show_chunks(relation, age::interval) AS s (it));

@@ -179,6 +179,14 @@ impl ValueType {
 }
 
 impl Function {
+    /// The least id of the built-in functions and relations that are written in SQL. No object of a user's gets so far.
+    pub const FIRST_BUILT_IN_ID: u32 = u32::MAX - (1 << 20);
+
+    /// If so, the names of functions and operators in its body mean built-in ones only.
+    pub fn is_built_in(&self) -> bool {
+        self.id >= Function::FIRST_BUILT_IN_ID
+    }
+
     /// A volatile function that is not in the catalog.
     pub fn anonymous(
         name: &str,

@@ -109,11 +109,17 @@ impl<G: Gateway> Connection<'_, G> {
 
     async fn evaluate(&mut self, assignment: Assignment) -> Result<Assignment> {
         let Assignment::Computed(name, sql) = assignment else { return Ok(assignment) };
-        let value =
-            match self.served.query(&format!("{sql} LIMIT 1"), Vec::new()).await?.rows.concat().first() {
-                Some(Datum::Text(value)) => Some(value.to_string()),
-                _ => None,
-            };
+        let value = match self
+            .served
+            .query_as_written(&format!("{sql} LIMIT 1"), Vec::new())
+            .await?
+            .rows
+            .concat()
+            .first()
+        {
+            Some(Datum::Text(value)) => Some(value.to_string()),
+            _ => None,
+        };
         Assignment::new(&name, value, &self.context())
     }
 }

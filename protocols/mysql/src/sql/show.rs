@@ -42,7 +42,7 @@ impl Listing {
             .map(|(inner, name)| format!("{inner} AS {}", quote_name(name)));
         let (shown, inner) = (shown.collect::<Vec<_>>().join(", "), inner.join(", "));
         let sql = format!(
-            "SELECT {shown} FROM ({}) AS listing({inner}, place) WHERE {condition} ORDER BY place",
+            "SELECT /*+ builtin */ {shown} FROM ({}) AS listing({inner}, place) WHERE {condition} ORDER BY place",
             self.query
         );
         Translated { sql, is_volatile: true, ..Translated::default() }

@@ -97,7 +97,7 @@ impl Call {
             Call::Advice { about } => Sql::new(match about.unwrap_or(Topic::Indexes) {
                 Topic::Indexes => "SELECT * FROM orrery.advice",
                 Topic::Schema => "SELECT * FROM orrery.schema_advice",
-                Topic::Alerts => "SELECT * FROM orrery.alerts WHERE state = 'firing'",
+                Topic::Alerts => "SELECT /*+ builtin */ * FROM orrery.alerts WHERE state = 'firing'",
                 Topic::Statements => {
                     "SELECT * FROM orrery.statements ORDER BY total_ms DESC NULLS LAST LIMIT 20"
                 }

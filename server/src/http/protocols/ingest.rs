@@ -13,6 +13,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use orrery_base::{Duty, Error, Result};
 use orrery_engine::TaskRunner;
 use orrery_ingest::{Compression, Format, Payload, Precision, TableRows};
+use orrery_types::builtin_hint::with_builtin_hint;
 
 pub(super) const PROMETHEUS_PATH: &str = "/prometheus/write";
 /// A table needs up to three definitions, and other requests may race for each.
@@ -98,7 +99,8 @@ impl RequestSession {
         for table in &tables {
             let sql = table.upsert();
             for arrays in table.parameters() {
-                self.one(&sql, Params::Values(arrays), false, &mut FirstValue::default()).await?;
+                self.one(&with_builtin_hint(&sql), Params::Values(arrays), false, &mut FirstValue::default())
+                    .await?;
             }
         }
         Ok(())
@@ -114,7 +116,9 @@ impl RequestSession {
             if failed.as_ref().is_some_and(|it| it.0 == sql && it.1.duty() != Duty::Retry) {
                 break;
             }
-            let outcome = self.one(&sql, Params::Values(Vec::new()), false, &mut FirstValue::default()).await;
+            let outcome = self
+                .one(&with_builtin_hint(&sql), Params::Values(Vec::new()), false, &mut FirstValue::default())
+                .await;
             failed = outcome.and(self.commit().await).err().map(|error| (sql, error));
         }
         failed.map_or(Ok(()), |it| Err(it.1))

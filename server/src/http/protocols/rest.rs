@@ -13,6 +13,7 @@ use axum::response::Response;
 use orrery_base::{Error, Result};
 use orrery_engine::{Field, Notice, Rows, Tag, TaskRunner};
 use orrery_rest::{Encoder, Head, Plan, error_json, error_status};
+use orrery_types::builtin_hint::with_builtin_hint;
 use orrery_types::columns::Batch;
 use orrery_types::datum::Datum;
 use serde::Deserialize;
@@ -107,9 +108,15 @@ impl RequestSession {
     pub(super) async fn run_rest(&mut self, request: &orrery_rest::Request) -> Result<String> {
         let plan = self.plan_rest(request).await?;
         let (mut encoder, mut total) = (Encoder::new(request, &plan), FirstValue::default());
-        self.one(&plan.statement.sql, Params::Values(plan.statement.params), false, &mut encoder).await?;
+        self.one(
+            &with_builtin_hint(&plan.statement.sql),
+            Params::Values(plan.statement.params),
+            false,
+            &mut encoder,
+        )
+        .await?;
         if let Some(count) = plan.count.filter(|_| encoder.needs_total()) {
-            self.one(&count.sql, Params::Values(count.params), false, &mut total).await?;
+            self.one(&with_builtin_hint(&count.sql), Params::Values(count.params), false, &mut total).await?;
         }
         let (head, body) = encoder.finish(if let Some(Datum::Int8(total)) = total.0 {
             total.try_into().ok()

@@ -158,6 +158,7 @@ impl Default for Settings {
 }
 
 impl Settings {
+    pub(crate) const AUDIT_AFTER: &str = "orrery.audit_after";
     /// Whether `client_min_messages` lets a notice through.
     pub fn sends(&self, severity: Severity) -> bool {
         severity

@@ -103,7 +103,7 @@ pub(super) static TABLE: &[Setting] = &[
         .about(CLIENT, "How far a transaction's snapshot may lag the cluster's leader.")
         .set(|s, to| to.parse(milliseconds).map(|ms| s.max_staleness_ms = ms))
         .show(|it| Some(Value::Milliseconds(it.session.max_staleness_ms))),
-    Setting::new("orrery.audit_after", "0", Integer)
+    Setting::new(Settings::AUDIT_AFTER, "0", Integer)
         .about(CLIENT, "orrery.audit shows only the entries after the one with this id.")
         .set(|s, to| to.parse(values::entry_id).map(|id| s.audit_after = id))
         .show(|it| text(it.session.audit_after.to_string())),

@@ -19,6 +19,7 @@ use orrery_base::kv::{
 };
 use orrery_base::{Error, Result, SqlState, Timestamp, TreeId};
 use orrery_types::SqlType;
+use orrery_types::builtin_hint::with_builtin_hint;
 use orrery_types::catalog::{Catalog, ForeignKey, Table, is_temporary};
 use orrery_types::datum::Datum;
 use orrery_types::names::{last, quoted};
@@ -278,7 +279,7 @@ impl Revert<'_> {
 
     /// Runs a statement, and returns how many rows it has changed or found.
     async fn count(&mut self, text: &str, params: Vec<Datum>) -> Result<u64> {
-        let parsed = orrery_parse::statements(text)?
+        let parsed = orrery_parse::statements(&with_builtin_hint(text))?
             .pop()
             .ok_or_else(|| Error::internal("a text without a statement"))?;
         let prepared = Arc::new(Prepared::new(Arc::new(parsed), Vec::new()));

@@ -2,6 +2,7 @@
 
 use super::Outcome;
 use super::identity::Outside;
+use super::identity::table_owner;
 use crate::state::params::Params;
 use crate::state::prepared::Prepared;
 use crate::state::transaction::Marks;
@@ -55,9 +56,14 @@ pub(super) async fn run(mut running: Running<'_>, request: CallRequest) -> Outco
             None => Box::pin(bind::catalog(&running.session.db, running.cx, running.scope)).await?,
         };
         outside.enter(&mut running, &request.callee, &base)?;
+        let as_owner = table_owner(&running, &request, &base)?.map(|owner| running.state.run_as(owner));
         let mut host = SessionHost::new(running.reborrow(), base);
         let result = host.call(request).await;
         may_have_written = host.caller.is_some();
+        drop(host);
+        if let Some(as_owner) = as_owner {
+            as_owner.end(running.state);
+        }
         result
     }
     .await;

@@ -2,10 +2,13 @@
 
 use crate::state::settings::{Settings, values};
 use crate::statement::run::Running;
-use orrery_base::Result;
-use orrery_expr::routine::Callee;
+use orrery_base::{Error, Result, SqlState};
+use orrery_exec::CallRequest;
+use orrery_expr::routine::{Arguments, Callee};
+use orrery_sql::system::{oids, runs_as_table_owner};
 use orrery_types::catalog::Catalog;
 use orrery_types::catalog::access::RoleId;
+use orrery_types::datum::Datum;
 use std::sync::Arc;
 
 /// What to go back to after the call.
@@ -79,4 +82,21 @@ impl Outside {
         }
         Ok(())
     }
+}
+
+/// The role of a call, if its function [`runs_as_table_owner`]. Errors: 42P01; 42501 unless the caller may become that role.
+pub(super) fn table_owner(
+    running: &Running<'_>,
+    request: &CallRequest,
+    base: &Arc<Catalog>,
+) -> Result<Option<RoleId>> {
+    if !runs_as_table_owner(request.callee.routine.function.id) {
+        return Ok(None);
+    }
+    let is_named = |id: u32| matches!(&request.arguments, Arguments::Values(values) if matches!(values[..], [Datum::Int8(oid)] if oid == oids::of(id)));
+    let table = base.tables.values().find(|table| is_named(table.id.0));
+    let table = table.ok_or_else(|| Error::new(SqlState::UNDEFINED_TABLE, "no table has this OID"))?;
+    let owner = base.access.of(table.id.0).owner;
+    running.scope.view.of(base).require_member(owner)?;
+    Ok(Some(owner))
 }

@@ -14,7 +14,6 @@ pub(crate) use procedures::check_kind;
 pub use resolver::RoutineResolver;
 pub(crate) use validation::language;
 
-use orrery_base::Result;
 use orrery_parse::Parsed;
 use orrery_parse::ast::{self, Statement};
 use orrery_types::catalog::{Function, Language};
@@ -30,10 +29,4 @@ pub(crate) fn is_run(function: &Function) -> bool {
         || !parsed_body(function).map_or(true, is_query)
 }
 
-/// The statements of a function's body.
-pub(crate) fn parsed_body(function: &Function) -> Result<Vec<Parsed>> {
-    match crate::system::is_written(function.id) {
-        true => orrery_parse::stored::system_statements(function.body.code()),
-        false => orrery_parse::stored::statements(&function.body),
-    }
-}
+pub(crate) use orrery_parse::stored::body as parsed_body;

@@ -9,6 +9,7 @@ use orrery_parse::ast::{Name, OperatorLookup};
 use orrery_types::catalog::{Function, FunctionKind, SupportFunction};
 use orrery_types::datum::Datum;
 use orrery_types::{CastContext, SqlType, names};
+use std::sync::Arc;
 
 impl Binder<'_> {
     /// An operator that the statement names by its symbol, built in or not. Errors: 42883, 42725, 42501.
@@ -21,16 +22,36 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let all = match lookup {
             OperatorLookup::BuiltIn => Vec::new(),
+            OperatorLookup::OfOperands => self.operators_of_operands(op, &args),
             OperatorLookup::Path => self.names().users_operators(op),
             OperatorLookup::Schema(schema) => self.names().users_operators(&names::written(schema, op)),
         };
-        let Some(operator) = self.operator_overload(op, &all, &args, *lookup == OperatorLookup::Path, at)?
-        else {
+        let may_be_built_in = matches!(lookup, OperatorLookup::Path | OperatorLookup::OfOperands);
+        let Some(operator) = self.operator_overload(op, &all, &args, may_be_built_in, at)? else {
             return self.operator(op, args, at);
         };
         self.access().require_usage(&operator.name)?;
         self.record_meaning(at, || Meaning::Operator(operator.id));
         self.operator_call(&operator, args, at)
+    }
+
+    /// See [`OperatorLookup::OfOperands`].
+    fn operators_of_operands(&self, op: &str, args: &[Located]) -> Vec<Arc<Function>> {
+        let owner = |object| self.catalog.access.of(object).owner;
+        let belongs_to_operand = |operator: &Function| {
+            args.iter().zip(&operator.parameters).any(|((operand, _), parameter)| match operand.ty() {
+                ty @ (SqlType::Enum(id) | SqlType::Record(id)) => {
+                    id != 0 && parameter.ty.plain() == Some(ty) && owner(id) == owner(operator.id)
+                }
+                _ => false,
+            })
+        };
+        let named = self
+            .catalog
+            .functions
+            .values()
+            .filter(|function| function.is_operator() && names::last(&function.name) == op);
+        named.filter(|operator| belongs_to_operand(operator)).cloned().collect()
     }
 
     pub(crate) fn operator_call(

@@ -1,0 +1,50 @@
+//! Runs code that another role has chosen inside a session, such as the query of a materialized view during REFRESH.
+//!
+//! Invariant RUNAS1: that code leaves nothing behind that would steer the session's later statements. Its settings end with it, and it may
+//! neither create temporary objects nor prepare statements. PostgreSQL calls this a security-restricted operation.
+
+use crate::state::session::SessionState;
+use crate::state::settings::Settings;
+use orrery_base::{Error, Result};
+use orrery_types::catalog::access::RoleId;
+use std::sync::Arc;
+
+/// What the session was before [`SessionState::run_as`].
+#[must_use]
+pub(crate) struct RunAs {
+    definer: Option<RoleId>,
+    was_restricted: bool,
+    settings: Arc<Settings>,
+    settings_after_commit: Option<Box<Settings>>,
+}
+
+impl SessionState {
+    /// Becomes `owner` until [`RunAs::end`]. If the statement is dropped before, its rollback restores the settings.
+    pub(crate) fn run_as(&mut self, owner: RoleId) -> RunAs {
+        RunAs {
+            definer: self.definer.replace(owner),
+            was_restricted: std::mem::replace(&mut self.is_restricted, true),
+            settings: self.settings.clone(),
+            settings_after_commit: self.explicit.as_ref().and_then(|block| block.settings_session.clone()),
+        }
+    }
+
+    /// Errors: 42501 (RUNAS1).
+    pub(crate) fn refuse_if_restricted(&self, action: &str) -> Result<()> {
+        match self.is_restricted {
+            true => Err(Error::denied(format!("cannot {action} within security-restricted operation"))),
+            false => Ok(()),
+        }
+    }
+}
+
+impl RunAs {
+    pub(crate) fn end(self, state: &mut SessionState) {
+        state.definer = self.definer;
+        state.is_restricted = self.was_restricted;
+        state.settings = self.settings;
+        if let Some(block) = &mut state.explicit {
+            block.settings_session = self.settings_after_commit;
+        }
+    }
+}
