@@ -1,6 +1,7 @@
 //! One connection from its first byte to its last: TLS, the login, and the protocol.
 
 use crate::auth::outcome::Attempt;
+use crate::auth::protocol::Protocol;
 use crate::clients::too_many_clients;
 use crate::descriptors::Place;
 use crate::host::Client;
@@ -79,7 +80,7 @@ async fn enter(server: &Arc<Server>, stream: Box<dyn Stream>, peer: &Peer) -> Re
         None => (stream, None),
     };
     let mut channel = Channel::new(Socket::new(stream));
-    let mut attempt = Attempt::new(peer, "postgres", "");
+    let mut attempt = Attempt::new(peer, Protocol::Postgres, "");
     let entered = loop {
         match startup::opening(&mut channel, tls.is_some() && encryption.is_none()).await {
             Ok(Opening::Tls) => {
@@ -95,13 +96,13 @@ async fn enter(server: &Arc<Server>, stream: Box<dyn Stream>, peer: &Peer) -> Re
             }
             Ok(Opening::Login(login)) => {
                 if login.is_replication {
-                    attempt.protocol = "replication";
+                    attempt.protocol = Protocol::Replication;
                 }
                 attempt.name(&login.user, &login.database);
                 break server.log_in(&mut channel, login, tls.zip(encryption), &mut attempt).await;
             }
             Ok(Opening::Join(login, option)) => {
-                attempt = Attempt::new(peer, "attach", "peer");
+                attempt = Attempt::new(peer, Protocol::Attach, "peer");
                 attempt.name(&login.user, &login.database);
                 break server.let_join(peer, &option, login).await;
             }

@@ -166,7 +166,7 @@ impl Host for Client {
         if self.limits.are_idle(now) || statement.ends_block() && session.transaction_status().is_some() {
             return Ok(());
         }
-        Box::pin(self.enforce_limits(session, now)).await
+        Box::pin(self.enforce_limits(now)).await
     }
 
     fn release(&mut self) {

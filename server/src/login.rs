@@ -1,5 +1,6 @@
 //! From who a client says it is to its session. Until it has proved that, it learns nothing of which roles and databases there are.
 
+use crate::auth::expiry::SessionToken;
 use crate::auth::outcome::Attempt;
 use crate::auth::{Grant, no_valid_token};
 use crate::clients::Entry;
@@ -12,6 +13,7 @@ use crate::server::Server;
 use crate::tenants::Limits;
 use crate::tls::{Secured, Tls};
 use orrery_base::{Error, Result, SqlState};
+use orrery_engine::VerifiedToken;
 use orrery_engine::{Connection, Credentials, Encryption, Session, Settings};
 use orrery_types::catalog::access::SUPERUSER_SETTINGS;
 use orrery_wire::scram::{self, Challenge};
@@ -151,14 +153,17 @@ impl Server {
             let dropped = || no_database(&database.name).with_detail("It is being dropped.");
             return Err(self.cluster.as_ref().map_or_else(dropped, |_| shutting_down()));
         }
-        let own_settings = [role.settings, settings].concat();
+        let mut own_settings = [role.settings, settings].concat();
+        own_settings
+            .retain(|(name, _)| grant.is_none() || !VerifiedToken::governs(&name.to_ascii_lowercase()));
         let memory = quotas.memory_bytes.map(|it| Arc::new(seat.quota.in_database(it, meter.memory.clone())));
         session.serve(
             &[loaded.config.session_settings(), own_settings.clone()].concat(),
             memory.or_else(|| Some(seat.quota.clone())),
         )?;
         session.limit_temp_files(seat.files.clone());
-        grant.iter().for_each(|it| session.set_claims(&it.claims));
+        let token =
+            grant.clone().map(|grant| self.adopt_token(&session, &database, &user, grant)).transpose()?;
         runner.run(session.authorization()).await?;
         self.metrics.logins.inc();
         meter.sessions.fetch_add(is_own.into(), Ordering::Relaxed);
@@ -170,9 +175,9 @@ impl Server {
                 login,
                 &key,
                 (peer, encryption),
-                grant.clone(),
+                grant,
             ),
-            limits: Limits::new(role.key, grant, meter),
+            limits: Limits::new(role.key, token, meter),
             ticket: None,
             server: self.clone(),
             database,
@@ -188,6 +193,18 @@ impl Server {
             _seat: seat,
         };
         Ok((session, client))
+    }
+
+    fn adopt_token(
+        &self,
+        session: &Session,
+        database: &Arc<Database>,
+        user: &str,
+        grant: Grant,
+    ) -> Result<Arc<SessionToken>> {
+        session.set_token(grant.for_session()?);
+        let role = (user != self.owner).then(|| user.to_owned());
+        Ok(SessionToken::watch(&self.platform, database, grant, role, session.mailbox().clone()))
     }
 
     /// Errors: 28000 if the rule asks for a certificate that the client has not shown.

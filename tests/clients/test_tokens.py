@@ -62,7 +62,7 @@ def site(tmp_path_factory):
     (home / "secret").write_text(SECRET + "\n")
     config = "failed_login_delay_ms = 0\nrules = ['hostssl all web,job all token', 'hostssl all all all scram-sha-256']"
     config += issuer("pem", "key_file = 'keys.pem'", "database = 'web'") + issuer("set", "key_file = 'keys.json'")
-    config += issuer("shared", "secret_file = 'secret'")
+    config += issuer("shared", "secret_file = 'secret'") + issuer("browser", "key_file = 'keys.pem'", "scopes = ['rest']")
     config += issuer("picky", "key_file = 'keys.pem'", "algorithms = ['RS256']", "role_claim = '/realm/roles'", "database_claim = 'db'")
     with site_in(home, config) as site:
         site.sql("CREATE USER web PASSWORD 'web'; CREATE USER job", "CREATE DATABASE web")
@@ -156,6 +156,59 @@ def test_a_session_ends_with_its_token(site):
         assert site.api.query(key).status == 401
         assert until(lambda: code(revoked, "SELECT 1")) == until(lambda: code(expiring, "SELECT 1")) == "28P01"
         assert code(revoked, "SELECT 1") and revoked.closed
+
+
+def test_a_listener_ends_with_its_role_s_validity(site):
+    key = site.sql("CREATE API KEY listening FOR job", database="web")
+    with site.remote("web", "job", key) as listener:
+        listener.execute("LISTEN news")
+        site.sql("ALTER ROLE job VALID UNTIL '2001-01-01'")
+        with pytest.raises(psycopg.Error):
+            list(listener.notifies(timeout=60))
+    site.sql("ALTER ROLE job VALID UNTIL 'infinity'")
+
+
+def test_scopes_limit_issuers_and_keys(site):
+    site.sql("CREATE TABLE menu (dish text); GRANT SELECT ON menu TO web", database="web")
+    key = site.sql("CREATE API KEY page FOR web SCOPES rest, ingest", database="web")
+    assert site.sql("SELECT scopes FROM orrery.api_keys WHERE name = 'page' AND is_valid", database="web") == "rest,ingest"
+    for limited in token(iss="browser"), key:
+        assert site.api.send("GET", "/rest/v1/menu", limited).status == 200
+        assert site.api.query(limited).status == 403
+        with pytest.raises(psycopg.OperationalError, match='lacks the scope "postgres"'):
+            site.remote("web", "web", limited)
+    with site.local("web") as admin:
+        assert code(admin, "CREATE API KEY typo SCOPES rst") == "22023"
+    assert "has no `scopes`" in site.log()
+
+
+def test_a_schema_written_for_postgrest_keeps_its_guards(site):
+    site.sql(
+        "CREATE TABLE todos (owner text); INSERT INTO todos VALUES ('ann'), ('bob'); ALTER TABLE todos ENABLE ROW LEVEL SECURITY",
+        "CREATE POLICY own ON todos USING (owner = current_setting('request.jwt.claims')::jsonb ->> 'sub')",
+        "CREATE VIEW asked AS SELECT current_setting('request.method') || current_setting('request.path') AS line",
+        "GRANT ALL ON todos, asked TO web",
+        database="web",
+    )
+    assert site.api.send("GET", "/rest/v1/asked", token()).body == [{"line": "GET/asked"}]
+    with pytest.raises(psycopg.OperationalError, match="cannot be changed"):
+        site.remote("web", "web", token(), options='-c request.jwt.claims={"sub":"bob"}')
+    with site.remote("web", "web", token()) as ann:
+        for name in "request.jwt.claims", "Request.JWT.claim.sub", "request.jwt.claim", "request.headers":
+            assert code(ann, f"SELECT set_config('{name}', 'bob', false)") == "55P02"
+        ann.execute("DISCARD ALL")
+        assert code(ann, "TRUNCATE todos") == code(ann, "DO $$BEGIN TRUNCATE todos; END$$") == "42501"
+        assert value(ann, "SELECT string_agg(owner, ',') FROM todos") == "ann"
+        assert value(ann, "SELECT current_setting('request.jwt.claim.sub')") == "ann"
+
+
+def test_the_audit_log_names_a_token_s_holder(site):
+    site.sql("CREATE DATABASE ward", "ALTER DATABASE ward SET orrery.audit_after = 1000000")
+    site.sql("CREATE TABLE patients (); GRANT SELECT ON patients TO web", "AUDIT ALL", database="ward")
+    for credential in token(iss="set"), site.sql("CREATE API KEY kiosk FOR web", database="ward"):
+        assert site.api.query(credential, "SELECT count(*) FROM patients", database="ward").status == 200
+    details = "SELECT array_agg(detail ORDER BY id) FROM orrery.audit WHERE role = 'web' AND kind = 'read'"
+    until(lambda: site.sql(details, database="ward") == ['iss="set" sub="ann"', 'api_key="kiosk"'])
 
 
 def test_api_keys(site):

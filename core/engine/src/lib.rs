@@ -56,6 +56,7 @@ pub use state::replication::slots::NewSlot;
 pub use state::replication::{ChangeMessage, protocol_time};
 pub use state::server::{RoleCommit, RoleKeeper, SHORT_TEXT_BYTES, ServerHooks};
 pub use state::settings::Settings;
+pub use state::settings::token::VerifiedToken;
 pub use state::temp_files::TempFileQuota;
 pub use statement::copy::{CopyIn, CopyLayout, CopyOut};
 pub use statement::fast_path::{Admits, FastStep};

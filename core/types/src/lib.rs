@@ -24,6 +24,7 @@ pub mod notice;
 pub mod numeric;
 pub mod record;
 pub mod regex;
+pub mod scopes;
 pub mod shared_map;
 pub mod text;
 pub mod text_backed;

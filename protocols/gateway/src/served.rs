@@ -123,7 +123,7 @@ impl<H: Host> Served<H> {
             }
             // After a change of leader, reconnecting is how such a client finds the new one.
             if !is_busy && mailbox.has_news() && (mailbox.is_draining() || mailbox.take_lost_leader()) {
-                return Poll::Ready(Err(Mailbox::shutdown()));
+                return Poll::Ready(Err(mailbox.drain_reason()));
             }
             if timer.as_mut().is_some_and(|it| it.as_mut().poll(context).is_ready()) {
                 return Poll::Ready(Err(Error::new(

@@ -46,9 +46,14 @@ impl Server {
             secret.strip_prefix(PREFIX).and_then(|it| Contents::from_bytes(&BASE64.decode(it).ok()?));
         let ((database, name), _) = contents.ok_or_else(no_valid_token)?;
         let found = self.database_for_login(&database).await?.map_err(|_| no_valid_token())?;
-        let ApiKey { role, rate_limit, .. } = look_up(&found, &name, &sha256).await?;
+        let ApiKey { role, rate_limit, scopes, .. } = look_up(&found, &name, &sha256).await?;
         let claims = json!({ "role": role, "api_key": name }).to_string();
-        let grant = Grant { claims, expires: None, api_key: Some(KeyInUse { name, sha256, rate_limit }) };
+        let grant = Grant {
+            claims,
+            scopes,
+            api_key: Some(KeyInUse { name, sha256, rate_limit }),
+            ..Grant::default()
+        };
         Ok(Bearer { user: Some(role), database: Some(database), grant: Some(grant) })
     }
 }

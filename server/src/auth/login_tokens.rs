@@ -81,7 +81,7 @@ impl Server {
     pub(super) async fn verify_access_token(self: &Arc<Self>, text: &str) -> Result<Bearer> {
         let LoginToken { user, database, expires, .. } = self.open_token(ACCESS, text).await?;
         let claims = json!({ "role": user, "exp": expires / SECOND }).to_string();
-        let grant = Grant { claims, expires: Some(expires), api_key: None };
+        let grant = Grant { claims, expires: Some(expires), ..Grant::default() };
         Ok(Bearer { user: Some(user), database: Some(database), grant: Some(grant) })
     }
 

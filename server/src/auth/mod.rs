@@ -3,18 +3,24 @@
 
 pub(crate) mod api_keys;
 pub(crate) mod der;
+pub(crate) mod expiry;
 pub(crate) mod jwt;
 pub(crate) mod login_tokens;
 pub(crate) mod outcome;
+pub(crate) mod protocol;
 pub(crate) mod throttle;
 
 use crate::http::Token;
 use crate::server::Server;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result, SqlState};
+use orrery_engine::VerifiedToken;
+use orrery_types::scopes::Scopes;
 use orrery_wire::startup::TOKEN_BYTES_MAX;
 use outcome::Attempt;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(crate) const SECOND: Micros = 1_000_000;
@@ -31,12 +37,40 @@ pub(crate) struct Bearer {
 }
 
 /// What a session keeps of its token. A follower sends it to the leader.
-#[derive(Clone, Deserialize, Serialize)]
+#[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct Grant {
     /// `orrery.claims`
     pub(crate) claims: String,
     pub(crate) expires: Option<Micros>,
     pub(crate) api_key: Option<api_keys::KeyInUse>,
+    /// The node that verifies the token checks them.
+    #[serde(skip)]
+    pub(crate) scopes: Scopes,
+    /// The settings that describe a REST request.
+    #[serde(default)]
+    pub(crate) request: BTreeMap<String, String>,
+}
+
+impl Grant {
+    /// It goes by the claims alone, which are all that a follower of release 0.1.0 sends.
+    pub(crate) fn for_session(&self) -> Result<VerifiedToken> {
+        let claims: BTreeMap<String, Value> = serde_json::from_str(&self.claims)
+            .map_err(|error| Error::internal(format!("unreadable claims: {error}")))?;
+        let is_jwt = claims.contains_key("iss");
+        let identifying: &[&str] = if is_jwt { &["iss", "sub"] } else { &["api_key"] };
+        let holder = Vec::from_iter(
+            identifying.iter().filter_map(|name| Some(format!("{name}={}", claims.get(*name)?))),
+        )
+        .join(" ");
+        let mut settings = self.request.clone();
+        settings.insert("request.jwt.claims".to_owned(), self.claims.clone());
+        for (name, value) in &claims {
+            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            // Capitals sort first, so `sub` wins over a claim such as `Sub`.
+            settings.insert(format!("request.jwt.claim.{}", name.to_ascii_lowercase()), text);
+        }
+        Ok(VerifiedToken { claims: self.claims.clone(), is_jwt, holder, settings })
+    }
 }
 
 impl Bearer {
@@ -46,7 +80,7 @@ impl Bearer {
 }
 
 impl Server {
-    /// Verifies a token of any kind, and notes its kind in the attempt. Errors: 28P01; 57P03 if it cannot be verified now.
+    /// Verifies a token of any kind, and notes its kind in the attempt. Errors: 28P01; 42501 outside its scopes; 57P03 if it cannot be verified now.
     pub(crate) async fn bearer(self: &Arc<Self>, token: &str, attempt: &mut Attempt) -> Result<Bearer> {
         let (loaded, hash) = (self.loaded(), Token::hash(token.as_bytes()));
         let configured = loaded.config.tokens.iter().find(|it| it.sha256.eq_ignore_ascii_case(&hash));
@@ -60,13 +94,21 @@ impl Server {
             None if token.starts_with(login_tokens::ACCESS) => {
                 ("access token", self.verify_access_token(token).await)
             }
-            None if token.contains('.') => ("jwt", jwt::verify(&loaded.issuers, token, &self.platform).await),
+            None if token.contains('.') => (
+                "jwt",
+                jwt::verify(&loaded.issuers, token, attempt.protocol.interface(), &self.platform).await,
+            ),
             None => ("token", Err(no_valid_token())),
         };
         if verified.as_ref().is_err_and(|it| it.code() == SqlState::INVALID_PASSWORD) {
             self.pause_after_bad_token(&attempt.peer).await;
         }
-        verified
+        let bearer = verified?;
+        let interface = attempt.protocol.interface();
+        if bearer.grant.as_ref().is_some_and(|grant| !grant.scopes.allow(interface)) {
+            return Err(Error::denied(format!("this token lacks the scope \"{}\"", interface.name())));
+        }
+        Ok(bearer)
     }
 }
 

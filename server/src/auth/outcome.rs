@@ -1,5 +1,6 @@
 //! The one place through which the outcome of every login passes. Each HTTP request that runs statements is a login.
 
+use crate::auth::protocol::Protocol;
 use crate::platform::Peer;
 use crate::server::Server;
 use orrery_base::{Error, SqlState};
@@ -8,8 +9,7 @@ use orrery_engine::AuditedLogin;
 /// A login, as far as it is known. A name that is not known is empty.
 pub(crate) struct Attempt {
     pub(crate) peer: Peer,
-    /// `postgres`, `attach`, `http`, or the name of another protocol.
-    pub(crate) protocol: &'static str,
+    pub(crate) protocol: Protocol,
     /// A rule's method, or the kind of a token.
     pub(crate) method: &'static str,
     pub(crate) user: String,
@@ -17,7 +17,7 @@ pub(crate) struct Attempt {
 }
 
 impl Attempt {
-    pub(crate) fn new(peer: &Peer, protocol: &'static str, method: &'static str) -> Attempt {
+    pub(crate) fn new(peer: &Peer, protocol: Protocol, method: &'static str) -> Attempt {
         Attempt { peer: peer.clone(), protocol, method, user: String::new(), database: String::new() }
     }
 
@@ -31,6 +31,7 @@ impl Attempt {
 impl Server {
     pub(crate) fn record_login(&self, attempt: &Attempt, outcome: Result<(), &Error>) {
         let Attempt { peer, protocol, method, user, database } = attempt;
+        let protocol = protocol.name();
         match outcome {
             Ok(()) => tracing::debug!(%peer, protocol, method, user, database, "logged in"),
             // psql hangs up to ask its user for the password.
@@ -56,6 +57,7 @@ impl Server {
         } else {
             "local".to_owned()
         };
+        let protocol = protocol.name();
         let detail = &format!("protocol={protocol} method={method} database={database}");
         log.engine.audit_login(&AuditedLogin { user, address, detail, refusal, time: self.platform.now() });
     }

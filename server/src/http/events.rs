@@ -8,6 +8,7 @@ use super::routes::Route;
 use super::sink::Sink;
 use super::statements::{Caller, RequestSession};
 use crate::auth::SECOND;
+use crate::auth::protocol::Protocol;
 use axum::extract::Request;
 use axum::http::HeaderMap;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
@@ -94,7 +95,7 @@ async fn subscribe(
 
 /// Each read counts as a statement, for rate limits and admission.
 async fn take_turn(RequestSession { session, client, .. }: &mut RequestSession) -> Result<()> {
-    client.enforce_limits(session, client.now()).await?;
+    client.enforce_limits(client.now()).await?;
     client.admit(session, &[]).await
 }
 
@@ -131,7 +132,7 @@ impl Feed {
                     self.chunks.send(Ok(text)).await.map_err(|_| gone())?;
                 }
             }
-            self.visit.bearer("http", super::tokens::authorization(&self.headers, "bearer")).await?;
+            self.visit.bearer(Protocol::Http, super::tokens::authorization(&self.headers, "bearer")).await?;
             // A node that is cut off from its cluster must not look like one where nothing changes.
             let client = &self.request.client;
             if client.server.cluster.is_some() {

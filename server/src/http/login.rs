@@ -5,6 +5,7 @@ use super::{JSON, Visit, request};
 use crate::auth::SECOND;
 use crate::auth::login_tokens::{ACCESS, LoginToken, REFRESH};
 use crate::auth::outcome::Attempt;
+use crate::auth::protocol::Protocol;
 use crate::login::unauthorized;
 use crate::platform::Peer;
 use crate::rules::Method;
@@ -28,7 +29,7 @@ struct Body {
 }
 
 pub(super) async fn answer(visit: &Visit, request: Request) -> Result<Response, Failure> {
-    let (server, mut attempt) = (&visit.server, Attempt::new(&visit.peer, "http", "password"));
+    let (server, mut attempt) = (&visit.server, Attempt::new(&visit.peer, Protocol::Http, "password"));
     let verified = visit.verify(request::body(server, request, BODY_BYTES_MAX).await?, &mut attempt).await;
     server.record_login(&attempt, verified.as_ref().map(drop));
     server.metrics.refused_logins.inc_by(verified.is_err().into());

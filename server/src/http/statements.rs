@@ -11,6 +11,7 @@ use super::tokens::authorization;
 use crate::assist::{Batch, Table, confinement};
 use crate::auth::Bearer;
 use crate::auth::outcome::Attempt;
+use crate::auth::protocol::Protocol;
 use crate::cluster::calls::{Call, Purpose};
 use crate::host::Client;
 use crate::rules::Method;
@@ -43,7 +44,11 @@ pub(super) struct Caller {
 impl Caller {
     /// Errors: 28P01, 57P03.
     pub(super) async fn new(visit: &Visit, headers: &HeaderMap) -> Result<Caller> {
-        Ok(Caller::verified(visit, visit.bearer("http", authorization(headers, "bearer")).await?, headers))
+        Ok(Caller::verified(
+            visit,
+            visit.bearer(Protocol::Http, authorization(headers, "bearer")).await?,
+            headers,
+        ))
     }
 
     pub(super) fn verified(
@@ -149,7 +154,7 @@ async fn log_in(visit: &Visit, bearer: Bearer, work: &Work, attempt: &mut Attemp
     }
     let found = server.find_database(&database).await?;
     let settings =
-        [&[("application_name".to_owned(), attempt.protocol.to_owned())], &work.settings[..]].concat();
+        [&[("application_name".to_owned(), attempt.protocol.name().to_owned())], &work.settings[..]].concat();
     let login = Login { user, database, settings, secret_bytes: SECRET_BYTES, is_replication: false };
     let encryption = secured.as_ref().map(|it| it.encryption.clone());
     let (session, client) = server.let_in(found, login, (peer, encryption), bearer.grant).await?;

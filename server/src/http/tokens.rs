@@ -2,6 +2,7 @@
 
 use super::Visit;
 use crate::auth::outcome::Attempt;
+use crate::auth::protocol::Protocol;
 use crate::auth::{Bearer, no_valid_token};
 use crate::rules::Method;
 use axum::http::HeaderMap;
@@ -40,11 +41,7 @@ pub(super) fn authorization<'a>(headers: &'a HeaderMap, scheme: &str) -> Option<
 
 impl Visit {
     /// Verifies the token that a request shows. Errors: 28P01, 57P03.
-    pub(super) async fn bearer(
-        &self,
-        protocol: &'static str,
-        token: Option<&str>,
-    ) -> Result<(Bearer, Attempt)> {
+    pub(super) async fn bearer(&self, protocol: Protocol, token: Option<&str>) -> Result<(Bearer, Attempt)> {
         let mut attempt = Attempt::new(&self.peer, protocol, "token");
         let verified = match token {
             Some(token) => self.server.bearer(token, &mut attempt).await,

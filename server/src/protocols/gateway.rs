@@ -1,6 +1,7 @@
 //! The server's side of [`Gateway`].
 
 use super::{Accepted, login};
+use crate::auth::protocol::Protocol;
 use crate::descriptors::Place;
 use crate::host::Client;
 use crate::platform::Peer;
@@ -20,7 +21,7 @@ pub(super) struct Connection {
     pub(super) server: Arc<Server>,
     /// After the login, how much of the client's input is read while a send waits.
     pub(super) read_ahead_bytes: Option<usize>,
-    protocol: &'static str,
+    protocol: Protocol,
     socket: Socket,
     peer: Peer,
     secured: Option<Secured>,
@@ -48,7 +49,7 @@ impl Accepted {
         tokio::select! {
             biased;
             ended = serving => ended.unwrap_or_else(|error| crate::connection::log_end(&peer, &error)),
-            None = server.platform.within(limit, logged_in) => tracing::warn!(%peer, protocol, "a client did not log in in time"),
+            None = server.platform.within(limit, logged_in) => tracing::warn!(%peer, protocol = protocol.name(), "a client did not log in in time"),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! A login whose password or token arrives in the clear, under the same rules as one by SCRAM.
 
 use crate::auth::outcome::Attempt;
+use crate::auth::protocol::Protocol;
 use crate::auth::{Grant, no_valid_token};
 use crate::host::Client;
 use crate::login::unauthorized;
@@ -26,7 +27,7 @@ impl Server {
     /// See [`orrery_gateway::Gateway::log_in`].
     pub(crate) async fn log_in_with_secret(
         self: &Arc<Self>,
-        protocol: &'static str,
+        protocol: Protocol,
         (peer, secured): (&Peer, Option<&Secured>),
         login: Login,
     ) -> Result<(Session, Client)> {

@@ -5,6 +5,7 @@ mod gateway;
 pub(crate) mod login;
 mod redis;
 
+use crate::auth::protocol::Protocol;
 use crate::config::Config;
 use crate::descriptors::Place;
 use crate::platform::{Peer, Stream};
@@ -14,8 +15,7 @@ use std::sync::Arc;
 
 /// A protocol and its port.
 pub(crate) struct Service {
-    /// As in its flag, the log and the audit log.
-    pub(crate) name: &'static str,
+    pub(crate) protocol: Protocol,
     pub(crate) address: fn(&Config) -> Option<&String>,
     pub(crate) serve: fn(Accepted) -> BoxFuture<'static, ()>,
 }
@@ -23,17 +23,21 @@ pub(crate) struct Service {
 pub(crate) const SERVICES: &[Service] = &[
     redis::SERVICE,
     Service {
-        name: "mysql",
+        protocol: Protocol::Mysql,
         address: |it| it.mysql.as_ref(),
         serve: |it| Box::pin(it.serve(orrery_mysql::serve)),
     },
-    Service { name: "flight", address: |it| it.flight.as_ref(), serve: |it| Box::pin(flight::serve(it)) },
+    Service {
+        protocol: Protocol::Flight,
+        address: |it| it.flight.as_ref(),
+        serve: |it| Box::pin(flight::serve(it)),
+    },
 ];
 
 /// A new connection.
 pub(crate) struct Accepted {
     pub(crate) server: Arc<Server>,
-    pub(crate) protocol: &'static str,
+    pub(crate) protocol: Protocol,
     pub(crate) stream: Box<dyn Stream>,
     pub(crate) peer: Peer,
     pub(crate) place: Place,

@@ -1,13 +1,14 @@
 //! The port of the Redis protocol.
 
 use super::{Accepted, Service};
+use crate::auth::protocol::Protocol;
 use orrery_gateway::Login;
 
 /// Clients send a whole pipeline before they read its first reply.
 const PIPELINE_BYTES_MAX: usize = 256 << 20;
 
 pub(super) const SERVICE: Service =
-    Service { name: "redis", address: |it| it.redis.as_ref(), serve: |it| Box::pin(serve(it)) };
+    Service { protocol: Protocol::Redis, address: |it| it.redis.as_ref(), serve: |it| Box::pin(serve(it)) };
 
 async fn serve(accepted: Accepted) {
     let (server, address) = (accepted.server.clone(), accepted.peer.to_string());

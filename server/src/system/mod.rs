@@ -189,7 +189,7 @@ impl Listeners {
         server.listen(Box::new(self.unix), Protocol::Postgres);
         self.of_cluster.into_iter().for_each(|(listener, protocol)| server.listen(listener, protocol));
         for (listener, service) in self.others {
-            tracing::info!(protocol = service.name, on = %listener.address, "listening");
+            tracing::info!(protocol = service.protocol.name(), on = %listener.address, "listening");
             server.listen_on(Box::new(listener), Port::Other(service));
         }
         let mut browser = None;

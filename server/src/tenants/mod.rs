@@ -5,12 +5,13 @@
 pub(crate) mod rates;
 pub(crate) mod usage;
 
-use crate::auth::{Grant, SECOND, api_keys, expired};
+use crate::auth::SECOND;
+use crate::auth::expiry::SessionToken;
 use crate::host::Client;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result, SqlState, Subject};
-use orrery_engine::{Quotas, Session};
+use orrery_engine::Quotas;
 use orrery_types::catalog::access::RoleId;
 use rates::{Scope, WAIT_MAX};
 use std::sync::Arc;
@@ -25,7 +26,7 @@ const RECHECK_AFTER: Micros = SECOND;
 /// What limits a client.
 pub(crate) struct Limits {
     role: RoleId,
-    grant: Option<Grant>,
+    token: Option<Arc<SessionToken>>,
     /// Statements per second.
     rates: Vec<(Scope, u64)>,
     checked_at: Micros,
@@ -36,8 +37,8 @@ pub(crate) struct Limits {
 
 impl Limits {
     /// The first statement reads the rates.
-    pub(crate) fn new(role: RoleId, grant: Option<Grant>, meter: Arc<usage::Meter>) -> Limits {
-        Limits { role, grant, rates: Vec::new(), checked_at: 0, paused: 0, meter }
+    pub(crate) fn new(role: RoleId, token: Option<Arc<SessionToken>>, meter: Arc<usage::Meter>) -> Limits {
+        Limits { role, token, rates: Vec::new(), checked_at: 0, paused: 0, meter }
     }
 
     /// Whether a statement can begin without [`Client::enforce_limits`].
@@ -58,13 +59,9 @@ impl Limits {
 
 impl Client {
     /// Errors: 53400; 28P01, and the session ends after its transaction.
-    pub(crate) async fn enforce_limits(&mut self, session: &Session, now: Micros) -> Result<()> {
+    pub(crate) async fn enforce_limits(&mut self, now: Micros) -> Result<()> {
         if self.limits.checked_at.abs_diff(now) >= RECHECK_AFTER {
-            let checked = self.recheck(now).await;
-            if checked.as_ref().is_err_and(|it| it.code() == SqlState::INVALID_PASSWORD) {
-                session.mailbox().drain();
-            }
-            checked?;
+            self.recheck(now).await?;
         }
         let (platform, limits) = (&self.server.platform, &mut self.limits);
         let turn = {
@@ -85,13 +82,10 @@ impl Client {
 
     async fn recheck(&mut self, now: Micros) -> Result<()> {
         let Client { database, limits, runner, .. } = self;
-        if limits.grant.as_ref().and_then(|it| it.expires).is_some_and(|it| it <= now) {
-            return Err(expired());
+        if let Some(token) = &limits.token {
+            token.check(database, now).await?;
         }
-        let key = limits.grant.as_ref().and_then(|it| it.api_key.as_ref());
-        if let Some(key) = key {
-            api_keys::look_up(database, &key.name, &key.sha256).await?;
-        }
+        let key = limits.token.as_ref().and_then(|token| token.grant.api_key.as_ref());
         // A statement that needs the catalog reports what is wrong with it.
         if let Ok(Quotas { statements_per_second, rate_limit, .. }) =
             runner.run(database.engine.refresh_quotas(limits.role)).await

@@ -34,7 +34,7 @@ impl Database {
         if self.0.audit.policy.last_known().is_some_and(|it| it.covers(Kind::Login)) {
             let [user, address, detail] = [login.user, login.address, login.detail]
                 .map(|it| cut(it, TEXT_BYTES_MAX).replace('\0', "\u{fffd}"));
-            let actor = Actor { session: 0, role: user.clone(), login: user, address };
+            let actor = Actor { session: 0, role: user.clone(), login: user, address, ..Actor::default() };
             let subject = Subject {
                 detail,
                 outcome: Some(login.refusal.unwrap_or(SUCCESS).0),

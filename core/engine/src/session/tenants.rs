@@ -5,6 +5,7 @@ use crate::session::database::Database;
 use crate::state::api_keys::ApiKey;
 use crate::state::catalog_cache;
 use crate::state::quotas::{COUNTED_TREES, Quotas};
+use crate::state::settings::token::VerifiedToken;
 use orrery_base::Result;
 use orrery_base::kv::{Isolation, ReadMode, Transaction};
 use orrery_base::task::Task;
@@ -40,8 +41,11 @@ impl Database {
 }
 
 impl Session {
-    /// Sets `orrery.claims` to the JSON object of a token that the caller has verified.
-    pub fn set_claims(&self, claims: &str) {
-        self.handle.slot.with(|state| Arc::make_mut(&mut state.settings).claims = Some(claims.into()));
+    /// Tells the session which token it has logged in with.
+    pub fn set_token(&self, token: VerifiedToken) {
+        self.handle.slot.with(|state| {
+            state.audit.token_holder.clone_from(&token.holder);
+            Arc::make_mut(&mut state.settings).token = Some(Arc::new(token));
+        });
     }
 }

@@ -6,6 +6,7 @@ use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, TreeId, stored};
 use orrery_types::catalog::Catalog;
 use orrery_types::catalog::access::RoleId;
+use orrery_types::scopes::Scopes;
 
 /// The number is part of the file format.
 pub(crate) const API_KEYS: TreeId = TreeId(50);
@@ -24,13 +25,28 @@ pub struct ApiKey {
     pub(crate) valid_until: Option<i64>,
     /// Statements per second.
     pub rate_limit: Option<u64>,
+    pub scopes: Scopes,
 }
-stored!(ApiKey { sha256, database, role_id, role, created, valid_until, rate_limit });
+stored!(ApiKey { sha256, database, role_id, role, created, valid_until, rate_limit; scopes });
 
 impl ApiKey {
     /// Errors: XX001.
     pub(crate) fn decode(bytes: &[u8]) -> Result<ApiKey> {
-        ApiKey::from_bytes(bytes).ok_or_else(|| Error::corrupt("an API key is damaged"))
+        let mut key = ApiKey::from_bytes(bytes).ok_or_else(|| Error::corrupt("an API key is damaged"))?;
+        if let Some((database, scopes)) = key.database.split_once('\0') {
+            key.scopes = Scopes::parse(scopes.split(','))?;
+            key.database.truncate(database.len());
+        }
+        Ok(key)
+    }
+
+    /// The scopes follow the database's name after a NUL. A release that cannot enforce them then takes the key for another
+    /// database's, and refuses it.
+    pub(crate) fn encode(mut self) -> Vec<u8> {
+        if let Some(scopes) = self.scopes.names() {
+            self.database = format!("{}\0{scopes}", self.database);
+        }
+        self.to_bytes()
     }
 
     pub(crate) async fn read(

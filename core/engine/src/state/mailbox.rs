@@ -34,6 +34,7 @@ struct Contents {
     /// The reason why the session must terminate.
     end: Option<Error>,
     is_draining: bool,
+    drain_reason: Option<Error>,
     has_lost_leader: bool,
     cancel_count: u64,
     waker: Option<Waker>,
@@ -68,6 +69,17 @@ impl Mailbox {
     /// Ends the session once it is idle outside a transaction.
     pub fn drain(&self) {
         self.change(|contents| contents.is_draining = true);
+    }
+
+    /// Like [`Mailbox::drain`], with the error that the client gets.
+    pub fn drain_because(&self, reason: Error) {
+        lock(&self.contents).drain_reason = Some(reason);
+        self.drain();
+    }
+
+    /// The error with which a drained session ends.
+    pub fn drain_reason(&self) -> Error {
+        lock(&self.contents).drain_reason.clone().unwrap_or_else(Mailbox::shutdown)
     }
 
     /// Tells the session that its node no longer leads the cluster.

@@ -4,7 +4,6 @@ use crate::state::api_keys::{API_KEYS, ApiKey};
 use crate::state::quotas::Quotas;
 use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::run::Running;
-use orrery_base::codec::Stored;
 use orrery_base::kv::{self, KeyRange, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::{Error, Result, SqlState};
 use orrery_exec::Batch;
@@ -12,9 +11,11 @@ use orrery_parse::ast::{AccessStatement, ApiKeyCommand, StoredSetting};
 use orrery_plan::Field;
 use orrery_sql::ddl::Ddl;
 use orrery_types::catalog::Catalog;
+use orrery_types::catalog::Table;
 use orrery_types::catalog::access::{Attribute, RoleId, no_role};
 use orrery_types::columns::array_of;
 use orrery_types::datum::Datum;
+use orrery_types::scopes::Scopes;
 use orrery_types::{SqlType, text};
 
 /// `orrery.api_keys` reads them all at once.
@@ -51,9 +52,16 @@ impl Running<'_> {
         txn.lock(self.cx, API_KEYS, name.as_bytes(), RowLock::Update, Wait::Block).await?;
         let missing = format!("API key \"{name}\" does not exist");
         match (command, ApiKey::read(self.cx, &*txn, name, ReadMode::Current).await?) {
-            (ApiKeyCommand::Create { role, valid_until, rate_limit, .. }, None) => {
+            (ApiKeyCommand::Create { role, valid_until, rate_limit, scopes, .. }, None) => {
                 let secret = self
-                    .store_key(catalog, name, role.as_deref(), valid_until.as_deref(), *rate_limit)
+                    .store_key(
+                        catalog,
+                        name,
+                        role.as_deref(),
+                        valid_until.as_deref(),
+                        *rate_limit,
+                        scopes.clone(),
+                    )
                     .await?;
                 let columns = vec![array_of([Datum::Text(secret.into())].iter(), SqlType::Text)?];
                 if self.is_implicit {
@@ -87,6 +95,7 @@ impl Running<'_> {
         role: Option<&str>,
         valid_until: Option<&str>,
         rate_limit: Option<u64>,
+        scopes: Scopes,
     ) -> Result<String> {
         let (db, txn) = (&self.session.db, &*self.scope.txn);
         let named = |name| catalog.access.role_named(name).map(|it| it.id).ok_or_else(|| no_role(name));
@@ -112,12 +121,15 @@ impl Running<'_> {
         }
         let (database, created) = (catalog.database_name().to_owned(), self.cx.now());
         let (secret, sha256) = server.new_api_key(&database, name);
-        let key = ApiKey { sha256, database, role_id: id.0, role, created, valid_until, rate_limit };
-        txn.put(API_KEYS, name.as_bytes(), &key.to_bytes()).map(|()| secret)
+        let key = ApiKey { sha256, database, role_id: id.0, role, created, valid_until, rate_limit, scopes };
+        txn.put(API_KEYS, name.as_bytes(), &key.encode()).map(|()| secret)
     }
 
-    /// Checks ALTER ROLE and ALTER DATABASE for what the binder does not know: tokens and quotas. Errors: 42501, 22023, 55000.
+    /// Checks TRUNCATE, ALTER ROLE and ALTER DATABASE for what the binder does not know: tokens and quotas. Errors: 42501, 22023, 55000.
     pub(crate) fn check_tenant_rights(&self, ddl: &Ddl, catalog: &Catalog) -> Result<()> {
+        if let Ddl::Truncate { tables, refreshes: None, .. } = ddl {
+            return tables.iter().try_for_each(|table| self.check_truncate(table, catalog));
+        }
         let Ddl::Access { statement, .. } = ddl else { return Ok(()) };
         match &**statement {
             AccessStatement::Set(StoredSetting { name: Some(name), role, database, value })
@@ -138,9 +150,22 @@ impl Running<'_> {
         }
     }
 
+    /// TRUNCATE ignores policies, and schemas that were written for PostgREST grant it to the roles of end users.
+    fn check_truncate(&self, table: &Table, catalog: &Catalog) -> Result<()> {
+        let is_jwt = self.state.settings.token.as_ref().is_some_and(|token| token.is_jwt);
+        if is_jwt && catalog.access.has_row_security(catalog.viewer.current, table.id.0) {
+            let message = format!(
+                "a session of a JSON Web Token cannot truncate table \"{}\", which has row security",
+                table.name
+            );
+            return Err(Error::denied(message).with_hint("Use DELETE."));
+        }
+        Ok(())
+    }
+
     /// A token must not be traded for a credential that outlasts it, nor change a role that many users share.
     fn refuse_token(&self, catalog: &Catalog, action: &str) -> Result<()> {
-        let is_limited = self.state.settings.claims.is_some()
+        let is_limited = self.state.settings.token.is_some()
             && self.state.definer.is_none_or(|owner| catalog.access.is_member(catalog.viewer.session, owner))
             && !catalog.access.may(catalog.viewer.current, Attribute::CreateRole);
         match is_limited {

@@ -31,8 +31,17 @@ impl ChannelCommand {
 /// CREATE API KEY, DROP API KEY.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ApiKeyCommand {
-    Create { name: String, role: Option<String>, valid_until: Option<String>, rate_limit: Option<u64> },
-    Drop { name: String, if_exists: bool },
+    Create {
+        name: String,
+        role: Option<String>,
+        valid_until: Option<String>,
+        rate_limit: Option<u64>,
+        scopes: orrery_types::scopes::Scopes,
+    },
+    Drop {
+        name: String,
+        if_exists: bool,
+    },
 }
 
 impl ApiKeyCommand {

@@ -22,6 +22,7 @@ pub(super) const API_KEYS: SystemView = view(
         ("valid_until", Timestamptz),
         ("rate_limit", Int8),
         ("is_valid", Bool),
+        ("scopes", Text),
     ],
 );
 

@@ -359,7 +359,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         match mailbox.take_lost_leader() {
             true if self.session.has_leader_state() => Err(forward::pinned_state_lost()),
             true if self.forwarding.is_none() => Err(Mailbox::shutdown()),
-            _ if mailbox.is_draining() => Err(Mailbox::shutdown()),
+            _ if mailbox.is_draining() => Err(mailbox.drain_reason()),
             _ => Ok(()),
         }
     }

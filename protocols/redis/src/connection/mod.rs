@@ -17,7 +17,7 @@ use crate::transaction::{Call, Watched};
 use orrery_base::rng::Rng;
 use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Error, Result, SqlState};
-use orrery_engine::{Host, Kept, Mailbox};
+use orrery_engine::{Host, Kept};
 use orrery_gateway::{Gateway, Login};
 use std::collections::BTreeSet;
 use std::future::poll_fn;
@@ -237,8 +237,12 @@ fn check_alive(client: &Client, context: &Context<'_>) -> Result<()> {
 /// [`check_alive`] between commands. Watches, subscriptions and blocked commands would miss the writes of another leader.
 fn check_idle(client: &Client, context: &Context<'_>) -> Result<()> {
     check_alive(client, context)?;
-    let must_end = lock(&client.inbox).mailbox.as_ref().is_some_and(|it| it.has_news());
-    if must_end { Err(Mailbox::shutdown()) } else { Ok(()) }
+    let inbox = lock(&client.inbox);
+    inbox
+        .mailbox
+        .as_ref()
+        .filter(|mailbox| mailbox.has_news())
+        .map_or(Ok(()), |mailbox| Err(mailbox.drain_reason()))
 }
 
 /// Polls a timer, and removes it once it has rung.

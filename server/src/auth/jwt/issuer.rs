@@ -12,6 +12,7 @@ use hyper::{Request, Uri};
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::scopes::Scopes;
 use serde::Deserialize;
 use serde_json::Value;
 use std::net::IpAddr;
@@ -36,6 +37,8 @@ pub struct JwtIssuer {
     pub(super) role_claim: Option<String>,
     pub(super) database: Option<String>,
     pub(super) database_claim: Option<String>,
+    #[serde(default, deserialize_with = "crate::auth::protocol::read_scopes")]
+    pub(super) scopes: Scopes,
     key_file: Option<PathBuf>,
     secret_file: Option<PathBuf>,
     ca_file: Option<String>,
@@ -69,6 +72,12 @@ impl Issuer {
     /// Makes no request, so a server starts while its issuer is down. Errors: F0000.
     pub(crate) fn new(config: &JwtIssuer) -> Result<Issuer> {
         config.check().map_err(|why| invalid(format!("jwt issuer \"{}\": {why}", config.issuer)))?;
+        if config.scopes == Scopes::All {
+            tracing::warn!(
+                issuer = config.issuer,
+                "this issuer has no `scopes`, so its tokens can run any SQL of their roles"
+            );
+        }
         Ok(Issuer { config: config.clone(), cache: Mutex::default(), reading: Default::default() })
     }
 

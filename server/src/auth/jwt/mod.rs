@@ -15,6 +15,7 @@ pub use issuer::JwtIssuer;
 use keys::Algorithm;
 use orrery_base::Result;
 use orrery_base::time::Micros;
+use orrery_types::scopes::Interface;
 use serde::Deserialize;
 use serde_json::Value;
 use std::sync::Arc;
@@ -39,17 +40,21 @@ struct Jwt<'a> {
 pub(super) async fn verify(
     issuers: &[Arc<Issuer>],
     text: &str,
+    interface: Interface,
     platform: &Arc<dyn Platform>,
 ) -> Result<Bearer> {
     let (token, mut refusal) = (Jwt::parse(text).ok_or_else(no_valid_token)?, no_valid_token());
+    let mut out_of_scope = None;
     for issuer in issuers.iter().filter(|it| token.claims["iss"] == it.config.issuer) {
         let signed = issuer.check_signature(&token, platform).await;
+        // Several entries may trust one issuer, each for other interfaces.
         match signed.and_then(|()| token.bearer(&issuer.config, platform.now())) {
-            Ok(bearer) => return Ok(bearer),
+            Ok(bearer) if issuer.config.scopes.allow(interface) => return Ok(bearer),
+            Ok(bearer) => out_of_scope = Some(bearer),
             Err(error) => refusal = error,
         }
     }
-    Err(refusal)
+    out_of_scope.ok_or(refusal)
 }
 
 impl Jwt<'_> {
@@ -87,7 +92,12 @@ impl Jwt<'_> {
             }
             None => config.database.clone(),
         };
-        let grant = Grant { claims: claims.to_string(), expires: Some(expires), api_key: None };
+        let grant = Grant {
+            claims: claims.to_string(),
+            expires: Some(expires),
+            scopes: config.scopes.clone(),
+            ..Grant::default()
+        };
         Ok(Bearer { user: Some(role.clone()), database, grant: Some(grant) })
     }
 

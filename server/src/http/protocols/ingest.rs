@@ -1,6 +1,7 @@
 //! InfluxDB's write routes, and Prometheus remote write.
 
 use super::{Job, header, refusal};
+use crate::auth::protocol::Protocol;
 use crate::http::Visit;
 use crate::http::request::{self, BODY_BYTES_MAX, Work, malformed};
 use crate::http::sink::FirstValue;
@@ -58,9 +59,9 @@ async fn write(visit: &Visit, mut request: Request) -> Result<()> {
     let argument = |name| pairs.iter().find(|it| it.0 == name).map(|it| it.1.as_str());
     let database = ["bucket", "db", "database"].into_iter().find_map(argument);
     let (protocol, format, encoding) = match request.uri().path() {
-        PROMETHEUS_PATH => ("prometheus", Format::Prometheus, "snappy"),
+        PROMETHEUS_PATH => (Protocol::Prometheus, Format::Prometheus, "snappy"),
         _ => (
-            "influx",
+            Protocol::Influx,
             Format::Lines(Precision::parse(argument("precision").unwrap_or_default())?),
             "identity",
         ),
@@ -74,7 +75,7 @@ async fn write(visit: &Visit, mut request: Request) -> Result<()> {
 
 async fn caller(
     visit: &Visit,
-    protocol: &'static str,
+    protocol: Protocol,
     headers: &HeaderMap,
     database: Option<&str>,
 ) -> Result<Caller> {

@@ -1,6 +1,7 @@
 //! `POST /sql`, as Neon's serverless driver sends it.
 
 use super::{Job, header, refusal};
+use crate::auth::protocol::Protocol;
 use crate::http::request::{self, BODY_BYTES_MAX, Statement, Work};
 use crate::http::sink::{Sink, check_document};
 use crate::http::statements::{Caller, Params, RequestSession};
@@ -29,10 +30,15 @@ async fn run(visit: &Visit, mut request: Request) -> Result<String> {
     let mut caller = match authorization(&headers, "bearer") {
         None => {
             visit
-                .caller_by_password("neon", password, (&user, database.as_ref().unwrap_or(&user)), &headers)
+                .caller_by_password(
+                    Protocol::Neon,
+                    password,
+                    (&user, database.as_ref().unwrap_or(&user)),
+                    &headers,
+                )
                 .await?
         }
-        token => Caller::verified(visit, visit.bearer("neon", token).await?, &headers),
+        token => Caller::verified(visit, visit.bearer(Protocol::Neon, token).await?, &headers),
     };
     if !user.is_empty() && caller.bearer.user.as_ref() != Some(&user) {
         return Err(Error::denied("the token is not for the role of the connection string"));

@@ -3,6 +3,7 @@
 
 use crate::auth::Bearer;
 use crate::auth::outcome::Attempt;
+use crate::auth::protocol::Protocol;
 use crate::http::Visit;
 use crate::http::statements::Caller;
 use crate::rules::Method;
@@ -39,7 +40,7 @@ impl Visit {
     /// Errors: those of [`Visit::check_password`].
     pub(super) async fn caller_by_password(
         &self,
-        protocol: &'static str,
+        protocol: Protocol,
         secret: String,
         names: (&str, &str),
         headers: &HeaderMap,

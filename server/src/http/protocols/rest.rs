@@ -2,6 +2,7 @@
 
 use super::{Job, header, refusal};
 use crate::auth::outcome::Attempt;
+use crate::auth::protocol::Protocol;
 use crate::auth::{Bearer, Grant};
 use crate::http::Visit;
 use crate::http::request::{self, BODY_BYTES_MAX, Work};
@@ -9,6 +10,7 @@ use crate::http::sink::{FirstValue, Sink, check_document};
 use crate::http::statements::{Caller, Params, RequestSession};
 use crate::http::tokens::authorization;
 use axum::extract::Request;
+use axum::http::request::Parts;
 use axum::response::Response;
 use orrery_base::{Error, Result};
 use orrery_engine::{Field, Notice, Rows, Tag, TaskRunner};
@@ -17,6 +19,7 @@ use orrery_types::builtin_hint::with_builtin_hint;
 use orrery_types::columns::Batch;
 use orrery_types::datum::Datum;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 
 pub(super) const PREFIX: &str = "/rest/v1/";
 
@@ -55,10 +58,13 @@ async fn run(visit: &Visit, request: Request, is_anonymous: bool) -> Result<Resp
     let (loaded, (parts, body)) = (visit.server.loaded(), request.into_parts());
     let (config, headers) = (&loaded.config.rest, &parts.headers);
     let proof = match config.anonymous_role.as_ref().filter(|_| is_anonymous) {
-        Some(role) => (anonymous(role), Attempt::new(&visit.peer, "rest", "anonymous")),
+        Some(role) => (anonymous(role), Attempt::new(&visit.peer, Protocol::Rest, "anonymous")),
         None => {
             visit
-                .bearer("rest", authorization(headers, "bearer").or_else(|| header(headers, "apikey")))
+                .bearer(
+                    Protocol::Rest,
+                    authorization(headers, "bearer").or_else(|| header(headers, "apikey")),
+                )
                 .await?
         }
     };
@@ -77,14 +83,43 @@ async fn run(visit: &Visit, request: Request, is_anonymous: bool) -> Result<Resp
         orrery_rest::Request::parse(parts.method.as_str(), target, joined, body, &config.schemas)?;
     request.max_rows = config.max_rows;
     let database = caller.bearer.database.as_ref().or(config.database.as_ref()).cloned();
-    let work = Work { database, settings: request.settings(), ..Work::default() };
+    let mut work = Work { database, settings: request.settings(), ..Work::default() };
+    match &mut caller.bearer.grant {
+        Some(grant) => grant.request = request_settings(&parts),
+        None => work.settings.extend(request_settings(&parts)),
+    }
     response(caller.run(Job::Rest(request), work).await?)
         .ok_or_else(|| Error::internal("a malformed REST response"))
 }
 
+/// The settings in which PostgREST shows a request to policies and functions. The headers with the token are left out.
+fn request_settings(request: &Parts) -> BTreeMap<String, String> {
+    let mut headers = BTreeMap::new();
+    let mut cookies = BTreeMap::new();
+    for (name, value) in &request.headers {
+        let value = String::from_utf8_lossy(value.as_bytes());
+        match name.as_str() {
+            "authorization" | "apikey" => {}
+            "cookie" => {
+                let pairs = value.split(';').filter_map(|pair| pair.trim().split_once('='));
+                cookies.extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+            }
+            name => {
+                headers.insert(name, value);
+            }
+        }
+    }
+    let path = request.uri.path().strip_prefix(PREFIX).unwrap_or_default().trim_start_matches('/');
+    BTreeMap::from([
+        ("request.method".to_owned(), request.method.to_string()),
+        ("request.path".to_owned(), format!("/{path}")),
+        ("request.headers".to_owned(), serde_json::json!(headers).to_string()),
+        ("request.cookies".to_owned(), serde_json::json!(cookies).to_string()),
+    ])
+}
+
 fn anonymous(role: &str) -> Bearer {
-    let grant =
-        Grant { claims: serde_json::json!({ "role": role }).to_string(), expires: None, api_key: None };
+    let grant = Grant { claims: serde_json::json!({ "role": role }).to_string(), ..Grant::default() };
     Bearer { user: Some(role.to_owned()), database: None, grant: Some(grant) }
 }
 

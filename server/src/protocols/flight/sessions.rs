@@ -3,6 +3,7 @@
 
 use crate::auth::no_valid_token;
 use crate::auth::outcome::Attempt;
+use crate::auth::protocol::Protocol;
 use crate::descriptors::Place;
 use crate::host::Client;
 use crate::http::Token;
@@ -37,7 +38,7 @@ const CANCEL_DELAY: Duration = Duration::from_secs(1);
 
 pub(super) struct Sessions {
     server: Arc<Server>,
-    protocol: &'static str,
+    protocol: Protocol,
     peer: Peer,
     secured: Option<Secured>,
     place: Place,
@@ -88,7 +89,7 @@ impl Call {
 impl Sessions {
     pub(super) fn new(
         server: Arc<Server>,
-        protocol: &'static str,
+        protocol: Protocol,
         (peer, secured): (Peer, Option<Secured>),
         place: Place,
     ) -> Self {
@@ -230,7 +231,7 @@ impl Sessions {
     }
 
     fn settings(&self) -> Vec<(String, String)> {
-        vec![("application_name".to_owned(), self.protocol.to_owned())]
+        vec![("application_name".to_owned(), self.protocol.name().to_owned())]
     }
 
     fn start(&self, client: (Session, Client)) -> Handle {

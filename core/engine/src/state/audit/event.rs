@@ -60,8 +60,10 @@ pub(crate) struct Actor {
     pub(crate) role: String,
     pub(crate) login: String,
     pub(crate) address: String,
+    /// Who holds the session's token. It is stored as a part of each entry's detail.
+    pub(crate) token_holder: String,
 }
-stored!(Actor { session, role, login, address });
+stored!(Actor { session, role, login, address; token_holder });
 
 /// What is the same each time that a session runs a statement.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -227,7 +229,13 @@ mod tests {
 
     #[test]
     fn golden_bytes() {
-        let actor = Actor { session: 7, role: "r".into(), login: "l".into(), address: "a".into() };
+        let actor = Actor {
+            session: 7,
+            role: "r".into(),
+            login: "l".into(),
+            address: "a".into(),
+            ..Actor::default()
+        };
         let subject = Subject {
             statement: "s".into(),
             tables: vec!["t".into()],

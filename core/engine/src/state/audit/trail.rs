@@ -20,6 +20,7 @@ const TEXT_BYTES_MAX: usize = 4 << 10;
 #[derive(Default)]
 pub(crate) struct SessionAudit {
     actor: Option<Arc<Actor>>,
+    pub(crate) token_holder: String,
     /// That of the running statement.
     pub(crate) trail: Weak<Trail>,
     /// Set by the fast path for the commit of an audited autocommit write.
@@ -39,6 +40,7 @@ impl SessionAudit {
                 role: role.into(),
                 login: login.into(),
                 address: address.unwrap_or("").into(),
+                token_holder: self.token_holder.clone(),
             }
             .into()
         };
@@ -79,7 +81,11 @@ impl Access {
         outcome: Option<SqlState>,
         time: Micros,
     ) -> Event {
-        let Access { kind, mut tables, txn, detail, .. } = self;
+        let Access { kind, mut tables, txn, mut detail, .. } = self;
+        if !detail.is_empty() && !actor.token_holder.is_empty() {
+            detail += "; ";
+        }
+        detail += &actor.token_holder;
         tables.sort_unstable();
         tables.dedup();
         let redact = || orrery_parse::normal_text(prepared.counted_text(), TEXT_BYTES_MAX).into();

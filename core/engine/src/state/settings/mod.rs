@@ -7,6 +7,7 @@ pub(crate) mod setting;
 pub(crate) mod table;
 #[cfg(test)]
 mod tests;
+pub(crate) mod token;
 pub(crate) mod tuning;
 pub(crate) mod values;
 
@@ -28,6 +29,7 @@ use orrery_types::text::FormatSettings;
 use setting::{Assignment, Setting, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use token::VerifiedToken;
 
 /// The settings of one session.
 #[derive(Clone, Debug, PartialEq)]
@@ -78,8 +80,8 @@ pub struct Settings {
     pub path: Option<SearchPath>,
     /// `check_function_bodies` is off.
     pub trusts_bodies: bool,
-    /// `orrery.claims`, if the session logged in with a token.
-    pub(crate) claims: Option<Arc<str>>,
+    /// Set if the session logged in with a token.
+    pub(crate) token: Option<Arc<VerifiedToken>>,
     /// The roles that the session has asked for.
     pub(crate) assumed: Assumed,
     /// The session belongs to a server's client. Only then do `charset`, the idle timeouts and
@@ -139,7 +141,7 @@ impl Default for Settings {
             search_path: table::SEARCH_PATH.to_owned(),
             path: None,
             trusts_bodies: false,
-            claims: None,
+            token: None,
             assumed: Default::default(),
             is_served: false,
             is_attached: false,
@@ -193,7 +195,7 @@ impl Settings {
         let folded = name.to_ascii_lowercase();
         let value = match table::find(&folded) {
             Some(setting) => setting.value(self, db).map(Value::shown),
-            None => self.custom.get(&folded).cloned(),
+            None => self.custom_values().find(|(name, _)| **name == folded).map(|(_, value)| value.clone()),
         };
         value.ok_or_else(|| values::unknown(name))
     }
@@ -218,6 +220,9 @@ impl Settings {
         let Some((prefix, _)) = folded.split_once('.') else { return Ok(false) };
         if matches!(prefix, "orrery" | "memory") {
             return Ok(false);
+        }
+        if self.token.is_some() && VerifiedToken::governs(folded) {
+            return Err(VerifiedToken::refusal(folded));
         }
         let is_name = |part: &str| {
             part.starts_with(|it: char| is_alphanumeric(it) && !it.is_ascii_digit() || it == '_')
@@ -309,7 +314,7 @@ impl Settings {
     pub(crate) fn discard_all(&mut self) -> Result<()> {
         let defaults = self.defaults.clone();
         *self = Settings {
-            claims: self.claims.take(),
+            token: self.token.take(),
             is_served: self.is_served,
             is_attached: self.is_attached,
             read_only: self.stays_read_only,

@@ -98,7 +98,7 @@ pub(super) static TABLE: &[Setting] = &[
     Setting::preset("orrery.claims", "{}")
         .about(CLIENT, "The claims of the token that the session logged in with, as JSON.")
         .set(|_, to| Err(super::setting::unchangeable(to)))
-        .show(|it| text(it.session.claims.as_deref().unwrap_or(it.setting.default))),
+        .show(|it| text(it.session.token.as_ref().map_or(it.setting.default, |token| &token.claims))),
     Setting::new(Settings::MAX_STALENESS, "0", Milliseconds)
         .about(CLIENT, "How far a transaction's snapshot may lag the cluster's leader.")
         .set(|s, to| to.parse(milliseconds).map(|ms| s.max_staleness_ms = ms))

@@ -13,7 +13,7 @@ use orrery_types::datum::Datum;
 pub(crate) fn shown_settings(environment: &StatementEnvironment) -> Result<ViewRows> {
     let row =
         |name: &str| Ok(vec![text(name), text(environment.settings.show_in(Some(&environment.db), name)?)]);
-    let custom = environment.settings.custom.iter().map(|(name, value)| Ok(vec![text(name), text(value)]));
+    let custom = environment.settings.custom_values().map(|(name, value)| Ok(vec![text(name), text(value)]));
     let derived = identity::DERIVED.map(|name| {
         Ok(vec![text(name), text(identity::shown(&environment.catalog, &environment.settings, name))])
     });

@@ -24,6 +24,7 @@ pub(super) async fn api_keys(environment: &StatementEnvironment, cx: &Cx) -> Res
                 key.valid_until.map_or(Datum::Null, Datum::Timestamptz),
                 key.rate_limit.map_or(Datum::Null, int),
                 Datum::Bool(key.is_valid(catalog, environment.db.name.as_deref(), cx.now())),
+                key.scopes.names().map_or(Datum::Null, text),
             ]);
         }
     }

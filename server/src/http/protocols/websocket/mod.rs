@@ -4,6 +4,7 @@ mod stream;
 
 use super::header;
 use crate::auth::outcome::Attempt;
+use crate::auth::protocol::Protocol;
 use crate::connection::{self, Entered};
 use crate::host::Client;
 use crate::http::answer::Failure;
@@ -68,7 +69,8 @@ pub(in crate::http) async fn serve(visit: Visit, upgrade: OnUpgrade) {
 }
 
 async fn enter(visit: &Visit, socket: Socket) -> Result<Entered> {
-    let (mut channel, mut attempt) = (Channel::new(socket), Attempt::new(&visit.peer, "websocket", ""));
+    let (mut channel, mut attempt) =
+        (Channel::new(socket), Attempt::new(&visit.peer, Protocol::Websocket, ""));
     let entered = match startup::opening(&mut channel, false).await {
         Ok(Opening::Login(login)) => log_in(visit, &mut channel, login, &mut attempt).await,
         Ok(Opening::Cancel(key)) => {
