@@ -39,6 +39,7 @@ mod variables;
 mod watch;
 mod workload;
 
+use orrery_drivers::counting_allocator::CountingAllocator;
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::process::ExitCode;
 
@@ -52,6 +53,10 @@ use shell::{Flow, Shell};
 const USAGE_STATUS: u8 = 2;
 /// The simulator keeps 1–3 for what it found.
 const SIM_USAGE_STATUS: u8 = 4;
+
+/// The server's backstop for memory limits reads its counts.
+#[global_allocator]
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 fn main() -> ExitCode {
     let (arguments, scripts) = match args::parse(std::env::args_os()) {

@@ -11,6 +11,7 @@
 //! Nothing here knows a page, a log batch or a statement.
 
 mod cooperative;
+pub mod counting_allocator;
 #[cfg(unix)]
 mod direct;
 #[cfg(unix)]

@@ -21,6 +21,7 @@ mod descriptors;
 mod host;
 mod http;
 mod login;
+mod memory_backstop;
 mod metrics;
 pub mod platform;
 mod post;

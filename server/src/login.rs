@@ -7,6 +7,7 @@ use crate::clients::Entry;
 use crate::database::{Database, no_database, shutting_down};
 use crate::databases::MAINTENANCE;
 use crate::host::Client;
+use crate::memory_backstop::MemoryBackstop;
 use crate::platform::Peer;
 use crate::rules::{Method, Visitor};
 use crate::server::Server;
@@ -119,6 +120,7 @@ impl Server {
         let connections = quotas.connections.filter(|_| is_own).and_then(|it| u32::try_from(it).ok());
         role.database.connection_limit = role.database.connection_limit.into_iter().chain(connections).min();
         refuse_superuser_settings(&role, &settings)?;
+        refuse_token_settings(grant.as_ref(), &settings)?;
         if login.is_replication && !role.can_replicate {
             return Err(Error::denied("must be superuser or replication role to start walsender"));
         }
@@ -157,10 +159,10 @@ impl Server {
         own_settings
             .retain(|(name, _)| grant.is_none() || !VerifiedToken::governs(&name.to_ascii_lowercase()));
         let memory = quotas.memory_bytes.map(|it| Arc::new(seat.quota.in_database(it, meter.memory.clone())));
-        session.serve(
-            &[loaded.config.session_settings(), own_settings.clone()].concat(),
-            memory.or_else(|| Some(seat.quota.clone())),
-        )?;
+        let memory = memory.unwrap_or_else(|| seat.quota.clone());
+        runner.backstop =
+            memory.user_limit_bytes().map(|limit| MemoryBackstop::new(limit, database.engine.store()).into());
+        session.serve(&[loaded.config.session_settings(), own_settings.clone()].concat(), Some(memory))?;
         session.limit_temp_files(seat.files.clone());
         let token =
             grant.clone().map(|grant| self.adopt_token(&session, &database, &user, grant)).transpose()?;
@@ -305,4 +307,15 @@ fn refuse_superuser_settings(role: &Credentials, settings: &[(String, String)]) 
 /// 28000
 pub(crate) fn unauthorized(message: String) -> Error {
     Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, message)
+}
+
+/// Errors: 55P02 if a client with a token asks for a setting that the token governs.
+fn refuse_token_settings(grant: Option<&Grant>, settings: &[(String, String)]) -> Result<()> {
+    match settings
+        .iter()
+        .find(|(name, _)| grant.is_some() && VerifiedToken::governs(&name.to_ascii_lowercase()))
+    {
+        Some((name, _)) => Err(VerifiedToken::refusal(name)),
+        None => Ok(()),
+    }
 }

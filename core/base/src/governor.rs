@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 
-/// The driver's wall clock. It is read only to enforce a deadline, and a simulation gives none (L2).
+/// The driver's wall clock. It is read only to enforce a deadline and to end a slice, and a simulation gives none (L2).
 pub type Clock = Arc<dyn Fn() -> Micros + Send + Sync>;
 
 /// Units of work between two checks for a cancellation. A unit is about one byte processed.
@@ -90,9 +90,7 @@ impl Governor {
 
     /// Errors: 57014 if the statement was cancelled or its deadline has passed; 54000 beyond the work of [`Governor::bounded`].
     pub fn check(&self) -> Result<()> {
-        if self.cancel.as_ref().is_some_and(Cancel::is_asked) {
-            return Err(cancelled());
-        }
+        self.cancel.as_ref().map_or(Ok(()), Cancel::check)?;
         let deadline = self.deadline.load(Relaxed);
         if deadline != u64::MAX && self.has_reached(deadline) {
             return Err(timed_out());

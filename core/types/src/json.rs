@@ -3,6 +3,8 @@
 //!
 //! Invariant JSB1: two `jsonb` values are equal exactly if their [`key`]s are; the keys' order is PostgreSQL's.
 
+mod streaming;
+
 use crate::key::KeyWriter;
 use crate::names::is_alphanumeric;
 use crate::numeric::Numeric;
@@ -50,7 +52,9 @@ fn invalid(detail: impl Into<String>) -> Error {
 
 /// Checks the text of a `json`. Errors: 22P02, 54001.
 pub fn check(text: &str) -> Result<()> {
-    outline(text).map(drop)
+    let mut reader = Reader { text, at: 0, converts: false };
+    reader.skip(0)?;
+    reader.end()
 }
 
 /// What a valid text is made of: its strings may lack what their escapes stand for. Errors: 22P02, 54001.
@@ -104,11 +108,12 @@ fn exponent_node_count(rest: &[u8]) -> usize {
     exponent / NODE_DIGITS
 }
 
-/// The normal form of a text. Errors: as [`parse`].
+/// The normal form of a text. Errors: as [`parse`]; 54000 if exponents make it far longer than the text.
 pub fn normalize(text: &str) -> Result<String> {
-    let mut node = parse(text)?;
-    sort(&mut node)?;
-    Ok(to_text(&node))
+    let mut reader = Reader { text, at: 0, converts: true };
+    let mut normal = String::with_capacity(text.len());
+    reader.write_normal(0, &mut normal)?;
+    reader.end().map(|()| normal)
 }
 
 /// The text of a value made by other means, in the normal form. Errors: 22003.
@@ -353,12 +358,16 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn whole(&mut self) -> Result<Node> {
         let node = self.node(0)?;
+        self.end().map(|()| node)
+    }
+
+    fn end(&mut self) -> Result<()> {
         self.blank();
         if self.at < self.text.len() {
             let found = self.token();
             return Err(invalid(format!("Expected end of input, but found \"{found}\".")));
         }
-        Ok(node)
+        Ok(())
     }
 
     fn blank(&mut self) {
@@ -390,11 +399,17 @@ impl Reader<'_> {
         invalid(format!("Expected {wanted}, but found \"{found}\"."))
     }
 
-    fn node(&mut self, depth: usize) -> Result<Node> {
+    /// Moves to the first byte of a value, and returns it.
+    fn begin_value(&mut self, depth: usize) -> Result<Option<u8>> {
         if depth > DEPTH_MAX {
             return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
         }
         self.blank();
+        Ok(self.peek())
+    }
+
+    fn node(&mut self, depth: usize) -> Result<Node> {
+        self.begin_value(depth)?;
         let start = self.at;
         let value = match self.peek() {
             Some(b'{') => self.object(depth)?,
@@ -417,56 +432,52 @@ impl Reader<'_> {
     }
 
     fn object(&mut self, depth: usize) -> Result<Value> {
-        self.at += 1;
         let mut members = Vec::new();
-        self.blank();
-        if self.peek() == Some(b'}') {
-            self.at += 1;
-            return Ok(Value::Object(members));
-        }
-        loop {
-            self.blank();
-            if self.peek() != Some(b'"') {
-                let wanted = if members.is_empty() { "string or \"}\"" } else { "string" };
-                return Err(self.unexpected(wanted));
-            }
-            let key = self.string()?;
-            self.blank();
-            if self.peek() != Some(b':') {
-                return Err(self.unexpected("\":\""));
-            }
-            self.at += 1;
+        while let Some(key) = self.next_key(members.is_empty())? {
             members.push((key, self.node(depth + 1)?));
-            self.blank();
-            match self.peek() {
-                Some(b',') => self.at += 1,
-                Some(b'}') => break,
-                _ => return Err(self.unexpected("\",\" or \"}\"")),
-            }
         }
-        self.at += 1;
         Ok(Value::Object(members))
     }
 
     fn array(&mut self, depth: usize) -> Result<Value> {
-        self.at += 1;
         let mut items = Vec::new();
-        self.blank();
-        if self.peek() == Some(b']') {
-            self.at += 1;
-            return Ok(Value::Array(items));
-        }
-        loop {
+        while self.next_item(items.is_empty(), b']')? {
             items.push(self.node(depth + 1)?);
-            self.blank();
-            match self.peek() {
-                Some(b',') => self.at += 1,
-                Some(b']') => break,
-                _ => return Err(self.unexpected("\",\" or \"]\"")),
-            }
+        }
+        Ok(Value::Array(items))
+    }
+
+    /// Passes the opening bracket or a comma. At the end it passes `closing`, and returns `false`.
+    fn next_item(&mut self, is_first: bool, closing: u8) -> Result<bool> {
+        self.at += usize::from(is_first);
+        self.blank();
+        let has_item = self.peek() != Some(closing);
+        if has_item && is_first {
+            return Ok(true);
+        }
+        if has_item && self.peek() != Some(b',') {
+            return Err(self.unexpected(&format!("\",\" or \"{}\"", char::from(closing))));
         }
         self.at += 1;
-        Ok(Value::Array(items))
+        Ok(has_item)
+    }
+
+    /// The same in an object, where it also passes a key and its colon.
+    fn next_key(&mut self, is_first: bool) -> Result<Option<String>> {
+        if !self.next_item(is_first, b'}')? {
+            return Ok(None);
+        }
+        self.blank();
+        if self.peek() != Some(b'"') {
+            return Err(self.unexpected(if is_first { "string or \"}\"" } else { "string" }));
+        }
+        let key = self.string()?;
+        self.blank();
+        if self.peek() != Some(b':') {
+            return Err(self.unexpected("\":\""));
+        }
+        self.at += 1;
+        Ok(Some(key))
     }
 
     fn number(&mut self) -> Result<Value> {

@@ -11,7 +11,7 @@ mod parts;
 mod sync;
 
 use models::{MODELS, Model};
-use orrery_base::{AlignedBuf, Result, SimHooks, buggify, disk, governor, limits, time};
+use orrery_base::{AlignedBuf, Error, Result, SimHooks, buggify, disk, governor, limits, time};
 use parts::{mem, store, txn};
 use shuttle::scheduler::{PctScheduler, RandomScheduler};
 use shuttle::{Config, FailurePersistence, Runner};

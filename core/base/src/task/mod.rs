@@ -140,12 +140,35 @@ struct CancelState {
     asked: AtomicBool,
     /// The next [`Cancel::reset`] leaves a request that is there.
     armed: AtomicBool,
+    /// The error of the latest request, if that is not the usual one.
+    reason: Mutex<Option<crate::Error>>,
     waker: Mutex<Option<Waker>>,
 }
 
 impl Cancel {
     /// Asks. The task answers 57014 at its next budget check or lock wait.
     pub fn cancel(&self) {
+        self.ask(None);
+    }
+
+    /// The same with another error.
+    pub fn cancel_with(&self, reason: crate::Error) {
+        self.ask(Some(reason));
+    }
+
+    /// Errors: that of the request, if there is one.
+    #[inline]
+    pub fn check(&self) -> Result<()> {
+        if self.is_asked() { Err(self.reason()) } else { Ok(()) }
+    }
+
+    #[cold]
+    fn reason(&self) -> crate::Error {
+        lock(&self.0.reason).clone().unwrap_or_else(crate::governor::cancelled)
+    }
+
+    fn ask(&self, reason: Option<crate::Error>) {
+        *lock(&self.0.reason) = reason;
         self.0.asked.store(true, Ordering::Release);
         if let Some(waker) = lock(&self.0.waker).take() {
             waker.wake();
@@ -407,9 +430,7 @@ impl Cx {
 
     /// Errors: 57014 when the task was cancelled or its deadline passed.
     pub fn check_cancel(&self) -> Result<()> {
-        if self.0.cancel.is_asked() {
-            return Err(crate::governor::cancelled());
-        }
+        self.0.cancel.check()?;
         if self.now() >= self.0.deadline.load(Ordering::Relaxed) {
             return Err(crate::governor::timed_out());
         }

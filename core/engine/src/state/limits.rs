@@ -49,7 +49,7 @@ impl SessionState {
 
 impl SessionHandle {
     pub(crate) fn governor(&self, state: &SessionState, deadline: Option<Micros>) -> Governor {
-        let clock = deadline.and_then(|_| self.db.clock.get().cloned());
+        let clock = self.db.clock.get().cloned();
         Governor::new(self.cancel().clone(), clock, deadline, state.memory_limits(&self.db))
     }
 

@@ -6,14 +6,19 @@
 
 use crate::state::activity::SessionActivity;
 use crate::state::mailbox::{Mailbox, Notification};
+use orrery_base::governor::out_of_memory;
 use orrery_base::task::lock;
 use orrery_base::{Error, Result, SqlState, limits};
+use orrery_exec::MemoryQuota;
 use orrery_parse::ast::ChannelCommand;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 /// As in PostgreSQL.
 const PAYLOAD_BYTES_MAX: usize = 7999;
+
+/// What a transaction's notifications may take if its user has no limit.
+const PENDING_BYTES_MAX: usize = 1 << 30;
 
 /// The listeners of a database, by channel and session id.
 #[derive(Default)]
@@ -27,8 +32,14 @@ pub(crate) struct Channels {
     listeners: Arc<Listeners>,
     session: Arc<SessionActivity>,
     /// The commands that take effect at commit.
-    pending: Mutex<Vec<ChannelCommand>>,
+    pending: Mutex<Vec<Pending>>,
     listened: Mutex<BTreeSet<String>>,
+}
+
+struct Pending {
+    command: ChannelCommand,
+    /// The memory of this command and of all before it.
+    total_bytes: usize,
 }
 
 impl Channels {
@@ -36,10 +47,12 @@ impl Channels {
         Channels { listeners, session, ..Channels::default() }
     }
 
-    /// Queues a command until its transaction commits. Errors: 22023.
-    pub(crate) fn push(&self, command: ChannelCommand) -> Result<()> {
+    /// Queues a command until its transaction commits. Errors: 22023, 53200.
+    pub(crate) fn push(&self, command: ChannelCommand, quota: Option<&MemoryQuota>) -> Result<()> {
+        let mut bytes = size_of::<Pending>() + limits::IDENTIFIER_BYTES_MAX;
         let invalid = |message| Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
         if let ChannelCommand::Notify { channel, payload } = &command {
+            bytes += payload.len();
             if channel.is_empty() {
                 return invalid("channel name cannot be empty");
             }
@@ -50,7 +63,20 @@ impl Channels {
                 return invalid("payload string too long");
             }
         }
-        lock(&self.pending).push(command);
+        let mut pending = lock(&self.pending);
+        // A trigger often sends one notification for each row, which is delivered once.
+        if pending.last().is_some_and(|last| last.command == command) {
+            return Ok(());
+        }
+        let total_bytes = pending.last().map_or(0, |last| last.total_bytes) + bytes;
+        let limit = quota.and_then(MemoryQuota::user_limit_bytes).unwrap_or(PENDING_BYTES_MAX);
+        if total_bytes > limit {
+            return Err(out_of_memory().with_detail(format!(
+                "The notifications of this transaction would take more than {} MiB.",
+                limit >> 20
+            )));
+        }
+        pending.push(Pending { command, total_bytes });
         Ok(())
     }
 
@@ -70,9 +96,9 @@ impl Channels {
             return;
         }
         let mut listeners = lock(&self.listeners.0);
-        pending.iter().for_each(|command| self.subscribe(&mut listeners, command));
+        pending.iter().for_each(|Pending { command, .. }| self.subscribe(&mut listeners, command));
         let mut sent = BTreeSet::new();
-        for command in &pending {
+        for Pending { command, .. } in &pending {
             let ChannelCommand::Notify { channel, payload } = command else { continue };
             if sent.insert((channel, payload)) {
                 let of_channel = (channel.clone(), 0)..=(channel.clone(), u64::MAX);

@@ -159,7 +159,7 @@ async fn run_immediate(
             if !matches!(command, ast::ChannelCommand::Unlisten(_)) {
                 session.db.require_leader("use a notification channel")?;
             }
-            state.channels.push(command.clone())?;
+            state.channels.push(command.clone(), state.quota.as_deref())?;
             Tag::command(command.tag())
         }
         Control::Checkpoint => checkpoint(session, cx).await?,

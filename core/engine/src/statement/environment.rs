@@ -286,7 +286,10 @@ impl StatementEnvironment {
         let (id, send): (i32, fn(&Mailbox)) = match signal.clone() {
             Signal::Notify { channel, payload } => {
                 self.db.require_leader("send a notification")?;
-                return self.channels.push(ChannelCommand::Notify { channel, payload }).map(|()| 1);
+                return self
+                    .channels
+                    .push(ChannelCommand::Notify { channel, payload }, self.quota.as_deref())
+                    .map(|()| 1);
             }
 
             Signal::MergePending(oid) => {
