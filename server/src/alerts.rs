@@ -1,6 +1,8 @@
-//! Writes the databases' alerts to the log when they begin, become critical or end, and counts them for Prometheus.
+//! Writes the databases' alerts to the log when they begin, become critical or end, and counts them for Prometheus. It logs failed jobs too.
 
 use crate::server::Server;
+use orrery_base::Duty;
+use orrery_base::jobs::JobStatus;
 use orrery_engine::Alert;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -11,16 +13,37 @@ use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_secs(10);
 
+/// What the log has said of a database.
+#[derive(Default)]
+struct Logged {
+    firing: Vec<Alert>,
+    jobs: BTreeMap<String, JobStatus>,
+}
+
 pub(crate) async fn keep_logging(server: Arc<Server>) {
-    let mut logged = BTreeMap::<String, Vec<Alert>>::new();
+    let mut logged = BTreeMap::<String, Logged>::new();
     loop {
         server.platform.sleep(PAUSE).await;
         let mut earlier = std::mem::take(&mut logged);
         for database in server.databases.all() {
             let firing = database.engine.firing_alerts(server.platform.now());
-            log_changes(&database.name, &earlier.remove(&database.name).unwrap_or_default(), &firing);
-            logged.insert(database.name.clone(), firing);
+            let jobs = database.engine.jobs();
+            let earlier = earlier.remove(&database.name).unwrap_or_default();
+            log_changes(&database.name, &earlier.firing, &firing);
+            log_failures(&database.name, &earlier.jobs, &jobs);
+            logged.insert(database.name.clone(), Logged { firing, jobs });
         }
+    }
+}
+
+fn log_failures(database: &str, before: &BTreeMap<String, JobStatus>, now: &BTreeMap<String, JobStatus>) {
+    for (job, status) in now {
+        let is_new = before.get(job).is_none_or(|earlier| earlier.failure_count != status.failure_count);
+        let Some(failure) = status.last_failure.as_ref().filter(|_| is_new) else { continue };
+        let error = &failure.error;
+        // The messages of a user's own errors may quote values.
+        let reason = (!matches!(error.duty(), Duty::User | Duty::Retry)).then(|| error.message());
+        tracing::warn!(database, job, code = %error.code(), reason, failures = status.failure_count, "job failed");
     }
 }
 

@@ -195,6 +195,13 @@ impl FromStr for Config {
 }
 
 impl Config {
+    pub(crate) fn user_limits(&self) -> orrery_engine::UserLimits {
+        orrery_engine::UserLimits {
+            settings: self.session_settings(),
+            memory_bytes: self.user_memory_mb.map(|megabytes| megabytes.saturating_mul(1 << 20)),
+        }
+    }
+
     /// Errors: F0000, and those of options and settings, which would otherwise be each client's.
     pub(crate) fn check(&self) -> Result<()> {
         const COUNT_MAX: usize = 1_000_000;

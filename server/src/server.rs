@@ -106,6 +106,7 @@ impl Server {
             config.max_connections,
             cluster.clone(),
         )?;
+        *lock(&databases.user_limits) = config.user_limits();
         if cluster.is_none() {
             databases.start(owner, &config).await?;
         }
@@ -151,6 +152,7 @@ impl Server {
         for key in self.config.keys_that_need_a_restart(&loaded.config) {
             tracing::warn!(key, "a changed key takes effect at the next start");
         }
+        *lock(&self.databases.user_limits) = loaded.config.user_limits();
         *lock(&self.loaded) = loaded;
         self.reload_count.fetch_add(1, Ordering::Release);
         Ok(())
@@ -267,7 +269,7 @@ impl Server {
             let serving = async {
                 match protocol {
                     Port::Other(it) => {
-                        (it.serve)(Accepted { server, protocol: it.name, stream, peer, place }).await
+                        (it.serve)(Accepted { server, protocol: it.protocol, stream, peer, place }).await
                     }
                     Port::Own(Protocol::Http) => Box::pin(http::serve(server, stream, peer, place)).await,
                     _ => connection::serve(server, stream, peer, place).await,

@@ -13,7 +13,7 @@ def database():
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
-    with site_in(tmp_path_factory.mktemp("memory"), "user_memory_mb = 32\n[options]\nmemory = '64MB'") as site:
+    with site_in(tmp_path_factory.mktemp("memory"), "user_memory_mb = 32\noptions = 'memory=64MB'") as site:
         resource.prlimit(site.process.pid, resource.RLIMIT_DATA, (768 << 20, 768 << 20))
         yield site
 

@@ -13,6 +13,7 @@ pub mod gauge;
 pub mod governor;
 pub mod hash;
 pub mod ids;
+pub mod jobs;
 pub mod kv;
 pub mod limits;
 pub mod prefetch;

@@ -47,6 +47,7 @@ pub use state::activity::{Connection, Encryption};
 pub use state::api_keys::ApiKey;
 pub use state::auto_parameters::{ForText, Places};
 pub use state::described::{Described, StatementDescription};
+pub use state::jobs::owner_session::UserLimits;
 pub use state::mailbox::{Mailbox, Notification};
 pub use state::monitoring::{Alert, AlertKind, MonitorHost};
 pub use state::prepared::{CursorUse, Prepared};

@@ -36,10 +36,10 @@ impl Database {
             let db =
                 Arc::new(DatabaseState::new(store, name, seed, statements, tuner.clone(), hooks, cx.now()));
             // Damage to them must not keep anybody from the data; `check` reports it.
-            drop(tuner.load_directives(&db, &cx).await);
-            drop(crate::state::replication::refresh(&db, &cx).await);
+            db.best_effort(&cx, "tuning directives", tuner.load_directives(&db, &cx).await);
+            db.best_effort(&cx, "replication slots", crate::state::replication::refresh(&db, &cx).await);
             // Before the first checkpoint, which would apply the database's retention to all tables.
-            crate::state::retention::expire(&db, &cx).await;
+            db.best_effort(&cx, "history expiry", crate::state::retention::expire(&db, &cx).await);
             match db.store.member() {
                 Some(member) => {
                     member.set_observer(Arc::new(Caches(Arc::downgrade(&db))));
@@ -53,7 +53,13 @@ impl Database {
                     }
                 }
                 // A reader needs no locks, so damage must not keep it from the data.
-                None => drop(db.store.recover_prepared(&cx).await),
+                None => {
+                    db.best_effort(
+                        &cx,
+                        "prepared transaction recovery",
+                        db.store.recover_prepared(&cx).await,
+                    );
+                }
             }
             crate::state::audit::open(&db, &cx).await;
             Ok(Database(db))

@@ -139,6 +139,7 @@ pub enum SystemViewKind {
     IndexActivity,
     IndexBuilds,
     ApiKeys,
+    Jobs,
     Quotas,
     Usage,
     /// Locks held and waited for.

@@ -110,7 +110,7 @@ impl Store {
                 }
                 let removed = self.after_superblock(&state, reason == CheckpointReason::Disk);
                 // A file that could not be cut is only longer than it need be.
-                let _ = self.shrink(cx).await;
+                self.jobs.record("file shrinking", self.shrink(cx).await, cx.now());
                 self.measure_data();
                 remove_segments(cx, removed).await?;
                 Ok(report)
@@ -506,7 +506,7 @@ impl Store {
 
     /// The store's own long-running task: the driver polls it beside the others. Checkpoints when one is due, syncs at
     /// the interval, makes the next log segment ready, and finishes batches whose owners are gone. Ends when the store
-    /// is closed. A failed background task is not an error here: whoever needs its effect meets the same failure.
+    /// is closed. A failure goes to [`Store::jobs`], and whoever needs its effect meets the same failure.
     pub fn housekeeping<'a>(self: &'a Arc<Self>, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             // When the interval's sync is due: other background tasks in between must not put it off.
@@ -530,20 +530,27 @@ impl Store {
                         drop(self.checkpointing.enter().await);
                         return Ok(());
                     }
-                    BackgroundTask::Scrub => drop(self.scrub_step(cx).await),
+                    BackgroundTask::Scrub => {
+                        self.jobs.record("scrub", self.scrub_step(cx).await, cx.now());
+                    }
                     BackgroundTask::Checkpoint(reason) => {
-                        if self.checkpoint_for(cx, reason).await.is_err() {
+                        if self
+                            .jobs
+                            .record("checkpoint", self.checkpoint_for(cx, reason).await, cx.now())
+                            .is_none()
+                        {
                             self.retry_not_before.store(cx.now() + RETRY_MICROS, Ordering::Relaxed);
                         }
                     }
                     BackgroundTask::Sync(batch_no) => {
                         sync_due = None;
-                        let _ = self.sync_log(cx, batch_no).await;
+                        self.jobs.record("log sync", self.sync_log(cx, batch_no).await, cx.now());
                     }
                     BackgroundTask::Grow => {
                         let bytes =
                             lock(&self.sequencer).log.as_ref().map_or(0, |log| log.space.preallocation());
-                        if self.grow_log(cx, Growth::of(bytes)).await.is_err() {
+                        let grown = self.grow_log(cx, Growth::of(bytes)).await;
+                        if self.jobs.record("log growth", grown, cx.now()).is_none() {
                             self.retry_not_before.store(cx.now() + RETRY_MICROS, Ordering::Relaxed);
                         }
                     }

@@ -81,6 +81,8 @@ pub struct Store {
     pub(crate) local_log: LocalLog,
     pub(crate) install: Mutex<()>,
     pub(crate) watches: crate::commit::watch::KeyWatches,
+    /// The background work of this store and of the layers above it.
+    pub jobs: orrery_base::jobs::JobLog,
     pub(crate) tree_watches: crate::commit::tree_watch::TreeWatches,
     pub(crate) change_order: crate::changes::ChangeOrder,
     pub(crate) growing: AsyncMutex,
@@ -116,6 +118,11 @@ pub struct Store {
 const READER_COUNT_MAX: usize = 64;
 
 impl Store {
+    /// Whether a transaction that is no background work waits for a lock of `txn`.
+    pub fn holds_up_a_user(&self, txn: orrery_base::TxnId) -> bool {
+        self.locks.holds_up_a_user(txn)
+    }
+
     /// Opens the database, makes it where there is none (unless the options forbid it), recovers it where it was not
     /// closed. Errors: 58P01 where there is none, 58000 for a file that is not ours, XX001 for damage, disk errors.
     /// Suspends on the disk. Dropping the future leaves the database as a crash would.
@@ -238,6 +245,7 @@ impl Store {
             install: Mutex::default(),
             prepared: Mutex::default(),
             watches: Default::default(),
+            jobs: Default::default(),
             tree_watches: Default::default(),
             change_order: Default::default(),
             growing: AsyncMutex::default(),

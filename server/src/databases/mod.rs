@@ -15,6 +15,7 @@ use crate::roles::Roles;
 use crate::tenants::usage::{Ledger, Meter, TenantId};
 use orrery_base::Result;
 use orrery_base::task::lock;
+use orrery_engine::UserLimits;
 use orrery_engine::{HourOfUsage, Mailbox, ServerHooks};
 use orrery_store::{Cluster, StoreOptions};
 use orrery_types::catalog::access::server::RoleList;
@@ -30,6 +31,8 @@ const TEMPLATE: &str = "template1";
 
 /// See the module.
 pub(crate) struct Databases {
+    /// As the last reload has left them.
+    pub(crate) user_limits: Arc<std::sync::Mutex<UserLimits>>,
     max_connections: usize,
     platform: Arc<dyn Platform>,
     storage: Arc<dyn Storage>,
@@ -50,6 +53,7 @@ pub(crate) struct Databases {
 
 /// What each engine may ask of the server.
 struct Hooks {
+    user_limits: Arc<std::sync::Mutex<UserLimits>>,
     ledger: Arc<Ledger>,
     roles: std::sync::Weak<Roles>,
     node: std::sync::Weak<ClusterNode>,
@@ -60,6 +64,10 @@ struct Hooks {
 }
 
 impl ServerHooks for Hooks {
+    fn user_limits(&self) -> UserLimits {
+        lock(&self.user_limits).clone()
+    }
+
     fn database_bytes(&self, name: &str) -> Option<u64> {
         self.storage.size(name)
     }
@@ -113,6 +121,7 @@ impl Databases {
         let replicated = records.map(replicated::Replicated::new);
         let (open, changing, reload_requests) = Default::default();
         Ok(Databases {
+            user_limits: Arc::default(),
             idle: Mutex::default(),
             ledger: Arc::new(platform.blocking(|| Ledger::open(storage.clone(), platform.now()))),
             platform,
@@ -180,6 +189,7 @@ impl Databases {
     /// Opens and recovers all, and makes those that clients expect. One that does not open keeps no other from being served: its
     /// clients hear why.
     pub(crate) async fn start(&self, owner: &str, config: &Config) -> Result<()> {
+        *lock(&self.user_limits) = config.user_limits();
         let (roles, names, mut opened) = (&self.roles, self.names()?, Vec::new());
         for name in &names {
             match self.open_file(name, Cluster::None).await {
@@ -340,6 +350,7 @@ impl Databases {
             database.engine.set_accelerator(gpu.clone());
         }
         database.engine.set_served(Box::new(Hooks {
+            user_limits: self.user_limits.clone(),
             ledger: self.ledger.clone(),
             roles: Arc::downgrade(&self.roles),
             node: self.replicated.as_ref().map(|it| Arc::downgrade(&it.records.node)).unwrap_or_default(),

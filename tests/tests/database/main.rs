@@ -21,6 +21,7 @@ mod hypertables;
 mod index_entries;
 mod index_methods;
 mod input;
+mod jobs;
 mod join_order;
 mod loads;
 mod locks;

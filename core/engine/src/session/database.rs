@@ -1,16 +1,24 @@
 //! The handle of an open database: its sessions, its background task, checkpoints and closing.
 
+use super::change_upkeep::{FoldViews, RenewBaselines, TrimChangeLog};
+use super::retention_policies::RunPolicies;
 use crate::session::Session;
+use crate::state::audit::FlushAuditLog;
 use crate::state::database::DatabaseState;
+use crate::state::jobs::{beside, keep_running};
 use crate::state::monitoring::{Alert, MonitorHost};
 use crate::state::sequences;
 use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::state::settings::tuning::TuningSetting;
+use crate::state::tiers::MoveTiers;
+use crate::state::vector_upkeep::MaintainVectors;
+use orrery_base::jobs::JobStatus;
 use orrery_base::task::{Task, lock};
 use orrery_base::time::Micros;
 use orrery_base::{Result, SimHooks};
 use orrery_exec::methods::vector::Accelerator;
 use orrery_store::{Store, StoreStats};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
@@ -43,6 +51,11 @@ impl Database {
     /// The rows of `orrery.alerts` that fire. It reads no page.
     pub fn firing_alerts(&self, now: Micros) -> Vec<Alert> {
         self.0.tuning.firing_alerts(&self.0, now)
+    }
+
+    /// The rows of `orrery.jobs`, each by the name of its job and relation.
+    pub fn jobs(&self) -> BTreeMap<String, JobStatus> {
+        self.0.jobs().into_iter().map(|(job, status)| (self.0.describe_job(job), status)).collect()
     }
 
     /// Whether a base backup that is due should wait for a quiet hour, which is at most `delay_max` after the first call.
@@ -92,33 +105,22 @@ impl Database {
     pub fn housekeeping(&self) -> Task<Result<()>> {
         let db = self.0.clone();
         Task::new(self.0.hooks.clone(), move |cx| async move {
-            let mut background_tasks = db.store.housekeeping(&cx);
-            let mut tuning = db.tuning.run_in_background(&db, &cx);
-            let mut results = Box::pin(crate::state::result_cache::run_in_background(&db, &cx));
-            let mut vectors = Box::pin(crate::state::vector_upkeep::run_in_background(&db, &cx));
-            let mut audit = Box::pin(crate::state::audit::run_in_background(&db, &cx));
-            let mut policies = Box::pin(super::retention_policies::run_in_background(&db, &cx));
-            let mut changes = Box::pin(super::change_upkeep::run_in_background(&db, &cx));
             let is_moving = AtomicBool::new(false);
-            let mut tiers = Box::pin(crate::state::tiers::run_in_background(&db, &cx, &is_moving));
-            let end = std::future::poll_fn(|context| {
-                let end = background_tasks.as_mut().poll(context);
-                if end.is_pending() {
-                    let _never_ready = (
-                        tuning.as_mut().poll(context),
-                        results.as_mut().poll(context),
-                        vectors.as_mut().poll(context),
-                        audit.as_mut().poll(context),
-                        policies.as_mut().poll(context),
-                        changes.as_mut().poll(context),
-                        tiers.as_mut().poll(context),
-                    );
-                }
-                end
-            })
-            .await;
-            // These may hold a lock that the last round of moves waits for.
-            drop((tuning, vectors, audit, policies, changes));
+            let mut tiers = keep_running(MoveTiers::new(&is_moving, cx.now()), &db, &cx);
+            let mut jobs = vec![
+                db.tuning.run_in_background(&db, &cx),
+                Box::pin(crate::state::result_cache::run_in_background(&db, &cx)),
+                keep_running(MaintainVectors::default(), &db, &cx),
+                keep_running(FlushAuditLog, &db, &cx),
+                keep_running(RunPolicies, &db, &cx),
+                keep_running(FoldViews::new(&db), &db, &cx),
+                keep_running(TrimChangeLog::new(&db), &db, &cx),
+                keep_running(RenewBaselines, &db, &cx),
+                Box::pin(&mut tiers),
+            ];
+            let end = beside(&mut jobs, db.store.housekeeping(&cx)).await;
+            // The others may hold a lock that the last round of moves waits for.
+            drop(jobs);
             let is_moving = || is_moving.load(Ordering::Relaxed);
             std::future::poll_fn(|context| {
                 match is_moving() && tiers.as_mut().poll(context).is_pending() && is_moving() {
@@ -188,11 +190,11 @@ impl Database {
             db.tuning.sample_metrics(&db, cx.now());
             // The store writes nothing when it closes after reads alone. What was learned is not worth an error.
             if db.tuning.has_unsaved_measurements() && db.store.stats().commit_count == 0 {
-                drop(db.store.checkpoint(&cx).await);
+                db.best_effort(&cx, "checkpoint", db.store.checkpoint(&cx).await);
             }
             // A program that runs briefly would never finish an erasure otherwise.
             if db.store.member().is_none() && !db.is_served() {
-                drop(Box::pin(db.store.scrub(&cx)).await);
+                db.best_effort(&cx, "scrub", Box::pin(db.store.scrub(&cx)).await);
             }
             db.store.close(&cx).await.and(released).and(audited)
         })

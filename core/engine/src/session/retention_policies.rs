@@ -6,10 +6,11 @@
 use crate::session::Session;
 use crate::state::catalog_cache;
 use crate::state::database::DatabaseState;
-use crate::state::identity::Login;
+use crate::state::jobs::Job;
 use crate::state::plan_cache::parse_one;
 use crate::state::prepared::Prepared;
-use crate::state::session::INTERNAL_SESSION_ID;
+use crate::state::session::SessionHandle;
+use orrery_base::jobs::{JobId, JobStatus};
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Result};
 use orrery_types::catalog::hypertable::{
@@ -18,7 +19,6 @@ use orrery_types::catalog::hypertable::{
 use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, civil, text};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -28,9 +28,12 @@ const IDLE_TICK_MICROS: Micros = 5 * TICK_MICROS;
 /// New queries of a hypertable queue behind a drop that waits for a running one. So it gives up soon, and waits twice as long at each retry.
 const LOCK_TIMEOUT_MS: u64 = 100;
 const DOUBLING_COUNT_MAX: u32 = 6;
+/// Policies run one after another, so none may take longer, whatever its owner has set.
+const RUN_MS_MAX: u64 = 300_000;
 
 /// A kind of policy: its options, and the function that runs it once.
 struct Policy {
+    name: &'static str,
     ages: &'static [&'static str],
     schedule: &'static str,
     start: Option<&'static str>,
@@ -39,12 +42,14 @@ struct Policy {
 
 static POLICIES: [Policy; 2] = [
     Policy {
+        name: "retention policy",
         ages: &[DROP_AFTER, DROP_CREATED_BEFORE],
         schedule: RETENTION_SCHEDULE,
         start: Some(RETENTION_START),
         function: "_timescaledb_retain",
     },
     Policy {
+        name: "tiering policy",
         ages: &["timescaledb.move_after"],
         schedule: "timescaledb.tiering_schedule",
         start: None,
@@ -52,40 +57,42 @@ static POLICIES: [Policy; 2] = [
     },
 ];
 
-#[derive(Clone, Copy, Default)]
-struct Job {
-    succeeded_at: Option<Micros>,
-    failure_count: u32,
-}
+pub(super) struct RunPolicies;
 
-/// It never returns.
-pub(super) async fn run_in_background(db: &Arc<DatabaseState>, cx: &Cx) {
-    // By the id of the hypertable and the policy's function.
-    let mut jobs = BTreeMap::<(u32, &str), Job>::new();
-    loop {
-        wait_for_tick(db, cx).await;
-        if db.store.is_following() || db.store.refuse_if_read_only().is_err() {
-            jobs.clear();
-            continue;
+impl Job for RunPolicies {
+    const NAME: &'static str = "policy scheduler";
+
+    async fn due(&mut self, db: &Arc<DatabaseState>, cx: &Cx) {
+        wait_for_tick(db, cx).await
+    }
+
+    async fn run(&mut self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
+        let log = &db.store.jobs;
+        let catalog = catalog_cache::newest(db, cx).await?;
+        let mut policies = Vec::new();
+        for table in catalog.hypertables().filter(|_| db.is_writable()) {
+            let is_set =
+                |policy: &&Policy| policy.ages.iter().any(|age| table.declared.options.get(age).is_some());
+            policies.extend(
+                POLICIES
+                    .iter()
+                    .filter(is_set)
+                    .map(|policy| (JobId { name: policy.name, relation: Some(table.id.0) }, table, policy)),
+            );
         }
-        let Ok(catalog) = catalog_cache::newest(db, cx).await else { continue };
-        let mut policies = Vec::from_iter(
-            catalog.hypertables().flat_map(|table| POLICIES.iter().map(move |it| (table, it))),
-        );
-        policies
-            .retain(|(table, policy)| policy.ages.iter().any(|it| table.declared.options.get(it).is_some()));
-        let before = std::mem::take(&mut jobs);
-        for (table, policy) in policies {
-            let key = (table.id.0, policy.function);
-            let (mut job, now) = (before.get(&key).copied().unwrap_or_default(), cx.now());
-            if is_due(table, policy, job, now) {
-                job = match Box::pin(run(db, cx, &catalog, table, policy, job)).await {
-                    Ok(()) => Job { succeeded_at: Some(now), failure_count: 0 },
-                    Err(_) => Job { failure_count: job.failure_count.saturating_add(1), ..job },
-                };
+        log.retain(|job| {
+            POLICIES.iter().all(|policy| policy.name != job.name)
+                || policies.iter().any(|(id, ..)| *id == job)
+        });
+        for (id, table, policy) in policies {
+            let status = log.status(id);
+            let began = cx.now();
+            if is_due(table, policy, &status, began) {
+                log.begin(id, began);
+                log.record(id, Box::pin(run(db, cx, &catalog, table, policy, &status)).await, began);
             }
-            jobs.insert(key, job);
         }
+        Ok(())
     }
 }
 
@@ -100,7 +107,7 @@ async fn wait_for_tick(db: &DatabaseState, cx: &Cx) {
             return Poll::Ready(());
         }
         // Without threads, statements wake the background task. A timer would make one that waits for a lock sleep for ever.
-        if db.monitor_host.get().is_some_and(|it| it.has_timer) {
+        if db.has_timer() {
             cx.wake_no_later_than(due);
         }
         Poll::Pending
@@ -108,7 +115,7 @@ async fn wait_for_tick(db: &DatabaseState, cx: &Cx) {
     .await
 }
 
-fn is_due(table: &Table, policy: &Policy, job: Job, now: Micros) -> bool {
+fn is_due(table: &Table, policy: &Policy, job: &JobStatus, now: Micros) -> bool {
     let option = |name, ty| table.declared.options.get(name).and_then(|it| text::parse(it, ty).ok());
     let start = policy.start.and_then(|it| option(it, SqlType::Timestamptz));
     if matches!(start, Some(Datum::Timestamptz(start)) if i128::from(now) < start.into()) {
@@ -128,15 +135,17 @@ async fn run(
     catalog: &Catalog,
     table: &Table,
     policy: &Policy,
-    job: Job,
+    job: &JobStatus,
 ) -> Result<()> {
-    let session = Session::new(db.clone(), INTERNAL_SESSION_ID);
+    let session = Session { handle: SessionHandle::of_owner(db, catalog, policy.name, table)? };
     {
-        let (mut state, owner) = (session.handle.slot.take()?, catalog.access.of(table.id.0).owner);
+        let mut state = session.handle.slot.take()?;
         state.mark_succeeded();
-        state.login = Some(Login { name: catalog.access.name_of(owner).into(), id: Some(owner) });
         let settings = Arc::make_mut(&mut state.settings);
-        settings.lock_timeout_ms = LOCK_TIMEOUT_MS << job.failure_count.min(DOUBLING_COUNT_MAX);
+        settings.lock_timeout_ms = LOCK_TIMEOUT_MS << job.failure_streak.min(DOUBLING_COUNT_MAX);
+        if !(1..RUN_MS_MAX).contains(&settings.statement_timeout_ms) {
+            settings.statement_timeout_ms = RUN_MS_MAX;
+        }
         // It is the victim of every deadlock.
         settings.deadlock_timeout_ms = 1;
     }
@@ -146,5 +155,5 @@ async fn run(
         orrery_sql::system::oids::of(table.id.0)
     );
     let statement = Arc::new(Prepared::new(Arc::new(parse_one(&text)?), Vec::new()));
-    cx.run(session.execute(&statement, Vec::new())).await.map(drop)
+    session.handle.run_as_job(cx, session.execute(&statement, Vec::new())).await.map(drop)
 }

@@ -24,6 +24,8 @@ pub(crate) struct SessionActivity {
     pub(crate) mailbox: Arc<Mailbox>,
     /// Set for a server's client.
     pub(crate) connection: OnceLock<Connection>,
+    /// Set for a job that runs a user's code: what it does.
+    pub(crate) job: OnceLock<String>,
     pub(crate) slots: Mutex<super::replication::SessionSlots>,
 }
 
@@ -77,6 +79,11 @@ impl LatestStatement {
 }
 
 impl SessionActivity {
+    /// Whether no user has opened it.
+    pub(crate) fn is_background(&self) -> bool {
+        self.id == super::session::INTERNAL_SESSION_ID || self.job.get().is_some()
+    }
+
     /// Records the start of a statement. Returns the one before, so that it is not freed under the lock.
     pub(crate) fn begin(
         &self,

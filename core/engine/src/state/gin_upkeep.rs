@@ -12,15 +12,17 @@ use orrery_types::catalog::{Catalog, Index, Table};
 const PENDING_COUNT_MIN: usize = 1000;
 
 /// What fails is tried again the next time.
-pub(crate) async fn merge_all(db: &DatabaseState, cx: &Cx) {
-    let Ok(catalog) = newest(db, cx).await else { return };
+pub(crate) async fn merge_all(db: &DatabaseState, cx: &Cx) -> Result<()> {
+    let catalog = newest(db, cx).await?;
+    let mut outcome = Ok(());
     for table in catalog.tables.values() {
         for place in table.searchable_indexes() {
             let count_min =
                 if buggify!(db.hooks, "gin: few entries are merged") { 1 } else { PENDING_COUNT_MIN };
-            drop(merge(db, cx, table, &table.indexes[place], count_min).await);
+            outcome = outcome.and(merge(db, cx, table, &table.indexes[place], count_min).await);
         }
     }
+    outcome
 }
 
 /// Merges if at least `count_min` entries are pending. It stops where it would have to wait for a lock.

@@ -98,5 +98,5 @@ fn layout_of(catalog: &Catalog, table: &Table) -> Option<Layout> {
 
 /// A checkpoint goes by the last catalog that was loaded. Damage to the catalog must not keep it from running.
 pub(crate) async fn refresh(db: &DatabaseState, cx: &orrery_base::Cx) {
-    drop(super::catalog_cache::newest(db, cx).await);
+    db.best_effort(cx, "catalog refresh", super::catalog_cache::newest(db, cx).await);
 }

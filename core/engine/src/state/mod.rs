@@ -19,6 +19,7 @@ pub(crate) mod described;
 pub(crate) mod gin_upkeep;
 pub(crate) mod host_functions;
 pub(crate) mod identity;
+pub(crate) mod jobs;
 pub(crate) mod layouts;
 pub(crate) mod limits;
 pub(crate) mod mailbox;

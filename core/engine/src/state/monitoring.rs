@@ -46,6 +46,8 @@ pub enum AlertKind {
     Node,
     LongTransaction,
     Replicas,
+    /// It is never stored, since the outcomes of jobs are not.
+    Job,
 }
 stored!(
     enum AlertKind {
@@ -80,6 +82,7 @@ impl AlertKind {
             AlertKind::Node => "node",
             AlertKind::LongTransaction => "long transaction",
             AlertKind::Replicas => "replicas",
+            AlertKind::Job => "job",
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use crate::state::catalog_cache::newest;
 use crate::state::database::DatabaseState;
-use orrery_base::Cx;
 use orrery_base::time::Micros;
+use orrery_base::{Cx, Result};
 use orrery_types::catalog::{Catalog, Table};
 use std::collections::BTreeMap;
 
@@ -21,11 +21,9 @@ pub(crate) fn apply(db: &DatabaseState, catalog: &Catalog) {
 }
 
 /// Removes the versions that have expired. What fails is tried again after the next checkpoint.
-pub(crate) async fn expire(db: &DatabaseState, cx: &Cx) {
-    if let Ok(catalog) = newest(db, cx).await {
-        apply(db, &catalog);
-        drop(Box::pin(db.store.expire_history(cx)).await);
-    }
+pub(crate) async fn expire(db: &DatabaseState, cx: &Cx) -> Result<()> {
+    apply(db, &*newest(db, cx).await?);
+    Box::pin(db.store.expire_history(cx)).await.map(drop)
 }
 
 fn retention_of(table: &Table) -> Option<Micros> {

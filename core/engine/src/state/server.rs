@@ -20,6 +20,9 @@ pub trait ServerHooks: Send + Sync {
     /// How many clients it admits.
     fn max_connections(&self) -> usize;
 
+    /// What also limits the jobs that run users' code.
+    fn user_limits(&self) -> super::jobs::owner_session::UserLimits;
+
     /// The size of the files of one of its databases.
     fn database_bytes(&self, name: &str) -> Option<u64>;
 

@@ -2,8 +2,9 @@
 
 use super::catalog_cache::newest;
 use super::database::DatabaseState;
+use crate::state::jobs::Job;
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Result, TreeId};
+use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_store::pages::Tier;
 use orrery_types::catalog::{Catalog, CatalogFormat, Table};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -51,35 +52,59 @@ pub(crate) async fn run_round(db: &DatabaseState, cx: &Cx, is_requested: bool) -
     Ok(db.store.tier_problems().into_values().next())
 }
 
-/// It never returns, and must not be dropped while `is_busy`: a superblock may be half written.
-pub(crate) async fn run_in_background(db: &DatabaseState, cx: &Cx, is_busy: &AtomicBool) {
-    let (mut applied, mut seen, mut ended_at) = (Weak::new(), None, cx.now());
-    loop {
+/// It must not be dropped while `is_busy`: a superblock may be half written.
+pub(crate) struct MoveTiers<'a> {
+    is_busy: &'a AtomicBool,
+    applied: Weak<Catalog>,
+    /// The store's counts of tier changes and of checkpoints at the last round.
+    seen: Option<(u64, u64)>,
+    ended_at: Micros,
+}
+
+impl MoveTiers<'_> {
+    pub(crate) fn new(is_busy: &AtomicBool, now: Micros) -> MoveTiers<'_> {
+        MoveTiers { is_busy, applied: Weak::new(), seen: None, ended_at: now }
+    }
+}
+
+impl Job for MoveTiers<'_> {
+    const NAME: &'static str = "tier moves";
+    /// A follower must keep learning of schema changes.
+    const BACKOFF_MICROS_MAX: Micros = super::jobs::SECOND_MICROS;
+
+    async fn due(&mut self, db: &Arc<DatabaseState>, cx: &Cx) {
         std::future::poll_fn(|_| {
             // A follower learns of a schema change only here.
-            if let Some(catalog) = db.schema.last_known().filter(|it| Arc::as_ptr(it) != applied.as_ptr()) {
-                applied = Arc::downgrade(&catalog);
+            if let Some(catalog) =
+                db.schema.last_known().filter(|it| Arc::as_ptr(it) != self.applied.as_ptr())
+            {
+                self.applied = Arc::downgrade(&catalog);
                 apply(db, &catalog);
             }
             if !db.store.uses_tiers() {
                 return Poll::Pending;
             }
-            if seen != Some((db.store.tier_change_count(), db.store.checkpoint_count()))
-                || cx.now().abs_diff(ended_at) >= TICK_MICROS
+            if self.seen != Some((db.store.tier_change_count(), db.store.checkpoint_count()))
+                || cx.now().abs_diff(self.ended_at) >= TICK_MICROS
             {
                 return Poll::Ready(());
             }
-            if db.monitor_host.get().is_some_and(|it| it.has_timer) {
-                cx.wake_no_later_than(ended_at.saturating_add(TICK_MICROS));
+            if db.has_timer() {
+                cx.wake_no_later_than(self.ended_at.saturating_add(TICK_MICROS));
             }
             Poll::Pending
         })
         .await;
+    }
+
+    async fn run(&mut self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
         let change_count = db.store.tier_change_count();
-        is_busy.store(true, Ordering::Relaxed);
-        drop(Box::pin(run_round(db, cx, false)).await);
-        is_busy.store(false, Ordering::Relaxed);
+        self.is_busy.store(true, Ordering::Relaxed);
+        let problem = run_round(db, cx, false).await;
+        self.is_busy.store(false, Ordering::Relaxed);
         // A round's own checkpoints do not start another.
-        (seen, ended_at) = (Some((change_count, db.store.checkpoint_count())), cx.now());
+        self.seen = Some((change_count, db.store.checkpoint_count()));
+        self.ended_at = cx.now();
+        problem?.map_or(Ok(()), |problem| Err(Error::new(SqlState::IO_ERROR, problem)))
     }
 }

@@ -5,6 +5,7 @@
 use super::catalog_cache::newest;
 use super::database::DatabaseState;
 use super::session::INTERNAL_SESSION_ID;
+use crate::state::jobs::Job;
 use orrery_base::kv::{Isolation, ReadMode, RowLock, TableLock, Transaction, Wait};
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Governor, Result, SqlState, TreeId};
@@ -13,6 +14,7 @@ use orrery_exec::methods::{BuildSource, IndexAccess};
 use orrery_store::{Durability, TxnOptions};
 use orrery_types::catalog::{Catalog, Index, Table};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::task::Poll;
 
 /// From a request to the step: if searches are slowed down, and if not. Larger batches cost less for each row.
@@ -32,11 +34,21 @@ struct Request {
     is_vacuum: bool,
 }
 
-/// It is part of the background task, and never returns.
-pub(crate) async fn run_in_background(db: &DatabaseState, cx: &Cx) {
-    let (mut pause, mut tombstone_count) = (0, 0);
-    loop {
-        wait_until_due(db, cx, std::mem::take(&mut pause)).await;
+#[derive(Default)]
+pub(crate) struct MaintainVectors {
+    pause: Micros,
+    tombstone_count: usize,
+}
+
+impl Job for MaintainVectors {
+    const NAME: &'static str = "vector index maintenance";
+
+    async fn due(&mut self, db: &Arc<DatabaseState>, cx: &Cx) {
+        wait_until_due(db, cx, std::mem::take(&mut self.pause)).await
+    }
+
+    async fn run(&mut self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
+        let mut outcome = Ok(());
         for (tree, is_searched) in db.vectors.take_due() {
             let request = Request {
                 tree,
@@ -45,19 +57,25 @@ pub(crate) async fn run_in_background(db: &DatabaseState, cx: &Cx) {
                 is_vacuum: false,
             };
             let begun = cx.now();
-            let Ok(done) = Box::pin(step(db, cx, request)).await else {
-                pause = DELAY_MICROS.max(BACKOFF_FACTOR.saturating_mul(cx.now().saturating_sub(begun)));
-                continue;
+            let done = match step(db, cx, request).await {
+                Ok(done) => done,
+                Err(error) => {
+                    self.pause =
+                        DELAY_MICROS.max(BACKOFF_FACTOR.saturating_mul(cx.now().saturating_sub(begun)));
+                    outcome = Err(error);
+                    continue;
+                }
             };
             if done.has_more {
                 db.vectors.request_maintenance(tree, true);
             }
-            tombstone_count += done.merged_count;
-            if is_searched && tombstone_count >= TOMBSTONE_COUNT_MAX {
-                tombstone_count = 0;
-                drop(db.store.checkpoint(cx).await);
+            self.tombstone_count += done.merged_count;
+            if is_searched && self.tombstone_count >= TOMBSTONE_COUNT_MAX {
+                self.tombstone_count = 0;
+                outcome = outcome.and(db.store.checkpoint(cx).await.map(drop));
             }
         }
+        outcome
     }
 }
 
@@ -110,7 +128,7 @@ async fn step(
     cx: &Cx,
     Request { tree, session, settings, is_vacuum }: Request,
 ) -> Result<Maintenance> {
-    if db.store.is_following() || db.store.refuse_if_read_only().is_err() {
+    if !db.is_writable() {
         return Ok(Maintenance::default());
     }
     let txn = db.store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: false })?;

@@ -171,8 +171,12 @@ async fn run_immediate(
 async fn checkpoint(session: &SessionHandle, cx: &Cx) -> Result<Tag> {
     crate::state::layouts::refresh(&session.db, cx).await;
     // A follower cannot, and the background task tries again.
-    Box::pin(super::maintained::fold_all(&session.db, cx, |_| true)).await;
-    drop(Box::pin(crate::state::changes::trim::trim(&session.db, cx)).await);
+    Box::pin(super::maintained::fold_all(&session.db, cx, None)).await;
+    session.db.best_effort(
+        cx,
+        "change log trim",
+        Box::pin(crate::state::changes::trim::trim(&session.db, cx)).await,
+    );
     session.db.store.checkpoint(cx).await?;
     session.db.tuning.refresh_statistics(&session.db, cx).await;
     let notice = Box::pin(crate::state::tiers::run_round(&session.db, cx, true)).await?;

@@ -65,7 +65,7 @@ pub(super) async fn run(running: &mut Running<'_>, prepared: &Prepared) -> Resul
         let outcome = build_and_publish(running, prepared, &ready, table, build).await;
         if !matches!(outcome, Ok(Some(_))) {
             running.scope.txn.rollback_to(start);
-            drop_abandoned(db, cx).await;
+            db.best_effort(cx, "abandoned index cleanup", drop_abandoned(db, cx).await);
         }
         if let Some(execution) = outcome? {
             return Ok(Some(execution));
@@ -78,14 +78,14 @@ pub(super) async fn run(running: &mut Running<'_>, prepared: &Prepared) -> Resul
 }
 
 /// Frees the trees of builds that failed or were cut off. After an error they stay for the next call.
-pub(crate) async fn drop_abandoned(db: &DatabaseState, cx: &Cx) {
-    if let Ok(txn) = begin(db)
-        && online::drop_abandoned(cx, &*txn).await.is_ok()
-        && txn.has_written()
-    {
+pub(crate) async fn drop_abandoned(db: &DatabaseState, cx: &Cx) -> Result<()> {
+    let txn = begin(db)?;
+    online::drop_abandoned(cx, &*txn).await?;
+    if txn.has_written() {
         probe!(db.hooks, "online index: an abandoned tree is dropped");
-        drop(txn.commit(cx).await);
+        txn.commit(cx).await?;
     }
+    Ok(())
 }
 
 fn new_index(ready: &Ready) -> Option<&(Arc<Table>, NewIndex)> {
@@ -146,7 +146,7 @@ async fn build_and_publish(
 
 async fn reserve_tree(running: &Running<'_>, ready: &Ready) -> Result<TreeId> {
     let (db, cx) = (&running.session.db, running.cx);
-    drop_abandoned(db, cx).await;
+    db.best_effort(cx, "abandoned index cleanup", drop_abandoned(db, cx).await);
     let txn = begin(db)?;
     txn.set_background();
     txn.set_lock_timeout(lock_timeout(running));

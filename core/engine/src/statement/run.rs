@@ -86,10 +86,11 @@ pub(crate) async fn statement(
     };
     if outcome.is_ok() && state.explicit.is_none() {
         state.channels.commit();
-        if let Ast::Refresh { .. } | Ast::CreateTableAs(CreateTableAs { materialized: Some(_), .. }) =
+        if let Ast::Refresh { name, .. }
+        | Ast::CreateTableAs(CreateTableAs { name, materialized: Some(_), .. }) =
             &*prepared.parsed.statement
         {
-            Box::pin(super::maintained::fold_all(&session.db, cx, |_| true)).await;
+            Box::pin(super::maintained::fold_all(&session.db, cx, Some(&name.own().text))).await;
         }
     }
     if let (Err(_), Some(temporary)) = (&outcome, &state.temporary) {
@@ -239,7 +240,7 @@ pub(crate) fn scope_at(
     let deadlock_timeout = state.settings.deadlock_timeout_ms.saturating_mul(1000);
     let tuning = state.settings.tuning;
     let prepare = |txn: Arc<Txn>| {
-        if session.id == crate::state::session::INTERNAL_SESSION_ID {
+        if activity.is_background() {
             txn.set_background();
         } else {
             session.db.sample_keys(&txn, tuning);

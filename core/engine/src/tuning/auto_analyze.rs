@@ -7,13 +7,14 @@
 
 use crate::session::Session;
 use crate::state::database::DatabaseState;
+use crate::state::jobs::Job;
 use crate::state::plan_cache::parse_one;
 use crate::state::prepared::Prepared;
 use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::statement::bind;
 use orrery_base::kv::Transaction;
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Result, TreeId};
+use orrery_base::{Cx, Result, SqlState, TreeId};
 use orrery_types::catalog::{Catalog, Table, is_temporary};
 use orrery_types::names;
 use std::sync::Arc;
@@ -25,12 +26,24 @@ const ROW_COUNT_MIN: u64 = 1000;
 const CHANGED_SHARE: u64 = 5;
 /// The delay after a checkpoint, so that a bulk load with several checkpoints is analysed once.
 const DELAY_MICROS: Micros = 10_000_000;
-/// Refreshes the statistics after each checkpoint. It is part of the background task and never returns.
-pub(crate) async fn run_in_background(db: &Arc<DatabaseState>, cx: &Cx) {
-    let mut seen = (db.store.checkpoint_count(), 0);
-    loop {
+/// Runs [`refresh`] after each checkpoint.
+pub(super) struct AutoAnalyze {
+    /// The counts of checkpoints and of sharded rows at the last run.
+    seen: (u64, u64),
+}
+
+impl AutoAnalyze {
+    pub(super) fn new(db: &DatabaseState) -> AutoAnalyze {
+        AutoAnalyze { seen: (db.store.checkpoint_count(), 0) }
+    }
+}
+
+impl Job for AutoAnalyze {
+    const NAME: &'static str = "upkeep after checkpoints";
+
+    async fn due(&mut self, db: &Arc<DatabaseState>, cx: &Cx) {
         let mut due = None;
-        seen = std::future::poll_fn(|_| {
+        self.seen = std::future::poll_fn(|_| {
             // Writes to shards cause no checkpoint here. Their row count is rounded to two leading bits.
             let rows = if db.store.has_sharded_trees() { db.store.sharded_row_count() } else { 0 };
             let count =
@@ -38,7 +51,7 @@ pub(crate) async fn run_in_background(db: &Arc<DatabaseState>, cx: &Cx) {
             if rows > 0 {
                 cx.wake_no_later_than(cx.now().saturating_add(DELAY_MICROS));
             }
-            if count == seen {
+            if count == self.seen {
                 return Poll::Pending;
             }
             let at = *due.get_or_insert(cx.now().saturating_add(DELAY_MICROS));
@@ -49,26 +62,43 @@ pub(crate) async fn run_in_background(db: &Arc<DatabaseState>, cx: &Cx) {
             Poll::Pending
         })
         .await;
+    }
+
+    async fn run(&mut self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
         refresh(db, cx).await;
+        Ok(())
     }
 }
 
 /// Analyses the tables that have changed much.
 pub(crate) async fn refresh(db: &Arc<DatabaseState>, cx: &Cx) {
-    crate::statement::online_index::drop_abandoned(db, cx).await;
-    crate::state::gin_upkeep::merge_all(db, cx).await;
-    crate::state::retention::expire(db, cx).await;
+    db.best_effort(
+        cx,
+        "abandoned index cleanup",
+        crate::statement::online_index::drop_abandoned(db, cx).await,
+    );
+    db.best_effort(cx, "GIN merge", crate::state::gin_upkeep::merge_all(db, cx).await);
+    db.best_effort(cx, "history expiry", crate::state::retention::expire(db, cx).await);
     crate::state::vector_upkeep::request_all(db, cx).await;
+    db.best_effort(cx, "automatic ANALYZE", analyze_stale(db, cx).await);
+}
+
+/// A table that fails does not stop the others.
+async fn analyze_stale(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
     let session = Session::new(db.clone(), INTERNAL_SESSION_ID);
-    let Ok(stale) = stale(&session.handle, cx).await else { return };
-    for (table, text) in stale {
+    let mut outcome = Ok(());
+    for (table, text) in stale(&session.handle, cx).await? {
         let counted = db.changed_rows.get(table);
-        let Ok(parsed) = parse_one(&text) else { continue };
-        let analyze = Arc::new(Prepared::new(Arc::new(parsed), Vec::new()));
-        if cx.run(session.execute(&analyze, Vec::new())).await.is_ok() {
-            db.changed_rows.subtract(table, counted);
+        let analyze = Arc::new(Prepared::new(Arc::new(parse_one(&text)?), Vec::new()));
+        match cx.run(session.execute(&analyze, Vec::new())).await {
+            Ok(_) => db.changed_rows.subtract(table, counted),
+            // It is meant to give way to users (ANALYZE1).
+            Err(error)
+                if matches!(error.code(), SqlState::LOCK_NOT_AVAILABLE | SqlState::DEADLOCK_DETECTED) => {}
+            Err(error) => outcome = Err(error),
         }
     }
+    outcome
 }
 
 /// Returns the tables with stale statistics, each with its ANALYZE statement.

@@ -7,6 +7,7 @@
 use super::Tuner;
 use crate::state::catalog_cache;
 use crate::state::database::DatabaseState;
+use crate::state::jobs::Job;
 use crate::state::settings::tuning::{Feature, TuningSetting};
 use orrery_base::codec::Stored;
 use orrery_base::hash::hash64;
@@ -19,6 +20,7 @@ use orrery_store::{AsyncMutex, Durability, TxnOptions};
 use orrery_types::catalog::CatalogFormat;
 use orrery_types::catalog::trees::TUNING_DIRECTIVES;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Poll, Waker};
@@ -123,23 +125,6 @@ impl Tuner {
         Ok(())
     }
 
-    /// Follows the directives that the cluster's leader commits. It is part of the background task and never returns.
-    pub(super) async fn follow_directives(&self, db: &DatabaseState, cx: &Cx) {
-        loop {
-            std::future::poll_fn(|context| {
-                *lock(&self.directives.waker) = Some(context.waker().clone());
-                if self.directives.is_stale.swap(false, Ordering::SeqCst) {
-                    Poll::Ready(())
-                } else {
-                    Poll::Pending
-                }
-            })
-            .await;
-            // All rows are read again with the next change.
-            drop(self.load_directives(db, cx).await);
-        }
-    }
-
     fn apply(&self, directive: &Directive) {
         match directive {
             Directive::Setting { name, value } => {
@@ -172,5 +157,30 @@ impl Tuner {
                 self.replan();
             }
         }
+    }
+}
+
+/// Follows the directives that the cluster's leader commits. After a failure, all rows are read again with the next change.
+pub(super) struct FollowDirectives<'a> {
+    pub(super) tuner: &'a Tuner,
+}
+
+impl Job for FollowDirectives<'_> {
+    const NAME: &'static str = "tuning directives";
+
+    async fn due(&mut self, _: &Arc<DatabaseState>, _: &Cx) {
+        std::future::poll_fn(|context| {
+            *lock(&self.tuner.directives.waker) = Some(context.waker().clone());
+            if self.tuner.directives.is_stale.swap(false, Ordering::SeqCst) {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        })
+        .await;
+    }
+
+    async fn run(&mut self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
+        self.tuner.load_directives(db, cx).await
     }
 }

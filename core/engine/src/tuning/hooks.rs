@@ -2,6 +2,7 @@
 
 use super::{Tuner, auto_analyze, commands, rounds, views};
 use crate::state::database::DatabaseState;
+use crate::state::jobs::{beside, keep_running};
 use crate::state::monitoring::Alert;
 use crate::state::prepared::{Prepared, Ready};
 use crate::state::settings::tuning::{Overrides, Switches, TuningSetting};
@@ -18,7 +19,6 @@ use orrery_plan::optimize::Guide;
 use orrery_plan::{Plan, Statement, TuningView};
 use orrery_types::catalog::{Catalog, Index};
 use orrery_types::datum::Datum;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
@@ -183,21 +183,17 @@ impl TuningHooks for Tuner {
 
     fn run_in_background<'a>(&'a self, db: &'a Arc<DatabaseState>, cx: &'a Cx) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let mut statistics = pin!(auto_analyze::run_in_background(db, cx));
-            let mut rounds = pin!(rounds::run_in_background(self, db, cx));
-            let mut monitor = Box::pin(self.monitor_in_background(db, cx));
-            let mut directives = pin!(self.follow_directives(db, cx));
-            std::future::poll_fn(|context| {
+            let mut jobs = vec![
+                keep_running(auto_analyze::AutoAnalyze::new(db), db, cx),
+                keep_running(rounds::TuningRounds { tuner: self }, db, cx),
+                keep_running(super::directives::FollowDirectives { tuner: self }, db, cx),
+                Box::pin(self.monitor_in_background(db, cx)),
+            ];
+            let layouts = std::future::poll_fn(|_| {
                 self.record_layout_decisions(db);
-                let _never_ready = (
-                    statistics.as_mut().poll(context),
-                    rounds.as_mut().poll(context),
-                    directives.as_mut().poll(context),
-                    monitor.as_mut().poll(context),
-                );
                 Poll::Pending
-            })
-            .await
+            });
+            beside(&mut jobs, layouts).await
         })
     }
 }

@@ -17,6 +17,7 @@ use crate::session::Session;
 use crate::state::catalog_cache;
 use crate::state::cluster::with_leader;
 use crate::state::database::DatabaseState;
+use crate::state::jobs::Job;
 use crate::state::plan_cache::parse_one;
 use crate::state::prepared::Prepared;
 use crate::state::session::INTERNAL_SESSION_ID;
@@ -90,10 +91,16 @@ pub(super) struct Trial {
 }
 stored!(Trial { index, decision, built, effects, upkeep_micros });
 
-/// Runs a round each time the alarm is due. It is part of the background task and never returns.
-pub(super) async fn run_in_background(tuner: &Tuner, db: &Arc<DatabaseState>, cx: &Cx) {
-    let alarm = &tuner.alarm;
-    loop {
+/// Runs a round when the alarm rings. The next round retries whatever fails.
+pub(super) struct TuningRounds<'a> {
+    pub(super) tuner: &'a Tuner,
+}
+
+impl Job for TuningRounds<'_> {
+    const NAME: &'static str = "tuning round";
+
+    async fn due(&mut self, _: &Arc<DatabaseState>, cx: &Cx) {
+        let alarm = &self.tuner.alarm;
         let mut due = None;
         std::future::poll_fn(|context| {
             *lock(&alarm.waker) = Some(context.waker().clone());
@@ -107,8 +114,10 @@ pub(super) async fn run_in_background(tuner: &Tuner, db: &Arc<DatabaseState>, cx
             if cx.now() >= at { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
-        // The next round retries whatever fails.
-        drop(Box::pin(round(tuner, db, cx, Builds::InQuietHours)).await);
+    }
+
+    async fn run(&mut self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
+        round(self.tuner, db, cx, Builds::InQuietHours).await.map(drop)
     }
 }
 

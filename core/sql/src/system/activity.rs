@@ -231,6 +231,7 @@ pub(super) static VIEWS: &[SystemView] = &[
         ..view(SystemViewKind::VectorIndexes, "vector_indexes", VECTOR_INDEXES)
     },
     super::tenants::API_KEYS,
+    super::jobs::JOBS,
     super::tenants::QUOTAS,
     super::tenants::USAGE,
     SystemView {

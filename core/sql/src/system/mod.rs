@@ -17,6 +17,7 @@ pub mod dictionary;
 pub mod extensions;
 mod functions;
 mod info;
+mod jobs;
 pub mod lookups;
 mod named;
 pub mod oids;

@@ -403,6 +403,14 @@ impl LockTable {
         lock(&self.contended).waits_for_background(txn)
     }
 
+    pub(crate) fn holds_up_a_user(&self, txn: TxnId) -> bool {
+        let contended = lock(&self.contended);
+        contended
+            .waits()
+            .iter()
+            .any(|(waiter, holder)| *holder == txn && !contended.background.contains(waiter))
+    }
+
     pub(crate) fn waits(&self) -> Vec<(TxnId, TxnId)> {
         lock(&self.contended).waits()
     }

@@ -228,7 +228,7 @@ impl Reader {
     /// Stores what is queued, and finds the entries whose ids are above `after`.
     pub(crate) async fn open(db: &DatabaseState, cx: &Cx, after: u64) -> Result<Reader> {
         // What is stored must stay readable on a full disk.
-        drop(super::flush(db, cx).await);
+        db.best_effort(cx, "audit log", super::flush(db, cx).await);
         cx.check_cancel()?;
         let txn = snapshot(db)?;
         let head: Head = read(cx, &txn, BLOCKS, HEAD_KEY, ReadMode::Snapshot).await?.unwrap_or_default();

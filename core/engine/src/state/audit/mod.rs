@@ -13,6 +13,7 @@ pub(crate) mod queue;
 pub(crate) mod trail;
 
 use crate::state::database::DatabaseState;
+use crate::state::jobs::Job;
 use event::{Event, Kind, Subject};
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
@@ -89,10 +90,10 @@ pub(crate) async fn current_policy(db: &DatabaseState, cx: &Cx) -> Result<Option
 pub(crate) async fn open(db: &DatabaseState, cx: &Cx) {
     db.audit.invalidate();
     // Each statement reports a policy that cannot be read, and a full disk must not keep the database closed.
-    drop(current_policy(db, cx).await);
+    db.best_effort(cx, "audit policy", current_policy(db, cx).await);
     db.audit.record_system("open", cx.now());
     if db.store.member().is_none() {
-        drop(flush(db, cx).await);
+        db.best_effort(cx, "audit log", flush(db, cx).await);
     }
 }
 
@@ -134,9 +135,15 @@ pub(crate) async fn make_room(db: &DatabaseState, cx: &Cx, kind: Kind) -> Result
     flush(db, cx).await
 }
 
-/// It is part of the background task, and never returns. What fails is tried again.
-pub(crate) async fn run_in_background(db: &DatabaseState, cx: &Cx) {
-    loop {
+/// Stores the entries that wait.
+pub(crate) struct FlushAuditLog;
+
+impl Job for FlushAuditLog {
+    const NAME: &'static str = "audit log";
+    /// Entries are only in memory meanwhile.
+    const BACKOFF_MICROS_MAX: u64 = super::jobs::SECOND_MICROS;
+
+    async fn due(&mut self, db: &Arc<DatabaseState>, _: &Cx) {
         std::future::poll_fn(|context| {
             let mut queue = lock(&db.audit.queue);
             if !queue.is_empty() || db.audit.policy.stale_version().is_some() {
@@ -146,16 +153,12 @@ pub(crate) async fn run_in_background(db: &DatabaseState, cx: &Cx) {
             Poll::Pending
         })
         .await;
-        drop(current_policy(db, cx).await);
-        let due = cx.now().saturating_add(FLUSH_DELAY_MICROS);
-        std::future::poll_fn(|_| {
-            if cx.now() >= due {
-                return Poll::Ready(());
-            }
-            cx.wake_no_later_than(due);
-            Poll::Pending
-        })
-        .await;
-        drop(flush(db, cx).await);
+    }
+
+    async fn run(&mut self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
+        let policy = current_policy(db, cx).await;
+        super::jobs::sleep(cx, FLUSH_DELAY_MICROS).await;
+        flush(db, cx).await?;
+        policy.map(drop)
     }
 }

@@ -21,9 +21,6 @@ pub(crate) struct ChangeLog {
     /// Readers that lag by more lose their place.
     pub(crate) kept_bytes_max: AtomicU64,
     holds: Mutex<Vec<Weak<AtomicU64>>>,
-    /// When and why the last fold of a maintained view failed.
-    pub(crate) view_problems:
-        Mutex<std::collections::BTreeMap<orrery_base::TreeId, (Micros, orrery_base::Error)>>,
     pub(crate) baselines: baselines::Baselines,
 }
 
@@ -35,7 +32,7 @@ impl Default for ChangeLog {
         ChangeLog {
             kept_bytes_max: KEPT_BYTES_DEFAULT.into(),
             holds: Mutex::default(),
-            view_problems: Mutex::default(),
+
             baselines: Default::default(),
         }
     }

@@ -167,7 +167,7 @@ pub(crate) async fn run_in_background(db: &DatabaseState, cx: &Cx) {
         while cache.erasures.poll_after(cache.erasures.written_at(), context.waker()) {}
         cache.sweep(cx.now());
         // Without threads, a timer would make a statement that waits for a lock sleep for ever.
-        if db.monitor_host.get().is_some_and(|it| it.has_timer) {
+        if db.has_timer() {
             let mut entries = lock(&cache.entries);
             entries.sweeper = Some(context.waker().clone());
             entries.next_sweep.inspect(|it| cx.wake_no_later_than(*it));

@@ -123,7 +123,7 @@ pub(crate) fn end(trail: &Trail, outcome: &Result<Execution>) -> bool {
 
 /// The statement has had its effect, so an error is left to the background task, which tries again.
 pub(crate) async fn store_now(db: &DatabaseState, cx: &Cx) {
-    drop(flush(db, cx).await);
+    db.best_effort(cx, "audit log", flush(db, cx).await);
 }
 
 /// Records a statement that ends outside the engine's paths: the server has run it, or it was denied when it was described.

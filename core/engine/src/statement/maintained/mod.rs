@@ -11,24 +11,30 @@ mod storage;
 
 use crate::state::catalog_cache;
 use crate::state::database::DatabaseState;
-use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
+use crate::state::jobs::owner_session::GRACE_MICROS;
+use crate::state::session::SessionHandle;
 use crate::statement::environment::StatementEnvironment;
 use crate::statement::run::Running;
 use crate::statement::{bind, run};
 use fold::Fold;
+use orrery_base::SqlState;
+use orrery_base::jobs::JobId;
 use orrery_base::kv::{Isolation, KeyRange, ReadMode, RowLock, TableLock, Transaction, Wait};
-use orrery_base::task::lock;
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Result, SqlState, TreeId, injected_bug};
+use orrery_base::{Cx, Result, TreeId, injected_bug};
 use orrery_exec::ExecContext;
 use orrery_exec::incremental::Overlay;
 use orrery_store::{Durability, Txn};
-use orrery_types::catalog::Table;
 use orrery_types::catalog::trees::CHANGE_READERS;
+use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
 use std::sync::Arc;
 use storage::{Progress, Storage};
 
+pub(crate) const JOB_NAME: &str = "view maintenance";
+
+const BRIEF_MICROS: Micros = 5_000_000;
+const DOUBLING_COUNT_MAX: u32 = 12;
 /// The caller's own transaction may hold the lock, which no deadlock detection would see.
 const LOCK_TIMEOUT_MICROS: Micros = 10_000_000;
 
@@ -72,30 +78,85 @@ fn neutral(context: &ExecContext) -> ExecContext {
     }
 }
 
-/// Folds the views that `is_due` chooses, each in a transaction of its own. Returns whether all of those are up to date. What fails is in
-/// `orrery.maintained_views`, and readers meet it themselves.
-pub(crate) async fn fold_all(db: &Arc<DatabaseState>, cx: &Cx, is_due: impl Fn(&Table) -> bool) -> bool {
-    let Some(catalog) = catalog_cache::newest(db, cx).await.ok() else { return false };
-    lock(&db.changes.view_problems).retain(|id, _| catalog.table_by_id(id.0).is_some());
-    let mut are_done = true;
-    for view in Vec::from_iter(catalog.maintained_views().filter(|it| is_due(it))) {
-        let outcome = Box::pin(fold_and_commit(db, cx, view)).await;
-        are_done &= outcome.is_ok();
-        match outcome {
-            Err(error) if error.code() != SqlState::READ_ONLY_SQL_TRANSACTION => {
-                lock(&db.changes.view_problems).insert(view.id, (cx.now(), error))
-            }
-            _ => lock(&db.changes.view_problems).remove(&view.id),
-        };
-    }
-    are_done
+/// What ends a fold that takes long.
+#[derive(Clone, Copy)]
+pub(crate) enum TimeLimit {
+    /// The owner's `statement_timeout`. It doubles with each failure, so that a large view is built in the end.
+    OfOwner,
+    /// Only the timeout of the statement that waits for it.
+    OfCaller,
+    /// [`BRIEF_MICROS`], for a statement that is about something else.
+    Brief,
 }
 
-async fn fold_and_commit(db: &Arc<DatabaseState>, cx: &Cx, view: &Table) -> Result<()> {
+/// The job that folds a view.
+pub(crate) fn job_of(view: &Table) -> JobId {
+    JobId { name: JOB_NAME, relation: Some(view.id.0) }
+}
+
+/// Folds the views for a user's statement, which may have `named` one. It leaves the others to the background if they are slow.
+/// What fails is in `orrery.maintained_views`, and readers meet it themselves.
+pub(crate) async fn fold_all(db: &Arc<DatabaseState>, cx: &Cx, named: Option<&str>) {
+    let Some(catalog) = db.best_effort(cx, JOB_NAME, catalog_cache::newest(db, cx).await) else { return };
+    for view in Vec::from_iter(catalog.maintained_views()) {
+        let status = db.store.jobs.status(job_of(view));
+        let is_slow = status.running_since.is_some_and(|since| cx.now().abs_diff(since) >= GRACE_MICROS)
+            || status
+                .current_failure()
+                .is_some_and(|failure| failure.error.code() == SqlState::QUERY_CANCELED);
+        let time_limit = match named {
+            Some(name) if name == orrery_types::names::last(&view.name) => TimeLimit::OfCaller,
+            _ if is_slow => continue,
+            _ => TimeLimit::Brief,
+        };
+        let outcome = Box::pin(fold_as_owner(db, cx, &catalog, view, time_limit)).await;
+        // Neither a cancelled caller nor the wait for a fold in the background is a failure of the view.
+        if cx.check_cancel().is_ok() && db.store.jobs.status(job_of(view)).running_since.is_none() {
+            db.store.jobs.record(job_of(view), outcome, cx.now());
+        }
+    }
+}
+
+/// Folds one view in a session and a transaction of its own.
+pub(crate) async fn fold_as_owner(
+    db: &Arc<DatabaseState>,
+    cx: &Cx,
+    catalog: &Catalog,
+    view: &Arc<Table>,
+    time_limit: TimeLimit,
+) -> Result<()> {
     db.require_leader("maintain a view").and(db.store.refuse_if_read_only())?;
-    let session = &SessionHandle::new(db.clone(), INTERNAL_SESSION_ID);
+    let session = SessionHandle::of_owner(db, catalog, JOB_NAME, view)?;
+    let view = view.clone();
+    session.run_as_job(cx, session.task(|session, cx| fold_task(session, cx, view, time_limit))).await
+}
+
+/// It is boxed, because a statement awaits it and it runs statements.
+fn fold_task(
+    session: SessionHandle,
+    cx: Cx,
+    view: Arc<Table>,
+    time_limit: TimeLimit,
+) -> orrery_base::BoxFuture<'static, Result<()>> {
+    Box::pin(async move { fold_and_commit(&session, &cx, &view, time_limit).await })
+}
+
+async fn fold_and_commit(
+    session: &SessionHandle,
+    cx: &Cx,
+    view: &Table,
+    time_limit: TimeLimit,
+) -> Result<()> {
+    let db = &session.db;
     let mut state = session.slot.take()?;
     state.mark_succeeded();
+    let doublings = db.store.jobs.status(job_of(view)).failure_streak.min(DOUBLING_COUNT_MAX);
+    let time_allowed = match time_limit {
+        TimeLimit::OfOwner => state.deadline(|| 0).map(|timeout| timeout.saturating_mul(1 << doublings)),
+        TimeLimit::OfCaller => None,
+        TimeLimit::Brief => Some(BRIEF_MICROS),
+    };
+    cx.set_deadline(time_allowed.map(|time| cx.now().saturating_add(time)));
     let mut scope = run::scope_at(session, cx, &mut state, Some(Isolation::RepeatableRead))?;
     let txn = scope.txn.clone();
     txn.set_lock_timeout(Some(LOCK_TIMEOUT_MICROS));
@@ -130,8 +191,8 @@ pub(super) async fn clear(running: &mut Running<'_>, view: &Table) -> Result<Vec
     let Some(view) = catalog.table_by_id(view.id.0) else { return Ok(Vec::new()) };
     let mut storage = Storage::open(cx, &txn, &txn, view).await?;
     storage.clear().await?;
-    // A message may quote a value.
-    lock(&running.session.db.changes.view_problems).remove(&view.id);
+    // The erased rows may be why it failed, so it need not wait for its retry.
+    running.session.db.store.jobs.retain(|job| job != job_of(view));
     storage.save_progress().map(|()| trees_of(view).collect())
 }
 
@@ -146,10 +207,11 @@ pub(super) async fn status(environment: &StatementEnvironment, cx: &Cx) -> Resul
     for view in Vec::from_iter(catalog.maintained_views()) {
         let progress = Progress::read(cx, txn, view).await?;
         // A message may quote a value.
-        let problem = lock(&db.changes.view_problems)
-            .get(&view.id)
+        let status = db.store.jobs.status(job_of(view));
+        let problem = status
+            .current_failure()
             .filter(|_| catalog.require_owner(view.id.0).is_ok())
-            .map(|it| it.1.message().into());
+            .map(|failure| failure.error.message().into());
         rows.push(vec![
             Datum::Text(catalog.shown_name(&view.name).into()),
             progress.position().map_or(Datum::Null, |it| Datum::Int8(end.0.saturating_sub(it.0) as i64)),

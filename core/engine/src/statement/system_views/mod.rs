@@ -4,6 +4,7 @@
 mod activity;
 pub(crate) mod audit;
 mod cluster;
+mod jobs;
 mod layouts;
 mod process;
 mod protection;
@@ -132,6 +133,7 @@ pub(crate) async fn rows(
         SystemViewKind::DatabaseActivity => sessions::databases(environment),
         SystemViewKind::IndexBuilds => vectors::builds(environment),
         SystemViewKind::VectorIndexes => Box::pin(vectors::indexes(environment, cx)).await?,
+        SystemViewKind::Jobs => jobs::rows(environment),
         SystemViewKind::ApiKeys => Box::pin(tenants::api_keys(environment, cx)).await?,
         SystemViewKind::Quotas => tenants::quotas(environment),
         SystemViewKind::Erasures => Box::pin(protection::erasures(environment, cx)).await?,

@@ -97,7 +97,7 @@ pub(crate) fn rows(environment: &StatementEnvironment) -> ViewRows {
 fn row(environment: &StatementEnvironment, session: &SeenSession, waits: &BTreeMap<u64, &str>) -> Vec<Datum> {
     let activity = &session.activity;
     let (latest, connection) = (lock(&activity.latest), activity.connection.get());
-    let is_active = latest.run.strong_count() > 0 || latest.queued.is_some();
+    let is_active = latest.run.strong_count() > 0 || latest.queued.is_some() || activity.job.get().is_some();
     let state = match latest.block {
         _ if is_active => "active",
         None => "idle",
@@ -113,7 +113,12 @@ fn row(environment: &StatementEnvironment, session: &SeenSession, waits: &BTreeM
         Some(_) => Some(("IPC", "Admission")),
         None => waits.get(&txn).filter(|_| has_txn).map(|it| ("Lock", *it)),
     };
-    let statement = latest.queued.as_deref().or(latest.statement.as_ref().map(|it| it.text()));
+    let statement = activity
+        .job
+        .get()
+        .or(latest.queued.as_ref())
+        .map(String::as_str)
+        .or(latest.statement.as_ref().map(|it| it.text()));
     let address = connection.and_then(|it| it.address.as_ref());
     let is_readable = session.is_readable(environment);
     let private = |value| if is_readable { value } else { Datum::Null };
@@ -139,8 +144,7 @@ fn row(environment: &StatementEnvironment, session: &SeenSession, waits: &BTreeM
         Datum::Null,
         Datum::Null,
         if is_readable { opt(statement.map(orrery_parse::without_password)) } else { text(HIDDEN) },
-        // The database's own sessions have the number 0.
-        private(text(if activity.id == 0 { "autovacuum worker" } else { "client backend" })),
+        private(text(if activity.is_background() { "autovacuum worker" } else { "client backend" })),
     ]
 }
 

@@ -5,8 +5,9 @@ use crate::state::monitoring::{Alert, AlertKind};
 use crate::state::settings::tuning::MonitorPart;
 use crate::statement::system_views::{ViewRows, int, opt, text, timestamp};
 use crate::tuning::Tuner;
+use orrery_base::codec::Stored;
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Result, stored};
+use orrery_base::{Cx, Result};
 use orrery_types::datum::Datum;
 use std::sync::Arc;
 
@@ -20,7 +21,17 @@ pub(super) struct Alerts {
     all: Vec<Alert>,
     last_id: u64,
 }
-stored!(Alerts { all, last_id });
+
+impl Stored for Alerts {
+    fn put(&self, out: &mut Vec<u8>) {
+        Vec::from_iter(self.all.iter().filter(|alert| alert.kind != AlertKind::Job).cloned()).put(out);
+        self.last_id.put(out);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Alerts> {
+        Some(Alerts { all: Stored::take(input)?, last_id: Stored::take(input)? })
+    }
+}
 
 impl Alerts {
     fn update(&mut self, is_checked: impl Fn(AlertKind) -> bool, mut found: Vec<Alert>, now: Micros) {

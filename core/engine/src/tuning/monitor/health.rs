@@ -1,4 +1,4 @@
-//! Alerts about what is wrong now, and known without reading a page: a failing disk, failing nodes and long transactions.
+//! Alerts about what is wrong now, and known without reading a page: a failing disk, failing nodes and jobs, and long transactions.
 
 use super::{HOUR_MICROS, SECOND_MICROS};
 use crate::state::database::DatabaseState;
@@ -22,12 +22,30 @@ impl Tuner {
         let status = db.store.member().map(|it| it.status());
         let mut found = long_transactions(db, now);
         found.extend(failing_disk(&db.store, status.as_ref()));
+        found.extend(failing_jobs(db));
         if let Some(status) = status.filter(|_| now.abs_diff(db.opened) >= START_MICROS) {
             found.extend(failing_nodes(&status));
             found.extend(db.store.unavailable_shards().into_iter().map(unavailable_shard));
         }
-        self.update_alerts(&[AlertKind::Disk, AlertKind::Node, AlertKind::LongTransaction], found, now);
+        self.update_alerts(
+            &[AlertKind::Disk, AlertKind::Node, AlertKind::LongTransaction, AlertKind::Job],
+            found,
+            now,
+        );
     }
+}
+
+fn failing_jobs(db: &DatabaseState) -> impl Iterator<Item = Alert> {
+    const FAILURE_STREAK_MIN: u32 = 3;
+    db.jobs().into_iter().filter_map(|(job, status)| {
+        let failure = status.current_failure().filter(|_| status.failure_streak >= FAILURE_STREAK_MIN)?;
+        let message = format!(
+            "it has failed {} times in a row, last with {}",
+            status.failure_streak,
+            failure.error.code()
+        );
+        Some(Alert::new(AlertKind::Job, db.describe_job(job), message, "Read its last_error in orrery.jobs."))
+    })
 }
 
 fn failing_disk(store: &Store, status: Option<&ClusterStatus>) -> Option<Alert> {

@@ -22,9 +22,11 @@ mod warm_up;
 
 use super::Tuner;
 use crate::state::database::DatabaseState;
+use crate::state::jobs::Job;
 use crate::state::settings::tuning::{Feature, MonitorPart, Overrides};
 use crate::state::statement_log::usage::STEP_MICROS;
 use crate::state::tuning_hooks::TuningHooks as _;
+use orrery_base::Result;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, stored};
@@ -112,27 +114,14 @@ impl Tuner {
     /// It is part of the background task and never returns. What fails is tried again in a later step.
     pub(super) async fn monitor_in_background(&self, db: &Arc<DatabaseState>, cx: &Cx) {
         self.apply_levels(&db.store);
-        let (mut step, mut is_whole) = (cx.now() / STEP_MICROS, false);
-        let mut hourly = Hourly::default();
-        drop(self.warm_up_after_restart(db, cx).await);
-        loop {
-            self.end_of_step(db, cx, step).await;
-            let now = cx.now();
-            let period = self.finish_step(db, now);
-            if is_whole && now / STEP_MICROS > step {
-                self.sample_gauges(db, now);
-                self.detect_anomalies(&period, now);
-                self.check_health(db, now);
-                self.check_capacity(db, now);
-                self.start_postponed(step * STEP_MICROS, now);
-                drop(self.record_working_set(db, cx, step * STEP_MICROS, period.total.calls).await);
-                hourly.unsaved_calls += period.total.calls;
-                self.experiment(&db.store, period, now);
-                hourly.run(self, db, cx).await;
-                drop(self.warm_up_before_peak(db, cx).await);
-            }
-            (step, is_whole) = (now / STEP_MICROS, now / STEP_MICROS > step);
-        }
+        let job = MonitorSteps {
+            tuner: self,
+            step: cx.now() / STEP_MICROS,
+            is_whole: false,
+            hourly: Hourly::default(),
+        };
+        db.best_effort(cx, "warm-up", self.warm_up_after_restart(db, cx).await);
+        crate::state::jobs::keep_running(job, db, cx).await
     }
 
     async fn end_of_step(&self, db: &DatabaseState, cx: &Cx, step: u64) {
@@ -141,7 +130,7 @@ impl Tuner {
                 return Poll::Ready(());
             }
             self.statements.alarm.set(step, context.waker());
-            if db.monitor_host.get().is_some_and(|it| it.has_timer) {
+            if db.has_timer() {
                 cx.wake_no_later_than((step + 1).saturating_mul(STEP_MICROS));
             }
             Poll::Pending
@@ -158,6 +147,43 @@ impl Tuner {
                 self.apply_levels(&db.store);
             }
         }
+    }
+}
+
+struct MonitorSteps<'a> {
+    tuner: &'a Tuner,
+    step: u64,
+    /// The monitor has seen this step from its start.
+    is_whole: bool,
+    hourly: Hourly,
+}
+
+impl Job for MonitorSteps<'_> {
+    const NAME: &'static str = "monitor";
+
+    async fn due(&mut self, db: &Arc<DatabaseState>, cx: &Cx) {
+        self.tuner.end_of_step(db, cx, self.step).await
+    }
+
+    async fn run(&mut self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
+        let tuner = self.tuner;
+        let now = cx.now();
+        let period = tuner.finish_step(db, now);
+        let step = std::mem::replace(&mut self.step, now / STEP_MICROS);
+        let was_whole = std::mem::replace(&mut self.is_whole, self.step > step);
+        if !was_whole || !self.is_whole {
+            return Ok(());
+        }
+        tuner.sample_gauges(db, now);
+        tuner.detect_anomalies(&period, now);
+        tuner.check_health(db, now);
+        tuner.check_capacity(db, now);
+        tuner.start_postponed(step * STEP_MICROS, now);
+        let recorded = tuner.record_working_set(db, cx, step * STEP_MICROS, period.total.calls).await;
+        self.hourly.unsaved_calls += period.total.calls;
+        tuner.experiment(&db.store, period, now);
+        self.hourly.run(tuner, db, cx).await;
+        recorded.and(tuner.warm_up_before_peak(db, cx).await)
     }
 }
 
@@ -179,9 +205,9 @@ impl Hourly {
             return;
         }
         tuner.statements.forget_tables();
-        drop(tuner.check_exhaustion(db, cx).await);
+        db.best_effort(cx, "forecasts", tuner.check_exhaustion(db, cx).await);
         tuner.advise_replicas(db, cx.now());
-        if saves && tuner.save(db, cx).await.is_ok() {
+        if saves && db.best_effort(cx, "checkpoint", tuner.save(db, cx).await).is_some() {
             self.unsaved_calls = 0;
         }
     }
