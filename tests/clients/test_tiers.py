@@ -1,5 +1,6 @@
 """Tables in object storage on a server and in a cluster, as docs/operating/tiers.md describes them."""
 
+import shutil
 from pathlib import Path
 
 import psycopg
@@ -67,3 +68,16 @@ def test_each_node_has_its_own_objects(tmp_path: Path) -> None:
             leader.execute("DELETE FROM t WHERE n = 7")
         until(lambda: is_remote_everywhere(3999) and not before & set(cold.glob("*/*/0")))
         assert len(list(cold.iterdir())) == len(NODES)
+
+        # An erasure waits for the objects of a node that was replaced.
+        replaced = cluster.follower()
+        cluster.stop(replaced)
+        shutil.rmtree(tmp_path / f"data{replaced}")
+        (tmp_path / f"data{replaced}").mkdir(mode=0o700)
+        (tmp_path / f"data{replaced}/orrery-objects").symlink_to(cold)
+        cluster.start(replaced)
+        until(lambda: cluster.status(replaced).get("role") == "follower")
+        cluster.value("ERASE FROM t WHERE n = 8")
+        folder = "SELECT substring(waiting_for, 'folder ([0-9a-f]+)') FROM orrery.erasures"
+        shutil.rmtree(cold / until(lambda: cluster.value(folder, replaced)))
+        until(lambda: cluster.value("SELECT state = 'done' FROM orrery.erasures"))

@@ -23,6 +23,7 @@ pub mod sharding;
 pub mod sim_hooks;
 pub mod simd;
 mod sync;
+pub mod system_trees;
 pub mod task;
 pub mod time;
 

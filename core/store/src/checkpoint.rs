@@ -508,6 +508,16 @@ impl Store {
     /// the interval, makes the next log segment ready, and finishes batches whose owners are gone. Ends when the store
     /// is closed. A failure goes to [`Store::jobs`], and whoever needs its effect meets the same failure.
     pub fn housekeeping<'a>(self: &'a Arc<Self>, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+        let mut tasks = self.run_background_tasks(cx);
+        let mut search = Box::pin(self.search_for_former_members(cx));
+        Box::pin(std::future::poll_fn(move |context| {
+            let end = tasks.as_mut().poll(context);
+            let _never_ready = search.as_mut().poll(context);
+            end
+        }))
+    }
+
+    fn run_background_tasks<'a>(self: &'a Arc<Self>, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             // When the interval's sync is due: other background tasks in between must not put it off.
             let mut sync_due = None;

@@ -4,8 +4,9 @@
 
 use orrerydb::{Connection, Database};
 use std::time::Duration;
+use tempfile::TempDir;
 
-fn wait_for(connection: &mut Connection, query: &str) {
+pub fn wait_for(connection: &mut Connection, query: &str) {
     let statement = connection.prepare(query).unwrap();
     let has_row = |_| {
         std::thread::sleep(Duration::from_millis(20));
@@ -15,8 +16,8 @@ fn wait_for(connection: &mut Connection, query: &str) {
 }
 
 /// Folding the view of the role `reader` would take hours.
-fn with_slow_view(setup: &str) -> Connection {
-    let mut connection = Database::in_memory().unwrap().connect();
+fn with_slow_view(folder: &TempDir, setup: &str) -> Connection {
+    let mut connection = Database::open(folder.path().join("db")).unwrap().connect();
     for script in [
         "create user reader; grant all on schema public to reader; create table items (id int primary key); grant select on items to reader",
         "set role reader",
@@ -35,7 +36,9 @@ const SESSION: &str = "from pg_stat_activity where query = 'view maintenance: tr
 
 #[test]
 fn a_slow_view_holds_up_neither_other_views_nor_its_drop() {
+    let folder = tempfile::tempdir().unwrap();
     let connection = &mut with_slow_view(
+        &folder,
         "create materialized view total with (incremental) as select count(*) from items",
     );
     wait_for(connection, &format!("select 1 {SESSION}"));
@@ -50,8 +53,9 @@ fn a_slow_view_holds_up_neither_other_views_nor_its_drop() {
 
 #[test]
 fn a_job_can_be_cancelled() {
-    let connection = &mut with_slow_view("select");
-    wait_for(connection, &format!("select pg_terminate_backend(pid) {SESSION}"));
+    let folder = tempfile::tempdir().unwrap();
+    let connection = &mut with_slow_view(&folder, "select");
+    wait_for(connection, &format!("select pg_cancel_backend(pid) {SESSION}"));
     wait_for(
         connection,
         "select 1 from orrery.jobs where relation = 'triples' and last_error_code = '57014'",
@@ -60,7 +64,8 @@ fn a_job_can_be_cancelled() {
 
 #[test]
 fn a_job_has_the_timeout_of_its_owner() {
-    let connection = &mut with_slow_view("alter role reader set statement_timeout = 200");
+    let folder = tempfile::tempdir().unwrap();
+    let connection = &mut with_slow_view(&folder, "alter role reader set statement_timeout = 200");
     wait_for(
         connection,
         "select 1 from orrery.jobs where relation = 'triples' and last_error like '%timeout'",
@@ -69,7 +74,8 @@ fn a_job_has_the_timeout_of_its_owner() {
 
 #[test]
 fn a_job_that_keeps_failing_raises_an_alert_until_it_succeeds() {
-    let connection = &mut Database::in_memory().unwrap().connect();
+    let folder = tempfile::tempdir().unwrap();
+    let connection = &mut Database::open(folder.path().join("db")).unwrap().connect();
     connection.run("create table t (n int primary key); create materialized view v with (incremental) as select 1 / n from t").unwrap();
     connection.run("insert into t values (0)").unwrap();
     wait_for(

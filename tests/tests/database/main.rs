@@ -14,6 +14,7 @@ mod damage;
 mod describe;
 mod differential;
 mod disk;
+mod erasure;
 mod export_seeds;
 mod flights;
 mod graphs;

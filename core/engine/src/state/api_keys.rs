@@ -2,6 +2,7 @@
 
 use orrery_base::codec::Stored;
 use orrery_base::kv::{self, ReadMode, Transaction};
+use orrery_base::system_trees::SystemTree;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, TreeId, stored};
 use orrery_types::catalog::Catalog;
@@ -9,7 +10,7 @@ use orrery_types::catalog::access::RoleId;
 use orrery_types::scopes::Scopes;
 
 /// The number is part of the file format.
-pub(crate) const API_KEYS: TreeId = TreeId(50);
+pub(crate) const API_KEYS: TreeId = SystemTree::ApiKeys.id();
 
 /// See the module.
 #[derive(Clone)]

@@ -10,6 +10,7 @@ use orrery_base::codec::Stored;
 use orrery_base::hash::hash64;
 use orrery_base::kv::{self, KeyRange, Period, ReadMode, TableLock, Transaction, Wait};
 use orrery_base::rng::Rng;
+use orrery_base::system_trees::{Contents, SystemTree};
 use orrery_base::{Error, Result, Timestamp, TreeId};
 use orrery_exec::VersionId;
 use orrery_parse::{Parsed, ast};
@@ -48,9 +49,11 @@ pub(super) async fn run(
     tables.extend(catalog.descendants(target).into_iter().filter(|_| !erase.only));
 
     let (mut versions, mut logged) = (BTreeMap::new(), erase_changes::Matches::new());
-    for table in tables.iter().filter(|it| !it.is_partitioned()) {
+    for table in &tables {
         let query = versions_query(prepared, erase, table, statement);
-        find_versions(running, &query, params.values(), table.tree, &mut versions).await?;
+        if !table.is_partitioned() {
+            find_versions(running, &query, params.values(), table.tree, &mut versions).await?;
+        }
         Box::pin(erase_changes::find(running, &query, ready, params.values(), table, &mut logged)).await?;
     }
     let log = txn.log_deletes(catalog.tables.values().map(|it| it.tree).collect())?;
@@ -76,8 +79,9 @@ pub(super) async fn run(
         rows.add(STATISTICS, &table.id.0.to_be_bytes(), Timestamp::MAX);
     }
     Box::pin(erase_changes::remove(running, &mut rows, &logged)).await?;
-    erase_past_statistics(running, &mut rows).await?;
-    let tag = Tag::rows("ERASE", rows.erasure.row_count);
+    erase_system_history(running, &mut rows).await?;
+    running.session.db.store.jobs.forget_messages();
+    let tag = Tag { notice: automatic_predicates(&tables), ..Tag::rows("ERASE", rows.erasure.row_count) };
     txn.record_erasure(cx, rows).await.map(|_| Execution::Done(tag))
 }
 
@@ -120,22 +124,54 @@ async fn with_past_referrers(
     Ok(erased)
 }
 
-/// Those of dropped partitions and of materialized views have samples of the rows too.
-async fn erase_past_statistics(running: &mut Running<'_>, rows: &mut ErasedRows) -> Result<()> {
+/// Erases the past versions of system trees that may have values of the rows.
+async fn erase_system_history(running: &mut Running<'_>, rows: &mut ErasedRows) -> Result<()> {
     if !running.session.db.store.keeps_history() {
         return Ok(());
     }
     let txn = &running.scope.txn;
-    let period = Period { from: txn.versions_since(STATISTICS)?, to: Timestamp::MAX };
-    let mut versions = txn.versions(STATISTICS, KeyRange::all(), period)?;
-    while let batch = versions.next_batch(running.cx).await?
-        && !batch.is_empty()
-    {
-        for version in batch.iter().filter(|it| it.until < Timestamp::MAX) {
-            rows.add(STATISTICS, &version.key, version.until);
+    let versions_of = |tree| {
+        txn.versions(tree, KeyRange::all(), Period { from: txn.versions_since(tree)?, to: Timestamp::MAX })
+    };
+    for tree in SystemTree::ALL {
+        match tree.contents() {
+            // Those of dropped partitions and of materialized views have samples of the rows too.
+            Contents::Samples => {
+                let mut versions = versions_of(tree.id())?;
+                while let batch = versions.next_batch(running.cx).await?
+                    && !batch.is_empty()
+                {
+                    for version in batch.iter().filter(|version| version.until < Timestamp::MAX) {
+                        rows.add(tree.id(), &version.key, version.until);
+                    }
+                }
+            }
+            // Nothing reads their past, so all of it goes.
+            Contents::PendingWrites => {
+                if !versions_of(tree.id())?.next_batch(running.cx).await?.is_empty() {
+                    rows.erasure.indexes.insert(tree.id().0);
+                }
+            }
+            // `erase_changes` rewrites the first, and each shard erases the second.
+            Contents::Changes | Contents::ShardRows => {}
+            // `docs/operating/erasure.md` lists these among what stays.
+            Contents::KeyHashes | Contents::ShardBounds => {}
+            Contents::Counters | Contents::Definitions | Contents::StatementsWithoutLiterals => {}
         }
     }
     Ok(())
+}
+
+/// Names the automatic indexes whose predicates may quote a value. Release 0.1.0 built such indexes, and a user may follow the advice to.
+fn automatic_predicates(tables: &[Arc<Table>]) -> Option<String> {
+    let indexes = tables.iter().flat_map(|table| &table.indexes);
+    let partial = Vec::from_iter(
+        indexes
+            .filter(|index| index.is_automatic() && index.predicate.is_some())
+            .map(|index| orrery_types::names::last(&index.name)),
+    );
+    (!partial.is_empty())
+        .then(|| format!("values in the predicates of these indexes are not erased: {}", partial.join(", ")))
 }
 
 /// Builds the chosen indexes of `tables` again, and the statistics of these and of their parents, which it returns.

@@ -26,7 +26,8 @@ use std::sync::Arc;
 /// Hashes of the logged rows that match.
 pub(crate) type Matches = BTreeSet<Arc<[u8]>>;
 
-/// Evaluates `query`, which finds the matching versions of a table, over its logged rows.
+/// Evaluates `query`, which finds the matching versions of a table, over its logged rows. Those of a partitioned table are the rows
+/// of its dropped partitions.
 pub(super) async fn find(
     running: &mut Running<'_>,
     query: &Prepared,
@@ -35,7 +36,12 @@ pub(super) async fn find(
     table: &Table,
     found: &mut Matches,
 ) -> Result<()> {
-    if lock_relations(running, &[table.id].into()).await?.is_empty() {
+    let catalog = &ready.catalog;
+    let is_dropped_partition = |relation: &Relation| {
+        relation.lineage.contains(&table.id.0) && catalog.table_by_id(relation.table.id.0).is_none()
+    };
+    let relations = lock_relations(running, &[table.id].into()).await?;
+    if !relations.values().any(|relation| !table.is_partitioned() || is_dropped_partition(relation)) {
         return Ok(());
     }
     let (cx, txn, types) =
@@ -47,7 +53,10 @@ pub(super) async fn find(
         it.visible()
             .all(|(ordinal, column)| types.get(ordinal).is_some_and(|ty| ty.base() == column.ty.base()))
     };
-    let is_wanted = |it: &Relation| it.table.id == table.id && has_same_types(&it.table);
+    let is_wanted = |relation: &Relation| match table.is_partitioned() {
+        true => is_dropped_partition(relation),
+        false => relation.table.id == table.id && has_same_types(&relation.table),
+    };
     let mut log = ChangeReader::after(txn.change_floor(cx).await?);
     while let read = log.read(cx, &txn, &is_wanted).await?
         && !read.is_empty()
@@ -56,7 +65,11 @@ pub(super) async fn find(
             let old = change.old.filter(|_| change.kind != ChangeKind::Erased);
             old.into_iter().chain(change.new).map(move |row| {
                 let id = Datum::Bytea(hash_of(&change.relation, &row));
-                Ok([change.relation.upgrade(row, table), vec![id]].concat())
+                let row = match table.is_partitioned() {
+                    true => as_row_of_parent(&change.relation.table, &row, table),
+                    false => change.relation.upgrade(row, table),
+                };
+                Ok([row, vec![id]].concat())
             })
         });
         let context =
@@ -72,6 +85,26 @@ pub(super) async fn find(
         Erasure::check_row_count(found.len())?;
     }
     Ok(())
+}
+
+/// A partition may order its columns differently, so they are matched by name. One that the parent has renamed since is matched by its place.
+fn as_row_of_parent(partition: &Table, row: &[Datum], parent: &Table) -> Vec<Datum> {
+    let named = |table: &Table, name: &str| {
+        table.visible().find(|(_, column)| column.name == name).map(|(ordinal, _)| ordinal)
+    };
+    let mut values = vec![Datum::Null; parent.columns.len()];
+    for (ordinal, column) in parent.visible() {
+        let was_renamed = |ordinal: &usize| {
+            partition
+                .columns
+                .get(*ordinal)
+                .is_some_and(|old| !old.hidden && named(parent, &old.name).is_none())
+        };
+        let source = named(partition, &column.name).or(Some(ordinal).filter(was_renamed));
+        let source = source.filter(|source| partition.columns[*source].ty.base() == column.ty.base());
+        values[ordinal] = source.and_then(|source| row.get(source)).unwrap_or(&column.missing).clone();
+    }
+    values
 }
 
 /// Takes the erased rows out of the change log, and empties the views over their tables. Errors: 0A000, 55000.
@@ -120,7 +153,7 @@ async fn lock_relations(
     for (key, value) in kv::rows_of(cx, &**txn, CHANGE_RELATIONS, KeyRange::all(), ReadMode::Current).await? {
         if key.len() == 8
             && let relation = Relation::from_bytes(&value)?
-            && tables.contains(&relation.table.id)
+            && relation.lineage.iter().any(|id| tables.contains(&TreeId(*id)))
         {
             relations.insert(key, relation);
         }

@@ -11,12 +11,14 @@ use crate::state::statement_log::{Counters, LoggedStatement};
 use crate::state::tuning_hooks::TuningHooks as _;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Result};
+use orrery_expr::Expr;
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
 use orrery_parse::Parsed;
 use orrery_plan::optimize::Guide;
 use orrery_plan::{Demand, Outline};
 use orrery_sql::bind::{self, Bound};
 use orrery_sql::candidates::{self, Candidate};
+use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, is_temporary};
 use orrery_types::names;
 
@@ -89,7 +91,16 @@ struct Tried {
     costs: Vec<Option<f64>>,
 }
 
+/// Who acts on the advice.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Audience {
+    User,
+    /// Self-tuning stores what it considers, where no erasure reaches it. So it gets no predicate with a value that may be personal.
+    Tuner,
+}
+
 struct Advisor<'a> {
+    audience: Audience,
     cx: &'a Cx,
     guide: Guide,
     catalog: Catalog,
@@ -104,10 +115,17 @@ struct Advisor<'a> {
 impl Tuner {
     /// Returns the indexes to build within `budget_bytes`, the best first. It yields between plannings.
     /// Errors: 57014.
-    pub(super) async fn advise(&self, cx: &Cx, catalog: &Catalog, budget_bytes: u64) -> Result<Vec<Advice>> {
+    pub(super) async fn advise(
+        &self,
+        cx: &Cx,
+        catalog: &Catalog,
+        budget_bytes: u64,
+        audience: Audience,
+    ) -> Result<Vec<Advice>> {
         let guide = Guide { network: None, ..self.guide(self.switches(Default::default()).for_advice()) };
         let (statements, writers) = Default::default();
         let mut advisor = Advisor {
+            audience,
             cx,
             guide,
             catalog: catalog.clone(),
@@ -198,6 +216,11 @@ impl Advisor<'_> {
             return Ok(None);
         };
         keep_common_predicates(&mut priced.demands, is_settled);
+        if self.audience == Audience::Tuner {
+            for demand in priced.demands.iter_mut().flatten() {
+                demand.rare.retain(|(predicate, _)| is_free_of_values(predicate));
+            }
+        }
         // It may have got an index since it last ran.
         let has_other_plan = priced.outline != latest.outline;
         let share = if has_other_plan {
@@ -415,13 +438,23 @@ impl PricedStatement {
 fn keep_common_predicates(demands: &mut [Vec<Demand>], is_settled: bool) {
     let Some((latest, earlier)) = demands.split_last_mut() else { return };
     for (place, demand) in latest.iter_mut().enumerate() {
-        let has = |other: &Vec<Demand>, predicate: &orrery_expr::Expr| {
+        let has = |other: &Vec<Demand>, predicate: &Expr| {
             other.get(place).is_some_and(|it| it.rare.iter().any(|it| it.0.same(predicate)))
         };
         let steady =
             demand.rare.iter().filter(|rare| is_settled && earlier.iter().all(|it| has(it, &rare.0)));
         demand.rare = steady.cloned().collect();
     }
+}
+
+/// Whether a predicate has no constant but those that the schema has too: truth values and the labels of enums.
+fn is_free_of_values(predicate: &Expr) -> bool {
+    let is_open = |ty| !matches!(ty, SqlType::Bool | SqlType::Enum(_));
+    !predicate.any(&mut |part| match part {
+        Expr::Literal { ty, .. } => is_open(*ty),
+        Expr::InList { input, .. } => is_open(input.ty()),
+        _ => false,
+    })
 }
 
 /// The median time of a unit of cost, over all units. A statement that waited has much time and little cost, and does not move it.

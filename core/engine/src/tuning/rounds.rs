@@ -22,6 +22,7 @@ use crate::state::plan_cache::parse_one;
 use crate::state::prepared::Prepared;
 use crate::state::session::INTERNAL_SESSION_ID;
 use crate::state::statement_log::plan_history::PlanRecord;
+use crate::tuning::advisor::Audience;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SqlState, stored};
@@ -149,7 +150,7 @@ pub(super) async fn round(
     round.judge_trials().await?;
     round.drop_unused().await?;
     let (catalog, begun) = (catalog_cache::newest(db, cx).await?, cx.now());
-    let advice = tuner.advise(cx, &catalog, tuner.free_bytes(db, &catalog)).await?;
+    let advice = tuner.advise(cx, &catalog, tuner.free_bytes(db, &catalog), Audience::Tuner).await?;
     tuner.alarm.advisor_micros.store(cx.now().saturating_sub(begun), Ordering::Relaxed);
     for advice in advice.into_iter().filter(|it| tuner.obstacle(it).is_none()) {
         if builds == Builds::Now || !tuner.postpones_build(db, &advice, cx.now()) {

@@ -13,6 +13,7 @@ use crate::state::statement_log::{LoggedStatement, Record};
 use crate::state::tuning_hooks::TuningHooks as _;
 use crate::statement::system_views::{ViewRows, array, int, milliseconds, text, timestamp};
 use crate::tools::export::create_index;
+use crate::tuning::advisor::Audience;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Result};
 use orrery_learn::decision::{Facts, REFUSED};
@@ -185,8 +186,12 @@ async fn advice(tuner: &Tuner, db: &DatabaseState, cx: &Cx) -> Result<ViewRows> 
             array(SqlType::Int8, advice.effects.iter().map(|it| int(it.statement))),
         ]
     };
-    let mut rows: ViewRows =
-        tuner.advise(cx, &catalog, tuner.free_bytes(db, &catalog)).await?.into_iter().map(create).collect();
+    let mut rows: ViewRows = tuner
+        .advise(cx, &catalog, tuner.free_bytes(db, &catalog), Audience::User)
+        .await?
+        .into_iter()
+        .map(create)
+        .collect();
     rows.extend(tuner.unused(&catalog, cx.now(), 0).into_iter().map(|it| {
         let (statement, bytes) =
             (drop_statement(&catalog, &it.index), db.store.tree_stats(it.index.tree).page_bytes);

@@ -7,14 +7,15 @@ use crate::message::{Attempt, StoredRow, decoded};
 use orrery_base::codec::{Bytes, Stored};
 use orrery_base::kv::{self, KeyRange, ReadMode};
 use orrery_base::sharding::{Position, Span};
+use orrery_base::system_trees::SystemTree;
 use orrery_base::{Cx, Error, Result, Timestamp, TreeId, probe, stored};
 use orrery_store::Txn;
 
-pub(super) const DESCRIPTOR: TreeId = TreeId(63);
-pub(super) const UNDO: TreeId = TreeId(64);
-pub(super) const INTENTS: TreeId = TreeId(65);
-pub(super) const PARKED_LOCKS: TreeId = TreeId(66);
-pub(super) const VERDICTS: TreeId = TreeId(67);
+pub(super) const DESCRIPTOR: TreeId = SystemTree::ShardDescriptor.id();
+pub(super) const UNDO: TreeId = SystemTree::ShardUndo.id();
+pub(super) const INTENTS: TreeId = SystemTree::ShardIntents.id();
+pub(super) const PARKED_LOCKS: TreeId = SystemTree::ShardParkedLocks.id();
+pub(super) const VERDICTS: TreeId = SystemTree::ShardLocalVerdicts.id();
 pub(super) const DESCRIPTOR_KEY: &[u8] = &[0];
 
 #[derive(Clone, Debug, Default)]

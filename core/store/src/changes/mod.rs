@@ -14,11 +14,12 @@ pub use read::{ChangeBlock, ChangeCursor, read_rows};
 pub(crate) use write::{ChangeBuffer, ChangeOrder};
 
 use orrery_base::codec::Stored;
+use orrery_base::system_trees::SystemTree;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result, SqlState, TreeId, stored};
 
-const ENTRIES: TreeId = TreeId(42);
-pub(crate) const PARTS: TreeId = TreeId(43);
+const ENTRIES: TreeId = SystemTree::ChangeEntries.id();
+pub(crate) const PARTS: TreeId = SystemTree::ChangeParts.id();
 /// They keep no history.
 pub const CHANGE_TREES: [TreeId; 2] = [ENTRIES, PARTS];
 /// In [`ENTRIES`], before all entries.

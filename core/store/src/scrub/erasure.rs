@@ -15,6 +15,7 @@ use crate::pages::{HistoryRun, PurgeRules, TreeGet, TreeRule};
 use crate::{Store, Txn};
 use orrery_base::codec::Stored;
 use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, RowLock, Transaction, Wait};
+use orrery_base::system_trees::SystemTree;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SqlState, Timestamp, TreeId, stored};
@@ -23,7 +24,7 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-pub const ERASURES_TREE: TreeId = TreeId(41);
+pub const ERASURES_TREE: TreeId = SystemTree::Erasures.id();
 
 const RECORD: u8 = 0;
 const ROW: u8 = 1;

@@ -7,6 +7,7 @@
 
 mod convert;
 pub mod erasure;
+mod former_members;
 mod keys;
 mod log;
 mod retention;
@@ -37,6 +38,7 @@ pub(crate) struct Scrub {
     stepping: AsyncMutex,
     job: Mutex<Option<Job>>,
     schedule: Mutex<Schedule>,
+    former_members: Mutex<former_members::Search>,
     pub erased: erasure::ErasedTrees,
     pub retention: retention::Retention,
 }
@@ -66,6 +68,8 @@ enum Phase {
     /// Wipe the older segments when nothing needs them.
     Log,
     FreeSpace(Unwiped),
+    /// On a cluster's node: look for objects that no member erases.
+    FormerMembers,
 }
 
 impl Store {
@@ -179,6 +183,12 @@ impl Store {
                 next.map_or(Phase::CutLog, Phase::Pages)
             }
             Phase::CutLog => Phase::Log,
+            Phase::FormerMembers => {
+                return match job.erasures.last_number().and_then(|_| self.wait_for_former_members()) {
+                    Some(waiting) => Ok(waiting),
+                    None => self.complete_scrub(cx, job).await,
+                };
+            }
             Phase::Log => match self.wipe_retired_log(cx).await? {
                 true => Phase::FreeSpace(self.pages.unwiped()),
                 false => {
@@ -193,6 +203,11 @@ impl Store {
                     return Ok(ScrubState::Running);
                 }
                 if is_skipped || units.is_empty() {
+                    if self.member().is_some() && self.has_object_store() && self.wait_for_objects().is_none()
+                    {
+                        job.phase = Phase::FormerMembers;
+                        return Ok(ScrubState::Running);
+                    }
                     return self.complete_scrub(cx, job).await;
                 }
                 // What a failed checkpoint or a dropped commit left becomes free by checkpoints.

@@ -19,6 +19,7 @@ use orrery_base::kv::{KeyRange, Lookup, Period, ReadMode, RowLock, RowRef, Scan,
 use orrery_base::sharding::{
     Pushdown, PushdownOutput, Scheme, ShardAction, ShardDecision, ShardStatus, ShardedTree,
 };
+use orrery_base::system_trees::SystemTree;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{BoxFuture, Cx, Error, PagePtr, Result, SqlState, Timestamp, TreeId, TxnId};
@@ -27,11 +28,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 /// The shard map and the latest decisions.
-pub const SHARD_MAP: TreeId = TreeId(60);
+pub const SHARD_MAP: TreeId = SystemTree::ShardMap.id();
 /// The outcomes of transactions.
-pub const SHARD_VERDICTS: TreeId = TreeId(61);
+pub const SHARD_VERDICTS: TreeId = SystemTree::ShardVerdicts.id();
 /// A [`ShardedTree`] by the id of its tree.
-pub const SHARDED_TREES: TreeId = TreeId(62);
+pub const SHARDED_TREES: TreeId = SystemTree::ShardedTrees.id();
 /// A copy with ordinary tables has none of these.
 pub const SHARD_TREES: [TreeId; 3] = [SHARD_MAP, SHARD_VERDICTS, SHARDED_TREES];
 /// In [`SHARD_MAP`]: the number of the last erasure that is complete in all shards.

@@ -52,6 +52,9 @@ impl Store {
         if !is_owner {
             objects.claim(self.pages.object_epoch()).await?;
         }
+        if let crate::Cluster::Node(node) = &self.options.cluster {
+            objects.name_member(self.log_id(), node.number).await?;
+        }
         if lock(&self.tiering.state).stored.is_none() {
             let listed = objects.list(cx).await?;
             lock(&self.tiering.state).stored = Some(listed);

@@ -15,6 +15,7 @@ pub(crate) mod trail;
 use crate::state::database::DatabaseState;
 use crate::state::jobs::Job;
 use event::{Event, Kind, Subject};
+use orrery_base::system_trees::SystemTree;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
@@ -25,11 +26,11 @@ use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 
 /// The blocks of entries by their numbers, and the chain's head.
-pub(crate) const BLOCKS: TreeId = TreeId(55);
+pub(crate) const BLOCKS: TreeId = SystemTree::AuditBlocks.id();
 /// One row: the [`Policy`].
-pub(crate) const POLICY: TreeId = TreeId(56);
+pub(crate) const POLICY: TreeId = SystemTree::AuditPolicy.id();
 /// The audited commits by their timestamps.
-pub(crate) const AUTHORS: TreeId = TreeId(57);
+pub(crate) const AUTHORS: TreeId = SystemTree::AuditAuthors.id();
 
 /// How long entries are gathered before they are written.
 const FLUSH_DELAY_MICROS: Micros = 200_000;

@@ -9,6 +9,7 @@
 //! that does not know every object has a lower one than the key.
 
 use super::address::{ObjectId, byte_range};
+use crate::NodeNumber;
 use crate::pages::codec::PageCodec;
 use crate::pages::superblock;
 use orrery_base::{AlignedBuf, BoxFuture, Cx, Error, PagePtr, Result, SqlState};
@@ -31,12 +32,16 @@ pub trait ObjectStore: std::fmt::Debug + Send + Sync {
     /// Atomic, and durable when it returns. One that fails may still take effect.
     fn put<'a>(&'a self, key: &'a str, bytes: Vec<u8>) -> BoxFuture<'a, Result<()>>;
 
-    /// The names of the folders in a folder. Other names may be among them.
+    /// The names of the folders in a folder, or at the top for an empty name. Other names may be among them.
     fn folders<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<Vec<String>>>;
 
     /// Durably removes a folder that has only keys in it. It may be absent.
     fn remove_folder<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<()>>;
 }
+
+/// In the folder of a cluster's node: the id of the cluster in hexadecimal, a blank, and the node's number.
+const MEMBER_KEY: &str = "member";
+const MEMBER_BYTES_MAX: u64 = 32;
 
 /// The folder of a data file's objects, and the file's object epoch.
 #[derive(Clone, Debug)]
@@ -123,6 +128,35 @@ impl ObjectClient<'_> {
 
     pub async fn remove(&self, cx: &Cx, id: ObjectId) -> Result<()> {
         wait(cx, self.store()?.remove_folder(&format!("{}/{id}", self.folder))).await
+    }
+
+    /// Records whose folder it is, for [`ObjectClient::folders_of_cluster`].
+    pub async fn name_member(&self, cluster: u64, node: NodeNumber) -> Result<()> {
+        let key = format!("{}/{MEMBER_KEY}", self.folder);
+        self.store()?.put(&key, format!("{cluster:016x} {node}").into_bytes()).await.map_err(refused)
+    }
+
+    /// The other folders in which nodes of a cluster have objects, each with its node.
+    pub async fn folders_of_cluster(&self, cx: &Cx, cluster: u64) -> Result<Vec<(String, NodeNumber)>> {
+        let Some(store) = self.store else { return Ok(Vec::new()) };
+        let prefix = format!("{cluster:016x} ");
+        let mut found = Vec::new();
+        for folder in wait(cx, store.folders("")).await? {
+            if folder == self.folder || folder.len() != self.folder.len() {
+                continue;
+            }
+            let member = wait(cx, store.get(&format!("{folder}/{MEMBER_KEY}"), 0..MEMBER_BYTES_MAX))
+                .await?
+                .unwrap_or_default();
+            let node = str::from_utf8(&member).ok().and_then(|text| text.strip_prefix(&prefix)?.parse().ok());
+            let other = ObjectClient { store: self.store, folder };
+            if let Some(node) = node
+                && !other.list(cx).await?.is_empty()
+            {
+                found.push((other.folder, node));
+            }
+        }
+        Ok(found)
     }
 
     /// Fails if another file owns the folder. Returns whether this one does.

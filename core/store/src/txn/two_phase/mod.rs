@@ -13,6 +13,7 @@ use crate::lock::{Attempt, LockId};
 use crate::options::{Durability, TxnOptions};
 use crate::store::Store;
 use orrery_base::kv::{Isolation, Transaction};
+use orrery_base::system_trees::SystemTree;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SqlState, TreeId, TxnId, injected_bug, probe};
@@ -21,7 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 /// The tree of the records.
-pub const PREPARED_TREE: TreeId = TreeId(40);
+pub const PREPARED_TREE: TreeId = SystemTree::Prepared.id();
 const PREPARED_COUNT_MAX: usize = 1000;
 const NAME_BYTES_MAX: usize = 199;
 

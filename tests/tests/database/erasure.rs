@@ -1,0 +1,80 @@
+//! When an erasure is done, the value is in no file, whatever else has handled its row.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use orrerydb::Database;
+use std::path::Path;
+
+const MARKER: &str = "Qz7marker@example.org";
+
+fn has_marker(path: &Path) -> bool {
+    match path.is_dir() {
+        true => path.read_dir().unwrap().any(|entry| has_marker(&entry.unwrap().path())),
+        false => String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).contains(MARKER),
+    }
+}
+
+/// `#` stands for the marker.
+fn check(statements: &[&str]) {
+    let folder = tempfile::tempdir().unwrap();
+    let database = Database::open(folder.path().join("db")).unwrap();
+    let mut connection = database.connect();
+    for statement in statements {
+        connection.run(&statement.replace('#', MARKER)).unwrap();
+    }
+    assert!(has_marker(folder.path()));
+    connection.run(&format!("erase from visits where mail = '{MARKER}'")).unwrap();
+    super::jobs::wait_for(&mut connection, "select 1 from orrery.erasures where state = 'done'");
+    assert!(!has_marker(folder.path()));
+}
+
+#[test]
+fn a_row_of_a_two_phase_commit() {
+    for end in ["commit prepared 'one'", "rollback prepared 'one'"] {
+        check(&[
+            "create table visits (mail text)",
+            "begin",
+            "insert into visits values ('#')",
+            "prepare transaction 'one'",
+            end,
+        ]);
+    }
+}
+
+#[test]
+fn a_logged_row_of_a_dropped_chunk() {
+    check(&[
+        "create extension timescaledb; create table visits (t timestamptz, address text)",
+        "select create_hypertable('visits', 't'); alter table visits set (changes = '1d')",
+        "insert into visits values ('2020-01-01', '#')",
+        "select drop_chunks('visits', interval '90 days')",
+        "alter table visits rename address to mail",
+    ]);
+}
+
+#[test]
+fn a_logged_row_of_a_dropped_partition_with_another_order_of_columns() {
+    check(&[
+        "create table visits (n int, mail text) partition by list (n); create table one (mail text, n int)",
+        "alter table visits attach partition one for values in (1); alter table visits set (changes = '1d')",
+        "insert into visits values (1, '#')",
+        "drop table one",
+    ]);
+}
+
+#[test]
+fn a_value_that_self_tuning_has_seen() {
+    let load = [
+        "create table visits (id int primary key, mail text, n int)",
+        "insert into visits select g, 'u' || g % 5, g from generate_series(10000, 30000) g; insert into visits values (1, '#', 1)",
+        "analyze",
+    ];
+    check(
+        &[
+            &load[..],
+            &["select * from visits where mail = '#' order by n limit 5"; 100],
+            &["tune", "checkpoint"],
+        ]
+        .concat(),
+    );
+}
