@@ -21,6 +21,13 @@ pub enum ClusterVerb {
         #[command(flatten)]
         at: Target,
     },
+    /// Succeed only if every database and shard keeps a majority without a node
+    MayStop {
+        /// Which; if not given, the one that is asked
+        node: Option<u16>,
+        #[command(flatten)]
+        at: Target,
+    },
     /// Take a node out of the cluster
     Remove {
         node: u16,
@@ -100,6 +107,7 @@ pub fn run(verb: &ClusterVerb) -> Result<String> {
         }
         ClusterVerb::Drain { node, cancel: false, at } => return drain(*node, at),
         ClusterVerb::Drain { node, cancel: true, at } => (at, Request::Drain { node: *node, is_on: false }),
+        ClusterVerb::MayStop { node, at } => (at, Request::MayStop(*node)),
         ClusterVerb::Init(at) => (at, Request::Init),
         ClusterVerb::Join(at) => (at, Request::Join),
         ClusterVerb::Remove { node, at } => (at, Request::Remove(*node)),
@@ -111,6 +119,7 @@ pub fn run(verb: &ClusterVerb) -> Result<String> {
         ClusterVerb::Status { json: true, .. } => {
             serde_json::to_string(&status).expect("it has no map") + "\n"
         }
+        ClusterVerb::MayStop { node, .. } => format!("node {} may stop\n", node.unwrap_or(status.node)),
         _ => shown(&status),
     })
 }

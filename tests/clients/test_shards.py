@@ -268,3 +268,21 @@ def test_leaving_the_cluster_gathers_the_shards(cluster):
         done = cluster.orrery(*command, "data2/postgres.db")
         assert done.returncode == 0, done.stdout + done.stderr
     assert "301" in cluster.orrery("data2/postgres.db", "-c", MOVE.format(1, 1), "-c", TOTAL).stdout
+
+
+def test_no_row_is_lost_when_each_node_is_emptied_once_it_may_stop(tmp_path):
+    with cluster_in(tmp_path, "--election-timeout", "1s") as cluster:
+        cluster.found()
+        cluster.value(SCHEMA)
+
+        def may_stop(node):
+            return cluster.orrery("cluster", "may-stop", "--data", f"data{node}").returncode == 0
+
+        for node in NODES:
+            until(lambda node=node: may_stop(node))
+            cluster.stop(node)
+            assert not may_stop(node % len(NODES) + 1)
+            shutil.rmtree(tmp_path / f"data{node}")
+            cluster.start(node)
+        until(lambda: may_stop(1))
+        assert cluster.value(TOTAL) == 300

@@ -28,6 +28,10 @@ pub enum Request {
     Join,
     Remove(NodeNumber),
     Transfer(Option<NodeNumber>),
+    /// Fails unless the cluster can do without a node: by default, the one that is asked.
+    MayStop(Option<NodeNumber>),
+    /// Between nodes: fills [`Status::replicas`].
+    Replicas,
     /// Begins to move the shards off a node, or lets it have shards again.
     Drain {
         node: NodeNumber,
@@ -63,6 +67,8 @@ pub struct Status {
     /// After a request to drain a node: how many replicas of shards it still has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas_left: Option<usize>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replicas: Vec<super::may_stop::ReplicaLine>,
 }
 
 /// A database's group, as the node knows it.
@@ -145,7 +151,7 @@ pub(crate) async fn ask_at(
     call.ask(platform, None, Purpose::Command(request)).await
 }
 
-fn refused(why: impl Into<String>) -> Error {
+pub(super) fn refused(why: impl Into<String>) -> Error {
     Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, why)
 }
 
@@ -171,6 +177,8 @@ impl ClusterNode {
     pub(crate) async fn carry_out(self: &Arc<Self>, request: Request) -> Result<Status> {
         match request {
             Request::Status => {}
+            Request::MayStop(node) => self.check_may_stop(node.unwrap_or(self.number)).await?,
+            Request::Replicas => return Ok(Status { replicas: self.replica_lines(), ..Status::default() }),
             Request::Init => self.init().await?,
             Request::Join => self.join().await?,
             Request::Drain { node, is_on } => {

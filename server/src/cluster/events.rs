@@ -50,7 +50,7 @@ impl ClusterNode {
         for group in self.groups() {
             let problems = match group.database() {
                 Ok(database) => {
-                    database.engine.store().unavailable_shards().iter().map(shard_outage).collect()
+                    database.engine.store().shard_problems().iter().map(ToString::to_string).collect()
                 }
                 Err(error) => vec![error.message().to_owned()],
             };
@@ -173,8 +173,4 @@ fn log_members(before: &ClusterStatus, now: &ClusterStatus) {
     {
         tracing::info!(address = gone.address, "node {} is removed from the cluster", gone.number);
     }
-}
-
-fn shard_outage((id, silent): &(u64, Vec<u16>)) -> String {
-    format!("shard {id} has no majority without the nodes {silent:?}")
 }

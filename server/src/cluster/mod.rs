@@ -17,6 +17,7 @@ mod groups;
 mod keys;
 mod leadership;
 mod links;
+mod may_stop;
 mod options;
 mod shards;
 

@@ -4,6 +4,7 @@ use super::answer::document;
 use crate::server::Server;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use orrery_store::sharded::ShardProblem;
 use serde_json::json;
 use std::sync::atomic::Ordering;
 
@@ -37,7 +38,7 @@ fn leads(server: &Server) -> bool {
 
 pub(super) fn unready(server: &Server) -> Option<&'static str> {
     let is_leaving = server.cluster.as_ref().is_some_and(|it| it.is_leaving.load(Ordering::SeqCst));
-    is_leaving.then_some("stopping").or_else(|| unwell(server))
+    is_leaving.then_some("stopping").or_else(|| unwell(server)).or_else(|| lacks_shards(server))
 }
 
 fn unwell(server: &Server) -> Option<&'static str> {
@@ -65,4 +66,15 @@ fn unwell(server: &Server) -> Option<&'static str> {
         () if first.commit_index > first.applied_index + LAG_ENTRIES_MAX => Some("catching up"),
         () => None,
     }
+}
+
+/// A shard without a majority is no reason: no other node could serve it either.
+fn lacks_shards(server: &Server) -> Option<&'static str> {
+    let mut problems =
+        server.databases.all().into_iter().flat_map(|database| database.engine.store().shard_problems());
+    problems.find_map(|problem| match problem {
+        ShardProblem::CatchingUp => Some("catching up"),
+        ShardProblem::DiskRefuses { .. } => Some("the disk takes no writes"),
+        ShardProblem::NoMajority { .. } => None,
+    })
 }

@@ -20,7 +20,7 @@ use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{BoxFuture, Cx, Result, SimHooks, Timestamp};
 use orrery_store::sharded::{KeyChange, Lease, ShardExport, ShardedTxn, Shards};
-use orrery_store::{AsyncMutex, Member, NodeNumber, Store, Txn};
+use orrery_store::{AsyncMutex, ClusterStatus, Member, NodeNumber, Store, Txn};
 use replica::{LocalReplica, QUIET_TICKS};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -32,6 +32,7 @@ const REPORT_MICROS: Micros = 500_000;
 pub struct Node {
     router: Arc<Router>,
     has_started: AtomicBool,
+    has_caught_up: AtomicBool,
     /// By shard.
     replicas: Arc<Mutex<BTreeMap<u64, Arc<LocalReplica>>>>,
     /// Held while replicas are started or removed, and while their keys change.
@@ -70,6 +71,7 @@ impl Node {
             Transactions::new(&router, Box::new(move |shard| lock(&local).get(&shard)?.leader()));
         let node = Arc::new(Node {
             router,
+            has_caught_up: AtomicBool::new(false),
             has_started,
             replicas,
             followed_version,
@@ -97,7 +99,14 @@ impl Node {
         self.router.tick();
         self.send_working();
         lock(&self.controller).iter().for_each(|it| it.tick());
+        // A node that has seen the current home without shards cannot have lost any.
+        let is_home_current = |status: ClusterStatus| {
+            status.is_full_member() && status.leader.is_some() && status.applied_index >= status.commit_index
+        };
+        let is_current = !self.has_caught_up()
+            && self.router.home_member().is_some_and(|home| is_home_current(home.status()));
         if self.router.home.as_ref().is_some_and(|it| !it.is_sharded()) {
+            self.has_caught_up.fetch_or(is_current, Ordering::Relaxed);
             return;
         }
         if !self.has_started.swap(true, Ordering::Relaxed) {
@@ -204,6 +213,9 @@ impl Node {
             if let Err(error) = self.follow(&map) {
                 self.router.host.warn(&format!("a shard cannot be opened: {}", error.message()));
             }
+            if is_current && !self.has_caught_up() && self.has_all_replicas(&map) {
+                self.has_caught_up.store(true, Ordering::Relaxed);
+            }
             let micros = if is_current && map.founder != Some(self.router.process) {
                 REPORT_MICROS
             } else {
@@ -212,6 +224,14 @@ impl Node {
             let is_due = self.is_report_due.until(|it| std::mem::take(it).then_some(()));
             unless(is_due, self.router.sleep(cx, micros)).await.transpose()?;
         }
+    }
+
+    fn has_all_replicas(&self, map: &ShardMap) -> bool {
+        map.shards.iter().filter(|shard| shard.staying().contains(&self.router.config.number)).all(|shard| {
+            let status =
+                self.replica(shard.id).and_then(|replica| replica.member()).map(|member| member.status());
+            status.is_some_and(|status| status.is_full_member() && !status.is_changing)
+        })
     }
 
     fn report(&self) -> NodeReport {
@@ -321,6 +341,17 @@ impl Shards for Node {
 
     fn replicas(&self) -> Vec<(u64, Vec<u16>)> {
         self.router.map().shards.iter().map(|it| (it.id, it.nodes())).collect()
+    }
+
+    fn local_replicas(&self) -> Vec<(u64, ClusterStatus)> {
+        Node::replicas(self)
+            .iter()
+            .filter_map(|replica| Some((replica.shard, replica.member()?.status())))
+            .collect()
+    }
+
+    fn has_caught_up(&self) -> bool {
+        self.has_caught_up.load(Ordering::Relaxed)
     }
 
     fn catch_up<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {

@@ -13,6 +13,10 @@ pub use lease::{HomeLock, Lease};
 pub use orrery_cipher::KeyChange;
 pub use routing::HomeCommit;
 
+mod health;
+
+pub use health::ShardProblem;
+
 use crate::{Store, Txn};
 use orrery_base::codec::Bytes;
 use orrery_base::kv::{KeyRange, Lookup, Period, ReadMode, RowLock, RowRef, Scan, Versions, Wait};
@@ -83,6 +87,12 @@ pub trait Shards: Send + Sync {
 
     /// Each shard's id and the nodes of its replicas, by this node's copy of the map.
     fn replicas(&self) -> Vec<(u64, Vec<u16>)>;
+
+    /// The open replicas of this node, each with its shard's id.
+    fn local_replicas(&self) -> Vec<(u64, crate::ClusterStatus)>;
+
+    /// See [`ShardProblem::CatchingUp`]. Later moves do not count, since they add a replica before they remove one.
+    fn has_caught_up(&self) -> bool;
 
     /// Waits until a new snapshot has every commit that was acknowledged before the call. Errors: 57P03, 57014.
     fn catch_up<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>>;

@@ -8,6 +8,7 @@ use crate::tuning::Tuner;
 use crate::tuning::own_indexes::span;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
+use orrery_store::sharded::ShardProblem;
 use orrery_store::{ClusterStatus, Store};
 use std::sync::atomic::Ordering;
 
@@ -25,7 +26,7 @@ impl Tuner {
         found.extend(failing_jobs(db));
         if let Some(status) = status.filter(|_| now.abs_diff(db.opened) >= START_MICROS) {
             found.extend(failing_nodes(&status));
-            found.extend(db.store.unavailable_shards().into_iter().map(unavailable_shard));
+            found.extend(db.store.shard_problems().iter().map(shard_alert));
         }
         self.update_alerts(
             &[AlertKind::Disk, AlertKind::Node, AlertKind::LongTransaction, AlertKind::Job],
@@ -120,7 +121,28 @@ fn failing_nodes(status: &ClusterStatus) -> Vec<Alert> {
     alerts.collect()
 }
 
-fn unavailable_shard((id, silent): (u64, Vec<u16>)) -> Alert {
+fn shard_alert(problem: &ShardProblem) -> Alert {
+    match problem {
+        ShardProblem::CatchingUp => Alert::new(
+            AlertKind::Node,
+            "shards",
+            problem.to_string(),
+            "Stop no other node until it has them.",
+        ),
+        ShardProblem::DiskRefuses { shard } => Alert {
+            is_critical: true,
+            ..Alert::new(
+                AlertKind::Disk,
+                format!("shard {shard}"),
+                problem.to_string(),
+                "Check the free space.",
+            )
+        },
+        ShardProblem::NoMajority { shard, silent } => unavailable_shard(*shard, silent),
+    }
+}
+
+fn unavailable_shard(id: u64, silent: &[u16]) -> Alert {
     let message = format!("it has no majority without the nodes {silent:?}, so statements that need it fail");
     let advice = "Restart those nodes or repair their network. orrery.shards lists its tables.";
     Alert { is_critical: true, ..Alert::new(AlertKind::Node, format!("shard {id}"), message, advice) }
