@@ -98,6 +98,9 @@ impl Database {
             summary.row_bytes += piece.byte_count() as u64;
             run(&*copy.0.driver, copy.0.engine("taking in a copy")?.take_in(piece))
         })?;
+        if !replaces {
+            copy.begin_timeline()?;
+        }
         copy.checkpoint()?;
         let (_, findings) = run(&*copy.0.driver, copy.0.engine("check")?.check_for_damage())?;
         if let Some(finding) = findings.first() {
@@ -107,6 +110,10 @@ impl Database {
         summary.file_bytes =
             std::fs::metadata(&part.path).map_err(|error| refused(&part.path, &error))?.len();
         Ok(summary)
+    }
+
+    pub(crate) fn begin_timeline(&self) -> Result<()> {
+        run(&*self.0.driver, self.0.engine("a copy")?.begin_timeline(self.0.driver.entropy()))
     }
 
     /// Hands over all that one snapshot sees.

@@ -75,6 +75,7 @@ impl Database {
         let copy =
             crate::database::open_self_contained(&part.path, &options, salvage.keyring().map(Into::into))?;
         let report = fill(&*driver, salvage, &copy)?;
+        copy.begin_timeline()?;
         copy.checkpoint()?;
         let (_, findings) = copy.check()?;
         if let Some(finding) = findings.first() {

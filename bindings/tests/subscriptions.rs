@@ -246,3 +246,27 @@ fn a_live_query_keeps_an_ordered_list() -> Result<()> {
     assert!(live.next_timeout(Duration::from_millis(1))?.is_none());
     Ok(())
 }
+
+#[test]
+fn a_copy_refuses_the_positions_of_changes_that_it_lacks() -> Result<()> {
+    let file = std::env::temp_dir().join(format!("orrery-timeline-{}", std::process::id()));
+    let (original, mut connection) = start(TABLE)?;
+    let mut stream = connection.subscribe("t", None)?;
+    connection.run("insert into t values (1, 'shared')")?;
+    let shared = drain(&mut stream)?.remove(0).position;
+    original.backup(&file)?;
+    connection.run("insert into t values (2, 'lost')")?;
+    let lost = drain(&mut stream)?.remove(0).position;
+
+    let restored = Database::open(&file)?;
+    let mut copy = restored.connect();
+    copy.run("insert into t values (3, 'anew')")?;
+    copy.run("insert into t values (4, 'anew')")?;
+    assert_eq!(code(copy.subscribe("t", lost.as_deref())), "72000");
+    let of_copy = drain(&mut copy.subscribe("t", shared.as_deref())?)?.remove(0).position;
+    assert_eq!(shown(&mut copy.subscribe("t", of_copy.as_deref())?), "insert 4,anew");
+    assert_eq!(code(connection.subscribe("t", of_copy.as_deref())), "72000");
+    restored.close()?;
+    std::fs::remove_file(file).expect("the copy is one file");
+    Ok(())
+}

@@ -140,6 +140,9 @@ pub enum Verb {
         /// Of an archive: what was committed until then, as "2026-03-01 14:05:00+01"; without a zone, UTC [default: all]
         #[arg(long, value_name = "TIME")]
         to: Option<String>,
+        /// Of an archive: the timeline, as --list names it [default: that of the server which took over last]
+        #[arg(long, value_name = "NAME", conflicts_with = "list")]
+        timeline: Option<String>,
         /// Of an archive: a key that was removed since the time to restore
         #[arg(long, value_name = "FILE")]
         old_key_file: Vec<std::path::PathBuf>,

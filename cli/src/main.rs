@@ -106,7 +106,7 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
             Err(db::from_database(restore::refused_by_node(&data)))
         }
         #[cfg(unix)]
-        Verb::Restore { backup, data, database, name, to, old_key_file, .. }
+        Verb::Restore { backup, data, database, name, to, timeline, old_key_file, .. }
             if orrery_server::archive::is_archive(backup.as_ref()) =>
         {
             let lines = match data {
@@ -116,17 +116,18 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
                     database.as_deref(),
                     name.as_deref(),
                     to.as_deref(),
+                    timeline.as_deref(),
                     &old_key_file,
                 ),
                 None => orrery_server::archive::describe(backup.as_ref()),
             };
             print_lines(lines)
         }
-        Verb::Restore { backup, data: Some(data), name, to: None, database: None, .. } => {
-            Ok(list_copies(&db::restore(&backup, &data, name.as_deref())?))
-        }
+        Verb::Restore {
+            backup, data: Some(data), name, to: None, timeline: None, database: None, ..
+        } => Ok(list_copies(&db::restore(&backup, &data, name.as_deref())?)),
         Verb::Restore { backup, .. } => Err(ShellError::Usage(format!(
-            "--to, --database and --list are for an archive, and {backup} is none"
+            "--timeline, --to, --database and --list are for an archive, and {backup} is none"
         ))),
         Verb::Export { database, to } => {
             // What a writer replaces while it is read could not be written out any more: a busy database is copied first.

@@ -14,6 +14,7 @@ pub fn of_archive(
     database: Option<&str>,
     name: Option<&str>,
     to: Option<&str>,
+    timeline: Option<&str>,
     old_key_files: &[PathBuf],
 ) -> Result<Vec<String>> {
     let keys = crate::keys::key_for(location)?
@@ -40,12 +41,13 @@ pub fn of_archive(
         Error::new(SqlState::IO_ERROR, format!("could not write to {}: {error}", beside.display()))
     })?;
     let selection = database.map_or(name.map_or(Selection::All, |_| Selection::Default), Selection::Named);
-    let restored = archive::restore(Path::new(location), until, selection, scratch.path(), &keys)?;
+    let restored = archive::restore(Path::new(location), until, selection, scratch.path(), timeline, &keys)?;
     let last = value(
         "SELECT timestamptz 'epoch' + ($1 || ' microseconds')::interval",
         restored.last_commit.to_string(),
     )?;
     let mut lines = vec![format!("the last commit in it is of {last}")];
+    lines.extend(restored.timeline.as_ref().map(|name| format!("it is from timeline {name}")));
     if restored.erased_row_count > 0 {
         lines.push(format!("{} rows that were erased later are left out", restored.erased_row_count));
     }
@@ -67,6 +69,9 @@ pub fn of_archive(
         for (file, summary) in Database::restore_with_key(source, data, name, keys.first())? {
             list(&file, summary.row_count, summary.file_bytes);
         }
+    }
+    for name in &restored.other_erasures {
+        eprintln!("WARNING: rows that only timeline {name} has erased are not left out");
     }
     for name in &restored.left_out {
         eprintln!("WARNING: database \"{name}\" is left out, because its first base was not finished");

@@ -100,6 +100,57 @@ def test_a_gap_and_a_second_writer_are_alerts(site: Site) -> None:
     assert site.restored(COUNT) == "1"
 
 
+def test_a_restored_server_never_displaces_its_original(site: Site) -> None:
+    original = Archiver(site)
+    original.sql(CREATE, ROW)
+    original.wait()
+    original.stop()
+    site.orrery("restore", site.archive, "--data", "copy")
+    copy = Archiver(site, data="copy")
+    copy.sql(LARGE)
+    copy.wait()
+    assert site.restored(COUNT) == "501"
+    original = Archiver(site)
+    original.sql(ROW)
+    original.wait()
+    assert site.restored(COUNT) == "2"
+    assert site.restored(COUNT, "--timeline", (copy.data / "archive.timeline").read_text().split()[1]) == "501"
+
+
+def test_a_subscriber_is_refused_if_it_has_changes_that_a_restore_has_lost(site: Site) -> None:
+    original = Archiver(site)
+    original.sql(CREATE, "CREATE PUBLICATION p FOR TABLE t", "SELECT pg_create_logical_replication_slot('s', 'pgoutput')")
+    original.wait()
+    moment = original.now()
+    lost = original.sql(ROW, "SELECT pg_current_wal_lsn()::text")
+    original.stop()
+    site.orrery("restore", site.archive, "--data", "restored", "--to", moment)
+    restored = Archiver(site, data="restored")
+    restored.sql(LARGE)
+    address = f"host={HOST} port={restored.port} user={restored.user} dbname=postgres replication=database"
+    with psycopg.connect(address, autocommit=True) as subscriber, pytest.raises(psycopg.Error, match="was restored"):
+        subscriber.execute(f"START_REPLICATION SLOT s LOGICAL {lost} (proto_version '1', publication_names 'p')")
+
+
+def test_a_successor_expires_the_timeline_before_it(site: Site) -> None:
+    original = Archiver(site)
+    original.sql(CREATE, ROW)
+    original.wait()
+    original.stop()
+    site.orrery("restore", site.archive, "--data", "successor")
+    successor = Archiver(site, *SHORT_SCHEDULE, data="successor")
+
+    def has_expired() -> bool:
+        successor.sql(ROW)
+        return "has no base" in site.restored(COUNT, "--timeline", "0")
+
+    until(has_expired)
+    count = successor.sql(COUNT)
+    successor.stop()
+    assert "other data" in Archiver(site, data="empty").alert("second_writer")
+    assert site.restored(COUNT) == str(count)
+
+
 @pytest.mark.own_suite
 def test_a_trial_restore_finds_damage_and_a_new_base_ends_it(site: Site) -> None:
     server = Archiver(site, "--archive-verify-interval", "2s")

@@ -73,16 +73,17 @@ pub(super) async fn of_generation(
     Ok(all)
 }
 
-/// Closes a restored database without a trace of erased rows. Returns how many it had to delete.
+/// Closes a restored database on a new timeline, and without a trace of erased rows. Returns how many it had to delete.
 pub(super) async fn apply_and_close(
     target: DrivenStore,
-    erasures: Vec<ErasedRows>,
+    mut erasures: Vec<ErasedRows>,
     restored: Timestamp,
 ) -> Result<u64> {
+    // A restored server uploads the erasures of its original again.
+    let mut salts = BTreeSet::new();
+    erasures.retain(|rows| salts.insert(rows.erasure.salt));
     target.clone().close().await?;
-    if erasures.is_empty() && target.store.tree_stats(ERASURES_TREE).entry_count == 0 {
-        return Ok(0);
-    }
+    let has_erasures = !erasures.is_empty() || target.store.tree_stats(ERASURES_TREE).entry_count > 0;
     let options = DatabaseOptions {
         store: DrivenStore::options(target.store.keyring().map(Encryption::from)),
         name: None,
@@ -90,7 +91,9 @@ pub(super) async fn apply_and_close(
     target
         .run(move |cx, _| async move {
             let database = cx.run(Database::open(cx.hooks().clone(), options)).await?;
-            let row_count = cx.run(database.erase_again(erasures, restored)).await?;
+            cx.run(database.begin_timeline(super::random())).await?;
+            let row_count =
+                if has_erasures { cx.run(database.erase_again(erasures, restored)).await? } else { 0 };
             cx.run(database.close()).await.map(|()| row_count)
         })
         .await

@@ -3,16 +3,20 @@
 //!
 //! Nodes of the writer's cluster stand by. Any other server needs the archive's id in its data directory, so that
 //! one that starts on an empty disk does not bury the backup. And once it has seen another writer at work it never
-//! takes over, so that a restored copy does not get the archive while the original restarts.
+//! takes over, so that a copy of the directory does not get the archive while the original restarts. A restored server writes a
+//! timeline of its own.
 
 use super::health::{Alert, SERVER};
 use super::manifest::{FORMAT, MANIFEST, Manifest, OBJECTS, WriterInfo, unusable_manifest};
 use super::objects::{Version, write_file};
+use super::timelines::{self, TIMELINE_FILE};
 use super::writer::{SCAN_PAUSE, Writer, is_own_folder};
 use super::{Archive, random_id};
 use crate::server::Server;
+use crate::system::failed;
 use orrery_base::Result;
 use orrery_base::task::lock;
+use orrery_drivers::files::if_found;
 use orrery_store::Store;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +25,7 @@ use std::time::{Duration, Instant};
 
 pub(super) const LEASE_TIME: Duration = Duration::from_secs(6);
 /// The file of a data directory that has the id of its archive.
-pub(super) const ID_FILE: &str = "archive.id";
+const ID_FILE: &str = "archive.id";
 
 struct Candidate {
     archive: Arc<Archive>,
@@ -30,6 +34,7 @@ struct Candidate {
     /// The manifest's version, and when it was first seen.
     seen: Option<(Version, Instant)>,
     has_met_writer: bool,
+    has_timeline: bool,
     first_refusal: Option<Instant>,
 }
 
@@ -45,6 +50,7 @@ pub(super) async fn run(archive: Arc<Archive>, server: Arc<Server>) {
         place,
         seen: None,
         has_met_writer: false,
+        has_timeline: false,
         first_refusal: None,
     };
     while !server.is_stopping.load(Ordering::SeqCst) {
@@ -84,6 +90,7 @@ pub(super) fn groups_of(server: &Server) -> BTreeSet<u64> {
 
 impl Candidate {
     async fn try_to_acquire(&mut self) -> Result<Option<Arc<Writer>>> {
+        self.find_timeline().await?;
         let objects = self.archive.objects.clone();
         let (mut manifest, version) = match Manifest::read(&*objects).await? {
             Some((manifest, version)) if self.may_take_over(&manifest, &version) => (manifest, Some(version)),
@@ -96,7 +103,15 @@ impl Candidate {
                     .map(|_| None)
                     .ok_or_else(|| unusable_manifest("missing"));
             }
-            None => (Manifest { format: FORMAT, id: random_id(), ..Manifest::default() }, None),
+            None => (
+                Manifest {
+                    format: FORMAT,
+                    id: random_id(),
+                    created: orrery_drivers::wall_clock(),
+                    ..Manifest::default()
+                },
+                None,
+            ),
         };
         let (config, data) = (&self.server.config, self.archive.data.display());
         manifest.writer = WriterInfo {
@@ -122,6 +137,51 @@ impl Candidate {
         Ok(Some(Writer::new(self.archive.clone(), manifest, version)))
     }
 
+    /// A restored directory names its timeline. The other nodes of a restored cluster find it by their groups.
+    async fn find_timeline(&mut self) -> Result<()> {
+        let file = self.archive.data.join(TIMELINE_FILE);
+        if self.has_timeline
+            || self.server.config.node.is_none() && !self.server.platform.blocking(|| file.exists())
+        {
+            return Ok(());
+        }
+        let all = timelines::list(&self.archive.timeline.root).await?.readable;
+        // Without the first timeline's manifest, the caller makes a new archive or reports the damage.
+        let Some(first) = all.first().filter(|timeline| timeline.name == timelines::FIRST) else {
+            return Ok(());
+        };
+        let saved = self
+            .server
+            .platform
+            .blocking(|| if_found(std::fs::read_to_string(&file)))
+            .map_err(failed(format!("read {}", file.display())))?;
+        let groups = groups_of(&self.server);
+        let of_cluster = all.iter().rfind(|timeline| !timeline.manifest.writer.groups.is_disjoint(&groups));
+        let of_directory =
+            saved.as_ref().and_then(|text| text.strip_prefix(&first.manifest.id)).map(str::trim);
+        let Some(name) = of_cluster.map(|timeline| timeline.name.as_str()).or(of_directory) else {
+            return Ok(());
+        };
+        if name != timelines::FIRST {
+            if of_directory != Some(name) {
+                let text = format!("{} {name}", first.manifest.id);
+                self.server
+                    .platform
+                    .blocking(|| write_file(&file, text.as_bytes()))
+                    .map_err(failed(format!("write {}", file.display())))?;
+            }
+            tracing::info!(
+                timeline = name,
+                "archive: this server was restored, and has a timeline of its own"
+            );
+            self.archive.timeline.switch_to(name);
+            self.seen = None;
+            self.has_met_writer = false;
+        }
+        self.has_timeline = true;
+        Ok(())
+    }
+
     fn may_take_over(&mut self, manifest: &Manifest, version: &Version) -> bool {
         let (archive, writer, databases) = (&self.archive, &manifest.writer, self.server.databases.all());
         // This process has the lock on the data directory, so an earlier one in the same place is dead.
@@ -129,7 +189,7 @@ impl Candidate {
         self.has_met_writer |= self.seen.take_if(|it| it.0 != *version).is_some() && !is_own;
         let since = self.seen.get_or_insert_with(|| (version.clone(), Instant::now())).1;
         let is_peer = !writer.groups.is_disjoint(&groups_of(&self.server));
-        let is_related = manifest.databases.is_empty()
+        let is_related = manifest.databases.is_empty() && manifest.successor.is_none()
             || self.has_id(&manifest.id)
             || databases.iter().any(|it| {
                 manifest.newest(&it.name).is_some_and(|newest| newest.end.log == it.engine.store().log_id())

@@ -22,6 +22,12 @@ pub(super) struct Manifest {
     pub format: u64,
     /// Identifies the archive. A data directory that may write to it has this id.
     pub id: String,
+    /// When its first writer began; 0 if that was release 0.1.0.
+    #[serde(default)]
+    pub created: Micros,
+    /// The timeline whose retention has emptied this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub successor: Option<String>,
     /// Grows with each write, so that no two versions have the same bytes.
     pub sequence: u64,
     pub writer: WriterInfo,

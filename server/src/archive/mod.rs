@@ -23,6 +23,7 @@ mod restore;
 mod settings;
 mod shipper;
 mod stream;
+mod timelines;
 mod trial;
 mod writer;
 
@@ -58,6 +59,8 @@ const STOP_TIME: Duration = Duration::from_secs(2);
 pub(crate) struct Archive {
     settings: Settings,
     objects: Arc<dyn Objects>,
+    /// The same below the encryption.
+    timeline: Arc<timelines::TimelineObjects>,
     /// The server's data directory.
     data: PathBuf,
     keys: DirectoryKeys,
@@ -71,12 +74,14 @@ impl Archive {
     /// Makes no request, so a server starts while its bucket is down. Errors: F0000.
     pub(crate) fn new(config: &Config, data: &Path, keys: &DirectoryKeys) -> Result<Option<Arc<Archive>>> {
         let Some(settings) = Settings::of(config)? else { return Ok(None) };
+        let timeline = timelines::TimelineObjects::new(objects::open(&settings.location)?, timelines::FIRST);
         Ok(Some(Arc::new(Archive {
             objects: Arc::new(objects::Encrypted {
-                inner: objects::open(&settings.location)?,
+                inner: timeline.clone(),
                 credentials: keys.credentials.clone(),
                 keys: Some(keys.clone()),
             }),
+            timeline,
             keys: keys.clone(),
             settings,
             data: data.to_owned(),

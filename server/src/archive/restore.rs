@@ -1,10 +1,11 @@
 //! Point-in-time recovery of a server's databases and roles. It only reads the archive.
 
 use super::erasures;
-use super::lease::{ID_FILE, LEASE_TIME};
-use super::manifest::{MANIFEST, MANIFEST_COPY, Manifest, OBJECTS, lacks, unusable_manifest};
+use super::lease::LEASE_TIME;
+use super::manifest::{Generation, MANIFEST, MANIFEST_COPY, Manifest, OBJECTS, lacks, unusable_manifest};
 use super::objects::{self, Objects, is_bucket, make_folder, write_file};
 use super::replay::DrivenStore;
+use super::timelines::{self, Listing, TIMELINE_FILE, Timeline, TimelineObjects};
 use super::{legacy, now, time_text};
 use crate::databases::MAINTENANCE;
 use crate::databases::registry::{self, Record};
@@ -19,6 +20,7 @@ use orrery_drivers::served;
 use orrery_store::TxnOptions;
 use orrery_types::catalog::trees::SERVER_MARK;
 use orrerydb::Key;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -29,10 +31,14 @@ pub struct Restored {
     pub files: Vec<PathBuf>,
     /// The time of the last commit in any of them.
     pub last_commit: Micros,
+    /// Which timeline it is from, if the archive has several.
+    pub timeline: Option<String>,
     /// Databases that existed, and had no base yet.
     pub left_out: Vec<String>,
     /// Rows of that time that were erased later.
     pub erased_row_count: u64,
+    /// The later timelines whose erasures were not applied, because they were written beside this one.
+    pub other_erasures: BTreeSet<String>,
     /// The other files of a data directory, if the whole server was restored.
     server_files: Vec<(&'static str, Vec<u8>)>,
 }
@@ -59,13 +65,29 @@ pub fn restore(
     until: Option<Micros>,
     selection: Selection<'_>,
     scratch: &Path,
+    timeline: Option<&str>,
     keys: &[Key],
 ) -> Result<Restored> {
     block_on(async {
         let credentials = Key::credentials_of_all(keys);
         let keyring = credentials.as_ref().map(|it| Arc::new(Keyring::create(it)));
-        let objects: Arc<dyn Objects> =
-            Arc::new(objects::Encrypted { inner: objects::open(location)?, credentials, keys: None });
+        let root = objects::open(location)?;
+        let objects_of = |name: &str| -> Arc<dyn Objects> {
+            Arc::new(objects::Encrypted {
+                inner: TimelineObjects::new(root.clone(), name),
+                credentials: credentials.clone(),
+                keys: None,
+            })
+        };
+        let Listing { readable: all, damaged } = timelines::list(&root).await?;
+        // To pass over a damaged timeline could be to restore the wrong one.
+        if let Some((name, error)) =
+            damaged.into_iter().find(|(name, _)| timeline.is_none_or(|wanted| wanted == name))
+        {
+            return Err(error.with_detail(format!("It is that of timeline {name}.")));
+        }
+        let timeline = find_timeline(&all, timeline, selection, until)?;
+        let objects = objects_of(timeline.map_or(timelines::FIRST, |timeline| &timeline.name));
         let manifest = manifest_through(&*objects, until).await?;
         let end = until.map_or(Timestamp::MAX, |it| {
             Timestamp(Timestamp::from_micros(it.min(Timestamp::LATEST.micros()) + 1).0 - 1)
@@ -84,29 +106,18 @@ pub fn restore(
             Some(begin) => return Err(lacks(&format!("begins after that time, at {}", time_text(begin)))),
             None => return Err(lacks("has no base yet")),
         }
-        let is_selected = |name: &&String| match selection {
-            Selection::All => true,
-            Selection::Default => **name == manifest.writer.default_database,
-            Selection::Named(only) => *name == only,
+        let generations = selected_generations(&manifest, selection, until)?;
+        let mut restored = Restored {
+            timeline: timeline.filter(|_| all.len() > 1).map(|timeline| timeline.name.clone()),
+            ..Restored::default()
         };
-        let (mut restored, mut generations) = (Restored::default(), Vec::new());
-        for name in manifest.databases.keys().filter(is_selected) {
-            let generation = match until {
-                Some(time) => manifest.generation_at(name, time)?,
-                // Who names a dropped database wants its last state.
-                None => {
-                    manifest.newest(name).filter(|it| it.dropped.is_none() || selection != Selection::All)
-                }
-            };
-            generations.extend(generation.map(|it| (name, it)));
-        }
-        if generations.is_empty() {
-            return Err(lacks("has no such database at that time").with_hint("--list shows what it has."));
-        }
         if selection == Selection::All {
             let waiting = manifest.waiting_at(until.unwrap_or(Micros::MAX)).into_iter();
             restored.left_out.extend(waiting.filter(|name| generations.iter().all(|it| it.0 != name)));
-            restored.server_files.push((ID_FILE, manifest.id.clone().into_bytes()));
+            let archive_id = all.first().map_or(&manifest.id, |first| &first.manifest.id);
+            restored
+                .server_files
+                .push((TIMELINE_FILE, format!("{archive_id} {}", timelines::new_name()).into_bytes()));
             restored
                 .server_files
                 .extend(roles_at(&*objects, &manifest, until).await?.map(|it| (served::ROLES_FILE, it)));
@@ -120,7 +131,23 @@ pub fn restore(
                 let roles = roles_of_cluster(&target, generation.end.log).await?;
                 restored.server_files.extend(roles.map(|it| (served::ROLES_FILE, it)));
             }
-            let erased = erasures::of_generation(&*objects, &manifest, generation).await?;
+            let mut erased = erasures::of_generation(&*objects, &manifest, generation).await?;
+            for later in all.iter().filter(|_| generation.dropped.is_none()) {
+                let Some(own) = timeline.filter(|own| own.name < later.name) else { continue };
+                let Some(first) =
+                    later.manifest.databases.get(name).and_then(|generations| generations.first())
+                else {
+                    continue;
+                };
+                // What a test copy erases beside its original is not erased from that.
+                if later.succeeds(own) {
+                    erased.extend(
+                        erasures::of_generation(&*objects_of(&later.name), &later.manifest, first).await?,
+                    );
+                } else if !later.manifest.erasures.is_empty() {
+                    restored.other_erasures.insert(later.name.clone());
+                }
+            }
             restored.erased_row_count += erasures::apply_and_close(target, erased, last_commit).await?;
             restored.files.push(file);
         }
@@ -131,10 +158,75 @@ pub fn restore(
     })
 }
 
+/// Errors: 22023.
+fn selected_generations<'a>(
+    manifest: &'a Manifest,
+    selection: Selection<'_>,
+    until: Option<Micros>,
+) -> Result<Vec<(&'a String, &'a Generation)>> {
+    let is_selected = |name: &&String| match selection {
+        Selection::All => true,
+        Selection::Default => **name == manifest.writer.default_database,
+        Selection::Named(only) => *name == only,
+    };
+    let mut generations = Vec::new();
+
+    for name in manifest.databases.keys().filter(is_selected) {
+        let generation = match until {
+            Some(time) => manifest.generation_at(name, time)?,
+            // Who names a dropped database wants its last state.
+            None => manifest.newest(name).filter(|it| it.dropped.is_none() || selection != Selection::All),
+        };
+        generations.extend(generation.map(|it| (name, it)));
+    }
+    if generations.is_empty() {
+        return Err(lacks("has no such database at that time").with_hint("--list shows what it has."));
+    }
+    Ok(generations)
+}
+
 /// Lists the generations of an archive, one on a line. Errors: XX001, the storage's.
 pub fn describe(location: &Path) -> Result<Vec<String>> {
-    let manifest = block_on(async { manifest_through(&*objects::open(location)?, None).await })?;
+    let Listing { readable: all, damaged } =
+        block_on(async { timelines::list(&objects::open(location)?).await })?;
+    if let ([], [(_, error), ..]) = (&all[..], &damaged[..]) {
+        return Err(error.clone());
+    }
     let mut lines = legacy::describe(location);
+    for Timeline { name, manifest, .. } in &all {
+        if all.len() + damaged.len() > 1 {
+            lines.push(format!("timeline {name}, written by {}:", manifest.writer.name));
+        }
+        describe_generations(manifest, &mut lines);
+    }
+    lines.extend(damaged.iter().map(|(name, error)| format!("timeline {name}: {}", error.message())));
+    if lines.is_empty() { Err(lacks("has no base yet")) } else { Ok(lines) }
+}
+
+/// Errors: 22023.
+fn find_timeline<'a>(
+    all: &'a [Timeline],
+    name: Option<&str>,
+    selection: Selection<'_>,
+    until: Option<Micros>,
+) -> Result<Option<&'a Timeline>> {
+    if let Some(name) = name {
+        let named = all.iter().find(|timeline| timeline.name == name);
+        return named
+            .map(Some)
+            .ok_or_else(|| lacks("has no such timeline").with_hint("--list shows what it has."));
+    }
+    let all = timelines::since_last_expiry(all);
+    let has_selection = |timeline: &&Timeline| match selection {
+        Selection::Named(database) => timeline.manifest.databases.contains_key(database),
+        Selection::All | Selection::Default => true,
+    };
+    // If none fits, the oldest one tells the user why.
+    let oldest = all.iter().find(|timeline| timeline.manifest.begin().is_some());
+    Ok(timelines::choose(all.iter().filter(has_selection), until)?.or(oldest))
+}
+
+fn describe_generations(manifest: &Manifest, lines: &mut Vec<String>) {
     for (name, all) in &manifest.databases {
         for (place, it) in all.iter().enumerate() {
             let remark = match all.get(place + 1) {
@@ -150,7 +242,6 @@ pub fn describe(location: &Path) -> Result<Vec<String>> {
         }
     }
     lines.extend(manifest.waiting.keys().map(|name| format!("{name}: waits for a base")));
-    if lines.is_empty() { Err(lacks("has no base yet")) } else { Ok(lines) }
 }
 
 impl Restored {
@@ -175,7 +266,7 @@ impl Restored {
                 std::fs::rename(file, data.join(file.file_name().unwrap_or_default()))?;
             }
             sync_dir(data)?;
-            // The archive's id last: a directory that is not whole must not continue the archive.
+            // The timeline's name comes last: a directory that is not whole must not continue the archive.
             self.server_files.iter().rev().try_for_each(|(name, bytes)| write_file(&data.join(name), bytes))
         });
         moved.map_err(failed(format!("restore into {}", data.display())))

@@ -261,7 +261,8 @@ impl Writer {
                 tracing::debug!(folder = name, "archive: removed objects that are no longer needed");
             }
         }
-        Ok(())
+        let Some(retention) = self.archive.settings.retention else { return Ok(()) };
+        super::timelines::expire_predecessors(&self.archive.timeline, now().saturating_sub(retention)).await
     }
 }
 

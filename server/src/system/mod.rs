@@ -233,7 +233,10 @@ pub fn leave_cluster(file: &std::path::Path, key: Option<&Key>) -> Result<()> {
     unshard::gather_shards(&disk, &store)?;
     let opening =
         orrery_engine::Database::open(disk.hooks(), orrery_engine::DatabaseOptions { store, name: None });
-    orrery_drivers::run(&disk, orrery_drivers::run(&disk, opening)?.close())
+    let database = orrery_drivers::run(&disk, opening)?;
+    // The cluster may have commits that this file lacks.
+    orrery_drivers::run(&disk, database.begin_timeline(disk.entropy()))?;
+    orrery_drivers::run(&disk, database.close())
 }
 
 /// Sends a command to the node at a cluster address, with the cluster's key. Errors: the node's; 08006, F0000.

@@ -1,5 +1,6 @@
 //! The folder `usage` of the data directory: one file for each hour, named by its number since 1970.
 
+use orrery_drivers::files::if_found;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -24,10 +25,4 @@ pub(super) fn write(data: &Path, hour: u64, bytes: Option<&[u8]>) -> io::Result<
     let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&part)?;
     file.write_all(bytes).and_then(|()| file.sync_all())?;
     fs::rename(part, path).and_then(|()| orrery_drivers::files::sync_dir(&folder))
-}
-
-fn if_found<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
-    outcome
-        .map(Some)
-        .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(None) } else { Err(error) })
 }

@@ -6,7 +6,9 @@
 //! copied.
 
 use crate::session::database::Database;
+use crate::state::changes::timelines;
 use crate::state::database::DatabaseState;
+use crate::state::replication::slots;
 use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Scan, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{Result, TreeId};
@@ -98,6 +100,18 @@ impl Database {
             trees.sort_by(|a, b| b.cmp(a));
             trees.dedup();
             Ok(BackupSource { db, txn, trees, sharded, scan: None })
+        })
+    }
+
+    /// Gives a copy a timeline of its own, before it takes any write. `entropy` must differ from copy to copy. Errors: those of a commit.
+    pub fn begin_timeline(&self, entropy: u64) -> Task<Result<()>> {
+        let db = self.0.clone();
+        Task::new(self.0.hooks.clone(), move |cx| async move {
+            let txn = db.store.begin(TxnOptions::default())?;
+            txn.begin_statement()?;
+            let slots = Vec::from_iter(slots::list(&db, &cx, &txn).await?.into_iter().map(|slot| slot.name));
+            timelines::fork(&cx, &txn, entropy.max(timelines::FIRST_TIMELINE + 1), &slots).await?;
+            txn.commit(&cx).await.map(drop)
         })
     }
 

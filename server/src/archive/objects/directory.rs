@@ -4,6 +4,7 @@ use super::{Objects, Version};
 use crate::system::failed;
 use orrery_base::hash::hash64;
 use orrery_base::{BoxFuture, Result};
+use orrery_drivers::files::if_found;
 use orrery_drivers::files::sync_dir;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
@@ -97,11 +98,4 @@ fn parent_of(path: &Path) -> &Path {
 
 fn version_of(bytes: &[u8]) -> Version {
     format!("{:016x}", hash64(0, bytes))
-}
-
-fn if_found<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
-    match outcome {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        outcome => outcome.map(Some),
-    }
 }

@@ -139,7 +139,8 @@ impl Bucket {
 
     /// Returns the last part of each name that a folder's listing has in `<outer><inner>`.
     async fn list(&self, folder: &str, outer: &str, inner: &str) -> Result<Vec<String>> {
-        let prefix = utf8_percent_encode(&format!("{}{folder}/", self.prefix), ESCAPED).to_string();
+        let slash = if folder.is_empty() { "" } else { "/" };
+        let prefix = utf8_percent_encode(&format!("{}{folder}{slash}", self.prefix), ESCAPED).to_string();
         let (mut names, mut continuation) = (Vec::new(), String::new());
         loop {
             let target = format!("{}?{continuation}delimiter=%2F&list-type=2&prefix={prefix}", self.root);

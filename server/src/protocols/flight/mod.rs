@@ -45,7 +45,7 @@ pub(super) async fn serve(Accepted { server, protocol, mut stream, peer, place }
         http.handshake::<Box<dyn Stream>, Bytes>(stream).await.ok()
     };
     let Some(Some(mut connection)) = server.platform.within(login_timeout, opening).await else {
-        return tracing::debug!(%peer, protocol, "no handshake of TLS or HTTP/2");
+        return tracing::debug!(%peer, protocol = protocol.name(), "no handshake of TLS or HTTP/2");
     };
     let sessions = Arc::new(Sessions::new(server.clone(), protocol, (peer, secured), place));
     let mut deserted = std::pin::pin!(sessions.deserted(login_timeout));

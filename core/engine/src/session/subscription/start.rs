@@ -5,6 +5,7 @@ use super::position::Position;
 use super::stream::{ChangeStream, NOT_CAPTURED, TRIMMED};
 use crate::state::catalog_cache;
 use crate::state::changes::make_durable;
+use crate::state::changes::timelines::Timelines;
 use crate::state::params::Params;
 use crate::state::prepared::Prepared;
 use crate::state::session::{SessionHandle, StateGuard};
@@ -132,7 +133,10 @@ pub(super) async fn stream(
     let mut reading = Reading::begin(session, cx).await?;
     let table = reading.table(id)?;
     reading.select(&table, false).await?;
-    let end = Position::after(id, reading.scope.txn.change_position(cx).await?);
+    let timelines = Timelines::read(cx, &reading.scope.txn).await?;
+    let from = from.map(|from| from.on(&timelines)).transpose()?;
+    let commit = reading.scope.txn.change_position(cx).await?;
+    let end = Position { table: id, commit, step: 0, timeline: timelines.current() };
     if let Some(from) = from {
         if from.table != id {
             return Err(from.too_old("it belongs to another table, or to a dropped one of this name"));

@@ -149,7 +149,7 @@ impl ChangeStream {
                 rows => rows?,
             };
             *lock(&self.snapshot) = Some(rows);
-            *place = Place::new(Position::after(self.table, end), Phase::Snapshot);
+            *place = Place::new(place.read.after(end), Phase::Snapshot);
             return Ok(Events::without_rows(vec![Event::new(Operation::Reset)], None));
         };
         let Some(batch) = rows.pull(reading.cx).await? else {
@@ -198,7 +198,7 @@ impl ChangeStream {
     /// Stops before a record that changes the phase.
     fn add_events(&self, batches: Vec<ChangeBatch>, place: &mut Place, draft: &mut Draft<'_>) {
         for ChangeBatch { commit, changes, is_last, .. } in batches {
-            let (end, count) = (Position::after(self.table, commit.end), changes.len());
+            let (end, count) = (place.read.after(commit.end), changes.len());
             for (index, change) in changes.into_iter().enumerate() {
                 let is_own = change.relation.table.id.0 == self.table;
                 if is_own && change.kind == ChangeKind::Start {

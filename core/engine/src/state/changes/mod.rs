@@ -3,6 +3,7 @@
 
 pub(crate) mod baselines;
 pub(crate) mod reader;
+pub(crate) mod timelines;
 pub(crate) mod trim;
 
 use crate::state::database::DatabaseState;

@@ -71,6 +71,7 @@ impl Sender {
     ) -> Result<Sender> {
         let (claim, txn) = (slots::acquire(db, cx, session, &request.slot).await?, db.snapshot()?);
         let (from, end) = (request.from.max(claim.confirmed()), txn.change_position(cx).await?);
+        slots::join_timeline(db, cx, &claim.name, request.from).await?;
         if from < txn.change_floor(cx).await? {
             return Err(slots::lost(&claim.name));
         } else if from > end {

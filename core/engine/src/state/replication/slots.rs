@@ -5,6 +5,7 @@ use super::sender::Progress;
 use crate::state::activity::SessionActivity;
 use crate::state::changes::Hold;
 use crate::state::changes::make_durable;
+use crate::state::changes::timelines;
 use crate::state::database::DatabaseState;
 use orrery_base::kv::{self, KeyRange, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::limits::IDENTIFIER_BYTES_MAX;
@@ -97,10 +98,28 @@ pub(crate) async fn remove(db: &DatabaseState, cx: &Cx, session: &SessionActivit
     } else {
         let txn = begin_write(db)?;
         txn.delete(CHANGE_READERS, &key(name))?;
+        timelines::forget_inheritance(&txn, name)?;
         txn.commit(cx).await?;
     }
     lock(&db.replication.lags).remove(name);
     Ok(())
+}
+
+/// Brings a slot that a restore has copied onto this timeline. Errors: 55000 if its subscriber, which is at `from`, has changes that the
+/// restore has lost.
+pub(super) async fn join_timeline(db: &DatabaseState, cx: &Cx, name: &str, from: Lsn) -> Result<()> {
+    let Some(fork) = timelines::inherited_at(cx, &*db.snapshot()?, name).await? else { return Ok(()) };
+    if from > fork {
+        let message = format!(
+            "requested starting point {from} is ahead of the position {fork} to which this database was restored"
+        );
+        return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .with_hint("Drop the slot, and copy the tables to the subscriber anew."));
+    }
+    let txn = begin_write(db)?;
+    timelines::forget_inheritance(&txn, name)?;
+    txn.commit(cx).await?;
+    make_durable(db, cx).await
 }
 
 /// Moves a slot forward, at most to the end of the log. Errors: 42704, 55006, 55000.
