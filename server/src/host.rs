@@ -1,5 +1,6 @@
 //! A client that is in: what its session needs from the server, whatever the protocol.
 
+use crate::best_effort::best_effort;
 use crate::clients::Seat;
 use crate::cluster::Ticket;
 use crate::cluster::admin::Request;
@@ -119,7 +120,9 @@ impl Drop for Client {
         // If that fails, the next session that makes a temporary object drops them.
         if let Some(task) = self.database.engine.drop_orphaned_objects() {
             let mut runner = self.database.runner();
-            self.server.platform.spawn(Box::pin(async move { drop(runner.run(task).await) }));
+            self.server.platform.spawn(Box::pin(async move {
+                best_effort("drop temporary objects", runner.run(task).await)
+            }));
         }
     }
 }

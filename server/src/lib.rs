@@ -11,6 +11,7 @@ pub mod archive;
 pub mod assist;
 mod attach;
 mod auth;
+mod best_effort;
 mod clients;
 pub mod cluster;
 mod config;

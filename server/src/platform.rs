@@ -65,6 +65,7 @@ impl dyn Platform + '_ {
         work: impl Future<Output = Result<T>> + Send + 'static,
     ) -> BoxFuture<'static, Result<T>> {
         let (sender, answer) = tokio::sync::oneshot::channel();
+        // The send fails only if the caller no longer waits.
         self.spawn(Box::pin(async move { drop(sender.send(work.await)) }));
         Box::pin(async {
             answer.await.unwrap_or_else(|_| Err(Error::internal("a task ended without an answer")))

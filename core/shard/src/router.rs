@@ -3,6 +3,7 @@
 use crate::host::{HOME, Host, NodeConfig, TICKS_PER_SECOND, Volume};
 use crate::key::{Anchor, Process, TxnId, Verdict};
 use crate::map::{Shard, ShardMap};
+use crate::message::Stop;
 use crate::message::{Body, Call, HomeRequest, LeaseTerm, Message, Reply, Request, wrong_reply};
 use crate::paths::Paths;
 use crate::wait::{Batched, Monitor, join_all};
@@ -127,6 +128,25 @@ impl Router {
     /// Grows within a process, from a random start.
     pub fn unique_number(&self) -> u64 {
         self.next_number.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Records the outcome of background work among the jobs of the home, or else logs its failure.
+    pub fn record_job<T>(&self, cx: &Cx, job: &'static str, outcome: Result<T, impl Into<Stop>>) {
+        let outcome = match outcome.map_err(Into::into) {
+            Ok(_) => Ok(()),
+            Err(Stop::Fail(error)) => Err(error),
+            // The work has passed to another leader.
+            Err(Stop::Retry | Stop::Moved) => return,
+        };
+        match (&self.home, outcome) {
+            (Some(home), outcome) => {
+                home.jobs.record(job, outcome, cx.now());
+            }
+            (None, Err(error)) if !self.is_closed() => {
+                self.host.warn(&format!("{job} has failed: {}", error.message()))
+            }
+            (None, _) => {}
+        }
     }
 
     pub fn spawn<F: Future<Output = ()> + Send + 'static>(&self, volume: Volume, body: impl FnOnce(Cx) -> F) {

@@ -263,6 +263,7 @@ impl Store {
         match cx.disk(DiskOp::Allocate { file, len: segment.len, fill }).await {
             Ok(_) => Ok(segment),
             Err(error) => {
+                // The caller gets the first error. A segment that stays has no batch in it.
                 let _ = cx.disk(DiskOp::Remove { file }).await;
                 Err(error.into())
             }

@@ -120,7 +120,10 @@ impl Archive {
     pub(crate) async fn stop(&self) {
         let Some(writer) = lock(&self.writer).upgrade() else { return };
         lock(&writer.draft).writer.has_stopped = true;
-        drop(tokio::time::timeout(STOP_TIME, writer.publish()).await);
+        match tokio::time::timeout(STOP_TIME, writer.publish()).await {
+            Ok(published) => crate::best_effort::best_effort("store the archive's last manifest", published),
+            Err(_) => tracing::warn!("the archive's last manifest was not stored in time"),
+        }
     }
 
     /// Reports that the roles' file was replaced.

@@ -83,6 +83,7 @@ pub(super) fn start(writer: &Arc<Writer>, database: &Database) {
         (writer.clone(), Stream::new(writer.clone(), database.name.clone(), source, database.engine.clone()));
     lock(&writer.streaming).insert(database.name.clone());
     tokio::spawn(async move {
+        // A sender that is gone means the same.
         let closing = async { drop(is_closing.wait_for(|it| *it).await) };
         tokio::select! {
             biased;

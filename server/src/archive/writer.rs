@@ -84,6 +84,7 @@ impl Writer {
     }
 
     pub async fn fenced(&self) {
+        // It cannot fail while this holds the sender.
         drop(self.is_fenced.subscribe().wait_for(|it| *it).await);
     }
 
@@ -162,6 +163,7 @@ impl Writer {
     async fn keep_publishing(&self, server: &Server) {
         let pause = self.archive.settings.interval / 2;
         loop {
+            // A change and the timeout both lead to a heartbeat.
             let _ = timeout(HEARTBEAT - pause, self.changed.notified()).await;
             if is_connected(server) {
                 let published = self.publish().await;

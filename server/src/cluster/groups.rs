@@ -103,6 +103,7 @@ impl Group {
     /// Waits until it is carried out. Errors: the disk's.
     pub(crate) async fn order(&self, command: Command) -> Result<()> {
         let (answer, answered) = oneshot::channel();
+        // An order that is not delivered drops `answer`, which the wait below reports.
         drop(self.orders.send(Order(command, answer)).await);
         answered.await.unwrap_or_else(|_| {
             if matches!(command, Command::Stop | Command::Retire) { Ok(()) } else { Err(shutting_down()) }
@@ -220,6 +221,7 @@ impl ClusterNode {
         let (member, (halts, mut halted)) = (database.member(), mpsc::unbounded_channel());
         for (_, background_task) in member.background_tasks() {
             let (mut runner, halts) = (database.runner(), halts.clone());
+            // Only the first task that halts is listened for.
             self.platform.spawn(Box::pin(async move { drop(halts.send(runner.run(background_task).await)) }));
         }
         self.spawn_drivers(server, group.id(), &database, halts);

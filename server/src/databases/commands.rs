@@ -1,6 +1,7 @@
 //! CREATE DATABASE, DROP DATABASE and ALTER DATABASE … RENAME. `caller` is the catalog as the session that runs the command sees it.
 
 use super::{Databases, TEMPLATE};
+use crate::best_effort::best_effort;
 use crate::clients::{Clients, Entry};
 use crate::database::{Database, no_database};
 use crate::roles::Draft;
@@ -146,7 +147,7 @@ impl Databases {
             return self.replicate(new.name, list).await;
         }
         if let Err(error) = list(database.clone()).await {
-            drop(database.close().await);
+            best_effort("close a database", database.close().await);
             return Err(discard(error));
         }
         self.publish(new.name, Some(database));
@@ -162,7 +163,7 @@ impl Databases {
         if new.template.is_none()
             && let Err(error) = database.runner().run(database.engine.enable_auto_tuning()).await
         {
-            drop(database.close().await);
+            best_effort("close a database", database.close().await);
             return Err(error);
         }
         Ok(database)
@@ -192,10 +193,10 @@ impl Databases {
                     return self.drop_or_rename(database, None).await;
                 }
                 // On a full disk it fails, and this command is the way to free space.
-                drop(roles.save_now().await);
+                best_effort("save the roles", roles.save_now().await);
                 roles.disconnect(name);
                 // What it cannot write is about to be removed.
-                drop(database.close().await);
+                best_effort("close a database", database.close().await);
             }
         }
         self.remove(name)?;

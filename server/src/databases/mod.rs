@@ -6,6 +6,7 @@ mod memory;
 pub(crate) mod registry;
 mod replicated;
 
+use crate::best_effort::best_effort;
 use crate::clients::Clients;
 use crate::cluster::ClusterNode;
 use crate::config::Config;
@@ -189,7 +190,6 @@ impl Databases {
     /// Opens and recovers all, and makes those that clients expect. One that does not open keeps no other from being served: its
     /// clients hear why.
     pub(crate) async fn start(&self, owner: &str, config: &Config) -> Result<()> {
-        *lock(&self.user_limits) = config.user_limits();
         let (roles, names, mut opened) = (&self.roles, self.names()?, Vec::new());
         for name in &names {
             match self.open_file(name, Cluster::None).await {
@@ -327,7 +327,7 @@ impl Databases {
         }
         let database = self.open_file(name, Cluster::None).await?;
         if let Err(error) = self.roles.take_in(std::slice::from_ref(&database), &names).await {
-            drop(database.close().await);
+            best_effort("close a database", database.close().await);
             return Err(error);
         }
         self.publish(name, Some(database.clone()));

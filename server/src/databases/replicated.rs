@@ -8,6 +8,7 @@
 use super::Databases;
 use super::commands::is_blank;
 use super::registry::{Record, Records, Registry, not_leading};
+use crate::best_effort::best_effort;
 use crate::cluster::{Command, Group};
 use crate::database::{Database, no_database};
 use orrery_base::codec::Stored;
@@ -235,7 +236,7 @@ impl Databases {
         drop((database, led_terms));
         self.match_registry().await?;
         // It is committed. If this fails, the next leader brings the list of roles up to date.
-        drop(self.lead_all().await);
+        best_effort("lead all databases", self.lead_all().await);
         Ok(())
     }
 
@@ -293,7 +294,7 @@ impl Databases {
     pub(crate) async fn set_others_aside(&self, join: impl Future<Output = Result<()>>) -> Result<()> {
         let (_changing, node) = (self.begin_change().await?, &self.replicated().records.node);
         for group in node.groups().iter().skip(1) {
-            drop(group.order(Command::Retire).await);
+            best_effort("retire a database's group", group.order(Command::Retire).await);
             self.set_aside(&group.name)?;
         }
         join.await
@@ -349,7 +350,7 @@ impl Databases {
         let (registry, mut renamed) = (replicated.registry().unwrap_or_default(), Vec::new());
         for group in others().iter().filter(|it| !is_listed(&registry, it)) {
             let was_open = group.database().is_ok();
-            drop(group.order(Command::Retire).await);
+            best_effort("retire a database's group", group.order(Command::Retire).await);
             // Two databases may have swapped their names.
             let passing = format!("renaming-{:016x}", group.id());
             match registry.names.get(&group.id()) {

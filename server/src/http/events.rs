@@ -112,6 +112,7 @@ impl Feed {
         };
         // The session must not wait for a client that has stopped reading.
         drop(self);
+        // The send fails only if the client has disconnected.
         drop(chunks.send(Ok(format!("event: error\ndata: {}\n", Failure::from(error).line()))).await);
     }
 

@@ -5,6 +5,7 @@
 //! rule speaks of words and braces, never of types.
 
 mod blank;
+mod discarded;
 mod documents;
 mod engine_layers;
 mod labels;
@@ -31,6 +32,7 @@ pub fn run() -> Result<Outcome, Failure> {
     findings.extend(sizes::findings(&tree)?);
     sizes::remarks(&tree).iter().for_each(|remark| println!("remark: {remark}"));
     findings.extend(marks::findings(&tree)?);
+    findings.extend(discarded::findings(&tree));
     findings.extend(labels::findings(&tree));
     findings.extend(words::findings(&tree)?);
     findings.extend(documents::findings(&tree, &metadata));

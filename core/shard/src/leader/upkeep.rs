@@ -58,14 +58,18 @@ impl Leader {
         for txn in due {
             let leader = self.clone();
             self.router.spawn(volume, |cx| async move {
-                drop(leader.end_if_abandoned(&cx, txn).await);
+                leader.router.record_job(
+                    &cx,
+                    "abandoned transaction cleanup",
+                    leader.end_if_abandoned(&cx, txn).await,
+                );
                 leader.state.with(|it| it.upkeep.checks.remove(&txn));
             });
         }
         if starts_job {
             let leader = self.clone();
             self.router.spawn(volume, |cx| async move {
-                drop(leader.do_job(&cx).await);
+                leader.router.record_job(&cx, "shard upkeep", leader.do_job(&cx).await);
                 leader.state.with(|it| it.upkeep.has_job = false);
             });
         }
@@ -146,8 +150,10 @@ impl Leader {
     /// Hands the leadership to any other voter, because the node stops.
     pub async fn resign(&self, cx: &Cx) {
         match self.maintenance.try_enter() {
-            Some(_maintenance) => drop(self.hand_over(cx, None).await),
-            None => drop(self.member.transfer(None).await),
+            Some(_maintenance) => {
+                self.router.record_job(cx, "shard handover", self.hand_over(cx, None).await)
+            }
+            None => self.router.record_job(cx, "shard handover", self.member.transfer(None).await),
         }
     }
 
@@ -155,6 +161,7 @@ impl Leader {
         let _frozen = self.freeze(cx).await?;
         probe!(cx.hooks(), "shards: a leader hands over");
         let limit = self.router.sleep(cx, 2 * self.router.silence_ticks() * Member::TICK_MICROS);
+        // However it ends, this node either no longer leads, or finds the job due again.
         drop(unless(limit, unless(self.member.leadership_changed(true), self.member.transfer(to))).await);
         Ok(())
     }

@@ -111,10 +111,20 @@ impl Node {
         }
         if !self.has_started.swap(true, Ordering::Relaxed) {
             let (one, other) = (self.clone(), self.clone());
-            self.router.spawn(HOME, |cx| async move { drop(one.keep_reporting(&cx).await) });
-            self.router.spawn(HOME, |cx| async move { drop(other.break_deadlocks(&cx).await) });
-            let all = self.transactions.clone();
-            self.router.spawn(HOME, |cx| async move { drop(all.leases.keep_renewing(&cx).await) });
+            self.router.spawn(HOME, |cx| async move {
+                one.router.record_job(&cx, "shard reports", one.keep_reporting(&cx).await)
+            });
+            self.router.spawn(HOME, |cx| async move {
+                other.router.record_job(&cx, "deadlock detection", other.break_deadlocks(&cx).await)
+            });
+            let node = self.clone();
+            self.router.spawn(HOME, |cx| async move {
+                node.router.record_job(
+                    &cx,
+                    "lease renewal",
+                    node.transactions.leases.keep_renewing(&cx).await,
+                )
+            });
         }
         let mut quiet = BTreeMap::<NodeNumber, BTreeMap<u64, (u64, u64)>>::new();
         for replica in self.replicas() {
@@ -206,7 +216,7 @@ impl Node {
                 lock(&self.tree_sizes).extend(trees);
                 is_current = map_version <= self.router.map().version;
                 if !is_current {
-                    drop(self.router.fetch_map(cx).await);
+                    self.router.record_job(cx, "shard map refresh", self.router.fetch_map(cx).await);
                 }
             }
             let map = self.router.map();

@@ -184,6 +184,7 @@ impl LocalReplica {
         self.spawn_drivers(&store, member);
         let failure =
             self.state.until(|it| (it.is_stopping || it.halted.is_some()).then(|| it.halted.clone())).await;
+        // A store that does not close cleanly recovers from its log when it is opened again.
         drop(store.close(cx).await);
         self.state.with(|it| it.member = None);
         // No task of this store may write to the files once they are opened again or removed.
@@ -200,6 +201,7 @@ impl LocalReplica {
             });
         }
         let own = store.clone();
+        // It records its failures among the store's jobs, and ends only when that closes.
         self.router.spawn(self.volume, |cx| async move { drop(own.housekeeping(&cx).await) });
         let (this, own, sender) = (self.clone(), store.clone(), member.clone());
         self.router.spawn(self.volume, |cx| async move { this.lead(&cx, &own, &member).await });

@@ -271,6 +271,7 @@ impl Coordinator {
         if !items.is_empty() {
             let router = self.router.clone();
             self.router.spawn(HOME, |cx| async move {
+                // A shard that misses this ends the transaction itself, once it finds it abandoned.
                 drop(commit::send_items(&router, &cx, items, &request).await)
             });
         }

@@ -351,8 +351,8 @@ impl ShardedTxn for SqlTxn {
         let awaited = outcome.clone();
         self.txn.router.spawn(HOME, |cx| async move {
             let committed = txn.commit_with(&cx, Some(&home)).await;
-            // If this fails, the leader has changed or has ended this node's leases, and has passed the time by that.
             if let Ok(time) = committed {
+                // If this fails, the leader has changed or has ended this node's leases, and has passed the time by that.
                 drop(txn.reach(&cx, time).await);
             }
             drop(home);

@@ -85,6 +85,7 @@ async fn answer(sessions: Arc<Sessions>, request: Request<RecvStream>, mut respo
             // Queued before the client can make its next call.
             let closed = call.send(Event::Close);
             drop(output.send_trailers(trailers(outcome.err())));
+            // The call has ended, whichever way its stream closes.
             drop(closed.await);
         }
         Err(error) => {

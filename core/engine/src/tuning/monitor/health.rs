@@ -23,7 +23,7 @@ impl Tuner {
         let status = db.store.member().map(|it| it.status());
         let mut found = long_transactions(db, now);
         found.extend(failing_disk(&db.store, status.as_ref()));
-        found.extend(failing_jobs(db));
+        found.extend(failing_jobs(db, now));
         if let Some(status) = status.filter(|_| now.abs_diff(db.opened) >= START_MICROS) {
             found.extend(failing_nodes(&status));
             found.extend(db.store.shard_problems().iter().map(shard_alert));
@@ -36,10 +36,13 @@ impl Tuner {
     }
 }
 
-fn failing_jobs(db: &DatabaseState) -> impl Iterator<Item = Alert> {
+/// A job that has not run for an hour is no longer due, so it could never resolve its alert.
+fn failing_jobs(db: &DatabaseState, now: Micros) -> impl Iterator<Item = Alert> {
     const FAILURE_STREAK_MIN: u32 = 3;
-    db.jobs().into_iter().filter_map(|(job, status)| {
-        let failure = status.current_failure().filter(|_| status.failure_streak >= FAILURE_STREAK_MIN)?;
+    db.jobs().into_iter().filter_map(move |(job, status)| {
+        let failure = status.current_failure().filter(|failure| {
+            status.failure_streak >= FAILURE_STREAK_MIN && now.abs_diff(failure.time) < HOUR_MICROS
+        })?;
         let message = format!(
             "it has failed {} times in a row, last with {}",
             status.failure_streak,
