@@ -223,6 +223,24 @@ struct Inner {
     detail: Option<String>,
     hint: Option<String>,
     subjects: Vec<(Subject, String)>,
+    cause: Option<Cause>,
+}
+
+/// Tells apart errors of one SQLSTATE, for code that must react to just one of them. It does not leave the process.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Cause {
+    /// A hypertable has other chunks than the statement was planned for.
+    ChunksChanged,
+    /// A prepared statement would return other columns than it was described with.
+    ResultTypeChanged,
+    /// A value does not have the type of the column that it is assigned to.
+    AssignmentMismatch,
+    /// A set-returning function stands where none may.
+    MisplacedSetFunction,
+    /// A foreign key still refers to a row that is updated or deleted.
+    StillReferenced,
 }
 
 /// What an error can name apart from its message, for programs: PostgreSQL's fields of these names.
@@ -242,7 +260,15 @@ impl Error {
     #[cold]
     pub fn new(code: SqlState, message: impl Into<String>) -> Self {
         let (message, subjects) = (message.into(), Vec::new());
-        Error(Box::new(Inner { code, position: None, message, detail: None, hint: None, subjects }))
+        Error(Box::new(Inner {
+            code,
+            position: None,
+            message,
+            detail: None,
+            hint: None,
+            subjects,
+            cause: None,
+        }))
     }
 
     /// What is not built yet is refused by name (L6).
@@ -364,6 +390,19 @@ impl Error {
     /// Advice, if any.
     pub fn hint(&self) -> Option<&str> {
         self.0.hint.as_deref()
+    }
+}
+
+#[doc(hidden)]
+impl Error {
+    #[must_use]
+    pub fn caused_by(mut self, cause: Cause) -> Self {
+        self.0.cause = Some(cause);
+        self
+    }
+
+    pub fn is_caused_by(&self, cause: Cause) -> bool {
+        self.0.cause == Some(cause)
     }
 }
 

@@ -28,7 +28,7 @@ pub mod task;
 pub mod time;
 
 pub use buf::AlignedBuf;
-pub use error::{Duty, Error, Result, SqlState, Subject, WARNING_PREFIX};
+pub use error::{Cause, Duty, Error, Result, SqlState, Subject, WARNING_PREFIX};
 pub use governor::Governor;
 pub use ids::{PageNo, PagePtr, TreeId, TxnId};
 pub use sim_hooks::SimHooks;

@@ -2,8 +2,8 @@
 
 use crate::channel::IDLE_BYTES;
 use crate::frontend::Formats;
-use orrery_base::{Error, Result, SqlState, Subject};
-use orrery_engine::{CopyLayout, Described, Field, Notification};
+use orrery_base::{Cause, Error, Result, SqlState, Subject};
+use orrery_engine::{CopyLayout, Field, Notification};
 use orrery_sql::binary::send_field;
 use orrery_sql::bind::{Signature, TextOf};
 use orrery_sql::system::{VOID_OID, type_length, type_modifier, type_oid};
@@ -307,10 +307,8 @@ impl Output {
 
 /// Drivers recognise by the name of PostgreSQL's routine that they may prepare the statement again and retry.
 fn routine_of(error: &Error) -> Option<&'static str> {
-    let is_assignment =
-        error.code() == SqlState::DATATYPE_MISMATCH && error.message().contains("but expression is of type");
-    match error.message() {
-        Described::STALE => Some("RevalidateCachedQuery"),
-        _ => is_assignment.then_some("transformAssignedExpr"),
+    if error.is_caused_by(Cause::ResultTypeChanged) {
+        return Some("RevalidateCachedQuery");
     }
+    error.is_caused_by(Cause::AssignmentMismatch).then_some("transformAssignedExpr")
 }

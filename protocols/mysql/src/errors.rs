@@ -1,7 +1,7 @@
 //! MySQL's error numbers, by which its clients choose an exception or a retry.
 
 use crate::packet::Output;
-use orrery_base::{Error, SqlState};
+use orrery_base::{Cause, Error, SqlState};
 
 /// The codes of this crate's own errors, for which PostgreSQL has none.
 pub(crate) const EMPTY_QUERY: SqlState = SqlState(*b"42M01");
@@ -31,7 +31,7 @@ pub(crate) fn number(error: &Error) -> (u16, [u8; 5]) {
         "22012" => (1365, b"22012"),
         "22021" | "22P02" => (1366, b"HY000"),
         "23502" => (1048, b"23000"),
-        "23503" if error.message().starts_with("update or delete") => (1451, b"23000"),
+        "23503" if error.is_caused_by(Cause::StillReferenced) => (1451, b"23000"),
         "23503" => (1452, b"23000"),
         "23505" => (1062, b"23000"),
         "23514" => (3819, b"HY000"),

@@ -14,7 +14,7 @@ use crate::statement::{control, describe};
 use orrery_base::codec::Bytes;
 use orrery_base::hash::hash64;
 use orrery_base::task::Task;
-use orrery_base::{Error, Result, SqlState, stored};
+use orrery_base::{Cause, Error, Result, SqlState, stored};
 use orrery_parse::ast::Level;
 use orrery_sql::system::{type_of_oid, type_oid};
 use orrery_store::sharded::MovedTxn;
@@ -273,7 +273,8 @@ impl Session {
             if StatementImage::of(&bound).columns_hash != told.columns_hash
                 && !prepared.as_ref().is_some_and(|it| it.borrows_fields())
             {
-                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, Described::STALE));
+                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, Described::STALE)
+                    .caused_by(Cause::ResultTypeChanged));
             }
             Ok(Described { prepared_at: told.prepared_at, is_from_sql: told.is_from_sql, ..bound })
         })

@@ -5,7 +5,7 @@ use crate::state::limits::Kept;
 use crate::state::prepared::Prepared;
 use crate::state::session::SessionState;
 use orrery_base::time::Micros;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Cause, Error, Result, SqlState};
 use orrery_plan::Field;
 use orrery_sql::bind::Signature;
 use orrery_sql::system::type_oid;
@@ -79,7 +79,8 @@ impl Described {
     pub fn check_fields(&self, fields: &[Field]) -> Result<()> {
         match self.description.fields.as_deref() == Some(fields) {
             true => Ok(()),
-            false => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, Described::STALE)),
+            false => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, Described::STALE)
+                .caused_by(Cause::ResultTypeChanged)),
         }
     }
 }

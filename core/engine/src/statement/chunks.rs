@@ -16,7 +16,7 @@ use crate::statement::result::Execution;
 use crate::statement::run::Running;
 use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, TableLock, Transaction, Wait};
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Error, Result, SqlState, TreeId};
+use orrery_base::{Cause, Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::{ChunkRequest, ExecContext};
 use orrery_sql::bind::Bound;
 use orrery_sql::ddl;
@@ -33,7 +33,7 @@ const REBIND_COUNT_MAX: usize = 100;
 const OUTDATED: &str = "could not serialize access due to a concurrent change of a hypertable's chunks";
 
 fn outdated() -> Error {
-    Error::new(SqlState::SERIALIZATION_FAILURE, OUTDATED)
+    Error::new(SqlState::SERIALIZATION_FAILURE, OUTDATED).caused_by(Cause::ChunksChanged)
 }
 
 /// The hypertables that a statement reads or writes, or whose foreign keys it is held to.
@@ -90,7 +90,7 @@ impl Running<'_> {
         let start = self.restart_point();
         for _ in 0..REBIND_COUNT_MAX {
             match self.ready(prepared, &ready, params).await {
-                Err(error) if error.message() == OUTDATED && !self.scope.calls.has_failed => {
+                Err(error) if error.is_caused_by(Cause::ChunksChanged) && !self.scope.calls.has_failed => {
                     self.restart(&start)?
                 }
                 outcome => return outcome,

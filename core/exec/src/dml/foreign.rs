@@ -20,7 +20,7 @@ use crate::calls::ChunkRequest;
 use crate::entries::{EntryScan, may_have_long_keys};
 use crate::methods::{IndexAccess, exclusion};
 use orrery_base::kv::{Flow, KeyRange, Lookup, ReadMode, RowLock, RowRef, RowSink, Wait};
-use orrery_base::{Cx, Error, Result, SqlState, TreeId};
+use orrery_base::{Cause, Cx, Error, Result, SqlState, TreeId};
 use orrery_expr::functions::cast::cast_datum;
 use orrery_expr::functions::text_backed_casts;
 use orrery_plan::{Referrer, Related, Relations};
@@ -617,5 +617,11 @@ fn still_referenced(parent: &Table, child: &Table, key: &ForeignKey, old: &[Datu
     );
     let shown = shown_key(parent, &key.target_columns, old);
     let detail = format!("Key {shown} is still referenced from table \"{}\".", child.name);
-    of_constraint(Error::new(SqlState::FOREIGN_KEY_VIOLATION, message).with_detail(detail), child, &key.name)
+    of_constraint(
+        Error::new(SqlState::FOREIGN_KEY_VIOLATION, message)
+            .caused_by(Cause::StillReferenced)
+            .with_detail(detail),
+        child,
+        &key.name,
+    )
 }

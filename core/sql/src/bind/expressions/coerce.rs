@@ -3,7 +3,7 @@
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::Located;
 use crate::bind::stored::record::Constant;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Cause, Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext};
 use orrery_types::Element;
@@ -228,6 +228,7 @@ impl Binder<'_> {
                 type_name(self.catalog, from)
             );
             return Err(Error::new(SqlState::DATATYPE_MISMATCH, message)
+                .caused_by(Cause::AssignmentMismatch)
                 .with_hint("You will need to rewrite or cast the expression.")
                 .at(at));
         }

@@ -5,7 +5,7 @@ use crate::bind::expressions::bodies::{Body, Call};
 use crate::bind::expressions::expr::{ExprBinder, Located, location};
 use crate::bind::queries::group::Grouping;
 use crate::bind::state::Level;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Cause, Error, Result, SqlState};
 use orrery_expr::functions::Scalar;
 use orrery_expr::functions::sets::{self, SetFunction};
 use orrery_expr::functions::text_search::VECTOR;
@@ -68,7 +68,7 @@ impl Level {
     fn check_series(&mut self, at: u32) -> Result<()> {
         let refuse = |place: &str| {
             let message = format!("set-returning functions are not allowed in {place}");
-            Err(Error::unsupported(message).at(at))
+            Err(Error::unsupported(message).caused_by(Cause::MisplacedSetFunction).at(at))
         };
         if self.in_aggregate {
             let message = "aggregate function calls cannot contain set-returning function calls";
@@ -212,6 +212,7 @@ impl Binder<'_> {
         if self.level.series_count > before {
             let message = format!("set-returning functions are not allowed in {clause}");
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                .caused_by(Cause::MisplacedSetFunction)
                 .with_hint("You might be able to move the set-returning function into a LATERAL FROM item.")
                 .at(at));
         }

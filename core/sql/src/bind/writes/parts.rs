@@ -8,7 +8,7 @@ use crate::bind::expressions::expr::{Located, location};
 use crate::bind::queries::scope::Scope;
 use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::{table_column, target_columns};
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Cause, Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::extensions::hstore::{self, HSTORE};
 use orrery_expr::functions::{CastContext, array_assign, arrays, json_assign, records};
@@ -243,7 +243,9 @@ pub(crate) fn insert_columns<'a>(
         let is_whole = |place: usize| parts[place].is_empty() || part.is_empty();
         if (0..ordinals.len()).any(|place| ordinals[place] == ordinal && is_whole(place)) {
             let message = format!("column \"{}\" specified more than once", name.text);
-            return Err(Error::new(SqlState::DUPLICATE_COLUMN, message).at(name.at));
+            return Err(Error::new(SqlState::DUPLICATE_COLUMN, message)
+                .caused_by(Cause::AssignmentMismatch)
+                .at(name.at));
         }
         ordinals.push(ordinal);
     }

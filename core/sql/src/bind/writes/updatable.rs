@@ -12,7 +12,7 @@ use crate::bind::queries::scope::{Scope, ScopeColumn, Source, SourceColumn};
 use crate::bind::state::Level;
 use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::{TableScope, without_positions};
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Cause, Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name, SetExpr, TableExpr};
 use orrery_plan::logical::Logical;
@@ -398,7 +398,9 @@ fn aggregated(error: Error, view: &View, verb: Verb) -> Error {
     let why = match error.code() {
         SqlState::GROUPING_ERROR => "Views that return aggregate functions are",
         SqlState::WINDOWING_ERROR => "Views that return window functions are",
-        _ if error.message().starts_with("set-returning") => "Views that return set-returning functions are",
+        _ if error.is_caused_by(Cause::MisplacedSetFunction) => {
+            "Views that return set-returning functions are"
+        }
         // Positions inside the stored text are not the statement's.
         code if error.position().is_some() => return Error::new(code, error.message()),
         _ => return error,
