@@ -87,7 +87,7 @@ impl Binder<'_> {
         let types = Vec::from_iter(args.iter().map(Expr::ty));
         let function = Function {
             body: fold_body(self.catalog, aggregate, &types[2..]),
-            volatility: Volatility::Stable,
+            volatility: fold_volatility(self.catalog, aggregate),
             ..Function::anonymous(
                 names::last(&call.function.name),
                 &types,
@@ -107,6 +107,20 @@ impl Binder<'_> {
             },
             args,
         )
+    }
+}
+
+/// A volatile support function may write, so a cluster's follower must leave the query to the leader.
+fn fold_volatility(catalog: &Catalog, aggregate: &UserAggregate) -> Volatility {
+    let is_volatile = |support: &SupportFunction| match support {
+        SupportFunction::User(id) => {
+            catalog.functions.get(id).is_some_and(|function| function.volatility == Volatility::Volatile)
+        }
+        SupportFunction::BuiltIn(_) => false,
+    };
+    match aggregate.finish.iter().chain([&aggregate.transition]).any(is_volatile) {
+        true => Volatility::Volatile,
+        false => Volatility::Stable,
     }
 }
 
