@@ -20,6 +20,7 @@ pub mod triggers;
 pub mod virtual_table;
 mod walk;
 mod with;
+mod write_effects;
 pub use checks::*;
 pub use key_bounds::*;
 pub use outline::Outline;
@@ -29,3 +30,4 @@ pub use reasons::{Basis, Chooser, Demand, Estimates, Reasons, Rival, factor, log
 pub use relations::*;
 pub use virtual_table::{SystemView, SystemViewKind, TuningView};
 pub use with::*;
+pub use write_effects::WriteEffects;

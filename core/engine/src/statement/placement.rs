@@ -6,8 +6,10 @@ use crate::statement::bind;
 use orrery_expr::Expr;
 use orrery_expr::functions::EvalContext;
 use orrery_plan::PlanNode;
-use orrery_types::catalog::Table;
+use orrery_plan::WriteEffects;
+use orrery_types::catalog::{Index, Table};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// Why a statement that writes or locks rows must run on the leader. `None` if a follower can run it at READ COMMITTED.
 pub(crate) fn reason_for_leader(db: &DatabaseState, planned: &Planned) -> Option<&'static str> {
@@ -36,10 +38,10 @@ pub(crate) fn reason_for_leader(db: &DatabaseState, planned: &Planned) -> Option
             .chain([table.tree])
             .all(|it| db.store.sharded_tree(it).is_some()),
     };
-    let keys = changed
-        .iter()
-        .flat_map(|it| &it.foreign_keys)
-        .chain(related().flat_map(|it| &it.referrers).map(|it| &it.key));
+    let of_effects = |table: &&Arc<Table>| {
+        let around = relations.iter().map(|relations| Some(&***relations)).chain([None]);
+        around.map(|relations| WriteEffects::of(table, relations)).find_map(effect_for_leader)
+    };
     Some(
         if changed.is_empty()
             || !changed.iter().all(|it| is_sharded(it))
@@ -48,12 +50,8 @@ pub(crate) fn reason_for_leader(db: &DatabaseState, planned: &Planned) -> Option
             "a table or an index is not sharded"
         } else if relations.iter().any(|it| it.all_triggers().next().is_some()) {
             "it may fire a trigger"
-        } else if changed.iter().any(|it| it.declared.is_captured) {
-            "it adds to the change log"
-        } else if { keys }.any(|it| it.deferred)
-            || changed.iter().flat_map(|it| &it.indexes).any(|it| it.timing.1)
-        {
-            "a constraint is deferred"
+        } else if let Some(reason) = changed.iter().find_map(of_effects) {
+            reason
         } else if statement.any_expr(needs_leader) {
             "it calls a function that needs the leader"
         } else if db.audit.policy.may_be_on() {
@@ -62,6 +60,21 @@ pub(crate) fn reason_for_leader(db: &DatabaseState, planned: &Planned) -> Option
             return None;
         },
     )
+}
+
+/// The effect of a write that only the leader can carry out, if there is one.
+fn effect_for_leader(effects: WriteEffects<'_>) -> Option<&'static str> {
+    // The caller has looked at the triggers of all tables, and it looks at the rules with the statement's other expressions.
+    let WriteEffects { indexes, references, referrers, is_captured, triggers: _, has_row_rules: _ } = effects;
+    let mut keys = references.iter().chain(referrers.iter().map(|referrer| &referrer.key));
+    let is_deferred = |&Index { timing: (_, is_initially_deferred), .. }: &Index| is_initially_deferred;
+    if is_captured {
+        Some("it adds to the change log")
+    } else if keys.any(|key| key.deferred) || indexes.iter().any(is_deferred) {
+        Some("a constraint is deferred")
+    } else {
+        None
+    }
 }
 
 fn needs_leader(expr: &Expr) -> bool {

@@ -5,6 +5,7 @@ use super::conflict::{Outcome, Upsert};
 use super::tables::{TableChange, Tables};
 use super::triggers::Occasion;
 use super::writer::RowWriter;
+use orrery_plan::WriteEffects;
 
 use super::target::Target;
 use super::unique::{Conflict, mode};
@@ -23,7 +24,6 @@ use orrery_expr::key_columns::KeyColumns;
 use orrery_plan::{Arbiters, Insert, Op, Plan, Written};
 use orrery_types::SqlType;
 use orrery_types::catalog::triggers::Operation;
-use orrery_types::changes::Record;
 use orrery_types::columns::{self, datum_at};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
@@ -127,7 +127,7 @@ pub(super) async fn insert_batch(
         return Ok(Inserted::default());
     }
     let mut ids = RowIds::reserve(cx, target, batch.row_count).await?;
-    if !writer.has_hooks(statement.rules) && is_plain(target, statement, batch) {
+    if !writer.has_hooks(statement.rules) && is_plain(target, writer.effects_on(target), statement, batch) {
         return insert_plain(cx, target, batch, &mut ids).await;
     }
     let mut columns = batch.columns.clone();
@@ -188,12 +188,28 @@ pub(super) async fn insert_batch(
 
 /// Whether a batch's rows can go from its columns into the tree without being values in between: nothing is to be evaluated over
 /// them, kept of them or written beside them.
-fn is_plain(target: &Target<'_>, statement: TableChange<'_>, batch: &Batch) -> bool {
+fn is_plain(
+    target: &Target<'_>,
+    effects: WriteEffects<'_>,
+    statement: TableChange<'_>,
+    batch: &Batch,
+) -> bool {
+    // Nothing refers to a new row yet, and `insert_plain` captures it.
+    let WriteEffects {
+        indexes: [],
+        has_row_rules: false,
+        references: [],
+        triggers: [],
+        referrers: _,
+        is_captured: _,
+    } = effects
+    else {
+        return false;
+    };
     let is_laid_out =
         batch.columns.iter().zip(&target.types).all(|(column, ty)| column.data_type() == &ty.arrow());
     statement.skip.is_none()
         && statement.returning.is_none()
-        && target.table.indexes.is_empty()
         && target.layout.column_count() == target.types.len()
         && !target.context.parts.as_ref().is_some_and(|parts| parts.remembers_rows())
         && is_laid_out
@@ -237,9 +253,7 @@ async fn insert_plain(
             Checks::none().row(target, row, &datums)?;
             put_new_row(cx, target, &key, &datums, ids.is_some(), None, &mut bytes).await?;
         }
-        if target.table.declared.is_captured {
-            Record::of_row(target.table, &key, &[], &bytes).log(&*target.context.txn)?;
-        }
+        target.capture(&key, None, &bytes)?;
     }
     Ok(Inserted { row_count: batch.row_count as u64, ..Inserted::default() })
 }

@@ -12,6 +12,7 @@ use count::RowCounter;
 use orrery_base::kv::KeyRange;
 use orrery_base::{Cx, Result, TreeId, buggify};
 use orrery_expr::{Expr, eval};
+use orrery_plan::WriteEffects;
 use orrery_plan::nodes::{inputs, node_count};
 use orrery_plan::{Delete, KeyBounds, Op, PlanNode, ROW_KEY};
 use orrery_types::catalog::triggers::Operation;
@@ -131,10 +132,8 @@ impl RangeDeleter<'_> {
         };
         let txn = &self.runtime.context.txn;
         if !columns.contains(&ROW_KEY)
-            || table.declared.is_captured
+            || ![table, &self.delete.table].into_iter().all(|table| self.can_skip_rows_of(table))
             || !self.is_worthwhile(table, txn.estimated_row_count(table.tree))
-            || self.is_referenced(table)
-            || !table.indexes.iter().all(|it| it.kind.is_ordered())
         {
             return Ok(None);
         }
@@ -166,9 +165,12 @@ impl RangeDeleter<'_> {
                 && (!is_in_block || context.txn.would_lock_table(table.id, row_count))
     }
 
-    fn is_referenced(&self, table: &Table) -> bool {
-        let related = |id: TreeId| self.delete.relations.as_ref()?.tables.get(&id.0);
-        [table.id, self.delete.table.id].into_iter().filter_map(related).any(|it| !it.referrers.is_empty())
+    /// Whether nothing needs to see each deleted row.
+    fn can_skip_rows_of(&self, table: &Table) -> bool {
+        // A deletion breaks no rule and no reference of its own row, and `needs_rows` has looked at the triggers of all tables.
+        let WriteEffects { indexes, referrers, is_captured, has_row_rules: _, references: _, triggers: _ } =
+            WriteEffects::of(table, self.delete.relations.as_deref());
+        !is_captured && referrers.is_empty() && indexes.iter().all(|index| index.kind.is_ordered())
     }
 
     async fn by_primary_key(

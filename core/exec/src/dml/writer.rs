@@ -1,6 +1,8 @@
 //! The row writer. INSERT, UPDATE, DELETE, MERGE, upserts, rows that move between partitions and the actions of foreign keys all change rows
 //! through it, so that whatever belongs before or after a change is in [`RowWriter::before`] and [`RowWriter::after`].
+//! The bulk load, range deletes and the row executor go around it where the table's [`WriteEffects`] allow.
 
+use orrery_plan::WriteEffects;
 use std::sync::Arc;
 
 use arrow_array::ArrayRef;
@@ -73,7 +75,11 @@ impl<'a> RowWriter<'a> {
         }
     }
 
-    /// Whether anything is done before or after a change. If not, a bulk load need not decode its rows.
+    pub(super) fn effects_on<'t>(&'t self, target: &'t Target<'_>) -> WriteEffects<'t> {
+        WriteEffects::of(target.table, self.referential.as_ref().map(|referential| &**referential.relations))
+    }
+
+    /// Whether the statement adds work to the table's own, such as the checks of a policy or the triggers of a parent.
     pub(super) fn has_hooks(&self, (generated, checks): Rules<'_>) -> bool {
         self.referential.is_some() || !generated.is_empty() || !checks.is_empty()
     }

@@ -32,12 +32,15 @@ impl ForeignKeys {
     pub(super) fn new(
         relations: &Arc<Relations>,
         table: &Arc<Table>,
+        own_keys: &[orrery_types::catalog::ForeignKey],
+        referring_keys: &[orrery_plan::Referrer],
         may_change: &dyn Fn(&usize) -> bool,
     ) -> Option<Self> {
+        if !relations.tables.contains_key(&table.id.0) {
+            return None;
+        }
         let (mut references, mut referrers) = (Vec::new(), Vec::new());
-        for (position, key) in
-            table.foreign_keys.iter().enumerate().filter(|it| it.1.columns.iter().any(may_change))
-        {
+        for (position, key) in own_keys.iter().enumerate().filter(|it| it.1.columns.iter().any(may_change)) {
             let probe = relations.tables.get(&key.target).filter(|_| !key.skips_check).and_then(|parent| {
                 Probe::new(
                     (table, &key.columns),
@@ -47,13 +50,7 @@ impl ForeignKeys {
             });
             references.push((position, probe));
         }
-        for referrer in relations
-            .tables
-            .get(&table.id.0)?
-            .referrers
-            .iter()
-            .filter(|it| it.key.target_columns.iter().any(may_change))
-        {
+        for referrer in referring_keys.iter().filter(|it| it.key.target_columns.iter().any(may_change)) {
             let key = &referrer.key;
             let probe = relations.tables.get(&referrer.table).filter(|_| !key.deferrable).and_then(|child| {
                 Probe::new(

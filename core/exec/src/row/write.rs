@@ -44,6 +44,7 @@ pub(super) struct Change {
     /// The positions of the indexes whose entries may change.
     pub(super) indexes: Vec<usize>,
     pub(super) foreign_keys: Option<ForeignKeys>,
+    pub(super) is_captured: bool,
 }
 
 /// A row of the snapshot that is locked.
@@ -245,7 +246,7 @@ impl Write {
             Some(_) => frame.context.txn.put(table.tree, arena.get(key), row)?,
             None => frame.context.txn.delete(table.tree, arena.get(key))?,
         }
-        if table.declared.is_captured {
+        if change.is_captured {
             let new = if change.new.is_some() { &row[..] } else { &[] };
             orrery_types::changes::Record::of_row(table, arena.get(key), arena.get(old), new)
                 .log(frame.context.txn)?;

@@ -1,5 +1,6 @@
 //! Compiles INSERT, UPDATE, DELETE and row locks. The registers that they return are what RETURNING reads.
 
+use orrery_plan::WriteEffects;
 use std::sync::Arc;
 
 use orrery_base::kv::RowLock;
@@ -30,17 +31,22 @@ struct Rules<'a> {
     relations: &'a Option<Arc<Relations>>,
 }
 
-impl Rules<'_> {
-    fn triggers(self, operation: Operation, assignments: &[(usize, Expr)]) -> Vec<Arc<BoundTrigger>> {
-        let all =
-            self.relations.iter().filter_map(|it| it.triggers.get(&self.table.id.0)).flat_map(|it| &it.all);
-        let is_of_columns = |it: &BoundTrigger| {
-            operation == Operation::Insert
-                || it.columns.is_empty()
-                || assignments.iter().any(|set| it.columns.contains(&set.0))
-        };
-        all.filter(|it| it.kind.operations.contains(&operation) && is_of_columns(it)).cloned().collect()
-    }
+/// The triggers that an operation with these assignments fires.
+fn firing(
+    triggers: &[Arc<BoundTrigger>],
+    operation: Operation,
+    assignments: &[(usize, Expr)],
+) -> Vec<Arc<BoundTrigger>> {
+    let is_of_columns = |trigger: &BoundTrigger| {
+        operation == Operation::Insert
+            || trigger.columns.is_empty()
+            || assignments.iter().any(|(ordinal, _)| trigger.columns.contains(ordinal))
+    };
+    triggers
+        .iter()
+        .filter(|trigger| trigger.kind.operations.contains(&operation) && is_of_columns(trigger))
+        .cloned()
+        .collect()
 }
 
 impl Compiler<'_> {
@@ -181,10 +187,22 @@ impl Compiler<'_> {
         inputs: &[Slot],
     ) -> Option<Change> {
         let (table, mut computed, mut checks) = (rules.table, Vec::new(), Vec::new());
+        // `rules` has the expressions of the row's rules.
+        let WriteEffects {
+            indexes: all_indexes,
+            references,
+            referrers,
+            triggers: all_triggers,
+            is_captured,
+            has_row_rules: _,
+        } = WriteEffects::of(table, rules.relations.as_deref());
         let mut triggers = None;
         if let Some(new) = &mut new {
-            let firing = rules
-                .triggers(if old.is_some() { Operation::Update } else { Operation::Insert }, assignments);
+            let firing = firing(
+                all_triggers,
+                if old.is_some() { Operation::Update } else { Operation::Insert },
+                assignments,
+            );
             let assignments = if firing.is_empty() {
                 assignments
             } else {
@@ -212,12 +230,12 @@ impl Compiler<'_> {
         let may_change = |ordinal: &usize| {
             old.as_ref().zip(new.as_ref()).is_none_or(|(old, new)| old[*ordinal] != new[*ordinal])
         };
-        let indexes: Vec<usize> = (0..table.indexes.len())
-            .filter(|it| table.indexes[*it].columns.iter().any(|it| may_change(&it.ordinal)))
+        let indexes: Vec<usize> = (0..all_indexes.len())
+            .filter(|it| all_indexes[*it].columns.iter().any(|it| may_change(&it.ordinal)))
             .collect();
         if indexes
             .iter()
-            .map(|it| &table.indexes[*it])
+            .map(|it| &all_indexes[*it])
             .any(|it| it.timing.0 || !it.kind.is_ordered() || it.unique && it.entries != Entries::Sound)
         {
             return None;
@@ -225,7 +243,7 @@ impl Compiler<'_> {
         // The old row lacks the virtual columns of the entries that may change.
         for (ordinal, expr) in rules.generated.iter().filter(|it| table.columns[it.0].is_virtual) {
             if let Some(old) = &old
-                && indexes.iter().any(|it| table.indexes[*it].columns.iter().any(|it| it.ordinal == *ordinal))
+                && indexes.iter().any(|it| all_indexes[*it].columns.iter().any(|it| it.ordinal == *ordinal))
             {
                 computed.push((old[*ordinal], self.expr(expr, old)?.into_type(old[*ordinal].ty)));
             }
@@ -235,11 +253,11 @@ impl Compiler<'_> {
             .as_ref()
             .filter(|it| it.triggers.is_empty() || it.tables.contains_key(&table.id.0))
         {
-            Some(relations) => Some(ForeignKeys::new(relations, table, &may_change)?),
+            Some(relations) => Some(ForeignKeys::new(relations, table, references, referrers, &may_change)?),
             None => None,
         };
         let assigns_key = table.primary_key.iter().any(may_change);
-        Some(Change { old, new, triggers, computed, checks, assigns_key, indexes, foreign_keys })
+        Some(Change { old, new, triggers, computed, checks, assigns_key, indexes, foreign_keys, is_captured })
     }
 }
 
