@@ -205,6 +205,7 @@ impl History {
     pub fn add(&self, editor: &mut LineEditor, entry: &str) {
         let is_new = editor.add_history_entry(entry).unwrap_or(false);
         if let (Some(path), true) = (&self.path, is_new) {
+            // A history that cannot be kept is no reason to stop.
             let _ = append(path, entry);
         }
     }

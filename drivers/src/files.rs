@@ -238,6 +238,7 @@ impl FileDisk {
         if self.make_log_dir().is_ok() {
             let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC;
             let file = self.folder.open_file(self.log_dir.join("owner"), flags, 0o666);
+            // The lock protects the database; this file only names its holder.
             let _ = file.and_then(|mut file| file.write_all(owner.as_bytes()));
         }
     }
@@ -562,6 +563,7 @@ pub(crate) fn reserve(file: &File, from: u64, to: u64) -> io::Result<()> {
 fn without_copies(file: &File) {
     use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
     if let Ok(flags) = ioctl_getflags(file) {
+        // Most file systems have no such flag.
         let _ = ioctl_setflags(file, flags | IFlags::NOCOW);
     }
 }

@@ -100,6 +100,7 @@ impl Replacement {
 impl Drop for Draft {
     fn drop(&mut self) {
         if !self.birth.is_inherited() {
+            // The caller reports why the output was given up.
             let _ = self.folder.remove_file(&self.name);
         }
     }

@@ -22,7 +22,7 @@ impl Drop for Scratch<'_> {
 }
 
 pub(super) fn remove_scratch(data: &Path) {
-    drop(std::fs::remove_dir_all(data.join(SCRATCH)));
+    crate::best_effort::remove_scratch_folder(&data.join(SCRATCH));
 }
 
 /// Errors: XX001 if the archive is damaged or differs; 53100; the storage's.

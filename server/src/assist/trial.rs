@@ -26,7 +26,7 @@ struct Folder(PathBuf);
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        drop(std::fs::remove_dir_all(&self.0));
+        crate::best_effort::remove_scratch_folder(&self.0);
     }
 }
 

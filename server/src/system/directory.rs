@@ -87,7 +87,7 @@ impl Directory {
 
     /// A crash may have left one.
     pub(super) fn remove_scratch_copy(&self) {
-        drop(std::fs::remove_dir_all(self.path.join(SCRATCH)));
+        crate::best_effort::remove_scratch_folder(&self.path.join(SCRATCH));
     }
 
     pub(super) fn token_path(&self) -> PathBuf {

@@ -184,6 +184,7 @@ pub fn native_shell() -> Result<PathBuf, Failure> {
 }
 
 fn link(to: &Path, from: &Path) -> Result<(), Failure> {
+    // If an old link stays, making the new one fails.
     let _ = fs::remove_file(from);
     std::os::unix::fs::symlink(to, from).map_err(|e| Failure::new(format!("{}: {e}", from.display())))
 }

@@ -127,6 +127,7 @@ impl State {
         applied.hash.add(entry);
         if let Some(change) = &entry.change {
             applied.change(entry.id, change, addresses);
+            // A change that does not fit the membership is without effect, on every node alike.
             let _ = self.node.apply_change(entry.id, change);
             self.has_voted |= self.node.membership().is_voter(self.node.id());
         }

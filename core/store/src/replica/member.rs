@@ -254,6 +254,7 @@ impl Member {
             let named = to.map_or("there is no other voter".to_owned(), |it| {
                 format!("node {it} is no voter of the cluster")
             });
+            // The caller asks again until another node leads or its time is over.
             let _ = state.node.transfer_leadership(transferee.ok_or_else(|| invalid_state(named))?);
             Ok(false)
         };
@@ -276,6 +277,7 @@ impl Member {
                 && !removal.is_empty()
                 && !is_last
             {
+                // Without this entry no quorum is confirmed, and the removal is refused.
                 let _ = state.node.propose(None, Default::default());
             }
             is_checked |= state.has_quorum_without(number, |id| state.has_acknowledged(id, probe));

@@ -103,6 +103,7 @@ impl State {
             && self.full_disk_transfer_at.is_none_or(|at| self.ticks >= at + TRANSFER_INTERVAL_TICKS)
         {
             self.full_disk_transfer_at = Some(self.ticks);
+            // A refused transfer is tried again after the interval.
             let _ = self.best_transferee().map(|id| self.node.transfer_leadership(id));
         }
     }

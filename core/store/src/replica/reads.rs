@@ -76,6 +76,7 @@ impl State {
         let reads = &mut self.reads;
         if reads.wanted_count > reads.answered.number {
             (reads.asked_count, reads.asked_at) = (reads.asked_count + 1, Some(self.ticks));
+            // A refused request is repeated like a lost one.
             let _ = self.node.read_index(reads.first_id.wrapping_add(reads.asked_count));
         }
     }

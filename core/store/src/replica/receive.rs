@@ -255,6 +255,7 @@ impl Store {
                 has_diverged = snapshot.last.term == term && term == state.term() && !is_before_fence;
             } else if self.views.published() == base {
                 let (last, before) = (snapshot.last, state.node.applied().last);
+                // What the node has applied afterwards tells whether it took the snapshot.
                 let _ = state.node.step(Message {
                     from: id,
                     to: state.node.id(),

@@ -218,6 +218,7 @@ impl State {
         self.log.quiet_ticks = if is_quiet { self.log.quiet_ticks + 1 } else { 0 };
         if self.log.quiet_ticks > 2 * self.health.election_ticks && self.node.membership().voters.len() > 2 {
             self.log.quiet_ticks = 0;
+            // A refused entry is proposed again after the next quiet period.
             let _ = self.node.propose(None, Record::default());
         }
     }
@@ -232,6 +233,7 @@ impl State {
         if self.log.is_stuck || self.is_stalled() {
             self.health.disk_trouble_at = Some(self.ticks);
             if self.node.role() == Role::Leader {
+                // A refused transfer is tried again at the next tick.
                 let _ = self.best_transferee().map(|id| self.node.transfer_leadership(id));
             }
         }

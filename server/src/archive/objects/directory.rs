@@ -76,6 +76,7 @@ fn read(path: &Path) -> io::Result<Option<(Vec<u8>, Version)>> {
 pub(in crate::archive) fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let part = path.with_added_extension("part");
     let mut file = create(&part)?;
+    // The failed write is reported, and the next one replaces a part that stays.
     file.write_all(bytes).and_then(|()| file.sync_data()).inspect_err(|_| drop(fs::remove_file(&part)))?;
     fs::rename(&part, path).and_then(|()| sync_dir(parent_of(path)))
 }
