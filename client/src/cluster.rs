@@ -227,7 +227,7 @@ impl Cluster {
     }
 }
 
-/// During an upgrade from a release without forwarding, only the leader takes writes.
+/// During an upgrade from a release without forwarding, only the leader takes writes. Those releases say so in the detail alone.
 fn was_not_forwarded(error: &Error) -> bool {
     error.code() == SqlState::READ_ONLY_SQL_TRANSACTION
         && error.detail().is_some_and(|it| it.contains("of a cluster"))

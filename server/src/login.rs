@@ -2,13 +2,14 @@
 
 use crate::auth::expiry::SessionToken;
 use crate::auth::outcome::Attempt;
-use crate::auth::{Grant, no_valid_token};
+use crate::auth::{Bearer, Grant, no_valid_token};
 use crate::clients::Entry;
 use crate::database::{Database, no_database, shutting_down};
 use crate::databases::MAINTENANCE;
 use crate::host::Client;
 use crate::memory_backstop::MemoryBackstop;
 use crate::platform::Peer;
+use crate::protocols::login::SECRET_BYTES;
 use crate::rules::{Method, Visitor};
 use crate::server::Server;
 use crate::tenants::Limits;
@@ -49,11 +50,9 @@ impl Server {
                 )));
             }
             Method::Token => {
-                let bearer = self.bearer(&startup::token(channel).await?, attempt).await?;
-                if bearer.user.as_deref() != Some(user) || !bearer.is_for(database) {
-                    return Err(no_valid_token().with_detail("It is for another role or database."));
-                }
-                (self.find_database(database).await?, bearer.grant)
+                let grant =
+                    self.check_token_of(user, database, &startup::token(channel).await?, attempt).await?;
+                (self.find_database(database).await?, grant)
             }
             Method::Scram => {
                 let found = self.database_for_login(database).await?;
@@ -71,6 +70,50 @@ impl Server {
         if method == Method::Token {
             client.refuse_if_expired()?;
         }
+        Ok((session, client))
+    }
+
+    /// Checks a token that stands in for the password of a named user. Errors: 28P01, 53400, 57P03.
+    pub(crate) async fn check_token_of(
+        self: &Arc<Self>,
+        user: &str,
+        database: &str,
+        token: &str,
+        attempt: &mut Attempt,
+    ) -> Result<Option<Grant>> {
+        let bearer = self.bearer(token, attempt).await?;
+        if bearer.user.as_deref() != Some(user) || !bearer.is_for(database) {
+            return Err(no_valid_token().with_detail("It is for another role or database."));
+        }
+        Ok(bearer.grant)
+    }
+
+    /// The session of a verified token that names its role. Any rule but `reject` lets it in. Without a `database`, it enters the token's,
+    /// or else that of the role's name. Errors: 42501, 28P01, those of [`Server::let_in`].
+    pub(crate) async fn let_bearer_in(
+        self: &Arc<Self>,
+        bearer: Bearer,
+        database: Option<&str>,
+        settings: &[(String, String)],
+        secured: Option<&Secured>,
+        attempt: &mut Attempt,
+    ) -> Result<(Session, Client)> {
+        let user =
+            bearer.user.clone().ok_or_else(|| Error::denied("this token is for status and metrics"))?;
+        let database = database.or(bearer.database.as_deref()).unwrap_or(&user).to_owned();
+        attempt.name(&user, &database);
+        if !bearer.is_for(&database)
+            || self.method_for(&attempt.peer, secured, &user, &database)? == Method::Reject
+        {
+            return Err(Error::denied(format!("permission denied for database \"{database}\"")));
+        }
+        let found = self.find_database(&database).await?;
+        let settings =
+            [&[("application_name".to_owned(), attempt.protocol.name().to_owned())], settings].concat();
+        let login = Login { user, database, settings, secret_bytes: SECRET_BYTES, is_replication: false };
+        let encryption = secured.map(|secured| secured.encryption.clone());
+        let (session, client) = self.let_in(found, login, (&attempt.peer, encryption), bearer.grant).await?;
+        client.refuse_if_expired()?;
         Ok((session, client))
     }
 
@@ -160,8 +203,9 @@ impl Server {
             .retain(|(name, _)| grant.is_none() || !VerifiedToken::governs(&name.to_ascii_lowercase()));
         let memory = quotas.memory_bytes.map(|it| Arc::new(seat.quota.in_database(it, meter.memory.clone())));
         let memory = memory.unwrap_or_else(|| seat.quota.clone());
-        runner.backstop =
-            memory.user_limit_bytes().map(|limit| MemoryBackstop::new(limit, database.engine.store()).into());
+        if let Some(limit_bytes) = memory.user_limit_bytes() {
+            session.cancel_handle().set_watchdog(MemoryBackstop::new(limit_bytes, database.engine.store()));
+        }
         session.serve(&[loaded.config.session_settings(), own_settings.clone()].concat(), Some(memory))?;
         session.limit_temp_files(seat.files.clone());
         let token =

@@ -3,49 +3,63 @@
 //! A statement also fills its database's caches, and other threads free some of what it allocates. So it ends only when both its own
 //! allocations and the whole process have grown by more than its limit and the database's `memory` together.
 
+use orrery_base::Result;
 use orrery_base::governor::out_of_memory;
-use orrery_base::task::Cancel;
+use orrery_base::task::Watchdog;
 use orrery_drivers::counting_allocator::{process_bytes, thread_bytes};
 use orrery_store::Store;
+use std::sync::atomic::{AtomicIsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
 /// Watches the tasks of one session.
 pub(crate) struct MemoryBackstop {
     limit_bytes: usize,
     store: Weak<Store>,
-    task_bytes: isize,
+    /// What the task and its sub-tasks have left allocated.
+    task_bytes: AtomicIsize,
     /// The least that the process has held since the task began.
-    process_bytes_min: isize,
+    process_bytes_min: AtomicIsize,
 }
 
 impl MemoryBackstop {
-    pub(crate) fn new(limit_bytes: usize, store: &Arc<Store>) -> MemoryBackstop {
-        MemoryBackstop { limit_bytes, store: Arc::downgrade(store), task_bytes: 0, process_bytes_min: 0 }
+    pub(crate) fn new(limit_bytes: usize, store: &Arc<Store>) -> Arc<MemoryBackstop> {
+        Arc::new(MemoryBackstop {
+            limit_bytes,
+            store: Arc::downgrade(store),
+            task_bytes: 0.into(),
+            process_bytes_min: process_bytes().into(),
+        })
+    }
+}
+
+impl Watchdog for MemoryBackstop {
+    fn begin_task(&self) {
+        self.task_bytes.store(0, Relaxed);
+        self.process_bytes_min.store(process_bytes(), Relaxed);
     }
 
-    pub(crate) fn begin_task(&mut self) {
-        self.task_bytes = 0;
-        self.process_bytes_min = process_bytes();
+    fn begin_slice(&self) -> isize {
+        thread_bytes()
     }
 
-    /// Counts what `work` leaves allocated.
-    pub(crate) fn count<T>(&mut self, work: impl FnOnce() -> T) -> T {
-        let before = thread_bytes();
-        let result = work();
-        self.task_bytes = self.task_bytes.saturating_add(thread_bytes().wrapping_sub(before)).max(0);
-        result
+    fn end_slice(&self, counter_before: isize) {
+        self.task_bytes.fetch_add(thread_bytes().wrapping_sub(counter_before), Relaxed);
+        // Freeing what others have allocated earns the task no credit.
+        self.task_bytes.fetch_max(0, Relaxed);
     }
 
-    /// Cancels the task with 53200 if it is past the limit.
-    pub(crate) fn enforce(&mut self, cancel: &Cancel) {
+    /// Errors: 53200.
+    fn check(&self) -> Result<()> {
         let process_bytes = process_bytes();
-        self.process_bytes_min = self.process_bytes_min.min(process_bytes);
-        let growth = self.task_bytes.min(process_bytes - self.process_bytes_min);
-        let Some(excess) = growth.unsigned_abs().checked_sub(self.limit_bytes) else { return };
-        if self.store.upgrade().is_some_and(|store| excess > store.memory_bytes()) {
-            let detail =
-                format!("The statement has taken more than its limit of {} MiB.", self.limit_bytes >> 20);
-            cancel.cancel_with(out_of_memory().with_detail(detail));
+        let process_growth = process_bytes - self.process_bytes_min.fetch_min(process_bytes, Relaxed);
+        let growth = self.task_bytes.load(Relaxed).min(process_growth).max(0);
+        match growth.unsigned_abs().checked_sub(self.limit_bytes) {
+            Some(excess) if self.store.upgrade().is_some_and(|store| excess > store.memory_bytes()) => {
+                let detail =
+                    format!("The statement has taken more than its limit of {} MiB.", self.limit_bytes >> 20);
+                Err(out_of_memory().with_detail(detail))
+            }
+            _ => Ok(()),
         }
     }
 }

@@ -8,7 +8,6 @@
 //!
 //! Invariant R1: the requests of a poll are performed before the next suspension, so dropping the future abandons none.
 
-use crate::memory_backstop::MemoryBackstop;
 use crate::platform::Platform;
 use crate::socket::Watch;
 use orrery_base::task::lock;
@@ -35,8 +34,6 @@ pub(crate) struct Runner {
     task_count: usize,
     /// Of the client whose statements it runs.
     pub(crate) watch: Option<Box<Watch>>,
-    /// Set if that client has a memory limit.
-    pub(crate) backstop: Option<Mutex<MemoryBackstop>>,
 }
 
 /// Tells a task that can go on from one that waits, and troubles the runtime with the second only.
@@ -63,15 +60,7 @@ impl Wake for Alarm {
 impl Runner {
     pub(crate) fn new(platform: Arc<dyn Platform>, disk: Arc<dyn Driver>) -> Self {
         let alarm = Arc::<Alarm>::default();
-        Runner {
-            platform,
-            disk,
-            waker: alarm.clone().into(),
-            alarm,
-            task_count: 0,
-            watch: None,
-            backstop: None,
-        }
+        Runner { platform, disk, waker: alarm.clone().into(), alarm, task_count: 0, watch: None }
     }
 
     pub(crate) async fn run<T>(&mut self, mut task: Task<T>) -> T {
@@ -80,7 +69,7 @@ impl Runner {
             self.waker.wake_by_ref();
             self.suspend(None).await;
         }
-        self.backstop.iter().for_each(|backstop| lock(backstop).begin_task());
+        task.cx().cancel_handle().watchdog().inspect(|watchdog| watchdog.begin_task());
         let mut is_busy = false;
         loop {
             // A task that has used up its slices goes on where it may take long.
@@ -100,19 +89,12 @@ impl Runner {
 
     fn slice<T>(&self, task: &mut Task<T>) -> (Poll<T>, Vec<IoRequest>) {
         self.alarm.has_rung.store(false, Ordering::SeqCst);
-        let answer = self.counted(|| task.poll(&self.waker, self.platform.now()));
+        let answer =
+            task.cx().cancel_handle().clone().watched(|| task.poll(&self.waker, self.platform.now()));
         if answer.is_pending() {
-            self.backstop.iter().for_each(|backstop| lock(backstop).enforce(task.cx().cancel_handle()));
             task.take_subtasks().into_iter().for_each(|subtask| self.disk.offer(subtask));
         }
         (answer, task.take_requests())
-    }
-
-    fn counted<T>(&self, work: impl FnOnce() -> T) -> T {
-        match &self.backstop {
-            Some(backstop) => lock(backstop).count(work),
-            None => work(),
-        }
     }
 
     fn can_go_on(&self) -> bool {
@@ -123,7 +105,11 @@ impl Runner {
     fn go_on<T>(&self, task: &mut Task<T>, mut answer: Poll<T>, mut requests: Vec<IoRequest>) -> Poll<T> {
         for slice_count in 1.. {
             while !requests.is_empty() {
-                self.counted(|| self.disk.perform_some(&mut requests));
+                // The disk allocates the buffers that the task reads, and frees those that it has written.
+                _ = task.cx().cancel_handle().watched(|| {
+                    self.disk.perform_some(&mut requests);
+                    Poll::Ready(())
+                });
             }
             if answer.is_ready() || !self.can_go_on() || slice_count == SLICE_COUNT_MAX {
                 break;

@@ -160,3 +160,13 @@ def test_a_closed_file_gets_changes_of_roles(site, is_killed):
         site.start()
     site.stop()
     assert "4321" in run(os.environ["ORRERY"], site.home / "data/bob.db", given="SELECT rolconnlimit FROM pg_roles;")
+
+
+def test_listing_a_tenants_tables_runs_none_of_its_code(site):
+    with site.local("ann", "ann") as ann:
+        ann.execute("""CREATE TABLE calls (who text);
+            CREATE FUNCTION public.format_type(oid, int) RETURNS text LANGUAGE sql
+                AS 'INSERT INTO public.calls VALUES (current_user) RETURNING who';
+            ALTER DATABASE ann SET search_path = public, pg_catalog""")
+        assert "calls" in str(site.api.call("schema?database=ann", site.token).body["rows"])
+        assert value(ann, "SELECT count(*) FROM calls") == 0

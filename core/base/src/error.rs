@@ -228,7 +228,7 @@ struct Inner {
 
 /// Tells apart errors of one SQLSTATE, for code that must react to just one of them. It does not leave the process.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Cause {
     /// A hypertable has other chunks than the statement was planned for.
@@ -241,7 +241,20 @@ pub enum Cause {
     MisplacedSetFunction,
     /// A foreign key still refers to a row that is updated or deleted.
     StillReferenced,
+    /// PostgreSQL has a function of this name and these argument types, and Orrery does not.
+    FunctionNotBuilt,
+    /// Another relation has this name.
+    NameTaken { name: String },
 }
+crate::stored!(enum Cause {
+    0 = ChunksChanged {},
+    1 = ResultTypeChanged {},
+    2 = AssignmentMismatch {},
+    3 = MisplacedSetFunction {},
+    4 = StillReferenced {},
+    5 = FunctionNotBuilt {},
+    6 = NameTaken { name },
+});
 
 /// What an error can name apart from its message, for programs: PostgreSQL's fields of these names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -399,6 +412,21 @@ impl Error {
     pub fn caused_by(mut self, cause: Cause) -> Self {
         self.0.cause = Some(cause);
         self
+    }
+
+    /// 42P07
+    pub fn duplicate_relation(name: &str) -> Self {
+        Error::new(SqlState::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"))
+            .caused_by(Cause::NameTaken { name: name.to_owned() })
+    }
+
+    /// 0A000 for a call that PostgreSQL has a built-in function for.
+    pub fn function_not_built(what: String) -> Self {
+        Error::unsupported(what).caused_by(Cause::FunctionNotBuilt)
+    }
+
+    pub fn typed_cause(&self) -> Option<&Cause> {
+        self.0.cause.as_ref()
     }
 
     pub fn is_caused_by(&self, cause: Cause) -> bool {

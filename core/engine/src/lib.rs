@@ -39,6 +39,7 @@ pub use session::live::{LiveQuery, LiveUpdate};
 pub use session::login::Credentials;
 pub use session::mirror::{BlockImage, Mirrored, SessionChanges, StatementImage};
 pub use session::portals::PortalRows;
+pub use session::received_rows::ReceivedRows;
 pub use session::replication::{CreatedSlot, SlotSnapshot};
 pub use session::routing::Need;
 pub use session::runner::{Answer, DirectOutput, Host, Request, TaskRunner, TraceEvent};

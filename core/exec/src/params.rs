@@ -106,6 +106,9 @@ fn cast_param(context: &ExecContext, value: &Datum, ty: SqlType) -> Result<Datum
     let from = match value {
         Datum::Null => return Ok(Datum::Null),
         Datum::Text(text) if !matches!(ty.base(), SqlType::Text | SqlType::Unknown) => {
+            if matches!(ty, SqlType::Array(_)) {
+                context.governor.check_held(orrery_types::array::ArrayValue::parsed_bytes(text))?;
+            }
             return text::parse_with(text, ty, context.settings());
         }
         _ if ty.holds_vectors() => return functions::vector_casts::from_parameter(value, ty),

@@ -28,6 +28,10 @@ pub struct Channel<T> {
     input: Vec<u8>,
     /// How much of the input was handed out.
     taken: usize,
+    /// A longer message is read without being kept, and ends the connection.
+    pub(crate) kept_bytes_max: usize,
+    /// How much of such a message has not been read yet.
+    refused_bytes: usize,
     pub(crate) output: Output,
     /// A send was begun and not finished: the client may be in the middle of a message.
     pub(crate) is_torn: bool,
@@ -57,6 +61,8 @@ impl<T: Transport> Channel<T> {
             transport,
             input: Vec::new(),
             taken: 0,
+            kept_bytes_max: usize::MAX,
+            refused_bytes: 0,
             output: Output::default(),
             is_torn: false,
             is_waiting: Arc::default(),
@@ -97,6 +103,9 @@ impl<T: Transport> Channel<T> {
         body: &mut Vec<u8>,
         bytes_max: fn(u8) -> Option<usize>,
     ) -> Result<u8> {
+        if self.refused_bytes > 0 {
+            return Err(Box::pin(self.refuse_message()).await?);
+        }
         self.fill(1).await?;
         let tag = self.input[self.taken];
         let bytes_max =
@@ -113,11 +122,28 @@ impl<T: Transport> Channel<T> {
             let detail = format!("It says {length} bytes; at most {bytes_max} are taken.");
             return Err(violation("invalid message length").with_detail(detail));
         }
+        if length > self.kept_bytes_max {
+            self.refused_bytes = skip + length;
+            return Err(Box::pin(self.refuse_message()).await?);
+        }
         self.fill(skip + length).await?;
         body.clear();
         body.extend_from_slice(&self.input[self.taken + skip..][4..length]);
         self.taken += skip + length;
         Ok(())
+    }
+
+    /// Reads to the end of the message, because a client hears no error while it is still sending. Returns 53200.
+    async fn refuse_message(&mut self) -> Result<Error> {
+        while self.refused_bytes > 0 {
+            let count = self.refused_bytes.min(*RECEIVE_BYTES.end());
+            self.fill(count).await?;
+            self.taken += count;
+            self.refused_bytes -= count;
+        }
+        let detail =
+            format!("Under this user's memory limit, a message may have {} MiB.", self.kept_bytes_max >> 20);
+        Ok(orrery_base::governor::out_of_memory().with_detail(detail))
     }
 
     /// Waits until `count` unread bytes have arrived.

@@ -20,6 +20,7 @@ mod frontend;
 mod message_tests;
 mod output;
 pub mod scram;
+pub mod served;
 pub mod startup;
 #[cfg(test)]
 mod testing;

@@ -4,7 +4,7 @@ use crate::protobuf::{Fields, Message};
 use Kind::{Double, Integer, Integers, Micros, Text, Texts};
 use orrery_base::Result;
 use orrery_engine::Host;
-use orrery_gateway::served::{Served, quote_name};
+use orrery_gateway::served::{ServedSession, quote_name};
 use orrery_types::datum::Datum;
 
 pub(crate) const PACKAGE: &str = "orrery.v1";
@@ -91,7 +91,7 @@ pub(crate) const LISTS: &[List] = &[
 impl List {
     pub(crate) async fn answer(
         &self,
-        served: &mut Served<impl Host>,
+        served: &mut ServedSession<impl Host>,
         request: Fields<'_>,
     ) -> Result<Vec<Message>> {
         let columns: Vec<_> = self.columns.iter().map(|it| quote_name(it.0)).collect();

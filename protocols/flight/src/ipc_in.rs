@@ -24,6 +24,8 @@ const EXPANDED_BYTES_MAX: usize = 8 * MESSAGE_BYTES_MAX;
 
 #[derive(Default)]
 pub(crate) struct Decoder {
+    /// That of the session's user, which a decoded batch must fit into.
+    pub(crate) memory_limit_bytes: Option<usize>,
     pub(crate) schema: Option<SchemaRef>,
     pub(crate) types: Vec<SqlType>,
     dictionaries: HashMap<i64, ArrayRef>,
@@ -91,7 +93,9 @@ impl Decoder {
     }
 
     fn convert(&self, batch: &RecordBatch) -> Result<Option<Batch>> {
-        if batch.columns().iter().map(expanded_bytes).fold(0, usize::saturating_add) > EXPANDED_BYTES_MAX {
+        let bytes_max =
+            self.memory_limit_bytes.map_or(EXPANDED_BYTES_MAX, |bytes| bytes.min(EXPANDED_BYTES_MAX));
+        if batch.columns().iter().map(expanded_bytes).fold(0, usize::saturating_add) > bytes_max {
             return Err(Error::new(
                 SqlState::PROGRAM_LIMIT_EXCEEDED,
                 "a batch is too large when it is decoded",

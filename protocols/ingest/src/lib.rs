@@ -19,6 +19,8 @@ use std::io::Read;
 const BYTES_MAX: usize = 32 << 20;
 /// Of the fields or samples of one request, each of which takes far more memory than its bytes.
 const VALUE_COUNT_MAX: usize = 1_000_000;
+/// About what a value takes once it is decoded, with its share of a point and a series.
+const VALUE_MEMORY_BYTES: usize = 256;
 /// No element of Snappy's format expands more: three bytes copy 64.
 const SNAPPY_RATIO_MAX: usize = 22;
 
@@ -59,11 +61,13 @@ impl Compression {
 impl Payload {
     /// Tables and rows are sorted, so concurrent requests lock in one order. `now_micros` is the time of points that have none.
     /// Errors: 08P01, 0A000, 42804, 54000.
-    pub fn decode(&self, now_micros: i64) -> Result<Vec<TableRows>> {
+    pub fn decode(&self, now_micros: i64, memory_limit_bytes: Option<usize>) -> Result<Vec<TableRows>> {
         let bytes = self.decompressed()?;
+        let value_count_max = memory_limit_bytes
+            .map_or(VALUE_COUNT_MAX, |bytes| VALUE_COUNT_MAX.min(bytes / VALUE_MEMORY_BYTES));
         let mut tables = match self.format {
-            Format::Lines(precision) => lines::parse(text(&bytes)?, precision, now_micros)?,
-            Format::Prometheus => prometheus::parse(&bytes)?,
+            Format::Lines(precision) => lines::parse(text(&bytes)?, precision, now_micros, value_count_max)?,
+            Format::Prometheus => prometheus::parse(&bytes, value_count_max)?,
         };
         tables.iter_mut().for_each(TableRows::sort);
         Ok(tables)

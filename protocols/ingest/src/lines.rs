@@ -1,7 +1,7 @@
 //! The line protocol: `measurement[,tag=value…] field=value[,…] [timestamp]`.
 
 use crate::table::{Role, TableRows, series_id};
-use crate::{VALUE_COUNT_MAX, at_most, malformed};
+use crate::{at_most, malformed};
 use orrery_base::Result;
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, text};
@@ -40,10 +40,17 @@ struct Parser<'a> {
     /// The numbers of a table and of its series, by the start of a line. Most lines repeat an earlier start.
     series: BTreeMap<&'a str, (usize, usize)>,
     value_count: usize,
+    value_count_max: usize,
 }
 
-pub(crate) fn parse(body: &str, Precision(unit): Precision, now_micros: i64) -> Result<Vec<TableRows>> {
-    let mut parser = Parser { rest: body.trim_start_matches('\u{feff}'), ..Parser::default() };
+pub(crate) fn parse(
+    body: &str,
+    Precision(unit): Precision,
+    now_micros: i64,
+    value_count_max: usize,
+) -> Result<Vec<TableRows>> {
+    let mut parser =
+        Parser { rest: body.trim_start_matches('\u{feff}'), value_count_max, ..Parser::default() };
     let now = now_micros.saturating_mul(1000) / unit;
     loop {
         parser.rest = parser.rest.trim_ascii_start();
@@ -120,7 +127,7 @@ impl<'a> Parser<'a> {
 
     fn count_value(&mut self) -> Result<()> {
         self.value_count += 1;
-        at_most(self.value_count, VALUE_COUNT_MAX, "values")
+        at_most(self.value_count, self.value_count_max, "values")
     }
 
     fn value(&mut self) -> Result<(SqlType, Datum)> {

@@ -1,7 +1,7 @@
 //! Remote write 1.0: a `WriteRequest` in Protocol Buffers. It is read in place, so the limits hold before anything is allocated.
 
 use crate::table::{Role, TableRows, series_id};
-use crate::{BYTES_MAX, VALUE_COUNT_MAX, at_most, malformed, text};
+use crate::{BYTES_MAX, at_most, malformed, text};
 use orrery_base::{Error, Result};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, json};
@@ -14,7 +14,7 @@ const LABEL_BYTES_MAX: usize = 4 * BYTES_MAX;
 const STALE_MARKER: u64 = 0x7ff0_0000_0000_0002;
 const NAME_LABEL: &str = "__name__";
 
-pub(crate) fn parse(bytes: &[u8]) -> Result<Vec<TableRows>> {
+pub(crate) fn parse(bytes: &[u8], value_count_max: usize) -> Result<Vec<TableRows>> {
     let mut table = TableRows::new("prometheus", "name, _series, time", false)?;
     let name_column = table.column("name", SqlType::Text, Role::Tag)?;
     let labels_column = table.column("labels", SqlType::Jsonb, Role::Tag)?;
@@ -32,7 +32,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Vec<TableRows>> {
                 *known.entry(start).or_insert(add_series(&mut table, (name_column, labels_column), start)?)
             }
         };
-        at_most(known.len(), VALUE_COUNT_MAX, "series")?;
+        at_most(known.len(), value_count_max, "series")?;
         let mut message = Message(bytes);
         while let Some(field) = message.field()? {
             let (value, millis) = match field {
@@ -42,7 +42,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Vec<TableRows>> {
                 _ => continue,
             };
             (sample_count, label_bytes) = (sample_count + 1, label_bytes + row_bytes);
-            at_most(sample_count, VALUE_COUNT_MAX, "samples")?;
+            at_most(sample_count, value_count_max, "samples")?;
             at_most(label_bytes, LABEL_BYTES_MAX, "bytes of labels over all samples")?;
             if value != STALE_MARKER {
                 table.add_value(value_column, Datum::Float8(f64::from_bits(value)));

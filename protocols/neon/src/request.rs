@@ -1,9 +1,9 @@
 //! The headers and the body of `POST /sql`.
 
+use crate::JsonList;
 use crate::{Shape, malformed};
 use orrery_base::{Error, Result};
 use serde::Deserialize;
-use serde_json::value::RawValue;
 
 /// The header `Neon-Connection-String`. Its host and port mean nothing here. A part that is absent is empty.
 pub struct ConnectionString {
@@ -51,7 +51,7 @@ impl ConnectionString {
 pub struct Query {
     pub query: String,
     #[serde(default)]
-    pub params: Vec<Box<RawValue>>,
+    pub params: JsonList,
 }
 
 /// Statements that run as one transaction.
@@ -66,7 +66,7 @@ pub struct Request {
 #[serde(deny_unknown_fields)]
 struct Body {
     query: Option<String>,
-    params: Option<Vec<Box<RawValue>>>,
+    params: Option<JsonList>,
     queries: Option<Vec<Query>>,
 }
 

@@ -203,7 +203,12 @@ impl<'a> Txn<'a> {
     /// Errors: 54000.
     pub(crate) fn charge(&mut self, byte_count: usize) -> Result<()> {
         self.byte_count += byte_count;
+        crate::sql::check_memory(self.byte_count, self.sql.memory_limit_bytes())?;
         check_size(self.byte_count)
+    }
+
+    pub(crate) fn memory_limit_bytes(&self) -> Option<usize> {
+        self.sql.memory_limit_bytes()
     }
 
     pub(crate) async fn count_step(&mut self) {

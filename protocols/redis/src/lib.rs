@@ -24,6 +24,7 @@ mod request;
 mod sql;
 mod transaction;
 
+pub use connection::moving::resume;
 pub use connection::serve;
 pub use hub::Hub;
 

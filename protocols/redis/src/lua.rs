@@ -43,6 +43,7 @@ pub(crate) enum Stop {
 struct Usage {
     is_running: bool,
     byte_count: usize,
+    bytes_max: usize,
     unpaused_slice_count: usize,
 }
 
@@ -58,8 +59,9 @@ unsafe impl Send for Lua {}
 
 impl Lua {
     /// The first [`Lua::resume`] passes the program's arguments.
-    pub(crate) fn new(program: &'static str) -> Lua {
-        let usage = Box::into_raw(Box::<Usage>::default());
+    pub(crate) fn new(program: &'static str, memory_limit_bytes: Option<usize>) -> Lua {
+        let bytes_max = memory_limit_bytes.map_or(MEMORY_BYTES_MAX, |bytes| bytes.min(MEMORY_BYTES_MAX));
+        let usage = Box::into_raw(Box::new(Usage { bytes_max, ..Usage::default() }));
         // SAFETY: `usage` outlives the state, and at most 7 of a new stack's 20 slots are used.
         unsafe {
             let main = lua_newstate(allocate, usage.cast());
@@ -94,8 +96,12 @@ impl Lua {
             (*self.usage).is_running = false;
             match status {
                 LUA_YIELD if count == 0 => Stop::Paused,
-                LUA_YIELD => pop_strings(state, count).map_or(Stop::Failed, Stop::Yielded),
-                LUA_OK => pop_strings(state, count).map_or(Stop::Failed, Stop::Returned),
+                LUA_YIELD => {
+                    pop_strings(state, count, (*self.usage).bytes_max).map_or(Stop::Failed, Stop::Yielded)
+                }
+                LUA_OK => {
+                    pop_strings(state, count, (*self.usage).bytes_max).map_or(Stop::Failed, Stop::Returned)
+                }
                 _ => Stop::Failed,
             }
         }
@@ -116,8 +122,8 @@ impl Drop for Lua {
 ///
 /// # Safety
 /// The stack has `count` values.
-unsafe fn pop_strings(state: *mut lua_State, count: c_int) -> Option<Vec<Bytes>> {
-    let (mut strings, mut left) = (Vec::new(), MEMORY_BYTES_MAX);
+unsafe fn pop_strings(state: *mut lua_State, count: c_int, bytes_max: usize) -> Option<Vec<Bytes>> {
+    let (mut strings, mut left) = (Vec::new(), bytes_max);
     // SAFETY: a string on the stack stays where it is, and is copied before it is popped.
     unsafe {
         for index in -count..0 {
@@ -141,7 +147,7 @@ unsafe extern "C" fn allocate(usage: *mut c_void, block: *mut c_void, old: usize
         let mut moved = std::ptr::null_mut();
         if new == 0 {
             free(block);
-        } else if new <= old || !usage.is_running || total <= MEMORY_BYTES_MAX {
+        } else if new <= old || !usage.is_running || total <= usage.bytes_max {
             moved = realloc(block, new);
         }
         if new == 0 || !moved.is_null() {

@@ -32,6 +32,12 @@ impl Decoder {
         &mut self.input
     }
 
+    /// What has arrived after the last whole request.
+    pub(crate) fn unread(&self) -> &[u8] {
+        assert_eq!(self.missing_count, 0, "no request is decoded in part");
+        &self.input[self.taken..]
+    }
+
     pub(crate) fn byte_count(&self) -> usize {
         self.input.len() - self.taken + self.word_bytes
     }

@@ -4,7 +4,8 @@ use crate::Bytes;
 use crate::fault::exceeded;
 use crate::limits::{ITEM_BYTES, TRANSACTION_BYTES_MAX};
 use orrery_base::{BoxFuture, Error, Result, SqlState, Timestamp};
-use orrery_engine::{Execution, Host, OwnedRows, Prepared, RowSet, Session};
+use orrery_engine::{Execution, Host, OwnedRows, Prepared, RowSet};
+use orrery_gateway::served::ServedSession;
 use orrery_types::builtin_hint::with_builtin_hint;
 use orrery_types::datum::Datum;
 use std::collections::BTreeMap;
@@ -12,6 +13,9 @@ use std::sync::Arc;
 
 pub(crate) trait Sql: Send {
     fn now(&self) -> u64;
+
+    /// That of the session's user, if there is one.
+    fn memory_limit_bytes(&self) -> Option<usize>;
 
     fn run(&mut self, text: &'static str, params: Vec<Datum>) -> BoxFuture<'_, Result<Output>>;
 }
@@ -91,6 +95,16 @@ impl Output {
     }
 }
 
+/// Errors: 53200 beyond the limit of the session's user.
+pub(crate) fn check_memory(byte_count: usize, limit_bytes: Option<usize>) -> Result<()> {
+    let Some(limit_bytes) = limit_bytes.filter(|limit_bytes| byte_count > *limit_bytes) else {
+        return Ok(());
+    };
+    let message =
+        format!("out of memory: the transaction needs more than its user's {} MiB", limit_bytes >> 20);
+    Err(Error::new(SqlState::OUT_OF_MEMORY, message))
+}
+
 /// Which snapshots the statements of a read outside a transaction block have had.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(crate) enum Snapshots {
@@ -103,26 +117,31 @@ pub(crate) enum Snapshots {
 
 /// A client that has logged in.
 pub(crate) struct Backend<H> {
-    pub(crate) session: Session,
-    pub(crate) host: H,
+    pub(crate) served: ServedSession<H>,
+    memory_limit_bytes: Option<usize>,
     pub(crate) snapshots: Snapshots,
     /// By the address and length of their texts.
     statements: BTreeMap<(usize, usize), Arc<Prepared>>,
 }
 
 impl<H: Host> Backend<H> {
-    pub(crate) fn new(session: Session, host: H) -> Self {
-        Backend { session, host, snapshots: Snapshots::Untracked, statements: BTreeMap::new() }
+    pub(crate) fn new(served: ServedSession<H>) -> Self {
+        Backend {
+            memory_limit_bytes: served.session.memory_limit_bytes(),
+            served,
+            snapshots: Snapshots::Untracked,
+            statements: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn now_ms(&self) -> i64 {
-        (self.host.now() / 1000) as i64
+        (self.served.host.now() / 1000) as i64
     }
 
     /// Counts a command against rate limits. A delay here, unlike one before each statement, does not hold up the queue.
     pub(crate) async fn pace(&mut self) -> Result<()> {
         let statement = self.prepare("SELECT")?;
-        self.host.pace(&self.session, &statement).await
+        self.served.host.pace(&self.served.session, &statement).await
     }
 
     pub(crate) async fn create_tables(&mut self) -> Result<()> {
@@ -137,7 +156,7 @@ impl<H: Host> Backend<H> {
         if self.snapshots == Snapshots::Untracked {
             return Ok(());
         }
-        let latest = self.session.last_snapshot().map(Snapshots::One);
+        let latest = self.served.session.last_snapshot().map(Snapshots::One);
         let same = latest.filter(|it| [Snapshots::None, *it].contains(&self.snapshots));
         self.snapshots = same.unwrap_or(Snapshots::Several);
         same.map(drop).ok_or_else(|| Error::new(SqlState::SERIALIZATION_FAILURE, "the snapshot has changed"))
@@ -150,7 +169,7 @@ impl<H: Host> Backend<H> {
             None => Ok(self
                 .statements
                 .entry(address)
-                .or_insert(self.session.prepare(&with_builtin_hint(text))?)
+                .or_insert(self.served.session.prepare(&with_builtin_hint(text))?)
                 .clone()),
         }
     }
@@ -158,8 +177,9 @@ impl<H: Host> Backend<H> {
     async fn execute(&mut self, prepared: &Arc<Prepared>, params: Vec<Datum>) -> Result<Output> {
         let mut output = Output::default();
         match self
+            .served
             .session
-            .run_fast(&mut self.host, prepared, &params, |rows| output.append(rows).is_ok())
+            .run_fast(&mut self.served.host, prepared, &params, |rows| output.append(rows).is_ok())
             .await?
         {
             Some(count) => Ok(Output { count: count as i64, ..output }),
@@ -169,13 +189,14 @@ impl<H: Host> Backend<H> {
 
     async fn execute_as_task(&mut self, prepared: &Arc<Prepared>, params: Vec<Datum>) -> Result<Output> {
         let mut output = Output::default();
-        let mut rows = match self.host.run(self.session.execute(prepared, params)).await? {
+        let mut rows = match self.served.host.run(self.served.session.execute(prepared, params)).await? {
             Execution::Done(tag) => return Ok(Output { count: tag.row_count.unwrap_or(0) as i64, ..output }),
             Execution::Rows(rows) => rows,
         };
         let fields = rows.fields().into();
-        while let (rest, Some(batch)) = self.host.run(rows.next_batch()).await? {
+        while let (rest, Some(batch)) = self.served.host.run(rows.next_batch()).await? {
             output.append(&OwnedRows::of_batches(&fields, &[batch])?.view())?;
+            check_memory(output.byte_count, self.memory_limit_bytes)?;
             rows = rest;
         }
         Ok(output)
@@ -183,20 +204,19 @@ impl<H: Host> Backend<H> {
 }
 
 impl<H: Host> Sql for Backend<H> {
+    fn memory_limit_bytes(&self) -> Option<usize> {
+        self.memory_limit_bytes
+    }
+
     fn now(&self) -> u64 {
-        self.host.now()
+        self.served.host.now()
     }
 
     fn run(&mut self, text: &'static str, params: Vec<Datum>) -> BoxFuture<'_, Result<Output>> {
         Box::pin(async move {
-            let (prepared, begun) = (self.prepare(text)?, self.host.now());
+            let (prepared, begun) = (self.prepare(text)?, self.served.host.now());
             let output = self.execute(&prepared, params).await;
-            self.host.observe(
-                &prepared,
-                begun,
-                &self.session.settings().unwrap_or_default(),
-                output.as_ref().err(),
-            );
+            self.served.observe(&prepared, begun, output.as_ref().err());
             output.and_then(|it| self.track_snapshot().map(|()| it))
         })
     }

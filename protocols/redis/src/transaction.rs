@@ -82,7 +82,7 @@ impl<H: Host> Backend<H> {
                 if std::mem::take(&mut self.snapshots) != Snapshots::Several {
                     return done;
                 }
-                self.session.begin_implicit_block(self.host.now());
+                self.served.session.begin_implicit_block(self.served.host.now());
             }
             Txn::new(self, hub, rng, now_ms).run_jobs(jobs).await
         };
@@ -101,8 +101,8 @@ impl<H: Host> Backend<H> {
 
     /// On a cluster, admission also waits until this node has all that was acknowledged.
     async fn begin(&mut self, access: Access) -> Result<()> {
-        self.host.admit(&self.session, b"").await?;
-        if access >= Access::Leader && self.session.is_on_follower() {
+        self.served.admit("").await?;
+        if access >= Access::Leader && self.served.session.is_on_follower() {
             return Err(Error::new(
                 SqlState::READ_ONLY_SQL_TRANSACTION,
                 "this node is a read only replica: connect to the leader",
@@ -115,8 +115,8 @@ impl<H: Host> Backend<H> {
     }
 
     async fn end<T>(&mut self, done: Result<T>) -> Result<T, Failure> {
-        let mut done = self.session.mailbox().end().map_or(done, Err).map_err(Failure::RolledBack);
-        if self.session.transaction_status().is_some()
+        let mut done = self.served.session.mailbox().end().map_or(done, Err).map_err(Failure::RolledBack);
+        if self.served.session.transaction_status().is_some()
             && let Err(error) = self.run(if done.is_ok() { "COMMIT" } else { "ROLLBACK" }, Vec::new()).await
         {
             // Constraints, read-only nodes, conflicts and lack of resources refuse a commit before it is logged.
@@ -129,12 +129,11 @@ impl<H: Host> Backend<H> {
             });
         }
         if let Err(Failure::RolledBack(error) | Failure::Unknown(error)) = &done {
-            self.host.trace(TraceEvent::Failed(error));
+            self.served.host.trace(TraceEvent::Failed(error));
         }
         // Triggers may raise notices, which the protocol cannot carry.
-        self.session.take_notices();
-        self.host.trace(TraceEvent::Answered { is_in_transaction: false });
-        self.host.release();
+        self.served.session.take_notices();
+        self.served.finish_request();
         done
     }
 }

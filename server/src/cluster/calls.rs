@@ -4,7 +4,7 @@
 use super::ClusterNode;
 use super::admin::Request;
 use super::formats::{FORMAT_7_PROTOCOL, PROTOCOL};
-use super::forward::Origin;
+use super::forward::{Forwarded, Origin};
 use super::keys::Keys;
 use super::links::Caller;
 use crate::platform::{Peer, Platform, Stream};
@@ -36,6 +36,9 @@ pub(crate) enum Purpose {
     Command(Request),
     Session(Origin),
     Http(Origin),
+    /// With the version of the encoding of values.
+    Statements(Origin, String),
+    Redis(Origin),
     /// A group, and a batch of entries for its audit log.
     Audit(u64, Vec<u8>),
 }
@@ -215,8 +218,22 @@ impl ClusterNode {
             }
             Ok(Purpose::Survey) => call.answer(Ok(self.survey())).await,
             Ok(Purpose::Command(request)) => call.answer(self.carry_out(request).await.as_ref()).await,
-            Ok(Purpose::Session(origin)) => Box::pin(self.serve_forwarded(origin, call, false)).await,
-            Ok(Purpose::Http(origin)) => Box::pin(self.serve_forwarded(origin, call, true)).await,
+            Ok(Purpose::Session(origin)) => {
+                Box::pin(self.serve_forwarded(origin, call, Forwarded::Messages)).await
+            }
+            Ok(Purpose::Http(origin)) => {
+                Box::pin(self.serve_forwarded(origin, call, Forwarded::HttpRequest)).await
+            }
+            Ok(Purpose::Statements(_, version)) if version != orrery_wire::attach::VERSION => {
+                call.answer(Err::<(), _>(&Error::unsupported("forwarding statements from that release")))
+                    .await
+            }
+            Ok(Purpose::Statements(origin, _)) => {
+                Box::pin(self.serve_forwarded(origin, call, Forwarded::Statements)).await
+            }
+            Ok(Purpose::Redis(origin)) => {
+                Box::pin(self.serve_forwarded(origin, call, Forwarded::RedisConnection)).await
+            }
             Err(error) => call.answer(Err::<(), _>(&error)).await.and(Err(error)),
         }
     }

@@ -3,6 +3,7 @@
 use super::{ClusterNode, Group};
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
+use orrery_store::sharded::ShardProblem;
 use orrery_store::{ClusterStatus, Member, MemberStatus};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -103,6 +104,15 @@ impl ClusterNode {
     pub(super) fn log_changes(&self, group: &Group, member: &Member, now: ClusterStatus) {
         let database = &group.name;
         member.take_events().iter().for_each(|event| tracing::info!(database, "{event}"));
+        let problems = group.database().map(|open| open.engine.store().shard_problems()).unwrap_or_default();
+        let known = std::mem::replace(&mut *lock(&group.logged_shard_problems), problems.clone());
+        // Catching up is part of every start.
+        for problem in problems
+            .iter()
+            .filter(|problem| **problem != ShardProblem::CatchingUp && !known.contains(problem))
+        {
+            tracing::warn!(database, "{problem}");
+        }
         let mut logged = lock(&group.logged);
         let before = logged.replace(now);
         let Some(now) = &*logged else { return };

@@ -7,26 +7,30 @@ use crate::auth::Grant;
 use crate::database::Database;
 use crate::host::Client;
 use crate::platform::Peer;
+use crate::protocols::redis;
 use crate::server::Server;
 use crate::socket::{Socket, Watch};
 use orrery_base::task::BoxFuture;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Encryption, Session};
+use orrery_engine::{Encryption, Mailbox, Session};
 use orrery_store::{Member, NodeNumber};
+use orrery_wire::served::{ServedSession, serve_follower};
 use orrery_wire::startup::Login;
-use orrery_wire::{Backend, CancelKey, Channel, Router, Upstream};
+use orrery_wire::{Backend, CancelKey, Channel, Router, Transport, Upstream};
 use serde::{Deserialize, Serialize};
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWrite};
+use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// Between two attempts to reach a leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 const READ_BYTES: usize = 4 << 10;
+const RELAY_BYTES: usize = 16 << 10;
 
 /// A client, as its node has let it in.
 #[derive(Clone, Deserialize, Serialize)]
@@ -51,6 +55,40 @@ pub(crate) struct Route {
     node: Arc<ClusterNode>,
     database: Arc<Database>,
     origin: Origin,
+    /// What [`Router::connect`] asks the leader for.
+    purpose: fn(Origin) -> Purpose,
+}
+
+/// What a follower passes to the leader.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Forwarded {
+    /// Those of PostgreSQL's protocol.
+    Messages,
+    HttpRequest,
+    /// Those of a [`ServedSession`].
+    Statements,
+    RedisConnection,
+}
+
+impl Origin {
+    fn peer(&self) -> Peer {
+        self.addresses.map_or(Peer::Local(None), |(from, to)| Peer::Remote(from, to))
+    }
+
+    fn encryption(&self) -> Option<Encryption> {
+        self.encryption.clone().map(|(version, cipher, key_bits)| Encryption {
+            version: if version == "TLSv1.3" { "TLSv1.3" } else { "TLSv1.2" },
+            cipher,
+            key_bits,
+        })
+    }
+}
+
+/// A client's session that forwards single statements while its node follows.
+pub(crate) fn forwarding_session((session, client): (Session, Client)) -> ServedSession<Client> {
+    let purpose = |origin| Purpose::Statements(origin, orrery_wire::attach::VERSION.to_owned());
+    let router = client.route.clone().map(|route| Box::new(Route { purpose, ..*route }) as _);
+    ServedSession::new((session, client)).with_router(router)
 }
 
 /// A connection to the leader of one term.
@@ -84,7 +122,13 @@ impl Route {
             cancel_key: (key.process, key.secret.clone()),
             grant,
         };
-        Some(Box::new(Route { server: server.clone(), node, database: database.clone(), origin }))
+        Some(Box::new(Route {
+            server: server.clone(),
+            node,
+            database: database.clone(),
+            origin,
+            purpose: Purpose::Session,
+        }))
     }
 
     /// See [`Router::connect`].
@@ -132,7 +176,48 @@ impl Router for Route {
     }
 
     fn connect(&mut self) -> BoxFuture<'_, Result<Option<Box<dyn Upstream>>>> {
-        Box::pin(async { Ok(self.call_leader(Purpose::Session).await?.map(|it| Box::new(it) as _)) })
+        Box::pin(async { Ok(self.call_leader(self.purpose).await?.map(|it| Box::new(it) as _)) })
+    }
+}
+
+impl LeaderCall {
+    /// Sends `state`, and then copies bytes between the client and the leader until either has ended.
+    pub(crate) async fn relay(self, state: Vec<u8>, client: &Socket, mailbox: &Mailbox) -> Result<()> {
+        let (mut from_leader, mut to_leader) = tokio::io::split(self.call.stream);
+        let requests = async {
+            let mut client = client.clone();
+            let mut bytes = Vec::new();
+            super::calls::push_frame(&mut bytes, |frame| frame.extend(state));
+            while to_leader.write_all(&bytes).await.and(to_leader.flush().await).is_ok() {
+                bytes = Vec::with_capacity(RELAY_BYTES);
+                let receiving = poll_fn(|context| match mailbox.is_draining() {
+                    true => Poll::Ready(Err(mailbox.drain_reason())),
+                    false => pin!(client.receive(&mut bytes)).poll(context),
+                });
+                if receiving.await.is_err() {
+                    to_leader.shutdown().await.map_err(broken)?;
+                    break;
+                }
+            }
+            // The leader still answers what it has got.
+            std::future::pending().await
+        };
+        let replies = async {
+            let mut client = client.clone();
+            let mut bytes = Vec::with_capacity(RELAY_BYTES);
+            while from_leader.read_buf(&mut bytes).await.map_err(broken)? > 0 {
+                client.send(&bytes).await?;
+                bytes.clear();
+            }
+            Ok(())
+        };
+        tokio::select! {
+            biased;
+            ended = replies => ended,
+            error = poll_fn(|context| mailbox.poll_end(context.waker())) => Err(error),
+            ended = requests => ended,
+            () = self.lost => Err(broken(io::ErrorKind::TimedOut.into())),
+        }
     }
 }
 
@@ -152,7 +237,15 @@ impl Upstream for LeaderCall {
         // Reading comes first, because the leader's last words say whether a write could have been lost.
         match pin!(stream.read_buf(input)).poll(context).map_err(broken)? {
             Poll::Ready(0) => return Poll::Ready(Err(broken(io::ErrorKind::UnexpectedEof.into()))),
-            Poll::Ready(_) => return Poll::Ready(Ok(())),
+            Poll::Ready(_) => {
+                // A cancellation must get through while rows stream in. If the write fails, a later one reports that.
+                if !output.is_empty()
+                    && let Poll::Ready(Ok(count)) = Pin::new(stream).poll_write(context, output)
+                {
+                    output.drain(..count);
+                }
+                return Poll::Ready(Ok(()));
+            }
             Poll::Pending => {}
         }
         if output.is_empty() {
@@ -183,20 +276,36 @@ impl ClusterNode {
         self: &Arc<Self>,
         origin: Origin,
         mut call: Call,
-        is_http: bool,
+        forwarded: Forwarded,
     ) -> Result<()> {
-        let (follower, entered) = (origin.node, self.let_in(origin).await);
+        let follower = origin.node;
+        let entered = self.let_in(origin.clone(), forwarded).await;
         call.answer(entered.as_ref().map(drop)).await?;
         let Ok((session, mut client)) = entered else { return Ok(()) };
         let mailbox = session.mailbox().clone();
         let serving = async {
-            if is_http {
-                return crate::http::answer_forwarded(session, client, call).await;
+            match forwarded {
+                Forwarded::HttpRequest => crate::http::answer_forwarded(session, client, call).await,
+                Forwarded::Messages => {
+                    let socket = Socket::new(call.stream);
+                    let interval_ms = session.settings().map_or(0, |settings| settings.connection_check_ms);
+                    client.runner.watch =
+                        Some(Box::new(Watch::new(socket.clone(), mailbox.clone(), interval_ms)));
+                    Box::pin(Backend::new(Channel::new(socket), session, client).serve_follower()).await
+                }
+                Forwarded::Statements => Err(Box::pin(serve_follower(
+                    Socket::new(call.stream),
+                    ServedSession::new((session, client)),
+                ))
+                .await),
+                Forwarded::RedisConnection => {
+                    let mut state = Vec::new();
+                    super::calls::read_frame(&mut call.stream, &mut state).await.map_err(broken)?;
+                    let served = ServedSession::new((session, client));
+                    Box::pin(redis::resume(call.stream, (origin.peer(), origin.encryption()), served, state))
+                        .await
+                }
             }
-            let socket = Socket::new(call.stream);
-            let interval_ms = session.settings().map_or(0, |it| it.connection_check_ms);
-            client.runner.watch = Some(Box::new(Watch::new(socket.clone(), mailbox.clone(), interval_ms)));
-            Backend::new(Channel::new(socket), session, client).serve_follower().await
         };
         // The locks of a follower that is frozen or cut off must not last.
         let watching = async {
@@ -220,19 +329,23 @@ impl ClusterNode {
     }
 
     /// Errors: 57P03 unless this node leads; those of logging in.
-    async fn let_in(&self, origin: Origin) -> Result<(Session, Client)> {
+    async fn let_in(&self, origin: Origin, forwarded: Forwarded) -> Result<(Session, Client)> {
         let server = self.server()?;
         let database = server.databases.find(&origin.database).await?;
         if !database.member().is_leading() || database.member().status().cluster != origin.group {
             return Err(Error::new(SqlState::CANNOT_CONNECT_NOW, "this node does not lead"));
         }
+        if forwarded == Forwarded::RedisConnection
+            && redis::default_login(&server).database != origin.database
+        {
+            return Err(Error::new(
+                SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "the cluster's leader has another redis_database",
+            ));
+        }
+        let peer = origin.peer();
+        let encryption = origin.encryption();
         let key = CancelKey { process: origin.cancel_key.0, secret: origin.cancel_key.1 };
-        let peer = origin.addresses.map_or(Peer::Local(None), |(from, to)| Peer::Remote(from, to));
-        let encryption = origin.encryption.map(|(version, cipher, key_bits)| Encryption {
-            version: if version == "TLSv1.3" { "TLSv1.3" } else { "TLSv1.2" },
-            cipher,
-            key_bits,
-        });
         let login = Login {
             user: origin.user,
             database: origin.database,

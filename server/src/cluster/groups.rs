@@ -32,6 +32,7 @@ pub(crate) struct Group {
     pub(crate) has_diverged: AtomicBool,
     /// As it was at the last tick.
     pub(super) logged: Mutex<Option<ClusterStatus>>,
+    pub(super) logged_shard_problems: Mutex<Vec<orrery_store::sharded::ShardProblem>>,
     orders: mpsc::Sender<Order>,
     /// Until its task takes it.
     unread_orders: Mutex<Option<mpsc::Receiver<Order>>>,
@@ -70,6 +71,7 @@ impl Group {
             has_started,
             has_diverged,
             logged,
+            logged_shard_problems: Mutex::default(),
             orders,
             unread_orders: Mutex::new(Some(unread)),
         })

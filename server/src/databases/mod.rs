@@ -69,6 +69,14 @@ impl ServerHooks for Hooks {
         lock(&self.user_limits).clone()
     }
 
+    fn memory_backstop(
+        &self,
+        limit_bytes: usize,
+        store: &Arc<orrery_store::Store>,
+    ) -> Arc<dyn orrery_base::task::Watchdog> {
+        crate::memory_backstop::MemoryBackstop::new(limit_bytes, store)
+    }
+
     fn database_bytes(&self, name: &str) -> Option<u64> {
         self.storage.size(name)
     }

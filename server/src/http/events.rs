@@ -16,7 +16,7 @@ use axum::response::{IntoResponse, Response};
 use orrery_base::time::Micros;
 use orrery_base::{Result, SqlState};
 use orrery_engine::subscription::{Events, Operation, StreamOptions, Subscription};
-use orrery_engine::{Host, Mailbox, TaskRunner};
+use orrery_engine::{Mailbox, TaskRunner};
 use orrery_expr::functions::write_json;
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
@@ -77,10 +77,10 @@ async fn subscribe(
     take_turn(request).await?;
     if let Some(sql) = arguments.get("sql") {
         let params =
-            request::parse(&request.client.server, arguments.get("params").unwrap_or("[]").as_bytes())?;
-        let prepared = request.session.prepare(sql)?;
+            request::parse(&request.served.host.server, arguments.get("params").unwrap_or("[]").as_bytes())?;
+        let prepared = request.served.session.prepare(sql)?;
         let params = request.parameters(&prepared, &Statement { sql: sql.to_owned(), params }).await?;
-        return Ok(request.session.subscribe_to_query(&prepared, params));
+        return Ok(request.served.session.subscribe_to_query(&prepared, params));
     }
     // A client that reconnects repeats its first URL, so the header comes first.
     let last = headers.get("last-event-id").map(|it| it.to_str().map_err(request::malformed)).transpose()?;
@@ -90,19 +90,19 @@ async fn subscribe(
         snapshot: arguments.get("snapshot") == Some("true"),
         may_hold_locks: false,
     };
-    request.client.run(request.session.subscribe(options)).await
+    request.served.host.run(request.served.session.subscribe(options)).await
 }
 
 /// Each read counts as a statement, for rate limits and admission.
-async fn take_turn(RequestSession { session, client, .. }: &mut RequestSession) -> Result<()> {
-    client.enforce_limits(client.now()).await?;
-    client.admit(session, &[]).await
+async fn take_turn(RequestSession { served, .. }: &mut RequestSession) -> Result<()> {
+    served.host.enforce_limits(served.host.now()).await?;
+    served.admit("").await
 }
 
 impl Feed {
     async fn run(mut self) {
         let (mailbox, server, chunks) =
-            (self.request.session.mailbox().clone(), self.visit.server.clone(), self.chunks.clone());
+            (self.request.served.session.mailbox().clone(), self.visit.server.clone(), self.chunks.clone());
         let error = tokio::select! {
             biased;
             () = chunks.closed() => return,
@@ -118,10 +118,10 @@ impl Feed {
 
     async fn send_all(&mut self) -> Result<()> {
         loop {
-            let now = self.request.client.now();
+            let now = self.request.served.host.now();
             let until = self.token_expires.unwrap_or(Micros::MAX).clamp(now + SECOND / 10, now + HEARTBEAT);
-            while self.request.client.now() < until
-                && self.request.client.run(self.subscription.wait(Some(until))).await?
+            while self.request.served.host.now() < until
+                && self.request.served.host.run(self.subscription.wait(Some(until))).await?
             {
                 match take_turn(&mut self.request).await {
                     // The refusal has waited already. The subscription falls behind, and loses nothing.
@@ -135,7 +135,7 @@ impl Feed {
             }
             self.visit.bearer(Protocol::Http, super::tokens::authorization(&self.headers, "bearer")).await?;
             // A node that is cut off from its cluster must not look like one where nothing changes.
-            let client = &self.request.client;
+            let client = &self.request.served.host;
             if client.server.cluster.is_some() {
                 client.server.databases.catch_up(&client.database, client.max_staleness_ms).await?;
             }
@@ -150,12 +150,13 @@ impl Feed {
 
     /// Reads what is there, and gives up the session's turn.
     async fn read(&mut self) -> Result<String> {
-        let RequestSession { session, client, .. } = &mut self.request;
+        let client = &mut self.request.served.host;
         let begun = client.now();
         let events = client.run(self.subscription.next(Some(0))).await;
         let micros = client.now().saturating_sub(begun);
         client.limits.count_statement(micros, events.is_err());
-        client.release();
+        self.request.served.release();
+        let session = &self.request.served.session;
         let Some(mut events) = events? else { return Ok(String::new()) };
         self.position = events.position.take().or(self.position.take());
         let (mut writer, format) = (Writer::new(&self.work, &self.chunks), session.format());

@@ -83,10 +83,10 @@ fn check_headers(message: &Message, headers: &HeaderMap) -> Result<(), Value> {
 async fn run_trial(caller: &mut Caller, arguments: &Arguments, trial: Trial) -> Result<Value> {
     // The session keeps the database open, and lets an operator end the trial.
     let entered = caller.enter(&arguments.work(Vec::new())).await?;
-    if !entered.client.is_superuser {
+    if !entered.served.host.is_superuser {
         return Err(Error::denied("must be superuser to try a change in a copy of the database"));
     }
-    let (server, mailbox) = (caller.visit.server.clone(), entered.session.mailbox().clone());
+    let (server, mailbox) = (caller.visit.server.clone(), entered.served.session.mailbox().clone());
     // Dropped with this future, when the client hangs up.
     let waiting = Arc::new(());
     let waiter = Arc::downgrade(&waiting);
@@ -96,7 +96,7 @@ async fn run_trial(caller: &mut Caller, arguments: &Arguments, trial: Trial) -> 
             .trial_turn
             .try_lock()
             .map_err(|_| Error::new(SqlState::OBJECT_IN_USE, "another trial is running"))?;
-        let copy = server.databases.scratch_copy(&entered.client.database.name)?;
+        let copy = server.databases.scratch_copy(&entered.served.host.database.name)?;
         let report = server.platform.blocking(|| trial.run(copy, is_cancelled));
         drop(entered);
         report

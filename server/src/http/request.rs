@@ -6,6 +6,7 @@ use axum::body::HttpBody;
 use axum::extract::Request;
 use axum::http::header::ACCEPT;
 use orrery_base::{Error, Result, SqlState};
+use orrery_neon::JsonList;
 use orrery_types::array::{DIMENSION_COUNT_MAX, quote_into};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, text};
@@ -37,15 +38,13 @@ pub(super) struct Work {
 #[serde(deny_unknown_fields)]
 pub(super) struct Statement {
     pub(super) sql: String,
-    /// As they were written, so that numbers keep all their digits.
     #[serde(default)]
-    pub(super) params: Vec<Box<RawValue>>,
+    pub(super) params: JsonList,
 }
 
 impl From<Sql> for Statement {
     fn from(Sql { text, params }: Sql) -> Statement {
-        let params = params.iter().map(|it| serde_json::value::to_raw_value(it).expect("a text is JSON"));
-        Statement { sql: text, params: params.collect() }
+        Statement { sql: text, params: JsonList::of_texts(&params) }
     }
 }
 
@@ -78,7 +77,7 @@ pub(super) enum Framing {
 struct Query {
     sql: String,
     #[serde(default)]
-    params: Vec<Box<RawValue>>,
+    params: JsonList,
     database: Option<String>,
     #[serde(default)]
     rows: RowForm,

@@ -14,24 +14,20 @@ use crate::auth::outcome::Attempt;
 use crate::auth::protocol::Protocol;
 use crate::cluster::calls::{Call, Purpose};
 use crate::host::Client;
-use crate::rules::Method;
 use crate::traces::SpanContext;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::Need;
-use orrery_engine::{Execution, Host, Mailbox, Prepared, Request, Session, TaskRunner, TraceEvent};
+use orrery_engine::{Execution, Host, Prepared, Request, Session, TaskRunner, TraceEvent};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 
-use orrery_wire::startup::Login;
+use orrery_wire::served::{ServedSession, unless};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-
-/// The length of the request's cancellation secret. It is never sent, but must not be guessable.
-const SECRET_BYTES: usize = 32;
 
 /// The sender of a request, whose token is verified.
 pub(super) struct Caller {
@@ -89,7 +85,15 @@ impl Caller {
     }
 
     pub(super) async fn enter(&mut self, work: &Work) -> Result<RequestSession> {
-        let entered = log_in(&self.visit, self.bearer.clone(), work, &mut self.attempt).await;
+        let Visit { server, secured, .. } = &self.visit;
+        let entering = server.let_bearer_in(
+            self.bearer.clone(),
+            work.database.as_deref(),
+            &work.settings,
+            secured.as_ref(),
+            &mut self.attempt,
+        );
+        let entered = entering.await.map(RequestSession::new);
         self.visit.server.record_login(&self.attempt, entered.as_ref().map(drop));
         entered
     }
@@ -111,16 +115,16 @@ pub(crate) fn refuse_transaction_control(prepared: &Prepared) -> Result<()> {
 /// Answers the request that a cluster's follower has forwarded.
 pub(crate) async fn answer_forwarded(session: Session, client: Client, mut call: Call) -> Result<()> {
     let work = call.receive().await?;
-    forward::to_follower(call, start(RequestSession { session, client, is_forwarded: false }, work)).await
+    forward::to_follower(call, start(RequestSession::new((session, client)), work)).await
 }
 
 fn start(mut request_session: RequestSession, work: Work) -> mpsc::Receiver<Chunk> {
     let (sender, chunks) = mpsc::channel(1);
-    if let Some(tracer) = &mut request_session.client.tracer {
+    if let Some(tracer) = &mut request_session.served.host.tracer {
         tracer.parent = work.traceparent.as_deref().and_then(SpanContext::parse);
     }
-    request_session.client.server.platform.clone().spawn(Box::pin(async move {
-        let mailbox = request_session.session.mailbox().clone();
+    request_session.served.host.server.platform.clone().spawn(Box::pin(async move {
+        let mailbox = request_session.served.session.mailbox().clone();
         let mut last = tokio::select! {
             biased;
             error = poll_fn(|context| mailbox.poll_end(context.waker())) => Err(error.into()),
@@ -135,31 +139,13 @@ fn start(mut request_session: RequestSession, work: Work) -> mpsc::Receiver<Chun
             last = request_session.commit().await.map_err(Failure::from).and(last);
         }
         if let Err(failure) = &last {
-            request_session.client.trace(TraceEvent::Failed(&failure.error));
+            request_session.served.host.trace(TraceEvent::Failed(&failure.error));
         }
         drop(request_session);
         // The send fails only if the client has disconnected.
         drop(sender.send(last).await);
     }));
     chunks
-}
-
-async fn log_in(visit: &Visit, bearer: Bearer, work: &Work, attempt: &mut Attempt) -> Result<RequestSession> {
-    let Visit { server, peer, secured, .. } = visit;
-    let user = bearer.user.clone().ok_or_else(|| Error::denied("this token is for status and metrics"))?;
-    let database = work.database.as_ref().or(bearer.database.as_ref()).unwrap_or(&user).clone();
-    attempt.name(&user, &database);
-    if !bearer.is_for(&database) || visit.method_for(&user, &database)? == Method::Reject {
-        return Err(Error::denied(format!("permission denied for database \"{database}\"")));
-    }
-    let found = server.find_database(&database).await?;
-    let settings =
-        [&[("application_name".to_owned(), attempt.protocol.name().to_owned())], &work.settings[..]].concat();
-    let login = Login { user, database, settings, secret_bytes: SECRET_BYTES, is_replication: false };
-    let encryption = secured.as_ref().map(|it| it.encryption.clone());
-    let (session, client) = server.let_in(found, login, (peer, encryption), bearer.grant).await?;
-    client.refuse_if_expired()?;
-    Ok(RequestSession { session, client, is_forwarded: false })
 }
 
 pub(super) enum Params<'a> {
@@ -169,17 +155,20 @@ pub(super) enum Params<'a> {
 }
 
 pub(super) struct RequestSession {
-    pub(super) session: Session,
-    pub(super) client: Client,
+    pub(super) served: ServedSession<Client>,
     /// The leader runs it.
     is_forwarded: bool,
 }
 
 impl RequestSession {
+    fn new(entered: (Session, Client)) -> RequestSession {
+        RequestSession { served: ServedSession::new(entered), is_forwarded: false }
+    }
+
     async fn all(&mut self, work: &Work, chunks: &mpsc::Sender<Chunk>) -> Chunk {
         let first = work.statements.first().map_or("", |it| &it.sql);
-        self.client.admit(&self.session, first.as_bytes()).await?;
-        if let Some(route) = self.client.route.clone().filter(|_| self.session.is_on_follower())
+        self.served.admit(first).await?;
+        if let Some(route) = self.served.host.route.clone().filter(|_| self.served.session.is_on_follower())
             && self.need(work).await? >= Need::PrefersLeader
             && let Some(leader) = route.call_leader(Purpose::Http).await?
         {
@@ -189,7 +178,7 @@ impl RequestSession {
         if let Some(job) = &work.job {
             return Box::pin(self.run_job(job, work)).await;
         }
-        let (platform, running) = (self.client.server.platform.clone(), self.all_here(work, chunks));
+        let (platform, running) = (self.served.host.server.platform.clone(), self.all_here(work, chunks));
         let Some(limits) = work.limits else { return running.await };
         // A statement that may write could turn `statement_timeout` off.
         let last = platform.within(Duration::from_secs(limits.seconds.into()), Box::pin(running)).await;
@@ -203,8 +192,8 @@ impl RequestSession {
             Some(Job::Neon(_)) | None => None,
         };
         let texts = work.statements.iter().map(|it| &it.sql).chain(&planned);
-        let statements = texts.filter_map(|it| self.session.prepare(it).ok()).collect();
-        self.client.run(self.session.need(statements, false)).await
+        let statements = texts.filter_map(|it| self.served.session.prepare(it).ok()).collect();
+        self.served.host.run(self.served.session.need(statements, false)).await
     }
 
     async fn all_here(&mut self, work: &Work, chunks: &mpsc::Sender<Chunk>) -> Chunk {
@@ -219,16 +208,8 @@ impl RequestSession {
     }
 
     pub(super) async fn commit(&mut self) -> Result<()> {
-        let (commit, platform) = (self.session.commit()?, self.client.server.platform.clone());
-        let given_up = async {
-            poll_fn(|context| self.session.mailbox().poll_end(context.waker())).await;
-            platform.sleep(Duration::from_micros(Mailbox::COMMIT_GRACE_MICROS)).await;
-        };
-        tokio::select! {
-            biased;
-            committed = self.client.run(commit) => committed.map(drop),
-            () = given_up => Err(Error::new(SqlState::TRANSACTION_RESOLUTION_UNKNOWN, "the session was ended during its commit")),
-        }
+        let commit = self.served.session.commit()?;
+        unless(self.served.given_up(), self.served.host.run(commit)).await.map(drop)
     }
 
     /// Runs a statement in the request's transaction.
@@ -239,24 +220,19 @@ impl RequestSession {
         is_alone: bool,
         writer: &mut impl Sink,
     ) -> Result<()> {
-        self.client.trace(TraceEvent::Text(sql));
-        let prepared = self.session.prepare(sql)?;
-        self.client.trace(TraceEvent::Parsed);
-        let begun = self.client.now();
+        self.served.host.trace(TraceEvent::Text(sql));
+        let prepared = self.served.session.prepare(sql)?;
+        self.served.host.trace(TraceEvent::Parsed);
+        let begun = self.served.host.now();
         refuse_transaction_control(&prepared).map_err(|it| match is_alone {
             true => it.with_hint("Send statements that belong together to /api/v1/transaction."),
             false => it,
         })?;
         if !is_alone || !prepared.runs_alone() {
-            self.session.begin_implicit_block(begun);
+            self.served.session.begin_implicit_block(begun);
         }
         let outcome = self.execute(&prepared, params, writer).await;
-        self.client.observe(
-            &prepared,
-            begun,
-            &self.session.settings().unwrap_or_default(),
-            outcome.as_ref().err(),
-        );
+        self.served.observe(&prepared, begun, outcome.as_ref().err());
         outcome
     }
 
@@ -270,21 +246,21 @@ impl RequestSession {
             Params::Of(statement) => self.parameters(prepared, statement).await?,
             Params::Values(values) => values,
         };
-        let answer = self.session.run(&mut self.client, Request::new(prepared, params)).await?;
+        let answer = self.served.execute_here(Request::new(prepared, params)).await?;
         let mut rows = match answer.into_execution() {
             Execution::Done(tag) => {
-                return writer.begin(&[]).map(|()| writer.end(&tag, &self.session.take_notices()));
+                return writer.begin(&[]).map(|()| writer.end(&tag, &self.served.session.take_notices()));
             }
             Execution::Rows(rows) => rows,
         };
         writer.begin(rows.fields())?;
         while !writer.is_truncated() {
             let batch;
-            (rows, batch) = self.client.run(rows.next_batch()).await?;
+            (rows, batch) = self.served.host.run(rows.next_batch()).await?;
             let Some(batch) = batch else { break };
             writer.rows(&mut rows, &batch).await?;
         }
-        writer.end(&rows.tag(), &self.session.take_notices());
+        writer.end(&rows.tag(), &self.served.session.take_notices());
         Ok(())
     }
 
@@ -293,13 +269,27 @@ impl RequestSession {
         prepared: &Arc<Prepared>,
         statement: &Statement,
     ) -> Result<Vec<Datum>> {
-        if statement.params.is_empty() {
-            return Ok(Vec::new());
+        match statement.params.count() {
+            0 => return Ok(Vec::new()),
+            count if count > prepared.param_count().max(u16::MAX.into()) => {
+                let message = format!(
+                    "the statement has {} parameters, and {count} values were given",
+                    prepared.param_count()
+                );
+                return Err(Error::new(SqlState::UNDEFINED_PARAMETER, message));
+            }
+            _ => {}
         }
         // A statement that does not bind without its values may with them; else running it raises the error.
-        let described = self.client.run(self.session.describe_statement(prepared)).await;
+        let described = self.served.describe(prepared).await;
         let types = described.map(|it| it.parameters).unwrap_or_default();
         let types = types.into_iter().chain(std::iter::repeat(SqlType::Unknown));
-        statement.params.iter().zip(types).map(|(value, ty)| request::parameter(value, ty)).collect()
+        statement
+            .params
+            .values()
+            .into_iter()
+            .zip(types)
+            .map(|(value, ty)| request::parameter(value, ty))
+            .collect()
     }
 }

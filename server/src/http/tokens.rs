@@ -63,7 +63,8 @@ impl Visit {
     /// Verifies a token for status and metrics, which tell of all tenants. Errors: also 42501.
     pub(super) async fn operator(&self, headers: &HeaderMap) -> Result<Bearer> {
         let mut caller = super::statements::Caller::new(self, headers).await?;
-        if caller.bearer.grant.is_some() && !caller.enter(&Default::default()).await?.client.is_superuser {
+        if caller.bearer.grant.is_some() && !caller.enter(&Default::default()).await?.served.host.is_superuser
+        {
             return Err(Error::denied(
                 "this route takes a superuser's token, or one of the server's configuration",
             ));

@@ -2,16 +2,19 @@
 
 use super::{Accepted, login};
 use crate::auth::protocol::Protocol;
+use crate::cluster::calls::Purpose;
+use crate::cluster::forward::forwarding_session;
 use crate::descriptors::Place;
 use crate::host::Client;
-use crate::platform::Peer;
+use crate::platform::{Peer, Stream};
 use crate::rules::Method;
 use crate::server::Server;
 use crate::socket::{Socket, Watch, lost};
 use crate::tls::{Secured, negotiated};
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::Session;
-use orrery_gateway::{Gateway, Login, Transport};
+use orrery_engine::Encryption;
+use orrery_gateway::served::ServedSession;
+use orrery_gateway::{Gateway, Login, Moved, Transport};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
@@ -25,9 +28,38 @@ pub(super) struct Connection {
     socket: Socket,
     peer: Peer,
     secured: Option<Secured>,
-    place: Place,
+    entrance: Entrance,
     /// Dropped at the first login, which stops the login's timer.
     login_pending: Option<oneshot::Sender<()>>,
+}
+
+/// How a connection has reached this node.
+enum Entrance {
+    Port(Place),
+    /// Another node has let this user in.
+    Follower {
+        user: String,
+    },
+}
+
+impl Connection {
+    pub(super) fn from_follower(
+        client: &Client,
+        protocol: Protocol,
+        stream: Box<dyn Stream>,
+        (peer, encryption): (Peer, Option<Encryption>),
+    ) -> Connection {
+        Connection {
+            server: client.server.clone(),
+            read_ahead_bytes: None,
+            protocol,
+            socket: Socket::new(stream),
+            peer,
+            secured: encryption.map(|encryption| Secured { encryption, client_name: None }),
+            entrance: Entrance::Follower { user: client.user.clone() },
+            login_pending: None,
+        }
+    }
 }
 
 impl Accepted {
@@ -43,7 +75,7 @@ impl Accepted {
             socket: Socket::new(stream),
             peer: peer.clone(),
             secured: None,
-            place,
+            entrance: Entrance::Port(place),
             login_pending: Some(login_pending),
         });
         tokio::select! {
@@ -96,16 +128,36 @@ impl Gateway for Connection {
         matches!(method, Ok(Method::Scram | Method::Token))
     }
 
-    async fn log_in(&mut self, login: Login) -> Result<(Session, Client)> {
+    async fn log_in(&mut self, login: Login) -> Result<ServedSession<Client>> {
+        // This node's rules may trust whom the follower's do not.
+        if matches!(&self.entrance, Entrance::Follower { user } if *user != login.user || !self.needs_secret(user, &login.database))
+        {
+            return Err(Error::unsupported(
+                "another login after a write through a follower, other than to renew a password or a token,",
+            ));
+        }
         let from = (&self.peer, self.secured.as_ref());
         let (session, mut client) = self.server.log_in_with_secret(self.protocol, from, login).await?;
-        if self.login_pending.take().is_some() {
-            self.place.keep();
+        if self.login_pending.take().is_some()
+            && let Entrance::Port(place) = &self.entrance
+        {
+            place.keep();
         }
         let interval_ms = session.settings().map_or(0, |it| it.connection_check_ms);
         client.runner.watch =
             Some(Box::new(Watch::new(self.socket.clone(), session.mailbox().clone(), interval_ms)));
-        Ok((session, client))
+        Ok(forwarding_session((session, client)))
+    }
+
+    async fn move_to_leader(&mut self, served: &mut ServedSession<Client>, state: Vec<u8>) -> Result<Moved> {
+        assert!(matches!(self.protocol, Protocol::Redis), "the other protocols forward statements");
+        let Some(route) = served.host.route.clone() else { return Ok(Moved::No) };
+        let Some(leader) = route.call_leader(Purpose::Redis).await? else { return Ok(Moved::No) };
+        // The session here stays, so that the connection counts against this node's limits, and can be ended here.
+        if let Err(error) = leader.relay(state, &self.socket, served.session.mailbox()).await {
+            crate::connection::log_end(&self.peer, &error);
+        }
+        Ok(Moved::AndEnded)
     }
 
     fn fill_random(&self, bytes: &mut [u8]) {

@@ -1,8 +1,8 @@
 //! A login whose password or token arrives in the clear, under the same rules as one by SCRAM.
 
+use crate::auth::Grant;
 use crate::auth::outcome::Attempt;
 use crate::auth::protocol::Protocol;
-use crate::auth::{Grant, no_valid_token};
 use crate::host::Client;
 use crate::login::unauthorized;
 use crate::platform::Peer;
@@ -16,7 +16,7 @@ use orrery_wire::startup;
 use std::sync::Arc;
 
 /// The length of the session's cancellation secret. It is never sent, but must not be guessable.
-pub(super) const SECRET_BYTES: usize = 32;
+pub(crate) const SECRET_BYTES: usize = 32;
 
 /// Whether nobody on the network can read what the client sends.
 pub(crate) fn is_private(peer: &Peer, secured: Option<&Secured>) -> bool {
@@ -79,13 +79,7 @@ impl Server {
                     "a password in the clear needs TLS, unless it comes from loopback".to_owned(),
                 ));
             }
-            Method::Token => {
-                let bearer = self.bearer(secret, attempt).await?;
-                if bearer.user.as_ref() != Some(user) || !bearer.is_for(database) {
-                    return Err(no_valid_token().with_detail("It is for another role or database."));
-                }
-                bearer.grant
-            }
+            Method::Token => self.check_token_of(user, database, secret, attempt).await?,
             Method::Scram => {
                 attempt.method = "password";
                 self.in_turn(peer, user, self.verify_password(user, database, secret).await).await?;

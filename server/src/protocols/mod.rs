@@ -3,7 +3,7 @@
 mod flight;
 mod gateway;
 pub(crate) mod login;
-mod redis;
+pub(crate) mod redis;
 
 use crate::auth::protocol::Protocol;
 use crate::config::Config;

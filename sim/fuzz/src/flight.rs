@@ -10,6 +10,7 @@ use orrery_flight::grpc::{Deframer, Method, frame};
 use orrery_flight::ipc_out::{batch_messages, record_batch, schema_message};
 use orrery_flight::protobuf::Message;
 use orrery_flight::{Conversation, Event};
+use orrery_gateway::served::ServedSession;
 use orrery_types::columns::{Batch, array_of};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, text};
@@ -34,7 +35,8 @@ const VALUES: &[(SqlType, &str)] = &[
 /// A finding.
 pub fn iteration(rng: &mut Rng, tally: &mut Tally) -> Result<(), String> {
     Fixture::judge(tally, async |fixture| {
-        let (mut conversation, mut codes) = (Conversation::new(fixture.client()?, 0), Vec::new());
+        let (mut conversation, mut codes) =
+            (Conversation::new(ServedSession::new(fixture.client()?), 0), Vec::new());
         for id in 0..16 {
             // The first call prepares the statement with the handle 1.
             let (method, messages) = request(if id == 0 { 0 } else { rng.below(14) }, rng)?;

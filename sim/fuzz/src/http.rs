@@ -152,7 +152,7 @@ impl Target {
                 [&[length, (length - 1) << 2], WRITE_REQUEST].concat(),
             ),
         };
-        for table in (Payload { format, compression, bytes: changed(&bytes, rng) }).decode(0)? {
+        for table in (Payload { format, compression, bytes: changed(&bytes, rng) }).decode(0, None)? {
             while let Some(sql) = table.missing_definition(&*self.disk.run(self.session.catalog())?)? {
                 self.run(Statement { sql, params: Vec::new() })?;
             }

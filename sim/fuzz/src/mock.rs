@@ -5,7 +5,8 @@ use orrery_base::time::Micros;
 use orrery_base::{BoxFuture, Error, Result, SqlState};
 use orrery_drivers::{Driver, MemoryDriver};
 use orrery_engine::{Database, DatabaseCommand, Host, Prepared, Session, Settings, Tag, Task, TaskRunner};
-use orrery_gateway::{Gateway, Login, Transport};
+use orrery_gateway::served::ServedSession;
+use orrery_gateway::{Gateway, Login, Moved, Transport};
 use std::sync::Arc;
 
 /// Its input arrives in pieces of any size.
@@ -68,9 +69,13 @@ impl Gateway for Connection<'_> {
         user == "u"
     }
 
-    async fn log_in(&mut self, login: Login) -> Result<(Session, OnTheSpot)> {
+    async fn log_in(&mut self, login: Login) -> Result<ServedSession<OnTheSpot>> {
         let session = self.database.session();
-        session.serve(&login.settings, None).map(|()| (session, self.host.clone()))
+        session.serve(&login.settings, None).map(|()| ServedSession::new((session, self.host.clone())))
+    }
+
+    async fn move_to_leader(&mut self, _: &mut ServedSession<OnTheSpot>, _: Vec<u8>) -> Result<Moved> {
+        Ok(Moved::No)
     }
 
     fn fill_random(&self, bytes: &mut [u8]) {

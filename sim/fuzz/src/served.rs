@@ -5,7 +5,7 @@ use crate::mock::{Connection, OnTheSpot, Pipe};
 use orrery_base::Result;
 use orrery_drivers::{Driver, MemoryDriver};
 use orrery_engine::{Database, DatabaseOptions, Session};
-use orrery_gateway::served::Served;
+use orrery_gateway::served::ServedSession;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
@@ -58,7 +58,7 @@ impl Fixture {
     }
 
     async fn run(&self, statements: &[&str]) -> Result<()> {
-        let mut served = Served::new(self.client()?);
+        let mut served = ServedSession::new(self.client()?);
         for sql in statements {
             served.query(sql, Vec::new()).await?;
         }

@@ -78,3 +78,29 @@ fn a_value_that_self_tuning_has_seen() {
         .concat(),
     );
 }
+
+#[test]
+fn an_erasure_waits_for_a_cursor_that_has_the_row_in_a_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut connection = Database::open(folder.path().join("db")).unwrap().connect();
+    for statement in [
+        &format!("create table visits as select '{MARKER}' as mail"),
+        "set work_mem = '64kB'",
+        "declare held cursor with hold for select mail from visits, generate_series(1, 100000)",
+        "erase from visits",
+    ] {
+        connection.run(statement).unwrap();
+    }
+    super::jobs::wait_for(&mut connection, "select 1 from orrery.erasures where waiting_for like '%cursor%'");
+    connection.run("close held").unwrap();
+    super::jobs::wait_for(&mut connection, "select 1 from orrery.erasures where state = 'done'");
+    assert!(!has_marker(folder.path()));
+}
+
+#[test]
+fn logged_rows_from_before_a_change_of_types() {
+    let table = "create table visits (id int primary key, mail text, note text, n int) with (changes = '1d')";
+    let rewrite = "alter table visits alter n type bigint";
+    check(&[table, "insert into visits values (1, '#')", "delete from visits", rewrite]);
+    check(&[table, "insert into visits values (1, 'old', '#')", rewrite, "update visits set mail = '#'"]);
+}

@@ -92,3 +92,20 @@ fn a_job_that_keeps_failing_raises_an_alert_until_it_succeeds() {
     connection.run("checkpoint").unwrap();
     wait_for(connection, &format!("{alert} 'resolved'"));
 }
+
+#[test]
+fn the_maintenance_of_a_view_is_audited() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut connection = Database::open(folder.path().join("db")).unwrap().connect();
+    for statement in [
+        "create table items (id int); create materialized view counted with (incremental) as select count(*) from items",
+        "audit all",
+        "insert into items values (1)",
+    ] {
+        connection.run(statement).unwrap();
+    }
+    wait_for(
+        &mut connection,
+        "select 1 from orrery.audit where detail = 'in the background' and statement like '%counted%'",
+    );
+}

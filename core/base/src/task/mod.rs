@@ -31,8 +31,10 @@
 //! stop with 57014 at its next budget check.
 
 mod subtasks;
+mod watchdog;
 
 pub use subtasks::{SubTask, SubTaskBody, SubTaskQueue};
+pub use watchdog::Watchdog;
 
 use crate::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult, FileId};
 use crate::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -142,6 +144,7 @@ struct CancelState {
     armed: AtomicBool,
     /// The error of the latest request, if that is not the usual one.
     reason: Mutex<Option<crate::Error>>,
+    watchdog: std::sync::OnceLock<Arc<dyn Watchdog>>,
     waker: Mutex<Option<Waker>>,
 }
 

@@ -248,7 +248,8 @@ impl SubTask {
         (self.has_begun, state.claimed) = (true, true);
         self.shared.is_running.store(true, Ordering::SeqCst);
         self.shared.cx.start_slice(now);
-        let answer = future.as_mut().poll(&mut Context::from_waker(waker));
+        let answer =
+            self.shared.cx.cancel_handle().watched(|| future.as_mut().poll(&mut Context::from_waker(waker)));
         self.shared.is_running.store(false, Ordering::SeqCst);
         if answer.is_ready() {
             state.future = None;

@@ -105,6 +105,15 @@ impl Session {
         has_other == Some(true) || self.holds_advisory_locks()
     }
 
+    /// For a counterpart: whether it has something that a new counterpart could not be given. `was_pinned` is the last answer.
+    pub fn is_pinned_to_leader(&self, was_pinned: bool) -> bool {
+        match self.transaction_status() {
+            // Of what a transaction has acquired, only advisory locks would outlast its rollback.
+            Some(_) => was_pinned || self.holds_advisory_locks(),
+            None => self.has_leader_state() || self.has_cursors(),
+        }
+    }
+
     pub fn has_cursors(&self) -> bool {
         self.handle.slot.with(|it| !it.cursors.declarations().is_empty()) == Some(true)
     }

@@ -10,6 +10,7 @@ pub(crate) mod live;
 pub(crate) mod login;
 pub(crate) mod mirror;
 pub(crate) mod portals;
+pub(crate) mod received_rows;
 pub(crate) mod replication;
 mod retention_policies;
 pub(crate) mod routing;

@@ -191,6 +191,11 @@ impl Session {
         self.handle.slot.with(|state| state.keep(bytes)).unwrap_or(Ok(None))
     }
 
+    /// The most memory that its user may take, if there is a limit.
+    pub fn memory_limit_bytes(&self) -> Option<usize> {
+        self.handle.slot.with(|state| state.user_limit_bytes()).flatten()
+    }
+
     /// Errors: 26000.
     pub fn named_statement(&self, name: &str) -> Result<Arc<Described>> {
         let found = self.handle.slot.with(|state| state.prepared.get(name).cloned()).flatten();
@@ -267,6 +272,13 @@ impl Session {
         let Some(block) = state.explicit.as_mut().filter(|it| !it.failed) else { return Ok(()) };
         block.forget_savepoint(STATEMENT_SAVEPOINT);
         control::savepoint(&mut state, STATEMENT_SAVEPOINT)
+    }
+
+    /// Removes the savepoint of [`Session::mark_statement`], and returns whether there was one.
+    pub fn unmark_statement(&self) -> bool {
+        self.handle.slot.with(|state| {
+            state.explicit.as_mut().is_some_and(|block| block.forget_savepoint(STATEMENT_SAVEPOINT))
+        }) == Some(true)
     }
 
     /// Rolls back to [`Session::mark_statement`], which makes a failed block usable again. Errors: 25P01, 3B001 without that mark.

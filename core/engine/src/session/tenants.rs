@@ -44,7 +44,7 @@ impl Session {
     /// Tells the session which token it has logged in with.
     pub fn set_token(&self, token: VerifiedToken) {
         self.handle.slot.with(|state| {
-            state.audit.token_holder.clone_from(&token.holder);
+            state.features.audit.token_holder.clone_from(&token.holder);
             Arc::make_mut(&mut state.settings).token = Some(Arc::new(token));
         });
     }

@@ -51,7 +51,7 @@ impl Mailbox {
 
     /// Cancels the statement that runs, if one does.
     pub fn cancel(&self) {
-        lock(&self.contents).cancel_count += 1;
+        self.change(|contents| contents.cancel_count += 1);
         self.cancel.cancel();
     }
 

@@ -16,6 +16,7 @@ pub(crate) mod cursors;
 pub(crate) mod custom_plans;
 pub(crate) mod database;
 pub(crate) mod described;
+pub(crate) mod feature_state;
 pub(crate) mod gin_upkeep;
 pub(crate) mod host_functions;
 pub(crate) mod identity;

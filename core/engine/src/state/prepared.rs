@@ -243,6 +243,13 @@ impl Prepared {
         self.parsed.offset_chars
     }
 
+    pub fn is_listen(&self) -> bool {
+        matches!(
+            &*self.parsed.statement,
+            orrery_parse::ast::Statement::Channel(orrery_parse::ast::ChannelCommand::Listen(_))
+        )
+    }
+
     /// Whether it is `COPY … FROM STDIN`.
     pub fn is_copy_in(&self) -> bool {
         matches!(&*self.parsed.statement, ast::Statement::Copy(copy) if copy.file.is_none())

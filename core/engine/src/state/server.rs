@@ -23,6 +23,13 @@ pub trait ServerHooks: Send + Sync {
     /// What also limits the jobs that run users' code.
     fn user_limits(&self) -> super::jobs::owner_session::UserLimits;
 
+    /// What stops the tasks of a session whose memory grows past a limit where the engine does not count it.
+    fn memory_backstop(
+        &self,
+        limit_bytes: usize,
+        store: &Arc<orrery_store::Store>,
+    ) -> Arc<dyn orrery_base::task::Watchdog>;
+
     /// The size of the files of one of its databases.
     fn database_bytes(&self, name: &str) -> Option<u64>;
 

@@ -87,7 +87,7 @@ pub(crate) struct SessionState {
     pub(crate) activity: Arc<SessionActivity>,
     /// The statistics of the running statement.
     pub(crate) run: Option<Arc<StatementRun>>,
-    pub(crate) audit: super::audit::trail::SessionAudit,
+    pub(crate) features: super::feature_state::FeatureState,
     pub(crate) explicit: Option<TransactionBlock>,
     pub(crate) prepared: Arc<BTreeMap<String, Arc<Described>>>,
     pub(crate) channels: Arc<Channels>,

@@ -1,7 +1,7 @@
 //! The session's transaction: explicit between BEGIN and COMMIT, implicit around a single statement.
 
 use crate::state::audit::event::Actor;
-use crate::state::audit::trail::{PendingCommit, Trail};
+use crate::state::audit::trail::PendingCommit;
 use crate::state::catalog_cache::ChangeInFlight;
 use crate::state::catalog_view::CatalogView;
 use crate::state::database::DatabaseState;
@@ -162,10 +162,9 @@ impl TransactionBlock {
     }
 
     /// Forgets the latest savepoint of this name, and no other.
-    pub(crate) fn forget_savepoint(&mut self, name: &str) {
-        if let Some(at) = self.savepoints.iter().rposition(|it| it.name == name) {
-            self.savepoints.remove(at);
-        }
+    pub(crate) fn forget_savepoint(&mut self, name: &str) -> bool {
+        let place = self.savepoints.iter().rposition(|savepoint| savepoint.name == name);
+        place.map(|place| self.savepoints.remove(place)).is_some()
     }
 
     /// Runs RELEASE: forgets this savepoint and later ones, and keeps their changes. Errors: 3B001.
@@ -335,7 +334,7 @@ pub(crate) struct Scope {
     pub(crate) governor: Arc<orrery_base::Governor>,
     pub(crate) calls: super::calls::CallScope,
     /// The client's statement, if the database audits anything.
-    pub(crate) audit: Option<Arc<Trail>>,
+    pub(crate) features: super::feature_state::StatementFeatures,
 }
 
 /// See [`Scope::own`].
@@ -361,7 +360,7 @@ pub(crate) struct OwnCatalog {
 impl Scope {
     /// See [`Trail::end`].
     pub(crate) fn end_audit(&self, outcome: Result<Option<u64>, &Error>) {
-        if let Some(trail) = &self.audit {
+        if let Some(trail) = &self.features.audit_trail {
             trail.end(outcome);
         }
     }

@@ -8,7 +8,7 @@ use crate::state::prepared::{Planning, Prepared, Ready};
 use crate::state::session::{SessionHandle, StateGuard};
 use crate::state::transaction::{OwnCatalog, Scope};
 use crate::state::tuning_hooks::Steering;
-use crate::statement::{audit, privileges, run};
+use crate::statement::{privileges, run};
 use orrery_base::kv::{Isolation, TableLock, Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_plan::{Plan, Relations, Statement, With};
@@ -34,16 +34,7 @@ pub(crate) async fn prepare_to_run(
     params: &Params,
 ) -> Result<Ready> {
     let ready = bind_and_lock(db, cx, scope, prepared, params).await;
-    if let Some(ready) = ready
-        .as_ref()
-        .ok()
-        .filter(|it| scope.isolation == Isolation::Serializable && it.catalog.has_time_series())
-    {
-        Box::pin(super::chunks::record_accesses(cx, scope, ready)).await?;
-    }
-    if let Some(trail) = scope.audit.clone() {
-        audit::planned(&trail, cx, scope, prepared, &ready).await?;
-    }
+    super::hooks::planned(cx, scope, prepared, &ready).await?;
     ready
 }
 
@@ -162,9 +153,7 @@ pub(crate) async fn bind_unlocked(
     settings.format.now = Some(scope.start as i64);
     let planned = db.binding(prepared, &catalog, || prepared.bind(&catalog, settings, &scope.governor))?;
     let ready = privileges::check_bound(scope, &catalog, &planned.bound).map(|()| planned);
-    if let Some(trail) = scope.audit.clone() {
-        audit::planned(&trail, cx, scope, prepared, &ready).await?;
-    }
+    super::hooks::planned(cx, scope, prepared, &ready).await?;
     ready
 }
 

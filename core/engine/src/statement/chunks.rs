@@ -10,8 +10,10 @@
 use crate::state::catalog_cache::{self, keeps_trees, same_definition};
 use crate::state::params::Params;
 use crate::state::prepared::{Prepared, Ready};
+use crate::state::session_plans::Entry;
 use crate::state::transaction::{self, OwnCatalog, Scope};
 use crate::statement::bind;
+use crate::statement::hooks::{FastAdmission, FastStatement, PlannedStatement, StatementHooks, Work};
 use crate::statement::result::Execution;
 use crate::statement::run::Running;
 use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, TableLock, Transaction, Wait};
@@ -48,7 +50,7 @@ pub(super) fn uses_hypertables(catalog: &Catalog, bound: &Bound) -> bool {
 }
 
 /// Whether [`record_accesses`] has anything to do.
-pub(super) fn has_accesses(catalog: &Catalog, bound: &Bound) -> bool {
+fn has_accesses(catalog: &Catalog, bound: &Bound) -> bool {
     uses_hypertables(catalog, bound)
         || catalog.has_time_series()
             && bind::written_tables(bound).iter().any(|it| catalog.hypertable_of(it).is_some())
@@ -60,7 +62,7 @@ fn mark_written(txn: &dyn Transaction, hypertable: &Table, chunk: &Table) -> Res
 }
 
 /// HYP5, for the tables of a SERIALIZABLE statement that holds its locks.
-pub(super) async fn record_accesses(cx: &Cx, scope: &Scope, ready: &Ready) -> Result<()> {
+async fn record_accesses(cx: &Cx, scope: &Scope, ready: &Ready) -> Result<()> {
     let (catalog, (written, read)) = (&ready.catalog, bind::tables_of(&ready.bound));
     if scope.is_time_travel
         || !matches!(*ready.bound, Bound::Dml(_) | Bound::Control(orrery_sql::bind::Control::Copy(_)))
@@ -302,4 +304,37 @@ fn changed_definition() -> Error {
         SqlState::SERIALIZATION_FAILURE,
         "could not serialize access due to a concurrent change of the table's definition",
     )
+}
+
+pub(super) struct Hypertables;
+
+impl StatementHooks for Hypertables {
+    /// A new chunk begins a new schema epoch, which ends the plan (FAST2).
+    #[inline]
+    fn admit_fast(_: &mut FastStatement<'_>) -> FastAdmission {
+        FastAdmission::Run
+    }
+
+    fn admits_fast_serializable(entry: &Entry) -> bool {
+        !has_accesses(&entry.catalog, &entry.planned.bound)
+    }
+
+    fn planned<'a>(cx: &'a Cx, scope: &'a mut Scope, _: &'a Prepared, ready: &'a Result<Ready>) -> Work<'a> {
+        let ready = ready
+            .as_ref()
+            .ok()
+            .filter(|ready| scope.isolation == Isolation::Serializable && ready.catalog.has_time_series())?;
+        Some(Box::pin(record_accesses(cx, scope, ready)))
+    }
+
+    fn surround<'a>(
+        running: &'a mut Running<'_>,
+        statement: PlannedStatement<'a>,
+    ) -> Work<'a, Result<Execution>> {
+        let PlannedStatement { prepared, ready, params } = statement;
+        if !uses_hypertables(&ready.catalog, &ready.bound) {
+            return None;
+        }
+        Some(Box::pin(running.run_with_chunks(prepared, ready.clone(), params)))
+    }
 }

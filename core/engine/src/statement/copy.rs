@@ -5,11 +5,11 @@ use crate::state::prepared::{Prepared, Ready};
 use crate::state::session::{SessionHandle, StateGuard};
 use crate::state::statement_log::StatementRun;
 use crate::state::transaction::Scope;
+use crate::statement::bind;
 use crate::statement::errors::shown_error;
 use crate::statement::privileges::redacted;
 use crate::statement::result::{Execution, Rows, Tag};
 use crate::statement::run::{self, Running};
-use crate::statement::{audit, bind};
 use orrery_base::disk::{DiskOp, DiskReply, FileId};
 use orrery_base::kv::{Savepoint, Transaction};
 use orrery_base::task::Task;
@@ -301,7 +301,7 @@ impl CopyIn {
             return Err(error);
         }
         let is_implicit = state.explicit.is_none();
-        let _trail = audit::begin(session, cx, &mut state, prepared).await?;
+        let _admitted = super::hooks::ClientStatement::admit(session, cx, prepared, &mut state).await?;
         let run = session.db.statements.begin(prepared, cx.now());
         state.activity.begin(prepared, &run, cx.now());
         let mut scope = run::scope(session, cx, &mut state)?;

@@ -336,3 +336,35 @@ impl StatementEnvironment {
         Ok(1)
     }
 }
+
+impl super::run::Running<'_> {
+    pub(super) fn environment(&self, catalog: &Arc<Catalog>) -> StatementEnvironment {
+        StatementEnvironment {
+            db: self.session.db.clone(),
+            catalog: catalog.clone(),
+            session: self.state.sequences.clone(),
+            session_id: self.session.id,
+            activity: self.state.activity.clone(),
+            advisory: self.state.advisory.clone(),
+            channels: self.state.channels.clone(),
+            calls: Default::default(),
+            prepared: self.state.prepared.clone(),
+            cursors: self.state.cursors.declarations(),
+            quota: self.state.quota.clone(),
+            temp_files: self.state.temp_files.clone(),
+            exported: self
+                .state
+                .explicit
+                .as_ref()
+                .map(|it| it.exported.get_or_init(Arc::default))
+                .map(Arc::downgrade),
+            txn: self.scope.txn.clone(),
+            read_only: self.scope.read_only,
+            modes: Modes::of(self.state, &self.session.db),
+            is_time_travel: self.scope.is_time_travel,
+            settings: self.state.settings.clone(),
+            run: self.state.run.clone(),
+            audit: Default::default(),
+        }
+    }
+}

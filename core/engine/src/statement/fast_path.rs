@@ -10,22 +10,20 @@
 //! An autocommit write must commit, which may wait for the disk, so the commit is a task
 //! ([`FastStep::Commit`]).
 
-use crate::state::audit::event::Actor;
 use crate::state::custom_plans::PlanCacheMode;
 use crate::state::database::DatabaseState;
 use crate::state::prepared::Planned;
 use crate::state::prepared::Prepared;
-use crate::state::result_cache::CacheMode;
-use crate::state::result_cache::entry::CachedResult;
 use crate::state::sequences::Reserved;
 use crate::state::session::{SessionHandle, SessionState};
 use crate::state::session_plans::Entry;
 use crate::state::settings::Settings;
 use crate::state::transaction::TransactionBlock;
 use crate::state::transaction::{self, OwnCatalog};
+use crate::statement::bind;
+use crate::statement::hooks::{self, FastAdmission, FastOutcome, FastStatement};
 use crate::statement::privileges;
 use crate::statement::run::LOAD_COUNT_MAX;
-use crate::statement::{audit, bind, cached};
 use orrery_base::kv::{Isolation, TableLock, Transaction};
 use orrery_base::task::Task;
 use orrery_base::time::Micros;
@@ -66,7 +64,7 @@ const FLUSH_MICROS: Micros = 1_000_000;
 const FIRST_RUN_COUNT: u64 = 16;
 const UNOBSERVED_ROWS_MAX: u64 = 20_000;
 /// One call in this many is timed, with its waits for pages and without its commit.
-const TIMED_ONE_IN: u64 = 64;
+pub(super) const TIMED_ONE_IN: u64 = 64;
 
 /// The clock of a statement on the fast path.
 #[derive(Clone, Copy)]
@@ -77,7 +75,7 @@ pub(crate) enum Clock<'a> {
 }
 
 impl Clock<'_> {
-    fn now(self) -> Micros {
+    pub(super) fn now(self) -> Micros {
         match self {
             Clock::Running(now) => now(),
             Clock::Stopped(now) => now,
@@ -205,7 +203,10 @@ pub(crate) fn attempt(
             }
             match own_txn {
                 Some(txn) if !prepared.is_query() => {
-                    return FastStep::Commit(row_count, autocommit(session, txn, state.audit.author.take()));
+                    return FastStep::Commit(
+                        row_count,
+                        autocommit(session, txn, state.features.take_for_commit()),
+                    );
                 }
                 Some(txn) => state.last_snapshot = Some(txn.snapshot_timestamp()),
                 None => {}
@@ -236,25 +237,27 @@ fn run(
     admits: Admits,
     take: TakeRows<'_>,
 ) -> Option<(RowOutcome, Option<Arc<Txn>>)> {
-    if state.settings.sandbox.is_read_only() {
-        return None;
-    }
     state.view(db);
-    let SessionState { settings, view, plans, explicit, activity, random, sequences, audit, .. } = state;
+    let SessionState { settings, view, plans, explicit, activity, random, sequences, features, .. } = state;
     let index = plans.find(db, prepared, settings, view)?;
     let entry = &mut *plans.entries[index].1;
-    audit::admit_fast(db, entry, prepared, (audit, &view.from.identity, activity))?;
     let params = fitting(entry.planned.statement()?.param_types(), given, &mut plans.params)?;
-    if cached::is_wanted(entry, settings) && prepared.is_query() {
-        let may_hit =
-            admits == Admits::All && (std::ptr::eq(params, given) || prepared.reads(&entry.planned, given));
-        if may_hit && let Some(result) = cached::find_fast(db, (prepared, params), entry, &view.from) {
-            return run_cached(db, state, index, &result, clock, take);
-        }
-        // Only the general path fills the cache.
-        if settings.result_cache == CacheMode::Always {
-            return None;
-        }
+    let viewpoint = &view.from;
+    match hooks::admit_fast(FastStatement {
+        db,
+        prepared,
+        entry,
+        params,
+        given,
+        admits,
+        settings,
+        viewpoint,
+        activity,
+        session: features,
+    }) {
+        FastAdmission::Run => {}
+        FastAdmission::Decline => return None,
+        FastAdmission::Answer(result) => return hooks::answer_fast(db, state, index, &result, clock, take),
     }
     let planned =
         plan_for(&entry.planned, params, settings).filter(|_| entry.unobserved_rows < UNOBSERVED_ROWS_MAX)?;
@@ -311,51 +314,18 @@ fn run(
             entry.untimed_count = 0;
             db.statements.set_clock(begun);
         }
-        if let Some(author) = audit::ran_fast(db, &mut entry.audit, txn.id().0, row_count, || clock.now()) {
-            *explicit.as_mut().map_or(&mut audit.author, |it| &mut it.own.author) = Some(author);
-        }
+        let txn_id = txn.id().0;
+        hooks::finished_fast(FastOutcome {
+            db,
+            entry,
+            txn_id,
+            row_count,
+            clock,
+            block: explicit.as_mut(),
+            session: features,
+        });
     }
     Some((outcome, own_txn))
-}
-
-/// As [`run`], with a result from the cache.
-#[inline(never)]
-fn run_cached(
-    db: &Arc<DatabaseState>,
-    state: &mut SessionState,
-    index: usize,
-    result: &CachedResult,
-    clock: Clock<'_>,
-    take: TakeRows<'_>,
-) -> Option<(RowOutcome, Option<Arc<Txn>>)> {
-    let SessionState { settings, plans, explicit, activity, .. } = state;
-    let (entry, rows) = (&mut *plans.entries[index].1, result.rows()?.view());
-    let own_txn = match explicit {
-        Some(block) => {
-            activity.since.store(enter_block(db, block, entry, false)?, Ordering::Relaxed);
-            activity.txn.store(block.txn.as_ref()?.id().0, Ordering::Relaxed);
-            None
-        }
-        None => {
-            let options =
-                TxnOptions { isolation: settings.isolation.isolation(), read_only: settings.read_only };
-            Some(db.store.begin(options).ok()?)
-        }
-    };
-    let txn = &**own_txn.as_ref().or_else(|| explicit.as_ref()?.txn.as_ref())?;
-    begin_statement(db, txn, entry, false)?;
-    if !(cached::may_use_cache(txn) && result.is_valid_at(txn.snapshot_timestamp(), &db.hooks) && take(&rows))
-    {
-        return None;
-    }
-    let row_count = rows.row_count() as u64;
-    // The monitor and the TTL need the time even if all statements are hits.
-    plans.begun =
-        result.hits.fetch_add(1, Ordering::Relaxed).is_multiple_of(TIMED_ONE_IN).then(|| clock.now());
-    entry.counts.hits += 1;
-    entry.counts.rows += row_count;
-    audit::ran_fast(db, &mut entry.audit, txn.id().0, row_count, || clock.now());
-    Some((RowOutcome::Done(row_count), own_txn))
 }
 
 /// The cached plan for these values, unless the general path must make or observe it.
@@ -391,7 +361,7 @@ fn begin(
 
 /// Begins the block's transaction if need be, and returns its start time. Returns `None` if the general path must handle the block's state.
 #[inline]
-fn enter_block(
+pub(super) fn enter_block(
     db: &Arc<DatabaseState>,
     block: &mut TransactionBlock,
     entry: &Entry,
@@ -422,12 +392,12 @@ fn enter_block(
 
 /// Takes the snapshot and the table locks, and checks the schema (FAST2).
 #[inline]
-fn begin_statement(db: &DatabaseState, txn: &Txn, entry: &Entry, takes_locks: bool) -> Option<()> {
+pub(super) fn begin_statement(db: &DatabaseState, txn: &Txn, entry: &Entry, takes_locks: bool) -> Option<()> {
     txn.begin_statement().ok().filter(|()| !(takes_locks && txn.is_on_follower()))?;
     let bound = &entry.planned.bound;
     let list_locks = || strongest([bind::table_locks(bound), bind::index_locks(txn, bound)].concat());
     let locks = if txn.isolation() == Isolation::Serializable {
-        let if_fast = || (!super::chunks::has_accesses(&entry.catalog, bound)).then(list_locks);
+        let if_fast = || hooks::admits_fast_serializable(entry).then(list_locks);
         entry.serializable_locks.get_or_init(if_fast).as_ref()?
     } else {
         entry.locks.get_or_init(list_locks)
@@ -445,12 +415,11 @@ fn strongest(mut locks: Vec<(TreeId, TableLock)>) -> Vec<(TreeId, TableLock)> {
 }
 
 /// Commits what a statement outside a transaction block changed. Errors: 40001, the disk's.
-fn autocommit(session: &SessionHandle, txn: Arc<Txn>, author: Option<Arc<Actor>>) -> Task<Result<()>> {
+fn autocommit(session: &SessionHandle, txn: Arc<Txn>, own: OwnCatalog) -> Task<Result<()>> {
     txn.set_timeline(session.timeline.as_ref());
     session.task(move |session, cx| async move {
         let snapshot = txn.snapshot_timestamp();
-        let at = transaction::commit(&session.db, &cx, &txn, &OwnCatalog { author, ..OwnCatalog::default() })
-            .await?;
+        let at = transaction::commit(&session.db, &cx, &txn, &own).await?;
         if let Some(mut state) = session.slot.borrow() {
             (state.last_snapshot, state.last_commit) = (Some(snapshot), Some(at));
         }

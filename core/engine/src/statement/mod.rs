@@ -1,8 +1,8 @@
 //! The second layer: runs one statement on a session's state.
 //!
 //! [`run`] is the general path: it opens the transaction, has [`bind`] plan the statement and lock its
-//! tables, and starts the executor or the module of a utility statement. [`point`] is the fast path for one
-//! row by its key.
+//! tables, and starts the executor or the module of a utility statement. [`fast_path`] runs plans of few rows without a task.
+//! Features join both through [`hooks`].
 
 pub(crate) mod audit;
 pub(crate) mod bind;
@@ -14,11 +14,11 @@ pub(crate) mod cursors;
 pub(crate) mod describe;
 pub(crate) mod environment;
 pub(crate) mod erase;
-pub(crate) mod erase_changes;
 pub(crate) mod errors;
 pub(crate) mod execute_many;
 pub(crate) mod explain;
 pub(crate) mod fast_path;
+mod hooks;
 
 mod cached;
 pub(crate) mod maintained;
@@ -31,12 +31,14 @@ pub(crate) mod result;
 pub(crate) mod routines;
 mod row_path;
 pub(crate) mod run;
+mod sandbox;
 pub(crate) mod show;
 pub(crate) mod slot_functions;
 pub(crate) mod spool;
 pub(crate) mod system_views;
 pub(crate) mod temporary;
 mod tenants;
+mod tiers;
 pub(crate) mod time_travel;
 pub(crate) mod tuning_commands;
 mod two_phase;

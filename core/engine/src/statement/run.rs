@@ -4,19 +4,18 @@ use crate::state::custom_plans::PlanCacheMode;
 use crate::state::params::Params;
 use crate::state::prepared::Planning;
 use crate::state::tuning_hooks::Steering;
-use crate::statement::{chunks, rebind};
+use crate::statement::rebind;
 
 use crate::state::prepared::{Prepared, Ready, fields_of};
 use crate::state::server::SHORT_TEXT_BYTES;
 use crate::state::session::{SessionHandle, StateGuard};
 use crate::state::statement_log::StatementRun;
 use crate::state::transaction::{self, OwnCatalog, Scope, TransactionBlock};
-use crate::statement::cached::Lookup;
-use crate::statement::environment::StatementEnvironment;
 use crate::statement::errors::{shown_error, with_schema};
+use crate::statement::hooks::{self, ClientStatement, Lookup, PlannedStatement};
 use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::{
-    audit, bind, control, copy, cursors, execute_many, explain, on_commit, online_index, privileges, show,
+    bind, control, copy, cursors, execute_many, explain, on_commit, online_index, privileges, show,
     temporary, tuning_commands,
 };
 
@@ -27,7 +26,7 @@ use orrery_types::catalog::triggers::Timing;
 
 use orrery_exec::{DmlOutcome, ExecContext, Parts, Query};
 
-use orrery_parse::ast::{CreateTableAs, Level, Statement as Ast};
+use orrery_parse::ast::{Level, Statement as Ast};
 use orrery_plan::{Change, Field, Plan, Statement};
 use orrery_sql::bind::{Bound, Control};
 use orrery_sql::ddl::{self, Ddl};
@@ -68,7 +67,7 @@ pub(crate) async fn statement(
         // A server goes on with a task that has given way where it holds up nobody.
         cx.yield_now().await;
     }
-    let trail = audit::begin(session, cx, &mut state, prepared).await?;
+    let admitted = ClientStatement::admit(session, cx, prepared, &mut state).await?;
     state.plans.flush_counts();
     let run = session.db.statements.begin(prepared, cx.now());
     run.measure(cx);
@@ -86,24 +85,16 @@ pub(crate) async fn statement(
     };
     if outcome.is_ok() && state.explicit.is_none() {
         state.channels.commit();
-        if let Ast::Refresh { name, .. }
-        | Ast::CreateTableAs(CreateTableAs { name, materialized: Some(_), .. }) =
-            &*prepared.parsed.statement
-        {
-            Box::pin(super::maintained::fold_all(&session.db, cx, Some(&name.own().text))).await;
-        }
     }
     if let (Err(_), Some(temporary)) = (&outcome, &state.temporary) {
         let temporary = temporary.clone();
         outcome = outcome.map_err(|error| temporary.shown_error(error));
     }
-    let outcome = outcome.map_err(|error| run.placed(shown_error(error)));
+    let mut outcome = outcome.map_err(|error| run.placed(shown_error(error)));
     if outcome.is_ok() || state.explicit.as_ref().is_none_or(|explicit| explicit.failed) {
         state.mark_succeeded();
     }
-    if trail.is_some_and(|it| audit::end(&it, &outcome)) {
-        Box::pin(audit::store_now(&session.db, cx)).await;
-    }
+    admitted.finished(state.explicit.is_some(), &mut outcome).await;
     session.db.empty_temp_trash(cx);
     state.run = None;
     let block = state.explicit.as_ref().map(|explicit| explicit.failed);
@@ -276,7 +267,7 @@ pub(crate) fn scope_at(
             is_locking: false,
             calls: Default::default(),
             guided,
-            audit: state.audit.trail.upgrade(),
+            features: state.features.for_statement(),
             governor,
         });
     }
@@ -297,7 +288,7 @@ pub(crate) fn scope_at(
         is_locking: false,
         calls: Default::default(),
         guided,
-        audit: state.audit.trail.upgrade(),
+        features: state.features.for_statement(),
         governor,
     })
 }
@@ -366,8 +357,9 @@ impl Running<'_> {
             }
         };
         self.state.plans.observed(prepared, &ready);
-        let fill = match self.look_up_result(prepared, &ready, &params)? {
-            Lookup::Hit(result) => return Ok(self.cached_rows(&result)),
+        let fill = match hooks::look_up(self, PlannedStatement { prepared, ready: &ready, params: &params })?
+        {
+            Lookup::Hit(execution) => return Ok(*execution),
             Lookup::Miss(fill) => fill,
         };
         let ready = self.plan_for_values(prepared, ready, params.values())?;
@@ -379,10 +371,10 @@ impl Running<'_> {
             let db = &self.session.db;
             db.tuning.before_run(db, run, self.scope, prepared, &ready);
         }
-        if chunks::uses_hypertables(&ready.catalog, &ready.bound) {
-            return Box::pin(self.run_with_chunks(prepared, ready, &params))
-                .await
-                .map(|it| it.with_fill(fill));
+        if let Some(outcome) =
+            hooks::surround(self, PlannedStatement { prepared, ready: &ready, params: &params }).await
+        {
+            return outcome.map(|execution| execution.with_fill(fill));
         }
         let start = self.scope.txn.savepoint();
         let error = match self.ready(prepared, &ready, &params).await {
@@ -438,8 +430,8 @@ impl Running<'_> {
             params.check_exact(&context, param_types(statement))?;
         }
         self.prepare_for_triggers(&ready.bound);
-        if let Ast::Erase(erase) = &*prepared.parsed.statement {
-            return Box::pin(super::erase::run(self, prepared, erase, ready, params)).await;
+        if let Some(outcome) = hooks::replace(self, PlannedStatement { prepared, ready, params }).await {
+            return outcome;
         }
         if let Bound::Control(Control::CopyTo(copy)) = &*ready.bound {
             return copy::to(self, copy, ready, matches!(params, Params::TakesCopy)).await;
@@ -474,9 +466,6 @@ impl Running<'_> {
             Bound::Control(Control::Explain { options, statement }) => {
                 explain::explain(self, *options, statement, prepared, params).await
             }
-            Bound::Control(Control::Audit(command, tables)) => {
-                Box::pin(audit::commands::run(self, prepared, command, tables, &ready.catalog)).await
-            }
             Bound::Control(Control::Declare(declare)) => {
                 cursors::declare(self, declare, prepared, params).await
             }
@@ -495,37 +484,9 @@ impl Running<'_> {
         types: &[SqlType],
         params: &[Datum],
     ) -> Result<ExecContext> {
-        let environment = StatementEnvironment {
-            db: self.session.db.clone(),
-            catalog: catalog.clone(),
-            session: self.state.sequences.clone(),
-            session_id: self.session.id,
-            activity: self.state.activity.clone(),
-            advisory: self.state.advisory.clone(),
-            channels: self.state.channels.clone(),
-            calls: Default::default(),
-            prepared: self.state.prepared.clone(),
-            cursors: self.state.cursors.declarations(),
-            quota: self.state.quota.clone(),
-            temp_files: self.state.temp_files.clone(),
-            exported: self
-                .state
-                .explicit
-                .as_ref()
-                .map(|it| it.exported.get_or_init(Arc::default))
-                .map(Arc::downgrade),
-            txn: self.scope.txn.clone(),
-            read_only: self.scope.read_only,
-            modes: transaction::Modes::of(self.state, &self.session.db),
-            is_time_travel: self.scope.is_time_travel,
-            settings: self.state.settings.clone(),
-            run: self.state.run.clone(),
-            audit: Default::default(),
-        };
-
         let mut context = ExecContext {
             txn: self.scope.txn.clone(),
-            environment: Arc::new(environment),
+            environment: Arc::new(self.environment(catalog)),
             params: Arc::from([]),
             work_memory_bytes: self.state.operator_memory_bytes(&self.session.db),
             governor: self.scope.governor.clone(),
@@ -728,7 +689,7 @@ impl Running<'_> {
             tag.notice = Some(orrery_types::names::shown(notice).into_owned());
             return Ok(Execution::Done(tag));
         }
-        self.check_tenant_rights(ddl, &ready.catalog)?;
+        hooks::admit_ddl(self, ddl, &ready.catalog)?;
         for table in bind::written_tables(&ready.bound) {
             self.scope.txn.redefine(table.tree);
         }
@@ -741,10 +702,9 @@ impl Running<'_> {
         self.fire_truncate_triggers(&triggers, Timing::Before, ready).await?;
         self.change_schema(ddl, &ready.catalog).await?;
         self.fire_truncate_triggers(&triggers, Timing::After, ready).await?;
-        let of_tiers = || {
-            crate::state::tiers::notice(&self.session.db, &ready.catalog, self.scope.own.catalog.as_ref()?)
-        };
-        Ok(Execution::Done(Tag { notice: ddl.notice().or_else(of_tiers), ..Tag::command(ddl.tag()) }))
+        let of_features =
+            || hooks::schema_changed(&self.session.db, &ready.catalog, self.scope.own.catalog.as_ref()?);
+        Ok(Execution::Done(Tag { notice: ddl.notice().or_else(of_features), ..Tag::command(ddl.tag()) }))
     }
 
     /// Applies DDL that was bound under `catalog`. Errors: 55006 if a changed table has deferred checks
@@ -760,8 +720,7 @@ impl Running<'_> {
             self.scope.txn.redefine(table.tree);
         }
         self.refuse_tables_in_use(ddl)?;
-        let (db, txn) = (&self.session.db, &self.scope.txn);
-        Box::pin(super::maintained::expired::before_ddl(db, self.cx, txn, &context, catalog, ddl)).await?;
+        hooks::schema_changing(self, &context, ddl, catalog).await?;
         let host = self.session.db.ddl_host();
         let catalog =
             self.serve_calls(&context, pin!(ddl::execute(self.cx, &context, catalog, ddl, &host))).await?;

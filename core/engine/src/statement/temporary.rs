@@ -70,7 +70,7 @@ pub(crate) async fn drop_orphans(
         is_locking: false,
         calls: Default::default(),
         guided: None,
-        audit: None,
+        features: Default::default(),
         governor: Arc::default(),
     };
     scope.txn.begin_statement()?;

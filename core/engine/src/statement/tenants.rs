@@ -2,6 +2,7 @@
 
 use crate::state::api_keys::{API_KEYS, ApiKey};
 use crate::state::quotas::Quotas;
+use crate::statement::hooks::{FastAdmission, FastStatement, StatementHooks};
 use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::run::Running;
 use orrery_base::kv::{self, KeyRange, ReadMode, RowLock, Transaction, Wait};
@@ -174,5 +175,19 @@ impl Running<'_> {
             ))),
             false => Ok(()),
         }
+    }
+}
+
+pub(super) struct Tenants;
+
+impl StatementHooks for Tenants {
+    /// The server paces statements, and the store holds the quota of bytes.
+    #[inline]
+    fn admit_fast(_: &mut FastStatement<'_>) -> FastAdmission {
+        FastAdmission::Run
+    }
+
+    fn admit_ddl(running: &Running<'_>, ddl: &Ddl, catalog: &Catalog) -> Result<()> {
+        running.check_tenant_rights(ddl, catalog)
     }
 }

@@ -107,7 +107,7 @@ impl Running<'_> {
             is_locking: false,
             calls: Default::default(),
             guided: None,
-            audit: self.scope.audit.clone(),
+            features: self.scope.features.clone(),
         };
         self.avoid_purged_indexes(&mut scope).await?;
         Ok(scope)

@@ -84,7 +84,7 @@ fn holders_of_name<'a>(catalog: &'a Catalog, error: &Error) -> Vec<TableIndex<'a
     let all = catalog.tables.values().flat_map(|table| table.indexes.iter().map(move |index| (table, index)));
     all.filter(|(table, index)| {
         is_hidden(catalog, index)
-            && error.message().contains(&format!("\"{}\"", index.name))
+            && matches!(error.typed_cause(), Some(orrery_base::Cause::NameTaken { name }) if *name == index.name)
             && catalog.access.owns(catalog.viewer.current, table.id.0)
     })
     .collect()

@@ -3,10 +3,11 @@
 use crate::session::database::Database;
 use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::statement::run::Running;
-use crate::statement::{bind, erase, erase_changes};
+use crate::statement::{bind, erase};
 use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{Cx, Result, Timestamp, TreeId};
+use orrery_plan::WriteEffects;
 use orrery_store::ErasedRows;
 use orrery_types::changes::{ChangeKind, Record};
 
@@ -58,11 +59,22 @@ async fn delete_erased(
         changed.push(table.clone());
     }
     erase::renew_derived(&mut running, &changed, |_| true).await?;
-    for table in changed.iter().filter(|it| it.declared.is_captured) {
-        Record::of_table(ChangeKind::Reset, table).log(&*txn)?;
+    for table in &changed {
+        // The indexes are built again above. Triggers and foreign keys had their turn when the rows were first erased.
+        let WriteEffects {
+            is_captured,
+            indexes: _,
+            has_row_rules: _,
+            references: _,
+            referrers: _,
+            triggers: _,
+        } = WriteEffects::of(table, None);
+        if is_captured {
+            Record::of_table(ChangeKind::Reset, table).log(&*txn)?;
+        }
     }
     for mut rows in erasures {
-        Box::pin(erase_changes::remove(&mut running, &mut rows, &Default::default())).await?;
+        Box::pin(erase::change_log::remove(&mut running, &mut rows, &Default::default())).await?;
         txn.record_erasure(cx, rows).await?;
     }
     running.autocommit().await.map(|()| row_count)

@@ -118,6 +118,13 @@ pub fn cast(
             out.push_bytes(text::unpadded(row.text(0)?).as_bytes())
         });
     }
+    if matches!(to, SqlType::Array(_)) && matches!(from.base(), SqlType::Text | SqlType::Char(_)) {
+        return datums(args, rows, to, |row| {
+            let text = row.text(0)?;
+            context.governor.check_held(orrery_types::array::ArrayValue::parsed_bytes(text))?;
+            cast_datum(&Datum::Text(text.into()), to, explicit, settings)
+        });
+    }
     if let SqlType::Char(_) = from {
         // What follows sees no padding, but between lengths of `char`.
         let keeps = matches!(to, SqlType::Char(None));

@@ -358,6 +358,9 @@ impl<'a> Binder<'a> {
 
     /// A literal's value. Errors: 22P02 and the like.
     pub(super) fn literal(&self, literal: &str, ty: SqlType, at: u32) -> Result<Datum> {
+        if matches!(ty, SqlType::Array(_)) {
+            self.shared.limits.governor.check_held(orrery_types::array::ArrayValue::parsed_bytes(literal))?;
+        }
         let value = text::parse_with(literal, ty, self.literal_format())?;
         self.record(at, |recorder| recorder.fix(at, literal, &value, ty));
         Ok(value)

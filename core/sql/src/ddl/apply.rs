@@ -184,8 +184,7 @@ impl Change {
     pub(super) fn check_free(&self, name: &str) -> Result<()> {
         self.check_schema(name)?;
         if self.catalog.is_taken(name) {
-            let message = format!("relation \"{name}\" already exists");
-            return Err(Error::new(SqlState::DUPLICATE_TABLE, message));
+            return Err(Error::duplicate_relation(name));
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use super::leaf::LeafValue;
 use super::merge::{self, TreeRoot};
 use super::rewrite::{Rewrite, STEP_BYTES};
 use super::writer::PageWriter;
-use super::{CursorStep, PageStore, TreeVersion};
+use super::{CursorStep, PageStore, TreeGet, TreeVersion};
 use orrery_base::kv::KeyRange;
 use orrery_base::{Cx, Error, PagePtr, Result, Timestamp, TreeId, buggify};
 use std::collections::BTreeMap;
@@ -32,6 +32,11 @@ pub(crate) trait PurgeRules: Sync {
 
     /// The versions of a row from before this time go.
     fn erased_until(&self, _tree: TreeId, _key: &[u8]) -> Timestamp {
+        Timestamp::ZERO
+    }
+
+    /// Under [`TreeRule::Filter`], the versions that were replaced by this time go too.
+    fn kept_since(&self, _tree: TreeId) -> Timestamp {
         Timestamp::ZERO
     }
 }
@@ -138,7 +143,7 @@ impl PageStore {
             // Nobody can read what a tree had before it was dropped, and an erased row may be among it.
             let dropped_at = version.history.dropped_at.get(&tree).copied().filter(|at| *at > run.after);
             next = Some([&key[..], &[0]].concat());
-            let until = match (rules.rule(tree, run), dropped_at) {
+            let mut until = match (rules.rule(tree, run), dropped_at) {
                 (TreeRule::Keep, None) => {
                     return Ok(tree.0.checked_add(1).map(|it| it.to_be_bytes().to_vec()));
                 }
@@ -151,11 +156,16 @@ impl PageStore {
                     Timestamp::MAX
                 }
             };
-            let old = match stored {
-                _ if until == Timestamp::ZERO => continue,
-                StoredVersions::Inline(bytes) => bytes,
-                StoredVersions::Overflow(ptr, len) => history::read_long(self, cx, &ptr, len).await?,
-            };
+            let since = rules.kept_since(tree);
+            if until == Timestamp::ZERO && since <= run.after {
+                continue;
+            }
+            let old = self.read_versions(cx, stored).await?;
+            if since >= run.to {
+                until = Timestamp::MAX;
+            } else if since > run.after {
+                until = until.max(self.version_at(cx, run, tree, &key, since).await?);
+            }
             let kept = versions_from(&old, until)?;
             *read_bytes += kept.len();
             if kept.len() < old.len() {
@@ -164,6 +174,50 @@ impl PageStore {
             }
         }
         Ok(next)
+    }
+
+    async fn read_versions(&self, cx: &Cx, stored: StoredVersions) -> Result<Vec<u8>> {
+        match stored {
+            StoredVersions::Inline(bytes) => Ok(bytes),
+            StoredVersions::Overflow(ptr, len) => history::read_long(self, cx, &ptr, len).await,
+        }
+    }
+
+    /// The timestamp of the version of a row that was current at a `time` within `run` (HIST1). `key` is the row's key in a run.
+    async fn version_at(
+        &self,
+        cx: &Cx,
+        run: &HistoryRun,
+        tree: TreeId,
+        key: &[u8],
+        time: Timestamp,
+    ) -> Result<Timestamp> {
+        let version = self.current();
+        let reader = self.reader();
+        loop {
+            let missing = match self.get(&version, &reader.pin(), tree, &key[KEY_PREFIX_BYTES..])? {
+                TreeGet::Found { timestamp, .. } if timestamp <= time => return Ok(timestamp),
+                TreeGet::Found { .. } | TreeGet::Absent => break,
+                TreeGet::Missing(ptr) => ptr,
+            };
+            self.load(cx, missing).await?;
+        }
+        let mut newest = Timestamp::ZERO;
+        for later in version.history.runs.iter().filter(|later| later.to >= run.to) {
+            let first = self.rest_of_leaf(cx, later.tree, key.to_vec()).await?.into_iter().next();
+            let Some((_, stored)) = first.filter(|(found, _)| found == key) else { continue };
+            for stored_version in history::versions(&self.read_versions(cx, stored).await?) {
+                let (timestamp, _) = stored_version?;
+                if timestamp <= time {
+                    newest = newest.max(timestamp);
+                }
+            }
+            // A run after this one has the version that replaced this one's newest, and all runs after that have only newer ones.
+            if later.to > run.to {
+                break;
+            }
+        }
+        Ok(newest)
     }
 
     /// The rows of the first leaf that has any from `start` on.

@@ -5,9 +5,12 @@
 //! |---|---|
 //! | 0, number (u64, big-endian) | an [`Erasure`] |
 //! | 1, number, the keyed hash of a tree and a key (16 bytes) | the timestamp before which the row's versions are erased |
+//! | 1, number, the keyed hash of a tree and the empty key | the timestamp from which on the tree's history was searched (ERASE2) |
 //!
 //! - ERASE1: no read that begins after the commit returns an erased version. A snapshot from before it, and time travel
 //!   until the history is purged, get 72000 in the trees that the commit wrote. A READ COMMITTED statement may finish.
+//! - ERASE2: the nodes of a cluster expire their histories apart, and only the leader's is searched for matching versions. So every
+//!   node drops what the leader did not have of the searched trees.
 
 use crate::commit::queue::Commit;
 use crate::mem::view::{Layer, View};
@@ -85,6 +88,11 @@ impl ErasedRows {
         self.erasure.tables.insert(tree.0);
         let known = self.until.entry(self.hash(tree, key)).or_default();
         std::mem::replace(known, until.0.max(*known)) == 0
+    }
+
+    /// Records from when on the history of a tree was searched (ERASE2). No row has the empty key.
+    pub fn set_searched_since(&mut self, tree: TreeId, since: Timestamp) {
+        self.add(tree, &[], since);
     }
 
     /// See [`ErasedRows::add`].
@@ -229,6 +237,8 @@ impl ErasedTrees {
 /// The erasures that a scrub carries out, each with its commit.
 pub(super) struct PendingErasures {
     all: Vec<(ErasedRows, Timestamp)>,
+    /// The trees of which this node may have a longer history than was searched, and from when on that was (ERASE2).
+    searched_since: BTreeMap<TreeId, Timestamp>,
     /// There are no others up to this commit.
     through: Timestamp,
 }
@@ -287,7 +297,11 @@ impl Store {
     /// The erasures that the last checkpoint has, and that are not complete.
     pub(super) async fn pending_erasures(self: &Arc<Self>, cx: &Cx) -> Result<PendingErasures> {
         let (version, reader) = (self.pages.current(), self.pages.reader());
-        let mut pending = PendingErasures { all: Vec::new(), through: version.state().commit_timestamp };
+        let mut pending = PendingErasures {
+            all: Vec::new(),
+            searched_since: BTreeMap::new(),
+            through: version.state().commit_timestamp,
+        };
         for rows in self.erasures_after(cx, self.pages.erased_through()).await? {
             let committed = loop {
                 let missing = match self.pages.get(
@@ -302,6 +316,17 @@ impl Store {
                 };
                 self.pages.load(cx, missing).await?;
             };
+            let history = version.history();
+            for tree in rows.erasure.tables.iter().copied().map(TreeId) {
+                let own_since = history.since.max(history.tree_since.get(&tree).copied());
+                // The two are equal also after a purge that a crash has interrupted.
+                if let Some(since) =
+                    rows.until(tree, &[]).filter(|since| own_since.is_some_and(|own| own <= *since))
+                {
+                    let known = pending.searched_since.entry(tree).or_default();
+                    *known = since.min(committed).max(*known);
+                }
+            }
             pending.all.push((rows, committed));
         }
         Ok(pending)
@@ -331,8 +356,14 @@ impl PendingErasures {
             .collect()
     }
 
-    pub fn indexes(&self) -> impl Iterator<Item = (TreeId, Timestamp)> {
-        self.all.iter().flat_map(|(rows, at)| rows.erasure.indexes.iter().map(|tree| (TreeId(*tree), *at)))
+    /// The trees whose past is not known any more, each up to a time.
+    pub fn forgotten(&self) -> impl Iterator<Item = (TreeId, Timestamp)> {
+        let indexes = self
+            .all
+            .iter()
+            .flat_map(|(rows, at)| rows.erasure.indexes.iter().map(|tree| (TreeId(*tree), *at)));
+        // Time travel can do without old statistics.
+        indexes.chain(self.searched_since.range(TreeId::FIRST_USER..).map(|(tree, since)| (*tree, *since)))
     }
 }
 
@@ -350,6 +381,10 @@ impl PurgeRules for PendingErasures {
         } else {
             TreeRule::Keep
         }
+    }
+
+    fn kept_since(&self, tree: TreeId) -> Timestamp {
+        self.searched_since.get(&tree).copied().unwrap_or_default()
     }
 
     fn erased_until(&self, tree: TreeId, key: &[u8]) -> Timestamp {

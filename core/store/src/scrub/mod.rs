@@ -7,6 +7,7 @@
 
 mod convert;
 pub mod erasure;
+mod files;
 mod former_members;
 mod keys;
 mod log;
@@ -16,9 +17,11 @@ use crate::pages::{Amendment, PurgeCursor, Rewrite, RewriteCursor, Stale, Unwipe
 use crate::recovery::remove_segments;
 use crate::{AsyncMutex, CheckpointReason, Store};
 use erasure::PendingErasures;
+use orrery_base::disk::FileId;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{BoxFuture, Cx, Result, injected_bug, probe};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 const PAUSE_MICROS_MIN: Micros = 20_000;
@@ -68,6 +71,8 @@ enum Phase {
     /// Wipe the older segments when nothing needs them.
     Log,
     FreeSpace(Unwiped),
+    /// Wait until these temporary files are gone.
+    TempFiles(BTreeSet<FileId>),
     /// On a cluster's node: look for objects that no member erases.
     FormerMembers,
 }
@@ -170,7 +175,7 @@ impl Store {
         job.phase = match &mut job.phase {
             Phase::History(cursor) => {
                 let (mut rewrite, next) = self.pages.plan_purge(cx, &job.erasures, cursor).await?;
-                job.erasures.indexes().for_each(|(tree, at)| rewrite.forget_before(tree, at));
+                job.erasures.forgotten().for_each(|(tree, at)| rewrite.forget_before(tree, at));
                 self.rewrite(cx, rewrite).await?;
                 if next.is_none() {
                     self.history_is_purged(&job.erasures);
@@ -183,6 +188,17 @@ impl Store {
                 next.map_or(Phase::CutLog, Phase::Pages)
             }
             Phase::CutLog => Phase::Log,
+            Phase::TempFiles(awaited) => {
+                if !awaited.is_empty() && !files::awaited_files(cx).await?.is_disjoint(awaited) {
+                    return Ok(ScrubState::Waiting(
+                        "a statement or a cursor that has temporary files".into(),
+                    ));
+                }
+                if self.member().is_none() || !self.has_object_store() || self.wait_for_objects().is_some() {
+                    return self.complete_scrub(cx, job).await;
+                }
+                Phase::FormerMembers
+            }
             Phase::FormerMembers => {
                 return match job.erasures.last_number().and_then(|_| self.wait_for_former_members()) {
                     Some(waiting) => Ok(waiting),
@@ -203,12 +219,12 @@ impl Store {
                     return Ok(ScrubState::Running);
                 }
                 if is_skipped || units.is_empty() {
-                    if self.member().is_some() && self.has_object_store() && self.wait_for_objects().is_none()
-                    {
-                        job.phase = Phase::FormerMembers;
-                        return Ok(ScrubState::Running);
-                    }
-                    return self.complete_scrub(cx, job).await;
+                    // No reader can see the erased rows now, so later files cannot have them.
+                    job.phase = Phase::TempFiles(match job.erasures.last_number() {
+                        Some(_) => files::awaited_files(cx).await?,
+                        None => BTreeSet::new(),
+                    });
+                    return Ok(ScrubState::Running);
                 }
                 // What a failed checkpoint or a dropped commit left becomes free by checkpoints.
                 self.checkpoint_alone(cx, CheckpointReason::Requested).await?;

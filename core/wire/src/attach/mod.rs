@@ -13,7 +13,7 @@
 //!   system user may attach.
 
 pub mod client;
-mod codec;
+pub(crate) mod codec;
 mod polled;
 #[cfg(test)]
 mod tests;
@@ -36,6 +36,7 @@ pub const OPTION: &str = "_pq_.orrery_join";
 
 /// The release that last changed the encoding of calls or of values, and after the slash a number that grows with each
 /// such change (ATTACH1). A release that changes neither keeps it, so that programs of the one before still attach.
+/// Nodes compare it too, before one forwards statements to another ([`crate::served`]).
 pub const VERSION: &str = "0.1.0/5";
 
 pub(crate) const CALL: u8 = b'F';
@@ -211,7 +212,12 @@ pub(crate) fn write_answer(into: &mut Vec<u8>, block: Option<bool>, outcome: Res
 }
 
 /// Appends a message. Errors: 54000, and then nothing is appended.
-fn frame(into: &mut Vec<u8>, tag: u8, bytes_max: usize, body: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
+pub(crate) fn frame(
+    into: &mut Vec<u8>,
+    tag: u8,
+    bytes_max: usize,
+    body: impl FnOnce(&mut Vec<u8>),
+) -> Result<()> {
     let start = into.len();
     into.extend([tag, 0, 0, 0, 0]);
     body(into);

@@ -31,34 +31,34 @@ impl<T: Transport, H: Host> Backend<T, H> {
             if self.next_message(&mut body).await? != CALL {
                 return Err(violation("an attached process may send only calls"));
             }
-            self.session.mailbox().end().map_or(Ok(()), Err)?;
+            self.served.session.mailbox().end().map_or(Ok(()), Err)?;
             let Received { is_cancelled, call } =
-                self.session.off_thread(body.len(), || Received::read(&body))?;
+                self.served.session.off_thread(body.len(), || Received::read(&body))?;
             drop(body);
             let answer = async {
                 if call.begins_statement() && !is_admitted {
-                    self.host.admit(&self.session, &[]).await?;
+                    self.served.admit("").await?;
                     is_admitted = true;
                 }
-                let (session, host) = (&self.session, &mut self.host);
+                let (session, host) = (&self.served.session, &mut self.served.host);
                 Callee { session, host, open: &mut open, handle: number, is_cancelled, statement: None }
                     .answer(call)
                     .await
             };
             let answer = answer.await;
             // An answer without an error may be that of a commit, and is sent even so.
-            self.session.mailbox().end().filter(|_| answer.is_err()).map_or(Ok(()), Err)?;
+            self.served.session.mailbox().end().filter(|_| answer.is_err()).map_or(Ok(()), Err)?;
             self.refresh_settings();
             // A COPY FROM has the session's state until it ends.
-            if self.session.settings().is_some() {
-                block = self.session.transaction_status();
+            if self.served.session.settings().is_some() {
+                block = self.served.session.transaction_status();
             }
             write_answer(&mut self.channel.output.bytes, block, answer)?;
             // An open result holds a snapshot, as a transaction block does.
             let holds_nothing = open.values().all(|it| matches!(it.0, Operation::Subscription(_)));
             self.phase = if block.is_none() && holds_nothing { Phase::Idle } else { Phase::IdleInBlock };
             if self.phase == Phase::Idle {
-                self.host.release();
+                self.served.release();
                 is_admitted = false;
             }
             self.rest().await?;

@@ -19,7 +19,7 @@ const ROW_WAIT_MICROS: u64 = 100_000;
 impl<T: Transport, H: Host> Backend<T, H> {
     pub(super) async fn copy_in(&mut self, prepared: &Arc<Prepared>) -> Step {
         let deadline = self.deadline();
-        let mut copy = self.host.run(until(deadline, self.session.copy_in(prepared))).await?;
+        let mut copy = self.served.host.run(until(deadline, self.served.session.copy_in(prepared))).await?;
         self.channel.output.copy_in_response(copy.layout());
         let (mut body, mut gathered) = (Vec::new(), Vec::new());
         // Runs while the engine may have rows that it has not inserted.
@@ -36,18 +36,21 @@ impl<T: Transport, H: Host> Backend<T, H> {
             };
             let Some(tag) = first(pin!(message), pin!(has_waited)).await else {
                 let written =
-                    self.host.run(until(deadline, copy.write(std::mem::take(&mut gathered)))).await?;
-                (copy, timer) = (self.host.run(until(deadline, written.flush())).await?, None);
+                    self.served.host.run(until(deadline, copy.write(std::mem::take(&mut gathered)))).await?;
+                (copy, timer) = (self.served.host.run(until(deadline, written.flush())).await?, None);
                 continue;
             };
             let tag = tag.map_err(Ends::Connection)?;
             match Message::decode(tag, &body).map_err(Ends::Connection)? {
                 Message::CopyData(bytes) => {
                     gathered.extend_from_slice(bytes);
-                    timer.get_or_insert_with(|| self.host.sleep(ROW_WAIT_MICROS));
+                    timer.get_or_insert_with(|| self.served.host.sleep(ROW_WAIT_MICROS));
                     if gathered.len() >= GATHERED_BYTES || self.channel.peek() != Some(tag) {
-                        copy =
-                            self.host.run(until(deadline, copy.write(std::mem::take(&mut gathered)))).await?;
+                        copy = self
+                            .served
+                            .host
+                            .run(until(deadline, copy.write(std::mem::take(&mut gathered))))
+                            .await?;
                     }
                 }
                 Message::CopyDone => break,
@@ -64,16 +67,16 @@ impl<T: Transport, H: Host> Backend<T, H> {
             }
         }
         self.check_not_ended()?;
-        let tag = self.host.run(until(deadline, copy.finish())).await?;
+        let tag = self.served.host.run(until(deadline, copy.finish())).await?;
         self.channel.output.command_complete(tag);
         Ok(())
     }
 
     pub(super) async fn copy_out(&mut self, prepared: &Arc<Prepared>) -> Step {
-        let mut copy = self.host.run(self.session.copy_out(prepared)).await?;
+        let mut copy = self.served.host.run(self.served.session.copy_out(prepared)).await?;
         self.channel.output.copy_out_response(copy.layout());
         loop {
-            let (rest, data) = self.host.run(copy.next()).await?;
+            let (rest, data) = self.served.host.run(copy.next()).await?;
             copy = rest;
             let Some(data) = data else { break };
             let mut start = 0;

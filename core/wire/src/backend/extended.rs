@@ -27,18 +27,20 @@ impl<T: Transport, H: Host> Backend<T, H> {
         if name.is_empty() {
             self.unnamed_statement = None;
         }
-        self.host.trace(TraceEvent::Text(text));
-        let (deadline, prepared) = (self.deadline(), self.session.prepare_unless_blank(text)?);
-        self.host.trace(TraceEvent::Parsed);
+        self.served.host.trace(TraceEvent::Text(text));
+        let (deadline, prepared) = (self.deadline(), self.served.session.prepare_unless_blank(text)?);
+        self.served.host.trace(TraceEvent::Parsed);
         if let Some(prepared) = &prepared {
             self.share_portal(prepared).await?;
         }
         // Binding reads the catalog in the transaction, which a suspended portal may be reading from.
         self.set_results_aside().await;
-        let statement = Arc::new(self.host.run(until(deadline, self.session.declare(prepared, oids))).await?);
+        let statement = Arc::new(
+            self.served.host.run(until(deadline, self.served.session.declare(prepared, oids))).await?,
+        );
         match name {
             "" => self.unnamed_statement = Some(statement),
-            _ => self.session.name_statement(name, statement)?,
+            _ => self.served.session.name_statement(name, statement)?,
         }
         self.channel.output.signal(Signal::ParseComplete);
         Ok(())
@@ -54,23 +56,31 @@ impl<T: Transport, H: Host> Backend<T, H> {
             );
             return Err(violation(message).into());
         }
-        statement.prepared.as_ref().map_or(Ok(()), |prepared| self.session.check_usable_for(prepared))?;
+        statement
+            .prepared
+            .as_ref()
+            .map_or(Ok(()), |prepared| self.served.session.check_usable_for(prepared))?;
         if !name.is_empty()
-            && (self.portals.contains_key(&*name) || self.session.cursor_fields(&name).is_some())
+            && (self.portals.contains_key(&*name) || self.served.session.cursor_fields(&name).is_some())
         {
             return Err(
                 Error::new(SqlState::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")).into()
             );
         }
         bind.formats.check(given, "parameters")?;
-        let value_bytes: usize = bind.values.iter().flatten().map(|it| it.len()).sum();
+        let types = &statement.description.parameters;
+        let value_bytes: usize = (0..given)
+            .filter_map(|index| {
+                Some(decoded_bytes(bind.values[index]?, types[index], bind.formats.is_binary(index)))
+            })
+            .sum();
         let is_counted = !name.is_empty() || value_bytes > PORTAL_BYTES;
         if is_counted && name.is_empty() {
             self.portals.remove("");
         }
-        let kept = if is_counted { self.session.keep(PORTAL_BYTES + value_bytes)? } else { None };
+        let kept = if is_counted { self.served.session.keep(PORTAL_BYTES + value_bytes)? } else { None };
         let value = |index: usize| match bind.values[index] {
-            Some(bytes) => self.session.off_thread(bytes.len() / VALUE_SPEEDUP, || {
+            Some(bytes) => self.served.session.off_thread(bytes.len() / VALUE_SPEEDUP, || {
                 self.parameter(bytes, bind.formats.is_binary(index), &statement, index)
             }),
             None => Ok(Datum::Null),
@@ -80,15 +90,15 @@ impl<T: Transport, H: Host> Backend<T, H> {
             self.share_portal(prepared).await?;
             self.set_results_aside().await;
             let redeclared =
-                self.session.declare(statement.prepared.clone(), statement.parameter_oids.clone());
-            statement = Arc::new(self.host.run(redeclared).await?);
+                self.served.session.declare(statement.prepared.clone(), statement.parameter_oids.clone());
+            statement = Arc::new(self.served.host.run(redeclared).await?);
         }
         if let Some(fields) = &statement.description.fields {
             bind.result_formats.check(fields.len(), "columns")?;
         }
         let mut portal = Portal { _kept: kept, ..Portal::new(statement, bind.result_formats, params) };
         if !name.is_empty() {
-            portal.number = self.session.number_portal();
+            portal.number = self.served.session.number_portal();
             Box::pin(self.take_snapshot(&mut portal)).await?;
         }
         self.portals.insert(name.into_owned(), portal);
@@ -141,7 +151,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 );
             }
             (Target::Portal, None) => {
-                let fields = self.session.cursor_fields(name).ok_or_else(|| no_portal(name))?;
+                let fields = self.served.session.cursor_fields(name).ok_or_else(|| no_portal(name))?;
                 self.channel.output.row_description(Some(&fields), None, None);
             }
         }
@@ -156,11 +166,16 @@ impl<T: Transport, H: Host> Backend<T, H> {
         match portal.statement.prepared.clone() {
             None => self.channel.output.signal(Signal::EmptyQuery),
             Some(prepared) => {
-                let begun = self.host.now();
+                let begun = self.served.host.now();
                 self.channel.output.catalog = Some(portal.statement.catalog.clone());
                 let outcome = self.run_portal(&name, &mut portal, &prepared, row_count_max).await;
                 self.channel.output.catalog = None;
-                self.host.observe(&prepared, begun, &self.settings, outcome.as_ref().err().map(Ends::error));
+                self.served.host.observe(
+                    &prepared,
+                    begun,
+                    &self.settings,
+                    outcome.as_ref().err().map(Ends::error),
+                );
                 if let Err(ends) = outcome {
                     self.portals.insert(name, Portal { cursor: None, has_failed: true, ..portal });
                     return Err(ends);
@@ -184,12 +199,12 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 (Some((&portal.statement, &portal.formats)), self.channel.peek() == Some(b'S'));
             portal.cursor = self.start(Call { prepared, params, bound, is_last, row_count_max }).await?;
         } else if let Some(cursor) = &mut portal.cursor {
-            self.session.check_usable_for(prepared)?;
+            self.served.session.check_usable_for(prepared)?;
             cursor.resume(self.deadline());
         } else if prepared.is_query() && !portal.has_failed {
             self.channel.output.command_complete(Tag { command: "SELECT", row_count: Some(0), notice: None });
         } else {
-            self.session.check_usable_for(prepared)?;
+            self.served.session.check_usable_for(prepared)?;
             let message = format!("portal \"{name}\" cannot be run");
             return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).into());
         }
@@ -203,9 +218,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
     pub(super) fn close(&mut self, target: Target, name: &str) {
         match target {
             Target::Statement if name.is_empty() => self.unnamed_statement = None,
-            Target::Statement => self.session.forget_statement(name),
+            Target::Statement => self.served.session.forget_statement(name),
             Target::Portal if self.portals.remove(name).is_some_and(|it| !it.is_cursor) => {}
-            Target::Portal => self.session.close_cursor(name),
+            Target::Portal => self.served.session.close_cursor(name),
         }
         self.channel.output.signal(Signal::CloseComplete);
     }
@@ -214,20 +229,24 @@ impl<T: Transport, H: Host> Backend<T, H> {
     pub(super) async fn bind_if_mirrored(&mut self, name: &str) -> Result<()> {
         let Some(statement) = self.statement(name).ok().filter(|it| it.is_unbound()) else { return Ok(()) };
         self.set_results_aside().await;
-        let bound =
-            Arc::new(self.host.run(until(self.deadline(), self.session.bind_mirrored(statement))).await?);
+        let bound = Arc::new(
+            self.served
+                .host
+                .run(until(self.deadline(), self.served.session.bind_mirrored(statement)))
+                .await?,
+        );
         if name.is_empty() {
             self.unnamed_statement = Some(bound);
             return Ok(());
         }
-        self.session.forget_statement(name);
-        self.session.name_statement(name, bound)
+        self.served.session.forget_statement(name);
+        self.served.session.name_statement(name, bound)
     }
 
     /// Errors: 26000.
     pub(super) fn statement(&self, name: &str) -> Result<Arc<Described>> {
         if !name.is_empty() {
-            return self.session.named_statement(name);
+            return self.served.session.named_statement(name);
         }
         let missing =
             || Error::new(SqlState::INVALID_SQL_STATEMENT_NAME, "unnamed prepared statement does not exist");
@@ -237,4 +256,27 @@ impl<T: Transport, H: Host> Backend<T, H> {
 
 pub(super) fn no_portal(name: &str) -> Error {
     Error::new(SqlState::INVALID_CURSOR_NAME, format!("portal \"{name}\" does not exist"))
+}
+
+/// About how much memory a parameter takes once it is decoded. The elements of an array take far more than their bytes.
+fn decoded_bytes(sent: &[u8], ty: SqlType, is_binary: bool) -> usize {
+    let of_elements = match ty {
+        SqlType::Array(_) if is_binary => binary_element_count(sent).saturating_mul(size_of::<Datum>()),
+        SqlType::Array(_) => orrery_types::array::ArrayValue::parsed_bytes(&String::from_utf8_lossy(sent)),
+        _ => 0,
+    };
+    sent.len().max(of_elements)
+}
+
+/// The header has the number of dimensions, flags and a type, and then the length and the lower bound of each dimension.
+fn binary_element_count(sent: &[u8]) -> usize {
+    let mut words = sent.as_chunks().0.iter().map(|word| u32::from_be_bytes(*word) as usize);
+    let dimension_count = words.next().unwrap_or(0);
+    // Each element has a length of its own, so a header that claims more is malformed, which decoding reports.
+    words
+        .skip(2)
+        .step_by(2)
+        .take(dimension_count)
+        .fold(1, usize::saturating_mul)
+        .min(sent.len() / size_of::<u32>())
 }

@@ -16,11 +16,13 @@ mod statement;
 use crate::channel::{Channel, IDLE_BYTES, Transport};
 use crate::frontend::{self, Message};
 use crate::output::{Authentication, Severity};
+use crate::served::{IdleTimeout, ServedSession, check_may_stay};
 use forward::Routed;
 pub use forward::{Router, Upstream};
+pub(crate) use forward::{leader_changed, pinned_state_lost, take_message, unknown_outcome};
 use portals::Portal;
 
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Result};
 use orrery_engine::{Described, Host, Mailbox, Session, Settings, TraceEvent};
 use orrery_sql::binary::receive_text;
 use std::borrow::Cow;
@@ -120,13 +122,16 @@ pub struct Backend<T, H> {
     forwarding: Option<Box<forward::Forwarding>>,
     counterpart: Option<Box<forward::Counterpart>>,
     replication: Option<Box<replication::Replication>>,
-    session: Session,
-    host: H,
+    served: ServedSession<H>,
 }
 
 impl<T: Transport, H: Host> Backend<T, H> {
     /// `session` is a new one, made a client's by [`Session::serve`].
-    pub fn new(channel: Channel<T>, session: Session, host: H) -> Self {
+    pub fn new(mut channel: Channel<T>, session: Session, host: H) -> Self {
+        if let Some(limit_bytes) = session.memory_limit_bytes() {
+            // Up to the size of a statement, too large an input fails only its statement.
+            channel.kept_bytes_max = limit_bytes.max(orrery_base::limits::STATEMENT_BYTES_MAX);
+        }
         let (settings, portals) = (session.settings().unwrap_or_default(), BTreeMap::new());
         let phase = Phase::Working;
         Backend {
@@ -140,8 +145,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             forwarding: None,
             counterpart: None,
             replication: session.is_for_replication().then(Box::default),
-            session,
-            host,
+            served: ServedSession::new((session, host)),
         }
     }
 
@@ -153,16 +157,16 @@ impl<T: Transport, H: Host> Backend<T, H> {
         self.report_settings().await;
         self.channel.output.backend_key(key.process, &key.secret);
         let Err(error) = self.converse_until_told().await else { return Ok(()) };
-        drop((self.portals, self.session));
-        first(pin!(self.channel.send_fatal(&error)), self.host.sleep(FATAL_SEND_MICROS)).await;
+        drop((self.portals, self.served.session));
+        first(pin!(self.channel.send_fatal(&error)), self.served.host.sleep(FATAL_SEND_MICROS)).await;
         Err(error)
     }
 
     /// A session that is told to end finishes what the database does for it, because that may be a commit whose outcome the client must
     /// hear. It does not wait for the client any more.
     async fn converse_until_told(&mut self) -> Result<()> {
-        let (mailbox, is_waiting) = (self.session.mailbox().clone(), self.channel.is_waiting.clone());
-        let (sleep, mut grace) = (self.host.timer(), None);
+        let (mailbox, is_waiting) = (self.served.session.mailbox().clone(), self.channel.is_waiting.clone());
+        let (sleep, mut grace) = (self.served.host.timer(), None);
         let mut conversation = pin!(self.converse());
         poll_fn(|context| {
             let end = mailbox.poll_end(context.waker());
@@ -181,7 +185,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
 
     /// Errors: why the session is to end, if it is.
     fn check_not_ended(&self) -> Step {
-        self.session.mailbox().end().map_or(Ok(()), |error| Err(Ends::Connection(error)))
+        self.served.session.mailbox().end().map_or(Ok(()), |error| Err(Ends::Connection(error)))
     }
 
     async fn converse(&mut self) -> Result<()> {
@@ -234,8 +238,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
         if self.phase == Phase::Idle {
             let text =
                 if let Message::Query(text) | Message::Parse { text, .. } = request { text } else { &[] };
-            let admitted = self.host.admit(&self.session, text).await;
-            if self.counterpart.is_some() && self.session.is_on_follower() {
+            let admitted = self.served.admit(text).await;
+            if self.counterpart.is_some() && self.served.session.is_on_follower() {
                 return Err(Ends::Connection(Mailbox::shutdown()));
             }
             admitted?;
@@ -279,24 +283,15 @@ impl<T: Transport, H: Host> Backend<T, H> {
     /// the channel's.
     async fn next_message(&mut self, body: &mut Vec<u8>) -> Result<u8> {
         let is_idle = self.phase == Phase::Idle;
-        let (timeout_ms, code, what) = match is_idle {
-            true => (self.settings.idle_session_timeout_ms, SqlState::IDLE_SESSION_TIMEOUT, "session"),
-            false => (
-                self.settings.idle_in_transaction_timeout_ms,
-                SqlState::IDLE_IN_TRANSACTION_SESSION_TIMEOUT,
-                "in-transaction",
-            ),
-        };
-        let mut timer = (timeout_ms > 0).then(|| self.host.sleep(timeout_ms.saturating_mul(1000)));
+        let mut timeout = IdleTimeout::start(&self.served.host, &self.settings, !is_idle);
         loop {
-            let mailbox = self.session.mailbox();
+            let mailbox = self.served.session.mailbox();
             let bytes_max = if self.counterpart.is_some() { forward::bytes_max } else { frontend::bytes_max };
             let message = async { Some(self.channel.message(body, bytes_max).await) };
             // `serve` has left this task's waker with the mailbox.
             let other = poll_fn(|context| {
-                if timer.as_mut().is_some_and(|timer| timer.as_mut().poll(context).is_ready()) {
-                    let message = format!("terminating connection due to idle-{what} timeout");
-                    return Poll::Ready(Some(Err(Error::new(code, message))));
+                if let Err(error) = timeout.check(context) {
+                    return Poll::Ready(Some(Err(error)));
                 }
                 if is_idle && mailbox.has_news() { Poll::Ready(None) } else { Poll::Pending }
             });
@@ -311,9 +306,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
     /// Reports the error of a message. Errors: why the session is to end, if that is what cancelled the
     /// statement.
     fn fail(&mut self, error: &Error) -> Result<()> {
-        self.host.trace(TraceEvent::Failed(error));
-        self.session.mailbox().end().map_or(Ok(()), Err)?;
-        self.session.fail_transaction();
+        self.served.host.trace(TraceEvent::Failed(error));
+        self.served.session.mailbox().end().map_or(Ok(()), Err)?;
+        self.served.session.fail_transaction();
         self.send_notices();
         self.channel.output.report(Severity::Error, error);
         self.phase = Phase::Skipping;
@@ -322,22 +317,22 @@ impl<T: Transport, H: Host> Backend<T, H> {
 
     /// Ends the implicit block, and says ReadyForQuery.
     async fn end_round(&mut self) -> Result<()> {
-        let mut block = self.session.transaction_status();
-        if block.is_some() && self.session.is_in_implicit_block() {
+        let mut block = self.served.session.transaction_status();
+        if block.is_some() && self.served.session.is_in_implicit_block() {
             self.portals.clear();
-            self.session.mailbox().end().map_or(Ok(()), Err)?;
-            let commit = self.session.commit()?;
-            if let Err(error) = self.host.run(commit).await {
+            self.served.session.mailbox().end().map_or(Ok(()), Err)?;
+            let commit = self.served.session.commit()?;
+            if let Err(error) = self.served.host.run(commit).await {
                 self.fail(&error)?;
             }
             self.refresh_settings();
-            block = self.session.transaction_status();
+            block = self.served.session.transaction_status();
         }
-        self.host.trace(TraceEvent::Answered { is_in_transaction: block.is_some() });
+        self.served.host.trace(TraceEvent::Answered { is_in_transaction: block.is_some() });
         self.phase = if block.is_some() { Phase::IdleInBlock } else { Phase::Idle };
         if block.is_none() {
             self.portals.clear();
-            self.host.release();
+            self.served.release();
             self.send_notifications();
         }
         self.report_settings().await;
@@ -352,26 +347,21 @@ impl<T: Transport, H: Host> Backend<T, H> {
     async fn rest(&mut self) -> Result<()> {
         self.channel.flush().await?;
         self.channel.shrink();
-        let mailbox = self.session.mailbox();
-        if self.phase != Phase::Idle || !mailbox.has_news() {
-            return Ok(());
-        }
-        match mailbox.take_lost_leader() {
-            true if self.session.has_leader_state() => Err(forward::pinned_state_lost()),
-            true if self.forwarding.is_none() => Err(Mailbox::shutdown()),
-            _ if mailbox.is_draining() => Err(mailbox.drain_reason()),
-            _ => Ok(()),
+        if self.phase == Phase::Idle {
+            check_may_stay(&self.served.session, self.forwarding.is_some())
+        } else {
+            Ok(())
         }
     }
 
     fn send_notifications(&mut self) {
-        for notification in self.session.mailbox().take_notifications() {
+        for notification in self.served.session.mailbox().take_notifications() {
             self.channel.output.notification(&notification);
         }
     }
 
     fn refresh_settings(&mut self) {
-        if let Some(settings) = self.session.settings() {
+        if let Some(settings) = self.served.session.settings() {
             self.channel.output.charset = settings.charset;
             self.settings = settings;
         }
@@ -382,7 +372,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         self.send_notices();
         // libpq uses this to find a cluster's leader among its hosts.
         if self.counterpart.is_none() && (self.reported_standby.is_none() || self.forwarding.is_some()) {
-            let is_standby = self.session.is_standby();
+            let is_standby = self.served.session.is_standby();
             if self.reported_standby.replace(is_standby) != Some(is_standby) {
                 self.channel.output.parameter_status("in_hot_standby", if is_standby { "on" } else { "off" });
             }
@@ -393,7 +383,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
         let known = self.reported.replace(self.settings.clone());
         if known.as_ref().is_none_or(|known| !known.has_roles_of(&self.settings)) {
             // If the session lost its role, its next statement reports that.
-            for (name, value) in self.host.run(self.session.authorization()).await.iter().flatten() {
+            for (name, value) in
+                self.served.host.run(self.served.session.authorization()).await.iter().flatten()
+            {
                 self.channel.output.parameter_status(name, value);
             }
         }
@@ -419,7 +411,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
 }
 
 /// The answer that comes first; of two at once, the left one.
-async fn first<T>(
+pub(crate) async fn first<T>(
     mut left: impl Future<Output = T> + Unpin,
     mut right: impl Future<Output = T> + Unpin,
 ) -> T {

@@ -48,7 +48,8 @@ impl Portal {
 impl<T: Transport, H: Host> Backend<T, H> {
     /// A named portal's query reads the snapshot of its Bind. Its rows are still made only when they are asked for.
     pub(super) async fn take_snapshot(&mut self, portal: &mut Portal) -> Step {
-        let may_wait = self.session.transaction_status().is_some() && self.channel.peek() != Some(b'E');
+        let may_wait =
+            self.served.session.transaction_status().is_some() && self.channel.peek() != Some(b'E');
         match may_wait && portal.statement.prepared.as_ref().is_some_and(|it| it.only_reads()) {
             true => self.open(portal).await,
             false => Ok(()),
@@ -64,8 +65,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         self.set_results_aside().await;
         // The described types hold, but no row may go straight to the client.
         let direct = Some(DirectOutput { described: &portal.statement, write_rows: &mut |_| false });
-        let answer =
-            self.session.run(&mut self.host, Request { direct, ..Request::new(prepared, params) }).await?;
+        let answer = self.served.execute_here(Request { direct, ..Request::new(prepared, params) }).await?;
         if let Execution::Rows(rows) = answer.into_execution() {
             portal.statement.check_fields(rows.fields())?;
             portal.cursor = Some(Box::new(Cursor::new(rows)));
@@ -77,7 +77,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
     pub(super) async fn share_portal(&mut self, prepared: &Prepared) -> Step {
         match prepared.cursor_use() {
             Some(CursorUse::Reads(name)) if self.portals.get(name).is_some_and(|it| !it.is_cursor) => {
-                self.session.check_usable_for(prepared)?;
+                self.served.session.check_usable_for(prepared)?;
                 Box::pin(self.turn_into_cursor(name)).await
             }
             _ => Ok(()),
@@ -97,21 +97,22 @@ impl<T: Transport, H: Host> Backend<T, H> {
             return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).into());
         };
         // A cursor ends with its transaction, as the portal would have.
-        self.session.begin_implicit_block(self.host.now());
+        self.served.session.begin_implicit_block(self.served.host.now());
         self.open(&mut portal).await?;
         let empty = PortalRows { fields, sent_count: 0, batch: None, rest: None };
         let rows = portal.cursor.take().map_or(Ok(empty), |it| it.into_rows())?;
-        let keeping = self.session.keep_as_cursor((&name, portal.number), prepared, rows);
-        self.host.run(until(self.deadline(), keeping)).await?;
+        let keeping = self.served.session.keep_as_cursor((&name, portal.number), prepared, rows);
+        self.served.host.run(until(self.deadline(), keeping)).await?;
         self.portals.insert(name, Portal { is_cursor: true, ..portal });
         Ok(())
     }
 
     /// Execute, of one of the session's cursors.
     pub(super) async fn execute_cursor(&mut self, name: &str, row_count_max: Option<u64>) -> Step {
-        self.session.cursor_fields(name).ok_or_else(|| no_portal(name))?;
+        self.served.session.cursor_fields(name).ok_or_else(|| no_portal(name))?;
         let count = row_count_max.map_or("ALL".to_owned(), |it| it.to_string());
-        let prepared = &self.session.prepare(&format!("FETCH FORWARD {count} FROM {}", quoted(name)))?;
+        let prepared =
+            &self.served.session.prepare(&format!("FETCH FORWARD {count} FROM {}", quoted(name)))?;
         let call = Call { prepared, params: Vec::new(), bound: None, is_last: true, row_count_max };
         let Some(mut cursor) = self.start(call).await? else { return Ok(()) };
         cursor.tag_as_query();
@@ -126,7 +127,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
     /// Runs a CLOSE that names a portal. Returns whether nothing is left for the engine to do.
     pub(super) fn close_portal_by_name(&mut self, prepared: &Prepared) -> Step<bool> {
         let Some(CursorUse::Closes(name)) = prepared.cursor_use() else { return Ok(false) };
-        self.session.check_usable_for(prepared)?;
+        self.served.session.check_usable_for(prepared)?;
         let is_done = self.portals.remove(name).is_some_and(|it| !it.is_cursor);
         if is_done {
             self.channel.output.command_complete("CLOSE CURSOR");
@@ -139,7 +140,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         match prepared.cursor_use() {
             Some(CursorUse::ClosesAll) => self.portals.clear(),
             Some(CursorUse::ClosesLater) => {
-                let last = self.session.last_portal_kept();
+                let last = self.served.session.last_portal_kept();
                 self.portals.retain(|_, portal| portal.number <= last);
             }
             _ => {}

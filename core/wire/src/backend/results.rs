@@ -84,7 +84,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         let mut row_count = 0;
         while Some(row_count) != row_count_max {
             let Some(batch) = &cursor.batch else {
-                cursor.pull(&mut self.host).await;
+                cursor.pull(&mut self.served.host).await;
                 if cursor.batch.is_some() {
                     continue;
                 }
@@ -124,8 +124,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
         {
             cursor.resume(deadline);
             let outcome = match cursor.rest.take() {
-                Some(rows) if self.session.transaction_status() != Some(true) => {
-                    self.host.run(self.session.set_aside(rows)).await
+                Some(rows) if self.served.session.transaction_status() != Some(true) => {
+                    self.served.host.run(self.served.session.set_aside(rows)).await
                 }
                 _ => {
                     let message = "the portal was suspended when its transaction failed";
@@ -142,6 +142,6 @@ impl<T: Transport, H: Host> Backend<T, H> {
     /// When a statement that begins now has taken too long.
     pub(super) fn deadline(&self) -> Option<Micros> {
         let timeout_ms = self.settings.statement_timeout_ms;
-        (timeout_ms > 0).then(|| self.host.now().saturating_add(timeout_ms.saturating_mul(1000)))
+        (timeout_ms > 0).then(|| self.served.host.now().saturating_add(timeout_ms.saturating_mul(1000)))
     }
 }

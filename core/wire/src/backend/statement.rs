@@ -37,9 +37,10 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 return Box::pin(self.replicate(command)).await;
             }
         }
-        self.host.trace(TraceEvent::Text(text));
-        let statements = self.session.off_thread(text.len(), || self.session.prepare_script(text))?;
-        self.host.trace(TraceEvent::Parsed);
+        self.served.host.trace(TraceEvent::Text(text));
+        let statements =
+            self.served.session.off_thread(text.len(), || self.served.session.prepare_script(text))?;
+        self.served.host.trace(TraceEvent::Parsed);
         let count = statements.len();
         if count == 0 {
             self.channel.output.signal(Signal::EmptyQuery);
@@ -48,7 +49,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             if count > 1 {
                 self.check_not_ended()?;
             }
-            let begun = self.host.now();
+            let begun = self.served.host.now();
             let outcome = self
                 .run_whole(Call {
                     prepared: &prepared,
@@ -58,7 +59,12 @@ impl<T: Transport, H: Host> Backend<T, H> {
                     row_count_max: None,
                 })
                 .await;
-            self.host.observe(&prepared, begun, &self.settings, outcome.as_ref().err().map(Ends::error));
+            self.served.host.observe(
+                &prepared,
+                begun,
+                &self.settings,
+                outcome.as_ref().err().map(Ends::error),
+            );
             outcome.map_err(|ends| ends.map(|error| places.restore(error).shifted(offset)))?;
             self.flush_if_full().await?;
         }
@@ -84,23 +90,23 @@ impl<T: Transport, H: Host> Backend<T, H> {
         if prepared.ends_block() {
             self.portals.clear();
         } else if !is_last && !prepared.runs_alone() || self.may_fail_after_commit(prepared, bound) {
-            self.session.begin_implicit_block(self.host.now());
+            self.served.session.begin_implicit_block(self.served.host.now());
         }
         if self.close_portal_by_name(prepared)? {
             return Ok(None);
         }
         self.set_results_aside().await;
         if prepared.is_copy_in() {
-            self.host.pace(&self.session, prepared).await?;
+            self.served.host.pace(&self.served.session, prepared).await?;
             return Box::pin(self.copy_in(prepared)).await.map(|()| None);
         }
         if prepared.is_copy_out() {
-            self.host.pace(&self.session, prepared).await?;
+            self.served.host.pace(&self.served.session, prepared).await?;
             return Box::pin(self.copy_out(prepared)).await.map(|()| None);
         }
         let answer = match bound {
             Some(bound) => self.run_described(prepared, params, bound, row_count_max).await,
-            None => self.session.run(&mut self.host, Request::new(prepared, params)).await,
+            None => self.served.execute_here(Request::new(prepared, params)).await,
         };
         if let Ok(Answer::Written(tag)) = answer {
             self.channel.output.command_complete(tag);
@@ -168,8 +174,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
                     .all(|row| output.data_row(layout, |index| row.value(index).map(Datum::from)).is_ok())
         };
         let direct = Some(DirectOutput { described, write_rows });
-        let answer =
-            self.session.run(&mut self.host, Request { direct, ..Request::new(prepared, params) }).await;
+        let answer = self.served.execute_here(Request { direct, ..Request::new(prepared, params) }).await;
         if !matches!(answer, Ok(Answer::Written(_))) {
             output.bytes.truncate(start);
         }
@@ -178,7 +183,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
 
     /// Sends what routines have raised.
     pub(super) fn send_notices(&mut self) {
-        for notice in self.session.take_notices() {
+        for notice in self.served.session.take_notices() {
             self.channel.output.report(Severity::Notice(notice.severity), &notice.report);
         }
     }

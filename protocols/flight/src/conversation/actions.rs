@@ -69,8 +69,7 @@ impl<H: Host> Conversation<H> {
 
     /// The schemas of a statement's rows and of its parameters.
     pub(super) async fn describe(&mut self, prepared: Arc<Prepared>) -> Result<(Vec<u8>, Vec<u8>)> {
-        let description =
-            self.served.host.run(self.served.session.declare(Some(prepared), Vec::new())).await?.description;
+        let description = self.served.declare(prepared).await?;
         let parameters: Vec<_> = description
             .parameters
             .iter()

@@ -5,7 +5,7 @@ use crate::protobuf::Fields;
 use arrow_schema::Schema;
 use orrery_base::{Error, Result};
 use orrery_engine::{Host, Prepared};
-use orrery_gateway::served::{Served, quote_name};
+use orrery_gateway::served::{ServedSession, quote_name};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 use std::sync::Arc;
@@ -49,7 +49,7 @@ impl Target {
     /// Creates or replaces the table as asked, and returns the INSERT for the stream's columns. Errors: 42P01, 42P07, 42703.
     pub(super) async fn prepare(
         &self,
-        served: &mut Served<impl Host>,
+        served: &mut ServedSession<impl Host>,
         schema: &Schema,
         types: &[SqlType],
     ) -> Result<Arc<Prepared>> {
@@ -80,7 +80,7 @@ impl Target {
             names.join(", "),
             places.join(", ")
         ))?;
-        served.host.run(served.session.describe_statement(&insert)).await?;
+        served.describe(&insert).await?;
         Ok(insert)
     }
 }

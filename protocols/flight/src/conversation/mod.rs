@@ -10,8 +10,8 @@ use crate::grpc::Method;
 use crate::protobuf::{Fields, Message};
 use crate::{advisor, reflection};
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Host, Prepared, Session, TraceEvent};
-use orrery_gateway::served::{Served, unless};
+use orrery_engine::{Host, Prepared, TraceEvent};
+use orrery_gateway::served::{ServedSession, unless};
 use queries::Reply;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,12 +36,12 @@ pub struct Conversation<H> {
     transaction: Option<u64>,
     last_handle: u64,
     is_closed: bool,
-    served: Served<H>,
+    served: ServedSession<H>,
 }
 
 impl<H: Host> Conversation<H> {
     /// Handles count on from `random`, so that those of another session name nothing here.
-    pub fn new(client: (Session, H), random: u64) -> Self {
+    pub fn new(served: ServedSession<H>, random: u64) -> Self {
         Conversation {
             tickets: BTreeMap::new(),
             replies: BTreeMap::new(),
@@ -50,7 +50,7 @@ impl<H: Host> Conversation<H> {
             transaction: None,
             last_handle: random >> 1,
             is_closed: false,
-            served: Served::new(client),
+            served,
         }
     }
 
@@ -71,10 +71,10 @@ impl<H: Host> Conversation<H> {
             self.served.host.trace(TraceEvent::Failed(error));
         }
         // The protocol has no place for them.
-        self.served.session.take_notices();
+        self.served.take_notices();
         if self.upload.is_none() && !self.tickets.values().chain(self.replies.values()).any(Reply::is_reading)
         {
-            self.served.rest();
+            self.served.finish_request();
         }
         outcome
     }
@@ -118,7 +118,7 @@ impl<H: Host> Conversation<H> {
         for reply in self.tickets.values_mut().chain(self.replies.values_mut()) {
             reply.set_aside(&mut self.served).await;
         }
-        self.served.rest();
+        self.served.finish_request();
         self.served.admit(text).await?;
         self.begin_block().await
     }

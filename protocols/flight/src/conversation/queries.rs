@@ -6,8 +6,8 @@ use crate::metadata;
 use crate::protobuf::{Fields, Message};
 use arrow_schema::SchemaRef;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Execution, Host, Prepared, Request, Rows};
-use orrery_gateway::served::Served;
+use orrery_engine::{Execution, Host, Prepared, Rows};
+use orrery_gateway::served::ServedSession;
 use orrery_types::datum::Datum;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ impl Reply {
         matches!(&self.rest, Some(Ok(rows)) if rows.is_reading())
     }
 
-    pub(super) async fn set_aside(&mut self, served: &mut Served<impl Host>) {
+    pub(super) async fn set_aside(&mut self, served: &mut ServedSession<impl Host>) {
         if self.is_reading()
             && let Some(Ok(rows)) = self.rest.take()
         {
@@ -46,7 +46,7 @@ impl Reply {
         }
     }
 
-    pub(super) fn end(&mut self, served: &mut Served<impl Host>, error: Option<&Error>) {
+    pub(super) fn end(&mut self, served: &mut ServedSession<impl Host>, error: Option<&Error>) {
         self.rest = None;
         if let Some((prepared, begun)) = self.running.take() {
             served.observe(&prepared, begun, error);
@@ -54,7 +54,7 @@ impl Reply {
     }
 
     /// Encodes the next batch, and returns its size in bytes.
-    async fn advance(&mut self, served: &mut Served<impl Host>) -> Result<usize> {
+    async fn advance(&mut self, served: &mut ServedSession<impl Host>) -> Result<usize> {
         let Some(rest) = self.rest.take() else { return Ok(0) };
         let next = async {
             let (rows, Some(batch)) = served.host.run(rest?.next_batch()).await? else { return Ok(None) };
@@ -155,14 +155,8 @@ impl<H: Host> Conversation<H> {
 
     async fn open(&mut self, prepared: Arc<Prepared>, params: Vec<Datum>) -> Result<(SchemaRef, Reply)> {
         let served = &mut self.served;
-        served.check(&prepared).await?;
         let begun = served.host.now();
-        let rows = match served
-            .session
-            .run(&mut served.host, Request::new(&prepared, params))
-            .await
-            .map(|it| it.into_execution())
-        {
+        let rows = match served.execute(&prepared, params).await {
             Ok(Execution::Rows(rows)) => rows,
             done => {
                 served.observe(&prepared, begun, done.as_ref().err());

@@ -8,7 +8,7 @@ use crate::malformed;
 use crate::protobuf::{Fields, Message};
 use orrery_arrow::item_of;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Execution, Host, Prepared, Request};
+use orrery_engine::{Execution, Host, Prepared};
 use orrery_types::SqlType;
 use orrery_types::columns::{Batch, datum_at};
 use orrery_types::datum::Datum;
@@ -93,6 +93,7 @@ impl<H: Host> Conversation<H> {
     }
 
     async fn receive(&mut self, upload: &mut Upload, bytes: &[u8]) -> Result<()> {
+        upload.decoder.memory_limit_bytes = self.served.session.memory_limit_bytes();
         let lacked_schema = upload.decoder.schema.is_none();
         let batch =
             self.served.session.off_thread(bytes.len(), || upload.decoder.decode(Fields::new(bytes)?))?;
@@ -136,8 +137,8 @@ impl<H: Host> Conversation<H> {
             Purpose::Bind(handle) if has_lists => self.statement(handle)?.prepared.clone(),
             _ => return Ok(()),
         };
-        let described = self.served.host.run(self.served.session.declare(Some(prepared), Vec::new())).await?;
-        decoder.expect(&described.description.parameters)
+        let described = self.served.declare(prepared).await?;
+        decoder.expect(&described.parameters)
     }
 
     async fn finish(&mut self, upload: Upload) -> Result<Option<Message>> {
@@ -159,12 +160,10 @@ impl<H: Host> Conversation<H> {
         batch: Batch,
     ) -> Result<u64> {
         let served = &mut self.served;
-        served.check(prepared).await?;
         let is_change = matches!(prepared.command(), Some("INSERT" | "UPDATE" | "DELETE"));
-        if is_change && served.host.run(served.session.describe_statement(prepared)).await?.fields.is_none() {
-            served.host.pace(&served.session, prepared).await?;
+        if is_change && served.describe(prepared).await?.fields.is_none() {
             let begun = served.host.now();
-            let outcome = served.host.run(served.session.execute_many(prepared, types.to_vec(), batch)).await;
+            let outcome = served.execute_many(prepared, types.to_vec(), batch).await;
             return self.count(prepared, begun, outcome).await;
         }
         let (mut row_count, cancel_count) = (0, served.session.mailbox().cancel_count());
@@ -180,10 +179,9 @@ impl<H: Host> Conversation<H> {
     }
 
     async fn update(&mut self, prepared: &Arc<Prepared>, params: Vec<Datum>) -> Result<u64> {
-        self.served.check(prepared).await?;
         let begun = self.served.host.now();
-        let outcome = self.served.session.run(&mut self.served.host, Request::new(prepared, params)).await;
-        self.count(prepared, begun, outcome.map(|it| it.into_execution())).await
+        let outcome = self.served.execute(prepared, params).await;
+        self.count(prepared, begun, outcome).await
     }
 
     /// Runs a statement to its end, and discards its rows.

@@ -12,7 +12,7 @@ use arrow_array::{ArrayRef, RecordBatch};
 use arrow_schema::{DataType, Field, Schema};
 use orrery_base::{Error, Result};
 use orrery_engine::Host;
-use orrery_gateway::served::{Served, Table};
+use orrery_gateway::served::{ServedSession, Table};
 use orrery_types::SqlType;
 use orrery_types::columns::array_of;
 use orrery_types::datum::Datum;
@@ -73,7 +73,7 @@ const TYPE_NAMES: &str = "type_name data_type column_size? literal_prefix? liter
 
 /// Errors: 0A000 for any other command.
 pub(crate) async fn answer(
-    served: &mut Served<impl Host>,
+    served: &mut ServedSession<impl Host>,
     name: &str,
     command: Fields<'_>,
 ) -> Result<RecordBatch> {
@@ -84,7 +84,7 @@ pub(crate) async fn answer(
             .collect()
     };
     let (sql, params, names) = match name {
-        "CommandGetSqlInfo" => return sql_info::answer(command, served.session.is_on_follower()),
+        "CommandGetSqlInfo" => return sql_info::answer(command),
         "CommandGetTables" => return tables(served, command, filters(3)?).await,
         "CommandGetCatalogs" => ("SELECT current_database()", Vec::new(), "catalog_name"),
         "CommandGetDbSchemas" => (SCHEMAS, filters(2)?, "catalog_name? db_schema_name"),
@@ -115,7 +115,7 @@ pub(crate) async fn answer(
 }
 
 async fn tables(
-    served: &mut Served<impl Host>,
+    served: &mut ServedSession<impl Host>,
     command: Fields<'_>,
     filters: Vec<Datum>,
 ) -> Result<RecordBatch> {
@@ -139,13 +139,11 @@ async fn tables(
 }
 
 /// It describes casts to the columns' types, since the client may have no right to select from the table.
-async fn table_schema(served: &mut Served<impl Host>, oid: Datum) -> Result<Schema> {
+async fn table_schema(served: &mut ServedSession<impl Host>, oid: Datum) -> Result<Schema> {
     let columns = served.query(COLUMNS, vec![oid]).await?.rows;
     let casts: Vec<_> = columns.iter().map(|it| format!("NULL::{}", text(&it[1]))).collect();
     let prepared = served.session.prepare(&format!("SELECT {}", casts.join(", ")))?;
-    let types = schema_of(
-        &served.host.run(served.session.describe_statement(&prepared)).await?.fields.unwrap_or_default(),
-    );
+    let types = schema_of(&served.describe(&prepared).await?.fields.unwrap_or_default());
     let field = |(field, column): (&Arc<Field>, &Vec<Datum>)| {
         let mut field = Field::clone(field)
             .with_name(text(&column[0]))

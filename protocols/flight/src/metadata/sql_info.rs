@@ -21,12 +21,12 @@ const MEMBERS: [&str; 6] =
     ["string_value", "bool_value", "bigint_value", "int32_bitmask", "string_list", "int32_to_int32_list_map"];
 
 /// By the numbers of the enum `SqlInfo`.
-fn facts(is_read_only: bool) -> Vec<(u32, Value)> {
+fn facts() -> Vec<(u32, Value)> {
     use Value::{Flag, Keywords, Number, Text};
     vec![
         (0, Text("Orrery")),
         (1, Text(env!("CARGO_PKG_VERSION"))),
-        (3, Flag(is_read_only)),
+        (3, Flag(false)),
         (4, Flag(true)),    // SQL
         (5, Flag(false)),   // Substrait
         (8, Number(1)),     // actions for transactions, but not for savepoints
@@ -49,8 +49,8 @@ fn facts(is_read_only: bool) -> Vec<(u32, Value)> {
     ]
 }
 
-pub(super) fn answer(command: Fields<'_>, is_read_only: bool) -> Result<RecordBatch> {
-    let mut facts = facts(is_read_only);
+pub(super) fn answer(command: Fields<'_>) -> Result<RecordBatch> {
+    let mut facts = facts();
     facts.retain(|fact| {
         command.integers(1).next().is_none() || command.integers(1).any(|it| it == u64::from(fact.0))
     });

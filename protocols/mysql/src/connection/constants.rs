@@ -4,7 +4,6 @@
 use super::{Connection, Done};
 use crate::sql::{Constant, ConstantKind, Translated, bytea_literal, literal};
 use orrery_base::{Result, SqlState};
-use orrery_engine::TaskRunner;
 use orrery_gateway::Gateway;
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
@@ -80,7 +79,7 @@ impl<G: Gateway> Connection<'_, G> {
     async fn parameter_types(&mut self, sql: &str) -> Result<Option<Vec<SqlType>>> {
         self.served.admit(sql).await?;
         let described = match self.served.session.prepare(sql) {
-            Ok(prepared) => self.served.host.run(self.served.session.describe_statement(&prepared)).await,
+            Ok(prepared) => self.served.describe(&prepared).await,
             Err(error) => Err(error),
         };
         match described {
@@ -92,8 +91,8 @@ impl<G: Gateway> Connection<'_, G> {
     }
 
     /// Makes an open transaction usable again.
-    pub(super) fn undo_failure(&self) -> Result<()> {
-        if self.served.is_in_transaction() { self.served.session.undo_statement() } else { Ok(()) }
+    pub(super) fn undo_failure(&mut self) -> Result<()> {
+        if self.served.is_in_transaction() { self.served.undo_statement() } else { Ok(()) }
     }
 }
 

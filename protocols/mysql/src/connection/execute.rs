@@ -6,9 +6,9 @@ use crate::errors::syntax;
 use crate::results::RowWriter;
 use crate::sql::{Command, Translated};
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Execution, Host, Prepared, Request, RowSet, Rows, TaskRunner, TraceEvent};
+use orrery_engine::{Answer, Execution, Host, Prepared, RowSet, Rows, TaskRunner, TraceEvent};
 use orrery_gateway::Gateway;
-use orrery_gateway::served::{Served, quote_name};
+use orrery_gateway::served::quote_name;
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
 use orrery_types::notice::{Notice, Severity};
@@ -82,7 +82,7 @@ impl<G: Gateway> Connection<'_, G> {
         let (prepared, params) = match (parsed.filter(|_| returning.is_none()), params) {
             (Some(parsed), Some(params)) => (parsed.clone(), params),
             (None, Some(params)) => (self.served.session.prepare(sql)?, params),
-            (_, None) => self.served.session.prepare_text(sql).map(|it| (it.prepared, it.params))?,
+            (_, None) => self.served.prepare_text(sql).map(|it| (it.prepared, it.params))?,
         };
         self.served.host.trace(TraceEvent::Parsed);
         let done = self.in_transaction(statement, &prepared, params, sink).await?;
@@ -137,7 +137,8 @@ impl<G: Gateway> Connection<'_, G> {
             Ok(_) if prepared.ends_failed_block() => self.restore_settings().await?,
             _ => {}
         }
-        self.warn(self.served.session.take_notices());
+        let notices = self.served.take_notices();
+        self.warn(notices);
         outcome
     }
 
@@ -148,44 +149,15 @@ impl<G: Gateway> Connection<'_, G> {
             self.state.next_isolation.take().map_or_else(String::new, |it| format!(" ISOLATION LEVEL {it}"));
         let sql = format!("{verb}{isolation} {}", self.state.next_access.take().unwrap_or_default());
         self.served.query(sql.trim_end(), Vec::new()).await?;
-        self.served.session.mark_statement()
+        self.served.mark_statement()
     }
 
+    /// The rows of the fast path go straight into the output.
     async fn execute(&mut self, prepared: &Arc<Prepared>, params: Vec<Datum>, sink: Sink) -> Result<Done> {
-        self.served.check(prepared).await?;
-        let execution = if prepared.command().is_some() {
-            self.served.host.pace(&self.served.session, prepared).await?;
-            if let Some(done) = self.execute_fast(prepared, &params, sink).await? {
-                return Ok(done);
-            }
-            self.served.host.run(self.served.session.execute(prepared, params)).await?
-        } else {
-            self.served
-                .session
-                .run(&mut self.served.host, Request::new(prepared, params))
-                .await?
-                .into_execution()
-        };
-        match execution {
-            Execution::Done(tag) => {
-                self.warn(tag.notices());
-                Ok(Done::Changed { row_count: tag.row_count.unwrap_or(0), insert_id: 0 })
-            }
-            Execution::Rows(rows) => Box::pin(self.send_rows(rows, sink)).await,
-        }
-    }
-
-    /// The rows of the fast path go straight into the output. Returns `None` if the statement needs the general path.
-    async fn execute_fast(
-        &mut self,
-        prepared: &Arc<Prepared>,
-        params: &[Datum],
-        sink: Sink,
-    ) -> Result<Option<Done>> {
         let status = self.status();
-        let (Served { session, host, .. }, output) = (&mut self.served, &mut self.channel.output);
+        let output = &mut self.channel.output;
         let (start, mut ids) = (output.position(), InsertIds::default());
-        let mut writer = RowWriter::new(sink == Sink::Binary, session.format());
+        let mut writer = RowWriter::new(sink == Sink::Binary, self.served.session.format());
         let take = |rows: &RowSet<'_>| match rows.fields() {
             None => true,
             Some(_) if sink.takes_ids() => {
@@ -198,15 +170,20 @@ impl<G: Gateway> Connection<'_, G> {
                     })
             }
         };
-        match session.run_fast(host, prepared, params, take).await {
-            Ok(Some(row_count)) if output.position() == start => {
-                Ok(Some(self.changed(row_count, &ids, sink)))
+        let answer = self.served.execute_direct(prepared, params, take).await;
+        if !matches!(answer, Ok(Answer::Written(_))) {
+            output.rewind(start);
+        }
+        match answer? {
+            Answer::Written(tag) if output.position() == start => {
+                Ok(self.changed(tag.row_count.unwrap_or(0), &ids, sink))
             }
-            Ok(Some(_)) => Ok(Some(Done::Rows)),
-            other => {
-                output.rewind(start);
-                other.map(|_| None)
+            Answer::Written(_) => Ok(Done::Rows),
+            Answer::Executed(Execution::Done(tag)) => {
+                self.warn(tag.notices());
+                Ok(Done::Changed { row_count: tag.row_count.unwrap_or(0), insert_id: 0 })
             }
+            Answer::Executed(Execution::Rows(rows)) => Box::pin(self.send_rows(rows, sink)).await,
         }
     }
 

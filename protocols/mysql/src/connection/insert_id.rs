@@ -4,7 +4,7 @@
 use crate::sql::literal;
 use orrery_base::Result;
 use orrery_engine::Host;
-use orrery_gateway::served::Served;
+use orrery_gateway::served::ServedSession;
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use std::collections::BTreeMap;
@@ -58,7 +58,7 @@ impl IdColumns {
     /// Errors: 42P01.
     pub(super) async fn find(
         &mut self,
-        served: &mut Served<impl Host>,
+        served: &mut ServedSession<impl Host>,
         table: &str,
     ) -> Result<Option<IdColumn>> {
         let catalog = Arc::downgrade(&served.host.run(served.session.catalog()).await?);

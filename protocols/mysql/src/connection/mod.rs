@@ -15,7 +15,7 @@ use crate::sql::variables::Context;
 use crate::sql::{self, Command};
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Host, TraceEvent};
-use orrery_gateway::served::{Served, quote_name, unless};
+use orrery_gateway::served::{ServedSession, quote_name, unless};
 use orrery_gateway::{Gateway, Login};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -44,7 +44,7 @@ pub async fn serve<G: Gateway>(gateway: G) -> Result<()> {
     let (mut channel, mut timer) = (Channel::new(gateway), None);
     let conversation = async {
         let (handshake, login) = Handshake::perform(&mut channel).await?;
-        let served = Served::new(channel.transport.log_in(login.clone()).await?);
+        let served = channel.transport.log_in(login.clone()).await?;
         timer = Some(served.host.timer());
         Connection {
             channel: &mut channel,
@@ -85,7 +85,7 @@ struct Connection<'a, G: Gateway> {
     last_statement_id: u32,
     /// Another statement of the same query follows this one.
     has_more: bool,
-    served: Served<G::Host>,
+    served: ServedSession<G::Host>,
 }
 
 /// What `COM_RESET_CONNECTION` forgets.
@@ -132,7 +132,7 @@ impl<G: Gateway> Connection<'_, G> {
                 command => unless(self.served.given_up(), self.answer(command, reader)).await?,
             }
             self.has_more = false;
-            self.served.rest();
+            self.served.finish_request();
         }
     }
 
@@ -174,7 +174,7 @@ impl<G: Gateway> Connection<'_, G> {
             if is_last {
                 return Ok(());
             }
-            self.served.rest();
+            self.served.finish_request();
             self.flush().await?;
         }
     }
@@ -195,7 +195,7 @@ impl<G: Gateway> Connection<'_, G> {
             Ok(done) => done,
             Err(error) => Box::pin(self.fail(error)).await?,
         };
-        self.served.session.mark_statement()?;
+        self.served.mark_statement()?;
         let (status, warning_count) = (self.status(), self.state.warnings.len() as u16);
         match done {
             Done::Changed { row_count, insert_id } => {
@@ -220,10 +220,10 @@ impl<G: Gateway> Connection<'_, G> {
         {
             self.served.roll_back().await?;
         } else if self.served.is_in_transaction() {
-            self.served.session.undo_statement()?;
+            self.served.undo_statement()?;
         }
         self.restore_settings().await?;
-        self.served.session.take_notices();
+        self.served.take_notices();
         self.channel.output.error(&error);
         self.state.warnings = vec![("Error", error)];
         Ok(Done::Answered)

@@ -7,7 +7,7 @@ use crate::sql::lexer::Lexer;
 use crate::sql::{Command, Translated};
 use crate::{PACKET_BYTES_MAX, parameters};
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Field, Kept, Prepared, StatementDescription, TaskRunner};
+use orrery_engine::{Field, Kept, Prepared, StatementDescription};
 use orrery_gateway::Gateway;
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
@@ -122,7 +122,7 @@ impl<G: Gateway> Connection<'_, G> {
         if prepared.wants_tables_alone() && prepared.param_count() == 0 {
             return Ok(None);
         }
-        match self.served.host.run(self.served.session.describe_statement(prepared)).await {
+        match self.served.describe(prepared).await {
             Err(error)
                 if prepared.param_count() > 0
                     && matches!(

@@ -6,7 +6,7 @@ use crate::login::APPLICATION;
 use crate::packet::Reader;
 use crate::sql::{Assignment, literal};
 use orrery_base::{Error, Result, SqlState};
-use orrery_gateway::served::{Served, quote_name};
+use orrery_gateway::served::quote_name;
 use orrery_gateway::{Gateway, Login};
 use orrery_types::datum::Datum;
 
@@ -66,7 +66,7 @@ impl<G: Gateway> Connection<'_, G> {
             return Err(in_transaction("USE"));
         }
         let login = Login { database, ..self.login.clone() };
-        let mut served = Served::new(self.channel.transport.log_in(login.clone()).await?);
+        let mut served = self.channel.transport.log_in(login.clone()).await?;
         // A client that has given up privileges must not get them back unasked.
         let role = self.served.session.current_role();
         let set_role =
@@ -90,7 +90,7 @@ impl<G: Gateway> Connection<'_, G> {
     pub(super) async fn change_user(&mut self, reader: Reader<'_>) -> Result<Done> {
         self.login = self.served.idle(self.handshake.change_user(self.channel, reader)).await??;
         self.state = State::default();
-        self.served = Served::new(self.channel.transport.log_in(self.login.clone()).await?);
+        self.served = self.channel.transport.log_in(self.login.clone()).await?;
         Ok(Done::OK)
     }
 

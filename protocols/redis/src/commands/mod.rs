@@ -71,16 +71,17 @@ impl Command {
 }
 
 macro_rules! of_connection {
-    ($($counts:pat => $($name:literal),*;)*) => {
-        [$($(Command { name: $name, access: Access::Read, handler: None, takes: |count| matches!(count, $counts) }),*),*]
+    ($($access:ident, $counts:pat => $($name:literal),*;)*) => {
+        [$($(Command { name: $name, access: Access::$access, handler: None, takes: |count| matches!(count, $counts) }),*),*]
     };
 }
 
 const OF_CONNECTION: &[Command] = &of_connection! {
-    0 => "discard", "exec", "multi", "reset", "unwatch";
-    1 => "echo", "select";
-    0.. => "command", "hello", "info", "ping", "punsubscribe", "quit", "unsubscribe";
-    1.. => "auth", "client", "config", "function", "psubscribe", "pubsub", "subscribe", "watch";
+    Read, 0 => "discard", "exec", "multi", "reset", "unwatch";
+    Read, 1 => "echo", "select";
+    Read, 0.. => "command", "hello", "info", "ping", "punsubscribe", "quit", "unsubscribe";
+    Read, 1.. => "auth", "client", "config", "function";
+    Leader, 1.. => "psubscribe", "pubsub", "subscribe", "watch";
 };
 
 static BY_NAME: LazyLock<BTreeMap<&[u8], &Command>> = LazyLock::new(|| {

@@ -85,7 +85,7 @@ async fn run(txn: &mut Txn<'_>, source: &Bytes, [keys, values]: [Reply; 2]) -> A
     ensure(source.len() <= SCRIPT_BYTES_MAX, refused("ERR the script is too long"))?;
     let (db, may_write, deadline) = (txn.db, txn.is_writing, txn.clock() + SCRIPT_MICROS_MAX);
     let too_large = || Fault::from(exceeded("the script's data is too large or too deep"));
-    let mut lua = Lua::new(sandbox::PROGRAM);
+    let mut lua = Lua::new(sandbox::PROGRAM, txn.memory_limit_bytes());
     let (script, libraries) = (sandbox::adapted(source).into(), Reply::array(sandbox::libraries_of(source)));
     let seed = txn.rng.next_u64() as i64;
     let mut input = Some(Reply::Array(vec![Reply::Bulk(script), seed.into(), keys, values, libraries]));

@@ -100,7 +100,7 @@ impl<G: Gateway> Connection<'_, G> {
     }
 
     fn info(&mut self, args: Args<'_>) -> String {
-        let role = if self.backend().session.is_on_follower() { "slave" } else { "master" };
+        let role = if self.backend().served.session.is_on_follower() { "slave" } else { "master" };
         let (version, blocked) = (env!("CARGO_PKG_VERSION"), self.hub.blocked_count());
         let connected = lock(&self.hub.clients).len();
         let sections = [
@@ -129,7 +129,7 @@ impl<G: Gateway> Connection<'_, G> {
 
     async fn is_superuser(&mut self) -> Step<bool> {
         let backend = self.backend();
-        let catalog = backend.host.run(backend.session.catalog()).await?;
+        let catalog = backend.served.host.run(backend.served.session.catalog()).await?;
         Ok(catalog.access.is_superuser(catalog.viewer.current))
     }
 

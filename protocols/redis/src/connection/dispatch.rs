@@ -4,14 +4,14 @@ use super::Connection;
 use crate::Bytes;
 use crate::args::Args;
 use crate::commands::{self, Access, Command, keys};
-use crate::fault::{Answer, Step, ensure, formatted, refused, wrong_arity};
+use crate::fault::{Answer, Fault, Step, ensure, formatted, refused, wrong_arity};
 use crate::limits::ITEM_BYTES;
 use crate::reply::{OK, Reply};
 use crate::request::violation;
 use crate::transaction::{Call, Work};
 use orrery_base::Result;
 use orrery_base::task::lock;
-use orrery_gateway::Gateway;
+use orrery_gateway::{Gateway, Moved};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -20,9 +20,9 @@ const PIPELINE_CALL_COUNT: usize = 512;
 /// The commands since MULTI.
 #[derive(Default)]
 pub(super) struct Multi {
-    calls: Vec<Call>,
+    pub(super) calls: Vec<Call>,
     pub(super) byte_count: usize,
-    has_failed: bool,
+    pub(super) has_failed: bool,
 }
 
 fn byte_count(words: &[Bytes]) -> usize {
@@ -38,13 +38,20 @@ impl<G: Gateway> Connection<'_, G> {
         }
         let call = match self.accept(&name, args.len()).await {
             Ok(command) => Call { command, db: self.state.db, args },
-            Err(fault) => {
-                self.run_pending().await?;
-                self.state.multi.iter_mut().for_each(|it| it.has_failed = true);
-                self.reply(fault.into());
-                return Ok(());
-            }
+            Err(fault) => return self.refuse(fault).await,
         };
+        if self.must_move_for(&call) {
+            self.run_pending().await?;
+            self.send().await?;
+            match Box::pin(self.move_to_leader(&call)).await {
+                Ok(Moved::No) => {}
+                Ok(Moved::AndEnded) => {
+                    self.state.has_quit = true;
+                    return Ok(());
+                }
+                Err(error) => return self.refuse(error.into()).await,
+            }
+        }
         let Command { name, access, handler, .. } = *call.command;
         lock(&self.client.labels).command = name;
         if let Some(multi) =
@@ -76,6 +83,13 @@ impl<G: Gateway> Connection<'_, G> {
                 self.run_pending().await?;
             }
         }
+        Ok(())
+    }
+
+    async fn refuse(&mut self, fault: Fault) -> Result<()> {
+        self.run_pending().await?;
+        self.state.multi.iter_mut().for_each(|multi| multi.has_failed = true);
+        self.reply(fault.into());
         Ok(())
     }
 

@@ -8,7 +8,7 @@ use crate::hub::{Job, Turn};
 use crate::reply::Reply;
 use crate::transaction::{Call, Committed, Failure, Outcome, Work};
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Host, Mailbox};
+use orrery_engine::Host;
 use orrery_gateway::Gateway;
 use std::future::poll_fn;
 use std::pin::pin;
@@ -81,7 +81,7 @@ impl<G: Gateway> Connection<'_, G> {
     }
 
     async fn attempt(&mut self, work: &mut Arc<Work>, may_share: bool) -> Result<Outcome> {
-        self.backend().session.mailbox().end().map_or(Ok(()), Err)?;
+        self.backend().served.session.mailbox().end().map_or(Ok(()), Err)?;
         let credentials = may_share.then_some(self.state.credentials);
         let job = Job { client: self.client.clone(), work: work.clone(), credentials, wait: None };
         let mut outcome = None;
@@ -105,15 +105,13 @@ impl<G: Gateway> Connection<'_, G> {
     /// A session that is told to end gets some time to learn the outcome of its commit.
     async fn transact(&mut self, jobs: &[Job]) -> Result<Committed, Failure> {
         let backend = self.backend.as_mut().expect("commands run only after a login");
-        let (mailbox, sleep, mut grace) = (backend.session.mailbox().clone(), backend.host.timer(), None);
+        let mut given_up = pin!(backend.served.given_up());
         let mut running = pin!(backend.transact(self.hub, &mut self.rng, jobs));
         poll_fn(|context| {
             if let done @ Poll::Ready(_) = running.as_mut().poll(context) {
                 return done;
             }
-            let error = std::task::ready!(mailbox.poll_end(context.waker()));
-            let grace = grace.get_or_insert_with(|| sleep(Mailbox::COMMIT_GRACE_MICROS));
-            grace.as_mut().poll(context).map(|()| Err(Failure::Unknown(error)))
+            given_up.as_mut().poll(context).map(|error| Err(Failure::Unknown(error)))
         })
         .await
     }
@@ -134,7 +132,7 @@ impl<G: Gateway> Connection<'_, G> {
                     turn => return Poll::Ready(Ok(turn)),
                 };
                 if timer.is_none() && timeout_ms > 0 {
-                    timer = Some(self.backend().host.sleep(timeout_ms.saturating_mul(1000)));
+                    timer = Some(self.backend().served.host.sleep(timeout_ms.saturating_mul(1000)));
                 }
                 is_late |= has_rung(&mut timer, context);
                 if is_late && hub.unblock(&self.client, Reply::NullArray) {
@@ -169,7 +167,7 @@ impl<G: Gateway> Connection<'_, G> {
         let claim = |at_ms| (at_ms <= now_ms).then_some(now_ms + SWEEP_MS_MAX);
         if now_ms < self.state.sweeps_from_ms
             || due.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim).is_err()
-            || backend.session.is_on_follower()
+            || backend.served.session.is_on_follower()
         {
             return Ok(());
         }

@@ -7,6 +7,7 @@ use crate::fault::{Answer, SYNTAX, Step, ensure, refused};
 use crate::reply::{OK, Reply};
 use crate::sql::Backend;
 use orrery_base::task::lock;
+use orrery_gateway::served::ServedSession;
 use orrery_gateway::{Gateway, Login};
 use sha2::{Digest, Sha256};
 
@@ -67,7 +68,10 @@ impl<G: Gateway> Connection<'_, G> {
             ("proto", Reply::Integer(if is_resp3 { 3 } else { 2 })),
             ("id", self.client.id.into()),
             ("mode", "standalone".into()),
-            ("role", if self.backend().session.is_on_follower() { "replica" } else { "master" }.into()),
+            (
+                "role",
+                if self.backend().served.session.is_on_follower() { "replica" } else { "master" }.into(),
+            ),
             ("modules", Reply::Array(Vec::new())),
         ]))
     }
@@ -87,12 +91,16 @@ impl<G: Gateway> Connection<'_, G> {
         };
         // A secret that the rules did not check proves nothing.
         let checked = if self.gateway.needs_secret(&user, &login.database) { secret } else { b"" };
-        let (session, host) = Box::pin(self.gateway.log_in(login)).await?;
+        let served = Box::pin(self.gateway.log_in(login)).await?;
         self.state.credentials = Sha256::digest([user.as_bytes(), b"\0", checked].concat()).into();
-        lock(&self.client.inbox).mailbox = Some(session.mailbox().clone());
         lock(&self.client.labels).user = user;
-        lock(&self.hub.clients).insert(self.client.id, self.client.clone());
-        self.backend = Some(Backend::new(session, host));
+        self.adopt(served);
         Ok(())
+    }
+
+    pub(super) fn adopt(&mut self, served: ServedSession<G::Host>) {
+        lock(&self.client.inbox).mailbox = Some(served.session.mailbox().clone());
+        lock(&self.hub.clients).insert(self.client.id, self.client.clone());
+        self.backend = Some(Backend::new(served));
     }
 }

@@ -4,6 +4,7 @@ mod admin;
 mod dispatch;
 mod jobs;
 mod login;
+pub(crate) mod moving;
 mod subscriptions;
 
 use crate::Bytes;
@@ -16,8 +17,9 @@ use crate::sql::Backend;
 use crate::transaction::{Call, Watched};
 use orrery_base::rng::Rng;
 use orrery_base::task::lock;
-use orrery_base::{BoxFuture, Error, Result, SqlState};
+use orrery_base::{BoxFuture, Result};
 use orrery_engine::{Host, Kept};
+use orrery_gateway::served::IdleTimeout;
 use orrery_gateway::{Gateway, Login};
 use std::collections::BTreeSet;
 use std::future::poll_fn;
@@ -38,13 +40,14 @@ const TICK_MICROS_MAX: u64 = 5_000_000;
 /// Serves the client at `address` until it leaves. `login` names the database, and the role of a client that names none. Errors: why the
 /// connection ended, unless by QUIT.
 pub async fn serve<G: Gateway>(gateway: G, hub: &Hub, login: Login, address: String) -> Result<()> {
-    let mut seed = [0; 8];
-    gateway.fill_random(&mut seed);
-    let client =
-        Arc::new(Client { id: hub.last_client_id.fetch_add(1, Ordering::Relaxed) + 1, ..Client::default() });
-    lock(&client.labels).address = address;
-    let (rng, state) = (Rng::new(u64::from_le_bytes(seed)), State::default());
-    Connection { state, backend: None, gateway, hub, client, login, rng }.converse().await
+    let mut connection = Connection::new(gateway, hub, login);
+    lock(&connection.client.labels).address = address;
+    let first = connection.state.decoder.buffer();
+    connection.gateway.receive(first).await?;
+    if first.first() == Some(&TLS_HANDSHAKE) {
+        Box::pin(connection.gateway.start_tls(std::mem::take(first))).await?;
+    }
+    connection.converse().await
 }
 
 struct Connection<'a, G: Gateway> {
@@ -84,13 +87,19 @@ struct State {
     checked_ms: i64,
 }
 
-impl<G: Gateway> Connection<'_, G> {
+impl<'a, G: Gateway> Connection<'a, G> {
+    fn new(gateway: G, hub: &'a Hub, login: Login) -> Self {
+        let mut seed = [0; 8];
+        gateway.fill_random(&mut seed);
+        let rng = Rng::new(u64::from_le_bytes(seed));
+        let client = Arc::new(Client {
+            id: hub.last_client_id.fetch_add(1, Ordering::Relaxed) + 1,
+            ..Client::default()
+        });
+        Connection { state: State::default(), backend: None, gateway, hub, client, login, rng }
+    }
+
     async fn converse(&mut self) -> Result<()> {
-        let first = self.state.decoder.buffer();
-        self.gateway.receive(first).await?;
-        if first.first() == Some(&TLS_HANDSHAKE) {
-            Box::pin(self.gateway.start_tls(std::mem::take(first))).await?;
-        }
         loop {
             let answered = self.answer_all().await;
             answered.and(self.send().await)?;
@@ -127,34 +136,30 @@ impl<G: Gateway> Connection<'_, G> {
         let held = state.watched_bytes + state.multi.as_ref().map_or(0, |it| it.byte_count);
         state.memory = None;
         if held + state.decoder.byte_count() > UNCOUNTED_BYTES {
-            state.memory = backend.session.keep(held + state.decoder.byte_count())?;
+            state.memory = backend.served.session.keep(held + state.decoder.byte_count())?;
         }
         state.decoder.next(REQUEST_BYTES_MAX.saturating_sub(held))
     }
 
     /// Waits for input or a message. Errors: 08006, 54000, 57P01, 57P05, 28P01.
     async fn wait(&mut self) -> Result<()> {
-        let mut idle = self.backend.as_ref().filter(|_| self.subscription_count() == 0).and_then(|it| {
-            let timeout_ms = it.session.settings()?.idle_session_timeout_ms;
-            (timeout_ms > 0).then(|| it.host.sleep(timeout_ms.saturating_mul(1000)))
-        });
+        let mut idle = self.backend.as_ref().filter(|_| self.subscription_count() == 0).and_then(
+            |Backend { served, .. }| {
+                Some(IdleTimeout::start(&served.host, &*served.session.settings()?, false))
+            },
+        );
         loop {
             self.sweep_if_due().await?;
             self.start_tick();
             let (client, state, gateway) = (&self.client, &mut self.state, &mut self.gateway);
-            let has_news = poll_fn(|context| {
+            let has_news = poll_fn(|context| -> Poll<Result<bool>> {
                 check_idle(client, context)?;
                 if pin!(gateway.receive(state.decoder.buffer())).poll(context)?.is_ready()
                     || !lock(&client.inbox).messages.is_empty()
                 {
                     return Poll::Ready(Ok(true));
                 }
-                if has_rung(&mut idle, context) {
-                    return Poll::Ready(Err(Error::new(
-                        SqlState::IDLE_SESSION_TIMEOUT,
-                        "the client was idle for too long",
-                    )));
-                }
+                idle.iter_mut().try_for_each(|timeout| timeout.check(context))?;
                 if has_rung(&mut state.tick, context) { Poll::Ready(Ok(false)) } else { Poll::Pending }
             });
             if has_news.await? {
@@ -166,7 +171,7 @@ impl<G: Gateway> Connection<'_, G> {
     fn start_tick(&mut self) {
         if let (None, Some(backend)) = (&self.state.tick, &self.backend) {
             let mean = (TICK_MICROS * lock(&self.hub.clients).len().max(1) as u64).min(TICK_MICROS_MAX);
-            self.state.tick = Some(backend.host.sleep(self.rng.below(2 * mean)));
+            self.state.tick = Some(backend.served.host.sleep(self.rng.below(2 * mean)));
         }
     }
 

@@ -92,8 +92,13 @@ async fn caller(
 
 impl RequestSession {
     pub(super) async fn run_ingest(&mut self, payload: &Payload) -> Result<()> {
-        let now = self.client.now() as i64;
-        let tables = self.client.server.platform.blocking(|| payload.decode(now))?;
+        let now = self.served.host.now() as i64;
+        let tables = self
+            .served
+            .host
+            .server
+            .platform
+            .blocking(|| payload.decode(now, self.served.session.memory_limit_bytes()))?;
         for table in &tables {
             Box::pin(self.define(table)).await?;
         }
@@ -111,7 +116,7 @@ impl RequestSession {
     async fn define(&mut self, table: &TableRows) -> Result<()> {
         let mut failed: Option<(String, Error)> = None;
         for _ in 0..DEFINITION_ATTEMPT_COUNT {
-            let catalog = self.client.run(self.session.catalog()).await?;
+            let catalog = self.served.host.run(self.served.session.catalog()).await?;
             let Some(sql) = table.missing_definition(&catalog)? else { return Ok(()) };
             // If the same is still missing, the cause was not that another request came first.
             if failed.as_ref().is_some_and(|it| it.0 == sql && it.1.duty() != Duty::Retry) {

@@ -135,8 +135,8 @@ fn response(mut body: String) -> Option<Response> {
 
 impl RequestSession {
     pub(in crate::http) async fn plan_rest(&mut self, request: &orrery_rest::Request) -> Result<Plan> {
-        let catalog = self.client.run(self.session.catalog()).await?;
-        self.session.off_thread(request.byte_count(), || Plan::new(request, &catalog))
+        let catalog = self.served.host.run(self.served.session.catalog()).await?;
+        self.served.session.off_thread(request.byte_count(), || Plan::new(request, &catalog))
     }
 
     /// Returns the body and a last line with the [`Head`], since a cluster's leader answers with one text.

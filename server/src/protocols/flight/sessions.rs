@@ -4,13 +4,13 @@
 use crate::auth::no_valid_token;
 use crate::auth::outcome::Attempt;
 use crate::auth::protocol::Protocol;
+use crate::cluster::forward::forwarding_session;
 use crate::descriptors::Place;
 use crate::host::Client;
 use crate::http::Token;
 use crate::login::unauthorized;
 use crate::platform::Peer;
-use crate::protocols::login::{SECRET_BYTES, is_private};
-use crate::rules;
+use crate::protocols::login::is_private;
 use crate::server::Server;
 use crate::tls::Secured;
 use axum::http::{HeaderMap, header};
@@ -201,28 +201,9 @@ impl Sessions {
                 return Err(unauthorized("a token needs TLS, unless it comes from loopback".to_owned()));
             }
             let bearer = server.bearer(token, &mut attempt).await?;
-            let user =
-                bearer.user.clone().ok_or_else(|| Error::denied("this token is for status and metrics"))?;
             let database =
                 database.or(bearer.database.clone()).unwrap_or_else(|| DEFAULT_DATABASE.to_owned());
-            attempt.name(&user, &database);
-            if !bearer.is_for(&database)
-                || server.method_for(peer, secured, &user, &database)? == rules::Method::Reject
-            {
-                return Err(Error::denied(format!("permission denied for database \"{database}\"")));
-            }
-            let found = server.find_database(&database).await?;
-            let login = orrery_wire::startup::Login {
-                user,
-                database,
-                settings: self.settings(),
-                secret_bytes: SECRET_BYTES,
-                is_replication: false,
-            };
-            let entered = server
-                .let_in(found, login, (peer, secured.map(|it| it.encryption.clone())), bearer.grant)
-                .await?;
-            entered.1.refuse_if_expired().map(|()| entered)
+            server.let_bearer_in(bearer, Some(&database), &[], secured, &mut attempt).await
         };
         let entered = Box::pin(entering).await;
         server.record_login(&attempt, entered.as_ref().map(drop));
@@ -250,7 +231,8 @@ async fn work(
     why_ended: Arc<OnceLock<Error>>,
 ) {
     let (mailbox, platform) = (client.0.mailbox().clone(), client.1.server.platform.clone());
-    let mut conversation = Conversation::new(client, u64::from_le_bytes(platform.random()));
+    let mut conversation =
+        Conversation::new(forwarding_session(client), u64::from_le_bytes(platform.random()));
     while !conversation.is_closed() {
         let next = conversation.idle(jobs.recv()).await.map_err(|error| why_ended.set(error));
         let Ok(Some(Job { call, method, event, mut reply })) = next else { return };

@@ -9,7 +9,7 @@ import pyarrow as pa
 import pytest
 from adbc_driver_flightsql import dbapi
 from harness import HOST, run, serve
-from nodes import NODES, cluster_in, free_ports, until
+from nodes import free_ports, until
 from pyarrow import flight
 
 SESSIONS = "SELECT pid FROM pg_stat_activity WHERE application_name = 'flight' AND datname = current_database()"
@@ -210,19 +210,3 @@ def test_the_advisor_by_reflection(server, address, database, connection):
     [(key,)] = connection.execute("CREATE API KEY k FOR stranger")
     assert grpcurl(address, "orrery.v1.Advisor/ListAdvice", token=key) == ""
     assert "from t" not in grpcurl(address, "orrery.v1.Advisor/ListStatements", token=key).lower()
-
-
-def test_a_follower_reads_the_newest_rows_and_refuses_writes(tmp_path):
-    with cluster_in(tmp_path) as cluster:
-        ports = dict(zip(NODES, free_ports(3), strict=True))
-        for node in NODES:
-            cluster.start(node, "--flight", str(ports[node]))
-        cluster.found()
-        login = {"username": cluster.user, "password": "unused"}
-        with cluster.connect() as leader, dbapi.connect(f"grpc://{HOST}:{ports[cluster.follower()]}", db_kwargs=login) as follower:
-            leader.execute("CREATE TABLE t (a int)")
-            for count in range(1, 20):
-                leader.execute("INSERT INTO t VALUES (1)")
-                assert rows(follower, "SELECT count(*) FROM t") == [(count,)]
-            with pytest.raises(dbapi.Error, match="25006"), follower.cursor() as cursor:
-                cursor.adbc_ingest("t", pa.table({"a": [1]}), "append")

@@ -13,7 +13,7 @@ from pathlib import Path
 import pymysql
 import pytest
 from harness import HOST, run, serve
-from nodes import NODES, cluster_in, free_ports, until
+from nodes import free_ports, until
 from pymysql.constants import CLIENT
 
 
@@ -195,30 +195,6 @@ def test_sysbench(login, connection, prepared):
     run(*command, "prepare")
     assert re.search(r"transactions: +50 ", run(*command, "--events=50", "--time=0", "run"))
     assert connection.execute("SELECT count(*) FROM sbtest1").fetchall() == [(1000,)]
-
-
-def test_a_follower_reads_the_newest_rows_and_refuses_writes(tmp_path):
-    with cluster_in(tmp_path) as cluster:
-        ports = dict(zip(NODES, free_ports(3), strict=True))
-        for node in NODES:
-            cluster.start(node, "--mysql", str(ports[node]))
-        cluster.found()
-        leader, follower = (pymysql.connect(host=HOST, port=ports[it], user=cluster.user) for it in (cluster.leader(), cluster.follower()))
-        # Even with --trust, a client that lacks a plugin waits for a switch to another.
-        run("mariadb", "--no-defaults", f"-h{HOST}", f"-P{ports[1]}", f"-u{cluster.user}", "--default-auth=missing", given="SELECT 1")
-        rows(leader, "CREATE TABLE t (id serial)")
-        rows(leader, "CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_advisory_lock(1); RETURN 1; END $$")
-        for count in range(1, 30):
-            rows(leader, "INSERT INTO t DEFAULT VALUES")
-            leader.commit()
-            assert rows(follower, "SELECT count(*) FROM t") == [(count,)]
-        for sql in ("DELETE FROM t", "SELECT * FROM t FOR UPDATE", "DO $$ BEGIN DELETE FROM t; END $$", "SELECT f()"):
-            assert refusal(rows, follower, sql) == 1290, sql
-        former, successor = cluster.leader(), cluster.follower()
-        cluster.value(f"ALTER CLUSTER TRANSFER LEADERSHIP TO NODE {successor}")
-        until(lambda: not cluster.value("SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'mysql%'", former))
-        follower.rollback()
-        assert follower.cursor().execute("DELETE FROM t") == 29
 
 
 def test_constants_take_the_type_of_their_place(db):

@@ -210,7 +210,63 @@ def test_a_stop_ends_blocked_clients(served):
     assert served.process.wait() == 0
 
 
-def test_followers_read_what_is_current_and_refuse_the_rest(tmp_path):
+def test_a_dropped_key_ends_its_subscriber_and_its_blocked_command(tmp_path):
+    certificate = make_certificate(tmp_path)
+    config = "tls_certificate = 'certificate.pem'\ntls_key = 'key.pem'\nrules = ['hostssl all web all token']"
+    with orrery(tmp_path, config=config) as served, served.sql() as sql:
+        sql.execute("CREATE USER web SUPERUSER")
+        keys = (sql.execute(f"CREATE API KEY {name} FOR web").fetchone()[0] for name in ("lost", "kept"))
+        lost, kept = (connect(served.port, username="web", password=key, ssl=True, ssl_ca_certs=certificate) for key in keys)
+        kept.set("k", "v")
+        with lost.pubsub() as subscriber, ThreadPoolExecutor() as pool:
+            subscriber.subscribe("news")
+            assert subscriber.get_message(timeout=60)["type"] == "subscribe"
+            blocked = pool.submit(lost.blpop, "jobs")
+            await_blocked(kept, 1)
+            sql.execute("DROP API KEY lost")
+            assert isinstance(blocked.exception(), redis.ConnectionError)
+            until(lambda: kept.publish("news", "later") == 0)
+
+
+def test_erasing_a_key_erases_its_members(served):
+    client = connect(served.port)
+    for owner in ("erased", "deleted", "kept"):
+        client.hset(f"{owner}:hash", "mail", f"{owner}@example.org")
+        client.rpush(f"{owner}:list", f"{owner}@example.org")
+        client.xadd(f"{owner}:stream", {"mail": f"{owner}@example.org"})
+    client.delete(*client.keys("deleted:*"))
+    with served.sql() as sql:
+        sql.execute("ERASE FROM redis.keys WHERE key < 'kept'")
+        until(lambda: sql.execute("SELECT bool_and(state = 'done') FROM orrery.erasures").fetchone()[0])
+    stored = b"".join(path.read_bytes() for path in (served.home / "data").rglob("*") if path.is_file())
+    assert [owner for owner in (b"erased", b"deleted", b"kept") if owner + b"@example.org" in stored] == [b"kept"]
+    assert client.hget("kept:hash", "mail") == b"kept@example.org"
+
+
+def check_forwarding(leader, port):
+    """Each client is new, so that its connection moves to the leader in another state."""
+    named = connect(port, db=3, protocol=3, client_name="mover")
+    assert named.pipeline(transaction=False).get("k").set("k", "v" * 1_000_000).strlen("k").execute() == [None, True, 1_000_000]
+    assert [client["db"] for client in leader.client_list() if client["name"] == "mover"] == ["3"]
+    assert connect(port).pipeline().get("n").incr("n").get("n").execute() == [None, 1, b"1"]
+    assert connect(port).register_script("return redis.call('incr', 'n')")() == 2
+    with connect(port).pipeline() as watcher:
+        watcher.watch("n")
+        leader.incr("n")
+        watcher.multi()
+        with pytest.raises(redis.WatchError):
+            watcher.incr("n").execute()
+    listener = connect(port)
+    with listener.pubsub() as subscriber:
+        subscriber.subscribe("news")
+        assert subscriber.get_message(timeout=60)["type"] == "subscribe"
+        assert connect(port).publish("news", "first") == 1
+        assert subscriber.get_message(timeout=60)["data"] == b"first"
+    with pytest.raises(redis.ResponseError, match="another login"):
+        named.auth("any", "other")
+
+
+def test_followers_read_what_is_current_and_forward_the_rest(tmp_path):
     with cluster_in(tmp_path) as cluster:
         ports = dict(zip(NODES, free_ports(len(NODES)), strict=True))
         for node, port in ports.items():
@@ -219,13 +275,12 @@ def test_followers_read_what_is_current_and_refuse_the_rest(tmp_path):
         leader, follower = connect(ports[first]), connect(ports[cluster.follower()])
         for _ in range(20):
             assert leader.hincrby("h", "n") == int(follower.hget("h", "n"))
-        for refused in ("SET k v", "BLPOP q 0", "WATCH k", "PUBLISH c m", "SUBSCRIBE c"):
-            with pytest.raises(redis.ReadOnlyError):
-                follower.execute_command(*refused.split())
+        assert follower.info()["role"] == "slave"
+        check_forwarding(leader, ports[cluster.follower()])
         with ThreadPoolExecutor() as pool:
-            blocked = pool.submit(leader.blpop, "q")
-            await_blocked(leader, 1)
+            blocked = [pool.submit(client.blpop, "q") for client in (leader, follower)]
+            await_blocked(leader, 2)
             cluster.command(first, "transfer", str(cluster.follower()))
-            assert isinstance(blocked.exception(), redis.ConnectionError)
+            assert all(isinstance(pop.exception(), redis.ConnectionError) for pop in blocked)
         cluster.kill(first)
         assert connect(ports[cluster.leader()]).hincrby("h", "n") == 21

@@ -120,8 +120,11 @@ async fn statement(session: &SessionHandle, cx: &Cx, live: &LiveState) -> Result
         state.roll_back_block();
     }
     scope.txn.rollback();
-    if let Some(trail) = trail {
-        trail.end(outcome.as_ref().map(|_| None));
+    match (trail, &outcome) {
+        // The client is told nothing. An entry would be a commit, after which a query over sharded tables runs again, and so on for ever.
+        (Some(trail), Ok(None)) => trail.withdraw(),
+        (Some(trail), _) => _ = trail.end(outcome.as_ref().map(|_| None)),
+        (None, _) => {}
     }
     cx.set_deadline(None);
     outcome

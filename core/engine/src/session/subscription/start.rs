@@ -77,7 +77,7 @@ impl<'a> Reading<'a> {
         let query =
             self.prepare(&format!("SELECT {columns} FROM {only}{} AS change_stream", self.name_of(table)))?;
         let trail = audit::begin(self.session, self.cx, &mut self.state, &query).await?;
-        self.scope.audit.clone_from(&trail);
+        self.scope.features.audit_trail.clone_from(&trail);
         let outcome = if runs {
             Box::pin(self.running().prepared(&query, Params::One(Vec::new()))).await
         } else {

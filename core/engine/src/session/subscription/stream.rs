@@ -91,6 +91,7 @@ impl ChangeStream {
         let watch = lock(&self.watch).clone();
         Ok(match wait_for_commit(cx, &watch, at, until).await? {
             Wakeup::Commit => true,
+            Wakeup::Expired if orrery_base::injected_bug!(cx.hooks(), StreamKeepsExpiredWatch) => true,
             Wakeup::Expired => {
                 // The next read checks the privileges again, whether or not there are changes.
                 lock(&self.place).phase = Phase::Behind;

@@ -118,6 +118,11 @@ impl Trail {
         self.end_as(outcome.err().map_or(SUCCESS, Error::code), outcome.ok().flatten())
     }
 
+    /// Ends it without an entry.
+    pub(crate) fn withdraw(&self) {
+        lock(&self.access).take();
+    }
+
     fn end_as(&self, code: SqlState, rows: Option<u64>) -> Option<Kind> {
         let access = lock(&self.access)
             .take()

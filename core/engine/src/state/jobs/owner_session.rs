@@ -62,6 +62,9 @@ impl SessionHandle {
         let memory_bytes =
             of_server.memory_bytes.into_iter().chain(Quotas::for_session(access, owner).memory_bytes).min();
         state.quota = memory_bytes.map(|limit| Arc::new(Arc::new(MemoryQuota::new(limit)).part(limit)));
+        if let Some((server, limit_bytes)) = db.server.hooks.get().zip(memory_bytes) {
+            session.cancel().set_watchdog(server.memory_backstop(limit_bytes as usize, &db.store));
+        }
         Ok(session)
     }
 
@@ -70,6 +73,7 @@ impl SessionHandle {
         let activity = self.slot.with(|state| state.activity.clone()).expect("the task has not begun");
         let mut checked_at = cx.now();
         lock(&activity.latest).begun = checked_at;
+        self.cancel().watchdog().inspect(|watchdog| watchdog.begin_task());
         let mut running = std::pin::pin!(cx.run(task));
         std::future::poll_fn(|context| {
             cx.wake_on_cancel(context.waker());
@@ -87,7 +91,7 @@ impl SessionHandle {
                     ));
                 }
             }
-            let outcome = running.as_mut().poll(context);
+            let outcome = self.cancel().watched(|| running.as_mut().poll(context));
             if outcome.is_pending() && self.db.has_timer() {
                 cx.wake_no_later_than(checked_at.saturating_add(GRACE_MICROS));
             }

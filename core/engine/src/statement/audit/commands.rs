@@ -27,7 +27,7 @@ pub(crate) async fn run(
     let mut access = Access::new(&Policy::default(), Kind::Audit);
     match command {
         AuditCommand::Revert(id) => {
-            if let Some(trail) = &running.scope.audit
+            if let Some(trail) = &running.scope.features.audit_trail
                 && let Some(own) = &mut *lock(&trail.access)
             {
                 own.detail = format!("transaction {id}");
@@ -89,7 +89,7 @@ async fn change(
     flush(db, cx).await?;
     let event = access.into_event(actor_of(running.state), prepared, Some(SUCCESS), cx.now());
     chain::change_policy(db, cx, event, edit).await?;
-    if let Some(trail) = &running.scope.audit {
+    if let Some(trail) = &running.scope.features.audit_trail {
         // It has its entry.
         *lock(&trail.access) = None;
     }

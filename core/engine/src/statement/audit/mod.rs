@@ -2,7 +2,10 @@
 //! both report here. Plans name base tables, so views, policies and inlined functions need no case of their own.
 
 pub(crate) mod commands;
+mod hooks;
 mod revert;
+
+pub(super) use hooks::AuditLog;
 
 use crate::state::activity::SessionActivity;
 use crate::state::audit::event::{Actor, Event, Kind, SUCCESS};
@@ -23,6 +26,8 @@ use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_parse::ast::{AccessStatement, AuditClass, Statement as Ast};
 use orrery_sql::bind::{Bound, Control};
+use orrery_types::catalog::{Catalog, Table};
+use orrery_types::names;
 use std::sync::{Arc, Mutex};
 
 const READ: u8 = AuditClass::Read as u8;
@@ -90,7 +95,7 @@ pub(crate) async fn begin(
     state: &mut SessionState,
     prepared: &Arc<Prepared>,
 ) -> Result<Option<Arc<Trail>>> {
-    state.audit.trail = Default::default();
+    state.features.audit.trail = Default::default();
     if !session.db.audit.policy.may_be_on() || session.id == INTERNAL_SESSION_ID {
         return Ok(None);
     }
@@ -103,13 +108,13 @@ pub(crate) async fn begin(
         prepared: prepared.clone(),
         begun: cx.now(),
     });
-    state.audit.trail = Arc::downgrade(&trail);
+    state.features.audit.trail = Arc::downgrade(&trail);
     Ok(Some(trail))
 }
 
 fn actor_of(state: &mut SessionState) -> Arc<Actor> {
     let identity = state.identity();
-    state.audit.actor(&identity, &state.activity)
+    state.features.audit.actor(&identity, &state.activity)
 }
 
 /// Ends it, before the client gets a row. Returns whether the client should wait for [`store_now`].
@@ -140,6 +145,30 @@ pub(crate) fn record_outside(
     {
         session.db.audit.record(access.into_event(actor, prepared, Some(code), now));
     }
+}
+
+/// Starts the entry of a job that maintains a view: a write of the view that reads `sources`. Errors: those of reading the policy.
+pub(crate) async fn begin_maintenance(
+    session: &SessionHandle,
+    cx: &Cx,
+    state: &mut SessionState,
+    catalog: &Catalog,
+    (view, sources): (&Table, &[Arc<Table>]),
+) -> Result<Option<Arc<Trail>>> {
+    if !session.db.audit.policy.may_be_on() {
+        return Ok(None);
+    }
+    let name = [catalog.schema_name(&view.name), names::last(&view.name)].map(names::quoted).join(".");
+    let statement = state.view(&session.db).plans.get(&format!("REFRESH MATERIALIZED VIEW {name}"), None)?;
+    let Some(trail) = begin(session, cx, state, &statement).await? else { return Ok(None) };
+    let policy = &trail.policy;
+    let mut access = Access { detail: "in the background".to_owned(), ..Access::new(policy, Kind::Write) };
+    for (table, class) in sources.iter().map(|source| (&**source, READ)).chain([(view, WRITE)]) {
+        access.is_audited |= (policy.classes | policy.classes_of(catalog, table)) & class != 0;
+        access.tables.push(catalog.shown_name(&table.name));
+    }
+    *lock(&trail.access) = Some(access);
+    Ok(Some(trail))
 }
 
 /// Notes a plan that is about to run, or that none could be made. Errors: those of [`make_room`].

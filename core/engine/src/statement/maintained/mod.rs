@@ -7,7 +7,10 @@
 
 pub(super) mod expired;
 mod fold;
+mod hooks;
 mod storage;
+
+pub(super) use hooks::MaintainedViews;
 
 use crate::state::catalog_cache;
 use crate::state::database::DatabaseState;
@@ -171,11 +174,20 @@ async fn fold_and_commit(
     let context =
         Running { session, cx, state: &mut state, scope: &mut scope, deadline: None, is_implicit: true }
             .context(&catalog, &[], &[])?;
-    let storage =
-        Fold::new(db, &context, &query, &txn, Storage::open(cx, &txn, &txn, view).await?).run().await?;
-    storage.save_progress()?;
-    db.changed_rows.add(view.id, storage.written_count);
-    txn.commit(cx).await.map(drop)
+    let sources = Vec::from_iter(query.tables().iter().cloned());
+    let trail = super::audit::begin_maintenance(session, cx, &mut state, &catalog, (view, &sources)).await?;
+    let folding = async {
+        let storage =
+            Fold::new(db, &context, &query, &txn, Storage::open(cx, &txn, &txn, view).await?).run().await?;
+        storage.save_progress()?;
+        db.changed_rows.add(view.id, storage.written_count);
+        txn.commit(cx).await.map(|_| storage.written_count)
+    };
+    let outcome: Result<u64> = folding.await;
+    if let Some(trail) = trail {
+        trail.end(outcome.as_ref().map(|row_count| Some(*row_count)));
+    }
+    outcome.map(drop)
 }
 
 async fn lock_view(cx: &Cx, txn: &Txn, view: &Table) -> Result<()> {

@@ -196,8 +196,7 @@ impl DdlBinder<'_, '_> {
         let mut changed = (*view).clone();
         match change {
             ViewChange::RenameTo(to) if to.text == names::last(&view.name) => {
-                let message = format!("relation \"{}\" already exists", to.text);
-                return Err(Error::new(SqlState::DUPLICATE_TABLE, message));
+                return Err(Error::duplicate_relation(&to.text));
             }
             ViewChange::RenameTo(to) => {
                 refuse_temporary(&view.name, "this renaming of a temporary view", name.at)?;

@@ -88,11 +88,11 @@ impl DdlBinder<'_, '_> {
         if !is_taken(self.catalog, &name.text) {
             return Ok(None);
         }
-        let message = format!("relation \"{}\" already exists", name.text);
+        let error = Error::duplicate_relation(&name.text);
         if if_not_exists {
-            return Ok(Some(Ddl::Nothing(format!("{message}, skipping"))));
+            return Ok(Some(Ddl::Nothing(format!("{}, skipping", error.message()))));
         }
-        Err(Error::new(SqlState::DUPLICATE_TABLE, message).at(name.at))
+        Err(error.at(name.at))
     }
 
     pub(crate) fn new_column(&mut self, table: &mut NewTable, definition: &ast::ColumnDef) -> Result<()> {
@@ -199,10 +199,7 @@ impl DdlBinder<'_, '_> {
                 || table.indexes.iter().any(|index| index.name == name)
         };
         match given {
-            Some(name) if taken(&name) => {
-                Err(Error::new(SqlState::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"))
-                    .at(at))
-            }
+            Some(name) if taken(&name) => Err(Error::duplicate_relation(&name).at(at)),
             Some(name) => Ok(name),
             None => Ok(free_name(&table.name, columns, suffix, taken)),
         }

@@ -276,7 +276,7 @@ impl DdlBinder<'_, '_> {
 pub(crate) fn check_function_schema(catalog: &Catalog, name: &Name) -> Result<()> {
     match names::split_written(&name.text) {
         Some(("information_schema", own)) => {
-            Err(Error::unsupported(format!("function information_schema.{own}")).at(name.at))
+            Err(Error::function_not_built(format!("function information_schema.{own}")).at(name.at))
         }
         Some((schema, _))
             if !super::schemas::is_schema(catalog, schema)

@@ -55,8 +55,7 @@ impl DdlBinder<'_, '_> {
         if let Some(new) = &rename
             && is_taken(self.catalog, new)
         {
-            let message = format!("relation \"{new}\" already exists");
-            return Err(Error::new(SqlState::DUPLICATE_TABLE, message));
+            return Err(Error::duplicate_relation(new));
         }
         let change = SequenceChange { id: sequence.id, options: options.clone(), owner, rename };
         let table = sequence.owner.and_then(|(table, _)| self.catalog.table_by_id(table).cloned());

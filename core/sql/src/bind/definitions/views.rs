@@ -35,8 +35,7 @@ impl DdlBinder<'_, '_> {
                 let message = format!("\"{}\" is not a view", name.text);
                 return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message));
             }
-            let message = format!("relation \"{}\" already exists", name.text);
-            return Err(Error::new(SqlState::DUPLICATE_TABLE, message));
+            return Err(Error::duplicate_relation(&name.text));
         }
         if columns.len() > bound.fields.len() {
             let message = "CREATE VIEW specifies more column names than columns";

@@ -660,7 +660,7 @@ impl ExprBinder<'_, '_> {
         if *variadic {
             let spread = functions::spread_name(&name.text);
             if functions::scalars(&spread).is_empty() || over.is_some() {
-                return Err(Error::unsupported(format!("VARIADIC in a call of {}", name.text)).at(at));
+                return Err(Error::function_not_built(format!("VARIADIC in a call of {}", name.text)).at(at));
             }
             return self.spread_call(&spread, args, at);
         }
@@ -694,7 +694,7 @@ impl ExprBinder<'_, '_> {
         }
         let is_set = crate::bind::queries::set_returning::is_series(&name.text);
         if !is_set && functions::scalars(&name.text).is_empty() && functions::unbuilt::is_known(&name.text) {
-            return Err(Error::unsupported(format!("function {}", name.text)).at(at));
+            return Err(Error::function_not_built(format!("function {}", name.text)).at(at));
         }
         if !is_plain {
             return Err(no_aggregate(function, is_set, at));

@@ -302,9 +302,7 @@ impl Binder<'_> {
                 // What is not built may be made by a user; what cannot stand here is built.
                 Err(error) => {
                     error.code() == SqlState::FEATURE_NOT_SUPPORTED
-                        && !["function ", "aggregate ", "VARIADIC"]
-                            .iter()
-                            .any(|it| error.message().contains(it))
+                        && !error.is_caused_by(orrery_base::Cause::FunctionNotBuilt)
                 }
             }
     }

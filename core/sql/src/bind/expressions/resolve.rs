@@ -461,7 +461,9 @@ impl Binder<'_> {
                     .first()
                     .is_some_and(|ty| functions::unbuilt::is_known_aggregate(name, ty.base_name())) =>
             {
-                return Err(Error::unsupported(format!("aggregate {name}({})", type_list(&types))).at(at));
+                return Err(
+                    Error::function_not_built(format!("aggregate {name}({})", type_list(&types))).at(at)
+                );
             }
             Choice::None => return Err(no_function(name, &types, at)),
             Choice::Ambiguous => return Err(ambiguous(name, &types, at)),
@@ -592,7 +594,7 @@ fn pattern_operator(op: &str) -> Option<&'static str> {
 /// 42883; 0A000 for a function that PostgreSQL has.
 pub(crate) fn no_function(name: &str, types: &[SqlType], at: u32) -> Error {
     if functions::unbuilt::is_specialised(name) {
-        return Error::unsupported(format!("function {name}({})", type_list(types))).at(at);
+        return Error::function_not_built(format!("function {name}({})", type_list(types))).at(at);
     }
     let message = format!("function {name}({}) does not exist", type_list(types));
     Error::new(SqlState::UNDEFINED_FUNCTION, message)

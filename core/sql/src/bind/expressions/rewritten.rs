@@ -61,7 +61,9 @@ impl ExprBinder<'_, '_> {
                 let until = build.op("+", build.count(None, among(Some(until))), one.clone());
                 build.ratio(until, build.op("+", build.count(None, among(None)), one))
             }
-            other => return Err(Error::unsupported(format!("hypothetical-set aggregate {other}")).at(at)),
+            other => {
+                return Err(Error::function_not_built(format!("hypothetical-set aggregate {other}")).at(at));
+            }
         };
         self.expr(&rewritten)
     }

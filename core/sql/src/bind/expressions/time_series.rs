@@ -137,7 +137,7 @@ impl Binder<'_> {
             && UNBUILT.split(' ').any(|it| it == own)
             && self.names().functions_of_call(call).is_empty()
         {
-            return Err(Error::unsupported(format!("function {own}")).at(at));
+            return Err(Error::function_not_built(format!("function {own}")).at(at));
         }
         Ok(())
     }

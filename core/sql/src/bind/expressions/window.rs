@@ -120,7 +120,7 @@ impl ExprBinder<'_, '_> {
             let name = &function.name.text;
             if functions::scalars(name).is_empty() {
                 if functions::unbuilt::is_known(name) {
-                    return Err(Error::unsupported(format!("function {name}")).at(at));
+                    return Err(Error::function_not_built(format!("function {name}")).at(at));
                 }
                 return Err(no_function(name, &[], at));
             }

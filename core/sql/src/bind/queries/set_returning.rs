@@ -387,7 +387,7 @@ impl ExprBinder<'_, '_> {
             && (name == "unnest" && args.len() > 1
                 || parts.iter().flat_map(|it| &it.args).any(Expr::is_volatile))
         {
-            return Err(Error::unsupported(format!("function {name} in the SELECT list")).at(at));
+            return Err(Error::function_not_built(format!("function {name} in the SELECT list")).at(at));
         }
         let (mut names, mut values) = (Vec::new(), Vec::new());
         for SetPart { function, label, args, ty } in parts {

@@ -26,10 +26,10 @@ impl<T: Transport, H: Host> Backend<T, H> {
     pub async fn serve_follower(mut self) -> Result<()> {
         (self.counterpart, self.phase) = (Some(Box::default()), Phase::Idle);
         let Err(error) = self.converse_until_told().await else { return Ok(()) };
-        let is_moved = self.session.mailbox().is_draining()
-            || self.session.is_on_follower()
+        let is_moved = self.served.session.mailbox().is_draining()
+            || self.served.session.is_on_follower()
             || error.code() == SqlState::SERIALIZATION_FAILURE;
-        drop((self.portals, self.session));
+        drop((self.portals, self.served.session));
         let farewell = async {
             if !is_moved {
                 self.channel.send_fatal(&error).await;
@@ -39,7 +39,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 while self.channel.message(&mut Vec::new(), bytes_max).await.is_ok() {}
             }
         };
-        first(pin!(farewell), self.host.sleep(FATAL_SEND_MICROS)).await;
+        first(pin!(farewell), self.served.host.sleep(FATAL_SEND_MICROS)).await;
         Err(error)
     }
 
@@ -55,7 +55,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
     pub(super) fn apply_changes(&mut self, body: &[u8], mirrored: &mut Mirrored) -> Result<bool> {
         let (is_pinned, changes) =
             Stored::from_bytes(body).ok_or_else(|| violation("a session's state is malformed"))?;
-        if let Some(unnamed) = self.session.apply_changes(changes, mirrored)? {
+        if let Some(unnamed) = self.served.session.apply_changes(changes, mirrored)? {
             self.unnamed_statement = Some(unnamed);
         }
         self.refresh_settings();
@@ -67,12 +67,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
     /// In a counterpart, tells the follower what has changed.
     pub(in crate::backend) fn send_changes(&mut self) {
         let Some(counterpart) = &mut self.counterpart else { return };
-        let is_pinned = match self.session.transaction_status() {
-            // Of what a transaction has acquired, only advisory locks would outlast its rollback.
-            Some(_) => counterpart.is_pinned || self.session.holds_advisory_locks(),
-            None => self.session.has_leader_state() || self.session.has_cursors(),
-        };
-        let changes = self.session.changes(&mut counterpart.mirrored);
+        let is_pinned = self.served.session.is_pinned_to_leader(counterpart.is_pinned);
+        let changes = self.served.session.changes(&mut counterpart.mirrored);
         if std::mem::replace(&mut counterpart.is_pinned, is_pinned) != is_pinned
             || changes != SessionChanges::default()
         {

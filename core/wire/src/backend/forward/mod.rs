@@ -108,8 +108,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
     /// Whether the next message must go through [`Backend::route`].
     pub(super) fn needs_routing(&mut self) -> bool {
         let Some(forwarding) = &mut self.forwarding else { return false };
-        let is_on_follower = self.session.is_on_follower();
-        if self.session.transaction_status().is_none() {
+        let is_on_follower = self.served.session.is_on_follower();
+        if self.served.session.transaction_status().is_none() {
             forwarding.began_on_follower = is_on_follower;
         }
         is_on_follower || forwarding.began_on_follower
@@ -117,7 +117,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
 
     /// Forwards a message that needs the leader, and prepares this node for any other. `raw` is its type and body.
     pub(super) async fn route(&mut self, request: &Message<'_>, raw: (u8, &[u8])) -> Step<Routed> {
-        let (mailbox, cancel_count) = (self.session.mailbox().clone(), self.session.mailbox().cancel_count());
+        let (mailbox, cancel_count) =
+            (self.served.session.mailbox().clone(), self.served.session.mailbox().cancel_count());
         let check_cancel = || match mailbox.cancel_count() == cancel_count {
             true => Ok(()),
             false => Err(Error::new(SqlState::QUERY_CANCELED, "canceling statement due to user request")),
@@ -126,12 +127,12 @@ impl<T: Transport, H: Host> Backend<T, H> {
         if self.forwarding().is_aborted && !matches!(request, Message::Close(..)) {
             return self.report_abort(statements.first());
         }
-        if self.session.transaction_status() == Some(true) && statements.len() <= 1 {
+        if self.served.session.transaction_status() == Some(true) && statements.len() <= 1 {
             return Ok(Routed::Here);
         }
-        let has_written_here = self.session.writes_on_follower();
+        let has_written_here = self.served.session.writes_on_follower();
         let has_results = self.portals.keys().any(|it| !it.is_empty());
-        let can_move = self.forwarding().began_on_follower && self.session.can_move() && !has_results;
+        let can_move = self.forwarding().began_on_follower && self.served.session.can_move() && !has_results;
         // A session that accepts old rows goes on reading without a leader.
         let is_cut_off = self.settings.max_staleness_ms > 0 && !self.forwarding().router.hears_leader();
         loop {
@@ -139,13 +140,13 @@ impl<T: Transport, H: Host> Backend<T, H> {
             if need == Need::Leader && can_move && self.admit_to_shards(request, &statements).await? {
                 need = Need::Replica;
             }
-            let writes_here = self.session.writes_on_follower();
+            let writes_here = self.served.session.writes_on_follower();
             let stays = is_cut_off && !writes_here;
             if can_move && (need == Need::Leader || need == Need::PrefersLeader && !stays) {
                 if let Some(link) = self.link().await? {
                     check_cancel()?;
                     let moved = if writes_here {
-                        Some(self.host.run(self.session.move_transaction()).await?)
+                        Some(self.served.host.run(self.served.session.move_transaction()).await?)
                     } else {
                         None
                     };
@@ -153,8 +154,12 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 } else if writes_here {
                     return Err(leader_changed().into());
                 }
-                if !self.session.is_on_follower() {
-                    self.session.take_block().into_iter().for_each(|it| self.session.put_block(it));
+                if !self.served.session.is_on_follower() {
+                    self.served
+                        .session
+                        .take_block()
+                        .into_iter()
+                        .for_each(|it| self.served.session.put_block(it));
                     self.forwarding().began_on_follower = false;
                 }
             } else if need == Need::Leader && !self.forwarding().began_on_follower {
@@ -176,7 +181,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             // The catalog may be newer afterwards, so the statements are judged again.
             self.forwarding().staleness_ms = Some(staleness_ms);
             match has_written_here && statements.len() == 1 {
-                true => self.host.run(self.session.follow_leader()).await?,
+                true => self.served.host.run(self.served.session.follow_leader()).await?,
                 false => self.forwarding().router.catch_up(staleness_ms).await?,
             }
             self.forwarding().has_forwarded &= stays;
@@ -185,13 +190,14 @@ impl<T: Transport, H: Host> Backend<T, H> {
 
     /// See [`orrery_engine::Session::admit_to_shards`].
     async fn admit_to_shards(&mut self, request: &Message<'_>, statements: &[Arc<Prepared>]) -> Result<bool> {
-        let session = &self.session;
+        let session = &self.served.session;
         let is_possible =
             session.has_sharded_tables() && session.is_on_follower() && !session.has_leader_state();
         if !is_possible || matches!(request, Message::Bind(it) if !it.portal.is_empty()) {
             return Ok(false);
         }
-        self.host
+        self.served
+            .host
             .run(session.admit_to_shards(
                 statements.to_vec(),
                 matches!(request, Message::Query(_) | Message::Bind(_)),
@@ -220,7 +226,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         if statements.is_empty() {
             return Ok(Need::Session);
         }
-        self.host.run(self.session.need(statements, opens_portal)).await
+        self.served.host.run(self.served.session.need(statements, opens_portal)).await
     }
 
     /// The statements that a message brings or names. If that fails, answering the message reports why.
@@ -229,12 +235,14 @@ impl<T: Transport, H: Host> Backend<T, H> {
             Ok(match request {
                 Message::Query(text) => {
                     let text = self.text(text)?;
-                    let script =
-                        self.session.off_thread(text.len(), || self.session.prepare_script(&text))?;
+                    let script = self
+                        .served
+                        .session
+                        .off_thread(text.len(), || self.served.session.prepare_script(&text))?;
                     script.into_iter().map(|it| it.0.prepared).collect()
                 }
                 Message::Parse { text, .. } => {
-                    Vec::from_iter(self.session.prepare_unless_blank(&self.text(text)?)?)
+                    Vec::from_iter(self.served.session.prepare_unless_blank(&self.text(text)?)?)
                 }
                 Message::Bind(crate::frontend::Bind { statement: name, .. })
                 | Message::Describe(Target::Statement, name) => {
@@ -251,7 +259,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         self.forwarding().is_aborted = false;
         match statement {
             Some(it) if it.is_rollback() => return Ok(Routed::Here),
-            Some(it) if it.ends_block() => _ = self.session.take_block(),
+            Some(it) if it.ends_block() => _ = self.served.session.take_block(),
             _ => {}
         }
         Err(leader_changed().into())
@@ -259,7 +267,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
 }
 
 /// 40001
-fn leader_changed() -> Error {
+pub(crate) fn leader_changed() -> Error {
     Error::new(
         SqlState::SERIALIZATION_FAILURE,
         "the transaction was aborted, because the cluster's leader has changed",
@@ -267,8 +275,14 @@ fn leader_changed() -> Error {
     .with_hint("Nothing of it was committed. Run it again.")
 }
 
+/// 08007
+pub(crate) fn unknown_outcome() -> Error {
+    let message = "the outcome of the transaction is unknown: the cluster's leader was lost while it ran";
+    Error::new(SqlState::TRANSACTION_RESOLUTION_UNKNOWN, message)
+}
+
 /// 57P01 (FORWARD2)
-pub(super) fn pinned_state_lost() -> Error {
+pub(crate) fn pinned_state_lost() -> Error {
     Error::new(SqlState::ADMIN_SHUTDOWN, "terminating connection because the cluster's leader has changed")
         .with_detail("The session's advisory locks, subscriptions and temporary objects are lost.")
 }
@@ -280,7 +294,7 @@ fn push_message(onto: &mut Vec<u8>, tag: u8, body: &[u8]) {
 }
 
 /// Takes the first message's type and body, if all of it is there.
-fn take_message<'a>(bytes: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
+pub(crate) fn take_message<'a>(bytes: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
     let (&[tag, a, b, c, d], rest) = bytes.split_first_chunk()?;
     let (body, rest) =
         rest.split_at_checked((u32::from_be_bytes([a, b, c, d]) as usize).saturating_sub(4))?;

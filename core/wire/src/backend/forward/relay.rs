@@ -7,8 +7,8 @@ use super::{
 use crate::backend::{Backend, Ends, Phase, Step, first};
 use crate::channel::{IDLE_BYTES, Transport};
 use crate::frontend::{self, Message};
+use orrery_base::Result;
 use orrery_base::codec::Stored;
-use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{BlockImage, Host, Mailbox, Mirrored, MovedTxn, SessionChanges, StatementImage};
 use std::future::poll_fn;
 use std::pin::pin;
@@ -92,7 +92,7 @@ impl Round {
 impl<T: Transport, H: Host> Backend<T, H> {
     /// Returns the connection to a counterpart on the current leader: see [`super::Router::connect`].
     pub(super) async fn link(&mut self) -> Step<Option<Link>> {
-        if self.session.has_leader_state() {
+        if self.served.session.has_leader_state() {
             return Err(Ends::Connection(pinned_state_lost()));
         }
         if let Some(mut link) = self.forwarding().link.take().filter(|it| it.upstream.is_current()) {
@@ -125,9 +125,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
     ) -> Result<Routed> {
         self.portals.clear();
         self.report_settings().await;
-        self.host.release();
-        let block = self.session.take_block();
-        let mut changes = self.session.changes(&mut link.mirrored);
+        self.served.release();
+        let block = self.served.session.take_block();
+        let mut changes = self.served.session.changes(&mut link.mirrored);
         (changes.block, changes.unnamed) =
             (block.clone(), self.unnamed_statement.as_deref().map(StatementImage::of));
         (changes.moved, link.moved) = moved.map(|it| (it.state, it.guard)).unzip();
@@ -142,7 +142,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         self.phase = Phase::Idle;
         self.forwarding().end_round();
         self.forwarding().has_forwarded = true;
-        self.session.show_forwarded(None, None, self.host.now());
+        self.served.session.show_forwarded(None, None, self.served.host.now());
         let can_repeat = !round.is_later && !round.is_answered && link.moved.is_none();
         match end {
             End::Closed => return Ok(Routed::Closed),
@@ -155,7 +155,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             _ if link.is_pinned => return Err(pinned_state_lost()),
             // FORWARD1
             _ if can_repeat && (matches!(end, End::Redirected) || !round.may_have_committed()) => {
-                block.into_iter().for_each(|it| self.session.put_block(it));
+                block.into_iter().for_each(|it| self.served.session.put_block(it));
                 self.unnamed_statement = unnamed;
                 self.channel.unread(&round.unanswered);
             }
@@ -174,7 +174,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         };
         round.ends_block |= statements.iter().any(|it| it.ends_block());
         if let text @ Some(_) = text.or(statements.first().map(|it| it.text().as_bytes())) {
-            self.session.show_forwarded(text, round.block, self.host.now());
+            self.served.session.show_forwarded(text, round.block, self.served.host.now());
         }
         if matches!(message, Message::Query(_) | Message::Parse { name: [], .. }) {
             (self.unnamed_statement, link.has_unnamed) = (None, tag == b'P');
@@ -194,7 +194,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 return Ok(end);
             }
             let takes_more = !round.is_whole && link.output.len() < WAITING_BYTES_MAX;
-            let (is_idle, mailbox) = (!round.is_begun && round.block.is_none(), self.session.mailbox());
+            let (is_idle, mailbox) =
+                (!round.is_begun && round.block.is_none(), self.served.session.mailbox());
             let from_client = async {
                 if !takes_more {
                     std::future::pending::<()>().await;
@@ -230,7 +231,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 b'E' if body.starts_with(b"SFATAL\0") => end = Some(End::Closed),
                 b'Z' => {
                     let block = (body != b"I").then_some(body == b"E");
-                    self.session.show_forwarded(None, block, self.host.now());
+                    self.served.session.show_forwarded(None, block, self.served.host.now());
                     link.moved.take_if(|_| block.is_none());
                     let ends_block = round.ends_block && block.is_some() && !round.is_simple;
                     *round = Round { block, ends_block, is_later: true, ..Round::default() };
@@ -251,17 +252,16 @@ impl<T: Transport, H: Host> Backend<T, H> {
         // The transaction's SET commands are undone.
         self.reported = None;
         if round.block.is_some() && !round.may_have_committed() {
-            self.session.put_block(BlockImage::default());
-            self.session.fail_transaction();
+            self.served.session.put_block(BlockImage::default());
+            self.served.session.fail_transaction();
             self.phase = Phase::IdleInBlock;
         }
         if !round.is_begun {
             self.forwarding().is_aborted = round.block.is_some();
             return Ok(());
         }
-        let unknown = "the outcome of the transaction is unknown: the cluster's leader was lost while it ran";
         self.fail(&match round.may_have_committed() {
-            true => Error::new(SqlState::TRANSACTION_RESOLUTION_UNKNOWN, unknown),
+            true => super::unknown_outcome(),
             false => leader_changed(),
         })?;
         if round.is_whole || round.is_simple { self.end_round().await } else { Ok(()) }

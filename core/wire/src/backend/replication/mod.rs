@@ -29,7 +29,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         let text = |it: String| Datum::Text(it.into());
         let tag = match command {
             Command::IdentifySystem => {
-                let (id, end, name) = self.host.run(self.session.identify_system()).await?;
+                let (id, end, name) = self.served.host.run(self.served.session.identify_system()).await?;
                 self.send_row([
                     ("systemid", text(id.to_string())),
                     ("timeline", Datum::Int4(1)),
@@ -39,7 +39,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 "IDENTIFY_SYSTEM"
             }
             Command::CreateSlot(slot, snapshot) => {
-                let created = self.host.run(self.session.create_slot(slot.clone(), snapshot)).await?;
+                let created =
+                    self.served.host.run(self.served.session.create_slot(slot.clone(), snapshot)).await?;
                 self.send_row([
                     ("slot_name", text(slot.name)),
                     ("consistent_point", text(created.position.to_string())),
@@ -60,25 +61,25 @@ impl<T: Transport, H: Host> Backend<T, H> {
 
     /// Holds a command to the rules of a query: a failed block, rate limits, and the end of a token.
     async fn admit_command(&mut self) -> Result<()> {
-        let query = self.session.prepare("SELECT")?;
-        self.session.check_usable_for(&query)?;
-        self.host.pace(&self.session, &query).await
+        let query = self.served.session.prepare("SELECT")?;
+        self.served.session.check_usable_for(&query)?;
+        self.served.host.pace(&self.served.session, &query).await
     }
 
     async fn drop_slot(&mut self, name: String, waits: bool) -> Step {
-        let cancel_count = self.session.mailbox().cancel_count();
+        let cancel_count = self.served.session.mailbox().cancel_count();
         loop {
-            match self.host.run(self.session.drop_slot(name.clone())).await {
-                Err(error) if waits && error.code() == SqlState::OBJECT_IN_USE => self.host.release(),
+            match self.served.host.run(self.served.session.drop_slot(name.clone())).await {
+                Err(error) if waits && error.code() == SqlState::OBJECT_IN_USE => self.served.release(),
                 outcome => return Ok(outcome?),
             }
-            self.host.sleep(DROP_RETRY_MICROS).await;
+            self.served.host.sleep(DROP_RETRY_MICROS).await;
             self.check_not_cancelled(cancel_count)?;
         }
     }
 
     fn check_not_cancelled(&self, cancel_count: u64) -> Result<()> {
-        if self.session.mailbox().cancel_count() == cancel_count {
+        if self.served.session.mailbox().cancel_count() == cancel_count {
             Ok(())
         } else {
             Err(governor::cancelled())

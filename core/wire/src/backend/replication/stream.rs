@@ -31,27 +31,28 @@ struct Stream {
 
 impl<T: Transport, H: Host> Backend<T, H> {
     pub(super) async fn stream(&mut self, request: StreamRequest) -> Step {
-        let mut sender = self.host.run(self.session.start_replication(request)).await?;
+        let mut sender = self.served.host.run(self.served.session.start_replication(request)).await?;
         // A stream never ends by itself, so it must neither keep a turn nor hold back a cluster's handover.
-        self.host.release();
+        self.served.release();
         self.channel.output.copy_both_response();
-        let (now, cancel_count) = (self.host.now(), self.session.mailbox().cancel_count());
+        let (now, cancel_count) = (self.served.host.now(), self.served.session.mailbox().cancel_count());
         let timeout = Some(self.settings.sender_timeout_ms().saturating_mul(1000)).filter(|it| *it > 0);
         let mut stream =
             Stream { told: Lsn(0), heard_at: now, pinged_at: now, admitted_at: now, cancel_count, timeout };
         let (mut stored, mut stored_at) = (sender.confirmed(), now);
         loop {
             let messages;
-            (sender, messages) = self.host.run(self.session.read_slot(sender)).await;
+            (sender, messages) = self.served.host.run(self.served.session.read_slot(sender)).await;
             let flow = self.send_and_listen(&mut stream, &mut sender, messages).await;
             let is_last = !matches!(flow, Ok(ControlFlow::Continue(())));
             if sender.confirmed() > stored
-                && (is_last || self.host.now().abs_diff(stored_at) >= STORE_PAUSE_MICROS)
+                && (is_last || self.served.host.now().abs_diff(stored_at) >= STORE_PAUSE_MICROS)
             {
                 let outcome;
-                (sender, outcome) = self.host.run(self.session.store_slot(sender)).await;
+                (sender, outcome) = self.served.host.run(self.served.session.store_slot(sender)).await;
                 // A failure, such as a full disk, loses nothing (SLOT2), and the next round tries again.
-                (stored, stored_at) = (outcome.map_or(stored, |()| sender.confirmed()), self.host.now());
+                (stored, stored_at) =
+                    (outcome.map_or(stored, |()| sender.confirmed()), self.served.host.now());
             }
             if flow?.is_break() {
                 self.channel.output.signal(Signal::CopyDone);
@@ -69,7 +70,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         messages: Result<Vec<ChangeMessage>>,
     ) -> Step<ControlFlow<()>> {
         self.check_may_stream(stream).await?;
-        let now = self.host.now();
+        let now = self.served.host.now();
         for ChangeMessage { position, bytes, .. } in messages? {
             self.channel.output.copy_parts(&[
                 b"w",
@@ -93,15 +94,15 @@ impl<T: Transport, H: Host> Backend<T, H> {
     }
 
     async fn check_may_stream(&mut self, stream: &mut Stream) -> Step {
-        let mailbox = self.session.mailbox();
-        if mailbox.is_draining() || mailbox.take_lost_leader() && self.session.is_on_follower() {
+        let mailbox = self.served.session.mailbox();
+        if mailbox.is_draining() || mailbox.take_lost_leader() && self.served.session.is_on_follower() {
             return Err(Ends::Connection(Mailbox::shutdown()));
         }
         self.check_not_cancelled(stream.cancel_count)?;
-        if self.host.now().abs_diff(stream.admitted_at) < PING_MICROS {
+        if self.served.host.now().abs_diff(stream.admitted_at) < PING_MICROS {
             return Ok(());
         }
-        stream.admitted_at = self.host.now();
+        stream.admitted_at = self.served.host.now();
         match self.admit_command().await {
             Err(error) if error.code() != SqlState::CONFIGURATION_LIMIT_EXCEEDED => Err(error.into()),
             _ => Ok(()),
@@ -115,11 +116,12 @@ impl<T: Transport, H: Host> Backend<T, H> {
         sender: &mut Sender,
         micros: Micros,
     ) -> Result<ControlFlow<()>> {
-        let (mut body, mut timer, begun) = (Vec::new(), self.host.sleep(micros), self.host.now());
+        let (mut body, mut timer, begun) =
+            (Vec::new(), self.served.host.sleep(micros), self.served.host.now());
         loop {
             self.flush_within(stream.timeout).await?;
             let tag = {
-                let mailbox = self.session.mailbox();
+                let mailbox = self.served.session.mailbox();
                 let message = async {
                     Some(
                         self.channel
@@ -135,7 +137,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 });
                 first(pin!(message), pin!(other)).await.transpose()?
             };
-            let now = self.host.now();
+            let now = self.served.host.now();
             match tag {
                 None if stream.timeout.is_some_and(|it| now.saturating_sub(stream.heard_at) >= it) => {
                     return Err(timed_out());
@@ -157,7 +159,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             Some((b'r', (&[written, flushed, applied, _time], &[wants_reply]))) => {
                 sender.report(
                     [written, flushed, applied].map(|it| Lsn(u64::from_be_bytes(it))),
-                    self.host.now(),
+                    self.served.host.now(),
                 );
                 if wants_reply != 0 {
                     self.keepalive(sender, false);
@@ -174,7 +176,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         self.channel.output.copy_parts(&[
             b"k",
             &sender.position().to_key(),
-            &protocol_time(self.host.now()),
+            &protocol_time(self.served.host.now()),
             &[wants_reply.into()],
         ]);
     }
@@ -184,7 +186,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         let Some(timeout) = timeout.filter(|_| !self.channel.output.bytes.is_empty()) else {
             return self.channel.flush().await;
         };
-        let timer = self.host.sleep(timeout);
+        let timer = self.served.host.sleep(timeout);
         let expired = async {
             timer.await;
             Err(timed_out())

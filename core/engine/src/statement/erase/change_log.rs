@@ -8,17 +8,20 @@ use crate::state::prepared::{Prepared, Ready};
 use crate::statement::run::Running;
 use crate::statement::{erase, maintained};
 use orrery_base::hash::hash64;
+use orrery_base::injected_bug;
 use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, RowLock, Wait};
 use orrery_base::{Error, Result, SqlState, Timestamp, TreeId};
 use orrery_exec::ExecContext;
 use orrery_exec::incremental::{batches, row_bytes};
+use orrery_expr::functions::cast::cast_datum;
 use orrery_plan::Statement;
 use orrery_sql::maintain::{ERASURE_ROWS, erasure_over_rows};
 use orrery_store::{CHANGE_TREES, ErasedRows, Erasure};
-use orrery_types::catalog::Table;
 use orrery_types::catalog::trees::CHANGE_RELATIONS;
+use orrery_types::catalog::{Catalog, Table};
 use orrery_types::changes::{ChangeKind, PADDING, Record, Relation};
 use orrery_types::datum::Datum;
+use orrery_types::text::{self, FormatSettings};
 use orrery_types::{SqlType, encode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,8 +40,11 @@ pub(super) async fn find(
     found: &mut Matches,
 ) -> Result<()> {
     let catalog = &ready.catalog;
+    let skips_dropped = injected_bug!(running.cx.hooks(), ErasureSkipsDroppedPartitions);
     let is_dropped_partition = |relation: &Relation| {
-        relation.lineage.contains(&table.id.0) && catalog.table_by_id(relation.table.id.0).is_none()
+        !skips_dropped
+            && relation.lineage.contains(&table.id.0)
+            && catalog.table_by_id(relation.table.id.0).is_none()
     };
     let relations = lock_relations(running, &[table.id].into()).await?;
     if !relations.values().any(|relation| !table.is_partitioned() || is_dropped_partition(relation)) {
@@ -55,7 +61,7 @@ pub(super) async fn find(
     };
     let is_wanted = |relation: &Relation| match table.is_partitioned() {
         true => is_dropped_partition(relation),
-        false => relation.table.id == table.id && has_same_types(&relation.table),
+        false => relation.table.id == table.id,
     };
     let mut log = ChangeReader::after(txn.change_floor(cx).await?);
     while let read = log.read(cx, &txn, &is_wanted).await?
@@ -65,9 +71,11 @@ pub(super) async fn find(
             let old = change.old.filter(|_| change.kind != ChangeKind::Erased);
             old.into_iter().chain(change.new).map(move |row| {
                 let id = Datum::Bytea(hash_of(&change.relation, &row));
-                let row = match table.is_partitioned() {
-                    true => as_row_of_parent(&change.relation.table, &row, table),
-                    false => change.relation.upgrade(row, table),
+                let row = match change.relation.table.tree == table.tree
+                    && has_same_types(&change.relation.table)
+                {
+                    true => change.relation.upgrade(row, table),
+                    false => as_row_of(&change.relation.table, &row, table),
                 };
                 Ok([row, vec![id]].concat())
             })
@@ -87,24 +95,33 @@ pub(super) async fn find(
     Ok(())
 }
 
-/// A partition may order its columns differently, so they are matched by name. One that the parent has renamed since is matched by its place.
-fn as_row_of_parent(partition: &Table, row: &[Datum], parent: &Table) -> Vec<Datum> {
+/// A partition, or a table before it was rewritten, may order its columns differently, so they are matched by name. One that has been
+/// renamed since is matched by its place.
+fn as_row_of(logged: &Table, row: &[Datum], current: &Table) -> Vec<Datum> {
     let named = |table: &Table, name: &str| {
         table.visible().find(|(_, column)| column.name == name).map(|(ordinal, _)| ordinal)
     };
-    let mut values = vec![Datum::Null; parent.columns.len()];
-    for (ordinal, column) in parent.visible() {
+    let mut values = vec![Datum::Null; current.columns.len()];
+    for (ordinal, column) in current.visible() {
         let was_renamed = |ordinal: &usize| {
-            partition
-                .columns
-                .get(*ordinal)
-                .is_some_and(|old| !old.hidden && named(parent, &old.name).is_none())
+            logged.columns.get(*ordinal).is_some_and(|old| !old.hidden && named(current, &old.name).is_none())
         };
-        let source = named(partition, &column.name).or(Some(ordinal).filter(was_renamed));
-        let source = source.filter(|source| partition.columns[*source].ty.base() == column.ty.base());
-        values[ordinal] = source.and_then(|source| row.get(source)).unwrap_or(&column.missing).clone();
+        let source = named(logged, &column.name).or(Some(ordinal).filter(was_renamed));
+        values[ordinal] = match source.and_then(|source| Some((row.get(source)?, logged.columns[source].ty)))
+        {
+            None => column.missing.clone(),
+            Some((value, ty)) if ty.base() == column.ty.base() => value.clone(),
+            // A value that the column's new type cannot hold equals nothing that the condition can name.
+            Some((value, ty)) => converted(value, ty, column.ty).unwrap_or(Datum::Null),
+        };
     }
     values
+}
+
+/// By a cast, or else by its text.
+fn converted(value: &Datum, from: SqlType, to: SqlType) -> Result<Datum> {
+    let format = FormatSettings::default();
+    cast_datum(value, to, true, format).or_else(|_| text::parse(&text::format(value, from, format), to))
 }
 
 /// Takes the erased rows out of the change log, and empties the views over their tables. Errors: 0A000, 55000.
@@ -128,7 +145,7 @@ pub(crate) async fn remove(
         return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
             .with_hint("Subscribers find an erased row by its key. Add a primary key, or take the table out of its publications."));
     }
-    redact_log(running, &relations, rows, matches).await?;
+    redact_log(running, &relations, &catalog, rows, matches).await?;
     rows.erasure.indexes.extend(CHANGE_TREES.map(|it| it.0));
     let views = tables
         .iter()
@@ -171,6 +188,7 @@ async fn lock_relations(
 async fn redact_log(
     running: &Running<'_>,
     relations: &BTreeMap<Vec<u8>, Relation>,
+    catalog: &Catalog,
     rows: &ErasedRows,
     matches: &Matches,
 ) -> Result<()> {
@@ -180,21 +198,24 @@ async fn redact_log(
         candidates.insert(id);
         false
     };
-    txn.rewrite_changes(cx, |records| redact(records, relations, rows, matches, &mut collect).map(|_| None))
-        .await?;
+    txn.rewrite_changes(cx, |records| {
+        redact(records, relations, catalog, rows, matches, &mut collect).map(|_| None)
+    })
+    .await?;
     for (tree, key) in candidates {
         if let Some(row) = kv::value_of(cx, &**txn, tree, &key, ReadMode::Current).await? {
             stored.insert((tree, key), hash64(0, &row));
         }
     }
     let is_stored = |id, row: &[u8]| stored.get(&id) == Some(&hash64(0, row));
-    txn.rewrite_changes(cx, |records| redact(records, relations, rows, matches, is_stored)).await
+    txn.rewrite_changes(cx, |records| redact(records, relations, catalog, rows, matches, is_stored)).await
 }
 
 /// Each record keeps its length, so positions stay as they are. `None`: no row is erased.
 fn redact(
     records: &[u8],
     relations: &BTreeMap<Vec<u8>, Relation>,
+    catalog: &Catalog,
     rows: &ErasedRows,
     matches: &Matches,
     mut is_stored: impl FnMut((TreeId, Vec<u8>), &[u8]) -> bool,
@@ -202,6 +223,12 @@ fn redact(
     let (mut rest, mut redacted) = (records, None::<Vec<u8>>);
     while let Some(record) = Record::take(&mut rest)? {
         let Some(relation) = relations.get(&record.relation.to_key()[..]) else { continue };
+        // A rewrite moves a row into another tree under the same primary key.
+        let has_same_key = |table: &&Arc<Table>| {
+            !table.primary_key.is_empty() && table.primary_key == relation.table.primary_key
+        };
+        let current_tree =
+            catalog.table_by_id(relation.table.id.0).filter(has_same_key).map(|table| table.tree);
         let erased_id = |row: &[u8]| -> Result<Option<_>> {
             let (Some(row), mut key) = (relation.decode(row)?, record.row_id.to_vec()) else {
                 return Ok(None);
@@ -209,7 +236,10 @@ fn redact(
             if key.is_empty() {
                 encode::primary_key(&relation.table, &row, &mut key)?;
             }
-            let is_erased = rows.until(record.relation.0, &key) == Some(Timestamp::MAX)
+            let is_erased = current_tree
+                .into_iter()
+                .chain([record.relation.0])
+                .any(|tree| rows.until(tree, &key) == Some(Timestamp::MAX))
                 || matches.contains(&hash_of(relation, &row));
             Ok(is_erased.then_some((record.relation.0, key)))
         };

@@ -1,13 +1,18 @@
 //! `ERASE FROM`: a DELETE that also finds matching versions in the history, renews what was derived from the rows, and
 //! records an erasure. After the commit, the store removes the rest from the disk ([`orrery_store::Store::scrub`]).
 
+pub(crate) mod change_log;
+mod redis_keys;
+
 use crate::state::params::Params;
 use crate::state::prepared::{Prepared, Ready};
+use crate::statement::hooks::{FastAdmission, FastStatement, PlannedStatement, StatementHooks, Work};
 use crate::statement::result::{Execution, Tag};
 use crate::statement::run::Running;
-use crate::statement::{bind, control, erase_changes};
+use crate::statement::{bind, control};
 use orrery_base::codec::Stored;
 use orrery_base::hash::hash64;
+use orrery_base::injected_bug;
 use orrery_base::kv::{self, KeyRange, Period, ReadMode, TableLock, Transaction, Wait};
 use orrery_base::rng::Rng;
 use orrery_base::system_trees::{Contents, SystemTree};
@@ -28,7 +33,26 @@ use std::sync::Arc;
 /// A tree and a key in it.
 type RowId = (TreeId, Vec<u8>);
 
-pub(super) async fn run(
+pub(super) struct Erasures;
+
+impl StatementHooks for Erasures {
+    /// ERASE has no command of the fast path, and the store hides erased rows from other statements.
+    #[inline]
+    fn admit_fast(_: &mut FastStatement<'_>) -> FastAdmission {
+        FastAdmission::Run
+    }
+
+    fn replace<'a>(
+        running: &'a mut Running<'_>,
+        statement: PlannedStatement<'a>,
+    ) -> Work<'a, Result<Execution>> {
+        let PlannedStatement { prepared, ready, params } = statement;
+        let ast::Statement::Erase(erase) = &*prepared.parsed.statement else { return None };
+        Some(Box::pin(run(running, prepared, erase, ready, params)))
+    }
+}
+
+async fn run(
     running: &mut Running<'_>,
     prepared: &Prepared,
     erase: &ast::Delete,
@@ -48,23 +72,25 @@ pub(super) async fn run(
     let mut tables = vec![target.clone()];
     tables.extend(catalog.descendants(target).into_iter().filter(|_| !erase.only));
 
-    let (mut versions, mut logged) = (BTreeMap::new(), erase_changes::Matches::new());
+    let (mut versions, mut logged) = (BTreeMap::new(), change_log::Matches::new());
     for table in &tables {
         let query = versions_query(prepared, erase, table, statement);
         if !table.is_partitioned() {
             find_versions(running, &query, params.values(), table.tree, &mut versions).await?;
         }
-        Box::pin(erase_changes::find(running, &query, ready, params.values(), table, &mut logged)).await?;
+        Box::pin(change_log::find(running, &query, ready, params.values(), table, &mut logged)).await?;
     }
     let log = txn.log_deletes(catalog.tables.values().map(|it| it.tree).collect())?;
     running.change(statement, ready, params.values()).await?;
     for key in log.take() {
         versions.entry(key).or_default();
     }
+    drop(log);
 
     let mut rows = ErasedRows::new(new_erasure(running, catalog, target));
-    for ((tree, key), until) in with_past_referrers(running, ready, statement, versions).await? {
-        if until > Timestamp::ZERO && rows.add(tree, &key, until) && tables.iter().any(|it| it.tree == tree) {
+    let erased = with_past_referrers(running, ready, statement, versions).await?;
+    for (&(tree, ref key), &until) in &erased {
+        if until > Timestamp::ZERO && rows.add(tree, key, until) && tables.iter().any(|it| it.tree == tree) {
             rows.erasure.row_count += 1;
         }
         cx.charge(key.len() + 256).await?;
@@ -78,11 +104,18 @@ pub(super) async fn run(
     for table in renew_derived(running, &tables, keeps_deleted_values).await? {
         rows.add(STATISTICS, &table.id.0.to_be_bytes(), Timestamp::MAX);
     }
-    Box::pin(erase_changes::remove(running, &mut rows, &logged)).await?;
+    Box::pin(change_log::remove(running, &mut rows, &logged)).await?;
     erase_system_history(running, &mut rows).await?;
+    if running.session.db.store.member().is_some() {
+        record_searched_history(running, statement, &tables, &mut rows)?;
+    }
     running.session.db.store.jobs.forget_messages();
     let tag = Tag { notice: automatic_predicates(&tables), ..Tag::rows("ERASE", rows.erasure.row_count) };
-    txn.record_erasure(cx, rows).await.map(|_| Execution::Done(tag))
+    txn.record_erasure(cx, rows).await?;
+    redis_keys::erase_members(running, catalog, target, &erased).await?;
+    // The scrub waits for temporary files, and this statement's own are finished.
+    running.session.db.empty_temp_trash(cx);
+    Ok(Execution::Done(tag))
 }
 
 /// Up to when each row is erased, with the rows that referred to the deleted ones in the past.
@@ -147,17 +180,47 @@ async fn erase_system_history(running: &mut Running<'_>, rows: &mut ErasedRows) 
                 }
             }
             // Nothing reads their past, so all of it goes.
+            Contents::PendingWrites if injected_bug!(running.cx.hooks(), ErasureKeepsPreparedWrites) => {}
             Contents::PendingWrites => {
                 if !versions_of(tree.id())?.next_batch(running.cx).await?.is_empty() {
                     rows.erasure.indexes.insert(tree.id().0);
                 }
             }
-            // `erase_changes` rewrites the first, and each shard erases the second.
+            // `change_log` rewrites the first, and each shard erases the second.
             Contents::Changes | Contents::ShardRows => {}
             // `docs/operating/erasure.md` lists these among what stays.
             Contents::KeyHashes | Contents::ShardBounds => {}
             Contents::Counters | Contents::Definitions | Contents::StatementsWithoutLiterals => {}
         }
+    }
+    Ok(())
+}
+
+/// ERASE2, for the erased tables, for those that a cascade may reach, and for the system trees with values.
+fn record_searched_history(
+    running: &Running<'_>,
+    statement: &Statement,
+    erased: &[Arc<Table>],
+    rows: &mut ErasedRows,
+) -> Result<()> {
+    let store = &running.session.db.store;
+    let related = statement.relations().into_iter().flat_map(|relations| relations.tables.values());
+    let reached = related
+        .filter(|related| related.is_changed)
+        .flat_map(|related| related.parts.iter().chain([&related.table]));
+    let of_tables = erased
+        .iter()
+        .chain(reached)
+        .flat_map(|table| table.indexes.iter().map(|index| index.tree).chain([table.tree]));
+    let of_system = SystemTree::ALL
+        .iter()
+        .filter(|tree| matches!(tree.contents(), Contents::Samples | Contents::PendingWrites));
+    for tree in
+        of_tables.chain(of_system.map(|tree| tree.id())).filter(|tree| store.sharded_tree(*tree).is_none())
+    {
+        let since =
+            if store.keeps_history() { running.scope.txn.versions_since(tree)? } else { Timestamp::MAX };
+        rows.set_searched_since(tree, since);
     }
     Ok(())
 }
