@@ -16,10 +16,12 @@ struct CheckedEntropy {
 /// The key of one run in three.
 pub(crate) fn draw_encryption(seed: u64) -> Option<Encryption> {
     let mut rng = Rng::fork(seed, "encryption knobs");
-    rng.chance(1, 3).then(|| {
-        let entropy = CheckedEntropy { rng: Mutex::new(rng), nonces: Mutex::default() };
-        Credentials::new(Secret::new(vec![7; 32], false), Arc::new(entropy)).into()
-    })
+    rng.chance(1, 3).then(|| encryption(rng))
+}
+
+pub(crate) fn encryption(rng: Rng) -> Encryption {
+    let entropy = CheckedEntropy { rng: Mutex::new(rng), nonces: Mutex::default() };
+    Credentials::new(Secret::new(vec![7; 32], false), Arc::new(entropy)).into()
 }
 
 impl Entropy for CheckedEntropy {

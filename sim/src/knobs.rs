@@ -76,6 +76,8 @@ pub enum Workload {
     Cluster,
     /// A cluster with shards, likewise.
     Shards,
+    /// A random subset of all features, on one machine or a cluster, likewise.
+    Everything,
 }
 
 impl Workload {
@@ -93,6 +95,7 @@ impl Workload {
         (Workload::Raft, "raft"),
         (Workload::Cluster, "cluster"),
         (Workload::Shards, "shards"),
+        (Workload::Everything, "everything"),
     ];
 
     /// The workload of this name.

@@ -11,6 +11,7 @@ pub mod cluster;
 mod creation_tests;
 pub mod disk;
 mod entropy;
+pub mod everything;
 pub mod history;
 pub mod injure;
 pub mod knobs;

@@ -20,7 +20,9 @@ const USAGE: &str = "usage: orrery-sim [OPTION]...
   --keep-going       do not stop at the first failure   --hashes     print each seed's trace hash, and nothing else
   --jobs N           threads (default: one a core); the results do not depend on it
   --workload W       `kv` or `sql`, whatever the seed says; `tuning`, where a database tunes itself;
-                     `bookings`: GIN, exclusion, two-phase commit; `vectors`; `columns`; `changes`; `erasure`; `forecasts`; `raft`, the consensus alone; `cluster`, whole nodes; `shards`";
+                     `bookings`: GIN, exclusion, two-phase commit; `vectors`; `columns`; `changes`; `erasure`; `forecasts`; `raft`, the consensus alone; `cluster`, whole nodes; `shards`;
+                     `everything`, a random subset of all features
+  --all-pairs        with `everything`: fail if a supported pair of features never ran together";
 
 /// How often a long run says how far it is.
 const PROGRESS_EVERY: Duration = Duration::from_secs(30);
@@ -71,7 +73,10 @@ impl Arguments {
                 "--seeds-file" => arguments.seeds.extend(read_seeds(&value()?)?),
                 "--ops" => arguments.op_count_max = Some(number(value()?)?),
                 "--without" => arguments.without.push(trouble(&value()?)?),
-                "--probes" => arguments.probes = read_lines(&value()?)?,
+                "--probes" => arguments.probes.extend(read_lines(&value()?)?),
+                "--all-pairs" => {
+                    arguments.probes.extend(orrery_sim::everything::supported_pairs().map(str::to_owned))
+                }
                 "--jobs" => arguments.job_count = number(value()?)?.clamp(1, 1024) as usize,
                 "--workload" | "--door" => {
                     let name = value()?;

@@ -11,6 +11,7 @@ mod trouble;
 mod tuning;
 
 pub use trouble::Trouble;
+pub(crate) use trouble::turn_off;
 
 use crate::check;
 use crate::disk::Disk;
@@ -57,6 +58,7 @@ pub fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
     match options.workload {
         Some(Workload::Raft) => return crate::raft::run_seed(seed, options),
         Some(Workload::Shards) => return crate::shards::run_seed(seed, options),
+        Some(Workload::Everything) => return crate::everything::run_seed(seed, options),
         Some(Workload::Cluster) => return crate::cluster::run_seed(seed, options),
         _ => {}
     }
@@ -81,7 +83,10 @@ pub fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
 
 /// What a process that is killed after so many steps of a seed leaves, and how to open it. `None` for workloads of several machines.
 pub fn disk_after(seed: u64, options: &SeedOptions, step_count: u64) -> Option<(Disk, StoreOptions)> {
-    if matches!(options.workload, Some(Workload::Raft | Workload::Cluster | Workload::Shards)) {
+    if matches!(
+        options.workload,
+        Some(Workload::Raft | Workload::Cluster | Workload::Shards | Workload::Everything)
+    ) {
         return None;
     }
     let mut run = Run::new(seed, options);
@@ -143,7 +148,7 @@ type Slot<T> = Arc<Mutex<Option<Result<T>>>>;
 impl Run {
     fn new(seed: u64, options: &SeedOptions) -> Run {
         let mut knobs = Knobs::draw(seed);
-        trouble::turn_off(&mut knobs, &options.without);
+        turn_off(&mut knobs, &options.without);
         knobs.workload = options.workload.unwrap_or(knobs.workload);
         if matches!(
             knobs.workload,

@@ -55,6 +55,9 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
     let (_, name, what) =
         *InjectedBug::ALL.iter().find(|(it, _, _)| *it == bug).expect("every bug is listed");
     let workloads = [
+        ("StreamKeeps", Workload::Everything),
+        ("ErasureKeepsPrepared", Workload::Everything),
+        ("ErasureSkipsDropped", Workload::Everything),
         ("Raft", Workload::Raft),
         ("Replica", Workload::Cluster),
         ("Shard", Workload::Shards),

@@ -110,7 +110,7 @@ impl Run {
     }
 }
 
-pub(super) fn turn_off(knobs: &mut Knobs, without: &[Trouble]) {
+pub(crate) fn turn_off(knobs: &mut Knobs, without: &[Trouble]) {
     for trouble in without {
         match trouble {
             Trouble::Faults => {

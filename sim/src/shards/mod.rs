@@ -11,6 +11,6 @@ mod process;
 pub mod scaling;
 mod script;
 mod sql;
-mod world;
+pub(crate) mod world;
 
 pub(crate) use script::run_seed;

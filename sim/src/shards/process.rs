@@ -27,7 +27,7 @@ pub(super) enum Output {
 }
 
 #[derive(Clone)]
-pub(super) struct Running {
+pub(crate) struct Running {
     pub node: Arc<Node>,
     pub home: Option<Arc<Store>>,
     pub engine: Option<Database>,

@@ -20,9 +20,9 @@ use std::sync::{Arc, Mutex};
 use std::task::{Wake, Waker};
 
 /// The usual [`Setup::home_node_count`].
-pub(super) const HOME_NODE_COUNT: usize = 3;
+pub(crate) const HOME_NODE_COUNT: usize = 3;
 
-pub(super) struct Setup {
+pub(crate) struct Setup {
     pub node_count: usize,
     /// The first nodes have the home. The others hold only shards.
     pub home_node_count: usize,
@@ -33,7 +33,7 @@ pub(super) struct Setup {
 }
 
 #[derive(Default)]
-pub(super) struct Machine {
+pub(crate) struct Machine {
     process: Option<Arc<Process>>,
     pub running: Option<Running>,
     pub disks: BTreeMap<Volume, Disk>,
@@ -78,7 +78,7 @@ impl Wake for Alarm {
     }
 }
 
-pub(super) struct World {
+pub(crate) struct World {
     pub setup: Setup,
     pub hooks: Arc<SimHooks>,
     pub machines: Vec<Machine>,

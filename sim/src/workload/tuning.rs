@@ -235,8 +235,17 @@ pub(crate) fn number(datum: &Datum) -> u64 {
 
 /// All rows of a statement.
 pub(crate) async fn query(cx: &Cx, session: &Session, text: &str) -> Result<Vec<Vec<Datum>>> {
+    query_with(cx, session, text, Vec::new()).await
+}
+
+pub(crate) async fn query_with(
+    cx: &Cx,
+    session: &Session,
+    text: &str,
+    params: Vec<Datum>,
+) -> Result<Vec<Vec<Datum>>> {
     let mut all = Vec::new();
-    let Execution::Rows(mut rows) = cx.run(session.execute(&session.prepare(text)?, vec![])).await? else {
+    let Execution::Rows(mut rows) = cx.run(session.execute(&session.prepare(text)?, params)).await? else {
         return Ok(all);
     };
     loop {

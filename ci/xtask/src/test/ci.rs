@@ -84,7 +84,7 @@ fn gpu() -> Result<Outcome, Failure> {
 
 /// The first seeds of each workload run twice, and the two traces must be equal.
 fn simulate() -> Result<Outcome, Failure> {
-    let workloads: [(&[&str], u32, u32); 11] = [
+    let workloads: [(&[&str], u32, u32); 12] = [
         (&["--workload", "forecasts"], 1, 2),
         (&["--workload", "tuning"], 1, 2),
         (&["--workload", "bookings"], 1, 3),
@@ -95,6 +95,7 @@ fn simulate() -> Result<Outcome, Failure> {
         (&["--workload", "raft"], 100, 200),
         (&["--workload", "cluster"], 5, 15),
         (&["--workload", "shards"], 3, 8),
+        (&["--workload", "everything"], 1, 6),
         (&[], 20, 30),
     ];
     for (workload, twice_count, count) in workloads {

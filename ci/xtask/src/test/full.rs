@@ -23,6 +23,12 @@ pub const SLICES: &[Step] = &[
     Step::new("sim-vectors", || simulate("vectors", 0, 100, "vectors-probes")),
     Step::new("sim-columns", || simulate("columns", 0, 300, "columns-probes")),
     Step::new("sim-changes", || simulate("changes", 0, 10_000, "changes-probes")),
+    Step::new("sim-everything", || {
+        Checked
+            .program("orrery-sim")?
+            .args(["--workload", "everything", "--seeds", "2000", "--all-pairs"])
+            .run()
+    }),
     Step::new("sim-erasure", || simulate("erasure", 0, 400, "erasure-probes")),
     Step::new("sim-raft", || simulate("raft", 0, 20_000, "raft-probes")),
     Step::new("sim-cluster-1", || simulate("cluster", 0, 2500, "cluster-probes")),
