@@ -104,3 +104,65 @@ fn logged_rows_from_before_a_change_of_types() {
     check(&[table, "insert into visits values (1, '#')", "delete from visits", rewrite]);
     check(&[table, "insert into visits values (1, 'old', '#')", rewrite, "update visits set mail = '#'"]);
 }
+
+const LOGGED: &str = "create table visits (id int primary key, mail text, note text) with (changes = '1d')";
+
+#[test]
+fn earlier_logged_versions_that_do_not_match() {
+    let update = "insert into visits values (1, 'old', '#'); update visits set mail = '#', note = null";
+    for change in [
+        "truncate visits",
+        "alter table visits alter id type text",
+        "delete from visits; alter table visits alter id type bigint",
+    ] {
+        check(&[LOGGED, update, change]);
+    }
+}
+
+#[test]
+fn a_logged_row_whose_columns_have_swapped_names() {
+    check(&[
+        LOGGED,
+        "insert into visits values (1, 'other', '#'); delete from visits",
+        "alter table visits rename mail to old; alter table visits rename note to mail; alter table visits alter id type bigint",
+    ]);
+}
+
+#[test]
+fn a_logged_row_from_before_its_partition_was_attached() {
+    check(&[
+        "create table visits (mail text) partition by list (mail); create table one (mail text) with (changes = '1d')",
+        "insert into one values ('#')",
+        "alter table visits attach partition one default",
+        "drop table one",
+    ]);
+}
+
+#[test]
+fn a_logged_row_that_referred_to_an_erased_one() {
+    check(&[
+        "create table visits (id int primary key, mail text); insert into visits values (1, '#')",
+        "create table notes (id int primary key, visit int references visits on delete cascade) with (changes = '1d')",
+        "create table replies (note int references notes on delete cascade, body text) with (changes = '1d')",
+        "insert into notes values (7, 1); insert into replies values (7, '#')",
+        "truncate notes, replies",
+    ]);
+}
+
+#[test]
+fn a_row_that_once_had_the_erased_key_stays_in_the_log() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut connection = Database::open(folder.path().join("db")).unwrap().connect();
+    for statement in [
+        LOGGED,
+        &format!(
+            "insert into visits values (1, 'ada'), (2, '{MARKER}'); update visits set mail = 'bob' where id = 2"
+        ),
+        "alter table visits alter id type int using id + 1",
+        "erase from visits where mail = 'ada'",
+    ] {
+        connection.run(statement).unwrap();
+    }
+    super::jobs::wait_for(&mut connection, "select 1 from orrery.erasures where state = 'done'");
+    assert!(has_marker(folder.path()));
+}

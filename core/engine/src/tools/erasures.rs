@@ -74,7 +74,7 @@ async fn delete_erased(
         }
     }
     for mut rows in erasures {
-        Box::pin(erase::change_log::remove(&mut running, &mut rows, &Default::default())).await?;
+        Box::pin(erase::change_log::remove(&mut running, &mut rows, Default::default())).await?;
         txn.record_erasure(cx, rows).await?;
     }
     running.autocommit().await.map(|()| row_count)

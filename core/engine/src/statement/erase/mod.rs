@@ -2,6 +2,8 @@
 //! records an erasure. After the commit, the store removes the rest from the disk ([`orrery_store::Store::scrub`]).
 
 pub(crate) mod change_log;
+mod logged_tables;
+mod logged_versions;
 mod redis_keys;
 
 use crate::state::params::Params;
@@ -24,7 +26,7 @@ use orrery_sql::ddl::Ddl;
 use orrery_store::{ErasedRows, Erasure};
 use orrery_types::SqlType;
 use orrery_types::catalog::trees::STATISTICS;
-use orrery_types::catalog::{Catalog, Index, IndexKind, Table};
+use orrery_types::catalog::{Action, Catalog, Index, IndexKind, Table};
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,8 +97,11 @@ async fn run(
         }
         cx.charge(key.len() + 256).await?;
     }
-    // Statistics and indexes may have values of rows that left the history long ago, so the named tables always count.
-    rows.erasure.tables.extend(tables.iter().map(|it| it.tree.0));
+    // Statistics and indexes may have values of rows that left the history long ago, so the named tables always count,
+    // and so do those that a cascade reaches.
+    rows.erasure
+        .tables
+        .extend(tables.iter().chain(&cascading_from(&tables, statement)).map(|table| table.tree.0));
     let tables = Vec::from_iter(
         catalog.tables.values().filter(|it| rows.erasure.tables.contains(&it.tree.0)).cloned(),
     );
@@ -104,10 +109,10 @@ async fn run(
     for table in renew_derived(running, &tables, keeps_deleted_values).await? {
         rows.add(STATISTICS, &table.id.0.to_be_bytes(), Timestamp::MAX);
     }
-    Box::pin(change_log::remove(running, &mut rows, &logged)).await?;
+    Box::pin(change_log::remove(running, &mut rows, logged)).await?;
     erase_system_history(running, &mut rows).await?;
     if running.session.db.store.member().is_some() {
-        record_searched_history(running, statement, &tables, &mut rows)?;
+        record_searched_history(running, &tables, &mut rows)?;
     }
     running.session.db.store.jobs.forget_messages();
     let tag = Tag { notice: automatic_predicates(&tables), ..Tag::rows("ERASE", rows.erasure.row_count) };
@@ -196,22 +201,34 @@ async fn erase_system_history(running: &mut Running<'_>, rows: &mut ErasedRows) 
     Ok(())
 }
 
-/// ERASE2, for the erased tables, for those that a cascade may reach, and for the system trees with values.
+/// The tables from which ON DELETE CASCADE may delete rows, with their partitions.
+fn cascading_from(named: &[Arc<Table>], statement: &Statement) -> Vec<Arc<Table>> {
+    let Some(relations) = statement.relations() else { return Vec::new() };
+    let mut reached = BTreeMap::new();
+    let mut open = Vec::from_iter(named.iter().map(|table| table.id.0));
+    while let Some(id) = open.pop() {
+        let referrers = relations.tables.get(&id).into_iter().flat_map(|parent| &parent.referrers);
+        let children = referrers
+            .filter(|referrer| referrer.key.on_delete == Action::Cascade)
+            .filter_map(|referrer| relations.tables.get(&referrer.table));
+        for table in children.flat_map(|child| child.parts.iter().chain([&child.table])) {
+            if reached.insert(table.id, table.clone()).is_none() {
+                open.push(table.id.0);
+            }
+        }
+    }
+    reached.into_values().collect()
+}
+
+/// ERASE2, for the erased tables and for the system trees with values.
 fn record_searched_history(
     running: &Running<'_>,
-    statement: &Statement,
     erased: &[Arc<Table>],
     rows: &mut ErasedRows,
 ) -> Result<()> {
     let store = &running.session.db.store;
-    let related = statement.relations().into_iter().flat_map(|relations| relations.tables.values());
-    let reached = related
-        .filter(|related| related.is_changed)
-        .flat_map(|related| related.parts.iter().chain([&related.table]));
-    let of_tables = erased
-        .iter()
-        .chain(reached)
-        .flat_map(|table| table.indexes.iter().map(|index| index.tree).chain([table.tree]));
+    let of_tables =
+        erased.iter().flat_map(|table| table.indexes.iter().map(|index| index.tree).chain([table.tree]));
     let of_system = SystemTree::ALL
         .iter()
         .filter(|tree| matches!(tree.contents(), Contents::Samples | Contents::PendingWrites));
