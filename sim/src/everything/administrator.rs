@@ -12,11 +12,11 @@ const STEP_COUNT: u64 = 8;
 const PAUSE_MICROS_MAX: Micros = 250_000;
 
 /// Each is one or more statements.
-const UPKEEP: [&str; 4] = ["CHECKPOINT", "CHECKPOINT", "ANALYZE items", "VACUUM items"];
+const UPKEEP: [&str; 4] = ["CHECKPOINT", "CHECKPOINT", "ANALYZE", "VACUUM items"];
 const DEFINITIONS: [&str; 8] = [
     "ALTER TABLE items ADD IF NOT EXISTS added int DEFAULT 7",
     "ALTER TABLE items DROP IF EXISTS added",
-    "ALTER TABLE items ADD IF NOT EXISTS added int; ALTER TABLE items ALTER added TYPE bigint USING added + 1",
+    "ALTER TABLE items ADD IF NOT EXISTS added int; ALTER TABLE items ALTER added TYPE bigint USING added + 0",
     "CREATE INDEX IF NOT EXISTS by_mail ON items (amount, mail)",
     "CREATE INDEX CONCURRENTLY IF NOT EXISTS by_mail ON items (amount, mail)",
     "DROP INDEX IF EXISTS by_mail",

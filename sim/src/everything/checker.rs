@@ -66,6 +66,8 @@ async fn settle(actor: &Actor, session: &Session, client: u64) -> Result<Holding
         }
         if has_committed {
             committed = after;
+        } else {
+            committed.moved = after.moved;
         }
     }
     actor.shared().accounts[client as usize] = Account { committed: committed.clone(), in_doubt: None };

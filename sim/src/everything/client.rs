@@ -169,6 +169,7 @@ impl Client {
             }
             (3, Some((id, item))) => {
                 items.insert(id, Item { time, ..item });
+                self.holdings.moved.insert(id);
                 ("UPDATE items SET t = $2 WHERE id = $1".to_owned(), vec![id, time])
             }
             (4, _) => {
@@ -278,11 +279,17 @@ impl Client {
             ids = vec![id];
         }
         let id = *self.actor.rng.pick(&ids);
-        self.holdings.items.remove(&id);
+        let item = self.holdings.items.remove(&id).filter(|_| !self.holdings.moved.contains(&id));
         self.holdings.removed.remove(&id);
         self.holdings.erased.insert(id);
-        let condition =
-            if self.actor.rng.chance(1, 2) { format!("id = {id}") } else { format!("mail = '{MARKER}{id}'") };
+        let condition = match (self.actor.rng.below(3), item) {
+            // This matches only the newest versions, and the others must go with them.
+            (0, Some(Item { group, amount, .. })) => {
+                format!("id = {id} AND grp = {group} AND amount = {amount}")
+            }
+            (1, _) => format!("id = {id}"),
+            _ => format!("mail = '{MARKER}{id}'"),
+        };
         self.commit_as_owner(&[
             format!("ERASE FROM items WHERE {condition}"),
             format!("INSERT INTO erased VALUES ({id}, {})", self.number),

@@ -202,6 +202,13 @@ impl Script {
                     .filter_map(|file| Some((format!("{file:?} of disk {number}"), disk.durable(file)?))),
             );
         }
+        // An erasure counts as checked only if the search finds the rows that should be there.
+        if !erased.is_empty()
+            && (self.features.has(Feature::Encryption)
+                || files.iter().any(|(_, bytes)| checker::find_marker(bytes, |_| true).is_some()))
+        {
+            shared.used.add(Feature::Erase);
+        }
         for (name, bytes) in files {
             if let Some((id, offset)) = checker::find_marker(bytes, is_forbidden) {
                 let around = bytes[offset.saturating_sub(48)..bytes.len().min(offset + 32)].escape_ascii();
@@ -209,9 +216,6 @@ impl Script {
                     "item {id} can be read in {name} at {offset}: {around}"
                 )));
             }
-        }
-        if !erased.is_empty() {
-            shared.used.add(Feature::Erase);
         }
         Ok(())
     }
@@ -237,10 +241,16 @@ impl Script {
         machine.set_clock(now);
         self.site = Box::new(machine);
         lock(&self.objects.0).contents.clear();
-        self.features.remove(Feature::Cluster);
-        self.features.remove(Feature::Shards);
-        lock(&self.shared).accounts = accounts;
-        lock(&self.shared).used.add(Feature::Restore);
+        let mut shared = lock(&self.shared);
+        shared.accounts = accounts;
+        shared.used.add(Feature::Restore);
+        // What is first used from now on has not run on the cluster.
+        shared.used.pairs().for_each(|pair| self.hooks.probe(pair));
+        for feature in [Feature::Cluster, Feature::Shards] {
+            self.features.remove(feature);
+            shared.used.remove(feature);
+        }
+        drop(shared);
         self.await_database()?;
         self.start_subscribers()?;
         self.check()
@@ -253,7 +263,7 @@ impl Script {
         for _ in 0..IDLE_WINDOW_COUNT {
             let before = work_count(self);
             self.advance(IDLE_WINDOW_MICROS)?;
-            match work_count(self) - before {
+            match work_count(self).abs_diff(before) {
                 ..=IDLE_WORK_MAX => return Ok(()),
                 count => counts.push(count),
             }

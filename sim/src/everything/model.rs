@@ -34,6 +34,8 @@ pub(super) struct Holdings {
     /// Ids of rows that were deleted or dropped, and not erased.
     pub removed: BTreeSet<u64>,
     pub erased: BTreeSet<u64>,
+    /// Ids of rows whose key was updated. Under their earlier keys they were other rows.
+    pub moved: BTreeSet<u64>,
 }
 
 #[derive(Clone, Default)]

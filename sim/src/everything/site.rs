@@ -201,9 +201,11 @@ impl Site for World {
         self.machines.iter().flat_map(|machine| machine.disks.values()).collect()
     }
 
-    /// Nodes exchange heartbeats even when idle, so only syncs count.
+    /// Nodes exchange heartbeats even when idle, so only syncs and the runs of jobs count.
     fn work_count(&self) -> u64 {
-        self.machines.iter().map(|machine| machine.sync_count).sum()
+        let engines = self.machines.iter().filter_map(|machine| machine.running.as_ref()?.engine.as_ref());
+        let runs = engines.flat_map(|db| db.jobs().into_values()).map(|status| status.run_count);
+        self.machines.iter().map(|machine| machine.sync_count).chain(runs).sum()
     }
 
     fn trace(&mut self) -> &mut Trace {

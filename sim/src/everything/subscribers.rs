@@ -1,6 +1,7 @@
 //! Clients that keep a copy of `items` by its change stream, across crashes and restores, and of its totals by a live query.
 
 use super::actor::{Actor, is_conflict};
+use super::features::Feature;
 use super::model::{FIRST_ID, Numbers, OWNER_WIDTH};
 use crate::workload::tuning::number;
 use orrery_base::time::Micros;
@@ -65,9 +66,11 @@ pub(super) async fn follow_table(mut actor: Actor) -> Result<()> {
             Ok(stream) => follow(&mut actor, &stream, |copies| &mut copies.table).await,
             Err(error) => error,
         };
-        if error.code() == SqlState::SNAPSHOT_TOO_OLD {
+        // Only an erasure outdates a snapshot, and only a restore a position.
+        let is_too_old = error.code() == SqlState::SNAPSHOT_TOO_OLD;
+        if is_too_old && actor.shared().used.has(Feature::Restore) {
             actor.shared().copies.table.position = None;
-        } else if !is_conflict(&error) {
+        } else if !is_conflict(&error) || is_too_old && !actor.has(Feature::Erase) {
             return Err(error);
         }
         actor.pause(PAUSE_MICROS_MAX).await;
