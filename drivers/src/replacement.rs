@@ -1,16 +1,21 @@
 //! Output that replaces a user's file only when it is complete: it is written beside the file, and then renamed.
 //!
-//! The file keeps its mode, its owner and the symbolic links to it. Where a rename would lose the owner or a hard link, or is refused, the
+//! The file keeps its mode, its owner and the symbolic links to it. Where a rename would lose the owner, an ACL or a hard link, or is refused, the
 //! complete output is copied into the file. Devices, pipes and files in a folder that takes no new ones are written in place.
 
 use crate::files::{parent_of, reserve, resolve};
 use crate::folder::{Folder, if_found};
 use crate::fork::Birth;
 use rustix::fs::OFlags;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Seek};
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
+
+/// Linux follows no more symbolic links, and has no longer list or value of extended attributes.
+const LINK_COUNT_MAX: usize = 40;
+const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
 
 /// Dropping it before [`Replacement::finish`] leaves the earlier file as it was.
 pub struct Replacement {
@@ -35,7 +40,9 @@ impl Replacement {
         let in_place = || File::create(path).map(|file| Replacement { file, draft: None });
         let is_special = if_found(path.metadata())?.is_some_and(|found| !found.is_file());
         let target = resolve(path);
-        let Some(target_name) = target.file_name().filter(|_| !is_special && !names_descriptor(path)) else {
+        let Some(target_name) =
+            target.file_name().filter(|_| !is_special && !names_folder(path) && !names_descriptor(path))
+        else {
             return in_place();
         };
         let folder = Folder::open(&parent_of(&target))?;
@@ -74,7 +81,9 @@ impl Replacement {
         let found = earlier.metadata()?;
         let can_rename = found.nlink() <= 1
             && fchown(&self.file, Some(found.uid()), Some(found.gid())).is_ok()
-            && self.file.set_permissions(found.permissions()).is_ok();
+            && self.file.set_permissions(found.permissions()).is_ok()
+            && extended_attributes(earlier)
+                .is_some_and(|attributes| extended_attributes(&self.file) == Some(attributes));
         if can_rename {
             // Otherwise a power cut could leave neither the earlier bytes nor the new ones.
             self.file.sync_data()?;
@@ -108,5 +117,30 @@ impl Drop for Draft {
 
 /// Such a name may lead to a regular file, whose open descriptor would not follow a rename.
 fn names_descriptor(path: &Path) -> bool {
-    ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|prefix| path.starts_with(prefix))
+    let links = std::iter::successors(Some(path.to_owned()), |link| {
+        Some(parent_of(link).join(link.read_link().ok()?))
+    });
+    links.take(LINK_COUNT_MAX).any(|link| {
+        ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|prefix| link.starts_with(prefix))
+    })
+}
+
+/// The system refuses to create such a file, and says why.
+fn names_folder(path: &Path) -> bool {
+    path.as_os_str().as_encoded_bytes().ends_with(b"/")
+}
+
+/// By name; an ACL is among them. Returns `None` if they cannot be read.
+fn extended_attributes(file: &File) -> Option<BTreeMap<Vec<u8>, Vec<u8>>> {
+    let mut names = vec![0_u8; ATTRIBUTE_BYTES_MAX];
+    let length = match rustix::fs::flistxattr(file, &mut names[..]) {
+        Err(rustix::io::Errno::NOTSUP) => 0,
+        listed => listed.ok()?,
+    };
+    let mut value = vec![0_u8; ATTRIBUTE_BYTES_MAX];
+    let attribute = |name: &[u8]| {
+        let length = rustix::fs::fgetxattr(file, name, &mut value[..]).ok()?;
+        Some((name.to_vec(), value[..length].to_vec()))
+    };
+    names[..length].split(|byte| *byte == 0).filter(|name| !name.is_empty()).map(attribute).collect()
 }

@@ -303,3 +303,10 @@ fn output_replaces_a_file_whole_and_keeps_its_mode_and_links() {
     assert!(symbolic.is_symlink());
     assert_eq!(names(dir.path()), ["file", "hard", "symbolic"]);
 }
+
+#[test]
+fn output_to_a_missing_folder_makes_no_file_of_its_name() {
+    let dir = tempfile::tempdir().unwrap();
+    assert!(orrery_drivers::replacement::Replacement::create(&dir.path().join("missing/")).is_err());
+    assert!(names(dir.path()).is_empty());
+}
