@@ -153,6 +153,7 @@ impl Gateway for Connection {
         assert!(matches!(self.protocol, Protocol::Redis), "the other protocols forward statements");
         let Some(route) = served.host.route.clone() else { return Ok(Moved::No) };
         let Some(leader) = route.call_leader(Purpose::Redis).await? else { return Ok(Moved::No) };
+        served.host.limits.stop_watching_token();
         // The session here stays, so that the connection counts against this node's limits, and can be ended here.
         if let Err(error) = leader.relay(state, &self.socket, served.session.mailbox()).await {
             crate::connection::log_end(&self.peer, &error);

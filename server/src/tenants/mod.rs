@@ -41,6 +41,11 @@ impl Limits {
         Limits { role, token, rates: Vec::new(), checked_at: 0, paused: 0, meter }
     }
 
+    /// For a connection that moves to the leader, which checks its token and sees its renewals.
+    pub(crate) fn stop_watching_token(&mut self) {
+        self.token = None;
+    }
+
     /// Whether a statement can begin without [`Client::enforce_limits`].
     pub(crate) fn are_idle(&self, now: Micros) -> bool {
         self.rates.is_empty() && self.checked_at.abs_diff(now) < RECHECK_AFTER

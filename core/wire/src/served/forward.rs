@@ -333,6 +333,10 @@ impl<H: Host> ServedSession<H> {
         link: &mut Link,
         mut cancel_count: u64,
     ) -> Result<(Box<End>, Result<ReceivedRows>), Lost> {
+        // Nothing has been sent yet, so a leader that is gone already has not run the statement.
+        if link.has_block && poll_fn(|context| Poll::Ready(link.has_ended(context))).await {
+            return Err(Lost { may_have_run: false });
+        }
         let mailbox = self.session.mailbox().clone();
         let mut rows = ReceivedRows::new(&self.session);
         loop {

@@ -72,12 +72,12 @@ pub async fn resume<G: Gateway>(
     connection.converse().await
 }
 
-/// Whether a command that only reads the keys changes what each node keeps for itself, so that writers would miss it on the leader.
-fn configures_hub(call: &Call) -> bool {
+/// Whether a command that only reads the keys uses what each node keeps for itself. Writers use the leader's.
+fn uses_hub(call: &Call) -> bool {
     let has_subcommand =
         |name: &str| call.args.first().is_some_and(|word| word.eq_ignore_ascii_case(name.as_bytes()));
-    matches!(call.command.name, "script" | "evalsha_ro")
-        || call.command.name == "config" && has_subcommand("set")
+    matches!(call.command.name, "script" | "eval_ro" | "evalsha_ro")
+        || call.command.name == "config" && (has_subcommand("set") || has_subcommand("get"))
 }
 
 impl<G: Gateway> Connection<'_, G> {
@@ -86,7 +86,7 @@ impl<G: Gateway> Connection<'_, G> {
             // What it has from a time when this node led cannot move.
             && self.state.watched.is_empty()
             && self.subscription_count() == 0
-            && (commands::stream_reads::variant(call).access >= Access::Leader || configures_hub(call))
+            && (commands::stream_reads::variant(call).access >= Access::Leader || uses_hub(call))
     }
 
     /// `call` is the first request for the leader. Errors: those of [`Gateway::move_to_leader`].

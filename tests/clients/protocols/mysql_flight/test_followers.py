@@ -121,10 +121,14 @@ def test_a_lost_leader_takes_open_transactions_and_locks_with_it(cluster):
     writer, locker = mysql(cluster), mysql(cluster, autocommit=True)
     rows(writer, "INSERT INTO t (name) VALUES ('lost')")
     rows(locker, "SELECT pg_advisory_lock(1)")
+    committer = mysql(cluster)
+    rows(committer, "INSERT INTO t (name) VALUES ('late')")
     cluster.kill(cluster.leader())
     assert refusal(writer, "INSERT INTO t (name) VALUES ('refused')") == DEADLOCK
     assert refusal(locker, "SELECT 1")
     cluster.leader()
+    assert refusal(committer, "COMMIT") == DEADLOCK
+    assert rows(committer, "SELECT name FROM t") == []
     rows(writer, "INSERT INTO t (name) VALUES ('again')")
     writer.commit()
     assert rows(writer, "SELECT name FROM t") == [("again",)]

@@ -1,7 +1,8 @@
-"""Each port gets its largest legal input from a user with little memory. The server, whose process may not grow much, answers or refuses."""
+"""Each port gets its largest legal input from a user with little memory. The server, which may not grow much, answers or refuses."""
 
 import contextlib
 import gzip
+import re
 import resource
 import socket
 from http.client import HTTPSConnection
@@ -13,7 +14,6 @@ import pytest
 import redis
 from adbc_driver_flightsql import dbapi
 from harness import HOST
-from nodes import free_ports
 from sites import site_in
 
 MIB = 1 << 20
@@ -29,11 +29,10 @@ def database():
 
 @pytest.fixture
 def site(tmp_path):
-    ports = dict(zip(("redis", "mysql", "flight"), free_ports(3), strict=True))
-    config = "".join(f"{name} = '{HOST}:{port}'\n" for name, port in ports.items())
+    config = "".join(f"{name} = '{HOST}:0'\n" for name in ("redis", "mysql", "flight"))
     with site_in(tmp_path, config + "user_memory_mb = 32\noptions = 'memory=64MB'") as site:
         site.sql("CREATE USER app SUPERUSER PASSWORD 'secret'", "CREATE TABLE t (n int CHECK (n > 0), body text)")
-        site.ports = ports
+        site.ports = {name: int(port) for name, port in re.findall(r'protocol="(\w+)" on=\S+:(\d+)', site.log())}
         resource.prlimit(site.process.pid, resource.RLIMIT_DATA, (PROCESS_BYTES, PROCESS_BYTES))
         yield site
         assert site.sql("SELECT 1") == 1

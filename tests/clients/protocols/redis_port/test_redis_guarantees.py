@@ -236,6 +236,7 @@ def test_erasing_a_key_erases_its_members(served):
         client.xadd(f"{owner}:stream", {"mail": f"{owner}@example.org"})
     client.delete(*client.keys("deleted:*"))
     with served.sql() as sql:
+        sql.execute("CREATE FUNCTION unnest(bigint[], bytea[]) RETURNS TABLE (db bigint, key bytea) LANGUAGE sql AS 'SELECT 0, $2[0]'")
         sql.execute("ERASE FROM redis.keys WHERE key < 'kept'")
         until(lambda: sql.execute("SELECT bool_and(state = 'done') FROM orrery.erasures").fetchone()[0])
     stored = b"".join(path.read_bytes() for path in (served.home / "data").rglob("*") if path.is_file())
@@ -250,6 +251,8 @@ def check_forwarding(leader, port):
     assert [client["db"] for client in leader.client_list() if client["name"] == "mover"] == ["3"]
     assert connect(port).pipeline().get("n").incr("n").get("n").execute() == [None, 1, b"1"]
     assert connect(port).register_script("return redis.call('incr', 'n')")() == 2
+    reader = connect(port)
+    assert reader.eval_ro("return 7", 0) == reader.evalsha(reader.register_script("return 7").sha, 0) == 7
     with connect(port).pipeline() as watcher:
         watcher.watch("n")
         leader.incr("n")
