@@ -41,7 +41,8 @@ impl Cells {
         let (bytes, null) = (record.as_bytes(), format.null.as_bytes());
         let (delimiter, special) = (format.delimiter, if format.csv { format.quote } else { b'\\' });
         let mut start = 0;
-        while start <= bytes.len() {
+        // No table has so many columns, so the rest of such a record is of no use.
+        while start <= bytes.len() && self.cells.len() < usize::from(u16::MAX) {
             let mut end = find_any(bytes, start, [delimiter, special]);
             if bytes.get(end) != Some(&special) {
                 // The first byte nearly always decides, without a call.
