@@ -176,6 +176,12 @@ pub(super) async fn expire_predecessors(own: &TimelineObjects, horizon: Micros) 
     else {
         return Ok(());
     };
+    // A copy that runs beside the true successor must not take its place.
+    if !choose(since_last_expiry(&all).iter(), None)
+        .is_ok_and(|chosen| chosen.is_some_and(|chosen| chosen.name == name))
+    {
+        return Ok(());
+    }
     for earlier in all.iter().filter(|earlier| successor.succeeds(earlier)) {
         let objects = TimelineObjects::new(own.root.clone(), &earlier.name);
         let folders = objects.folders(OBJECTS).await?;
