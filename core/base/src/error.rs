@@ -243,6 +243,8 @@ pub enum Cause {
     StillReferenced,
     /// PostgreSQL has a function of this name and these argument types, and Orrery does not.
     FunctionNotBuilt,
+    /// A user's code has failed in a job while the database took writes, whatever the SQLSTATE suggests.
+    JobCode,
     /// Another relation has this name.
     NameTaken { name: String },
 }
@@ -254,6 +256,7 @@ crate::stored!(enum Cause {
     4 = StillReferenced {},
     5 = FunctionNotBuilt {},
     6 = NameTaken { name },
+    7 = JobCode {},
 });
 
 /// What an error can name apart from its message, for programs: PostgreSQL's fields of these names.

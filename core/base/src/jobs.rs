@@ -95,7 +95,7 @@ impl JobLog {
                 if matches!(
                     error.code(),
                     SqlState::CANNOT_CONNECT_NOW | SqlState::READ_ONLY_SQL_TRANSACTION
-                ) =>
+                ) && !error.is_caused_by(crate::Cause::JobCode) =>
             {
                 return;
             }

@@ -8,7 +8,7 @@ const HINT: &str = "/*+ builtin */";
 /// Adds the hint to a query or a change of rows. Other statements stay as they are.
 pub fn with_builtin_hint(sql: &str) -> String {
     let (keyword, rest) = split_keyword(sql.trim_start());
-    match ["select", "with", "insert", "update", "delete"]
+    match ["select", "with", "insert", "update", "delete", "merge", "erase"]
         .iter()
         .any(|known| keyword.eq_ignore_ascii_case(known))
     {

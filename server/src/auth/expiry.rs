@@ -1,5 +1,5 @@
 //! Ends the sessions of a token that has expired or was revoked, also those that run no statement: subscribers, listeners and blocked
-//! commands. A running statement may finish, and an open transaction may end.
+//! commands. A running statement and an open transaction get a grace period in which to end.
 
 use super::{Grant, api_keys, expired, no_valid_token};
 use crate::database::Database;
@@ -12,6 +12,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// After so many failed checks the session is terminated, so that it cannot keep its locks.
+const GRACE_CHECK_COUNT: u32 = 60;
 
 /// The token of one session.
 pub(crate) struct SessionToken {
@@ -38,10 +40,15 @@ impl SessionToken {
         let database = Arc::downgrade(database);
         let clock = platform.clone();
         platform.spawn(Box::pin(async move {
+            let mut refusal_count = 0;
             while clock.within(CHECK_INTERVAL, &mut stopped).await.is_none() {
                 let Some((token, database)) = watched.upgrade().zip(database.upgrade()) else { return };
                 if let Err(error) = token.check(&database, clock.now()).await {
                     tracing::debug!(code = %error.code(), reason = error.message(), "a session's token failed its check");
+                    refusal_count += u32::from(error.code() == SqlState::INVALID_PASSWORD);
+                }
+                if refusal_count > GRACE_CHECK_COUNT {
+                    return token.mailbox.terminate();
                 }
             }
         }));

@@ -86,3 +86,23 @@ fn an_owner_s_code_has_the_owner_s_role_and_leaves_no_setting() {
         connection.run("refresh materialized view v").unwrap_err().message().contains("security-restricted")
     );
 }
+
+#[test]
+fn an_owner_s_code_leaves_nothing_that_would_run_as_the_caller() {
+    let connection = &mut with_ann();
+    connection
+        .run("set role ann; create table calls (n int);
+              create function later() returns trigger language plpgsql as $$begin return null; end$$;
+              create constraint trigger later after insert on calls initially deferred for each row execute function later();
+              create function defers() returns int language plpgsql as $$begin insert into public.calls values (1); return 1; end$$;
+              create function holds() returns int language plpgsql as $$begin
+                  execute 'declare held cursor with hold for select 1'; return 1;
+              end$$;
+              create materialized view deferring as select defers() with no data;
+              create materialized view holding as select holds() with no data; reset role")
+        .unwrap();
+    for view in ["deferring", "holding"] {
+        let error = connection.run(&format!("refresh materialized view {view}")).unwrap_err();
+        assert!(error.message().contains("security-restricted"), "{view}: {error}");
+    }
+}

@@ -28,17 +28,20 @@ struct Schedule {
     watch: Arc<TreeWatch>,
     /// There is nothing to do until a commit after this time.
     done_through: Option<Timestamp>,
+    /// It runs at this time even without a commit.
+    retry_at: Option<Micros>,
     pause_micros: Micros,
 }
 
 impl Schedule {
     fn new(watch: Arc<TreeWatch>) -> Schedule {
-        Schedule { watch, done_through: None, pause_micros: 0 }
+        Schedule { watch, done_through: None, retry_at: None, pause_micros: 0 }
     }
 
     async fn wait(&mut self, db: &DatabaseState, cx: &Cx) {
+        let retry_at = self.retry_at.take().filter(|_| db.has_timer());
         if let Some(seen) = self.done_through.take() {
-            match wait_for_commit(cx, &self.watch, seen, None).await {
+            match wait_for_commit(cx, &self.watch, seen, retry_at).await {
                 // Only the end of the background task expires these watches or cancels the wait.
                 Ok(Wakeup::Expired) | Err(_) => std::future::pending().await,
                 Ok(Wakeup::Commit | Wakeup::Timeout) => {}
@@ -62,7 +65,7 @@ impl FoldViews {
         }
     }
 
-    /// Returns whether the view is up to date.
+    /// Returns whether the view can wait for the next commit, or for its retry.
     async fn fold(
         &mut self,
         db: &Arc<DatabaseState>,
@@ -72,10 +75,15 @@ impl FoldViews {
     ) -> bool {
         let began = cx.now();
         let status = db.store.jobs.status(job_of(view));
-        let has_just_failed =
-            status.current_failure().is_some_and(|failure| began.abs_diff(failure.time) < RETRY_PAUSE_MICROS);
-        if status.running_since.is_some() || has_just_failed {
+        if status.running_since.is_some() {
             return false;
+        }
+        if let Some(failure) =
+            status.current_failure().filter(|failure| began.abs_diff(failure.time) < RETRY_PAUSE_MICROS)
+        {
+            let retry_at = failure.time + RETRY_PAUSE_MICROS;
+            self.schedule.retry_at = self.schedule.retry_at.into_iter().chain([retry_at]).min();
+            return true;
         }
         let mut folding = Box::pin(recorded_fold(db.clone(), cx.clone(), catalog.clone(), view.clone()));
         let within_grace = std::future::poll_fn(|context| match folding.as_mut().poll(context) {

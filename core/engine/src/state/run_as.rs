@@ -1,7 +1,8 @@
 //! Runs code that another role has chosen inside a session, such as the query of a materialized view during REFRESH.
 //!
 //! Invariant RUNAS1: that code leaves nothing behind that would steer the session's later statements. Its settings end with it, and it may
-//! neither create temporary objects nor prepare statements. PostgreSQL calls this a security-restricted operation.
+//! not leave temporary objects, prepared statements, held cursors or deferred triggers.
+//! PostgreSQL calls this a security-restricted operation.
 
 use crate::state::session::SessionState;
 use crate::state::settings::Settings;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 pub(crate) struct RunAs {
     definer: Option<RoleId>,
     was_restricted: bool,
+    deferred_trigger_count: usize,
     settings: Arc<Settings>,
     settings_after_commit: Option<Box<Settings>>,
 }
@@ -24,9 +26,14 @@ impl SessionState {
         RunAs {
             definer: self.definer.replace(owner),
             was_restricted: std::mem::replace(&mut self.is_restricted, true),
+            deferred_trigger_count: self.deferred_trigger_count(),
             settings: self.settings.clone(),
             settings_after_commit: self.explicit.as_ref().and_then(|block| block.settings_session.clone()),
         }
+    }
+
+    fn deferred_trigger_count(&self) -> usize {
+        self.explicit.as_ref().map_or(0, |block| block.deferred.trigger_count())
     }
 
     /// Errors: 42501 (RUNAS1).
@@ -39,12 +46,18 @@ impl SessionState {
 }
 
 impl RunAs {
-    pub(crate) fn end(self, state: &mut SessionState) {
+    /// Errors: 42501 if the code has deferred a trigger (RUNAS1). The session is restored even then.
+    pub(crate) fn end(self, state: &mut SessionState) -> Result<()> {
+        let verdict = match state.deferred_trigger_count() > self.deferred_trigger_count {
+            true => state.refuse_if_restricted("fire deferred trigger"),
+            false => Ok(()),
+        };
         state.definer = self.definer;
         state.is_restricted = self.was_restricted;
         state.settings = self.settings;
         if let Some(block) = &mut state.explicit {
             block.settings_session = self.settings_after_commit;
         }
+        verdict
     }
 }

@@ -633,7 +633,7 @@ async fn table_as(
     // The recursion is one level deep, because the inner statement is an INSERT.
     let filled = Box::pin(running.prepared(&insert, Params::Cast(params.to_vec()))).await;
     if let Some(as_owner) = as_owner {
-        as_owner.end(running.state);
+        as_owner.end(running.state)?;
     }
     match filled? {
         Execution::Done(_) if matches!(create.table, ddl::Ddl::Truncate { .. }) => Ok(made),

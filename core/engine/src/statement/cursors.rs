@@ -28,6 +28,9 @@ pub(crate) async fn declare(
         let message = "DECLARE CURSOR can only be used in transaction blocks";
         return Err(Error::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
     }
+    if *hold {
+        running.state.refuse_if_restricted("create a cursor WITH HOLD")?;
+    }
     if running.state.cursors.open.contains_key(&name.text) {
         let message = format!("cursor \"{}\" already exists", name.text);
         return Err(Error::new(SqlState::DUPLICATE_CURSOR, message));

@@ -1,7 +1,7 @@
 //! The points at which features take part in a statement. The general path and the fast path call the functions here, and name no feature.
 //!
 //! A feature implements [`StatementHooks`] in its own module, and is listed in `each_feature`. Only [`StatementHooks::admit_fast`] has
-//! no default, so a feature cannot act on the general path and overlook the fast one.
+//! no default, so each feature must say whether the fast path may run a statement.
 
 use crate::state::activity::SessionActivity;
 use crate::state::audit::trail::Trail;

@@ -78,6 +78,11 @@ impl Deferred {
         ConstraintModes { marks, ..lock(&self.modes).clone() }
     }
 
+    /// How many triggers the transaction has deferred, whether or not they have fired since.
+    pub fn trigger_count(&self) -> usize {
+        lock(&self.triggers).items.len()
+    }
+
     /// Goes back to modes of before.
     pub fn set_modes(&self, modes: ConstraintModes) {
         lock(&self.waiting).roll_back_to(modes.marks[0]);

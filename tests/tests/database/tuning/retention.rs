@@ -71,3 +71,17 @@ fn a_tiering_policy_runs_beside_retention() {
     pass(&mut bench, 2 * HOUR_MICROS);
     assert_eq!(bench.value(tiered), "2");
 }
+
+#[test]
+fn a_policy_s_function_cannot_choose_the_claims_of_a_token() {
+    let mut bench = Bench::empty();
+    bench.run(
+        "create extension timescaledb; create table ticks (t int not null); select create_hypertable('ticks', by_range('t', 10));
+         create function present() returns int language plpgsql as $$begin
+             perform set_config('request.jwt.claim.sub', 'bob', true); return 1;
+         end$$;
+         select set_integer_now_func('ticks', 'present'); select add_retention_policy('ticks', 5)",
+    );
+    pass(&mut bench, HOUR_MICROS);
+    assert_eq!(bench.value("select max(last_error_code) from orrery.jobs where relation = 'ticks'"), "55P02");
+}

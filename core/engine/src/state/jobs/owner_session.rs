@@ -6,6 +6,7 @@ use crate::state::database::DatabaseState;
 use crate::state::identity::Login;
 use crate::state::quotas::Quotas;
 use crate::state::session::SessionHandle;
+use crate::state::settings::token::VerifiedToken;
 use orrery_base::hash::hash64;
 use orrery_base::task::{Task, lock};
 use orrery_base::time::Micros;
@@ -46,6 +47,7 @@ impl SessionHandle {
         state.activity.job.get_or_init(|| description);
         state.login = Some(Login { name: access.name_of(owner).into(), id: Some(owner) });
         lock(&state.activity.latest).login = state.login.clone();
+        Arc::make_mut(&mut state.settings).token = Some(Arc::new(VerifiedToken::of_job()));
 
         // As at a login, the role's settings override the database's, and those the server's.
         let of_server = db.server.hooks.get().map(|server| server.user_limits()).unwrap_or_default();
@@ -98,5 +100,8 @@ impl SessionHandle {
             outcome
         })
         .await
+        .map_err(|error| {
+            if self.db.is_writable() { error.caused_by(orrery_base::Cause::JobCode) } else { error }
+        })
     }
 }

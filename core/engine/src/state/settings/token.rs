@@ -18,6 +18,12 @@ pub struct VerifiedToken {
 }
 
 impl VerifiedToken {
+    /// Any holder of a role's tokens may have written the code that a job runs as that role. So the job has an end user's
+    /// restrictions, and no claims.
+    pub(crate) fn of_job() -> VerifiedToken {
+        VerifiedToken { claims: "{}".into(), is_jwt: true, holder: String::new(), settings: BTreeMap::new() }
+    }
+
     /// 55P02, for a change of a setting that it governs.
     pub fn refusal(name: &str) -> Error {
         let message =

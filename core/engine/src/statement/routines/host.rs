@@ -62,7 +62,7 @@ pub(super) async fn run(mut running: Running<'_>, request: CallRequest) -> Outco
         may_have_written = host.caller.is_some();
         drop(host);
         if let Some(as_owner) = as_owner {
-            as_owner.end(running.state);
+            as_owner.end(running.state)?;
         }
         result
     }
