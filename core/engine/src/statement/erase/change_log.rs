@@ -143,6 +143,8 @@ async fn redact_log(
     };
     txn.rewrite_changes(cx, |records| redact(records, relations, rows, matches, &mut collect).map(|_| None))
         .await?;
+    // A tree that a rewrite has replaced stores no row, although the shards answer for it until they have collected it.
+    candidates.retain(|(tree, _): &(TreeId, _)| rows.erasure.tables.contains(&tree.0));
     for (tree, key) in candidates {
         if let Some(row) = kv::value_of(cx, &**txn, tree, &key, ReadMode::Current).await? {
             stored.insert((tree, key), hash64(0, &row));
