@@ -201,13 +201,9 @@ impl Site for World {
         self.machines.iter().flat_map(|machine| machine.disks.values()).collect()
     }
 
-    /// Nodes exchange heartbeats even when idle, so only syncs and the runs of jobs count.
+    /// Nodes exchange heartbeats even when idle, so only syncs count.
     fn work_count(&self) -> u64 {
-        let engines = self.machines.iter().filter_map(|machine| machine.running.as_ref()?.engine.as_ref());
-        let runs = engines.flat_map(|db| db.jobs().into_values()).map(|status| status.run_count);
-        // The limit is for the timers of one machine, and each node has its own.
-        let runs_per_node = runs.sum::<u64>() / self.machines.len() as u64;
-        self.machines.iter().map(|machine| machine.sync_count).sum::<u64>() + runs_per_node
+        self.machines.iter().map(|machine| machine.sync_count).sum()
     }
 
     fn trace(&mut self) -> &mut Trace {
