@@ -307,6 +307,6 @@ fn output_replaces_a_file_whole_and_keeps_its_mode_and_links() {
 #[test]
 fn output_to_a_missing_folder_makes_no_file_of_its_name() {
     let dir = tempfile::tempdir().unwrap();
-    assert!(orrery_drivers::replacement::Replacement::create(&dir.path().join("missing/")).is_err());
+    assert!(orrery_drivers::replacement::Replacement::create(dir.path().join("missing/")).is_err());
     assert!(names(dir.path()).is_empty());
 }
