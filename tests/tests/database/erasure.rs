@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use orrery_tests::sessions::{start, until_waiting};
 use orrerydb::Database;
 use std::path::Path;
 
@@ -165,4 +166,40 @@ fn a_row_that_once_had_the_erased_key_stays_in_the_log() {
     }
     super::jobs::wait_for(&mut connection, "select 1 from orrery.erasures where state = 'done'");
     assert!(has_marker(folder.path()));
+}
+
+#[test]
+fn a_past_row_whose_parent_has_left_the_history() {
+    for change in [
+        "alter table visits alter n type bigint using n + 1",
+        "alter table visits detach partition early; drop table early",
+        "alter table visits set (history = 0)",
+    ] {
+        check(&[
+            "create table visits (id int primary key, mail text, n int) partition by range (id)",
+            "create table early partition of visits for values from (0) to (9)",
+            "create table notes (id int primary key, visit int references visits on delete cascade)",
+            "create table replies (note int references notes on delete cascade, body text)",
+            "insert into visits values (1, '#', 0); insert into notes values (2, 1); insert into replies values (2, '#')",
+            "delete from visits",
+            change,
+            "checkpoint",
+        ]);
+    }
+}
+
+#[test]
+fn a_row_in_an_index_that_is_being_built() {
+    let folder = tempfile::tempdir().unwrap();
+    let database = Database::open(folder.path().join("db")).unwrap();
+    let mut eraser = database.connect();
+    eraser.run(&format!("create table visits (mail text); insert into visits values ('{MARKER}')")).unwrap();
+    eraser.run("begin; insert into visits values ('other')").unwrap();
+    let build = start(database.connect(), "create index concurrently on visits (mail)");
+    until_waiting(&database, 1);
+    eraser.run(&format!("erase from visits where mail = '{MARKER}'; commit")).unwrap();
+    build.join().unwrap().1.unwrap();
+    super::jobs::wait_for(&mut eraser, "select 1 from orrery.erasures where state = 'done'");
+    assert!(!has_marker(folder.path()));
+    assert_eq!(database.check().unwrap().1, []);
 }

@@ -5,6 +5,7 @@
 //!
 //! - ONL1: after each catch-up, the tree holds exactly the entries of one snapshot. The last one is taken while writers are locked out.
 //! - ONL2: others queue behind a lock request, so each request soon gives up and is repeated after a pause.
+//! - ONL3: an erasure comes between two catch-ups and discards the tree, so no entry of an erased row is written after its commit.
 
 use crate::state::database::DatabaseState;
 use crate::state::prepared::{Prepared, Ready};
@@ -38,7 +39,7 @@ const PAUSE_FACTOR: u64 = 4;
 /// The most writes that are caught up with under the lock, unless this many catch-ups did not get below it.
 const BACKLOG_MAX: usize = 1000;
 const CATCH_UP_COUNT_MAX: usize = 32;
-/// How often a build starts again because its table was altered.
+/// How often a build starts again because its table was altered or erased from.
 const RESTART_COUNT_MAX: usize = 8;
 
 /// Runs an autocommit statement with CONCURRENTLY. Returns `None` if it is to go on as it would without that word; it holds its locks then.
@@ -73,7 +74,7 @@ pub(super) async fn run(running: &mut Running<'_>, prepared: &Prepared) -> Resul
     }
     Err(Error::new(
         SqlState::SERIALIZATION_FAILURE,
-        "the table kept changing its definition while the index was built",
+        "the table kept being altered or erased from while the index was built",
     ))
 }
 
@@ -104,7 +105,7 @@ async fn build_and_publish(
     mut build: IndexBuild,
 ) -> Result<Option<Execution>> {
     let (db, cx, begun) = (&running.session.db, running.cx, running.cx.now());
-    build.index.tree = reserve_tree(running, ready).await?;
+    build.index.tree = reserve_tree(running, ready, table).await?;
     let mut progress = Progress { watch: db.store.watch_keys(table.tree), snapshot: None, build, table };
     let mut waiting_since = None;
     loop {
@@ -123,6 +124,10 @@ async fn build_and_publish(
         // Self-tuning has a very short lock timeout, which must not waste a long build.
         let timeout_min =
             if running.session.id == INTERNAL_SESSION_ID { 2 * since.saturating_sub(begun) } else { 0 };
+        if !online::is_unfinished(cx, &*running.scope.txn, progress.build.index.tree).await? {
+            // The erasure waits for this build's snapshot (ONL3).
+            return Ok(None);
+        }
         if try_locks(running, &[(table.id, TableLock::Share)], since, timeout_min).await? {
             if progress.watch.backlog() <= BACKLOG_MAX
                 || count == CATCH_UP_COUNT_MAX
@@ -144,15 +149,15 @@ async fn build_and_publish(
     running.ddl(&Ddl::CreateIndex(built.into_iter().collect()), &ready).await.map(Some)
 }
 
-async fn reserve_tree(running: &Running<'_>, ready: &Ready) -> Result<TreeId> {
+async fn reserve_tree(running: &Running<'_>, ready: &Ready, table: &Table) -> Result<TreeId> {
     let (db, cx) = (&running.session.db, running.cx);
     db.best_effort(cx, "abandoned index cleanup", drop_abandoned(db, cx).await);
     let txn = begin(db)?;
     txn.set_background();
     txn.set_lock_timeout(lock_timeout(running));
     let context = ExecContext { txn: txn.clone(), ..running.context(&ready.catalog, &[], &[])? };
-    let tree =
-        online::reserve_tree(cx, &context, &ready.catalog, &*running.scope.txn, &db.ddl_host()).await?;
+    let tree = online::reserve_tree(cx, &context, &ready.catalog, table, &*running.scope.txn, &db.ddl_host())
+        .await?;
     transaction::commit(db, cx, &txn, &OwnCatalog { changed: true, ..OwnCatalog::default() })
         .await
         .map(|_| tree)
@@ -175,6 +180,7 @@ impl Progress<'_> {
         writer: &Txn,
     ) -> Result<Option<Ready>> {
         let (db, cx) = (&running.session.db, running.cx);
+        online::lock_for_catch_up(cx, writer, self.table).await?;
         let to = db.store.begin(TxnOptions { isolation: Isolation::RepeatableRead, read_only: true })?;
         // After the snapshot is taken, so that it has no row of a later definition.
         let ready = bind_unlocked(db, cx, running.scope, prepared).await?;

@@ -4,9 +4,9 @@ use super::Target;
 use super::foreign::{converted, pick, related};
 use crate::ExecContext;
 use orrery_base::kv::{KeyRange, Period, RowVersion};
-use orrery_base::{Cx, Result, Timestamp, TreeId};
+use orrery_base::{Cx, Error, Result, Timestamp, TreeId};
 use orrery_plan::{Referrer, Relations};
-use orrery_types::catalog::{Action, Table};
+use orrery_types::catalog::{Action, ForeignKey, Table};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +15,8 @@ use std::sync::Arc;
 
 /// Beyond so many rows, one scan of their table is cheaper than looking each up.
 const LOOKUP_COUNT_MAX: usize = 100;
+/// The values that one scan of a referenced table looks for take at most this much.
+const SOUGHT_BYTES_MAX: usize = 16 << 20;
 
 /// The rows with a past version that referred to one of `parents`, each with the end of its last such version.
 pub async fn past_referrers(
@@ -46,6 +48,59 @@ pub async fn past_referrers(
         }
     }
     Ok(found)
+}
+
+/// The end of the last past version in `child` that refers to a row of which no version is left, as after a partition was dropped.
+/// `parts` store the rows of `target`.
+pub async fn last_orphan_end(
+    cx: &Cx,
+    context: &ExecContext,
+    (child, key): (&Arc<Table>, &ForeignKey),
+    (target, parts): (&Table, &[Arc<Table>]),
+) -> Result<Timestamp> {
+    let period = Period { from: context.txn.versions_since(child.tree)?, to: Timestamp::MAX };
+    let mut versions = context.txn.versions(child.tree, KeyRange::all(), period)?;
+    let child_rows = Target::new(context, child);
+    let mut last_end = Timestamp::ZERO;
+    let mut has_more = true;
+    while has_more {
+        let mut sought = BTreeMap::<Vec<u8>, Timestamp>::new();
+        let mut sought_bytes = 0;
+        while has_more && sought_bytes < SOUGHT_BYTES_MAX {
+            let batch = versions.next_batch(cx).await?;
+            has_more = !batch.is_empty();
+            for version in batch.into_iter().filter(|version| version.until < Timestamp::MAX) {
+                let values = pick(&child_rows.decode(&version.value)?, &key.columns);
+                let Some(value) = key_of(child, &key.columns, &values)? else { continue };
+                let entry_bytes = value.len() + size_of::<(Vec<u8>, Timestamp)>();
+                let end = sought.entry(value).or_insert_with(|| {
+                    sought_bytes += entry_bytes;
+                    version.until
+                });
+                *end = version.until.max(*end);
+            }
+        }
+        for part in parts {
+            if sought.is_empty() {
+                break;
+            }
+            let columns = part.columns_like(target, &key.target_columns);
+            let columns = columns.ok_or_else(|| Error::corrupt("a partition lacks a column of its table"))?;
+            let rows = Target::new(context, part);
+            each_version(cx, context, part, KeyRange::all(), &mut |version| {
+                let values = pick(&rows.decode(&version.value)?, &columns);
+                if let Some(values) = converted(&values, part, &columns, child, &key.columns)
+                    && let Some(value) = key_of(child, &key.columns, &values)?
+                {
+                    sought.remove(&value);
+                }
+                Ok(())
+            })
+            .await?;
+        }
+        last_end = sought.into_values().fold(last_end, Timestamp::max);
+    }
+    Ok(last_end)
 }
 
 /// When the rows with these keys had which value. At another time, a value may have been another row's.

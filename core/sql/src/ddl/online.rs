@@ -18,6 +18,8 @@ use super::virtual_columns::with_index_columns;
 use super::{NewIndex, STATE_KEY};
 
 const UNFINISHED: u8 = 1;
+/// With a table's id, a key that is only locked: shared while entries are written, exclusively by [`discard_builds`].
+const BUILD_LOCK: u8 = u8::MAX;
 
 /// An index that is being built.
 pub struct IndexBuild {
@@ -193,13 +195,14 @@ pub async fn reserve_tree(
     cx: &Cx,
     context: &ExecContext,
     catalog: &Catalog,
+    table: &Table,
     owner: &dyn Transaction,
     host: &DdlHost,
 ) -> Result<TreeId> {
     let mut change = Change::begin(cx, context, catalog, host).await?;
     let tree = TreeId(change.next_id()?);
     owner.lock(cx, tree, &[], RowLock::Update, Wait::Block).await?;
-    change.txn.put(STATE, &unfinished_key(tree), &[])?;
+    change.txn.put(STATE, &unfinished_key(tree), &table.id.0.to_be_bytes())?;
     change.finish(cx, &mut SchemaLocks::default()).await.map(|_| tree)
 }
 
@@ -212,12 +215,43 @@ pub async fn is_unfinished(cx: &Cx, txn: &dyn Transaction, tree: TreeId) -> Resu
 pub async fn drop_abandoned(cx: &Cx, txn: &dyn Transaction) -> Result<()> {
     for (key, _) in kv::rows_of(cx, txn, STATE, KeyRange::prefix(&[UNFINISHED]), ReadMode::Current).await? {
         let Ok(tree) = key[1..].try_into().map(u32::from_be_bytes).map(TreeId) else { continue };
-        if txn.try_lock(tree, &[], RowLock::Update)? && is_unfinished(cx, txn, tree).await? {
+        if txn.try_lock(tree, &[], RowLock::Update)?
+            && txn.try_lock(STATE, &key, RowLock::Update)?
+            && is_unfinished(cx, txn, tree).await?
+        {
             txn.drop_tree(tree)?;
             txn.delete(STATE, &key)?;
         }
     }
     Ok(())
+}
+
+/// Keeps [`discard_builds`] from the table until `writer` ends. It must precede the snapshot whose entries that writes.
+pub async fn lock_for_catch_up(cx: &Cx, writer: &dyn Transaction, table: &Table) -> Result<()> {
+    writer.lock(cx, STATE, &build_lock_key(table), RowLock::Share, Wait::Block).await.map(drop)
+}
+
+/// Drops the unfinished trees of a table, and returns them. Their builds begin again when `txn` has committed.
+pub async fn discard_builds(cx: &Cx, txn: &dyn Transaction, table: &Table) -> Result<Vec<TreeId>> {
+    txn.lock(cx, STATE, &build_lock_key(table), RowLock::Update, Wait::Block).await?;
+    let mut discarded = Vec::new();
+    for (key, table_id) in
+        kv::rows_of(cx, txn, STATE, KeyRange::prefix(&[UNFINISHED]), ReadMode::Current).await?
+    {
+        let Ok(tree) = key[1..].try_into().map(u32::from_be_bytes).map(TreeId) else { continue };
+        // Release 0.1.0 did not record the table.
+        if table_id.is_empty() || table_id == table.id.0.to_be_bytes() {
+            txn.lock(cx, STATE, &key, RowLock::Update, Wait::Block).await?;
+            txn.drop_tree(tree)?;
+            txn.delete(STATE, &key)?;
+            discarded.push(tree);
+        }
+    }
+    Ok(discarded)
+}
+
+fn build_lock_key(table: &Table) -> Vec<u8> {
+    [&[BUILD_LOCK][..], &table.id.0.to_be_bytes()].concat()
 }
 
 pub(super) fn unfinished_key(tree: TreeId) -> Vec<u8> {

@@ -1,6 +1,7 @@
 //! `ERASE FROM`: a DELETE that also finds matching versions in the history, renews what was derived from the rows, and
 //! records an erasure. After the commit, the store removes the rest from the disk ([`orrery_store::Store::scrub`]).
 
+mod cascades;
 pub(crate) mod change_log;
 mod logged_tables;
 mod logged_versions;
@@ -22,11 +23,11 @@ use orrery_base::{Error, Result, Timestamp, TreeId};
 use orrery_exec::VersionId;
 use orrery_parse::{Parsed, ast};
 use orrery_plan::Statement;
-use orrery_sql::ddl::Ddl;
+use orrery_sql::ddl::{Ddl, online};
 use orrery_store::{ErasedRows, Erasure};
 use orrery_types::SqlType;
 use orrery_types::catalog::trees::STATISTICS;
-use orrery_types::catalog::{Action, Catalog, Index, IndexKind, Table};
+use orrery_types::catalog::{Catalog, Index, IndexKind, Table};
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
 use std::collections::{BTreeMap, BTreeSet};
@@ -99,13 +100,21 @@ async fn run(
     }
     // Statistics and indexes may have values of rows that left the history long ago, so the named tables always count,
     // and so do those that a cascade reaches.
-    rows.erasure
-        .tables
-        .extend(tables.iter().chain(&cascading_from(&tables, statement)).map(|table| table.tree.0));
+    let cascades = cascades::starting_at(catalog, &tables);
+    let referring = cascades.iter().map(|cascade| &cascade.child);
+    rows.erasure.tables.extend(tables.iter().chain(referring).map(|table| table.tree.0));
+    for (tree, since) in Box::pin(cascades::searchable_since(running, &ready.catalog, &cascades)).await? {
+        rows.set_searched_since(tree, since);
+    }
     let tables = Vec::from_iter(
         catalog.tables.values().filter(|it| rows.erasure.tables.contains(&it.tree.0)).cloned(),
     );
     rows.erasure.indexes.extend(tables.iter().flat_map(|it| &it.indexes).map(|it| it.tree.0));
+    for table in &tables {
+        rows.erasure
+            .indexes
+            .extend(online::discard_builds(cx, &*txn, table).await?.iter().map(|tree| tree.0));
+    }
     for table in renew_derived(running, &tables, keeps_deleted_values).await? {
         rows.add(STATISTICS, &table.id.0.to_be_bytes(), Timestamp::MAX);
     }
@@ -199,25 +208,6 @@ async fn erase_system_history(running: &mut Running<'_>, rows: &mut ErasedRows) 
         }
     }
     Ok(())
-}
-
-/// The tables from which ON DELETE CASCADE may delete rows, with their partitions.
-fn cascading_from(named: &[Arc<Table>], statement: &Statement) -> Vec<Arc<Table>> {
-    let Some(relations) = statement.relations() else { return Vec::new() };
-    let mut reached = BTreeMap::new();
-    let mut open = Vec::from_iter(named.iter().map(|table| table.id.0));
-    while let Some(id) = open.pop() {
-        let referrers = relations.tables.get(&id).into_iter().flat_map(|parent| &parent.referrers);
-        let children = referrers
-            .filter(|referrer| referrer.key.on_delete == Action::Cascade)
-            .filter_map(|referrer| relations.tables.get(&referrer.table));
-        for table in children.flat_map(|child| child.parts.iter().chain([&child.table])) {
-            if reached.insert(table.id, table.clone()).is_none() {
-                open.push(table.id.0);
-            }
-        }
-    }
-    reached.into_values().collect()
 }
 
 /// ERASE2, for the erased tables and for the system trees with values.
