@@ -32,7 +32,7 @@ use orrery_base::{Result, SimHooks};
 use orrery_engine::BackupChunk;
 use orrery_store::Durability;
 use site::{Machine, Site};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 const ROUND_COUNT: u64 = 3;
@@ -92,7 +92,8 @@ impl Script {
         knobs.enlarge_for_tuning();
         knobs.pace.poll_micros_max = knobs.pace.poll_micros_max.min(500);
         // Dozens of trees do not fit the smallest pools, and a large table cannot be spilled row by row in good time.
-        knobs.store.pool_budget_bytes = 8 << 20;
+        // Pinned trees must fit half of the pool, also where a merge puts three items on a page.
+        knobs.store.pool_budget_bytes = if features.has(Feature::Tiers) { 48 << 20 } else { 8 << 20 };
         knobs.store.page_unit_bytes = 8 << 10;
         knobs.buggify_per_mille = knobs.buggify_per_mille.min(10);
         if features.has(Feature::Tuning) {
@@ -257,20 +258,35 @@ impl Script {
     }
 
     fn check_idleness(&mut self) -> Verdict {
-        let work_count =
-            |script: &Script| script.site.work_count() + lock(&script.shared).copies.wakeup_count;
-        let mut counts = Vec::new();
+        let mut excess = BTreeMap::new();
         for _ in 0..IDLE_WINDOW_COUNT {
-            let before = work_count(self);
+            let before = self.work_counts();
             self.advance(IDLE_WINDOW_MICROS)?;
-            match work_count(self).abs_diff(before) {
-                ..=IDLE_WORK_MAX => return Ok(()),
-                count => counts.push(count),
+            excess = self.work_counts();
+            excess.retain(|kind, count| {
+                *count = count.abs_diff(before.get(kind).copied().unwrap_or(0));
+                *count > IDLE_WORK_MAX
+            });
+            if excess.is_empty() {
+                return Ok(());
             }
         }
         Err(SeedOutcome::Stuck(format!(
-            "the idle database keeps working: {counts:?} steps in each {IDLE_WINDOW_MICROS} µs"
+            "the idle database keeps working: {excess:?} in {IDLE_WINDOW_MICROS} µs"
         )))
+    }
+
+    /// The steps so far, and the runs of each job on each node.
+    fn work_counts(&self) -> BTreeMap<String, u64> {
+        let step_count = self.site.work_count() + lock(&self.shared).copies.wakeup_count;
+        let mut counts = BTreeMap::from([("steps".to_owned(), step_count)]);
+        for (node, database) in self.site.all_databases().iter().enumerate() {
+            let jobs = database.jobs().into_iter();
+            counts.extend(
+                jobs.map(|(job, status)| (format!("runs of {job} on node {node}"), status.run_count)),
+            );
+        }
+        counts
     }
 
     fn await_database(&mut self) -> Verdict {

@@ -34,6 +34,11 @@ pub(super) trait Site {
     /// Grows with work that an idle database must not do.
     fn work_count(&self) -> u64;
 
+    /// That of each running node.
+    fn all_databases(&self) -> Vec<Database> {
+        Vec::from_iter(self.database())
+    }
+
     fn trace(&mut self) -> &mut Trace;
 }
 
@@ -199,6 +204,10 @@ impl Site for World {
 
     fn disks(&self) -> Vec<&Disk> {
         self.machines.iter().flat_map(|machine| machine.disks.values()).collect()
+    }
+
+    fn all_databases(&self) -> Vec<Database> {
+        self.machines.iter().filter_map(|machine| machine.running.as_ref()?.engine.clone()).collect()
     }
 
     /// Nodes exchange heartbeats even when idle, so only syncs count.

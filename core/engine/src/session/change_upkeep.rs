@@ -114,7 +114,10 @@ impl Job for FoldViews {
         let began = cx.now();
         let mut are_done = true;
         self.schedule.pause_micros = FOLD_PAUSE_MICROS;
-        if has_log(db) {
+        if !db.is_writable() {
+            // It may become the leader without a further commit.
+            self.schedule.retry_at = has_log(db).then_some(began + TRIM_PAUSE_MICROS);
+        } else if has_log(db) {
             let catalog = beside(&mut self.slow, catalog_cache::newest(db, cx)).await?;
             for view in Vec::from_iter(catalog.maintained_views()) {
                 are_done &= self.fold(db, cx, &catalog, view).await;

@@ -303,6 +303,8 @@ pub struct Views {
     state: Mutex<State>,
     /// Counts publications and view changes, so that a statement can tell without the lock that nothing changed.
     epoch: AtomicU64,
+    /// The snapshots that are only kept for later: see [`crate::Txn::set_dormant`].
+    pub(crate) dormant_count: AtomicU64,
 }
 
 /// A registered snapshot. It must be given back with [`Views::release`].
@@ -320,7 +322,7 @@ impl Views {
     pub fn new(view: View, published: Timestamp) -> Self {
         assert_eq!(view.layers.len(), 1, "a store starts with only its active memtable");
         let state = State { view: Arc::new(view), published, snapshots: Holders::default() };
-        Views { state: Mutex::new(state), epoch: AtomicU64::new(0) }
+        Views { state: Mutex::new(state), epoch: AtomicU64::new(0), dormant_count: AtomicU64::new(0) }
     }
 
     /// Takes a snapshot (I2: one step).
@@ -425,6 +427,11 @@ impl Views {
             snapshots.0.front().is_none_or(|it| it.1 > 0),
             "a released snapshot keeps old versions alive"
         );
+    }
+
+    /// Whether a snapshot is alive that may be in a read.
+    pub(crate) fn has_readers(&self) -> bool {
+        self.snapshot_count() > self.dormant_count.load(Ordering::Relaxed)
     }
 
     /// How many snapshots are alive.

@@ -86,8 +86,7 @@ impl Member {
         let store = &self.0;
         let has_space =
             lock(&store.sequencer).log.as_ref().is_some_and(|it| it.space.has_space(PROBE_BYTES, false));
-        let is_busy =
-            store.views.snapshot_count() > 0 || store.growing.is_taken() || store.checkpointing.is_taken();
+        let is_busy = store.views.has_readers() || store.growing.is_taken() || store.checkpointing.is_taken();
         let erased_through = store.pages.erased_through();
         self.change(|state| {
             state.ticks += 1;

@@ -86,6 +86,7 @@ pub struct Txn {
     /// A table lock covers rows, or did.
     pub(crate) has_escalated: AtomicBool,
     is_background: AtomicBool,
+    is_dormant: AtomicBool,
     pub(crate) has_erased: AtomicBool,
     /// See [`Txn::log_deletes`].
     pub(crate) delete_log: Mutex<Weak<crate::DeleteLog>>,
@@ -164,6 +165,7 @@ impl Txn {
             pressure: pressure::MemoryPressure::default(),
             has_escalated: AtomicBool::new(false),
             is_background: AtomicBool::new(false),
+            is_dormant: AtomicBool::new(false),
             has_erased: AtomicBool::new(false),
             delete_log: Mutex::default(),
             session: OnceLock::new(),
@@ -187,6 +189,13 @@ impl Txn {
     /// Waits for locks end after so long, with 55P03; `None`: never.
     pub fn set_lock_timeout(&self, micros: Option<Micros>) {
         self.lock_timeout_micros.store(micros.unwrap_or(0), Ordering::Relaxed);
+    }
+
+    /// Marks a snapshot that is kept until it is dropped, and read only beside a newer one. It does not make a cluster's leader busy.
+    pub fn set_dormant(&self) {
+        if !self.is_dormant.swap(true, Ordering::Relaxed) {
+            self.store.views.dormant_count.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     /// Marks work that no user asked for. A wait for its locks does not count towards a user's lock timeout.
@@ -563,6 +572,9 @@ impl Drop for Txn {
     fn drop(&mut self) {
         // Rows of a query that commits by itself were read until now; nobody is left to hear that it was refused.
         let _ = self.finish();
+        if *self.is_dormant.get_mut() {
+            self.store.views.dormant_count.fetch_sub(1, Ordering::Relaxed);
+        }
         if *self.is_background.get_mut() {
             self.store.locks.set_background(self.id, false);
         }

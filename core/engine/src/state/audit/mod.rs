@@ -158,7 +158,9 @@ impl Job for FlushAuditLog {
 
     async fn run(&mut self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
         let policy = current_policy(db, cx).await;
-        super::jobs::sleep(cx, FLUSH_DELAY_MICROS).await;
+        // A follower's server delivers its entries, so there the job only waits to become the leader.
+        let delay = if db.store.is_following() { super::jobs::SECOND_MICROS } else { FLUSH_DELAY_MICROS };
+        super::jobs::sleep(cx, delay).await;
         flush(db, cx).await?;
         policy.map(drop)
     }

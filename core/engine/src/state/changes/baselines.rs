@@ -46,6 +46,7 @@ impl Baselines {
 
     pub(crate) fn renew(&self, db: &DatabaseState) {
         let Ok(newest) = db.snapshot() else { return };
+        newest.set_dormant();
         lock(&self.0).0.retain(|slot| {
             let Some(slot) = slot.upgrade() else { return false };
             lock(&slot).take_if(|it| {
