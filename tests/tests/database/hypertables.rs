@@ -179,3 +179,13 @@ fn a_query_does_not_deadlock_with_the_drop_of_chunks_that_were_made_newest_first
         }
     });
 }
+
+#[test]
+fn a_snapshot_with_a_dropped_chunk_does_not_take_over_a_new_column() {
+    let db = with_hypertable();
+    let mut old = db.connect();
+    old.run("insert into m values (-10, 1)").unwrap();
+    old.run("begin isolation level repeatable read; select 1").unwrap();
+    db.connect().run("select drop_chunks('m', 0); alter table m add added int").unwrap();
+    assert_eq!(code(old.run("delete from m")), SqlState::SERIALIZATION_FAILURE);
+}

@@ -99,6 +99,18 @@ fn the_database_goes_by_its_name() {
 }
 
 #[test]
+fn a_table_that_was_created_again_asks_an_older_snapshot_to_retry() {
+    let shop = Shop::new();
+    let ann = shop.database.session_as("ann");
+    shop.ask(&ann, "begin isolation level repeatable read");
+    shop.ask(&ann, "select 1");
+    shop.admin("drop table t; create table t (id int); grant select on t to ann");
+    assert_eq!(shop.ask(&ann, "select count(*) from t"), "40001");
+    shop.ask(&ann, "rollback");
+    assert_eq!(shop.ask(&ann, "select count(*) from t"), "0");
+}
+
+#[test]
 fn revoke_and_new_policies_reach_prepared_statements_and_open_transactions() {
     for begin in ["select", "begin", "begin isolation level repeatable read"] {
         for (change, expected) in

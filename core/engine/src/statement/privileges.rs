@@ -49,6 +49,9 @@ pub(crate) async fn current(
         // something else at the snapshot.
         for table in then.tables.values().filter(|it| has_traded_names(it, &now)) {
             catalog.access.objects.remove(&table.id.0);
+            if !scope.is_time_travel {
+                catalog.viewer.replaced_tables.push(table.id.0);
+            }
             let ids = [table.id.0, now.table(&table.name).map_or(table.id.0, |it| it.id.0)];
             catalog.views.retain(|_, view| !view.depends.iter().any(|id| ids.contains(id)));
         }

@@ -31,6 +31,13 @@ pub fn newest_for_snapshot(newest: &Catalog, snapshot: &Catalog) -> Catalog {
     if newest.tables.values().any(|it| is_renamed(it)) {
         return snapshot.clone();
     }
+    let has_other_columns = |id: &u32| {
+        newest.table_by_id(*id).zip(snapshot.table_by_id(*id)).is_some_and(|(new, old)| {
+            !new.visible()
+                .map(|(at, column)| (at, &column.name, column.ty))
+                .eq(old.visible().map(|(at, column)| (at, &column.name, column.ty)))
+        })
+    };
     for old in snapshot.tables.values() {
         let is_readable = |index: &Index| old.readable_indexes().any(|it| old.indexes[it].tree == index.tree);
         // An unchecked index in which NULLs are equal refuses new rows.
@@ -50,6 +57,8 @@ pub fn newest_for_snapshot(newest: &Catalog, snapshot: &Catalog) -> Catalog {
             }
             // Its tables may no longer log their changes, so it could miss the transaction's own.
             None if old.is_maintained() => {}
+            // Its old definition does not fit under the new one of its parent.
+            None if old.inheritance.parents.iter().any(has_other_columns) => return snapshot.clone(),
             None => {
                 merged.insert_table((**old).clone());
                 if let Some(view) = snapshot.materialized.get(&old.id.0) {

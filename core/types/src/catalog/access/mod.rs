@@ -111,6 +111,8 @@ pub struct Viewer {
     pub refuses_policies: bool,
     /// It reads AS OF SYSTEM TIME.
     pub is_past: bool,
+    /// The tables of a transaction's snapshot whose names have come to mean something else. Only a new transaction can use those names.
+    pub replaced_tables: Vec<u32>,
     /// `orrery.tuning_hide_indexes = off`
     pub sees_automatic_indexes: bool,
     /// `default_text_search_config`, if it was set.

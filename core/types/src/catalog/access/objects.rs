@@ -155,8 +155,15 @@ impl Catalog {
             .map_or_else(|| format!("object {id}"), |it| format!("{} {}", it.word, names::last(it.name)))
     }
 
-    /// 42501
+    /// 42501, or 40001 if a new transaction would find another table.
     pub fn denied(&self, object: u32) -> Error {
+        if self.viewer.replaced_tables.contains(&object) {
+            let message = format!(
+                "could not serialize access due to a concurrent change of {}",
+                self.described(object)
+            );
+            return Error::new(orrery_base::SqlState::SERIALIZATION_FAILURE, message);
+        }
         Error::denied(format!("permission denied for {}", self.described(object)))
     }
 
