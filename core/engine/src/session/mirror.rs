@@ -170,6 +170,17 @@ impl Session {
         Some(BlockImage { level, read_only, deferrable, is_implicit, start, settings })
     }
 
+    /// An empty block that can stand for the open one on the other side. It shows the settings that are in force here.
+    pub fn stand_in_block(&self, known: &Mirrored) -> Option<BlockImage> {
+        let state = self.handle.slot.borrow()?;
+        let block = state.explicit.as_ref()?;
+        let TransactionBlock { read_only, deferrable, is_implicit, start, .. } = *block;
+        let level = LEVELS.iter().position(|level| *level == block.level)?;
+        let has_changed = !Arc::ptr_eq(&known.settings, &state.settings);
+        let settings = Vec::from_iter(has_changed.then(|| state.settings.image()));
+        Some(BlockImage { level, read_only, deferrable, is_implicit, start, settings })
+    }
+
     /// The inverse of [`Session::take_block`].
     pub fn put_block(&self, image: BlockImage) {
         let level = LEVELS.get(image.level).copied().unwrap_or(Level::Serializable);

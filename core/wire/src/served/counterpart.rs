@@ -155,10 +155,12 @@ impl<T: Transport, H: Host> Counterpart<T, H> {
     fn end(&mut self, outcome: Outcome) -> End {
         let session = &self.served.session;
         self.is_pinned = session.is_pinned_to_leader(self.is_pinned);
+        let mut changes = session.changes(&mut self.mirrored);
+        changes.block = session.stand_in_block(&self.mirrored);
         End {
             outcome,
             notices: session.take_notices().pack(),
-            changes: session.changes(&mut self.mirrored).to_bytes(),
+            changes: changes.to_bytes(),
             block: session
                 .transaction_status()
                 .map(|has_failed| Block { has_failed, is_implicit: session.is_in_implicit_block() }),

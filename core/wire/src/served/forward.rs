@@ -13,8 +13,7 @@ use crate::{Router, Upstream, violation};
 use orrery_base::codec::Stored;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{
-    BlockImage, Execution, Host, Mailbox, Mirrored, Need, Notice, Prepared, ReceivedRows, Session,
-    StatementDescription,
+    Execution, Host, Mailbox, Mirrored, Need, Notice, Prepared, ReceivedRows, Session, StatementDescription,
 };
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -364,9 +363,6 @@ impl<H: Host> ServedSession<H> {
             .and_then(|changes| session.apply_changes(changes, &mut link.mirrored))
             .inspect_err(|_| session.mailbox().terminate())?;
         if let Some(Block { is_implicit, has_failed }) = block {
-            let mut image = BlockImage::default();
-            image.is_implicit = is_implicit;
-            session.put_block(image);
             if !is_implicit {
                 session.mark_statement()?;
             }
@@ -380,7 +376,14 @@ impl<H: Host> ServedSession<H> {
         forwarder.link = Some(Link { has_block: block.is_some(), is_pinned, ..link });
         forwarder.began_on_follower = true;
         forwarder.notices.extend(Vec::<Notice>::unpack(notices)?);
-        let rows = rows?;
+        // The leader may have committed, so a failure here must not look like one of the statement.
+        let rows = rows.map_err(|error| match (&outcome, block) {
+            (Outcome::Rows { .. }, None) => unknown_outcome().with_detail(format!(
+                "The statement has run, but its rows could not be kept: {}.",
+                error.message()
+            )),
+            _ => error,
+        })?;
         let execution = match outcome {
             Outcome::Described(description) => return Codec::unpack(description).map(Forwarded::Described),
             Outcome::Failed { error, cause } => {

@@ -82,6 +82,17 @@ def test_the_role_and_the_settings_go_along(cluster):
         assert refusal(db, "DELETE FROM t") == 1142
 
 
+def test_variables_follow_a_transaction_on_the_leader(cluster):
+    with mysql(cluster, autocommit=True) as db:
+        before = rows(db, "SELECT @@time_zone")
+        for end, after in ("ROLLBACK", before), ("COMMIT", [("Asia/Tokyo",)]):
+            for statement in "BEGIN", "INSERT INTO t (name) VALUES ('moves')", "SET time_zone = 'Asia/Tokyo'":
+                rows(db, statement)
+            assert rows(db, "SELECT @@time_zone") == [("Asia/Tokyo",)]
+            rows(db, end)
+            assert rows(db, "SELECT @@time_zone") == after
+
+
 def test_a_cancellation_reaches_the_leader(cluster):
     node = cluster.follower()
     with mysql(cluster, node, autocommit=True) as db, mysql(cluster, node, autocommit=True) as other, ThreadPoolExecutor() as pool:
