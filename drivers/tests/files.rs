@@ -310,3 +310,19 @@ fn output_to_a_missing_folder_makes_no_file_of_its_name() {
     assert!(orrery_drivers::replacement::Replacement::create(dir.path().join("missing/")).is_err());
     assert!(names(dir.path()).is_empty());
 }
+
+#[test]
+fn output_keeps_the_extended_attributes_of_its_file() {
+    use std::io::Write;
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("file");
+    std::fs::write(&file, "earlier").unwrap();
+    // Some file systems have none.
+    let has_attribute =
+        rustix::fs::setxattr(&file, "user.label", b"kept", rustix::fs::XattrFlags::empty()).is_ok();
+    let replacement = orrery_drivers::replacement::Replacement::create(&file).unwrap();
+    replacement.file().write_all(b"second").unwrap();
+    replacement.finish().unwrap();
+    assert_eq!(std::fs::read(&file).unwrap(), b"second");
+    assert_eq!(rustix::fs::getxattr(&file, "user.label", &mut [0_u8; 4][..]).is_ok(), has_attribute);
+}

@@ -7,6 +7,7 @@ import ssl
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import jwt
@@ -156,6 +157,20 @@ def test_a_session_ends_with_its_token(site):
         assert site.api.query(key).status == 401
         assert until(lambda: code(revoked, "SELECT 1")) == until(lambda: code(expiring, "SELECT 1")) == "28P01"
         assert code(revoked, "SELECT 1") and revoked.closed
+
+
+def test_a_null_claim_is_missing_and_a_nul_is_refused(site):
+    anonymous = jwt.encode({"iss": "pem", "aud": "orrery", "exp": time.time() + 600, "team": None}, RSA, "RS256")
+    assert site.api.query(anonymous, "SELECT current_setting('request.jwt.claim.team', true) IS NULL").value is True
+    assert site.api.query(token(sub="ann\0bob")).status == 401
+
+
+@pytest.mark.own_suite
+def test_an_open_transaction_loses_its_locks_after_its_token(site):
+    with closing(site.remote("web", "web", token(exp=time.time() + 5))) as holder:
+        holder.execute("BEGIN; SELECT pg_advisory_xact_lock(7)")
+        site.sql("SELECT pg_advisory_xact_lock(7)", database="web")
+        assert code(holder, "COMMIT") and holder.closed
 
 
 def test_a_listener_ends_with_its_role_s_validity(site):

@@ -9,7 +9,7 @@ use serde_json::json;
 use std::sync::atomic::Ordering;
 
 /// A node that has more committed entries to apply would keep its clients waiting.
-const LAG_ENTRIES_MAX: u64 = 10_000;
+const UNAPPLIED_ENTRIES_MAX: u64 = 10_000;
 
 /// Says what is wrong.
 pub(super) type Check = fn(&Server) -> Option<&'static str>;
@@ -63,7 +63,7 @@ fn unwell(server: &Server) -> Option<&'static str> {
             Some("the disk takes no writes")
         }
         () if node.missing_copies().iter().any(|it| it.0 == node.number) => Some("catching up"),
-        () if first.commit_index > first.applied_index + LAG_ENTRIES_MAX => Some("catching up"),
+        () if first.commit_index > first.applied_index + UNAPPLIED_ENTRIES_MAX => Some("catching up"),
         () => None,
     }
 }

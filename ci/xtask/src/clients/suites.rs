@@ -90,7 +90,7 @@ pub const OPERATIONS: Suite = Suite {
             variable: "OPERATIONS_TOOLS",
         },
     ],
-    selection: &["test_backup.py", "test_deploy.py"],
+    selection: &["test_backup.py", "test_deploy.py", "test_tokens.py"],
 };
 
 /// The operator that `ORRERY_OPERATOR` names, against a real control plane of Kubernetes.
