@@ -1,4 +1,5 @@
-//! Ends a statement whose memory grows where the engine does not count it. It goes by the allocator's counts after each slice.
+//! Ends a statement whose memory grows where the engine does not count it. It goes by the allocator's counts, after each slice and
+//! wherever a long step looks for a cancellation.
 //!
 //! A statement also fills its database's caches, and other threads free some of what it allocates. So it ends only when both its own
 //! allocations and the whole process have grown by more than its limit and the database's `memory` together.
@@ -8,8 +9,14 @@ use orrery_base::governor::out_of_memory;
 use orrery_base::task::Watchdog;
 use orrery_drivers::counting_allocator::{process_bytes, thread_bytes};
 use orrery_store::Store;
+use std::cell::Cell;
 use std::sync::atomic::{AtomicIsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
+
+thread_local! {
+    /// The thread's count at the beginning of the slice that it is in.
+    static SLICE_START: Cell<Option<isize>> = const { Cell::new(None) };
+}
 
 /// Watches the tasks of one session.
 pub(crate) struct MemoryBackstop {
@@ -39,10 +46,12 @@ impl Watchdog for MemoryBackstop {
     }
 
     fn begin_slice(&self) -> isize {
+        SLICE_START.set(Some(thread_bytes()));
         thread_bytes()
     }
 
     fn end_slice(&self, counter_before: isize) {
+        SLICE_START.set(None);
         self.task_bytes.fetch_add(thread_bytes().wrapping_sub(counter_before), Relaxed);
         // Freeing what others have allocated earns the task no credit.
         self.task_bytes.fetch_max(0, Relaxed);
@@ -52,7 +61,8 @@ impl Watchdog for MemoryBackstop {
     fn check(&self) -> Result<()> {
         let process_bytes = process_bytes();
         let process_growth = process_bytes - self.process_bytes_min.fetch_min(process_bytes, Relaxed);
-        let growth = self.task_bytes.load(Relaxed).min(process_growth).max(0);
+        let slice_bytes = SLICE_START.get().map_or(0, |start| thread_bytes().wrapping_sub(start));
+        let growth = self.task_bytes.load(Relaxed).saturating_add(slice_bytes).min(process_growth).max(0);
         match growth.unsigned_abs().checked_sub(self.limit_bytes) {
             Some(excess) if self.store.upgrade().is_some_and(|store| excess > store.memory_bytes()) => {
                 let detail =

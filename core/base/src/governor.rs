@@ -88,9 +88,13 @@ impl Governor {
         self.work.load(Relaxed)
     }
 
-    /// Errors: 57014 if the statement was cancelled or its deadline has passed; 54000 beyond the work of [`Governor::bounded`].
+    /// Errors: 57014 if the statement was cancelled or its deadline has passed; 54000 beyond the work of [`Governor::bounded`];
+    /// that of the session's watchdog.
     pub fn check(&self) -> Result<()> {
-        self.cancel.as_ref().map_or(Ok(()), Cancel::check)?;
+        if let Some(cancel) = &self.cancel {
+            cancel.check()?;
+            cancel.watchdog().map_or(Ok(()), |watchdog| watchdog.check())?;
+        }
         let deadline = self.deadline.load(Relaxed);
         if deadline != u64::MAX && self.has_reached(deadline) {
             return Err(timed_out());

@@ -9,6 +9,7 @@ use orrery_expr::functions::{self, SequencePool};
 use orrery_types::SqlType;
 use orrery_types::columns::{array_of, datum_at};
 use orrery_types::datum::Datum;
+use orrery_types::parsing_size::parsing_bytes;
 use orrery_types::text;
 
 /// Evaluates an expression without columns and subqueries in a statement's context.
@@ -106,9 +107,7 @@ fn cast_param(context: &ExecContext, value: &Datum, ty: SqlType) -> Result<Datum
     let from = match value {
         Datum::Null => return Ok(Datum::Null),
         Datum::Text(text) if !matches!(ty.base(), SqlType::Text | SqlType::Unknown) => {
-            if matches!(ty, SqlType::Array(_)) {
-                context.governor.check_held(orrery_types::array::ArrayValue::parsed_bytes(text))?;
-            }
+            context.governor.check_held(parsing_bytes(text.as_bytes(), ty))?;
             return text::parse_with(text, ty, context.settings());
         }
         _ if ty.holds_vectors() => return functions::vector_casts::from_parameter(value, ty),

@@ -185,22 +185,6 @@ impl ArrayValue {
         into.push('}');
     }
 
-    /// About how much memory [`ArrayValue::parse`] takes for the elements of a text, beside their own bytes.
-    pub fn parsed_bytes(text: &str) -> usize {
-        let mut bytes = text.bytes();
-        let mut is_quoted = false;
-        let mut separator_count = 0_usize;
-        while let Some(byte) = bytes.next() {
-            match byte {
-                b'\\' => _ = bytes.next(),
-                b'"' => is_quoted = !is_quoted,
-                b',' if !is_quoted => separator_count += 1,
-                _ => {}
-            }
-        }
-        separator_count.saturating_mul(size_of::<Datum>())
-    }
-
     /// Reads an array's text. Errors: 22P02, 54000, and what an element's text gives.
     pub fn parse(text: &str, element: SqlType, settings: FormatSettings) -> Result<ArrayValue> {
         let mut reader =

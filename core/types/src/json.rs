@@ -5,6 +5,8 @@
 
 mod streaming;
 
+pub(crate) use streaming::open_member_count_max;
+
 use crate::key::KeyWriter;
 use crate::names::is_alphanumeric;
 use crate::numeric::Numeric;

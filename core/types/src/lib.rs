@@ -22,6 +22,7 @@ pub mod keywords;
 pub mod names;
 pub mod notice;
 pub mod numeric;
+pub mod parsing_size;
 pub mod record;
 pub mod regex;
 pub mod scopes;

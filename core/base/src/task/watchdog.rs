@@ -15,7 +15,7 @@ pub trait Watchdog: Send + Sync {
 
     fn end_slice(&self, counter_before: isize);
 
-    /// Errors: the reason why the task must stop.
+    /// Also counts the slice that this thread is in. Errors: the reason why the task must stop.
     fn check(&self) -> Result<()>;
 }
 

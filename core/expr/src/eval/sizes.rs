@@ -10,6 +10,7 @@ use arrow_array::{Array, ArrayRef};
 use arrow_schema::DataType;
 use orrery_base::{Governor, Result};
 use orrery_types::datum::Datum;
+use orrery_types::parsing_size::parsing_bytes;
 use orrery_types::text_backed::TextBacked;
 use orrery_types::{SqlType, allocation};
 
@@ -88,6 +89,9 @@ pub(super) fn check_argument(
     }
     governor.spend(byte_count)?;
     let bytes = longest(value.array());
+    if let SqlType::TextBacked(_) = read_as {
+        governor.check_value(parsing_bytes(bytes, read_as))?;
+    }
     let item_count = match (ty, read_as) {
         // Such elements take no allocation of their own.
         (SqlType::Array(element), _) if !is_variable(element.ty()) => {
@@ -97,14 +101,7 @@ pub(super) fn check_argument(
         (SqlType::Array(_), _) => orrery_types::array::element_count(bytes),
         _ if is_json(ty) || is_json(read_as) => orrery_types::json::node_count(bytes),
         _ if ty != read_as && expands_numbers(read_as) => orrery_types::json::quoted_node_count(bytes),
-        (_, SqlType::Array(_) | SqlType::TextBacked(TextBacked::Hstore)) => {
-            2 * bytes.iter().filter(|it| **it == b',').count()
-        }
-
-        // Each lexeme ends at a blank or an operator.
-        (_, SqlType::TextBacked(TextBacked::Tsvector | TextBacked::Tsquery)) => {
-            bytes.iter().filter(|it| it.is_ascii_whitespace() || b"&|<!".contains(it)).count()
-        }
+        (_, SqlType::Array(_)) => 2 * bytes.iter().filter(|byte| **byte == b',').count(),
         _ => return Ok(()),
     };
     governor.check_value(item_count.saturating_mul(ITEM_BYTES))

@@ -13,6 +13,7 @@ use orrery_types::columns;
 use orrery_types::datum::{Datum, Interval};
 use orrery_types::json;
 use orrery_types::numeric::Numeric;
+use orrery_types::parsing_size::parsing_bytes;
 use orrery_types::text::{self, FormatSettings};
 
 /// See [`super::cast_context`].
@@ -121,7 +122,7 @@ pub fn cast(
     if matches!(to, SqlType::Array(_)) && matches!(from.base(), SqlType::Text | SqlType::Char(_)) {
         return datums(args, rows, to, |row| {
             let text = row.text(0)?;
-            context.governor.check_held(orrery_types::array::ArrayValue::parsed_bytes(text))?;
+            context.governor.check_held(parsing_bytes(text.as_bytes(), to))?;
             cast_datum(&Datum::Text(text.into()), to, explicit, settings)
         });
     }

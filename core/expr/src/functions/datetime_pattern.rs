@@ -7,6 +7,7 @@ use super::arrays::text_of;
 use super::datetime_reading::read;
 use super::number_pattern::{ordinal, quoted_text};
 use super::{ResultType, Scalar, TypedCall, TypedEval, Value, Volatility};
+use orrery_base::limits::SHORT_TEXT_BYTES_MAX;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::civil::{self, Civil, HOUR, MINUTE, SECOND, Zone};
@@ -59,7 +60,17 @@ pub(super) struct Field {
     pub(super) ordinal: Option<bool>,
 }
 
+/// Each character of a template becomes a node. Errors: 54000.
+pub(super) fn check_length(template: &str) -> Result<()> {
+    if template.len() > SHORT_TEXT_BYTES_MAX {
+        let message = format!("a template may have at most {SHORT_TEXT_BYTES_MAX} bytes");
+        return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
+    }
+    Ok(())
+}
+
 pub(super) fn parse(template: &str) -> Result<Vec<Node>> {
+    check_length(template)?;
     let mut nodes = Vec::new();
     let mut rest = template;
     while let Some(c) = rest.chars().next() {

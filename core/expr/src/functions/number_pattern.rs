@@ -87,6 +87,7 @@ const KEYS: &[(&str, Key)] = &[
 
 impl Template {
     pub(super) fn parse(text: &str) -> Result<Template> {
+        super::datetime_pattern::check_length(text)?;
         let mut template = Template::default();
         let mut rest = text;
         while let Some(c) = rest.chars().next() {

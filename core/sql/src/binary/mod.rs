@@ -7,7 +7,7 @@ mod text_search;
 mod vectors;
 
 use orrery_base::{Error, Result, SqlState};
-pub use receive::{receive, receive_text};
+pub use receive::{receive, receive_text, receiving_bytes};
 pub use send::{send, send_field};
 
 /// 2000-01-01 in days since 1970.

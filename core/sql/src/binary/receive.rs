@@ -11,6 +11,7 @@ use orrery_types::catalog::Catalog;
 use orrery_types::datum::{Datum, Interval};
 use orrery_types::encodings::Charset;
 use orrery_types::numeric::{Numeric, SCALE_MAX};
+use orrery_types::parsing_size::parsing_bytes;
 use orrery_types::record::{Field, RecordValue};
 use orrery_types::text_backed::network::{Address, mac_text};
 use orrery_types::text_backed::ranges::{self, Bound, Range};
@@ -252,4 +253,33 @@ fn numeric(reader: &mut Reader<'_>) -> Result<Numeric> {
         Datum::Numeric(value) => Ok(value),
         _ => Err(Error::internal("a numeric was read as another type")),
     }
+}
+
+/// About how much memory [`receive`] takes, beside a few copies of the bytes.
+pub fn receiving_bytes(sent: &[u8], ty: SqlType) -> usize {
+    use TextBacked::{Hstore, Multirange, Tsquery, Tsvector};
+    match ty {
+        SqlType::Array(element) => element_count(sent)
+            .saturating_mul(size_of::<Datum>())
+            .saturating_add(receiving_bytes(sent, element.ty())),
+        // Their parts may be as short as a length.
+        SqlType::TextBacked(Multirange(_) | Hstore | Tsvector | Tsquery) => {
+            (sent.len() / size_of::<u32>()).saturating_mul(size_of::<Datum>())
+        }
+        // The other types that have parts are sent as text.
+        _ => parsing_bytes(sent, ty),
+    }
+}
+
+/// An array's header has the number of dimensions, flags and a type, and then the length and the lower bound of each dimension.
+fn element_count(sent: &[u8]) -> usize {
+    let mut words = sent.as_chunks().0.iter().map(|word| u32::from_be_bytes(*word) as usize);
+    let dimension_count = words.next().unwrap_or(0);
+    // Each element has a length of its own, so a header that claims more is malformed, which decoding reports.
+    words
+        .skip(2)
+        .step_by(2)
+        .take(dimension_count)
+        .fold(1, usize::saturating_mul)
+        .min(sent.len() / size_of::<u32>())
 }

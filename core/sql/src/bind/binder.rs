@@ -26,6 +26,7 @@ use orrery_plan::logical::{ColumnId, ColumnInfo, Query};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
+use orrery_types::parsing_size::parsing_bytes;
 use orrery_types::text::{self, FormatSettings};
 use std::ops::Range;
 use std::rc::Rc;
@@ -358,9 +359,7 @@ impl<'a> Binder<'a> {
 
     /// A literal's value. Errors: 22P02 and the like.
     pub(super) fn literal(&self, literal: &str, ty: SqlType, at: u32) -> Result<Datum> {
-        if matches!(ty, SqlType::Array(_)) {
-            self.shared.limits.governor.check_held(orrery_types::array::ArrayValue::parsed_bytes(literal))?;
-        }
+        self.shared.limits.governor.check_held(parsing_bytes(literal.as_bytes(), ty))?;
         let value = text::parse_with(literal, ty, self.literal_format())?;
         self.record(at, |recorder| recorder.fix(at, literal, &value, ty));
         Ok(value)

@@ -26,6 +26,8 @@ use records::Records;
 use std::sync::Arc;
 use tuples::Tuples;
 
+const PENDING_BYTES_MAX: usize = 4 * limits::BATCH_BYTES;
+
 /// A COPY under way.
 pub struct CopyIn {
     copy: CopyFrom,
@@ -40,7 +42,8 @@ pub struct CopyIn {
     /// The rows that are not inserted yet, by column of the text.
     columns: Vec<ColumnBuilder>,
     pending_count: usize,
-
+    /// The input since a batch was last inserted.
+    pending_bytes: usize,
     line: u64,
     row_count: u64,
     skip_header: bool,
@@ -65,12 +68,12 @@ impl CopyIn {
         CopyIn {
             insert: insert_of(&copy),
             columns: builders_of(&copy),
-            parser: Arc::new(Parser::new(&copy, context.settings())),
+            parser: Arc::new(Parser::new(&copy, context.settings(), context.governor.clone())),
             tuples: Tuples::default(),
             charset,
             catalog,
             pending_count: 0,
-
+            pending_bytes: 0,
             copy,
             context,
             records,
@@ -83,11 +86,28 @@ impl CopyIn {
     /// Takes the next bytes of the text, cut anywhere. Errors: 22P04 for text that is no such file, 22P02 and the like for
     /// values, those of INSERT; the COPY is over then. Suspends for pages, locks and budget.
     pub async fn write(&mut self, cx: &Cx, bytes: &[u8]) -> Result<()> {
+        self.pending_bytes += bytes.len();
         if self.copy.format.binary {
-            return self.take_tuples(cx, bytes).await;
+            self.take_tuples(cx, bytes).await?;
+        } else {
+            self.records.push(bytes).map_err(|error| self.parser.in_line(error, self.records.line()))?;
+            self.take_records(cx).await?;
         }
-        self.records.push(bytes).map_err(|error| self.parser.in_line(error, self.records.line()))?;
-        self.take_records(cx).await
+        // Wide rows do not wait for a full batch.
+        if self.pending_bytes > PENDING_BYTES_MAX {
+            self.flush(cx).await?;
+        }
+        self.check_unfinished_row().map_err(|error| self.parser.in_line(error, self.line + 1))
+    }
+
+    /// Errors: 54000 and 53200 for a row that does not end.
+    fn check_unfinished_row(&self) -> Result<()> {
+        let byte_count = self.records.unread_bytes() + self.tuples.unread_bytes();
+        if byte_count > limits::VALUE_BYTES_MAX {
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "a row of COPY is longer than 1 GiB"));
+        }
+        // Without a limit for its user, a statement may hold half of the longest row.
+        self.context.governor.check_held(byte_count / 2)
     }
 
     /// The columns that [`CopyIn::write_batch`] takes.
@@ -125,7 +145,7 @@ impl CopyIn {
     }
 
     async fn take_tuples(&mut self, cx: &Cx, bytes: &[u8]) -> Result<()> {
-        self.tuples.push(bytes)?;
+        self.tuples.push(bytes);
         while self.take_tuple().map_err(|error| self.parser.in_line(error, self.line + 1))? {
             self.line += 1;
             self.pending_count += 1;
@@ -141,6 +161,7 @@ impl CopyIn {
         let Some(fields) = self.tuples.next_row(self.columns.len())? else { return Ok(false) };
         for (at, (field, builder)) in fields.into_iter().zip(&mut self.columns).enumerate() {
             let ty = self.copy.table.columns[self.copy.columns[at]].assigned();
+            self.context.governor.check_held(field.map_or(0, |bytes| binary::receiving_bytes(bytes, ty)))?;
             match field.map(|bytes| binary::receive(bytes, ty, self.charset, &self.catalog)).transpose()? {
                 None => builder.push_null(),
                 Some(value) if self.copy.read.contains_key(&at) => {
@@ -221,6 +242,7 @@ impl CopyIn {
 
     /// `line` is that of the batch's last row.
     async fn insert_batch(&mut self, cx: &Cx, batch: Batch, line: u64) -> Result<()> {
+        self.pending_bytes = 0;
         // A later batch sees the rows of this one when it checks for duplicates, which current reads do.
         let inserted = exec::insert_many(cx, &self.context, &self.insert, &batch).await;
 

@@ -3,10 +3,12 @@
 use super::bad_file;
 use super::cells::Cells;
 use crate::bind::{CopyFormat, CopyFrom};
-use orrery_base::{Error, Result, Subject, limits};
+use orrery_base::{Error, Governor, Result, Subject, limits};
 use orrery_types::SqlType;
 use orrery_types::columns::ColumnBuilder;
+use orrery_types::parsing_size::parsing_bytes;
 use orrery_types::text::{self, FormatSettings};
+use std::sync::Arc;
 
 /// Batches that are parsed ahead of the one that is inserted, at most.
 const AHEAD_COUNT_MAX: usize = 8;
@@ -41,10 +43,11 @@ pub(super) struct Parser {
     format: CopyFormat,
     columns: Vec<Input>,
     settings: FormatSettings,
+    governor: Arc<Governor>,
 }
 
 impl Parser {
-    pub(super) fn new(copy: &CopyFrom, settings: FormatSettings) -> Parser {
+    pub(super) fn new(copy: &CopyFrom, settings: FormatSettings, governor: Arc<Governor>) -> Parser {
         let input = |(at, &ordinal): (usize, &usize)| {
             let (column, forced) =
                 (&copy.table.columns[ordinal], copy.forced.get(&at).copied().unwrap_or_default());
@@ -52,7 +55,7 @@ impl Parser {
             Input { name: column.name.clone(), ty, force_null: forced.null, force_not_null: forced.not_null }
         };
         let columns = copy.columns.iter().enumerate().map(input).collect();
-        Parser { table: copy.table.name.clone(), format: copy.format.clone(), columns, settings }
+        Parser { table: copy.table.name.clone(), format: copy.format.clone(), columns, settings, governor }
     }
 
     /// How many batches may be parsed ahead (I7).
@@ -95,12 +98,22 @@ impl Parser {
             };
             match cell {
                 None => builder.push_null(),
-                Some(cell) => builder
-                    .push_parsed(cell, &input.ty, &self.settings)
+                Some(cell) => self
+                    .check_size(cell.as_bytes(), input.ty)
+                    .and_then(|()| builder.push_parsed(cell, &input.ty, &self.settings))
                     .map_err(|error| in_column(error, &input.name, cell))?,
             }
         }
         Ok(())
+    }
+
+    /// Errors: 53200 if reading the value would take too much memory.
+    #[inline]
+    fn check_size(&self, value: &[u8], ty: SqlType) -> Result<()> {
+        match parsing_bytes(value, ty) {
+            0 => Ok(()),
+            byte_count => self.governor.check_held(byte_count),
+        }
     }
 
     /// Errors: 22P04 for other names than the columns', where HEADER MATCH asks.

@@ -49,8 +49,16 @@ impl Records {
         self.line
     }
 
+    /// The bytes that no record has taken yet.
+    pub(super) fn unread_bytes(&self) -> usize {
+        self.bytes.len() - self.start
+    }
+
     /// Errors: 22021.
     pub(super) fn push(&mut self, bytes: &[u8]) -> Result<()> {
+        if self.is_over {
+            return Ok(());
+        }
         self.bytes.drain(..self.start);
         self.start = 0;
         self.reading.take(bytes, false, &mut self.bytes)
@@ -59,7 +67,7 @@ impl Records {
     /// There is no more text: what is left is the last record. Errors: 22021.
     pub(super) fn end(&mut self) -> Result<()> {
         self.ended = true;
-        self.reading.take(&[], true, &mut self.bytes)
+        if self.is_over { Ok(()) } else { self.reading.take(&[], true, &mut self.bytes) }
     }
 
     /// The next whole record, without its line end; `None` until there is one. Errors: 22P04.
@@ -71,6 +79,7 @@ impl Records {
         let record = &self.bytes[self.start..self.start + len];
         if record == b"\\." {
             self.is_over = true;
+            self.start = self.bytes.len();
             return Ok(None);
         }
         if std::mem::take(&mut self.searched).may_span_lines {

@@ -3,7 +3,7 @@
 
 use super::bad_file;
 use crate::binary::Reader;
-use orrery_base::{Error, Result, SqlState, limits};
+use orrery_base::{Error, Result};
 
 /// The signature, no flags, no extension.
 pub(super) const HEADER: &[u8; 19] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
@@ -21,14 +21,15 @@ pub(super) struct Tuples {
 }
 
 impl Tuples {
-    /// Takes the next bytes, cut anywhere. Errors: 54000 for a row that does not end.
-    pub(super) fn push(&mut self, bytes: &[u8]) -> Result<()> {
+    /// The bytes that no row has taken yet.
+    pub(super) fn unread_bytes(&self) -> usize {
+        self.bytes.len() - self.taken
+    }
+
+    /// Takes the next bytes, cut anywhere.
+    pub(super) fn push(&mut self, bytes: &[u8]) {
         self.bytes.drain(..std::mem::take(&mut self.taken));
-        if self.bytes.len() > limits::VALUE_BYTES_MAX {
-            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "a row of COPY is longer than 1 GiB"));
-        }
         self.bytes.extend_from_slice(bytes);
-        Ok(())
     }
 
     /// The fields of the next row, once it is whole. Errors: 22P04.

@@ -120,7 +120,8 @@ pub fn key(kind: Reg, text: &str, database: &str) -> Result<String> {
                 .split(',')
                 .map(str::trim_blanks)
                 .filter(|it| !it.is_empty());
-            let types: Vec<String> = types.map(type_key).collect();
+            // No routine has so many arguments, so the rest need not be read to find none.
+            let types: Vec<String> = types.take(usize::from(u16::MAX)).map(type_key).collect();
             if kind == Reg::Operator {
                 return Ok(format!(
                     "{}({})",

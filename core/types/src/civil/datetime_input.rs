@@ -143,6 +143,8 @@ fn is_word(word: &str) -> bool {
 
 /// Cuts a text in lower case into its fields.
 fn fields(text: &str) -> Result<Vec<(Kind, &str)>, BadDateTime> {
+    /// PostgreSQL takes a tenth as many.
+    const FIELD_COUNT_MAX: usize = 250;
     let bytes = text.as_bytes();
     let mut fields = Vec::new();
     let mut at = 0;
@@ -215,6 +217,9 @@ fn fields(text: &str) -> Result<Vec<(Kind, &str)>, BadDateTime> {
             return Err(BadDateTime::Syntax);
         };
         fields.push((kind, &text[start..at]));
+        if fields.len() > FIELD_COUNT_MAX {
+            return Err(BadDateTime::Syntax);
+        }
     }
     Ok(fields)
 }

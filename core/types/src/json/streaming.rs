@@ -1,6 +1,6 @@
 //! Checks and normalises JSON without building its tree, which can take seventy times the memory of the text.
 
-use super::{Reader, key_order, quote, sort, write};
+use super::{DEPTH_MAX, Reader, key_order, quote, sort, write};
 use orrery_base::{Error, Result, SqlState};
 use std::mem::take;
 use std::ops::Range;
@@ -107,4 +107,30 @@ fn write_sorted(mut members: Vec<Member>, unsorted: &str, out: &mut String) {
         }
         out.push_str(&unsorted[member.text]);
     }
+}
+
+/// The most members that normalising a text keeps at once: those of the objects that have begun and not ended.
+pub(crate) fn open_member_count_max(text: &[u8]) -> usize {
+    // For each open object, the count at its beginning.
+    let mut counts_before = Vec::new();
+    let mut count = 0;
+    let mut count_max = 0;
+    let mut is_in_string = false;
+    let mut bytes = text.iter();
+    while let Some(byte) = bytes.next() {
+        match (byte, is_in_string) {
+            (b'"', _) => is_in_string = !is_in_string,
+            (b'\\', true) => drop(bytes.next()),
+            // The reader gets no further.
+            (b'{', false) if counts_before.len() > DEPTH_MAX => break,
+            (b'{', false) => counts_before.push(count),
+            (b'}', false) => count = counts_before.pop().unwrap_or(0),
+            (b':', false) => {
+                count += 1;
+                count_max = count_max.max(count);
+            }
+            _ => {}
+        }
+    }
+    count_max
 }

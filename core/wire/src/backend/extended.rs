@@ -14,6 +14,7 @@ use orrery_engine::{Described, Prepared, Tag, TraceEvent};
 use orrery_sql::binary;
 use orrery_sql::bind::is_passed_as_text;
 use orrery_types::datum::Datum;
+use orrery_types::parsing_size::parsing_bytes;
 use orrery_types::{SqlType, text};
 use std::sync::Arc;
 
@@ -260,23 +261,6 @@ pub(super) fn no_portal(name: &str) -> Error {
 
 /// About how much memory a parameter takes once it is decoded. The elements of an array take far more than their bytes.
 fn decoded_bytes(sent: &[u8], ty: SqlType, is_binary: bool) -> usize {
-    let of_elements = match ty {
-        SqlType::Array(_) if is_binary => binary_element_count(sent).saturating_mul(size_of::<Datum>()),
-        SqlType::Array(_) => orrery_types::array::ArrayValue::parsed_bytes(&String::from_utf8_lossy(sent)),
-        _ => 0,
-    };
+    let of_elements = if is_binary { binary::receiving_bytes(sent, ty) } else { parsing_bytes(sent, ty) };
     sent.len().max(of_elements)
-}
-
-/// The header has the number of dimensions, flags and a type, and then the length and the lower bound of each dimension.
-fn binary_element_count(sent: &[u8]) -> usize {
-    let mut words = sent.as_chunks().0.iter().map(|word| u32::from_be_bytes(*word) as usize);
-    let dimension_count = words.next().unwrap_or(0);
-    // Each element has a length of its own, so a header that claims more is malformed, which decoding reports.
-    words
-        .skip(2)
-        .step_by(2)
-        .take(dimension_count)
-        .fold(1, usize::saturating_mul)
-        .min(sent.len() / size_of::<u32>())
 }

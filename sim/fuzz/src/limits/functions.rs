@@ -52,6 +52,11 @@ const TEXTS: &[&str] = &[
     "'{' || repeat('1e100000,', 20000) || '1}'",
     "repeat('Month', 200000)",
     "'g'",
+    // These are long enough to show a function that makes a node of each character.
+    "repeat('D-', 4000000)",
+    "repeat('a ', 4000000)",
+    "'$' || repeat('.a', 4000000)",
+    "'{' || repeat('(,),', 4000000 / 2) || '(,)}'",
 ];
 
 const DOCUMENTS: &[&str] = &[

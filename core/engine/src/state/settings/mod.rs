@@ -16,6 +16,7 @@ use crate::state::database::DatabaseState;
 use crate::state::identity::Assumed;
 use crate::state::result_cache::{CacheMode, TTL_MS_DEFAULT};
 use crate::state::settings::tuning::Overrides;
+use orrery_base::limits::SHORT_TEXT_BYTES_MAX;
 use orrery_base::{Error, Result, SqlState};
 use orrery_exec::row::ExecutorChoice;
 use orrery_parse::ast::Level;
@@ -179,6 +180,10 @@ impl Settings {
         let (folded, defaults) = (name.to_ascii_lowercase(), self.defaults.clone());
         let given = value.or_else(|| Some(&defaults.iter().rfind(|it| it.0.eq_ignore_ascii_case(name))?.1));
         match table::find(&folded) {
+            Some(_) if given.is_some_and(|given| given.len() > SHORT_TEXT_BYTES_MAX) => Err(Error::new(
+                SqlState::PROGRAM_LIMIT_EXCEEDED,
+                format!("parameter \"{name}\" may have at most {SHORT_TEXT_BYTES_MAX} bytes"),
+            )),
             Some(setting) => (setting.set)(self, Assignment { setting, name, given }),
             None if self.set_custom(&folded, given)? => Ok(()),
             None => Err(values::unknown(name)),
@@ -235,6 +240,11 @@ impl Settings {
         }
         self.custom.insert(folded.to_owned(), value.unwrap_or_default().to_owned());
         Ok(true)
+    }
+
+    /// The memory that the application's own settings take.
+    pub(crate) fn custom_bytes(&self) -> usize {
+        self.custom.iter().map(|(name, value)| 2 * size_of::<String>() + name.len() + value.len()).sum()
     }
 
     /// The initial settings of a server's client.
