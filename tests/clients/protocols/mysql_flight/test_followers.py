@@ -86,7 +86,7 @@ def test_variables_follow_a_transaction_on_the_leader(cluster):
     with mysql(cluster, autocommit=True) as db:
         before = rows(db, "SELECT @@time_zone")
         for end, after in ("ROLLBACK", before), ("COMMIT", [("Asia/Tokyo",)]):
-            for statement in "BEGIN", "INSERT INTO t (name) VALUES ('moves')", "SET time_zone = 'Asia/Tokyo'":
+            for statement in "BEGIN", "INSERT INTO t (name) VALUES ('moves')", "SET timezone TO 'Asia/Tokyo'":
                 rows(db, statement)
             assert rows(db, "SELECT @@time_zone") == [("Asia/Tokyo",)]
             rows(db, end)
