@@ -1,14 +1,15 @@
 //! The system's allocator, with counts of the bytes that each thread and the whole process hold. They stay 0 in a program that does not
-//! install it.
+//! install it, and until [`start_counting`]. So only their differences mean anything.
 #![allow(unsafe_code, reason = "the trait of allocators is unsafe")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
-use std::sync::atomic::{AtomicIsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicIsize, Ordering};
 
 /// A thread adds to the process's count in steps of this size, so that threads do not contend for it.
 const STEP_BYTES: isize = 64 << 10;
 
+static IS_COUNTING: AtomicBool = AtomicBool::new(false);
 static PROCESS_BYTES: AtomicIsize = AtomicIsize::new(0);
 
 thread_local! {
@@ -20,12 +21,17 @@ thread_local! {
 /// For `#[global_allocator]`.
 pub struct CountingAllocator;
 
+/// Counting takes about 1.5 % of a short statement's instructions, so it begins only when somebody needs it.
+pub fn start_counting() {
+    IS_COUNTING.store(true, Ordering::Relaxed);
+}
+
 /// What this thread has allocated, less what it has freed. It wraps around.
 pub fn thread_bytes() -> isize {
     REPORTED_BYTES.get().wrapping_add(UNREPORTED_BYTES.get())
 }
 
-/// About how much the process holds.
+/// About how much the process has allocated, less what it has freed.
 pub fn process_bytes() -> isize {
     PROCESS_BYTES.load(Ordering::Relaxed)
 }
@@ -46,12 +52,19 @@ fn report() {
     PROCESS_BYTES.fetch_add(bytes, Ordering::Relaxed);
 }
 
-#[inline]
-fn counted(memory: *mut u8, bytes: isize) -> *mut u8 {
-    if !memory.is_null() {
-        count(bytes);
+/// Calls `change`, after whose success the thread holds `bytes` more.
+#[inline(always)]
+fn counted<T>(bytes: isize, change: impl FnOnce() -> T, has_succeeded: impl FnOnce(&T) -> bool) -> T {
+    // Kept apart, so that without counting the system's allocator is reached by a jump.
+    #[inline(never)]
+    fn with_count<T>(bytes: isize, change: impl FnOnce() -> T, has_succeeded: impl FnOnce(&T) -> bool) -> T {
+        let answer = change();
+        if has_succeeded(&answer) {
+            count(bytes);
+        }
+        answer
     }
-    memory
+    if IS_COUNTING.load(Ordering::Relaxed) { with_count(bytes, change, has_succeeded) } else { change() }
 }
 
 // SAFETY: each method hands its arguments to the system's allocator and returns its answer. Counting neither allocates nor panics.
@@ -59,26 +72,29 @@ unsafe impl GlobalAlloc for CountingAllocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller keeps the same contract.
-        counted(unsafe { System.alloc(layout) }, layout.size().cast_signed())
+        let allocate = move || unsafe { System.alloc(layout) };
+        counted(layout.size().cast_signed(), allocate, |memory| !memory.is_null())
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller keeps the same contract.
-        counted(unsafe { System.alloc_zeroed(layout) }, layout.size().cast_signed())
+        let allocate = move || unsafe { System.alloc_zeroed(layout) };
+        counted(layout.size().cast_signed(), allocate, |memory| !memory.is_null())
     }
 
     #[inline]
     unsafe fn realloc(&self, memory: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         let growth = new_size.cast_signed() - layout.size().cast_signed();
         // SAFETY: the caller keeps the same contract.
-        counted(unsafe { System.realloc(memory, layout, new_size) }, growth)
+        let resize = move || unsafe { System.realloc(memory, layout, new_size) };
+        counted(growth, resize, |memory| !memory.is_null())
     }
 
     #[inline]
     unsafe fn dealloc(&self, memory: *mut u8, layout: Layout) {
-        count(-layout.size().cast_signed());
         // SAFETY: the caller keeps the same contract.
-        unsafe { System.dealloc(memory, layout) }
+        let free = move || unsafe { System.dealloc(memory, layout) };
+        counted(-layout.size().cast_signed(), free, |()| true)
     }
 }

@@ -255,7 +255,7 @@ impl FileDisk {
     }
 
     fn refuse_if_deleted(&self, file: &File) -> io::Result<()> {
-        match self.counts_links && file.metadata()?.nlink() == 0 {
+        match self.counts_links && rustix::fs::fstat(file)?.st_nlink == 0 {
             true => Err(deleted()),
             false => Ok(()),
         }

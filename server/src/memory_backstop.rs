@@ -7,7 +7,7 @@
 use orrery_base::Result;
 use orrery_base::governor::out_of_memory;
 use orrery_base::task::Watchdog;
-use orrery_drivers::counting_allocator::{process_bytes, thread_bytes};
+use orrery_drivers::counting_allocator::{process_bytes, start_counting, thread_bytes};
 use orrery_store::Store;
 use std::cell::Cell;
 use std::sync::atomic::{AtomicIsize, Ordering::Relaxed};
@@ -30,6 +30,7 @@ pub(crate) struct MemoryBackstop {
 
 impl MemoryBackstop {
     pub(crate) fn new(limit_bytes: usize, store: &Arc<Store>) -> Arc<MemoryBackstop> {
+        start_counting();
         Arc::new(MemoryBackstop {
             limit_bytes,
             store: Arc::downgrade(store),
