@@ -59,6 +59,12 @@ def test_a_text_of_many_small_parts_is_refused_before_it_is_read(site, expressio
                 connection.execute(f"SELECT {expression.format(operand)}", values)
 
 
+def test_long_templates_and_settings_within_the_limit_are_accepted(site):
+    with site.local("postgres") as connection:
+        assert value(connection, "SELECT length(to_char(now(), repeat('-', 300000)))") == 300_000
+        assert value(connection, "SELECT length(set_config('search_path', repeat('a,', 150000) || 'a', true))") > 300_000
+
+
 def copy(connection, column_type, pieces):
     connection.execute(f"CREATE TEMP TABLE copied (v {column_type})")
     with connection.cursor().copy("COPY copied FROM STDIN (FORMAT csv)") as copying:

@@ -160,7 +160,8 @@ def test_a_session_ends_with_its_token(site):
 
 
 def test_a_null_claim_is_missing_and_a_nul_is_refused(site):
-    anonymous = jwt.encode({"iss": "pem", "aud": "orrery", "exp": time.time() + 600, "team": None}, RSA, "RS256")
+    claims = {"iss": "pem", "aud": "orrery", "exp": time.time() + 600, "team": None, "Team": "chosen"}
+    anonymous = jwt.encode(claims, RSA, "RS256")
     assert site.api.query(anonymous, "SELECT current_setting('request.jwt.claim.team', true) IS NULL").value is True
     assert site.api.query(token(sub="ann\0bob")).status == 401
 

@@ -16,8 +16,6 @@ pub const COLUMN_COUNT_MAX: usize = 1600;
 pub const IDENTIFIER_BYTES_MAX: usize = 63;
 /// Bytes of one statement's text.
 pub const STATEMENT_BYTES_MAX: usize = 64 << 20;
-/// Bytes of a template of `to_char` and its relatives, and of the value of a built-in setting.
-pub const SHORT_TEXT_BYTES_MAX: usize = 256 << 10;
 /// Depth of nested expressions and subqueries.
 pub const NESTING_DEPTH_MAX: usize = 200;
 /// Operators or UNIONs in a chain, less what its nesting takes.

@@ -65,17 +65,21 @@ impl Grant {
         let mut settings = self.request.clone();
         settings.insert("request.jwt.claims".to_owned(), self.claims.clone());
         for (name, value) in &claims {
+            // Capitals sort first, so `sub` wins over a claim such as `Sub`.
+            let setting = format!("request.jwt.claim.{}", name.to_ascii_lowercase());
             let text = match value {
                 // As a setting it is missing, and not the word "null", which all such tokens would share.
-                Value::Null => continue,
+                Value::Null => {
+                    settings.remove(&setting);
+                    continue;
+                }
                 Value::String(text) => text.clone(),
                 other => other.to_string(),
             };
             if text.contains('\0') || name.contains('\0') {
                 return Err(no_valid_token().with_detail("A claim contains a NUL character."));
             }
-            // Capitals sort first, so `sub` wins over a claim such as `Sub`.
-            settings.insert(format!("request.jwt.claim.{}", name.to_ascii_lowercase()), text);
+            settings.insert(setting, text);
         }
         Ok(VerifiedToken { claims: self.claims.clone(), is_jwt, holder, settings })
     }

@@ -189,6 +189,34 @@ fn a_past_row_whose_parent_has_left_the_history() {
 }
 
 #[test]
+fn past_rows_in_several_partitions_whose_parent_has_left_the_history() {
+    check(&[
+        "create table visits (id int primary key, mail text) partition by range (id)",
+        "create table early partition of visits for values from (0) to (9)",
+        "create table notes (day int, visit int references visits on delete cascade, body text) partition by list (day)",
+        "create table first partition of notes for values in (1); create table second partition of notes for values in (2)",
+        "create table links (visit bigint references visits on delete cascade, body text)",
+        "insert into visits values (1, '#'); insert into notes values (1, 1, '#'), (2, 1, '#'); insert into links values (1, '#')",
+        "delete from visits",
+        "alter table visits detach partition early; drop table early",
+        "checkpoint",
+    ]);
+}
+
+#[test]
+fn a_build_waits_for_an_erasure_only_until_its_lock_timeout() {
+    let folder = tempfile::tempdir().unwrap();
+    let database = Database::open(folder.path().join("db")).unwrap();
+    let mut eraser = database.connect();
+    eraser.run("create table visits (mail text); insert into visits values ('ann')").unwrap();
+    eraser.run("begin; erase from visits").unwrap();
+    let mut builder = database.connect();
+    builder.run("set lock_timeout = 10").unwrap();
+    let error = builder.run("create index concurrently on visits (mail)").unwrap_err();
+    assert_eq!(error.code(), orrery::SqlState::LOCK_NOT_AVAILABLE);
+}
+
+#[test]
 fn a_row_in_an_index_that_is_being_built() {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path().join("db")).unwrap();

@@ -88,8 +88,9 @@ impl SessionState {
         Identity { login: self.login.clone(), assumed: self.settings.assumed.clone(), definer: self.definer }
     }
 
-    /// Checks that the session may give a setting this value. Errors: 42501, those of [`Identity::viewer`].
+    /// Checks that the session may give a setting this value. Errors: 42501, 53200, those of [`Identity::viewer`].
     pub(crate) fn check_setting(&self, catalog: &Catalog, name: &str, value: Option<&str>) -> Result<()> {
+        self.check_setting_bytes(|| Settings::parsing_bytes(name, value.unwrap_or_default()))?;
         if name == Settings::REPLICATION_ROLE && value.is_some_and(|it| it.eq_ignore_ascii_case("replica")) {
             return catalog.require_superuser("set session_replication_role to replica");
         }

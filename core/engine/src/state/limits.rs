@@ -25,6 +25,16 @@ impl SessionState {
         self.quota.as_ref().and_then(|it| it.user_limit_bytes())
     }
 
+    /// Errors: 53200 if the session's user has a limit, and settings of this size exceed it.
+    pub(crate) fn check_setting_bytes(&self, bytes: impl FnOnce() -> usize) -> Result<()> {
+        if self.user_limit_bytes().is_some_and(|limit| bytes() > limit) {
+            return Err(
+                out_of_memory().with_detail("The settings of this session would exceed its user's limit.")
+            );
+        }
+        Ok(())
+    }
+
     /// When a statement that begins now times out.
     pub(crate) fn deadline(&self, now: impl FnOnce() -> Micros) -> Option<Micros> {
         let timeout = self.settings.statement_timeout_ms;

@@ -11,7 +11,6 @@ use crate::state::{identity, snapshots};
 use crate::statement::result::{Execution, Tag};
 use crate::statement::run::{self, Running};
 use crate::statement::{copy, cursors, describe, on_commit, privileges, show, tuning_commands};
-use orrery_base::governor::out_of_memory;
 use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec as exec;
@@ -412,11 +411,7 @@ fn change_settings(
 ) -> Result<()> {
     let mut changed = Settings::clone(&state.settings);
     change(&mut changed)?;
-    if state.user_limit_bytes().is_some_and(|limit| changed.custom_bytes() > limit) {
-        return Err(
-            out_of_memory().with_detail("The settings of this session would exceed its user's limit.")
-        );
-    }
+    state.check_setting_bytes(|| changed.custom_bytes())?;
     let SessionState { settings, explicit, .. } = &mut **state;
     if let Some(explicit) = explicit {
         explicit.before_set(settings, local);

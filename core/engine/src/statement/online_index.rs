@@ -114,6 +114,7 @@ async fn build_and_publish(
             || progress.watch.backlog() > BACKLOG_MAX / 4 && count < CATCH_UP_COUNT_MAX
         {
             let writer = begin(db)?;
+            writer.set_lock_timeout(lock_timeout(running));
             if progress.catch_up(running, prepared, &writer).await?.is_none() {
                 return Ok(None);
             }

@@ -98,6 +98,7 @@ pub(crate) fn check_bound(scope: &mut Scope, catalog: &Catalog, bound: &Bound) -
         && let AccessStatement::Set(StoredSetting { name: Some(name), value, .. }) = &**statement
         && !crate::state::quotas::Quotas::is_name(name)
     {
+        scope.governor.check_held(Settings::parsing_bytes(name, value.as_deref().unwrap_or_default()))?;
         Settings::of_client().set(name, value.as_deref())?;
     }
     if let (true, Some(_), Bound::Dml(statement)) =

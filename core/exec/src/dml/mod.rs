@@ -37,7 +37,7 @@ pub use check::violated_domain;
 pub use deferred::{ConstraintModes, Deferred};
 pub use foreign::check_foreign_key;
 pub use parts::Parts;
-pub use past_cascade::{last_orphan_end, past_referrers};
+pub use past_cascade::{last_orphan_ends, past_referrers};
 pub use triggers::fire_truncate_triggers;
 pub use unique::repeated;
 

@@ -7,8 +7,7 @@ use super::arrays::text_of;
 use super::datetime_reading::read;
 use super::number_pattern::{ordinal, quoted_text};
 use super::{ResultType, Scalar, TypedCall, TypedEval, Value, Volatility};
-use orrery_base::limits::SHORT_TEXT_BYTES_MAX;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::civil::{self, Civil, HOUR, MINUTE, SECOND, Zone};
 use orrery_types::datum::{Datum, Interval};
@@ -60,17 +59,18 @@ pub(super) struct Field {
     pub(super) ordinal: Option<bool>,
 }
 
-/// Each character of a template becomes a node. Errors: 54000.
-pub(super) fn check_length(template: &str) -> Result<()> {
-    if template.len() > SHORT_TEXT_BYTES_MAX {
-        let message = format!("a template may have at most {SHORT_TEXT_BYTES_MAX} bytes");
-        return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
-    }
-    Ok(())
+/// Each character of a template becomes a node, in a list that doubles as it grows. Errors: 53200.
+pub(super) fn check_template_size(template: &str, governor: &Governor) -> Result<()> {
+    governor.check_held(template.len().saturating_mul(2 * size_of::<Node>()))
+}
+
+/// The second argument of `to_char` or a relative. Errors: 53200.
+pub(super) fn template_of<'a>(call: &TypedCall<'_>, values: &'a [Datum]) -> Result<&'a str> {
+    let template = text_of(&values[1])?;
+    check_template_size(template, call.context.governor).map(|()| template)
 }
 
 pub(super) fn parse(template: &str) -> Result<Vec<Node>> {
-    check_length(template)?;
     let mut nodes = Vec::new();
     let mut rest = template;
     while let Some(c) = rest.chars().next() {
@@ -405,7 +405,7 @@ fn to_char(call: &TypedCall<'_>) -> Result<Value> {
     let zone = call.context.zone();
     call.rows(true, |values| {
         let infinite = |micros: i64| micros == i64::MAX || micros == i64::MIN;
-        let template = text_of(&values[1])?;
+        let template = template_of(call, values)?;
         let parts = match &values[0] {
             Datum::Timestamp(micros) | Datum::Timestamptz(micros) if infinite(*micros) => {
                 return Ok(Datum::Null);
@@ -423,13 +423,13 @@ fn to_char(call: &TypedCall<'_>) -> Result<Value> {
 }
 
 fn to_date(call: &TypedCall<'_>) -> Result<Value> {
-    call.rows(true, |values| Ok(Datum::Date(read(text_of(&values[0])?, text_of(&values[1])?)?.days)))
+    call.rows(true, |values| Ok(Datum::Date(read(text_of(&values[0])?, template_of(call, values)?)?.days)))
 }
 
 fn to_timestamp(call: &TypedCall<'_>) -> Result<Value> {
     let session = call.context.zone();
     call.rows(true, |values| {
-        let read = read(text_of(&values[0])?, text_of(&values[1])?)?;
+        let read = read(text_of(&values[0])?, template_of(call, values)?)?;
         let local = civil::timestamp_from(read.days.into(), read.micros)?;
         let utc = read.offset.map_or(session, Zone::Fixed).to_utc(local)?;
         read.rounded(utc, SqlType::Timestamp).map(Datum::Timestamptz)

@@ -1,6 +1,6 @@
 //! `to_char` of numbers: PostgreSQL's templates of `9`, `0`, `.`, `,`, signs and the like, in its locale C.
 
-use super::arrays::text_of;
+use super::datetime_pattern::template_of;
 use super::{ResultType, Scalar, TypedCall, Value, Volatility};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
@@ -87,7 +87,6 @@ const KEYS: &[(&str, Key)] = &[
 
 impl Template {
     pub(super) fn parse(text: &str) -> Result<Template> {
-        super::datetime_pattern::check_length(text)?;
         let mut template = Template::default();
         let mut rest = text;
         while let Some(c) = rest.chars().next() {
@@ -563,7 +562,7 @@ fn chars(call: &TypedCall<'_>) -> Result<Value> {
             Datum::Numeric(value) => (value.clone(), None),
             _ => return Err(Error::internal("to_char of a number was planned for another type")),
         };
-        to_char(&value, text_of(&values[1])?, float).map(|out| Datum::Text(out.into()))
+        to_char(&value, template_of(call, values)?, float).map(|out| Datum::Text(out.into()))
     })
 }
 

@@ -2,6 +2,7 @@
 //! what may stand where, and what does not fit is skipped more often than refused.
 
 use super::arrays::text_of;
+use super::datetime_pattern::template_of;
 use super::number_pattern::{Key, Node, SignPlace, Template};
 use super::{ResultType, Scalar, TypedCall, Value, Volatility};
 use orrery_base::{Error, Result, SqlState};
@@ -165,7 +166,7 @@ fn to_number(input: &str, pattern: &str) -> Result<Datum> {
 }
 
 fn numbers(call: &TypedCall<'_>) -> Result<Value> {
-    call.rows(true, |values| to_number(text_of(&values[0])?, text_of(&values[1])?))
+    call.rows(true, |values| to_number(text_of(&values[0])?, template_of(call, values)?))
 }
 
 pub(super) static ENTRIES: &[Scalar] = &[Scalar::of_types(

@@ -10,7 +10,8 @@
 //! - ERASE1: no read that begins after the commit returns an erased version. A snapshot from before it, and time travel
 //!   until the history is purged, get 72000 in the trees that the commit wrote. A READ COMMITTED statement may finish.
 //! - ERASE2: the nodes of a cluster expire their histories apart, and only the leader's is searched for matching versions. So every
-//!   node drops what the leader did not have of the searched trees.
+//!   node drops what the leader did not have of the searched trees. In a table that a cascade reaches, the search also
+//!   leaves out the time in which its rows referred to rows that have left the history.
 
 use crate::commit::queue::Commit;
 use crate::mem::view::{Layer, View};

@@ -16,7 +16,6 @@ use crate::state::database::DatabaseState;
 use crate::state::identity::Assumed;
 use crate::state::result_cache::{CacheMode, TTL_MS_DEFAULT};
 use crate::state::settings::tuning::Overrides;
-use orrery_base::limits::SHORT_TEXT_BYTES_MAX;
 use orrery_base::{Error, Result, SqlState};
 use orrery_exec::row::ExecutorChoice;
 use orrery_parse::ast::Level;
@@ -180,10 +179,6 @@ impl Settings {
         let (folded, defaults) = (name.to_ascii_lowercase(), self.defaults.clone());
         let given = value.or_else(|| Some(&defaults.iter().rfind(|it| it.0.eq_ignore_ascii_case(name))?.1));
         match table::find(&folded) {
-            Some(_) if given.is_some_and(|given| given.len() > SHORT_TEXT_BYTES_MAX) => Err(Error::new(
-                SqlState::PROGRAM_LIMIT_EXCEEDED,
-                format!("parameter \"{name}\" may have at most {SHORT_TEXT_BYTES_MAX} bytes"),
-            )),
             Some(setting) => (setting.set)(self, Assignment { setting, name, given }),
             None if self.set_custom(&folded, given)? => Ok(()),
             None => Err(values::unknown(name)),
@@ -240,6 +235,13 @@ impl Settings {
         }
         self.custom.insert(folded.to_owned(), value.unwrap_or_default().to_owned());
         Ok(true)
+    }
+
+    /// The most memory that [`Settings::set`] takes to read a value.
+    pub(crate) fn parsing_bytes(name: &str, value: &str) -> usize {
+        // A built-in setting may be a list, in which every second byte begins an item.
+        let is_built_in = table::find(&name.to_ascii_lowercase()).is_some();
+        value.len().saturating_mul(if is_built_in { 2 * size_of::<String>() } else { 1 })
     }
 
     /// The memory that the application's own settings take.

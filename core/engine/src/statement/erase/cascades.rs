@@ -48,11 +48,16 @@ pub(super) async fn searchable_since(
     }
     let context = running.context(catalog, &[], &[])?;
     let mut links = Vec::new();
-    for Cascade { child, key, target } in cascades.iter().filter(|cascade| !cascade.child.is_partitioned()) {
+    for of_target in cascades.chunk_by(|left, right| left.target.id == right.target.id) {
+        let target = &of_target[0].target;
         let parts = if target.is_partitioned() { catalog.leaves(target) } else { vec![target.clone()] };
-        let orphan_end =
-            orrery_exec::last_orphan_end(running.cx, &context, (child, key), (target, &parts)).await?;
-        links.push((child.tree, orphan_end, parts));
+        let stored = of_target.iter().filter(|cascade| !cascade.child.is_partitioned());
+        let children = Vec::from_iter(stored.map(|cascade| (&cascade.child, &cascade.key)));
+        let ends = orrery_exec::last_orphan_ends(running.cx, &context, &children, (target, &parts)).await?;
+        for (child, _) in children {
+            let orphan_end = ends.get(&child.tree).copied().unwrap_or(Timestamp::ZERO);
+            links.push((child.tree, orphan_end, parts.clone()));
+        }
     }
     // What is cut from one table's history is missed by the tables that refer to it in turn.
     let mut has_changed = true;

@@ -3,6 +3,7 @@
 
 use super::datetimes::DateTime;
 use crate::eval::sizes::ITEM_BYTES;
+use crate::functions::datetime_pattern::check_template_size;
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::civil::Zone;
 use orrery_types::json::{Node, Value};
@@ -224,7 +225,7 @@ impl<'d> Evaluator<'d> {
             Step::Method(method) => {
                 self.method(*method, &item, around)?.into_iter().try_for_each(|it| next(it, found))
             }
-            Step::Datetime(template) => next(datetime(&item, template.as_deref())?, found),
+            Step::Datetime(template) => next(datetime(&item, template.as_deref(), self.governor)?, found),
             Step::Binary(operator, left, right) if operator.spelling().1 > 2 => {
                 let result = self.computed(*operator, left, right, item, around)?;
                 next(result, found)
@@ -645,11 +646,12 @@ fn double<'d>(item: &Item<'d>) -> Result<Item<'d>, Stop> {
     }
 }
 
-fn datetime<'d>(item: &Item<'d>, template: Option<&str>) -> Result<Item<'d>, Stop> {
+fn datetime<'d>(item: &Item<'d>, template: Option<&str>, governor: &Governor) -> Result<Item<'d>, Stop> {
     let Some(Value::String(text)) = item.value() else {
         let message = "jsonpath item method .datetime() can only be applied to a string";
         return Stop::soft(SqlState::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME, message);
     };
+    check_template_size(template.unwrap_or_default(), governor).map_err(Stop::Hard)?;
     let datetime = match template {
         Some(template) => DateTime::read_by(text, template),
         None => DateTime::read(text),
