@@ -213,7 +213,7 @@ fn a_build_waits_for_an_erasure_only_until_its_lock_timeout() {
     let mut builder = database.connect();
     builder.run("set lock_timeout = 10").unwrap();
     let error = builder.run("create index concurrently on visits (mail)").unwrap_err();
-    assert_eq!(error.code(), orrery::SqlState::LOCK_NOT_AVAILABLE);
+    assert_eq!(error.code(), orrerydb::SqlState::LOCK_NOT_AVAILABLE);
 }
 
 #[test]
