@@ -135,31 +135,31 @@ async fn keeps_keys(cx: &Cx, spec: &Spec, target: &Target<'_>, newest: &[u8], ke
     let Newest::Row(seen, _) = target.newest(cx, table.tree, key, ReadMode::Snapshot).await? else {
         return Ok(false);
     };
-    if !table.indexes.iter().any(is_key) {
+    if !table.indexes.iter().any(|index| is_key(table, index)) {
         return Ok(true);
     }
     let keys = |bytes: &[u8]| -> Result<_> {
         let mut entries = encode::unique_entries(table, &target.decode(bytes)?, key)?;
-        entries.retain(|(tree, ..)| table.indexes.iter().any(|it| it.tree == *tree && is_key(it)));
+        entries.retain(|(tree, ..)| table.indexes.iter().any(|it| it.tree == *tree && is_key(table, it)));
         Ok(entries)
     };
     Ok(keys(&seen)? == keys(newest)?)
 }
 
-/// Whether other tables may refer to rows by it.
-pub(crate) fn is_key(index: &Index) -> bool {
-    index.is_always_unique() && index.predicate.is_none()
+/// Whether other tables may refer to rows by its entries.
+pub(crate) fn is_key(table: &Table, index: &Index) -> bool {
+    index.is_always_unique() && crate::dml::is_key(table, index)
 }
 
 /// FOR UPDATE: locks what other tables may refer to the row by; `false`: it is left out.
 async fn lock_keys(cx: &Cx, spec: &Spec, target: &Target<'_>, bytes: &[u8], key: &[u8]) -> Result<bool> {
     let Spec { table, lock, wait, .. } = spec;
-    if *lock != RowLock::Update || !table.indexes.iter().any(is_key) {
+    if *lock != RowLock::Update || !table.indexes.iter().any(|index| is_key(table, index)) {
         return Ok(true);
     }
     let txn = &target.context.txn;
     for (tree, entry, _) in encode::unique_entries(table, &target.decode(bytes)?, key)? {
-        let is_key = table.indexes.iter().any(|index| index.tree == tree && is_key(index));
+        let is_key = table.indexes.iter().any(|index| index.tree == tree && is_key(table, index));
         if is_key && !txn.try_lock(tree, &entry, *lock)? && !txn.lock(cx, tree, &entry, *lock, *wait).await? {
             return Ok(false);
         }

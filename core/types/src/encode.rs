@@ -373,11 +373,7 @@ pub fn decode_rows<R: RowBytes>(
 
 /// Whether a key column of this type gives the exact value back.
 pub fn is_invertible(ty: SqlType) -> bool {
-    !ty.is_keyed()
-        && !matches!(
-            ty,
-            SqlType::Interval | SqlType::Numeric | SqlType::Float4 | SqlType::Float8 | SqlType::Unknown
-        )
+    !ty.is_keyed() && ty.equals_are_identical() && ty != SqlType::Unknown
 }
 
 /// Reads a key column of an invertible type. Errors: XX001.

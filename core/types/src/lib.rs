@@ -458,6 +458,39 @@ impl SqlType {
         matches!(self, SqlType::Array(element) if element.is_vector())
     }
 
+    /// Whether nothing tells two equal values apart, so that one may stand for the other. `1.0` and `1.00` are equal, and so are `1 mon`
+    /// and `30 days`. Every rewrite that merges or substitutes values must ask this.
+    pub fn equals_are_identical(&self) -> bool {
+        use SqlType::*;
+        match self {
+            Bool
+            | Int2
+            | Int4
+            | Int8
+            | Decimal { .. }
+            | Text
+            | Varchar(_)
+            | Bytea
+            | Date
+            | Timestamp
+            | Timestamptz
+            | Uuid
+            | Time
+            | Name
+            | QuotedChar
+            | Enum(_)
+            | Reg(_)
+            | Json
+            | Unknown => true,
+            Float4 | Float8 | Numeric | Interval | Jsonb | Record(_) | Vector(..) => false,
+            // With a length, all values are padded alike.
+            Char(length) => length.is_some(),
+            TextBacked(kind) => !kind.is_keyed(),
+            Array(element) => element.ty().equals_are_identical(),
+            Typmod(typmod) => typmod.layout().equals_are_identical(),
+        }
+    }
+
     /// Whether values compare by `value_key`, not by their bytes in an array.
     pub fn is_keyed(&self) -> bool {
         matches!(

@@ -17,7 +17,7 @@ pub(crate) struct RunAs {
     was_restricted: bool,
     deferred_trigger_count: usize,
     settings: Arc<Settings>,
-    settings_after_commit: Option<Box<Settings>>,
+    settings_after_commit: Option<Arc<Settings>>,
 }
 
 impl SessionState {

@@ -41,9 +41,9 @@ pub(crate) struct TransactionBlock {
     pub(crate) failed: bool,
     savepoints: Vec<NamedSavepoint>,
     /// The settings before the transaction's first SET, which ROLLBACK restores.
-    settings_at_begin: Option<Box<Settings>>,
+    settings_at_begin: Option<Arc<Settings>>,
     /// The settings without the effects of SET LOCAL, which COMMIT restores.
-    pub(super) settings_session: Option<Box<Settings>>,
+    pub(crate) settings_session: Option<Arc<Settings>>,
     /// The deferred foreign-key checks.
     pub(crate) deferred: Arc<Deferred>,
     /// Has a strong reference while a result of this transaction is being read.
@@ -78,7 +78,7 @@ struct NamedSavepoint {
     own: OwnCatalog,
     /// The settings in force, and [`TransactionBlock::settings_session`].
     settings: Settings,
-    settings_session: Option<Box<Settings>>,
+    settings_session: Option<Arc<Settings>>,
     marks: Marks,
     read_only: bool,
     /// The modes of SET CONSTRAINTS at the savepoint.
@@ -194,19 +194,19 @@ impl TransactionBlock {
 
     /// Saves the settings that COMMIT or ROLLBACK restores. Call it before a setting changes.
     pub(crate) fn before_set(&mut self, settings: &Settings, local: bool) {
-        self.settings_at_begin.get_or_insert_with(|| Box::new(settings.clone()));
+        self.settings_at_begin.get_or_insert_with(|| Arc::new(settings.clone()));
         if local {
-            self.settings_session.get_or_insert_with(|| Box::new(settings.clone()));
+            self.settings_session.get_or_insert_with(|| Arc::new(settings.clone()));
         }
     }
 
     /// After SET LOCAL: the settings that COMMIT restores, which a plain SET must change too.
     pub(crate) fn session_settings(&mut self) -> Option<&mut Settings> {
-        self.settings_session.as_deref_mut()
+        self.settings_session.as_mut().map(Arc::make_mut)
     }
 
     /// The settings to go back to at the transaction's end, if they are not those in force.
-    pub(crate) fn settings_after(&mut self, committed: bool) -> Option<Box<Settings>> {
+    pub(crate) fn settings_after(&mut self, committed: bool) -> Option<Arc<Settings>> {
         if committed { self.settings_session.take() } else { self.settings_at_begin.take() }
     }
 

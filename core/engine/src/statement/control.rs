@@ -253,6 +253,21 @@ pub(super) async fn commit(session: &SessionHandle, cx: &Cx, state: &mut StateGu
     outcome.map(|_| Tag::command("COMMIT"))
 }
 
+impl Running<'_> {
+    /// Fires the deferred triggers whose time has come, and then makes such checks.
+    async fn settle_deferred(
+        &mut self,
+        context: &orrery_exec::ExecContext,
+        deferred: &orrery_exec::Deferred,
+        is_end: bool,
+        may_return: bool,
+    ) -> Result<()> {
+        self.serve_calls(context, deferred.fire_triggers(self.cx, context, is_end)).await?;
+        let catalog = super::bind::catalog(&self.session.db, self.cx, self.scope).await?;
+        self.serve_calls(context, deferred.check(self.cx, context, &catalog, is_end, may_return)).await
+    }
+}
+
 /// Checks the deferred constraints before a commit. Errors: 23503.
 pub(super) async fn check_deferred(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) -> Result<()> {
     let waiting = state.explicit.as_ref().filter(|it| !it.failed && !it.deferred.is_empty());
@@ -262,7 +277,7 @@ pub(super) async fn check_deferred(session: &SessionHandle, cx: &Cx, state: &mut
     let mut running = Running { session, cx, state, scope: &mut scope, deadline: None, is_implicit: false };
     let context = running.context(&Arc::default(), &[], &[])?;
     let checked = running
-        .serve_calls(&context, deferred.check(cx, &context, true, false))
+        .settle_deferred(&context, &deferred, true, false)
         .await
         .map_err(|error| privileges::redacted(&scope.own, error));
     if let Some(block) = &mut state.explicit {
@@ -287,7 +302,7 @@ async fn set_constraints(
     waiting.set(constraints, deferred);
     if !deferred {
         let context = running.context(&ready.catalog, &[], &[])?;
-        running.serve_calls(&context, waiting.check(running.cx, &context, false, may_return)).await?;
+        running.settle_deferred(&context, &waiting, false, may_return).await?;
     }
     Ok(Execution::Done(tag))
 }
@@ -309,7 +324,7 @@ fn chain_on(state: &mut StateGuard, cx: &Cx, next: Option<TransactionModes>) -> 
     next.map_or(Ok(()), |modes| begin(cx, state, &modes).map(drop))
 }
 
-pub(super) fn restore(state: &mut StateGuard, settings: Option<Box<Settings>>) {
+pub(super) fn restore(state: &mut StateGuard, settings: Option<Arc<Settings>>) {
     if let Some(settings) = settings {
         state.settings = Arc::new(*settings);
     }

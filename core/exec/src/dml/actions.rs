@@ -49,7 +49,7 @@ impl RowWriter<'_> {
                 Event::Trigger(queued) => self.fire_queued(*queued).await?,
                 // A trigger or a function may have changed the row again.
                 event @ Event::Refers { .. } if context.has_nested_writes() => {
-                    Box::pin(event.check_late(cx, context, relations)).await?
+                    Box::pin(event.check_late(cx, context, relations, None)).await?
                 }
                 Event::Refers { table, key, values, .. } => {
                     let child = &related(relations, table)?.table;
@@ -89,10 +89,10 @@ impl RowWriter<'_> {
     ) -> Result<()> {
         let (context, Referrer { table, key }) = (&self.runtime.context, &parent.referrers[referrer]);
         let action = if new.is_some() { key.on_update } else { key.on_delete };
-        if matches!(action, Action::NoAction | Action::Restrict) {
-            return must_be_free(cx, context, relations, (parent, referrer), action, old).await;
-        }
         let child = related(relations, *table)?;
+        if matches!(action, Action::NoAction | Action::Restrict) {
+            return must_be_free(cx, context, &parent.table, (&child.table, key), action, old).await;
+        }
         let target = Target::for_writing(context, &child.table, &child.generated);
         let for_child =
             |values| converted(values, &parent.table, &key.target_columns, &child.table, &key.columns);
@@ -104,8 +104,9 @@ impl RowWriter<'_> {
             Occasion::of_statement(if deletes { Operation::Delete } else { Operation::Update }, columns);
         self.begin_operation(cx, child.table.id.0, occasion).await?;
         self.set_assigned(columns.iter().copied());
+        let lock = if deletes { RowLock::Update } else { RowLock::NoKeyUpdate };
         for row_key in referring(cx, context, &child.table, &key.columns, &wanted).await? {
-            let Some(row) = lock_referrer(cx, &target, &row_key, key, &wanted).await? else { continue };
+            let Some(row) = lock_referrer(cx, &target, &row_key, lock, key, &wanted).await? else { continue };
             let mut found = RowsToChange::one(row_key, row);
             let values = match (action, new) {
                 (Action::Cascade, None) => {
@@ -165,11 +166,12 @@ async fn lock_referrer(
     cx: &Cx,
     target: &Target<'_>,
     row_key: &[u8],
+    lock: RowLock,
     key: &ForeignKey,
     values: &[Datum],
 ) -> Result<Option<Vec<Datum>>> {
     cx.charge(256).await?;
-    target.lock(cx, target.table.tree, row_key, RowLock::Update).await?;
+    target.lock(cx, target.table.tree, row_key, lock).await?;
     let Newest::Row(bytes, is_newer) =
         target.newest(cx, target.table.tree, row_key, ReadMode::Current).await?
     else {

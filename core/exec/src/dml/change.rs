@@ -12,7 +12,6 @@ use orrery_expr::Expr;
 use orrery_expr::eval;
 use orrery_expr::functions::EvalContext;
 use orrery_plan::Recheck;
-use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
 use orrery_types::encode;
 
@@ -26,26 +25,6 @@ pub(super) struct RowsToChange {
 impl RowsToChange {
     pub(super) fn one(key: Vec<u8>, row: Vec<Datum>) -> Self {
         RowsToChange { keys: vec![key], rows: vec![row] }
-    }
-}
-
-/// An update that leaves all keys alone lets foreign-key checks go on.
-pub(crate) fn update_lock(table: &Table, assignments: &[(usize, Expr)]) -> RowLock {
-    let is_key = |ordinal: &usize| {
-        table.primary_key.contains(ordinal)
-            || table
-                .indexes
-                .iter()
-                .any(|index| index.unique && index.columns.iter().any(|it| it.ordinal == *ordinal))
-    };
-    // A generated column of a key changes with others.
-    let is_generated_key = |ordinal: usize| table.columns[ordinal].generated.is_some() && is_key(&ordinal);
-    if assignments.iter().any(|(ordinal, _)| is_key(ordinal))
-        || (0..table.columns.len()).any(is_generated_key)
-    {
-        RowLock::Update
-    } else {
-        RowLock::NoKeyUpdate
     }
 }
 
@@ -165,6 +144,7 @@ pub(super) async fn put_changed_row(
     new_row: &[Datum],
     scratch: &mut Vec<u8>,
 ) -> Result<Vec<u8>> {
+    target.lock_if_key_changes(cx, key, row, new_row).await?;
     let mut new_key = Vec::with_capacity(key.len());
     if target.table.primary_key.is_empty() {
         new_key.extend_from_slice(key);

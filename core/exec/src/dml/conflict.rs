@@ -7,7 +7,8 @@
 //!   above that level a version the snapshot does not see is 40001.
 //! - UPS3: no row is changed twice by one statement, nor changed after the statement inserted it (21000).
 
-use super::change::{RowsToChange, update_lock};
+use super::change::RowsToChange;
+use super::row_locks::upsert_lock;
 use super::tables::TableChange;
 use super::target::{Newest, Target};
 use super::unique::{Entry, mode};
@@ -50,7 +51,7 @@ impl<'a> Upsert<'a> {
     /// `None` when the statement has no DO UPDATE.
     pub(super) fn of(statement: TableChange<'a>) -> Option<Self> {
         let (arbiters, update) = (statement.skip?, statement.conflict_update?);
-        let lock = update_lock(statement.table, &update.assignments);
+        let lock = upsert_lock(statement.table, &update.assignments);
         Some(Upsert { rules: statement.rules, arbiters, update, lock, touched: BTreeSet::new() })
     }
 

@@ -10,6 +10,7 @@ use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
 use orrery_expr::routine::Arguments;
 use orrery_plan::Relations;
+use orrery_types::catalog::Catalog;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -154,26 +155,39 @@ impl Deferred {
         Err(Error::new(SqlState::OBJECT_IN_USE, message))
     }
 
-    /// Makes the checks whose time has come: all at the transaction's end (`is_end`), else those that wait no more. They are
-    /// forgotten then, unless a savepoint `may_return`. Errors: 23503.
-    pub fn check<'a>(
+    /// Fires the triggers whose time has come: all at the transaction's end (`is_end`), else those that wait no more. They precede
+    /// [`Deferred::check`], since they may change the rows and the definitions that it looks at.
+    pub fn fire_triggers<'a>(
         &'a self,
         cx: &'a Cx,
         context: &'a ExecContext,
         is_end: bool,
-        may_return: bool,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            // Triggers come first, since they may change what the checks look at.
             let mut position = 0;
             while let Some(queued) = self.next_trigger(&mut position, is_end) {
                 cx.charge(512).await?;
                 context.call(&queued.trigger.callee, Arguments::Trigger(queued.event)).await?;
             }
-            position = 0;
+            Ok(())
+        })
+    }
+
+    /// Makes the checks whose time has come, on the tables as `catalog` defines them. They are forgotten then, unless a savepoint
+    /// `may_return`. Errors: 23503.
+    pub fn check<'a>(
+        &'a self,
+        cx: &'a Cx,
+        context: &'a ExecContext,
+        catalog: &'a Catalog,
+        is_end: bool,
+        may_return: bool,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let mut position = 0;
             while let Some((relations, event)) = self.next_check(&mut position, is_end) {
                 cx.charge(256).await?;
-                event.check_late(cx, context, &relations).await?;
+                event.check_late(cx, context, &relations, Some(catalog)).await?;
             }
             if !may_return {
                 let mut waiting = lock(&self.waiting);

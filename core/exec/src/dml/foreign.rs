@@ -112,24 +112,42 @@ impl Event {
             || self.constraint(relations).is_ok_and(|it| it.table == table || it.target == table)
     }
 
-    /// Looks at what the tables hold now, long after the change (FK4). Errors: 23503.
+    /// Looks at what the tables hold now, long after the change (FK4). With a `catalog`, indexes and partitions may have come and gone
+    /// since. Errors: 23503, 23505.
     pub(super) async fn check_late(
         &self,
         cx: &Cx,
         context: &ExecContext,
         relations: &Relations,
+        catalog: Option<&Catalog>,
     ) -> Result<()> {
+        // A chunk may be newer than the catalog of a transaction's snapshot.
+        let current = |then: &Arc<Table>| {
+            catalog.and_then(|catalog| catalog.table_by_id(then.id.0)).unwrap_or(then).clone()
+        };
+        // DROP INDEX … CASCADE takes foreign keys with it.
+        let has_key = |child: &Table, key: &ForeignKey| {
+            child.foreign_keys.iter().any(|own| own.target == key.target && own.columns == key.columns)
+        };
         match self {
             Event::Refers { table, key, values, chunk } => {
-                let child = &related(relations, *table)?.table;
-                let foreign = &child.foreign_keys[*key];
-                let target = related(relations, foreign.target)?;
-                let target = (&target.table, target.parts.as_slice());
-                let outcome = must_refer(cx, context, child, foreign, target, values).await;
+                let child_then = &related(relations, *table)?.table;
+                let foreign = &child_then.foreign_keys[*key];
+                let child = current(child_then);
+                if !has_key(&child, foreign) {
+                    return Ok(());
+                }
+                let target_then = related(relations, foreign.target)?;
+                let target = current(&target_then.table);
+                let current_parts =
+                    catalog.filter(|_| target.is_partitioned()).map(|catalog| catalog.leaves(&target));
+                let parts = current_parts.as_ref().unwrap_or(&target_then.parts);
+                let outcome = must_refer(cx, context, &child, foreign, (&target, parts), values).await;
                 let is_violated =
                     outcome.as_ref().is_err_and(|error| error.code() == SqlState::FOREIGN_KEY_VIOLATION);
-                let holder = chunk.as_ref().unwrap_or(child);
-                if is_violated && referring(cx, context, holder, &foreign.columns, values).await?.is_empty() {
+                let holder = chunk.as_ref().map_or(child, current);
+                if is_violated && referring(cx, context, &holder, &foreign.columns, values).await?.is_empty()
+                {
                     // The row that referred to nothing is gone, or refers to another by now.
                     return Ok(());
                 }
@@ -138,10 +156,20 @@ impl Event {
             Event::Trigger(_) => Err(Error::internal("a trigger among the deferred checks")),
             Event::Left { table, referrer, old, .. } => {
                 let parent = related(relations, *table)?;
-                must_be_free(cx, context, relations, (parent, *referrer), Action::NoAction, old).await
+                let Referrer { table, key } = &parent.referrers[*referrer];
+                let child = current(&related(relations, *table)?.table);
+                if !has_key(&child, key) {
+                    return Ok(());
+                }
+                must_be_free(cx, context, &current(&parent.table), (&child, key), Action::NoAction, old).await
             }
             Event::Repeats { table, index, values } => {
-                must_be_one(cx, context, &related(relations, *table)?.table, *index, values).await
+                let table_then = &related(relations, *table)?.table;
+                let table = current(table_then);
+                match table.indexes.iter().position(|own| own.tree == table_then.indexes[*index].tree) {
+                    Some(place) => must_be_one(cx, context, &table, place, values).await,
+                    None => Ok(()),
+                }
             }
         }
     }
@@ -269,21 +297,19 @@ impl<'a> Referential<'a> {
 pub(super) async fn must_be_free(
     cx: &Cx,
     context: &ExecContext,
-    relations: &Relations,
-    (parent, referrer): (&Related, usize),
+    parent: &Arc<Table>,
+    (child, key): (&Arc<Table>, &ForeignKey),
     action: Action,
     old: &[Datum],
 ) -> Result<()> {
-    let Referrer { table, key } = &parent.referrers[referrer];
-    if action == Action::NoAction && find(cx, context, &parent.table, &key.target_columns, old, None).await? {
+    if action == Action::NoAction && find(cx, context, parent, &key.target_columns, old, None).await? {
         return Ok(());
     }
-    let may_be_in_chunk = action == Action::NoAction && parent.table.is_hypertable();
-    if may_be_in_chunk && find_any(cx, context, &parent.table, &[], &key.target_columns, old).await? {
+    let may_be_in_chunk = action == Action::NoAction && parent.is_hypertable();
+    if may_be_in_chunk && find_any(cx, context, parent, &[], &key.target_columns, old).await? {
         return Ok(());
     }
-    let child = &related(relations, *table)?.table;
-    let Some(wanted) = converted(old, &parent.table, &key.target_columns, child, &key.columns) else {
+    let Some(wanted) = converted(old, parent, &key.target_columns, child, &key.columns) else {
         return Ok(());
     };
     let target = Target::new(context, child);
@@ -293,7 +319,7 @@ pub(super) async fn must_be_free(
         let newest = target.newest(cx, child.tree, &row_key, ReadMode::Current).await?;
         let Newest::Row(bytes, _) = newest else { continue };
         if has_values(child, &target.decode(&bytes)?, &key.columns, &wanted) {
-            return Err(still_referenced(&parent.table, child, key, old));
+            return Err(still_referenced(parent, child, key, old));
         }
     }
     Ok(())
@@ -310,8 +336,9 @@ pub(super) fn has_values(table: &Table, row: &[Datum], columns: &[usize], values
     })
 }
 
+/// Equal values need not be identical, and ON UPDATE CASCADE passes the difference on.
 fn same(one: &[Datum], other: &[Datum]) -> bool {
-    one.iter().zip(other).all(|(a, b)| a.is_null() == b.is_null() && a.order(b).is_eq())
+    one.iter().zip(other).all(|(left, right)| left.identical(right))
 }
 
 /// The values as those of other columns; `None` where one does not fit: then no row there has it.

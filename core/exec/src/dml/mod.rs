@@ -22,15 +22,16 @@ mod partitioned;
 mod parts;
 mod past_cascade;
 mod range_delete;
+mod row_locks;
 mod tables;
 mod target;
 mod triggers;
 mod unique;
 mod writer;
 
-pub(super) use change::update_lock;
 pub(super) use check::shown_key;
 pub(super) use foreign::{Event, KeyPath, key_tree, prefix_tree};
+pub(super) use row_locks::{is_key, upsert_lock};
 pub(super) use target::{Newest, Target};
 
 pub use check::violated_domain;

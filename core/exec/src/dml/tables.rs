@@ -20,7 +20,7 @@ use orrery_types::catalog::Table;
 use orrery_types::catalog::triggers::{Operation, Timing};
 use orrery_types::datum::Datum;
 
-use super::change::{RowsToChange, assign, lock_keys, lock_rows, update_lock};
+use super::change::{RowsToChange, assign, lock_keys, lock_rows};
 use super::chunks::ChunkWriter;
 use super::conflict::Upsert;
 use super::insert::insert_batch;
@@ -304,7 +304,12 @@ impl<'a> Tables<'a> {
         assignments: Option<&[(usize, Expr)]>,
     ) -> Result<Option<Changed>> {
         let (target, runtime) = (self.target(rows.place), writer.runtime);
-        let lock = assignments.map_or(RowLock::Update, |it| update_lock(target.table, it));
+        let lock = match assignments {
+            None => RowLock::Update,
+            // The rows of a member are read only under their locks.
+            Some(_) if self.members.is_some() => RowLock::NoKeyUpdate,
+            Some(assignments) => target.expected_lock(cx, runtime, assignments, &rows.batch).await?,
+        };
         let Some(mut found) = self.lock(cx, writer, rows, lock).await? else { return Ok(None) };
         // What the source computed beside the rows. A statement that has such columns drops no row when it locks.
         let beside = &rows.batch.columns[self.key_column() + 1..];

@@ -78,7 +78,7 @@ impl Target<'_> {
         key: &[u8],
         row: &[Datum],
     ) -> Result<Option<Conflict>> {
-        self.lock(cx, self.table.tree, key, RowLock::Update).await?;
+        self.lock_to_claim(cx, self.table.tree, key).await?;
         match self.newest(cx, self.table.tree, key, mode(cx)).await? {
             Newest::Gone => {
                 self.check_vacant(cx, self.table.tree, key).await?;
@@ -118,7 +118,7 @@ impl Target<'_> {
             return self.refuse_repeated(entry, row).map(|()| None);
         }
         self.refuse_unchecked(entry)?;
-        self.lock(cx, entry.tree, &entry.key, RowLock::Update).await?;
+        self.lock_to_claim(cx, entry.tree, &entry.key).await?;
         match self.newest(cx, entry.tree, &entry.key, mode(cx)).await? {
             Newest::Row(holder, is_invisible) if own != Some(holder.as_slice()) => {
                 self.context.txn.is_going_to_write(entry.tree, &entry.key)?;

@@ -2,6 +2,7 @@
 //! through it, so that whatever belongs before or after a change is in [`RowWriter::before`] and [`RowWriter::after`].
 //! The bulk load, range deletes and the row executor go around it where the table's [`WriteEffects`] allow.
 
+use orrery_base::kv::RowLock;
 use orrery_plan::WriteEffects;
 use std::sync::Arc;
 
@@ -104,11 +105,8 @@ impl<'a> RowWriter<'a> {
         let Some(referential) = &mut self.referential else { return Ok(()) };
         let first = referential.queue.len();
         match event {
-            _ if !referential.relations.tables.contains_key(&target.governed_by.id.0)
-                && !referential.relations.triggers.is_empty() =>
-            {
-                Ok(())
-            }
+            // Other members of its table have the keys, or there are only triggers.
+            _ if !referential.relations.tables.contains_key(&target.governed_by.id.0) => Ok(()),
             RowEvent::Inserted(row) => referential.inserted(target.governed_by, row),
             RowEvent::Updated { old, new } => referential.updated(target.governed_by, old, new),
             RowEvent::Deleted(row) => referential.deleted(target.governed_by, row),
@@ -190,6 +188,10 @@ impl<'a> RowWriter<'a> {
         moved: Option<&[Datum]>,
     ) -> Result<()> {
         cx.charge(256).await?;
+        if moved.is_some() {
+            // It was locked for an update (DML5).
+            target.lock(cx, target.table.tree, key, RowLock::Update).await?;
+        }
         target.check_unchanged(cx, key, old).await?;
         target.delete_row(cx, key, old).await?;
         target.capture(key, Some(old), &[])?;

@@ -1,9 +1,9 @@
-//! Inserts, updates, deletes and locks rows, by the rules DML1 to DML4 of [`crate::dml`].
+//! Inserts, updates, deletes and locks rows, by the rules DML1 to DML5 of [`crate::dml`].
 
 use orrery_base::kv::{Isolation, ReadMode, RowLock, Wait};
 use orrery_base::{TreeId, injected_bug};
 use orrery_plan::Arbiters;
-use orrery_types::catalog::Index;
+use orrery_types::catalog::{Index, Table};
 use orrery_types::encode;
 
 use super::cell::{Cell, Span};
@@ -116,8 +116,10 @@ impl Write {
         let Some((key, row)) = self.lock(target, frame)? else { return Ok(false) };
         self.codec.decode(row, target.row.iter().copied().enumerate(), frame)?;
         // A reference to a unique key waits as if the row were about to go.
-        for index in
-            table.indexes.iter().filter(|it| target.lock == RowLock::Update && crate::lock_rows::is_key(it))
+        for index in table
+            .indexes
+            .iter()
+            .filter(|it| target.lock == RowLock::Update && crate::lock_rows::is_key(table, it))
         {
             entry_key(index, &target.row, key, frame)?;
             frame.lock(index.tree, RowLock::Update)?;
@@ -252,7 +254,7 @@ impl Write {
                 .log(frame.context.txn)?;
         }
         for &index in &change.indexes {
-            write_entry(&table.indexes[index], change, key, frame)?;
+            write_entry(table, &table.indexes[index], change, key, frame)?;
         }
         change
             .foreign_keys
@@ -273,7 +275,7 @@ fn is_read_committed(frame: &Frame<'_>) -> bool {
     frame.context.txn.isolation() == Isolation::ReadCommitted
 }
 
-fn write_entry(index: &Index, change: &Change, row_key: Span, frame: &mut Frame<'_>) -> Step {
+fn write_entry(table: &Table, index: &Index, change: &Change, row_key: Span, frame: &mut Frame<'_>) -> Step {
     let txn = frame.context.txn;
     let (was_unique, old) = match &change.old {
         Some(row) => (entry_key(index, row, row_key, frame)?, frame.keep_key()),
@@ -283,6 +285,10 @@ fn write_entry(index: &Index, change: &Change, row_key: Span, frame: &mut Frame<
         let is_unique = entry_key(index, row, row_key, frame)?;
         if frame.scratch.key == frame.scratch.arena.get(old) {
             return Ok(());
+        }
+        if change.old.is_some() && crate::dml::is_key(table, index) {
+            // The fallback lets go of the weaker lock before it waits (DML5).
+            require(txn.try_lock(table.tree, frame.scratch.arena.get(row_key), RowLock::Update)?)?;
         }
         if is_unique {
             claim(index.tree, frame)?;
@@ -313,7 +319,7 @@ fn claim(tree: TreeId, frame: &mut Frame<'_>) -> Step {
 fn confirm_conflict(tree: TreeId, frame: &mut Frame<'_>) -> Step {
     require(is_read_committed(frame))?;
     let before = frame.context.txn.savepoint();
-    frame.lock(tree, RowLock::Update)?;
+    frame.lock(tree, RowLock::KeyShare)?;
     require(frame.read(tree, ReadMode::Current)?.is_some())?;
     frame.context.txn.rollback_to(before);
     Ok(())

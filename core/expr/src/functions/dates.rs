@@ -443,17 +443,18 @@ macro_rules! op {
 }
 
 macro_rules! fields {
-    ($($ty:ident),*) => { [$(
-        stable("extract", &[SqlType::Text, SqlType::$ty], SqlType::Numeric, |context, args, rows| {
+    ($($ty:ident: $volatility:ident),*) => { [$(
+        scalar!("extract", [Text, $ty] => Numeric, |context, args, rows| {
             extract_numeric(context, args, rows, SqlType::$ty)
-        }),
-        stable("date_part", &[SqlType::Text, SqlType::$ty], SqlType::Float8, |context, args, rows| {
+        }).changing(Volatility::$volatility),
+        scalar!("date_part", [Text, $ty] => Float8, |context, args, rows| {
             extract_float(context, args, rows, SqlType::$ty)
-        }),
+        }).changing(Volatility::$volatility),
     )*] };
 }
 
-static FIELDS: [Scalar; 8] = fields!(Date, Timestamp, Timestamptz, Interval);
+static FIELDS: [Scalar; 8] =
+    fields!(Date: Immutable, Timestamp: Immutable, Timestamptz: Stable, Interval: Immutable);
 
 static OPERATORS: &[Scalar] = &[
     op!("+", [Date, Int4] => Date, |row| date_plus(row.i32(0)?, row.i32(1)?.into())),
@@ -594,7 +595,7 @@ static FUNCTIONS: &[Scalar] = &[
         let cut = if is_infinite(micros) { micros } else { truncate_in(&field, micros, zone, SqlType::Timestamptz)? };
         Ok(Datum::Timestamptz(cut))
     }),
-    stable("date_trunc", &[SqlType::Text, SqlType::Interval], SqlType::Interval, |context, args, rows| {
+    scalar!("date_trunc", [Text, Interval] => Interval, |context, args, rows| {
         date_trunc(context, args, rows, SqlType::Interval)
     }),
     op!("make_date", [Int4, Int4, Int4] => Date, |row| make_date(row.i32(0)?, row.i32(1)?, row.i32(2)?)),

@@ -48,6 +48,15 @@ impl Planner {
         }
         let at = leaf_of(&leaves, aggregates)?;
         let own = ColumnSet::of(leaves[at].columns());
+        // An early group keeps one of its equal values, which does for a comparison and for a group by the column itself.
+        let may_change = |expr: &&Expr| {
+            !matches!(expr, Expr::Column { .. })
+                && !expr.columns_all(|id| !own.contains(id))
+                && rules::tells_equals_apart(expr)
+        };
+        if above.iter().any(may_change) {
+            return None;
+        }
         let mut keys: Vec<ColumnId> = Vec::new();
         for expr in above {
             expr.each_column(&mut |id| {

@@ -148,7 +148,9 @@ impl Partition<'_> {
     /// A condition on a key that has one of these values.
     fn of_values(&self, predicate: &Expr, values: &[Datum]) -> Expr {
         let [Expr::Column { id, ty }] = self.key() else { return Expr::bool(true) };
+        // The partition holds all values that equal its bounds.
         let is_plain = !predicate.is_volatile()
+            && !super::rules::tells_equals_apart(predicate)
             && !predicate.has_correlated()
             && !predicate.any(&mut |it| matches!(it, Expr::Subquery { .. }));
         if !is_plain || !predicate.has_columns() || !predicate.columns_all(|column| column == *id) {

@@ -98,16 +98,10 @@ pub(super) fn push_down(node: Logical, predicates: Vec<Expr>) -> Logical {
     }
 }
 
-/// Whether it may be true for one of two rows that are equal in all columns, and not for the other: `1.0` and `1.00`.
-fn tells_equals_apart(expr: &Expr) -> bool {
-    let has_one_form = |ty: SqlType| match ty {
-        SqlType::Float4 | SqlType::Float8 | SqlType::Numeric | SqlType::Interval | SqlType::TextBacked(_) => {
-            false
-        }
-        ty => !ty.is_keyed(),
-    };
+/// Whether it may differ between two rows that are equal in all columns: `1.0` and `1.00`.
+pub(super) fn tells_equals_apart(expr: &Expr) -> bool {
     let compares = match expr {
-        Expr::Column { ty, .. } => return !has_one_form(*ty),
+        Expr::Column { ty, .. } => return !ty.equals_are_identical(),
         Expr::Call { function, .. } => function.comparison().is_some(),
         Expr::IsNull(_) | Expr::IsNotDistinct(..) | Expr::InList { .. } => true,
         _ => false,

@@ -11,6 +11,7 @@ mod identity;
 
 use crate::state::calls::{CallScope, Frame};
 use crate::state::prepared::Ready;
+use crate::state::settings::Settings;
 use crate::state::transaction::{OwnCatalog, Scope};
 use crate::statement::bind;
 use crate::statement::result::{Execution, Rows, Tag};
@@ -51,6 +52,9 @@ pub(crate) struct RestartPoint {
     channels: usize,
     notices: u64,
     deferred: orrery_exec::ConstraintModes,
+    settings: Arc<Settings>,
+    /// Those without the effects of SET LOCAL.
+    settings_session: Option<Arc<Settings>>,
 }
 
 impl Running<'_> {
@@ -234,6 +238,8 @@ impl Running<'_> {
             cursors: self.state.cursors.count(),
             channels: self.state.channels.mark(),
             notices: self.session.mailbox.notices.mark(),
+            settings: self.state.settings.clone(),
+            settings_session: self.state.explicit.as_ref().and_then(|block| block.settings_session.clone()),
             deferred: self.state.explicit.as_ref().map(|it| it.deferred.modes()).unwrap_or_default(),
         }
     }
@@ -243,6 +249,10 @@ impl Running<'_> {
         self.scope.txn.undo_writes_to(point.writes);
         self.scope.own = point.own.clone();
         self.state.explicit.iter().for_each(|it| it.deferred.set_modes(point.deferred.clone()));
+        self.state.settings = point.settings.clone();
+        if let Some(block) = &mut self.state.explicit {
+            block.settings_session.clone_from(&point.settings_session);
+        }
         self.state.cursors.rolled_back_to(point.cursors);
         self.state.channels.roll_back_to(point.channels);
         self.session.mailbox.notices.roll_back_to(point.notices);

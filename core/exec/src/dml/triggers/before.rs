@@ -6,7 +6,6 @@ use crate::dml::change::RowsToChange;
 use crate::dml::writer::RowWriter;
 use crate::dml::{Target, rows_of};
 use arrow_array::BooleanArray;
-use orrery_base::kv::RowLock;
 use orrery_base::{Cx, Result};
 use orrery_expr::routine::Arguments;
 use orrery_plan::triggers::TableTriggers;
@@ -114,13 +113,6 @@ impl<'a> RowWriter<'a> {
                 )
                 .await?,
             );
-            // The statement's own lock may let foreign keys refer to the key that a trigger has changed.
-            if new_rows
-                .as_ref()
-                .is_some_and(|new| target.table.primary_key.iter().any(|it| new[at][*it] != old[*it]))
-            {
-                target.lock(cx, target.table.tree, &found.keys[at], RowLock::Update).await?;
-            }
         }
         retain(&mut found.keys, &stays);
         [Some(&mut found.rows), new_rows].into_iter().flatten().for_each(|rows| retain(rows, &stays));

@@ -13,7 +13,7 @@ use orrery_types::catalog::{Entries, Table};
 use orrery_types::encode;
 
 use super::{Compiled, Compiler};
-use crate::dml::update_lock;
+use crate::dml::upsert_lock;
 use crate::row::expr::RowExpr;
 use crate::row::foreign::ForeignKeys;
 use crate::row::frame::Slot;
@@ -66,7 +66,7 @@ impl Compiler<'_> {
                     .filter(|_| insert.returning.is_some()),
             );
             update = Some(ConflictUpdate {
-                lock: update_lock(table, &planned.assignments),
+                lock: upsert_lock(table, &planned.assignments),
                 filter: self.optional(&planned.filter, &both)?,
                 change: self.change(rules, Some(old.clone()), Some(old), &planned.assignments, &both)?,
                 returned: returned.clone(),
@@ -91,7 +91,7 @@ impl Compiler<'_> {
         let returned = [change.new.as_deref()?, beside].concat();
         let target = Target {
             key: *key,
-            lock: update_lock(table, assignments),
+            lock: RowLock::NoKeyUpdate,
             recheck: self.recheck(recheck.as_ref(), &row),
             row,
         };

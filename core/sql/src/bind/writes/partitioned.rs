@@ -72,10 +72,11 @@ impl Binder<'_> {
             true => Some(Arc::new(self.partitioned_scan(table, ids, &members)?)),
             false => None,
         };
-        if inputs.is_empty() {
-            return Ok(Logical::no_row(columns));
-        }
-        let mut root = Logical::Append { inputs, columns, partitions };
+        let mut root = if inputs.is_empty() {
+            Logical::no_row(columns)
+        } else {
+            Logical::Append { inputs, columns, partitions }
+        };
         // Columns that were dropped, or hold the values of indexed expressions, are nobody's here.
         let hidden = table.columns.iter().enumerate().filter(|it| it.1.hidden);
         let null = |(ordinal, column): (usize, &orrery_types::catalog::Column)| {
