@@ -6,8 +6,10 @@ use super::distinct::Deduplicator;
 use super::memory::Reservation;
 use super::partition::{LEVEL_MAX, take};
 use super::query::{BoxOperator, Operator, Place, batch_bytes, build};
+use orrery_base::limits::BATCH_ROW_COUNT;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
 use orrery_plan::PlanNode;
+use orrery_plan::logical::FIRST_SUBQUERY_ROWS;
 use orrery_types::SqlType;
 use std::sync::Arc;
 
@@ -125,6 +127,22 @@ impl Working {
     pub fn new(working: usize, columns: Vec<usize>, place: Place) -> Self {
         Working { working, columns, next: 0, place }
     }
+
+    /// See [`FIRST_SUBQUERY_ROWS`]. No expression names that subquery, so it ran when the query began.
+    fn next_of_subquery(&mut self) -> Result<Option<Batch>> {
+        let missing = || Error::internal("the rows of a working table are missing");
+        let index = self.working.checked_sub(FIRST_SUBQUERY_ROWS).ok_or_else(missing)?;
+        let result = self.place.shared.subqueries.get(index)?.ok_or_else(missing)?;
+        let first_row = self.next * BATCH_ROW_COUNT;
+        if first_row >= result.row_count {
+            return Ok(None);
+        }
+        self.next += 1;
+        let row_count = BATCH_ROW_COUNT.min(result.row_count - first_row);
+        let columns =
+            self.columns.iter().map(|&column| result.columns[column].slice(first_row, row_count)).collect();
+        Ok(Some(Batch { columns, row_count }))
+    }
 }
 
 impl Operator for Working {
@@ -132,7 +150,7 @@ impl Operator for Working {
         Box::pin(async move {
             let tables = &self.place.shared.working;
             let Some((_, rows)) = tables.iter().find(|it| it.0 == self.working) else {
-                return Err(Error::internal("a recursion's rows were asked for outside of it"));
+                return self.next_of_subquery();
             };
             let Some(batch) = rows.get(self.next) else { return Ok(None) };
             self.next += 1;

@@ -7,11 +7,11 @@ use crate::Expr;
 use crate::functions::sets::SetFunction;
 use crate::functions::{EvalContext, Scalar, TypedCall, Value, Volatility, typed_entry};
 use orrery_base::{Error, Result};
-use orrery_types::SqlType;
 use orrery_types::catalog::access::RoleId;
 use orrery_types::catalog::{Function, SearchPath};
 use orrery_types::columns::Batch;
 use orrery_types::datum::Datum;
+use orrery_types::{Collation, SqlType};
 use std::sync::Arc;
 
 /// The working tables of a trigger's OLD TABLE and NEW TABLE.
@@ -35,6 +35,8 @@ pub static ROWS: SetFunction = SetFunction {
 pub struct Routine {
     pub function: Arc<Function>,
     pub arg_types: Vec<SqlType>,
+    /// That of the arguments. The parameters have it, and the variables that declare none.
+    pub collation: Collation,
     /// Of a trigger: the row type of its table.
     pub result: SqlType,
     /// The fields of a result that is a row, if they are known.

@@ -2,8 +2,8 @@
 
 use crate::ast::PartStep;
 use crate::plpgsql::Variables;
-use orrery_types::SqlType;
-use orrery_types::catalog::Function;
+use orrery_types::catalog::{Function, FunctionParameter};
+use orrery_types::{LogicalType, SqlType};
 
 #[derive(Debug, Default)]
 pub struct Called {
@@ -11,6 +11,8 @@ pub struct Called {
     pub function: String,
     /// The names of its `$1…`. A column of the same name hides one.
     pub parameters: Vec<Option<String>>,
+    /// The types of the statement's parameters, with their domains and collations.
+    pub parameter_types: Vec<LogicalType>,
     /// In PL/pgSQL, these are the statement's parameters.
     pub variables: Option<Variables>,
     /// Set if the statement is an expression.
@@ -44,9 +46,14 @@ impl Called {
     /// For the statements of an SQL function.
     pub fn of(function: &Function) -> Called {
         let parameters = function.inputs().iter().map(|it| it.name.clone()).collect();
+        let typed = |parameter: &FunctionParameter| LogicalType {
+            domain: parameter.ty.domain(),
+            ..parameter.ty.plain().unwrap_or(SqlType::Unknown).into()
+        };
         Called {
             function: orrery_types::names::last(&function.name).to_owned(),
             parameters,
+            parameter_types: function.inputs().into_iter().map(typed).collect(),
             ..Called::default()
         }
     }

@@ -40,7 +40,18 @@ impl Parser<'_> {
         };
         let on_conflict = self.on_conflict()?;
         let returning = self.returning()?;
-        Ok(Insert { with, table, alias, columns, parts, source, overriding, on_conflict, returning })
+        Ok(Insert {
+            with,
+            table,
+            alias,
+            columns,
+            parts,
+            source,
+            overriding,
+            on_conflict,
+            returning,
+            fills_new_table: false,
+        })
     }
 
     fn on_conflict(&mut self) -> Result<Option<OnConflict>> {

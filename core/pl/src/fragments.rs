@@ -10,7 +10,7 @@ use orrery_parse::plpgsql::{Reference, SqlId, VariableId, Variables, VisibleVari
 use orrery_parse::{Called, Parsed, Target};
 use orrery_types::catalog::Language;
 use orrery_types::datum::Datum;
-use orrery_types::{Reg, SqlType, text};
+use orrery_types::{Collation, LogicalType, Reg, SqlType, text};
 use std::sync::Arc;
 
 pub(crate) struct Fragment {
@@ -80,13 +80,13 @@ impl Call<'_> {
         self.follow_catalog();
     }
 
-    fn visible(&self, path: &[String], reference: &Reference) -> (VisibleVariable, (Place, SqlType)) {
+    fn visible(&self, path: &[String], reference: &Reference) -> (VisibleVariable, (Place, LogicalType)) {
         let (slot, whole) =
             (&self.own.slots[reference.variable], Place { variable: reference.variable, field: None });
         let mut visible = VisibleVariable { path: path.to_vec(), fields: None, error: None };
         match self.place(reference) {
-            Ok((place, declared)) if place != whole => {
-                return (visible, (place, declared.ty.base_of_value()));
+            Ok((place, _)) if place != whole => {
+                return (visible, (place, place.logical_type(&self.own.slots)));
             }
             Ok(_) => {
                 visible.fields =
@@ -94,19 +94,20 @@ impl Call<'_> {
             }
             Err(error) => visible.error = Some(error),
         }
-        (visible, (whole, slot.ty))
+        (visible, (whole, whole.logical_type(&self.own.slots)))
     }
 
     fn bind(
         &self,
         parsed: Parsed,
         called: Called,
-        parameters: Vec<(Place, SqlType)>,
+        parameters: Vec<(Place, LogicalType)>,
         target: Option<Type>,
     ) -> Box<Fragment> {
-        let (places, param_types): (Vec<_>, _) = parameters.into_iter().unzip();
+        let (places, parameter_types): (Vec<_>, Vec<_>) = parameters.into_iter().unzip();
+        let param_types = parameter_types.iter().map(|parameter| parameter.ty).collect();
         let statement = Statement {
-            parsed: Arc::new(Parsed { of: Some(Arc::new(called)), ..parsed }),
+            parsed: Arc::new(Parsed { of: Some(Arc::new(Called { parameter_types, ..called })), ..parsed }),
             param_types,
             prepared: None,
         };
@@ -187,15 +188,16 @@ impl Call<'_> {
                 self.bind(
                     orrery_parse::statements("SELECT $1")?.remove(0),
                     called,
-                    vec![(Place { variable: 0, field: None }, from)],
+                    vec![(Place { variable: 0, field: None }, from.into())],
                     Some(to),
                 )
             }
         };
         let value = match &fragment.scalar {
-            Some((scalar, _)) => {
-                scalar.evaluate(&[Slot { declared: from.into(), ty: from, row: None, value }], self.host)
-            }
+            Some((scalar, _)) => scalar.evaluate(
+                &[Slot { declared: from.into(), collation: Collation::Default, ty: from, row: None, value }],
+                self.host,
+            ),
             None => self.only_value(&mut fragment.statement, vec![value]).await.map(|it| it.0),
         };
         self.put_back(id, fragment);

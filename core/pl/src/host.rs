@@ -6,12 +6,12 @@ use orrery_expr::Expr;
 use orrery_expr::functions::EvalContext;
 use orrery_parse::Parsed;
 use orrery_parse::ast::TypeName;
-use orrery_types::SqlType;
 use orrery_types::catalog::Catalog;
 use orrery_types::columns::Batch;
 use orrery_types::datum::Datum;
 use orrery_types::notice::Notice;
 use orrery_types::text::FormatSettings;
+use orrery_types::{LogicalType, SqlType};
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 pub trait Resolver: Sync {
     fn named_type(&self, catalog: &Catalog, name: &TypeName) -> Result<Type>;
     /// The fields of a composite type, a table or a view.
-    fn fields(&self, catalog: &Catalog, id: u32) -> Option<Vec<(String, Type)>>;
+    fn fields(&self, catalog: &Catalog, id: u32) -> Option<Vec<(String, LogicalType)>>;
     /// Binds `SELECT expression`. `None`: it must run as a query, which also reports its errors.
     fn expression(&self, catalog: &Catalog, statement: &Statement, format: FormatSettings) -> Option<Expr>;
     /// For each output parameter of the procedure that a CALL means: its name, and the position of its argument.
@@ -73,7 +73,7 @@ pub struct Output {
 
 pub trait RowSource: Send {
     /// The name and the type of a column; `None` after the last.
-    fn column(&self, position: usize) -> Option<(&str, SqlType)>;
+    fn column(&self, position: usize) -> Option<(&str, LogicalType)>;
     fn next(&mut self) -> BoxFuture<'_, Result<Option<Batch>>>;
 }
 

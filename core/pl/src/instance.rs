@@ -9,11 +9,11 @@ use orrery_expr::routine::{Arguments, Routine, TriggerEvent};
 use orrery_parse::Evaluation;
 use orrery_parse::plpgsql::{self, Program, TriggerVariable, VariableType};
 use orrery_types::array::ArrayValue;
-use orrery_types::catalog::{Catalog, Language, ValueType};
+use orrery_types::catalog::{Catalog, Language};
 use orrery_types::columns::ColumnBuilder;
 use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
-use orrery_types::{Reg, SqlType, names};
+use orrery_types::{Collation, Reg, SqlType, names};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -149,7 +149,20 @@ impl<'a> Call<'a> {
                 VariableType::Trigger(which) => trigger_variable_type(*which).into(),
             };
             let row = self.row_type(declared.ty);
-            self.own.slots.push(Slot { declared, ty: declared.ty.base_of_value(), row, value: Datum::Null });
+            let collation = match (&variable.collation, &variable.ty) {
+                (Some(name), _) => Collation::named(Some(name.as_str()).filter(|name| *name != "default")),
+                (None, VariableType::Like(other)) => {
+                    self.place(other).map(|(place, _)| place.logical_type(&self.own.slots).collation)?
+                }
+                (None, _) => self.own.routine.collation.clone(),
+            };
+            self.own.slots.push(Slot {
+                declared,
+                collation,
+                ty: declared.ty.base_of_value(),
+                row,
+                value: Datum::Null,
+            });
         }
         self.own.typed_under = Some(self.host.catalog().clone());
         Ok(())
@@ -193,7 +206,7 @@ fn parameter_type(routine: &Routine, place: usize) -> Type {
         }
         _ => routine.result,
     };
-    Type { ty, domain: if let ValueType::Domain(_, id) = parameter.ty { Some(id) } else { None } }
+    Type { ty, domain: parameter.ty.domain() }
 }
 
 fn trigger_variable_type(which: TriggerVariable) -> SqlType {

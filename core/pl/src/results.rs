@@ -8,10 +8,10 @@ use crate::variables::{RowType, fields_of};
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::plpgsql::{Source, SqlId};
-use orrery_types::SqlType;
 use orrery_types::catalog::Language;
 use orrery_types::columns::{Batch, ColumnBuilder};
 use orrery_types::datum::Datum;
+use orrery_types::{LogicalType, SqlType};
 use std::sync::Arc;
 
 const NO_RETURN_STATEMENT: SqlState = SqlState(*b"2F005");
@@ -88,8 +88,9 @@ impl Call<'_> {
         let fits = |(a, b): (SqlType, SqlType)| {
             is_sql || a == b || a.is_numeric() && b.is_numeric() || is_text(a) && is_text(b)
         };
-        let element = |ty: Type| ty.ty.element().unwrap_or(ty.ty).base();
-        let mut pairs = given.0.iter().zip(&wanted.0).map(|(a, b)| (element(a.1), element(b.1))).enumerate();
+        let element = |ty: &LogicalType| ty.ty.element().unwrap_or(ty.ty).base();
+        let mut pairs =
+            given.0.iter().zip(&wanted.0).map(|(a, b)| (element(&a.1), element(&b.1))).enumerate();
         let detail = match pairs.find(|it| !fits(it.1)) {
             Some((place, (a, b))) => format!(
                 "Returned type {} does not match expected type {} in column {}.",
@@ -124,7 +125,7 @@ impl Call<'_> {
             Arc::new(RowType(vec![("".into(), routine.result.into())]))
         };
         let is_whole_row = is_row
-            && matches!(given.0[..], [(_, Type { ty: ty @ SqlType::Record(_), .. })] if wanted.0.len() != 1 || ty == routine.result);
+            && matches!(given.0[..], [(_, LogicalType { ty: ty @ SqlType::Record(_), .. })] if wanted.0.len() != 1 || ty == routine.result);
         if !is_whole_row {
             self.check_structure(&given, &wanted, "structure of query does not match function result type")?;
         }

@@ -33,7 +33,7 @@ impl Rows {
             Error::new(INVALID_CURSOR_DEFINITION, format!("cannot open {command} query as cursor"))
         })?;
         let row_type = Arc::new(RowType(
-            (0..).map_while(|it| source.column(it)).map(|(name, ty)| (name.into(), ty.into())).collect(),
+            (0..).map_while(|it| source.column(it)).map(|(name, ty)| (name.into(), ty)).collect(),
         ));
         Ok(Rows { source, row_type, batch: Batch { columns: Vec::new(), row_count: 0 }, position: 0 })
     }

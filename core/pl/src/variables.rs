@@ -3,15 +3,15 @@
 use crate::instance::Call;
 use orrery_base::{BoxFuture, Error, Result, SqlState};
 use orrery_parse::plpgsql::{Reference, SqlId, VariableId};
-use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 use orrery_types::record::{Field, RecordValue};
+use orrery_types::{Collation, LogicalType, SqlType};
 use std::sync::Arc;
 
 /// How deep a `record` may hold rows within rows. A loop could build a value that overflows the stack of whatever walks it.
 const ROW_DEPTH_MAX: usize = 100;
 
-/// A declared type, with its modifier.
+/// What an assignment converts to: a [`LogicalType`] without its collation, which changes no value.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Type {
     pub ty: SqlType,
@@ -24,6 +24,12 @@ impl From<SqlType> for Type {
     }
 }
 
+impl From<&LogicalType> for Type {
+    fn from(full: &LogicalType) -> Type {
+        Type { ty: full.ty, domain: full.domain }
+    }
+}
+
 impl Type {
     /// Whether values of `ty` are assigned as they are.
     pub(crate) fn takes(self, ty: SqlType) -> bool {
@@ -33,7 +39,7 @@ impl Type {
 }
 
 #[derive(PartialEq)]
-pub(crate) struct RowType(pub(crate) Vec<(Arc<str>, Type)>);
+pub(crate) struct RowType(pub(crate) Vec<(Arc<str>, LogicalType)>);
 
 impl RowType {
     pub(crate) fn of_value(value: &Datum) -> Option<Arc<RowType>> {
@@ -48,7 +54,7 @@ impl RowType {
     /// A row of these values. Missing ones are NULL.
     pub(crate) fn value(&self, values: Vec<Datum>) -> Datum {
         let mut values = values.into_iter();
-        let field = |(name, ty): &(Arc<str>, Type)| Field {
+        let field = |(name, ty): &(Arc<str>, LogicalType)| Field {
             name: name.clone(),
             ty: ty.ty.base(),
             value: values.next().unwrap_or(Datum::Null),
@@ -59,6 +65,7 @@ impl RowType {
 
 pub(crate) struct Slot {
     pub(crate) declared: Type,
+    pub(crate) collation: Collation,
     /// The type that SQL sees.
     pub(crate) ty: SqlType,
     /// `None` for a scalar, and for a `record` that was not assigned yet.
@@ -74,6 +81,17 @@ pub(crate) struct Place {
 }
 
 impl Place {
+    /// The type that SQL sees.
+    pub(crate) fn logical_type(self, slots: &[Slot]) -> LogicalType {
+        let slot = &slots[self.variable];
+        match self.field.and_then(|field| slot.row.as_ref()?.0.get(field)) {
+            Some((_, field)) => LogicalType { ty: field.ty.base_of_value(), ..field.clone() },
+            None => {
+                LogicalType { ty: slot.ty, domain: slot.declared.domain, collation: slot.collation.clone() }
+            }
+        }
+    }
+
     #[inline]
     pub(crate) fn get(self, slots: &[Slot]) -> &Datum {
         match (&slots[self.variable].value, self.field) {
@@ -154,7 +172,7 @@ impl Call<'_> {
         };
         let found = slot.row.iter().flat_map(|row| row.0.iter().enumerate()).find(|it| *it.1.0 == **name);
         found
-            .map(|(field, it)| (Place { variable, field: Some(field) }, it.1))
+            .map(|(field, it)| (Place { variable, field: Some(field) }, Type::from(&it.1)))
             .ok_or_else(|| self.no_field(variable, name))
     }
 
@@ -278,9 +296,10 @@ impl Call<'_> {
         from: &RowType,
         to: &RowType,
     ) -> Result<Datum> {
-        for ((value, from), to) in values.iter_mut().zip(&from.0).zip(&to.0) {
-            if from.1 != to.1 && !to.1.takes(from.1.ty) {
-                *value = self.convert(std::mem::replace(value, Datum::Null), from.1.ty, to.1).await?;
+        for ((value, (_, from)), (_, to)) in values.iter_mut().zip(&from.0).zip(&to.0) {
+            let to = Type::from(to);
+            if Type::from(from) != to && !to.takes(from.ty) {
+                *value = self.convert(std::mem::replace(value, Datum::Null), from.ty, to).await?;
             }
         }
         Ok(to.value(values))

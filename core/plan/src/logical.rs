@@ -7,12 +7,15 @@ use crate::{Field, JoinKind};
 use orrery_base::kv::{RowLock, Wait};
 use orrery_expr::functions::sets::SetFunction;
 use orrery_expr::{AggregateCall, Expr, WindowCall};
-use orrery_types::SqlType;
 use orrery_types::catalog::{Bound, Table};
+use orrery_types::{Collation, LogicalType, SqlType};
 use std::sync::Arc;
 
 /// A column of the statement: an index into [`Statement::columns`]. [`Expr::Column`] holds it.
 pub type ColumnId = usize;
+
+/// The working table of this number, plus the index of an uncorrelated subquery, has the rows of that subquery.
+pub const FIRST_SUBQUERY_ROWS: usize = 3 << 30;
 
 /// What is known of a column.
 #[derive(Clone, Debug)]
@@ -20,6 +23,20 @@ pub struct ColumnInfo {
     pub ty: SqlType,
     /// For columns of tables: which occurrence of a table in the statement, and which column of it.
     pub origin: Option<(usize, usize)>,
+    pub domain: Option<u32>,
+    pub collation: Collation,
+}
+
+impl ColumnInfo {
+    /// One that is no table's.
+    pub fn computed(ty: impl Into<LogicalType>) -> ColumnInfo {
+        let LogicalType { ty, domain, collation } = ty.into();
+        ColumnInfo { ty, origin: None, domain, collation }
+    }
+
+    pub fn logical_type(&self) -> LogicalType {
+        LogicalType { ty: self.ty, domain: self.domain, collation: self.collation.clone() }
+    }
 }
 
 /// A query and what it gives.

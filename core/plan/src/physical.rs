@@ -11,6 +11,7 @@ use orrery_base::TreeId;
 use orrery_base::kv::{RowLock, Wait};
 use orrery_expr::functions::sets::SetFunction;
 use orrery_expr::{AggregateCall, Expr, WindowCall};
+use orrery_types::LogicalType;
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
@@ -29,6 +30,8 @@ pub struct Field {
 pub struct Plan {
     /// The root.
     pub root: PlanNode,
+    /// Those of the root's fields, if the binder made the plan.
+    pub output_types: Vec<LogicalType>,
     /// Uncorrelated subqueries, run once each before what uses them; `Expr::Subquery` points here. A subquery's own
     /// expressions point into this same list, to smaller indexes only.
     pub subqueries: Vec<PlanNode>,
@@ -90,6 +93,7 @@ impl Plan {
         Plan {
             splits_batches: splits_batches(&root),
             root,
+            output_types: Vec::new(),
             subqueries: Vec::new(),
             param_types: Vec::new(),
             tables: Vec::new(),
@@ -522,6 +526,14 @@ impl Statement {
             Statement::With(with) => with.main.returning(),
         }
     }
+
+    /// The types of the columns of its result.
+    pub fn output_types(&self) -> &[LogicalType] {
+        match self.main() {
+            Statement::Query(plan) => &plan.output_types,
+            change => change.returning().map_or(&[], |returning| &returning.types),
+        }
+    }
 }
 
 /// INSERT: `source` gives one column for each table column in order (defaults, casts and identity already in place;
@@ -671,6 +683,7 @@ pub struct Returning {
     pub exprs: Vec<Expr>,
     /// Its output.
     pub fields: Vec<Field>,
+    pub types: Vec<LogicalType>,
 }
 
 /// Whether keys of this type can be told.

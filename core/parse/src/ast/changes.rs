@@ -23,6 +23,8 @@ pub struct Insert {
     pub on_conflict: Option<OnConflict>,
     /// RETURNING
     pub returning: Option<Vec<SelectItem>>,
+    /// It is the second half of CREATE TABLE AS. Its values are not checked again: an outer join gives NULLs of any domain.
+    pub fills_new_table: bool,
 }
 
 /// What becomes of values that a statement gives to identity columns.

@@ -110,9 +110,7 @@ impl Compiler<'_> {
     fn variable_declaration(&mut self, name: &str) -> Result<()> {
         let is_constant = self.accept("constant");
         let ty = self.variable_type(&[";", ":=", "=", "default", "not", "collate"])?;
-        if self.accept("collate") && !matches!(self.name()?.as_str(), "C" | "POSIX" | "default") {
-            return Err(orrery_base::Error::unsupported("a variable's collation").at(self.peek().at));
-        }
+        let collation = self.accept("collate").then(|| self.name()).transpose()?;
         let not_null = self.accept("not");
         if not_null {
             self.expect("null")?;
@@ -124,7 +122,7 @@ impl Compiler<'_> {
             return Err(self.error(SqlState::NULL_VALUE_NOT_ALLOWED, message));
         }
         let default = has_default.then(|| self.expression(&[";"])).transpose()?;
-        let variable = self.declare(Variable { is_constant, not_null, ..Variable::new(name, ty) });
+        let variable = self.declare(Variable { collation, is_constant, not_null, ..Variable::new(name, ty) });
         self.emit(Op::Initialize(variable, default));
         Ok(())
     }

@@ -31,6 +31,7 @@ pub struct Program {
 pub struct Variable {
     pub name: String,
     pub ty: VariableType,
+    pub collation: Option<String>,
     pub is_constant: bool,
     pub not_null: bool,
     /// Something may read it.
@@ -43,6 +44,7 @@ impl Variable {
         Variable {
             name: name.to_owned(),
             ty,
+            collation: None,
             is_constant: false,
             not_null: false,
             is_used: false,

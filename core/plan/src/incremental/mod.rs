@@ -244,7 +244,7 @@ fn without_origins(mut input: Input, columns: &[ColumnId]) -> Input {
 }
 
 fn new_column(columns: &mut Vec<ColumnInfo>, ty: SqlType) -> ColumnId {
-    columns.push(ColumnInfo { ty, origin: None });
+    columns.push(ColumnInfo::computed(ty));
     columns.len() - 1
 }
 

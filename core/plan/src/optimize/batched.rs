@@ -44,7 +44,7 @@ pub(super) fn second_plan(
         return None;
     }
     let mut column = |ty| -> ColumnId {
-        columns.push(ColumnInfo { ty, origin: None });
+        columns.push(ColumnInfo::computed(ty));
         columns.len() - 1
     };
     let number = column(SqlType::Int8);

@@ -73,7 +73,7 @@ impl Planner {
         let (mut partial, mut whole) = (Vec::new(), Vec::new());
         for (id, call) in aggregates {
             let state = self.columns.len();
-            self.columns.push(ColumnInfo { ty: SqlType::Bytea, origin: None });
+            self.columns.push(ColumnInfo::computed(SqlType::Bytea));
             let (first, last) = call.in_two(state);
             partial.push((state, first));
             whole.push((*id, last));

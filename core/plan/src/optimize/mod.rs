@@ -96,6 +96,8 @@ pub struct Methods {
     pub sort: bool,
     /// `orrery.decorrelate`: subqueries become joins where a rule allows it
     pub decorrelate: bool,
+    /// `orrery.inline_functions`: the bodies of SQL functions take the place of their calls
+    pub inline_functions: bool,
     /// `max_parallel_workers_per_gather` is above 0
     pub parallel: bool,
     /// `orrery.plan_for_many`: what pays for many rows only is done for few, too. For tests.
@@ -113,6 +115,7 @@ impl Default for Methods {
             hash_aggregate: true,
             sort: true,
             decorrelate: true,
+            inline_functions: true,
             parallel: true,
             for_many: false,
         }
@@ -128,6 +131,7 @@ pub fn plan(input: Input, query: Query) -> Result<Arc<Plan>> {
 fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
     let Input { statement, param_types, methods, costs, mut guide, governor } = input;
     let Statement { mut columns, mut subqueries, tables, sequences, hidden } = statement;
+    let output_types = query.output.iter().map(|&id| columns[id].logical_type()).collect();
     guide.records_bases &= tables.iter().any(|table| is_large(table));
     let mut scanned = Vec::new();
     subqueries.iter().chain([&query]).for_each(|it| add_scanned(&it.root, &columns, &mut scanned));
@@ -188,6 +192,7 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
         Reasons { outline: Outline::new(planner.choices), demands: planner.demands, ..Reasons::default() };
     Ok(Plan {
         root,
+        output_types,
         subqueries,
         param_types,
         tables,

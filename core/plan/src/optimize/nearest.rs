@@ -244,7 +244,7 @@ impl Planner {
                 for (input, own) in inputs {
                     let (id, own_id) =
                         (self.columns.len(), |id| columns.iter().position(|it| *it == id).map(|it| own[it]));
-                    self.columns.push(ColumnInfo { ty: distance.ty(), origin: None });
+                    self.columns.push(ColumnInfo::computed(distance.ty()));
                     let distance = distance.clone().replace_columns(&|id| {
                         own_id(id).map(|id| Expr::Column { id, ty: self.columns[id].ty })
                     });

@@ -106,7 +106,7 @@ impl Unnest<'_> {
     }
 
     fn column(&mut self, ty: SqlType) -> ColumnId {
-        self.columns.push(ColumnInfo { ty, origin: None });
+        self.columns.push(ColumnInfo::computed(ty));
         self.columns.len() - 1
     }
 
@@ -446,11 +446,15 @@ fn apply(node: &mut Logical) {
     *node = Logical::Join { left, right: Box::new(right), kind: *kind, on: all };
 }
 
-/// Whether it is one of the parameters that stand for columns outside (not one that is a parameter outside, too).
+/// Whether it has a parameter that the subquery sets: to a column outside, or to the argument of an inlined function.
 pub(super) fn sees(expr: &Expr, args: &Args) -> bool {
-    expr.any(&mut |it| {
-        matches!(it, Expr::Param { index, .. } if args.iter().any(|arg| arg.0 == *index && arg.1.has_columns()))
-    })
+    let sets = |wanted: usize| {
+        args.iter().any(|(parameter, value)| {
+            let is_passed_on = matches!(value, Expr::Param { index, .. } if index == parameter);
+            *parameter == wanted && !is_passed_on
+        })
+    };
+    expr.any(&mut |node| matches!(node, Expr::Param { index, .. } if sets(*index)))
 }
 
 /// Parameters replaced by what they stand for.

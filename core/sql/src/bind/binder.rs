@@ -15,6 +15,7 @@ use crate::bind::expressions::bodies::Frame;
 use crate::bind::expressions::composite::WholeRow;
 use crate::bind::names::NameResolver;
 use crate::bind::queries::scope::Scope;
+use crate::bind::routines::inlining::Inlining;
 use crate::bind::state::{Captures, Cte, Level, Outer, Parameters, Reading, Shared};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::eval::sizes::datum_bytes;
@@ -23,11 +24,11 @@ use orrery_expr::{Expr, eval};
 use orrery_parse::ast::Name;
 use orrery_plan::RELATION_COUNT_MAX;
 use orrery_plan::logical::{ColumnId, ColumnInfo, Query};
-use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
 use orrery_types::parsing_size::parsing_bytes;
 use orrery_types::text::{self, FormatSettings};
+use orrery_types::{LogicalType, SqlType};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -87,6 +88,7 @@ impl<'a> BindContext<'a> {
             whole_rows: &mut self.whole_rows,
             inlines_rows: false,
             nullable_count: 0,
+            nullable_outside_count: 0,
         }
     }
 }
@@ -119,6 +121,8 @@ pub(super) struct Binder<'a> {
     pub(super) inlines_rows: bool,
     /// How many nullable sides of outer joins enclose this place.
     pub(super) nullable_count: usize,
+    /// How many of them enclose the WITH query or the function that is being bound, which locks its rows all the same.
+    pub(super) nullable_outside_count: usize,
 }
 
 impl<'a> Binder<'a> {
@@ -139,6 +143,7 @@ impl<'a> Binder<'a> {
             whole_rows: self.whole_rows,
             inlines_rows: self.inlines_rows,
             nullable_count: self.nullable_count,
+            nullable_outside_count: self.nullable_outside_count,
         }
     }
 
@@ -154,7 +159,10 @@ impl<'a> Binder<'a> {
 
     /// A child for a text from the catalog, which is read under the default settings and search path.
     pub(super) fn for_stored_text(&mut self) -> Binder<'_> {
-        Binder { reading: Reading { is_stored: true, ..self.reading }, ..self.child() }
+        // A definition may have been accepted because of what its functions' bodies are made of.
+        let inlining =
+            if self.reading.inlining == Inlining::Nothing { Inlining::All } else { self.reading.inlining };
+        Binder { reading: Reading { is_stored: true, inlining, ..self.reading }, ..self.child() }
     }
 
     /// Binds a clause of the current SELECT that allows no aggregates. Errors call it `clause`.
@@ -201,7 +209,7 @@ impl<'a> Binder<'a> {
 
     /// A new column.
     pub(super) fn column(&mut self, ty: SqlType) -> ColumnId {
-        self.shared.statement.columns.push(ColumnInfo { ty, origin: None });
+        self.shared.statement.columns.push(ColumnInfo::computed(ty));
         self.shared.statement.columns.len() - 1
     }
 
@@ -209,7 +217,9 @@ impl<'a> Binder<'a> {
     pub(super) fn column_of(&mut self, expr: &Expr) -> ColumnId {
         let column = self.column(expr.ty());
         self.record_row_order(column, expr);
-        self.inherit_collation(column, [expr]);
+        let LogicalType { domain, collation, .. } = self.logical_type(expr);
+        let info = &mut self.shared.statement.columns[column];
+        (info.domain, info.collation) = (domain, collation);
         column
     }
 
@@ -223,9 +233,8 @@ impl<'a> Binder<'a> {
         self.shared.statement.tables.push(table.clone());
         let first = self.shared.statement.columns.len();
         for (ordinal, column) in table.columns.iter().enumerate() {
-            let origin = Some((occurrence, ordinal));
-            self.shared.statement.columns.push(ColumnInfo { ty: column.ty, origin });
-            self.declare_collation(first + ordinal, column);
+            let id = self.typed_column(column.logical_type());
+            self.shared.statement.columns[id].origin = Some((occurrence, ordinal));
         }
         (first..self.shared.statement.columns.len()).collect()
     }

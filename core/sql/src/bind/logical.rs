@@ -5,10 +5,11 @@ use crate::bind::writes::changes::with_changes;
 use crate::bind::writes::dml::{BoundChange, BoundInsert};
 use crate::bind::writes::merge::BoundMerge;
 use orrery_base::{Error, Result};
+use orrery_expr::Expr;
 use orrery_plan as plan;
-use orrery_plan::logical::{self, Query};
+use orrery_plan::logical::{self, Logical, Query};
 use orrery_plan::optimize::{self, Guide, Methods};
-use orrery_types::SqlType;
+use orrery_types::{LogicalType, SqlType};
 use std::sync::Arc;
 
 /// A statement with all names and types resolved, and no access path or join order chosen.
@@ -72,14 +73,33 @@ impl LogicalPlan {
     }
 
     /// The columns of the result; `None` for a change without RETURNING.
-    pub(super) fn fields(&self) -> Option<&[plan::Field]> {
+    pub(super) fn fields(&self) -> Option<(Vec<plan::Field>, Vec<LogicalType>)> {
         match &self.action {
-            Action::Query(query) => Some(&query.fields),
+            Action::Query(query) => {
+                let types = query.output.iter().map(|&id| self.statement.columns[id].logical_type());
+                Some((query.fields.clone(), types.collect()))
+            }
             Action::Insert(BoundInsert { returning, .. })
             | Action::Update(BoundChange { returning, .. })
-            | Action::Delete(BoundChange { returning, .. }) => returning.as_ref().map(|it| &*it.fields),
+            | Action::Delete(BoundChange { returning, .. }) => {
+                returning.as_ref().map(|returning| (returning.fields.clone(), returning.types.clone()))
+            }
             Action::Merge(_) => None,
         }
+    }
+
+    /// Whether the rows that it could see may change while it runs, through its own work or while it waits for others.
+    pub(super) fn writes_or_waits(&self) -> bool {
+        fn locks_rows(node: &Logical) -> bool {
+            matches!(node, Logical::LockRows { .. }) || node.inputs().into_iter().any(locks_rows)
+        }
+        let Action::Query(main) = &self.action else { return true };
+        let mut has_effect = |expr: &Expr| {
+            expr.is_volatile_routine() || matches!(expr, Expr::Call { function, .. } if function.has_effect())
+        };
+        let mut queries = self.statement.subqueries.iter().chain([main]);
+        queries.any(|query| locks_rows(&query.root) || query.root.any_expr(&mut has_effect))
+            || self.changes.iter().any(|change| change.plan.writes_or_waits())
     }
 
     /// `None` unless it is a query that runs as one plan.

@@ -1,6 +1,8 @@
 //! The state of binding one statement.
 
+use crate::bind::queries::common_tables::{CteName, SharedRows};
 use crate::bind::queries::scope::Scope;
+use crate::bind::routines::inlining::{FunctionUses, Inlining};
 use orrery_expr::{AggregateCall, Expr};
 use orrery_parse::ast::{self, Name};
 use orrery_plan::logical::ColumnId;
@@ -16,7 +18,8 @@ pub(super) struct Shared {
     /// The columns, tables and subqueries of the logical plan.
     pub(super) statement: orrery_plan::logical::Statement,
     pub(super) parameters: Parameters,
-    pub(super) collations: super::expressions::collations::Collations,
+    /// The statement has met a collation that does not order by bytes. Until then none is derived through an expression.
+    pub(super) has_language: bool,
     pub(super) with: With,
     pub(super) limits: super::limits::Limits,
     /// Set while a definition is resolved.
@@ -57,6 +60,7 @@ pub(super) struct Reading {
     pub(super) is_validation: bool,
     /// What is being bound was stored: its literals are read under the default settings.
     pub(super) is_stored: bool,
+    pub(super) inlining: Inlining,
 }
 
 /// `$1…`
@@ -155,6 +159,11 @@ pub(super) struct CteUses {
     /// A call that was bound so far may change settings. It is here because all parts of a statement share this.
     pub(super) may_change_settings: std::cell::Cell<bool>,
     pub(super) calls_routine: std::cell::Cell<bool>,
+    pub(super) functions: FunctionUses,
+    /// The volatile queries of an inner WITH that are used twice. Each runs once, as a subquery.
+    pub(super) computed_once: RefCell<Vec<CteName>>,
+    /// The plan would be wrong, and what was found out makes the next one right.
+    pub(super) needs_attempt: std::cell::Cell<bool>,
 }
 
 impl CteUses {
@@ -186,7 +195,12 @@ impl CteUses {
     /// Before the statement is bound anew.
     pub(super) fn anew(self: Rc<Self>) -> Rc<Self> {
         let repeated = RefCell::new(self.repeated.borrow().clone());
-        Rc::new(CteUses { repeated, ..CteUses::default() })
+        Rc::new(CteUses {
+            repeated,
+            functions: self.functions.clone(),
+            computed_once: self.computed_once.clone(),
+            ..CteUses::default()
+        })
     }
 
     /// Counts a use; how many there are now.
@@ -217,6 +231,8 @@ pub(super) struct Cte {
     pub(super) visible: usize,
     /// How many scopes there were outside of it.
     pub(super) outer_count: usize,
+    /// Set if it is computed once.
+    pub(super) rows: Option<SharedRows>,
 }
 
 /// A WITH RECURSIVE query being bound.
@@ -224,7 +240,7 @@ pub(super) struct Recursion {
     /// Its place among the names of WITH.
     pub(super) cte: usize,
     /// Its columns, once its first part is bound.
-    pub(super) fields: Option<Vec<orrery_plan::Field>>,
+    pub(super) fields: Option<(Vec<orrery_plan::Field>, Vec<orrery_types::LogicalType>)>,
     /// Which working table it has.
     pub(super) working: usize,
     /// Where in the text its second part names it. A name of WITH between them may be put in place more than once.

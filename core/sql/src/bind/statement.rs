@@ -8,6 +8,7 @@ use crate::bind::expressions::expr;
 use crate::bind::expressions::params::{ParamUse, ParamUses};
 use crate::bind::logical::{Action, LogicalPlan};
 use crate::bind::queries::scope;
+use crate::bind::routines::inlining::Inlining;
 use crate::bind::state::CteUses;
 use crate::bind::stored::record::Recorder;
 use crate::bind::writes::DmlBinder;
@@ -96,17 +97,25 @@ fn bind_in_attempts(
     let mut first_error = None;
     loop {
         let known = attempt.cte_uses.repeated_count();
-        let error = match bind_once(parsed, attempt.context(parsed, catalog, param_types, settings)) {
+        let outcome = bind_once(parsed, attempt.context(parsed, catalog, param_types, settings));
+        let uses = &attempt.cte_uses;
+        let param_uses = match outcome {
+            // The plan of a definition does not run.
+            Ok(unoptimized) if attempt.recorder.is_some() => return Ok(unoptimized),
+            Ok(Unoptimized::Rows(plan))
+                if uses.needs_attempt.get() || uses.functions.call_readers_if(|| plan.writes_or_waits()) =>
+            {
+                attempt.param_uses.anew()
+            }
             Ok(unoptimized) => return Ok(unoptimized),
-            Err(error) => error,
-        };
-        let param_uses = if attempt.cte_uses.repeated_count() > known {
-            attempt.param_uses.anew()
-        } else if let Some(other) = attempt.param_uses.with_filter_first() {
-            first_error = Some(error);
-            other
-        } else {
-            return Err(first_error.unwrap_or(error));
+            Err(_) if uses.repeated_count() > known => attempt.param_uses.anew(),
+            Err(error) => {
+                let Some(other) = attempt.param_uses.with_filter_first() else {
+                    return Err(first_error.unwrap_or(error));
+                };
+                first_error = Some(error);
+                other
+            }
         };
         attempt.cte_uses = attempt.cte_uses.clone().anew();
         attempt.param_uses = Rc::new(param_uses);
@@ -127,7 +136,7 @@ enum Unoptimized {
 }
 
 /// What one attempt to bind a statement finds out. A failed attempt may show how the next can succeed: by running a volatile WITH
-/// query only once, or by taking the types of parameters from WHERE first.
+/// query only once, by calling a function that it had inlined, or by taking the types of parameters from WHERE first.
 #[derive(Default)]
 struct Attempt {
     cte_uses: Rc<CteUses>,
@@ -150,6 +159,9 @@ impl Attempt {
         context.reading.trusts_bodies = settings.trusts_bodies;
         context.reading.keeps_types = settings.keeps_types;
         context.reading.is_validation = settings.is_validation || self.recorder.is_some();
+        if !settings.methods.inline_functions && !defines(&parsed.statement) {
+            context.reading.inlining = Inlining::Nothing;
+        }
         let shared = &mut context.shared;
         if settings.keeps_types && parsed.of.is_none() {
             use ast::Statement::{Call, Delete, Insert, Merge, Query, Update};

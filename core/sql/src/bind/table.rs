@@ -15,7 +15,7 @@ use orrery_parse::ast;
 use orrery_plan::Rule;
 use orrery_plan::logical::ColumnId;
 use orrery_types::catalog::access::{ObjectKind, Privileges};
-use orrery_types::catalog::{Bound, Column, PartitionKey, Partitioning, Table, Volatility};
+use orrery_types::catalog::{Bound, Column, PartitionKey, Partitioning, Table};
 use orrery_types::datum::Datum;
 use orrery_types::names;
 use std::rc::Rc;
@@ -38,7 +38,8 @@ impl TableBinder<'_, '_> {
     pub(crate) fn conflict_filter(&mut self, tree: &ast::Expr) -> Result<Expr> {
         let scope = TableScope::new(self.binder, self.table, &self.table.name);
         let mut level = Level::forbidding("index predicates");
-        let bound = self.binder.at_level(&mut level).condition(&scope.scope, tree, "WHERE")?;
+        let bound =
+            self.binder.at_level(&mut level).outside_plans().condition(&scope.scope, tree, "WHERE")?;
         if bound.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
             return Err(Error::unsupported("subquery in an index predicate").at(tree.at));
         }
@@ -52,20 +53,15 @@ impl TableBinder<'_, '_> {
         let scope = TableScope::new(self.binder, table, &table.name);
         let mut level = Level::forbidding("index expressions");
         let child = &mut self.binder.at_level(&mut level);
-        let bound = match clause {
+        let bind = |child: &mut Binder<'_>| match clause {
             Some(clause) => child.condition(&scope.scope, tree, clause),
             None => child.expr(&scope.scope, tree).and_then(|expr| child.known(expr, location(tree))),
         };
-        let bound = without_positions(bound?);
+        let bound = without_positions(bind(&mut child.outside_plans())?);
         if bound.any(&mut |it| matches!(it, Expr::Subquery { .. } | Expr::Param { .. })) {
             return Err(Error::unsupported("subquery or parameter in an index").at(tree.at));
         }
-        let is_immutable = |it: &Expr| match it {
-            Expr::Call { function, .. } => function.volatility == Volatility::Immutable,
-            Expr::Cast { input, ty, .. } => crate::bind::binder::is_stable_cast(input.ty(), *ty),
-            _ => true,
-        };
-        if bound.any(&mut |it| !is_immutable(it)) {
+        if !child.is_immutable(&bound, bind)? {
             let what = if clause.is_some() { "predicate" } else { "expression" };
             let message = format!("functions in index {what} must be marked IMMUTABLE");
             return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message).at(location(tree)));
@@ -143,7 +139,7 @@ impl TableBinder<'_, '_> {
             let Some(text) = &column.generated else { continue };
             let tree = orrery_parse::stored::expression(text)?;
             let child = &mut self.binder.for_stored_text();
-            let value = without_positions(child.expr(&scope.own, &tree)?);
+            let value = without_positions(child.outside_plans().expr(&scope.own, &tree)?);
             let value = child.coerce_assignment(value, &column.name, column.assigned(), 0)?;
             generated.push((ordinal, scope.by_ordinal(value, table)));
         }
@@ -160,6 +156,28 @@ impl TableBinder<'_, '_> {
         Ok(checks)
     }
 
+    /// [`TableBinder::checks`] without the domains of the columns that keep their values.
+    pub(crate) fn checks_of_update(
+        &mut self,
+        scope: &TableScope,
+        assignments: &[(usize, Expr)],
+    ) -> Result<Vec<(Rule, Expr)>> {
+        let mut checks = self.checks(scope)?;
+        let table = self.table;
+        // A trigger may change any column, and a partition also has the triggers of its parents.
+        if self.binder.catalog.access.of(table.id.0).triggers.is_empty() && table.inheritance.bound.is_none()
+        {
+            let is_kept = |ordinal: usize| {
+                table.columns[ordinal].generated.is_none()
+                    && assignments.iter().all(|(assigned, _)| *assigned != ordinal)
+            };
+            checks.retain(|(rule, test)| {
+                !(matches!(rule, Rule::Domain { .. }) && test.has_columns() && test.columns_all(is_kept))
+            });
+        }
+        Ok(checks)
+    }
+
     pub(crate) fn own_checks(&mut self, scope: &TableScope) -> Result<Vec<(Rule, Expr)>> {
         let table = self.table;
         let mut checks = Vec::with_capacity(table.checks.len());
@@ -168,7 +186,8 @@ impl TableBinder<'_, '_> {
         }
         for check in &table.checks {
             let tree = orrery_parse::stored::expression(&check.expression)?;
-            let predicate = self.binder.for_stored_text().condition(&scope.own, &tree, "CHECK")?;
+            let predicate =
+                self.binder.for_stored_text().outside_plans().condition(&scope.own, &tree, "CHECK")?;
             let predicate = without_positions(predicate);
             checks.push((Rule::Check(check.name.clone()), scope.by_ordinal(predicate, table)));
         }
@@ -236,9 +255,9 @@ impl Binder<'_> {
         }
     }
 
-    /// A default that is worked out where no subquery runs. Errors: 0A000 for one with a function whose body is a query.
+    /// A default that is worked out where no subquery runs. Errors: 0A000 for one that looks into the catalog.
     pub(crate) fn default_alone(&mut self, column: &Column) -> Result<Expr> {
-        let value = self.default_value(column)?;
+        let value = self.outside_plans().default_value(column)?;
         if value.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
             return Err(Error::unsupported("default that runs a query in COPY or ADD COLUMN"));
         }

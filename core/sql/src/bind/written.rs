@@ -88,7 +88,7 @@ impl Binder<'_> {
     pub(crate) fn written_call(&mut self, name: &str, args: Vec<Located>, at: u32) -> Result<Expr> {
         let all = self.names().written_functions(name);
         let call = ast::FunctionCall::plain(Name { text: name.to_owned(), at }, Vec::new());
-        let call = self.chosen(&call, &all, args, at)?;
+        let call = self.chosen(&call, &all, args.into(), at)?;
         self.scalar_body(&call.ok_or_else(|| Error::internal("no such function of the system"))?)
     }
 

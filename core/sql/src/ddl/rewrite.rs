@@ -9,7 +9,6 @@ use orrery_exec::VirtualColumns;
 use orrery_exec::query::reserve_sequences;
 use orrery_exec::{CopiedRows, ExecContext, Query, Shared, refuse_newer_rows, violated_domain};
 use orrery_expr::Expr;
-use orrery_expr::eval;
 use orrery_plan::{Plan, Rule};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
@@ -247,7 +246,7 @@ pub(super) async fn has_values(
     while let Some((_, rows)) = source.next(cx).await? {
         let columns = columns_of(&rows, &types)?;
         for (ordinal, expr) in computed {
-            if *eval::evaluate_array(expr, &columns, rows.len(), &runtime.eval())? != *columns[*ordinal] {
+            if *runtime.array(cx, expr, &columns, rows.len()).await? != *columns[*ordinal] {
                 return Ok(false);
             }
         }

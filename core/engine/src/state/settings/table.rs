@@ -284,6 +284,10 @@ pub(super) static TABLE: &[Setting] = &[
         .about(PLANNER, "Whether subqueries may become joins.")
         .set(|s, to| to.parse(boolean).map(|on| s.methods.decorrelate = on))
         .show(|it| switch(it.session.methods.decorrelate)),
+    Setting::new("orrery.inline_functions", "on", Bool)
+        .about(PLANNER, "Whether the bodies of SQL functions may take the place of their calls.")
+        .set(|settings, to| to.parse(boolean).map(|on| settings.methods.inline_functions = on))
+        .show(|shown| switch(shown.session.methods.inline_functions)),
     Setting::number("max_parallel_workers_per_gather", "2", Integer, (0.0, 1024.0))
         .about(PLANNER, "0: a query runs on one thread. Otherwise it may use all cores.")
         .set(super::setting::set_parallel_workers),

@@ -17,9 +17,9 @@ use orrery_exec::{Batch, CallRequest, CallResult};
 use orrery_expr::functions::{self, EvalContext};
 use orrery_parse::ast::Statement as Ast;
 use orrery_pl::{Host, Instance, Location, Output, RowSource, Statement};
-use orrery_sql::bind::RoutineResolver;
+use orrery_sql::bind::{Bound, RoutineResolver};
 use orrery_store::SuspendedStatement;
-use orrery_types::SqlType;
+use orrery_types::LogicalType;
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use orrery_types::notice::Notice;
@@ -269,7 +269,11 @@ impl Host for SessionHost<'_> {
                 Execution::Rows(rows) => Output {
                     command: rows.tag().command,
                     row_count: rows.buffered_count(),
-                    rows: Some(Box::new(BufferedRows(rows, self.running.cx.clone()))),
+                    rows: Some(Box::new(BufferedRows {
+                        rows,
+                        bound: self.running.scope.calls.bound.clone().filter(|_| !prepared.is_control()),
+                        cx: self.running.cx.clone(),
+                    })),
                 },
             })
         })
@@ -371,14 +375,26 @@ impl Host for SessionHost<'_> {
     }
 }
 
-struct BufferedRows(Rows, Cx);
+struct BufferedRows {
+    rows: Rows,
+    /// The statement that gave them.
+    bound: Option<Arc<Bound>>,
+    cx: Cx,
+}
 
 impl RowSource for BufferedRows {
-    fn column(&self, position: usize) -> Option<(&str, SqlType)> {
-        self.0.fields().get(position).map(|it| (&*it.name, it.ty))
+    fn column(&self, position: usize) -> Option<(&str, LogicalType)> {
+        let field = self.rows.fields().get(position)?;
+        let types = if let Some(Bound::Dml(statement)) = self.bound.as_deref() {
+            statement.output_types()
+        } else {
+            &[]
+        };
+        let known = types.get(position).filter(|known| known.ty == field.ty);
+        Some((&field.name, known.cloned().unwrap_or_else(|| field.ty.into())))
     }
 
     fn next(&mut self) -> BoxFuture<'_, Result<Option<Batch>>> {
-        Box::pin(self.0.pull(&self.1))
+        Box::pin(self.rows.pull(&self.cx))
     }
 }

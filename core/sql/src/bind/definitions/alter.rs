@@ -257,7 +257,7 @@ impl<'a> Alter<'a> {
             }
             Some(tree) => {
                 *binder.level = Level::forbidding("transform expressions");
-                let value = binder.expr(&scope.scope, tree)?;
+                let value = binder.outside_plans().expr(&scope.scope, tree)?;
                 if value.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
                     let message = "cannot use subquery in transform expression";
                     return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).at(tree.at));

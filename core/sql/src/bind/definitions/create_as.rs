@@ -69,6 +69,17 @@ impl DdlBinder<'_, '_> {
             };
             self.refuse_row_type(ty, name.at)?;
             let mut column = Column::new(column, ty);
+            // Nobody writes to a materialized view, and a domain must not fail its refresh.
+            if let Some(domain) = self.binder.shared.statement.columns[bound.output[ordinal]]
+                .domain
+                .filter(|_| materialized.is_none())
+            {
+                let base = self.catalog.domains(domain).pop().map(|own| own.base);
+                column.set_type(
+                    base.filter(|_| !self.catalog.is_array_of_domain(ty, domain)).unwrap_or(ty),
+                    Some(domain),
+                );
+            }
             column.declared.collation =
                 self.binder.collation_name(&self.binder.column_expr(bound.output[ordinal]))?;
             table.columns.push(column);
@@ -96,6 +107,7 @@ impl DdlBinder<'_, '_> {
             overriding: ast::Overriding::Nothing,
             on_conflict: None,
             returning: None,
+            fills_new_table: true,
         };
         let insert = (*with_data && !is_maintained).then(|| {
             Arc::new(Parsed { statement: Arc::new(ast::Statement::Insert(insert)), ..parsed.clone() })

@@ -79,6 +79,7 @@ impl DdlBinder<'_, '_> {
             overriding: ast::Overriding::Nothing,
             on_conflict: None,
             returning: None,
+            fills_new_table: false,
         };
         let insert = with_data.then(|| {
             Arc::new(Parsed { statement: Arc::new(ast::Statement::Insert(insert)), ..parsed.clone() })

@@ -9,7 +9,6 @@ use crate::bind::stored::Place;
 use crate::ddl::NewTable;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
-use orrery_expr::functions::Volatility;
 use orrery_parse::ast;
 use orrery_types::catalog::{Column, Definition};
 use orrery_types::{SqlType, names};
@@ -66,9 +65,12 @@ impl DdlBinder<'_, '_> {
         let first = self.binder.shared.statement.columns.len();
         let scope = self.binder.row_scope(table, columns);
         *self.binder.level = Level::forbidding("column generation expressions");
-        let bound = self.binder.expr(&scope, tree)?;
         let column = &columns[ordinal];
-        let bound = self.binder.coerce_assignment(bound, &column.name, column.assigned(), location(tree))?;
+        let bind = |binder: &mut Binder<'_>| {
+            let value = binder.expr(&scope, tree)?;
+            binder.coerce_assignment(value, &column.name, column.assigned(), location(tree))
+        };
+        let bound = bind(&mut self.binder.outside_plans())?;
         let refuse = |message: &str| Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message));
         if bound.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
             let message = "cannot use subquery in column generation expression";
@@ -77,12 +79,7 @@ impl DdlBinder<'_, '_> {
         if !bound.columns_all(|id| columns[id - first].generated.is_none() && id - first != ordinal) {
             return refuse("cannot use generated column in column generation expression");
         }
-        let is_immutable = |it: &Expr| match it {
-            Expr::Call { function, .. } => function.volatility == Volatility::Immutable,
-            Expr::Cast { input, ty, .. } => crate::bind::binder::is_stable_cast(input.ty(), *ty),
-            _ => true,
-        };
-        if bound.any(&mut |it| !is_immutable(it)) {
+        if !self.binder.is_immutable(&bound, bind)? {
             return refuse("generation expression is not immutable");
         }
         self.binder.resolve_expression(tree, Place::Row(table, columns))
@@ -96,7 +93,7 @@ impl DdlBinder<'_, '_> {
     ) -> Result<(Definition, Option<usize>)> {
         let scope = self.binder.row_scope(&table.name, &table.columns);
         *self.binder.level = Level::forbidding("check constraints");
-        let bound = self.binder.condition(&scope, expr, "CHECK")?;
+        let bound = self.binder.outside_plans().condition(&scope, expr, "CHECK")?;
         if bound.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
             return Err(Error::unsupported("subquery in CHECK").at(expr.at));
         }
@@ -116,10 +113,12 @@ impl Binder<'_> {
         let stored = vec![StoredTable { name: shown.clone(), ..StoredTable::default() }];
         let mut scope = Scope { tables: vec![shown.clone()], stored, ..Scope::default() };
         for column in columns {
-            let (table, name, id) =
-                (Some(shown.clone()), Rc::from(column.name.as_str()), self.column(column.ty));
+            let (table, name, id) = (
+                Some(shown.clone()),
+                Rc::from(column.name.as_str()),
+                self.typed_column(column.logical_type()),
+            );
             let own = ScopeColumn { table, name, id, ty: column.ty, merged: false, source: Source::NAMED };
-            self.declare_collation(id, column);
             scope.columns.extend((!column.hidden).then_some(own));
         }
         Rc::new(scope)

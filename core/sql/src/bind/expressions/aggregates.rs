@@ -206,6 +206,7 @@ impl Binder<'_> {
             Some(id) => id,
             None => {
                 let id = self.column(ty);
+                self.inherit_collation(id, call.args.first());
                 self.outer[depth].level.aggregates.push((id, call));
                 id
             }

@@ -7,6 +7,7 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::composite::shape_by_id;
+use crate::bind::expressions::logical_types::field_type;
 use crate::bind::queries::from::is_volatile;
 use crate::bind::queries::from_functions::Columns;
 use crate::bind::queries::scope::{Scope, ScopeColumn, Source, SourceColumn};
@@ -20,7 +21,7 @@ use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::optimize::stays_small;
 use orrery_types::catalog::{Catalog, Function, ValueType};
 use orrery_types::datum::Datum;
-use orrery_types::{CastContext, SqlType};
+use orrery_types::{CastContext, Collation, LogicalType, SqlType};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -108,8 +109,12 @@ impl Binder<'_> {
             crate::bind::definitions::views::without_positions(&mut subquery.root);
         }
         let (root, columns) = self.returned(call, query)?;
-        let hides_rows = self.catalog.access.of(function.id).is_definer
-            && self.shared.statement.tables.len() > table_count;
+        let (root, columns) = self.with_result_types(call, root, columns);
+        let reads_tables = self.shared.statement.tables.len() > table_count;
+        if reads_tables {
+            self.shared.with.uses.functions.record_inlined_reader(function);
+        }
+        let hides_rows = reads_tables && self.catalog.access.of(function.id).is_definer;
         Ok(Body { root: if hides_rows { root.barrier() } else { root }, columns, slots })
     }
 
@@ -141,7 +146,11 @@ impl Binder<'_> {
         let mut frame = Frame { function: call.function.id, parameters: Vec::with_capacity(call.args.len()) };
         let mut scope = Scope { tables: vec![shown.clone()], ..Scope::default() };
         for (arg, parameter) in call.args.iter().zip(call.function.inputs()) {
-            let (id, ty) = (self.column_of(arg), arg.ty());
+            let ty = arg.ty();
+            let id = self.column_in_domain(arg, parameter.ty.domain());
+            if !crate::system::is_written(call.function.id) {
+                self.inherit_collation(id, &call.args);
+            }
             if let Some(shape) = self.shape_of(arg) {
                 self.shared.rows.shapes.push((id, shape));
             }
@@ -171,6 +180,7 @@ impl Binder<'_> {
             level: &mut Level::default(),
             targets: &mut Vec::new(),
             whole_rows: &mut Vec::new(),
+            nullable_outside_count: self.nullable_count,
             ..self.child()
         };
         let bound = child.query(query)?;
@@ -232,6 +242,30 @@ impl Binder<'_> {
         Ok((query.root, columns))
     }
 
+    /// Gives the columns of a result the domains and collations of the function's signature, in place of those of its body.
+    pub(crate) fn with_result_types(
+        &mut self,
+        call: &Call,
+        root: Logical,
+        mut columns: Columns,
+    ) -> (Logical, Columns) {
+        let mut exprs = Vec::new();
+        for (place, (_, id, ty)) in columns.iter_mut().enumerate() {
+            let (domain, collation) = match call.result {
+                SqlType::Record(_) => field_type(self.catalog, call.result, place)
+                    .map_or((None, Collation::Default), |field| (field.domain, field.collation)),
+                _ => (call.function.value_type().domain(), self.collation_of(&call.args)),
+            };
+            let own = &self.shared.statement.columns[*id];
+            if own.domain != domain || own.collation != collation {
+                let value = self.column_expr(*id);
+                *id = self.typed_column(LogicalType { ty: *ty, domain, collation });
+                exprs.push((*id, value));
+            }
+        }
+        (if exprs.is_empty() { root } else { Logical::Extend { input: Box::new(root), exprs } }, columns)
+    }
+
     /// The fields of a row that a body gives as one value.
     fn row_columns(&mut self, call: &Call, row: Expr, root: Logical) -> Result<(Logical, Columns)> {
         let shape = call.fields.clone().or_else(|| self.shape_of(&row));
@@ -261,6 +295,22 @@ impl Binder<'_> {
         if self.must_run(call) {
             return self.routine_call(call, call.args.clone());
         }
+        let subquery_count = self.shared.statement.subqueries.len();
+        let value = self.inlined_value(call)?;
+        let needs_plan = self.shared.statement.subqueries.len() > subquery_count;
+        if !needs_plan
+            || self.reading.inlining.allows_subqueries()
+            || crate::system::is_written(call.function.id)
+        {
+            return Ok(value);
+        }
+        self.shared.statement.subqueries.truncate(subquery_count);
+        // An index serves only the expression that it has.
+        self.shared.with.uses.functions.call_from_now_on(call.function.id);
+        self.routine_call(call, call.args.clone())
+    }
+
+    fn inlined_value(&mut self, call: &Call) -> Result<Expr> {
         let Body { root, columns, slots } = self.body(call)?;
         let value = self.value_of(call, &columns)?;
         let ty = value.ty();
@@ -282,6 +332,7 @@ impl Binder<'_> {
         }
         let runs_anew = is_volatile(&root) || call.args.iter().any(Expr::is_volatile);
         let output = self.column(ty);
+        self.inherit_collation(output, &call.args);
         let mut root = Logical::Extend { input: Box::new(root), exprs: vec![(output, value)] };
         if !gives_one_row(&root) {
             let one = Expr::Literal { value: Datum::Int8(1), ty: SqlType::Int8 };
@@ -303,7 +354,10 @@ impl Binder<'_> {
         let args = given.unwrap_or(&call.args);
         let is_asked_again = args.iter().any(|arg| self.shared.parameters.sees_outside(arg));
         let subquery_count = self.shared.statement.subqueries.len();
-        let inlined = if self.must_run(call) { None } else { Some(self.body(call)?) };
+        // Only the body can tell the fields of such rows.
+        let is_open = call.result == SqlType::Record(0) && call.fields.is_none();
+        let is_called = if is_open { self.cannot_inline(call) } else { self.must_run(call) };
+        let inlined = if is_called { None } else { Some(self.body(call)?) };
         let Some(Body { mut root, columns, slots }) =
             inlined.filter(|it| !(is_asked_again && call.function.is_set && is_volatile(&it.root)))
         else {

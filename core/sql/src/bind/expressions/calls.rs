@@ -5,6 +5,7 @@ use crate::bind::binder::Binder;
 use crate::bind::expressions::bodies::{Body, Call, result_fields};
 use crate::bind::expressions::coerce::common_type;
 use crate::bind::expressions::expr::{ExprBinder, Located};
+use crate::bind::expressions::logical_types::{Arguments, Typed};
 use crate::bind::expressions::overloads::{Candidate, is_built_in, range_element};
 use crate::bind::expressions::resolve::no_function;
 use crate::bind::queries::from::named;
@@ -57,7 +58,7 @@ impl Standing {
 
 impl ExprBinder<'_, '_> {
     /// A call of a user's function in an expression. `None`: it is none. Errors: 42883, 42725.
-    pub(crate) fn users_call(&mut self, call: &FunctionCall, at: u32) -> Result<Option<Expr>> {
+    pub(crate) fn users_call(&mut self, call: &FunctionCall, at: u32) -> Result<Option<Typed>> {
         let all = self.binder.names().functions_of_call(call);
         if all.is_empty() {
             return Ok(None);
@@ -66,13 +67,13 @@ impl ExprBinder<'_, '_> {
         // A stored definition has a user's operator as a call.
         if all[0].is_operator() {
             let args = self.located(args)?;
-            return self.binder.operator_call(&all[0], args, at).map(Some);
+            return self.binder.operator_call(&all[0], args, at).map(|value| Some(value.into()));
         }
         if within.is_empty()
             && all.iter().any(|it| it.aggregate().is_some())
             && let Some(value) = self.users_aggregate(call, &all, at)?
         {
-            return Ok(Some(value));
+            return Ok(Some(value.into()));
         }
         let is_plain = !star && !distinct && order_by.is_empty() && filter.is_none() && within.is_empty();
         if !is_plain || over.is_some() {
@@ -90,16 +91,17 @@ impl ExprBinder<'_, '_> {
             };
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
-        let bound = self.located(args)?;
+        let bound = self.arguments(args)?;
         let Some(call) = self.binder.chosen(call, &all, bound, at)? else {
             return Ok(None);
         };
         crate::bind::routines::check_kind(self.binder.catalog, &call.function, false, at)?;
+        let domain = call.function.value_type().domain();
         if call.function.is_set {
-            return self.binder.users_series(call).map(Some);
+            return Ok(Some(Typed { expr: self.binder.users_series(call)?, domain }));
         }
         let value = self.binder.scalar_body(&call)?;
-        self.binder.domain_result(&call, value).map(Some)
+        Ok(Some(Typed { expr: self.binder.domain_result(&call, value)?, domain }))
     }
 }
 
@@ -109,12 +111,12 @@ impl Binder<'_> {
         &mut self,
         call: &FunctionCall,
         all: &[Arc<Function>],
-        mut args: Vec<Located>,
+        Arguments { values: mut args, domains }: Arguments,
         at: u32,
     ) -> Result<Option<Call>> {
         self.tag_with_types(call, all, &mut args)?;
         let given: Vec<SqlType> = args.iter().map(|it| it.0.ty()).collect();
-        let Some(found) = &self.overload(call, all, &given, at)? else { return Ok(None) };
+        let Some(found) = &self.overload(call, all, &given, &domains, at)? else { return Ok(None) };
         let standing = standing(self.catalog, found, &args, at)?;
         let (function, places) = (found.function.clone(), found.places.clone());
         if function.language == orrery_types::catalog::Language::Host {
@@ -137,7 +139,7 @@ impl Binder<'_> {
     ) -> Result<Call> {
         let name = Name { text: orrery_types::catalog::Ref::Object(function.id).name(), at: 0 };
         let call = FunctionCall { variadic: true, ..FunctionCall::plain(name, Vec::new()) };
-        self.chosen(&call, std::slice::from_ref(function), args, at)?
+        self.chosen(&call, std::slice::from_ref(function), args.into(), at)?
             .ok_or_else(|| Error::internal("an id of a built-in function"))
     }
 
@@ -254,7 +256,8 @@ impl Binder<'_> {
         if all.is_empty() {
             return Ok(None);
         }
-        let bound = self.located_arguments(args)?;
+        let bound =
+            self.in_clause("functions in FROM", |binder| binder.in_scope(&Rc::default()).arguments(args))?;
         let Some(mut call) = self.chosen(call, &all, bound, name.at)? else {
             return Ok(None);
         };
@@ -305,7 +308,9 @@ impl Binder<'_> {
         let value = self.scalar_body(call)?;
         let value = self.domain_result(call, value)?;
         let shape = call.fields.clone().or_else(|| self.shape_of(&value));
-        self.value_columns(value, orrery_types::names::last(&call.function.name), shape)
+        let (root, columns) =
+            self.value_columns(value, orrery_types::names::last(&call.function.name), shape)?;
+        Ok(self.with_result_types(call, root, columns))
     }
 
     /// The columns of a function that returns `record`, as the query defines them. Errors: 42601, 42804.

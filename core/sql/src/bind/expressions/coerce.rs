@@ -8,6 +8,7 @@ use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext};
 use orrery_types::Element;
 use orrery_types::catalog::{Catalog, ValueType};
+use orrery_types::civil::{IntervalFields, within_fields};
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::TextBacked;
 use orrery_types::{SqlType, text};
@@ -157,7 +158,20 @@ impl Binder<'_> {
             return self.coerce_texts(expr, element, at);
         }
         if let SqlType::Typmod(typmod) = target {
-            let plain = self.coerce(expr, typmod.layout(), context, at)?;
+            let plain = match (&expr, typmod.interval_fields()) {
+                // The fields say what a bare number counts.
+                (
+                    Expr::Literal { value: Datum::Text(written), ty: SqlType::Unknown },
+                    Some((first, last)),
+                ) => {
+                    let fields = IntervalFields { first, last, precision: None };
+                    let spelled = within_fields(written, fields).map_err(|error| error.at(at))?;
+                    let value = text::parse(&spelled, SqlType::Interval)?;
+                    self.record(at, |recorder| recorder.fix(at, written, &value, SqlType::Interval));
+                    Expr::Literal { value, ty: SqlType::Interval }
+                }
+                _ => self.coerce(expr, typmod.layout(), context, at)?,
+            };
             let explicit = context == CastContext::Explicit;
             return self.fold(Expr::Cast { input: Box::new(plain), ty: target, explicit, position: at });
         }

@@ -14,36 +14,25 @@ use orrery_expr::functions::{CastContext, Scalar};
 use orrery_parse::ast::{self, ExprKind, FunctionCall, IndexKey, Name};
 use orrery_plan::logical::ColumnId;
 use orrery_text::collation::VERSION;
-use orrery_types::SqlType;
+use orrery_types::catalog::Catalog;
 use orrery_types::catalog::Ref;
-use orrery_types::catalog::{Catalog, Column};
 use orrery_types::datum::Datum;
 use orrery_types::names;
-use std::collections::BTreeMap;
+use orrery_types::{Collation, SqlType};
 
 const COLLATION_MISMATCH: SqlState = SqlState(*b"42P21");
 const INDETERMINATE_COLLATION: SqlState = SqlState(*b"42P22");
 
-/// What a statement knows of collations.
-#[derive(Default)]
-pub(crate) struct Collations {
-    /// It has met one that does not order by bytes. Until then nothing is derived.
-    is_needed: bool,
-    of_columns: BTreeMap<ColumnId, Derived>,
-}
-
 /// The collation of an expression, unless that is the default.
-#[derive(Clone)]
 struct Derived {
     is_explicit: bool,
-    /// `None`: its parts have different ones.
-    name: Option<String>,
+    collation: Collation,
 }
 
 fn merge(a: Option<Derived>, b: Option<Derived>) -> Option<Derived> {
     match (a, b) {
         (Some(a), Some(b)) if a.is_explicit != b.is_explicit => Some(if a.is_explicit { a } else { b }),
-        (Some(a), Some(b)) if a.name != b.name => Some(Derived { name: None, ..a }),
+        (Some(a), Some(b)) => Some(Derived { collation: a.collation.merged(b.collation), ..a }),
         (a, b) => a.or(b),
     }
 }
@@ -127,8 +116,8 @@ impl ExprBinder<'_, '_> {
             )
             .at(at));
         }
-        self.binder.shared.collations.is_needed |= has_language;
-        if !self.binder.shared.collations.is_needed || !is_collatable {
+        self.binder.shared.has_language |= has_language;
+        if !self.binder.shared.has_language || !is_collatable {
             return Ok(Some(bound));
         }
         let bound = self.binder.known(bound, location(input))?;
@@ -138,31 +127,24 @@ impl ExprBinder<'_, '_> {
 }
 
 impl Binder<'_> {
-    /// A column of the plan that is a table's.
-    pub(crate) fn declare_collation(&mut self, id: ColumnId, column: &Column) {
-        if let Some(name) = &column.declared.collation {
-            self.shared.collations.is_needed |= !matches!(language_tag(self.catalog, name), Ok(None));
-            self.shared
-                .collations
-                .of_columns
-                .insert(id, Derived { is_explicit: false, name: Some(name.clone()) });
-        }
+    /// Must be called for each collation that comes into the statement from outside.
+    pub(crate) fn meet_collation(&mut self, collation: &Collation) {
+        self.shared.has_language = self.shared.has_language
+            || match collation {
+                Collation::Default => false,
+                Collation::Named(name) => !matches!(language_tag(self.catalog, name), Ok(None)),
+                Collation::Indeterminate => true,
+            };
     }
 
-    /// A column of the plan that is computed from these values, and maybe from others.
+    /// Gives a new column the collation of the values that it is computed from.
     pub(crate) fn inherit_collation<'e>(&mut self, id: ColumnId, values: impl IntoIterator<Item = &'e Expr>) {
-        if let Some(derived) = self.derive_all(values) {
-            let columns = &mut self.shared.collations.of_columns;
-            let merged = merge(columns.remove(&id), Some(derived));
-            columns.extend(merged.map(|it| (id, it)));
-        }
+        self.shared.statement.columns[id].collation = self.collation_of(values);
     }
 
-    /// The same for each column of a query.
-    pub(crate) fn inherit_collations(&mut self, ids: &[ColumnId], sources: &[ColumnId]) {
-        ids.iter()
-            .zip(sources)
-            .for_each(|(id, source)| self.inherit_collation(*id, [&self.column_expr(*source)]));
+    /// That of a text which is computed from these values.
+    pub(crate) fn collation_of<'e>(&self, values: impl IntoIterator<Item = &'e Expr>) -> Collation {
+        self.derive_all(values).map(|derived| derived.collation).unwrap_or_default()
     }
 
     /// Errors: 42P21, 42P22.
@@ -186,10 +168,7 @@ impl Binder<'_> {
         let depends =
             is_comparison || matches!((name, args.len()), ("lower" | "upper", 1) | ("~~*" | "!~~*", 2));
         let values = || args.iter().map(|it| &it.0);
-        if !self.shared.collations.is_needed
-            || !depends
-            || values().any(|it| arguments_of(it, &SORT_KEY).is_some())
-        {
+        if !self.shared.has_language || !depends || values().any(|it| arguments_of(it, &SORT_KEY).is_some()) {
             return Ok(None);
         }
         let Some(tag) = self.language_of(values()).map_err(|it| it.at(at))? else { return Ok(None) };
@@ -237,10 +216,7 @@ impl Binder<'_> {
     }
 
     fn derive_all<'e>(&self, values: impl IntoIterator<Item = &'e Expr>) -> Option<Derived> {
-        self.shared
-            .collations
-            .is_needed
-            .then(|| values.into_iter().map(|it| self.derive(it)).fold(None, merge))?
+        self.shared.has_language.then(|| values.into_iter().map(|it| self.derive(it)).fold(None, merge))?
     }
 
     fn derive(&self, value: &Expr) -> Option<Derived> {
@@ -248,28 +224,27 @@ impl Binder<'_> {
             return None;
         }
         if let Some([_, Expr::Literal { value: Datum::Text(name), .. }]) = arguments_of(value, &COLLATE) {
-            return Some(Derived { is_explicit: true, name: Some(name.to_string()) });
+            return Some(Derived { is_explicit: true, collation: Collation::Named(name.clone()) });
         }
-        let column = match value {
-            Expr::Column { id, .. } => *id,
-            Expr::Param { index, .. } => self.shared.parameters.column_for(*index)?,
-            Expr::Subquery { index, .. } => *self.shared.statement.subqueries.get(*index)?.output.first()?,
-            _ => {
-                let mut all = None;
-                value.children(|child| all = merge(all.take(), self.derive(child)));
-                return all;
-            }
-        };
-        self.shared.collations.of_columns.get(&column).map(|it| Derived { is_explicit: false, ..it.clone() })
+        if let Some(referred) = self.referred_type(value) {
+            return (referred.collation != Collation::Default)
+                .then_some(Derived { is_explicit: false, collation: referred.collation });
+        }
+        let mut all = None;
+        value.children(|child| all = merge(all.take(), self.derive(child)));
+        all
     }
 }
 
-fn decided(Derived { is_explicit, name }: Derived) -> Result<String> {
-    name.ok_or_else(|| match is_explicit {
-        true => Error::new(COLLATION_MISMATCH, "collation mismatch between explicit collations"),
-        false => Error::new(INDETERMINATE_COLLATION, "could not determine which collation to use")
-            .with_hint("Choose one with COLLATE."),
-    })
+fn decided(Derived { is_explicit, collation }: Derived) -> Result<String> {
+    match collation {
+        Collation::Named(name) => Ok(name.to_string()),
+        _ if is_explicit => {
+            Err(Error::new(COLLATION_MISMATCH, "collation mismatch between explicit collations"))
+        }
+        _ => Err(Error::new(INDETERMINATE_COLLATION, "could not determine which collation to use")
+            .with_hint("Choose one with COLLATE.")),
+    }
 }
 
 /// Without a COLLATE at its top, so that an index serves a query that does not repeat the clause.

@@ -188,7 +188,13 @@ impl ExprBinder<'_, '_> {
     /// `(row).*` in the SELECT list.
     pub(crate) fn expand_fields(&mut self, input: &ast::Expr, outputs: &mut Vec<Output>) -> Result<()> {
         for (name, expr) in self.all_fields(input)? {
-            outputs.push(Output { expr, name, at: location(input), cast: None });
+            outputs.push(Output {
+                domain: self.binder.logical_type(&expr).domain,
+                expr,
+                name,
+                at: location(input),
+                cast: None,
+            });
         }
         Ok(())
     }
@@ -357,7 +363,13 @@ impl Binder<'_> {
         }
         let number = Expr::Literal { value: Datum::Int4(place as i32), ty: SqlType::Int4 };
         let ty = shape[place].1.layout();
-        self.fold(Expr::Call { function: &records::FIELD, args: vec![row, number], ty, position: at })
+        let field = self.reference(Expr::Call {
+            function: &records::FIELD,
+            args: vec![row, number],
+            ty,
+            position: at,
+        });
+        self.fold(field.expr)
     }
 
     /// A value as a row of the type `id`: field by field. Errors: 42846, 22P02.

@@ -3,6 +3,7 @@
 use crate::bind::binder::Binder;
 use crate::bind::definitions::user_types::{Meant, value_scope};
 use crate::bind::expressions::expr::{ExprBinder, location};
+use crate::bind::expressions::logical_types::Typed;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, enums};
@@ -14,14 +15,14 @@ use orrery_types::{SqlType, names};
 
 impl ExprBinder<'_, '_> {
     /// `input::name`
-    pub(crate) fn named_cast(&mut self, input: &ast::Expr, named: &NamedType, at: u32) -> Result<Expr> {
+    pub(crate) fn named_cast(&mut self, input: &ast::Expr, named: &NamedType, at: u32) -> Result<Typed> {
         if named.name.text == "anyarray" && !named.is_array {
             let array = self.expr(input)?;
             let refusal = Error::new(
                 SqlState::CANNOT_COERCE,
                 format!("cannot cast type {} to anyarray", array.ty().base_name()),
             );
-            return array.ty().element().map(|_| array).ok_or(refusal.at(at));
+            return array.ty().element().map(|_| array.into()).ok_or(refusal.at(at));
         }
         let Meant { ty, domain } = self.binder.names().named_type(named)?;
         let at_input = location(input);
@@ -34,7 +35,7 @@ impl ExprBinder<'_, '_> {
         let at = if inner.ty() == SqlType::Unknown { at_input } else { at };
         if ty == SqlType::Record(0) && !matches!(inner.ty(), SqlType::Record(_)) {
             if let Expr::Literal { value: Datum::Null, .. } = inner {
-                return Ok(Expr::Literal { value: Datum::Null, ty });
+                return Ok(Expr::Literal { value: Datum::Null, ty }.into());
             }
             return Err(Error::unsupported("input of anonymous composite types").at(at));
         }
@@ -48,8 +49,10 @@ impl ExprBinder<'_, '_> {
         }
         let cast = self.binder.coerce(inner, ty, CastContext::Explicit, at)?;
         match domain {
-            Some(domain) => self.binder.checked(cast, &domain, at),
-            None => Ok(cast),
+            Some(domain) => {
+                Ok(Typed { expr: self.binder.checked(cast, &domain, at)?, domain: Some(domain.id) })
+            }
+            None => Ok(cast.into()),
         }
     }
 }
@@ -106,7 +109,7 @@ impl Binder<'_> {
         let ty = domain.base.layout();
         let id = self.column(ty);
         let scope = value_scope(id, ty);
-        let bound = self.condition(&scope, tree, "CHECK")?;
+        let bound = self.outside_plans().condition(&scope, tree, "CHECK")?;
         if bound.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
             return Err(Error::unsupported("subquery in a check constraint").at(tree.at));
         }

@@ -4,6 +4,7 @@ use crate::bind::binder::{Binder, number};
 use crate::bind::definitions::functions::check_function_schema;
 use crate::bind::expressions::coerce::{category, common_type, common_type_of, type_name};
 use crate::bind::expressions::composite::all_null;
+use crate::bind::expressions::logical_types::{Typed, common_domain};
 use crate::bind::expressions::resolve::no_function;
 use crate::bind::expressions::rewritten::rewritten_aggregate;
 use crate::bind::expressions::row::parts;
@@ -15,6 +16,7 @@ use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext, extremes};
 use orrery_expr::shared_value::SharedValue;
 use orrery_parse::ast::{self, ExprKind, FunctionCall, Name};
+use orrery_types::catalog::ValueType;
 use orrery_types::datum::Datum;
 use orrery_types::{Element, Reg, SqlType};
 use std::rc::Rc;
@@ -72,10 +74,15 @@ impl<'a> Binder<'a> {
 impl ExprBinder<'_, '_> {
     /// Binds an expression over the columns of `scope`.
     pub(crate) fn expr(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        self.typed(expr).map(|typed| typed.expr)
+    }
+
+    /// The same, with its domain.
+    pub(crate) fn typed(&mut self, expr: &ast::Expr) -> Result<Typed> {
         self.binder.enter_level(expr.at)?;
         let bound = if expr.at >= FIRST_NODE { self.recorded(expr) } else { self.node(expr) };
         self.binder.leave_level();
-        if let Ok(bound) = &bound
+        if let Ok(Typed { expr: bound, .. }) = &bound
             && !matches!(bound, Expr::Literal { .. } | Expr::Column { .. } | Expr::Param { .. })
         {
             self.binder.shared.limits.check_copies(bound, 1, expr.at)?;
@@ -83,16 +90,15 @@ impl ExprBinder<'_, '_> {
         bound
     }
 
-    fn recorded(&mut self, expr: &ast::Expr) -> Result<Expr> {
+    fn recorded(&mut self, expr: &ast::Expr) -> Result<Typed> {
         let bound = self.node(expr)?;
-        self.binder.record_type(expr.at, || bound.ty());
+        self.binder.record_type(expr.at, || bound.expr.ty());
         Ok(bound)
     }
 
-    fn node(&mut self, expr: &ast::Expr) -> Result<Expr> {
-        let scope = self.scope;
+    fn node(&mut self, expr: &ast::Expr) -> Result<Typed> {
         let at = expr.at;
-        match &expr.kind {
+        let bound = match &expr.kind {
             ExprKind::Null => Ok(Expr::Literal { value: Datum::Null, ty: SqlType::Unknown }),
             ExprKind::Bool(value) => Ok(Expr::bool(*value)),
             ExprKind::Number(digits) => number(digits, at),
@@ -156,25 +162,22 @@ impl ExprBinder<'_, '_> {
             ExprKind::Row(parts) => self.row_value(parts, at),
             ExprKind::Field { input, name } => self.field(input, name),
             ExprKind::AllFields(input) => self.row_of_star(input),
-            ExprKind::Coerced { input, .. } => self.expr(input),
+            ExprKind::Coerced { input, .. } => return self.typed(input),
             ExprKind::Direct(input) => self.direct_argument(input),
             ExprKind::Like { input, pattern, escape, negated, fold_case } => {
                 self.like((input, pattern, escape.as_deref()), *negated, *fold_case, at)
             }
             ExprKind::Case { operand, branches, otherwise } => {
-                self.binder.without_series("CASE", at, |binder| {
+                let scope = self.scope;
+                return self.binder.without_series("CASE", at, |binder| {
                     binder.in_scope(scope).case(operand.as_deref(), branches, otherwise.as_deref())
-                })
+                });
             }
             ExprKind::Cast { input, ty } => self.cast(input, *ty, at),
-            ExprKind::NamedCast { input, named } => self.named_cast(input, named, at),
+            ExprKind::NamedCast { input, named } => return self.named_cast(input, named, at),
             ExprKind::Regclass(text) => self.binder.reg_constant(text, Reg::Class, at),
-            ExprKind::Function(function) => self.function_call(function, at),
-            ExprKind::Coalesce(args) => {
-                let bind = |binder: &mut Binder<'_>| binder.in_scope(scope).one_type("COALESCE", args);
-                let (mut args, ty) = self.binder.without_series("COALESCE", at, bind)?;
-                Ok(if args.len() == 1 { args.remove(0) } else { Expr::Coalesce { args, ty } })
-            }
+            ExprKind::Function(function) => return self.function_call(function, at),
+            ExprKind::Coalesce(args) => return self.coalesce(args, at),
             ExprKind::NullIf(a, b) => self.null_if(a, b, at),
             ExprKind::Extreme { greatest, args } => self.extreme(*greatest, args, at),
             ExprKind::Exists(query) => self.bound_once(expr, |it| it.exists(query, at)),
@@ -183,7 +186,15 @@ impl ExprBinder<'_, '_> {
                 self.scalar_subquery(query, Some((*part, *width)), at)
             }
             ExprKind::CurrentOf { .. } => Err(Error::unsupported("WHERE CURRENT OF in this place").at(at)),
-        }
+        }?;
+        Ok(if is_reference(&expr.kind) { self.binder.reference(bound) } else { bound.into() })
+    }
+
+    fn coalesce(&mut self, args: &[ast::Expr], at: u32) -> Result<Typed> {
+        let scope = self.scope;
+        let bind = |binder: &mut Binder<'_>| binder.in_scope(scope).one_type("COALESCE", args);
+        let (mut args, ty, domain) = self.binder.without_series("COALESCE", at, bind)?;
+        Ok(Typed { expr: if args.len() == 1 { args.remove(0) } else { Expr::Coalesce { args, ty } }, domain })
     }
 
     fn cast(&mut self, input: &ast::Expr, ty: SqlType, at: u32) -> Result<Expr> {
@@ -416,7 +427,7 @@ impl ExprBinder<'_, '_> {
         }
         let row = ast::Expr { kind: ExprKind::Column { table: None, name: table.clone() }, at: table.at };
         let args = vec![ast::Expr { kind: ExprKind::AllFields(Box::new(row)), at: table.at }];
-        self.users_call(&FunctionCall::plain(name.clone(), args), name.at)
+        Ok(self.users_call(&FunctionCall::plain(name.clone(), args), name.at)?.map(|typed| typed.expr))
     }
 
     /// Expressions with the places where they stand.
@@ -506,7 +517,8 @@ impl ExprBinder<'_, '_> {
         operand: Option<&ast::Expr>,
         branches: &[(ast::Expr, ast::Expr)],
         otherwise: Option<&ast::Expr>,
-    ) -> Result<Expr> {
+    ) -> Result<Typed> {
+        let mut domains = Vec::with_capacity(branches.len() + 1);
         let mut shared = SharedValue::default();
         let operand = match operand {
             Some(operand) => {
@@ -527,12 +539,14 @@ impl ExprBinder<'_, '_> {
                     self.binder.operator("=", vec![operand.clone(), bound], condition.at)?
                 }
             });
-            values.push((self.expr(value)?, location(value)));
+            let Typed { expr, domain } = self.typed(value)?;
+            values.push((expr, location(value)));
+            domains.push(domain);
         }
-        values.push(match otherwise {
-            Some(value) => (self.expr(value)?, location(value)),
-            None => (Expr::Literal { value: Datum::Null, ty: SqlType::Unknown }, 0),
-        });
+        let last = otherwise
+            .map_or_else(|| Ok(crate::bind::null(SqlType::Unknown).into()), |value| self.typed(value))?;
+        values.push((last.expr, otherwise.map_or(0, location)));
+        domains.push(last.domain);
         // PostgreSQL looks at ELSE first.
         values.rotate_right(1);
         let ty = common_type_of(self.binder.catalog, "CASE", &values)?;
@@ -542,14 +556,18 @@ impl ExprBinder<'_, '_> {
             cast.push(self.binder.coerce(value, ty, CastContext::Implicit, at)?);
         }
         let otherwise = Box::new(cast.pop().expect("ELSE was pushed last"));
-        Ok(shared.within(Expr::Case { branches: conditions.into_iter().zip(cast).collect(), otherwise, ty }))
+        let case = Expr::Case { branches: conditions.into_iter().zip(cast).collect(), otherwise, ty };
+        Ok(Typed { expr: shared.within(case), domain: common_domain(domains) })
     }
 
-    /// Expressions as one type.
-    fn one_type(&mut self, what: &str, args: &[ast::Expr]) -> Result<(Vec<Expr>, SqlType)> {
+    /// Expressions as one type, and its domain.
+    fn one_type(&mut self, what: &str, args: &[ast::Expr]) -> Result<(Vec<Expr>, SqlType, Option<u32>)> {
+        let mut domains = Vec::with_capacity(args.len());
         let mut bound = Vec::with_capacity(args.len());
         for arg in args {
-            let value = match (self.expr(arg)?, &arg.kind) {
+            let Typed { expr, domain } = self.typed(arg)?;
+            domains.push(domain);
+            let value = match (expr, &arg.kind) {
                 // A precision that was written stays to be seen, for CREATE TABLE AS: any constant has one of its own.
                 (value @ Expr::Literal { .. }, &ExprKind::Cast { ty: ty @ SqlType::Decimal { .. }, .. }) => {
                     Expr::Cast { input: Box::new(value), ty, explicit: true, position: arg.at }
@@ -563,7 +581,7 @@ impl ExprBinder<'_, '_> {
         for (arg, at) in bound {
             cast.push(self.binder.coerce(arg, ty, CastContext::Implicit, at)?);
         }
-        Ok((cast, ty))
+        Ok((cast, ty, common_domain(domains)))
     }
 
     fn null_if(&mut self, a: &ast::Expr, b: &ast::Expr, at: u32) -> Result<Expr> {
@@ -590,7 +608,7 @@ impl ExprBinder<'_, '_> {
     /// GREATEST and LEAST ignore NULLs.
     fn extreme(&mut self, greatest: bool, args: &[ast::Expr], at: u32) -> Result<Expr> {
         let what = if greatest { "GREATEST" } else { "LEAST" };
-        let (mut args, ty) = self.one_type(what, args)?;
+        let (mut args, ty, _) = self.one_type(what, args)?;
         let [first, second, ..] = args.as_slice() else { return Ok(args.remove(0)) };
         // The type must have an order.
         self.binder.operator("<", vec![(first.clone(), at), (second.clone(), at)], at)?;
@@ -615,16 +633,16 @@ impl ExprBinder<'_, '_> {
         Ok(Expr::Call { function, args, ty, position: at })
     }
 
-    pub(crate) fn function_call(&mut self, function: &FunctionCall, at: u32) -> Result<Expr> {
+    fn function_call(&mut self, function: &FunctionCall, at: u32) -> Result<Typed> {
         if let Some(call) = self.collation_call(function, at)? {
-            return Ok(call);
+            return Ok(call.into());
         }
         if let Some(call) = self.time_series_call(function, at)? {
-            return Ok(call);
+            return Ok(call.into());
         }
         match self.users_call(function, at)? {
             Some(call) => Ok(call),
-            None => self.built_in_call(function, at),
+            None => self.built_in_call(function, at).map(Typed::from),
         }
     }
 
@@ -702,11 +720,14 @@ impl ExprBinder<'_, '_> {
         if is_set {
             return self.series_call(&name.text, args, at);
         }
-        let mut bound = Vec::with_capacity(args.len());
-        for arg in args {
-            bound.push((self.expr(arg)?, location(arg)));
+        let bound = self.arguments(args)?;
+        if let ("pg_typeof", [(value, _)], &[Some(domain)]) =
+            (&*name.text, &bound.values[..], &bound.domains[..])
+        {
+            let shown = self.binder.catalog.shown_type(ValueType::Domain(value.ty(), domain));
+            return Ok(Expr::Literal { value: shown.into(), ty: SqlType::Text });
         }
-        let call = self.binder.plain_call(name, bound, at)?;
+        let call = self.binder.plain_call(name, bound.values, at)?;
         match args.first().filter(|_| name.text.ends_with("_populate_record")) {
             Some(base) => self.binder.of_domain(call, base, at),
             None => Ok(call),
@@ -738,6 +759,14 @@ impl Binder<'_> {
         let common = if own == 2 || other == 2 { SqlType::Float8 } else { SqlType::Numeric };
         self.coerce_argument(first, common, at)
     }
+}
+
+/// Whether it hands on a value as it is.
+fn is_reference(kind: &ExprKind) -> bool {
+    matches!(
+        kind,
+        ExprKind::Column { .. } | ExprKind::Param(_) | ExprKind::Field { .. } | ExprKind::Subquery(_)
+    )
 }
 
 /// What only aggregates take was said of another function.

@@ -14,6 +14,7 @@ pub(crate) mod expr;
 mod extensions;
 mod json_oids;
 pub(crate) mod lists;
+pub(crate) mod logical_types;
 pub(crate) mod names;
 pub(crate) mod overloads;
 pub(crate) mod params;

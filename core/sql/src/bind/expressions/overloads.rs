@@ -46,14 +46,19 @@ impl Candidate {
         self.places.iter().map(|place| inputs[*place].ty).collect()
     }
 
-    fn differs_only_in_strings(&self, other: &Candidate) -> bool {
+    fn differs_only_in_strings_or_domains(&self, other: &Candidate) -> bool {
         self.types == other.types
-            && self
-                .declared()
-                .into_iter()
-                .zip(other.declared())
-                .zip(&self.types)
-                .all(|((a, b), ty)| a == b || ty.element().unwrap_or(*ty) == SqlType::Text)
+            && self.declared().into_iter().zip(other.declared()).zip(&self.types).all(|((a, b), ty)| {
+                a == b
+                    || a.plain().is_some_and(|plain| b.plain() == Some(plain))
+                    || ty.element().unwrap_or(*ty) == SqlType::Text
+            })
+    }
+
+    fn takes_exactly(&self, types: &[SqlType], domains: &[Option<u32>]) -> bool {
+        let mut pairs = self.declared().into_iter().zip(domains);
+        self.types == types
+            && pairs.all(|(declared, domain)| declared.plain().is_some() && declared.domain() == *domain)
     }
 
     fn is_variadic(&self) -> bool {
@@ -108,12 +113,20 @@ impl Binder<'_> {
         call: &FunctionCall,
         all: &[Arc<Function>],
         given: &[SqlType],
+        domains: &[Option<u32>],
         at: u32,
     ) -> Result<Option<Candidate>> {
         let types: Vec<SqlType> = given.iter().map(SqlType::base).collect();
         let mut candidates: Vec<Candidate> =
             all.iter().filter_map(|it| candidate(it, given, &call.names, call.variadic)).collect();
-        // Of those that fit alike the first is taken: declared types before polymorphic ones, then the closest declared types, a fixed
+        // Only an exact match tells a domain from its base type.
+        if domains.iter().any(Option::is_some)
+            && let Some(exact) =
+                candidates.iter().position(|candidate| candidate.takes_exactly(&types, domains))
+        {
+            return Ok(Some(candidates.swap_remove(exact)));
+        }
+        // Of those that fit alike the first is taken: declared types before polymorphic ones, base types before domains, then the closest declared types, a fixed
         // number of arguments before a variable one, and then the order of `search_path`.
         candidates.sort_by_cached_key(|it| {
             let declared = it.declared();
@@ -124,6 +137,7 @@ impl Binder<'_> {
             let unpreferred = inexact.clone().filter(|it| it.0.plain() != Some(SqlType::Text)).count();
             (
                 declared.iter().any(|it| matches!(it, ValueType::Pseudo(_))),
+                declared.iter().filter_map(|ty| ty.domain()).count(),
                 inexact.count(),
                 unpreferred,
                 it.is_variadic(),
@@ -137,10 +151,10 @@ impl Binder<'_> {
         let shown = names::shown(name);
         let is_contested = !call.name.text.contains('\0') && is_built_in(name)
             || functions::is_of_extension(names::last(name));
-        // `choose` cannot tell `text`, `varchar` and `name` apart. The order above has decided between them.
+        // `choose` cannot tell `text`, `varchar` and `name` apart, nor a domain and its base type. The order above has decided between them.
         let mut distinct: Vec<&Candidate> = Vec::new();
         for candidate in &candidates {
-            if !distinct.iter().any(|it| it.differs_only_in_strings(candidate)) {
+            if !distinct.iter().any(|it| it.differs_only_in_strings_or_domains(candidate)) {
                 distinct.push(candidate);
             }
         }

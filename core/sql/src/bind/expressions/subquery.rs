@@ -179,9 +179,12 @@ impl ExprBinder<'_, '_> {
             }
         }
         let width = inputs.len();
+        // The comparison is bound over columns that have the operands' collations, and then reads them by position.
+        let mut operands = Vec::from_iter(inputs.iter().map(|(bound, _)| self.binder.column_of(bound)));
+        operands.extend(&query.output);
         let sides = inputs.iter().zip(&query.fields).enumerate().map(|(place, ((bound, at_part), field))| {
-            let left = (Expr::Column { id: place, ty: bound.ty() }, *at_part);
-            vec![left, (Expr::Column { id: width + place, ty: field.ty }, at_query)]
+            let left = (Expr::Column { id: operands[place], ty: bound.ty() }, *at_part);
+            vec![left, (Expr::Column { id: operands[width + place], ty: field.ty }, at_query)]
         });
         if !matches!(op, "=" | "<>") {
             self.binder.shared.limits.check_height(2 * width, at)?;
@@ -194,7 +197,11 @@ impl ExprBinder<'_, '_> {
             _ => row::compared(op, at, &mut pairwise)?,
         };
         let test = self.binder.coerce_bool(test, op, at)?;
-        let test = Arc::new(negate_if(test, all));
+        let by_position = |id: usize| {
+            let place = operands.iter().position(|operand| *operand == id)?;
+            Some(Expr::Column { id: place, ty: self.binder.shared.statement.columns[id].ty })
+        };
+        let test = Arc::new(negate_if(test.replace_columns(&by_position), all));
         let index = self.binder.subquery(query);
         let kind = SubqueryUse::Any { inputs: inputs.into_iter().map(|it| it.0).collect(), test };
         let any = Expr::Subquery { index, kind, args, ty: SqlType::Bool, position: at };

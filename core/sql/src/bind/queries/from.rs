@@ -5,7 +5,7 @@ use crate::bind::expressions::coerce::common_type;
 use crate::bind::queries::qualifier::SYSTEM_RELATION;
 use crate::bind::queries::sampled::{SampledBy, sample};
 use crate::bind::queries::scope::{Scope, ScopeColumn, Source, SourceColumn, StoredTable};
-use crate::bind::state::{Cte, Level};
+use crate::bind::state::Level;
 use crate::bind::stored::record::{ColumnUse, Expansion, FIRST_NODE, Meaning};
 use crate::bind::system::system_view;
 use orrery_base::{Error, Result, SqlState};
@@ -62,8 +62,7 @@ impl Binder<'_> {
         for place in 1..output.len() {
             let id = output[place];
             if output[..place].contains(&id) {
-                let copy = self.column(fields[place].ty);
-                self.inherit_collations(&[copy], &[id]);
+                let copy = self.common_column(&[id]);
                 exprs.push((copy, self.column_expr(id)));
                 output[place] = copy;
             }
@@ -75,41 +74,6 @@ impl Binder<'_> {
         let scope = named(name, columns, renamed)?;
         self.shared.subqueries.push(root.columns());
         Ok((root, scope))
-    }
-
-    /// A WITH query put in place of its name, which stands at `at`: bound anew for each use.
-    pub(crate) fn cte_query(&mut self, position: usize, at: u32) -> Result<Query> {
-        self.shared.limits.governor.spend(self.ctes.len())?;
-        let cte = self.ctes[position].clone();
-        let Cte { definition, visible, outer_count } = &*cte;
-        if let Some(query) = self.rows_of_part(definition)? {
-            return Ok(query);
-        }
-        if let Some(query) = self.working_table(position, &Name { at, text: definition.name.text.clone() })? {
-            return Ok(query);
-        }
-        // A recursive query sees its own name, the others only those before.
-        let visible = if definition.recursive { position + 1 } else { *visible };
-        // Nor does it see the queries between its definition and this use.
-        let between = *outer_count..self.outer.len();
-        let mut child = Binder {
-            ctes: &mut self.ctes[..visible].to_vec(),
-            hidden: &[self.hidden, &[between]].concat(),
-            level: &mut Level::default(),
-            ..self.child()
-        };
-        let mut query = match definition.recursive {
-            true => child.recursive_query(position, definition)?,
-            false => child.query(&definition.query)?,
-        };
-        if self.shared.with.uses.add(&definition.query) > 1 && is_volatile(&query.root) {
-            if self.shared.with.own.iter().any(|own| Arc::ptr_eq(own, &definition.query)) {
-                self.shared.with.uses.repeat(&definition.query);
-            }
-            return Err(Error::unsupported("a volatile WITH query used twice").at(definition.name.at));
-        }
-        rename_fields(&mut query, &definition.name, &definition.columns)?;
-        Ok(query)
     }
 }
 

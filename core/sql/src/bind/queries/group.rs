@@ -68,8 +68,7 @@ impl Grouping {
             }
             if self.sets.is_none() && self.depends_on_key(binder, id) {
                 // The primary key is grouped, so each group has one value: group by it too.
-                let new = binder.column(ty);
-                binder.inherit_collations(&[new], &[id]);
+                let new = binder.common_column(&[id]);
                 self.groups.push((new, expr.clone()));
                 *expr = Expr::Column { id: new, ty };
                 return;

@@ -11,6 +11,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind, Locking, Name, OrderItem, Select, SelectItem, SetExpr, TableExpr};
 use orrery_plan::ROW_KEY;
+use orrery_plan::Returning;
 use orrery_plan::logical::{LockRows, Logical, LogicalKey, Query};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
@@ -101,12 +102,18 @@ impl Binder<'_> {
             },
             recheck: Expr::conjunction(conditions).filter(|_| can_recheck).map(moved),
         };
-        let (exprs, fields) = child.unshown_items(&locked.scope, items).map_err(|error| {
-            let is_misplaced = [SqlState::GROUPING_ERROR, SqlState::WINDOWING_ERROR].contains(&error.code());
-            let refused = Error::unsupported("row locking clause with aggregate or window functions");
-            if is_misplaced { refused.at(lock.at) } else { error }
-        })?;
-        let exprs: Vec<_> = exprs.into_iter().map(|expr| (child.column_of(&expr), expr)).collect();
+        let Returning { exprs, fields, types } =
+            child.unshown_items(&locked.scope, items).map_err(|error| {
+                let is_misplaced =
+                    [SqlState::GROUPING_ERROR, SqlState::WINDOWING_ERROR].contains(&error.code());
+                let refused = Error::unsupported("row locking clause with aggregate or window functions");
+                if is_misplaced { refused.at(lock.at) } else { error }
+            })?;
+        let exprs: Vec<_> = exprs
+            .into_iter()
+            .zip(types)
+            .map(|(expr, ty)| (child.column_in_domain(&expr, ty.domain), expr))
+            .collect();
         let output = exprs.iter().map(|it| it.0).collect();
         root = Logical::Extend { input: Box::new(root), exprs };
 

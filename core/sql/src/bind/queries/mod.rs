@@ -1,5 +1,6 @@
 //! Queries: from their clauses to a logical plan.
 
+pub(crate) mod common_tables;
 pub(crate) mod declared;
 pub(crate) mod files;
 pub(crate) mod from;

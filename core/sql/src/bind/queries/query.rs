@@ -3,6 +3,7 @@
 use crate::bind::binder::{BindContext, Binder};
 use crate::bind::expressions::coerce::common_type_of;
 use crate::bind::expressions::expr::{Located, location};
+use crate::bind::expressions::logical_types::common_domain;
 use crate::bind::queries::scope::Scope;
 use crate::bind::queries::select::{Output, output_by_name, ranking};
 use crate::bind::state::{Cte, Level};
@@ -14,8 +15,8 @@ use orrery_expr::{AggregateCall, Expr, Stage, WindowFunction};
 use orrery_parse::ast::{self, ExprKind, OrderItem, SetExpr, SetKind};
 use orrery_plan::logical::{ColumnId, Logical, LogicalKey, Query};
 use orrery_plan::{Field, JoinKind};
-use orrery_types::SqlType;
 use orrery_types::datum::Datum;
+use orrery_types::{LogicalType, SqlType};
 use std::rc::Rc;
 
 impl Binder<'_> {
@@ -47,11 +48,13 @@ impl Binder<'_> {
             }
             let visible = self.ctes.len();
             let outer_count = self.outer.len();
-            self.ctes.push(Rc::new(Cte { definition: definition.clone(), visible, outer_count }));
+            self.ctes.push(Rc::new(Cte { definition: definition.clone(), visible, outer_count, rows: None }));
             self.parameters_of(definition);
             if is_top {
                 self.shared.with.own.push(definition.query.clone());
                 self.bind_repeated(definition)?;
+            } else {
+                self.compute_once_if_needed(definition)?;
             }
         }
         let result = body(self);
@@ -297,26 +300,23 @@ impl Binder<'_> {
                 let message = "VALUES lists must all be the same length";
                 return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(row.first().map_or(at, location)));
             }
-            let mut cells = Vec::with_capacity(width);
-            for cell in row {
-                cells.push((self.in_clause("VALUES", |binder| binder.expr(&scope, cell))?, location(cell)));
-            }
-            bound.push(cells);
+            bound.push(self.in_clause("VALUES", |binder| binder.in_scope(&scope).arguments(row))?);
         }
 
         let mut columns = Vec::with_capacity(width);
         let mut fields = Vec::with_capacity(width);
         for index in 0..width {
-            let cells: Vec<Located> = bound.iter().map(|row| row[index].clone()).collect();
+            let cells: Vec<Located> = bound.iter().map(|row| row.values[index].clone()).collect();
             let ty = common_type_of(self.catalog, "VALUES", &cells)?;
-            columns.push(self.column(ty));
+            let domain = common_domain(bound.iter().map(|row| row.domains[index]));
+            columns.push(self.typed_column(LogicalType { domain, ..ty.into() }));
             self.inherit_collation(columns[index], cells.iter().map(|it| &it.0));
             fields.push(Field { name: format!("column{}", index + 1), ty });
         }
         let mut cast = Vec::with_capacity(bound.len());
         for row in bound {
             let mut cells = Vec::with_capacity(width);
-            for ((cell, at), field) in row.into_iter().zip(&fields) {
+            for ((cell, at), field) in row.values.into_iter().zip(&fields) {
                 cells.push(self.coerce(cell, field.ty, CastContext::Implicit, at)?);
             }
             cast.push(cells);
@@ -364,8 +364,8 @@ impl Binder<'_> {
         }
         let first = sides[0].output.clone();
         let query = match kind {
-            SetKind::Union => self.union(all, sides, &types, fields),
-            _ => self.by_marker(kind, all, sides, types, fields, at)?,
+            SetKind::Union => self.union(all, sides, fields),
+            _ => self.by_marker(kind, all, sides, fields, at)?,
         };
         for (from, column) in first.into_iter().zip(&query.output) {
             self.record_row_order(*column, &self.column_expr(from));
@@ -373,11 +373,19 @@ impl Binder<'_> {
         Ok(query)
     }
 
-    fn union(&mut self, all: bool, sides: [Query; 2], types: &[SqlType], fields: Vec<Field>) -> Query {
-        let columns: Vec<ColumnId> = types.iter().map(|ty| self.column(*ty)).collect();
+    /// New columns for the rows of two queries whose columns have the same types.
+    pub(super) fn common_columns(&mut self, left: &Query, right: &Query) -> Vec<ColumnId> {
+        left.output
+            .iter()
+            .zip(&right.output)
+            .map(|(&left, &right)| self.common_column(&[left, right]))
+            .collect()
+    }
+
+    fn union(&mut self, all: bool, sides: [Query; 2], fields: Vec<Field>) -> Query {
+        let columns: Vec<ColumnId> = self.common_columns(&sides[0], &sides[1]);
         let mut inputs = Vec::new();
         for side in sides {
-            self.inherit_collations(&columns, &side.output);
             let root = match side.root {
                 // Duplicates are removed once, at the end.
                 Logical::Distinct { input, columns }
@@ -446,15 +454,13 @@ impl Binder<'_> {
         kind: SetKind,
         all: bool,
         sides: [Query; 2],
-        types: Vec<SqlType>,
         fields: Vec<Field>,
         at: u32,
     ) -> Result<Query> {
         let marker = self.column(SqlType::Bool);
-        let mut columns: Vec<ColumnId> = types.iter().map(|ty| self.column(*ty)).collect();
+        let mut columns: Vec<ColumnId> = self.common_columns(&sides[0], &sides[1]);
         let mut inputs = Vec::with_capacity(2);
         for (index, side) in sides.into_iter().enumerate() {
-            self.inherit_collations(&columns, &side.output);
             let own = self.column(SqlType::Bool);
             let exprs = vec![(own, Expr::bool(index == 0))];
             let mut output = side.output;
@@ -465,11 +471,10 @@ impl Binder<'_> {
         let append = Logical::Append { inputs, columns: columns.clone(), partitions: None };
         columns.pop();
         let mut groups: Vec<(ColumnId, Expr)> = Vec::with_capacity(columns.len());
-        for (id, ty) in columns.iter().zip(&types) {
-            groups.push((self.column(*ty), self.column_expr(*id)));
+        for id in &columns {
+            groups.push((self.common_column(&[*id]), self.column_expr(*id)));
         }
         let output: Vec<ColumnId> = groups.iter().map(|it| it.0).collect();
-        self.inherit_collations(&output, &columns);
         let from_left = self.column_expr(marker);
         let from_right = Expr::Not(Box::new(from_left.clone()));
         let mut aggregates = Vec::with_capacity(2);
@@ -572,6 +577,7 @@ impl Binder<'_> {
             .zip(&query.output)
             .map(|(field, id)| Output {
                 expr: self.column_expr(*id),
+                domain: None,
                 name: field.name.clone(),
                 at: 0,
                 cast: None,

@@ -8,6 +8,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{self, Name, SetExpr, SetKind};
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_types::CastContext;
+use orrery_types::LogicalType;
 
 fn refuse(message: String, at: u32) -> Error {
     Error::new(SqlState::INVALID_RECURSION, message).at(at)
@@ -103,7 +104,13 @@ impl Binder<'_> {
         for (field, name) in fields.iter_mut().zip(&definition.columns) {
             field.name.clone_from(&name.text);
         }
-        self.shared.with.recursions.last_mut().expect("it was just pushed").fields = Some(fields);
+        // The rows of later steps need not be of the domains of the first.
+        let types = self
+            .column_types(&anchor.output)
+            .into_iter()
+            .map(|ty| LogicalType { domain: None, ..ty })
+            .collect();
+        self.shared.with.recursions.last_mut().expect("it was just pushed").fields = Some((fields, types));
         let mut step = self.set_operand(right)?;
         if self.shared.with.recursions.last().is_none_or(|it| it.used_at.is_none()) {
             return Ok(None);
@@ -131,9 +138,8 @@ impl Binder<'_> {
     }
 
     fn union_of(&mut self, anchor: Query, step: Query, working: usize, distinct: bool) -> Query {
+        let columns: Vec<ColumnId> = self.common_columns(&anchor, &step);
         let fields = anchor.fields;
-        let columns: Vec<ColumnId> = fields.iter().map(|field| self.column(field.ty)).collect();
-        self.inherit_collations(&columns, &anchor.output);
         let anchor = Box::new((anchor.root, anchor.output));
         let step = Box::new((step.root, step.output));
         let distinct = distinct.then_some(columns.len());
@@ -150,7 +156,7 @@ impl Binder<'_> {
         let recursion = &mut self.shared.with.recursions[place];
         let of =
             |what: &str| format!("recursive reference to query \"{}\" must not appear {what}", name.text);
-        let Some(fields) = recursion.fields.clone() else {
+        let Some((fields, types)) = recursion.fields.clone() else {
             return Err(if recursion.working == 0 {
                 let message = format!(
                     "recursive query \"{}\" does not have the form non-recursive-term UNION [ALL] recursive-term",
@@ -172,8 +178,6 @@ impl Binder<'_> {
         }
         let working = recursion.working;
         self.level.reads_recursion = true;
-        let columns: Vec<ColumnId> = fields.iter().map(|field| self.column(field.ty)).collect();
-        let root = Logical::Working { working, columns: columns.clone() };
-        Ok(Some(Query { root, output: columns, fields }))
+        Ok(Some(self.working_rows(working, fields, &types)))
     }
 }

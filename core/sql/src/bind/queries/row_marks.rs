@@ -86,7 +86,7 @@ impl Binder<'_> {
             return Ok(None);
         }
         if let Some(lock) = &lock
-            && self.nullable_count > 0
+            && self.nullable_count > self.nullable_outside_count
         {
             let message = "FOR UPDATE cannot be applied to the nullable side of an outer join";
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).at(lock.at));

@@ -2,6 +2,7 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::location;
+use crate::bind::expressions::logical_types::Typed;
 use crate::bind::expressions::names::output_name;
 use crate::bind::queries::group::{Grouping, grouping_sets};
 use crate::bind::queries::scope::{Scope, no_from_entry};
@@ -12,7 +13,9 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::{Expr, Frame, FrameBound, FrameExclude, FrameMode, WindowCall, WindowFunction};
 use orrery_parse::ast::{self, ExprKind, OrderItem, Select, SelectItem};
 use orrery_plan::Field;
+use orrery_plan::Returning;
 use orrery_plan::logical::{ColumnId, Logical, LogicalKey, Query};
+use orrery_types::LogicalType;
 use orrery_types::datum::Datum;
 use orrery_types::{Element, SqlType};
 use std::rc::Rc;
@@ -20,6 +23,7 @@ use std::rc::Rc;
 /// An output column before it has an id.
 pub(crate) struct Output {
     pub(crate) expr: Expr,
+    pub(crate) domain: Option<u32>,
     pub(crate) name: String,
     /// The tree it came from, to be compared with ORDER BY's by shape; none for `*`.
     pub(crate) at: u32,
@@ -251,6 +255,41 @@ impl Binder<'_> {
         Ok(keys)
     }
 
+    /// The column that has the values of an expression already.
+    fn computed_column(&self, exprs: &[(ColumnId, Expr)], expr: &Expr) -> Result<Option<ColumnId>> {
+        if let Expr::Column { id, .. } = expr {
+            return Ok(Some(*id));
+        }
+        self.shared.limits.governor.spend(exprs.len())?;
+        let found = exprs.iter().find(|(_, known)| known.same(expr)).map(|(id, _)| *id);
+        let is_open = |id: ColumnId| {
+            matches!(expr, Expr::Literal { .. })
+                && self.shared.literals.bare.iter().rev().take(exprs.len()).any(|(bare, ..)| *bare == id)
+        };
+        Ok(found.filter(|&id| !expr.is_volatile() && !is_open(id)))
+    }
+
+    fn compute_column(
+        &mut self,
+        exprs: &mut Vec<(ColumnId, Expr)>,
+        expr: Expr,
+        domain: Option<u32>,
+    ) -> ColumnId {
+        let id = self.column_in_domain(&expr, domain);
+        exprs.push((id, expr));
+        id
+    }
+
+    fn sort_column(&mut self, exprs: &mut Vec<(ColumnId, Expr)>, expr: Expr) -> Result<ColumnId> {
+        // A copy of the column in another domain may be among the outputs.
+        let copy = exprs
+            .iter()
+            .find(|(_, known)| matches!(known, Expr::Column { .. }) && known.same(&expr))
+            .map(|(id, _)| *id);
+        let known = copy.or(self.computed_column(exprs, &expr)?);
+        Ok(known.unwrap_or_else(|| self.compute_column(exprs, expr, None)))
+    }
+
     /// Computes the output and sort columns, then DISTINCT and ORDER BY.
     fn finish_select(
         &mut self,
@@ -261,23 +300,9 @@ impl Binder<'_> {
         on: Vec<SortBy>,
     ) -> Result<Query> {
         let mut exprs: Vec<(ColumnId, Expr)> = Vec::new();
-        let mut place = |binder: &mut Binder<'_>, expr: Expr| match expr {
-            Expr::Column { id, .. } => Ok(id),
-            expr => {
-                binder.shared.limits.governor.spend(exprs.len())?;
-                if !expr.is_volatile()
-                    && let Some((id, _)) = exprs.iter().find(|(_, known)| known.same(&expr))
-                {
-                    return Ok(*id);
-                }
-                let id = binder.column_of(&expr);
-                exprs.push((id, expr));
-                Ok::<_, Error>(id)
-            }
-        };
         let mut output = Vec::with_capacity(outputs.len());
         let mut fields = Vec::with_capacity(outputs.len());
-        for Output { expr, name, at, cast } in outputs {
+        for Output { expr, domain, name, at, cast } in outputs {
             let bare = match &expr {
                 Expr::Literal { ty: SqlType::Unknown, .. } | Expr::Param { ty: SqlType::Unknown, .. } => {
                     Some(expr.clone())
@@ -288,7 +313,12 @@ impl Binder<'_> {
             let expr = self.known(expr, at)?;
             fields.push(Field { name, ty: expr.ty() });
             let cast = cast.filter(|_| !matches!(expr, Expr::Column { .. }));
-            let id = place(self, expr)?;
+            // Each literal without a type gets its own from a set operation.
+            let is_open = matches!(bare, Some(Expr::Literal { .. })) && !distinct;
+            let known = self
+                .computed_column(&exprs, &expr)?
+                .filter(|&id| !is_open && self.shared.statement.columns[id].domain == domain);
+            let id = known.unwrap_or_else(|| self.compute_column(&mut exprs, expr, domain));
             self.shared.literals.casts.extend(
                 cast.filter(
                     |ty| !matches!(ty, SqlType::Array(it) if *it == Element::OID || it.reg().is_some()),
@@ -303,7 +333,7 @@ impl Binder<'_> {
         for by in on {
             let column = match by {
                 SortBy::Output(index) => output[index],
-                SortBy::Expr(expr, _) => place(self, expr)?,
+                SortBy::Expr(expr, _) => self.sort_column(&mut exprs, expr)?,
             };
             if !once.contains(&column) {
                 once.push(column);
@@ -314,7 +344,7 @@ impl Binder<'_> {
             let (column, at) = match by {
                 SortBy::Output(index) => (output[index], 0),
                 SortBy::Expr(Expr::Literal { .. }, _) => continue,
-                SortBy::Expr(expr, at) => (place(self, expr)?, at),
+                SortBy::Expr(expr, at) => (self.sort_column(&mut exprs, expr)?, at),
             };
             check_order(column, at, &sort, &once)?;
             if distinct && !output.contains(&column) {
@@ -393,7 +423,7 @@ impl Binder<'_> {
                     self.in_scope(scope).expand_fields(input, &mut outputs)?;
                 }
                 SelectItem::Expr { expr, alias } => {
-                    let value = self.expr(scope, expr)?;
+                    let Typed { expr: value, domain } = self.in_scope(scope).typed(expr)?;
                     let name = match (alias, &expr.kind, &value) {
                         (Some(alias), ..) => alias.text.clone(),
                         // Only the bound query knows what its `*` stands for.
@@ -406,7 +436,7 @@ impl Binder<'_> {
                         ExprKind::Cast { ty, .. } => Some(*ty),
                         _ => None,
                     };
-                    outputs.push(Output { expr: value, name, at: location(expr), cast });
+                    outputs.push(Output { expr: value, domain, name, at: location(expr), cast });
                 }
             }
         }
@@ -452,7 +482,13 @@ impl Binder<'_> {
                 self.level.references.push((column.id, ast::Name { text, at }));
             }
             let expr = Expr::Column { id: column.id, ty: column.ty };
-            outputs.push(Output { expr, name: column.name.to_string(), at, cast: None });
+            outputs.push(Output {
+                expr,
+                domain: self.shared.statement.columns[column.id].domain,
+                name: column.name.to_string(),
+                at,
+                cast: None,
+            });
         }
         Ok(())
     }
@@ -467,28 +503,32 @@ impl Binder<'_> {
             self.read_column(column.id)?;
             let shown = ast::Name { text: format!("{}.{}", table.text, column.name), at: table.at };
             let expr = self.capture(depth, column.id, column.ty, &shown);
-            outputs.push(Output { expr, name: column.name.to_string(), at: table.at, cast: None });
+            outputs.push(Output {
+                expr,
+                domain: self.shared.statement.columns[column.id].domain,
+                name: column.name.to_string(),
+                at: table.at,
+                cast: None,
+            });
         }
         Ok(())
     }
 
     /// The same before users see it: columns are what they are in their table.
-    pub(crate) fn unshown_items(
-        &mut self,
-        scope: &Rc<Scope>,
-        items: &[SelectItem],
-    ) -> Result<(Vec<Expr>, Vec<Field>)> {
+    pub(crate) fn unshown_items(&mut self, scope: &Rc<Scope>, items: &[SelectItem]) -> Result<Returning> {
         self.level.forbidden = Some("RETURNING");
         let outputs = self.select_items(scope, items)?;
         self.level.forbidden = None;
         let mut exprs = Vec::with_capacity(outputs.len());
         let mut fields = Vec::with_capacity(outputs.len());
-        for Output { expr, name, at, cast: _ } in outputs {
+        let mut types = Vec::with_capacity(outputs.len());
+        for Output { expr, domain, name, at, cast: _ } in outputs {
             let expr = self.known(expr, at)?;
+            types.push(LogicalType { domain, ..self.logical_type(&expr) });
             fields.push(Field { name, ty: expr.ty() });
             exprs.push(expr);
         }
-        Ok((exprs, fields))
+        Ok(Returning { exprs, fields, types })
     }
 
     fn order_items(
@@ -573,19 +613,15 @@ impl Binder<'_> {
 
 impl DmlBinder<'_, '_> {
     /// Output columns of RETURNING, as users see them; those that follow WITH are what they are in their table.
-    pub(crate) fn returning_items(
-        &mut self,
-        scope: &Rc<Scope>,
-        items: &[SelectItem],
-    ) -> Result<(Vec<Expr>, Vec<Field>)> {
-        let (exprs, mut fields) = self.binder.unshown_items(scope, items)?;
+    pub(crate) fn returning_items(&mut self, scope: &Rc<Scope>, items: &[SelectItem]) -> Result<Returning> {
+        let Returning { exprs, mut fields, types } = self.binder.unshown_items(scope, items)?;
         if self.binder.shared.with.is_part {
-            return Ok((exprs, fields));
+            return Ok(Returning { exprs, fields, types });
         }
         self.record_returning(&exprs);
         let exprs = exprs.into_iter().map(|expr| self.binder.shown(expr)).collect::<Result<Vec<_>>>()?;
         fields.iter_mut().zip(&exprs).for_each(|(field, expr)| field.ty = expr.ty());
-        Ok((exprs, fields))
+        Ok(Returning { exprs, fields, types })
     }
 }
 

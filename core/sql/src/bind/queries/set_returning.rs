@@ -113,6 +113,7 @@ impl Binder<'_> {
         self.level.check_series(call.at)?;
         let (ty, at) = (call.result, call.at);
         let column = self.column(ty);
+        self.inherit_collation(column, &call.args);
         if let Some(fields) = &call.fields {
             self.shared.rows.shapes.push((column, fields.clone()));
         }

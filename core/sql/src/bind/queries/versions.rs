@@ -55,7 +55,9 @@ impl FromBinder<'_, '_> {
             is_open: time.is_open,
             has_authors: time.has_authors,
         };
-        let ids: Vec<ColumnId> = versions.types().map(|ty| self.binder.column(ty)).collect();
+        let stored = table.columns.iter().map(|column| column.logical_type());
+        let types = stored.chain(versions.types().skip(table.columns.len()).map(Into::into));
+        let ids: Vec<ColumnId> = types.map(|ty| self.binder.typed_column(ty)).collect();
         let own = table.visible().map(|(ordinal, column)| (column.name.as_str(), ids[ordinal], column.ty));
         let period = versions.added_columns().iter().zip(&ids[table.columns.len()..]);
         let period =

@@ -31,7 +31,7 @@ impl ExprBinder<'_, '_> {
         // The arguments are bound here only for their types. An outer query must not count them as ungrouped columns.
         let captured: Vec<usize> = self.binder.outer.iter().map(|it| it.captures.len()).collect();
         let known_subqueries = self.binder.level.written_subqueries.take();
-        let args = self.located(&written.args);
+        let args = self.arguments(&written.args);
         self.binder.level.written_subqueries = known_subqueries;
         let chosen = self.binder.chosen(written, all, args?, at)?;
         self.binder.outer.iter_mut().zip(captured).for_each(|(outer, count)| outer.captures.truncate(count));
@@ -58,7 +58,7 @@ impl Binder<'_> {
         function: &Arc<Function>,
         args: Vec<Located>,
     ) -> Result<Vec<Located>> {
-        let call = self.chosen(written, std::slice::from_ref(function), args, 0)?;
+        let call = self.chosen(written, std::slice::from_ref(function), args.into(), 0)?;
         let mut values = call.ok_or_else(|| Error::internal("an aggregate that no longer fits"))?.args;
         // The first field gives FOREACH a list of targets, which makes it take the row apart.
         values.insert(0, Expr::bool(true));

@@ -1,6 +1,6 @@
 //! The expression, or the rows, of a call that is run.
 
-use super::{RoutineResolver, is_run};
+use super::RoutineResolver;
 use crate::bind::binder::Binder;
 use crate::bind::expressions::bodies::Call;
 use crate::bind::expressions::expr::Located;
@@ -18,19 +18,6 @@ use orrery_types::{CastContext, SqlType};
 use std::sync::Arc;
 
 impl Binder<'_> {
-    /// Whether inlining would not end, or would compute a volatile argument more or less than once.
-    pub(crate) fn must_run(&self, call: &Call) -> bool {
-        let function = &call.function;
-        let repeats =
-            |arg: &Expr| arg.effect_count() > 0 || arg.is_volatile() && (function.strict || function.is_set);
-        let is_recursive = self.calls.iter().any(|frame| frame.function == function.id);
-        (!crate::system::is_written(function.id) || function.language == Language::Plpgsql)
-            && (is_recursive
-                || self.shared.inlines_nothing
-                || call.args.iter().any(repeats)
-                || is_run(function))
-    }
-
     pub(crate) fn routine_call(&mut self, call: &Call, args: Vec<Expr>) -> Result<Expr> {
         if call.function.returns_trigger() {
             return Err(Error::new(
@@ -46,6 +33,7 @@ impl Binder<'_> {
         let routine = Routine {
             function: call.function.clone(),
             arg_types,
+            collation: self.collation_of(&args),
             result: call.result,
             fields: call.fields.clone(),
             transition_names: [None, None],
@@ -87,11 +75,12 @@ impl Binder<'_> {
         }
         let (args, column) = (vec![self.routine_call(call, args)?], self.column(call.result));
         let root = Logical::Series { function: Some(&routine::ROWS), args, column, position: 0 };
-        self.fields_as_columns(
+        let (root, columns) = self.fields_as_columns(
             root,
             (orrery_types::names::last(&call.function.name), column, call.result),
             call.fields.clone(),
-        )
+        )?;
+        Ok(self.with_result_types(call, root, columns))
     }
 
     /// A built-in function that needs a statement of its own, written as a routine.
@@ -122,6 +111,9 @@ impl Binder<'_> {
 
     /// In `column = stable_function($1)`, makes the call a subquery. It then runs once, and an index can be searched for its result.
     pub(crate) fn hoist_stable_calls(&mut self, condition: &mut Expr) {
+        if !self.reading.inlining.allows_subqueries() {
+            return;
+        }
         let has_columns = condition.has_columns();
         match condition {
             Expr::And(parts) => parts.iter_mut().for_each(|it| self.hoist_stable_calls(it)),

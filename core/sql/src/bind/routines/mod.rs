@@ -3,6 +3,7 @@
 pub(crate) mod aggregates;
 mod calls;
 mod host;
+pub(crate) mod inlining;
 mod operators;
 mod procedures;
 mod resolver;

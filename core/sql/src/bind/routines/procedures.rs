@@ -19,8 +19,8 @@ impl Binder<'_> {
         *self.level = Level::forbidding("CALL arguments");
         self.refuse_unbuilt_time_series(call, call.name.at)?;
         let (all, args) =
-            (self.names().functions_of_call(call), self.in_scope(&Rc::default()).located(&call.args)?);
-        let types: Vec<SqlType> = args.iter().map(|it| it.0.ty().base()).collect();
+            (self.names().functions_of_call(call), self.in_scope(&Rc::default()).arguments(&call.args)?);
+        let types: Vec<SqlType> = args.values.iter().map(|(arg, _)| arg.ty().base()).collect();
         let mut found = match self.chosen(
             call,
             &Vec::from_iter(all.iter().map(|it| with_outputs_as_arguments(it))),

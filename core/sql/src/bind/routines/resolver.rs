@@ -1,13 +1,14 @@
 //! The binder, as the interpreter of routines uses it.
 
 use crate::bind::binder::BindContext;
-use crate::bind::expressions::composite::{field_domains, shape_by_id};
+use crate::bind::expressions::logical_types::row_fields;
 use crate::bind::state::Level;
 use orrery_base::Result;
 use orrery_expr::Expr;
 use orrery_parse::Evaluation;
 use orrery_parse::ast::{self, Query, Select, SelectItem, SetExpr, TypeName};
 use orrery_pl::{Resolver, Statement, Type};
+use orrery_types::LogicalType;
 use orrery_types::catalog::{Catalog, FunctionParameter};
 use orrery_types::text::FormatSettings;
 use std::rc::Rc;
@@ -23,22 +24,8 @@ impl Resolver for RoutineResolver {
         Ok(Type { ty: meant.ty, domain: meant.domain.map(|it| it.id) })
     }
 
-    fn fields(&self, catalog: &Catalog, id: u32) -> Option<Vec<(String, Type)>> {
-        if let Some(table) = catalog.table_by_id(id) {
-            return Some(
-                table
-                    .visible()
-                    .map(|(_, it)| (it.name.clone(), Type { ty: it.assigned(), domain: it.domain }))
-                    .collect(),
-            );
-        }
-        let mut domains = field_domains(catalog, id).into_iter();
-        Some(
-            shape_by_id(catalog, id)?
-                .into_iter()
-                .map(|(name, ty)| (name, Type { ty, domain: domains.next().flatten().map(|it| it.id) }))
-                .collect(),
-        )
+    fn fields(&self, catalog: &Catalog, id: u32) -> Option<Vec<(String, LogicalType)>> {
+        row_fields(catalog, id)
     }
 
     fn expression(&self, catalog: &Catalog, statement: &Statement, format: FormatSettings) -> Option<Expr> {

@@ -1,7 +1,8 @@
 //! What a statement sees of the routine that it stands in: parameters, variables and transition tables.
 
 use crate::bind::binder::Binder;
-use crate::bind::expressions::composite::{Shape, field_use, shape_by_id};
+use crate::bind::expressions::composite::{Shape, field_use};
+use crate::bind::expressions::logical_types::row_fields;
 use crate::bind::stored::record::Meaning;
 use crate::bind::writes::DmlBinder;
 use orrery_base::{Error, Result, SqlState};
@@ -116,10 +117,11 @@ impl Binder<'_> {
         else {
             return None;
         };
-        let fields: Vec<Field> =
-            shape_by_id(self.catalog, id)?.into_iter().map(|(name, ty)| Field { name, ty }).collect();
-        let output: Vec<_> = fields.iter().map(|it| self.column(it.ty)).collect();
-        Some(Query { root: Logical::Working { working, columns: output.clone() }, output, fields })
+        let (fields, types): (Vec<_>, Vec<_>) = row_fields(self.catalog, id)?
+            .into_iter()
+            .map(|(name, ty)| (Field { name, ty: ty.ty.layout() }, ty))
+            .unzip();
+        Some(self.working_rows(working, fields, &types))
     }
 
     /// Converts the result of a query that is an expression of PL/pgSQL. Errors: 42601.

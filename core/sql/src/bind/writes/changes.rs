@@ -7,8 +7,9 @@ use crate::bind::queries::from::rename_fields;
 use crate::bind::writes::DmlBinder;
 use orrery_base::{Error, Result, TreeId};
 use orrery_parse::ast::{self, CommonTable};
-use orrery_plan::logical::{ColumnId, Logical, Query};
+use orrery_plan::logical::Query;
 use orrery_plan::{Change, Field, Member, Statement, With};
+use orrery_types::LogicalType;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -22,7 +23,7 @@ pub(crate) struct ChangeName {
     query: Arc<ast::Query>,
     working: usize,
     /// What it gives; `None`: a change without RETURNING.
-    fields: Option<Vec<Field>>,
+    fields: Option<(Vec<Field>, Vec<LogicalType>)>,
 }
 
 impl<'a> Binder<'a> {
@@ -67,6 +68,7 @@ impl<'a> Binder<'a> {
         part.shared.parameters.read.clone_from(&self.shared.parameters.read);
         part.shared.limits = self.shared.limits.clone();
         part.reading.format = self.reading.format;
+        part.reading.inlining = self.reading.inlining;
         part.shared.signature.clone_from(&self.shared.signature);
         part.shared.keys.are_wanted = self.shared.keys.are_wanted;
         part.shared.called.clone_from(&self.shared.called);
@@ -82,7 +84,7 @@ impl<'a> Binder<'a> {
         // Each part has copied the names of those before it.
         self.shared.limits.governor.spend(256 * self.shared.with.changes.len())?;
         self.shared.parameters.types.clone_from(&plan.param_types);
-        let fields = plan.fields().map(<[Field]>::to_vec);
+        let fields = plan.fields();
         let working = FIRST_WORKING + self.shared.with.changes.len();
         self.shared.with.change_names.push(ChangeName { query: definition.query.clone(), working, fields });
         self.shared.with.changes.push(LogicalChange { name: definition.name.text.clone(), working, plan });
@@ -105,13 +107,11 @@ impl<'a> Binder<'a> {
             }
             return Ok(None);
         };
-        let Some(fields) = fields else {
+        let Some((fields, types)) = fields else {
             let what = format!("WITH query \"{}\" without a RETURNING clause", definition.name.text);
             return Err(Error::unsupported(what).at(definition.name.at));
         };
-        let columns: Vec<ColumnId> = fields.iter().map(|field| self.column(field.ty)).collect();
-        let root = Logical::Working { working, columns: columns.clone() };
-        let mut query = Query { root, output: columns, fields };
+        let mut query = self.working_rows(working, fields, &types);
         if definition.change.is_some() {
             rename_fields(&mut query, &definition.name, &definition.columns)?;
         }

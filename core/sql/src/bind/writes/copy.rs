@@ -87,7 +87,7 @@ impl DmlBinder<'_, '_> {
     /// WHERE of COPY FROM. Errors: 0A000 for a subquery, 42803 for an aggregate, 42804.
     fn copied_rows(&mut self, table: &Table, scope: &TableScope, filter: &Tree) -> Result<Expr> {
         self.binder.level.forbidden = Some("COPY FROM WHERE conditions");
-        let predicate = self.binder.condition(&scope.scope, filter, "WHERE")?;
+        let predicate = self.binder.outside_plans().condition(&scope.scope, filter, "WHERE")?;
         self.binder.level.forbidden = None;
         if predicate.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
             let message = "cannot use subquery in COPY FROM WHERE condition";

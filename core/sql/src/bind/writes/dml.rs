@@ -74,7 +74,6 @@ impl DmlBinder<'_, '_> {
 
     fn insert_body(&mut self, insert: &ast::Insert) -> Result<BoundInsert> {
         let ast::Insert {
-            with: _,
             table: name,
             alias,
             columns,
@@ -83,6 +82,7 @@ impl DmlBinder<'_, '_> {
             overriding,
             on_conflict,
             returning,
+            ..
         } = insert;
         let Changed { table, scope, through, target } = match source {
             InsertSource::Materialized => {
@@ -126,7 +126,8 @@ impl DmlBinder<'_, '_> {
             },
         };
         let generated = self.binder.for_table(&table).generated(&scope)?;
-        let mut checks = self.binder.for_table(&table).checks(&scope)?;
+        let mut checks =
+            if insert.fills_new_table { Vec::new() } else { self.binder.for_table(&table).checks(&scope)? };
         let (mut below, mut view_checks) = (None, Vec::new());
         if let Some(through) = &through {
             view_checks = through.checks(&table, &scope)?;
@@ -324,9 +325,9 @@ impl DmlBinder<'_, '_> {
         items: Option<&[SelectItem]>,
     ) -> Result<Option<Returning>> {
         let Some(items) = items else { return Ok(None) };
-        let (exprs, fields) = self.returning_items(&scope.scope, items)?;
+        let Returning { exprs, fields, types } = self.returning_items(&scope.scope, items)?;
         let exprs = exprs.into_iter().map(|expr| scope.by_ordinal(expr, table)).collect();
-        Ok(Some(Returning { exprs, fields }))
+        Ok(Some(Returning { exprs, fields, types }))
     }
 
     pub(crate) fn update(&mut self, update: &ast::Update) -> Result<LogicalPlan> {
@@ -462,7 +463,7 @@ impl DmlBinder<'_, '_> {
             generated = self.binder.for_table(&table).generated(&scope)?;
         }
         if !assignments.is_empty() {
-            checks = self.binder.for_table(&table).checks(&scope)?;
+            checks = self.binder.for_table(&table).checks_of_update(&scope, &assignments)?;
             if let Some(through) = &through {
                 view_checks = through.checks(&table, &scope)?;
             }
@@ -499,14 +500,13 @@ impl DmlBinder<'_, '_> {
                 let mut extras = ExtraColumns { output: &mut output, fields: &mut fields };
                 let (below, placed) = self.append_new_values(root, &table, assignments, &mut extras);
                 root = below;
-                if let Some((exprs, _)) = &given {
+                if let Some(Returning { exprs, .. }) = &given {
                     self.append_returning_inputs(exprs, &scope, &mut extras);
                 }
                 placed
             }
         };
-        let returning =
-            given.map(|(exprs, fields)| self.returning_over_extras(exprs, fields, &scope, &output));
+        let returning = given.map(|given| self.returning_over_extras(given, &scope, &output));
         // Over one relation without subqueries and barriers, a row that changed meanwhile is evaluated again by itself.
         let recheck = (is_alone && !has_barrier && self.binder.shared.statement.subqueries.is_empty())
             .then_some(recheck);

@@ -210,6 +210,7 @@ impl DmlBinder<'_, '_> {
         let returning = change.returning.map(|it| Returning {
             exprs: it.exprs.iter().map(|it| placed(it, false)).collect(),
             fields: it.fields.clone(),
+            types: it.types.clone(),
         });
         let places = member.columns.iter().map(|column| {
             let is_it = |at: &usize| !table.columns[*at].hidden && table.columns[*at].name == column.name;

@@ -195,6 +195,7 @@ impl Binder<'_> {
         let routine = Routine {
             function,
             arg_types: Vec::new(),
+            collation: Default::default(),
             result: SqlType::Record(table.id.0),
             fields: None,
             transition_names: kind.transition_names.clone(),

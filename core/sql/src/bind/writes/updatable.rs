@@ -173,7 +173,8 @@ impl DmlBinder<'_, '_> {
     ) -> Result<(Changed, Vec<Field>, Vec<Expr>, Option<Expr>)> {
         let below = self.changed((name, false), alias, verb)?;
         let first_subquery = self.binder.shared.statement.subqueries.len();
-        let (exprs, fields) = self.binder.unshown_items(&below.scope.scope, &select.items)?;
+        let orrery_plan::Returning { exprs, fields, .. } =
+            self.binder.unshown_items(&below.scope.scope, &select.items)?;
         if self.binder.shared.statement.subqueries.len() > first_subquery {
             return Err(Error::unsupported("changes through a view with a subquery among its columns"));
         }

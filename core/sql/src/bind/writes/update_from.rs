@@ -113,8 +113,7 @@ impl DmlBinder<'_, '_> {
     /// RETURNING over the changed row, with what follows it in the source.
     pub(crate) fn returning_over_extras(
         &self,
-        exprs: Vec<Expr>,
-        fields: Vec<Field>,
+        Returning { exprs, fields, types }: Returning,
         scope: &TableScope,
         output: &[ColumnId],
     ) -> Returning {
@@ -125,7 +124,7 @@ impl DmlBinder<'_, '_> {
             Some(Expr::Column { id: place?, ty: self.binder.shared.statement.columns[id].ty })
         };
         let exprs = exprs.into_iter().map(|it| scope.expanded(it).replace_columns(&placed)).collect();
-        Returning { exprs, fields }
+        Returning { exprs, fields, types }
     }
 }
 

@@ -98,8 +98,18 @@ impl<'t> Printer<'t> {
     }
 
     fn insert(&mut self, insert: &'t Insert) {
-        let Insert { with, table, alias, columns, parts, source, overriding, on_conflict, returning } =
-            insert;
+        let Insert {
+            with,
+            table,
+            alias,
+            columns,
+            parts,
+            source,
+            overriding,
+            on_conflict,
+            returning,
+            fills_new_table: _,
+        } = insert;
         self.with(with);
         self.target("INSERT INTO ", table, false, alias.as_ref());
         self.inserted_columns(columns, parts, *overriding);

@@ -1,0 +1,143 @@
+//! The uses of a WITH query. It is put in place of each use, where that cannot be noticed. A volatile one that is used twice runs
+//! once: as a part of the statement if it stands in the statement's own WITH, and otherwise as a subquery.
+
+use super::from::{is_volatile, rename_fields};
+use crate::bind::binder::Binder;
+use crate::bind::state::{Cte, Level};
+use orrery_base::{Error, Result, SqlState};
+use orrery_parse::ast::{CommonTable, Name};
+use orrery_plan::logical::{FIRST_SUBQUERY_ROWS, Logical, Query};
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// Identifies a WITH query over several attempts to bind a statement, each of which parses the views anew.
+#[derive(Clone, PartialEq)]
+pub(crate) struct CteName {
+    view: Option<u32>,
+    name: String,
+    at: u32,
+}
+
+/// The subquery that has the rows of a WITH query.
+#[derive(Clone)]
+pub(crate) struct SharedRows {
+    subquery: usize,
+    fields: Vec<orrery_plan::Field>,
+    types: Vec<orrery_types::LogicalType>,
+}
+
+impl Binder<'_> {
+    /// The rows of a WITH query whose name stands at `at`.
+    pub(crate) fn cte_query(&mut self, position: usize, at: u32) -> Result<Query> {
+        self.shared.limits.governor.spend(self.ctes.len())?;
+        let cte = self.ctes[position].clone();
+        let Cte { definition, visible, outer_count, rows } = &*cte;
+        if let Some(SharedRows { subquery, fields, types }) = rows {
+            return Ok(self.working_rows(FIRST_SUBQUERY_ROWS + subquery, fields.clone(), types));
+        }
+        if let Some(query) = self.rows_of_part(definition)? {
+            return Ok(query);
+        }
+        if let Some(query) = self.working_table(position, &Name { at, text: definition.name.text.clone() })? {
+            return Ok(query);
+        }
+        // A recursive query sees its own name, the others only those before.
+        let visible = if definition.recursive { position + 1 } else { *visible };
+        // Nor does it see the queries between its definition and this use.
+        let between = *outer_count..self.outer.len();
+        let mut child = Binder {
+            ctes: &mut self.ctes[..visible].to_vec(),
+            hidden: &[self.hidden, &[between]].concat(),
+            level: &mut Level::default(),
+            nullable_outside_count: self.nullable_count,
+            ..self.child()
+        };
+        let first_subquery = child.shared.statement.subqueries.len();
+        let mut query = match definition.recursive {
+            true => child.recursive_query(position, definition)?,
+            false => child.query(&definition.query)?,
+        };
+        let mut parts = self.shared.statement.subqueries[first_subquery..].iter().chain([&query]);
+        if self.shared.with.uses.add(&definition.query) > 1 && parts.any(|part| is_volatile(&part.root)) {
+            self.compute_once_next_time(definition)?;
+        }
+        rename_fields(&mut query, &definition.name, &definition.columns)?;
+        Ok(query)
+    }
+
+    /// Rows that the executor has at hand under a number.
+    pub(crate) fn working_rows(
+        &mut self,
+        working: usize,
+        fields: Vec<orrery_plan::Field>,
+        types: &[orrery_types::LogicalType],
+    ) -> Query {
+        let output = Vec::from_iter(types.iter().map(|ty| self.typed_column(ty.clone())));
+        Query { root: Logical::Working { working, columns: output.clone() }, output, fields }
+    }
+
+    /// Errors: 0A000, after which the statement is bound again if that can help.
+    fn compute_once_next_time(&self, definition: &CommonTable) -> Result<()> {
+        let uses = &self.shared.with.uses;
+        if self.shared.with.own.iter().any(|own| Arc::ptr_eq(own, &definition.query)) {
+            uses.repeat(&definition.query);
+            return Err(used_twice(definition));
+        }
+        let is_news = match self.calls.last() {
+            // Each call computes the rows anew.
+            Some(frame) => uses.functions.call_from_now_on(frame.function),
+            None => {
+                let name = self.cte_name(definition);
+                let is_news = !uses.computed_once.borrow().contains(&name);
+                uses.computed_once.borrow_mut().extend(is_news.then_some(name));
+                is_news
+            }
+        };
+        if !is_news && !uses.needs_attempt.get() {
+            return Err(used_twice(definition));
+        }
+        uses.needs_attempt.set(true);
+        Ok(())
+    }
+
+    /// Makes a subquery of the WITH query that was defined last, if an earlier attempt has found that it must run once.
+    /// Errors: 0A000 if it depends on an outer row.
+    pub(crate) fn compute_once_if_needed(&mut self, definition: &CommonTable) -> Result<()> {
+        let is_needed = self
+            .shared
+            .with
+            .uses
+            .computed_once
+            .borrow()
+            .iter()
+            .any(|name| *name == self.cte_name(definition));
+        if !is_needed || !self.calls.is_empty() || !self.shared.with.recursions.is_empty() {
+            return Ok(());
+        }
+        let position = self.ctes.len() - 1;
+        let all_outer = 0..self.outer.len();
+        let bound = Binder { hidden: std::slice::from_ref(&all_outer), ..self.child() }
+            .cte_query(position, definition.name.at);
+        let query = bound.map_err(|error| match error.code() {
+            SqlState::UNDEFINED_COLUMN | SqlState::UNDEFINED_TABLE => used_twice(definition),
+            _ => error,
+        })?;
+        let types = self.column_types(&query.output);
+        let fields = query.fields.clone();
+        Rc::make_mut(&mut self.ctes[position]).rows =
+            Some(SharedRows { subquery: self.subquery(query), fields, types });
+        Ok(())
+    }
+
+    fn cte_name(&self, definition: &CommonTable) -> CteName {
+        CteName {
+            view: self.views.last().copied(),
+            name: definition.name.text.clone(),
+            at: definition.name.at,
+        }
+    }
+}
+
+fn used_twice(definition: &CommonTable) -> Error {
+    Error::unsupported("a volatile WITH query used twice").at(definition.name.at)
+}
