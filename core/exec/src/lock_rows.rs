@@ -107,6 +107,8 @@ impl LockRows {
                 }
                 Some(bytes)
             }
+            // A cursor comes to a row that a later statement of its own transaction has deleted.
+            Newest::Gone if context.environment.has_deleted(tree, key) => return Ok(None),
             Newest::Gone => None,
         };
         // A row that left its partition is found again when the statement restarts.

@@ -98,6 +98,16 @@ impl SpoolWriter {
         if self.pending.len() >= SEGMENT_BYTES { self.end_segment(cx).await } else { Ok(()) }
     }
 
+    pub fn row_count(&self) -> u64 {
+        self.spool.row_count
+    }
+
+    /// The rows so far. Errors: as [`SpoolWriter::push`]. Suspends.
+    pub async fn written(&mut self, cx: &Cx) -> Result<&Spool> {
+        self.end_segment(cx).await?;
+        Ok(&self.spool)
+    }
+
     /// Ends the writing. Errors: as [`SpoolWriter::push`]. Suspends.
     pub async fn finish(mut self, cx: &Cx) -> Result<Spool> {
         self.end_segment(cx).await?;

@@ -1,6 +1,7 @@
 //! The instruction loop, jumps and FOR loops.
 
 use crate::instance::Call;
+use crate::query_loop::QueryLoop;
 use crate::scalar::integer;
 use crate::statements::Rows;
 use crate::variables::{RowType, fields_of};
@@ -32,7 +33,7 @@ pub(crate) enum Control<'a> {
 
 pub(crate) enum Progress {
     Range { next: i64, last: i64, step: i64 },
-    Rows(Rows),
+    Query(Box<QueryLoop>),
     Cursor(String),
     Values(std::vec::IntoIter<Datum>, SqlType),
 }
@@ -194,7 +195,7 @@ impl<'a> Call<'a> {
                 }
                 Progress::Range { next, last, step: if *is_reverse { -step } else { step } }
             }
-            LoopSource::Query(source) => Progress::Rows(Rows::of(self.run_source(source).await?)?),
+            LoopSource::Query(source) => Progress::Query(Box::new(self.begin_query_loop(source).await?)),
             LoopSource::Cursor(cursor) => Progress::Cursor(self.cursor_name(*cursor)?),
             LoopSource::Array(array, slice) => match self.evaluate(*array, SqlType::Unknown.into()).await? {
                 (Datum::Array(array), ty) => slices(Arc::unwrap_or_clone(array), ty, *slice)?,
@@ -240,7 +241,9 @@ impl<'a> Call<'a> {
                 *has_run = true;
                 return self.assign_element(targets, value, ty).await.map(|()| true);
             }
-            Some(Control::Loop(Progress::Rows(rows), _)) => (rows.next().await?, rows.row_type.clone()),
+            Some(Control::Loop(Progress::Query(query), _)) => {
+                (query.next(self.host).await?, query.rows.row_type.clone())
+            }
             Some(Control::Loop(Progress::Cursor(name), _)) => {
                 let name = name.clone();
                 let mut rows = Rows::of(self.fetch(name, FetchStep::Forward(1), false).await?)?;
@@ -248,6 +251,8 @@ impl<'a> Call<'a> {
             }
             _ => return Err(Error::internal("a loop is missing from the control stack")),
         };
+        // A function in the query may have changed a definition.
+        self.follow_catalog();
         let (has_row, Some(Control::Loop(_, has_run))) = (row.is_some(), self.stack.last_mut()) else {
             return Ok(false);
         };

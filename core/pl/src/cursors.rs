@@ -2,6 +2,7 @@
 
 use crate::control::{Control, Progress};
 use crate::instance::Call;
+use crate::query_loop::QueryLoop;
 use crate::statements::{INVALID_CURSOR_DEFINITION, Rows};
 use crate::{Output, Statement};
 use orrery_base::{Error, Result, SqlState};
@@ -104,7 +105,8 @@ impl Call<'_> {
         for depth in 0..self.stack.len() {
             if let Control::Loop(Progress::Cursor(name), _) = &self.stack[depth] {
                 let rest = self.fetch(name.clone(), FetchStep::Forward(i64::MAX), false).await?;
-                self.stack[depth] = Control::Loop(Progress::Rows(Rows::of(rest)?), true);
+                self.stack[depth] =
+                    Control::Loop(Progress::Query(Box::new(QueryLoop::new(Rows::of(rest)?, None))), true);
             }
         }
         self.host.end_transaction(commits, chain).await?;

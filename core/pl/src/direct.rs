@@ -1,7 +1,7 @@
 //! Runs a routine that only computes, on the caller's stack and without a session.
 
 use crate::instance::Call;
-use crate::{Host, Instance, Location, Output, Resolver, Statement};
+use crate::{Host, Instance, Location, Output, QueryHandle, Resolver, Statement};
 use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Error, Governor, Result, SqlState};
 use orrery_expr::functions::{EvalContext, Running};
@@ -172,6 +172,19 @@ impl Host for NoSession<'_> {
         _: Vec<Datum>,
         _: Location,
     ) -> BoxFuture<'a, Result<Output>> {
+        self.refuse()
+    }
+
+    fn open<'a>(
+        &'a mut self,
+        _: &'a mut Statement,
+        _: Vec<Datum>,
+        _: Location,
+    ) -> BoxFuture<'a, Result<(Output, Option<QueryHandle>)>> {
+        self.refuse()
+    }
+
+    fn pull(&mut self, _: QueryHandle) -> BoxFuture<'_, Result<Option<Batch>>> {
         self.refuse()
     }
 

@@ -42,6 +42,17 @@ pub trait Host: Send + Sync {
         values: Vec<Datum>,
         from: Location,
     ) -> BoxFuture<'a, Result<Output>>;
+    /// Runs the statement of a FOR loop. It may return only the first rows, and the query for the others.
+    fn open<'a>(
+        &'a mut self,
+        statement: &'a mut Statement,
+        values: Vec<Datum>,
+        from: Location,
+    ) -> BoxFuture<'a, Result<(Output, Option<QueryHandle>)>>;
+
+    /// The next rows of such a query.
+    fn pull(&mut self, query: QueryHandle) -> BoxFuture<'_, Result<Option<Batch>>>;
+
     /// Adds rows to the result of a set-returning function.
     fn emit(&mut self, rows: Batch) -> BoxFuture<'_, Result<()>>;
     fn begin_subtransaction(&mut self);
@@ -56,6 +67,9 @@ pub trait Host: Send + Sync {
     /// The value of a setting, if it was set.
     fn setting(&self, name: &str) -> Option<String>;
 }
+
+/// A query that the host has begun. Dropping it ends the query.
+pub type QueryHandle = Arc<dyn Any + Send + Sync>;
 
 pub struct Statement {
     pub parsed: Arc<Parsed>,

@@ -13,12 +13,13 @@ mod fragments;
 mod host;
 mod instance;
 mod integers;
+mod query_loop;
 mod results;
 mod scalar;
 mod statements;
 mod variables;
 
 pub use direct::Direct;
-pub use host::{Host, Location, Output, Resolver, RowSource, Statement};
+pub use host::{Host, Location, Output, QueryHandle, Resolver, RowSource, Statement};
 pub use instance::Instance;
 pub use variables::Type;

@@ -38,6 +38,12 @@ impl Rows {
         Ok(Rows { source, row_type, batch: Batch { columns: Vec::new(), row_count: 0 }, position: 0 })
     }
 
+    /// Adds rows after the last one was read.
+    pub(crate) fn go_on_with(&mut self, batch: Batch) {
+        self.batch = batch;
+        self.position = 0;
+    }
+
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<Datum>>> {
         while self.position == self.batch.row_count {
             let Some(batch) = self.source.next().await? else { return Ok(None) };
@@ -119,6 +125,14 @@ impl Call<'_> {
             return self.run_fragment(*id).await;
         }
         let (statements, values) = self.statements_of(source).await?;
+        self.run_statements(statements, values).await
+    }
+
+    pub(crate) async fn run_statements(
+        &mut self,
+        statements: Vec<Statement>,
+        values: Vec<Datum>,
+    ) -> Result<Output> {
         let mut output = Output { command: "", row_count: 0, rows: None };
         for mut statement in statements {
             output = self.run_statement(&mut statement, values.clone()).await?;

@@ -65,7 +65,7 @@ pub use scrub::erasure::{DeleteLog, ERASURES_TREE, ErasedRows, Erasure};
 pub use store::Store;
 pub use tiering::TierProblems;
 pub use txn::Txn;
-pub use txn::nested::SuspendedStatement;
+pub use txn::nested::{PausedStatement, SuspendedStatement};
 pub use txn::observer::KeyObserver;
 pub use txn::timeline::{Phase, PhaseInterval, PhaseTimer, Timeline};
 pub use txn::two_phase::{PREPARED_TREE, PreparedTxn};

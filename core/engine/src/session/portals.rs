@@ -2,7 +2,7 @@
 //! names becomes a cursor.
 
 use crate::session::Session;
-use crate::state::cursors::{Cursor, Declaration, Position};
+use crate::state::cursors::{Cursor, CursorRows, Declaration, Position};
 use crate::state::prepared::Prepared;
 use crate::statement::result::Rows;
 use orrery_base::Result;
@@ -66,7 +66,7 @@ impl Session {
                 declaration,
                 fields,
                 keys: Vec::new(),
-                rows,
+                rows: CursorRows::All(rows),
                 place,
                 passed_count: sent_count as i64,
                 current: None,

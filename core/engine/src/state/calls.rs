@@ -27,6 +27,8 @@ pub(crate) struct CallScope {
     pub(crate) may_commit: bool,
     /// A call that the statement made has failed, so its error is no reason to restart.
     pub(crate) has_failed: bool,
+    /// The statement is the query of a FOR loop, and may be left in here instead of being run.
+    pub(crate) loop_query: Option<Arc<super::open_query::OpenQuery>>,
 }
 
 /// One call.

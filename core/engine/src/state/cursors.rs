@@ -1,18 +1,18 @@
-//! SQL cursors: the materialized rows of a query and a position among them.
+//! SQL cursors: the rows of a query and a position among them.
 //!
-//! - DECLARE runs the query to its end, so the rows are those of its snapshot. Rows that do not fit in memory
-//!   spill to a temporary file.
+//! - A cursor keeps the rows that it has read, since it may go back. Those that do not fit in memory spill to a temporary file.
 //! - A cursor without WITH HOLD ends with its transaction, and ROLLBACK TO closes the cursors declared after
 //!   the savepoint. A cursor WITH HOLD belongs to the session once its transaction has committed.
 
+use super::open_query::OpenQuery;
 use arrow_array::cast::AsArray;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SqlState};
-use orrery_exec::spool::Spool;
+use orrery_exec::spool::{Spool, SpoolWriter};
 use orrery_parse::ast::{Declare, FetchStep, RowKeys};
 use orrery_plan::Field;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 /// The cursors of a session.
 #[derive(Default)]
@@ -22,6 +22,8 @@ pub(crate) struct Cursors {
     pub(crate) count: u64,
     /// How many it had declared at the savepoint of the latest ROLLBACK TO.
     pub(crate) kept_count: u64,
+    /// The queries of cursors and FOR loops that may not have ended.
+    pub(crate) queries: Vec<Weak<OpenQuery>>,
 }
 
 /// A cursor's DECLARE statement and the time at which it ran.
@@ -35,7 +37,7 @@ pub(crate) struct Cursor {
     pub(crate) fields: Vec<Field>,
     /// For WHERE CURRENT OF: each table's id, and the hidden column after `fields` that holds its row keys.
     pub(crate) keys: Vec<(u32, usize)>,
-    pub(crate) rows: Arc<Spool>,
+    pub(crate) rows: CursorRows,
     pub(crate) place: Position,
     /// The rows before `rows`, which it sent while it was a portal.
     pub(crate) passed_count: i64,
@@ -48,8 +50,19 @@ pub(crate) struct Cursor {
     pub(crate) serial: u64,
 }
 
+pub(crate) enum CursorRows {
+    All(Arc<Spool>),
+    First {
+        read: Box<SpoolWriter>,
+        rest: Arc<OpenQuery>,
+    },
+    /// A fetch is under way, or has failed.
+    Unusable,
+}
+
 /// A cursor's position among its rows.
 pub(crate) struct Position {
+    /// How many rows have been read. Unless that is all of them, no step may go beyond.
     pub(crate) row_count: i64,
     /// 0 is before the first row, `1..=row_count` is on a row, and `row_count + 1` is after the last.
     pub(crate) position: i64,
@@ -85,9 +98,14 @@ impl Cursors {
         self.open.values().any(|it| it.hold && !it.kept)
     }
 
+    /// Closes the cursors without WITH HOLD, when the transaction will run no further statement of its client.
+    pub(crate) fn close_unheld(&mut self) {
+        self.open.retain(|_, cursor| cursor.hold);
+    }
+
     /// Closes the cursors without WITH HOLD after a commit.
     pub(crate) fn committed(&mut self) {
-        self.open.retain(|_, cursor| cursor.hold);
+        self.close_unheld();
         self.open.values_mut().for_each(|cursor| cursor.kept = true);
     }
 
@@ -109,21 +127,34 @@ impl Cursors {
     }
 }
 
-impl Cursor {
+impl Position {
     /// Reads the keys of the current row, by table. Returns `None` if the cursor is not on a row.
-    pub(crate) async fn keys_here(&self, cx: &Cx) -> Result<Option<RowKeys>> {
-        if !(1..=self.place.row_count).contains(&self.place.position) {
+    pub(crate) async fn keys_here(
+        &self,
+        cx: &Cx,
+        rows: &Spool,
+        keys: &[(u32, usize)],
+    ) -> Result<Option<RowKeys>> {
+        if !(1..=self.row_count).contains(&self.position) {
             return Ok(None);
         }
-        let row = self.rows.rows(cx, self.place.position as u64 - 1, 1).await?;
+        let row = rows.rows(cx, self.position as u64 - 1, 1).await?;
         let key = |(table, column): &(u32, usize)| {
             (*table, row.columns[*column].as_binary::<i32>().value(0).to_vec())
         };
-        Ok(Some(self.keys.iter().map(key).collect()))
+        Ok(Some(keys.iter().map(key).collect()))
     }
-}
 
-impl Position {
+    /// How many rows must have been read before a step.
+    pub(crate) fn needed_for(&self, step: FetchStep) -> i64 {
+        match step {
+            FetchStep::Forward(count) | FetchStep::Relative(count) => self.position.saturating_add(count),
+            FetchStep::Backward(count) => self.position.saturating_sub(count),
+            FetchStep::Absolute(..0) => i64::MAX,
+            FetchStep::Absolute(row) => row,
+        }
+    }
+
     /// Moves the cursor and returns the rows that the step yields.
     pub(crate) fn step(&mut self, step: FetchStep) -> Result<RowRange> {
         let end = self.row_count + 1;

@@ -27,6 +27,7 @@ pub(crate) mod mailbox;
 pub(crate) mod monitoring;
 pub(crate) mod notices;
 pub(crate) mod notifications;
+pub(crate) mod open_query;
 pub(crate) mod params;
 pub(crate) mod plan_cache;
 pub(crate) mod prepared;

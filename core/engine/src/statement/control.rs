@@ -103,7 +103,7 @@ async fn run_immediate(
         Control::FinishPrepared { name, commits } => {
             Box::pin(super::two_phase::finish(session, cx, state, name, *commits)).await?
         }
-        Control::Fetch(fetch) => return cursors::fetch(session, cx, state, fetch).await,
+        Control::Fetch(fetch) => return Box::pin(cursors::fetch(session, cx, state, fetch)).await,
         Control::Close(name) => cursors::close(state, name.as_deref())?,
         Control::Savepoint(name) => {
             savepoint(state, name)?;
@@ -209,6 +209,7 @@ fn check_access_mode(state: &StateGuard, modes: &TransactionModes) -> Result<()>
 
 pub(super) async fn commit(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) -> Result<Tag> {
     let mut checked = check_deferred(session, cx, state).await;
+    state.cursors.close_unheld();
     if checked.is_ok() {
         checked = on_commit::apply_in_block(session, cx, state).await;
     }

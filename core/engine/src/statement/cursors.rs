@@ -1,21 +1,22 @@
 //! DECLARE, FETCH, MOVE, CLOSE and WHERE CURRENT OF. The cursors themselves are in [`crate::state::cursors`].
 
-use crate::state::cursors::{Cursor, Declaration, Position, RowRange};
+use crate::state::cursors::{Cursor, CursorRows, Declaration, Position, RowRange};
 use crate::state::params::Params;
 use crate::state::prepared::{Prepared, Ready};
-use crate::state::session::{SessionHandle, SessionState};
-use crate::statement::bind;
+use crate::state::session::{SessionHandle, SessionState, StateGuard};
 use crate::statement::result::{Execution, Link, Rows, Tag};
-use crate::statement::run::Running;
-use crate::statement::spool::SpoolReader;
+use crate::statement::run::{self, Running};
+use crate::statement::spool::{self, SpoolReader};
+use crate::statement::{bind, on_demand, privileges};
 use orrery_base::{Cx, Error, Result, SqlState};
+use orrery_exec::spool::{Spool, SpoolWriter};
 use orrery_parse::ast::{self, Declare, ExprKind, Fetch, FetchStep};
 use orrery_parse::{Parsed, shift};
 use orrery_plan::{Field, Statement};
 use orrery_sql::bind::{Bound, Control, KEY_OF};
 use std::sync::Arc;
 
-/// DECLARE: runs the query to its end. Errors: 25P01 outside of a block, 42P03, 53100, and those of the
+/// DECLARE. Errors: 25P01 outside of a block, 42P03, 53100, and those of the
 /// query.
 pub(crate) async fn declare(
     running: &mut Running<'_>,
@@ -62,24 +63,27 @@ pub(crate) async fn declare(
     let Bound::Dml(Statement::Query(plan)) = &*ready.bound else {
         return Err(Error::unsupported("DECLARE CURSOR of a change in WITH"));
     };
-    let context = running.context(&ready.catalog, &plan.param_types, &values)?;
     let (keys, fields): (Vec<_>, Vec<_>) =
         plan.root.fields.iter().cloned().enumerate().partition(|(_, field)| field.name.starts_with(KEY_OF));
     let fields: Vec<Field> = fields.into_iter().map(|it| it.1).collect();
     let table = |name: &str| name.strip_prefix(KEY_OF)?.parse::<u32>().ok();
     let keys = keys.into_iter().filter_map(|(place, field)| Some((table(&field.name)?, place))).collect();
-    let rows = Arc::new(running.spooled(plan, &context).await.map_err(shifted)?);
+    let (row_count, rows) = if !hold && running.can_pause(plan) {
+        let rest = Arc::default();
+        running.pause(plan, &ready, &values, &rest)?;
+        (0, CursorRows::First { read: Box::new(spool::writer(running.state, &running.session.db)), rest })
+    } else {
+        let context = running.context(&ready.catalog, &plan.param_types, &values)?;
+        let all = running.spooled(plan, &context).await.map_err(shifted)?;
+        (all.row_count() as i64, CursorRows::All(Arc::new(all)))
+    };
     let cursors = &mut running.state.cursors;
     cursors.count += 1;
     let cursor = Cursor {
         declaration: Arc::new(Declaration { statement: declare.clone(), declared_at: running.cx.now() }),
         fields,
         keys,
-        place: Position {
-            row_count: rows.row_count() as i64,
-            position: 0,
-            forward_only: *scroll == Some(false),
-        },
+        place: Position { row_count, position: 0, forward_only: *scroll == Some(false) },
         rows,
         passed_count: 0,
         current: None,
@@ -91,14 +95,72 @@ pub(crate) async fn declare(
     Ok(Execution::Done(Tag::command("DECLARE CURSOR")))
 }
 
+fn lacks_rows(cursor: &Cursor, step: FetchStep) -> bool {
+    matches!(cursor.rows, CursorRows::First { .. }) && cursor.place.needed_for(step) > cursor.place.row_count
+}
+
+/// Runs a cursor's query as far as a FETCH or a MOVE goes. Errors: 34000, and the query's.
+pub(super) async fn read_for(running: &mut Running<'_>, fetch: &Fetch) -> Result<()> {
+    let cursor = running.state.cursors.find(&fetch.name.text)?;
+    if !lacks_rows(cursor, fetch.step) {
+        return Ok(());
+    }
+    let needed = cursor.place.needed_for(fetch.step) as u64;
+    let serial = cursor.serial;
+    let CursorRows::First { mut read, rest } = std::mem::replace(&mut cursor.rows, CursorRows::Unusable)
+    else {
+        return Err(on_demand::unusable());
+    };
+    while read.row_count() < needed
+        && let Some(batch) = running.pull(&rest).await?
+    {
+        read.push(running.cx, batch).await?;
+    }
+    let row_count = read.row_count();
+    let rows = if row_count < needed {
+        CursorRows::All(Arc::new(read.finish(running.cx).await?))
+    } else {
+        CursorRows::First { read, rest }
+    };
+    // A function in the query may have closed the cursor, and declared another of its name.
+    let cursor = running.state.cursors.find(&fetch.name.text)?;
+    if cursor.serial != serial {
+        return Err(on_demand::unusable());
+    }
+    cursor.place.row_count = row_count as i64;
+    cursor.rows = rows;
+    Ok(())
+}
+
+/// [`read_for`] as a statement of the client.
+async fn read_in_block(
+    session: &SessionHandle,
+    cx: &Cx,
+    state: &mut StateGuard,
+    fetch: &Fetch,
+) -> Result<()> {
+    let mut scope = run::scope(session, cx, state)?;
+    let mut running =
+        Running { session, cx, state, scope: &mut scope, deadline: cx.deadline(), is_implicit: false };
+    read_for(&mut running, fetch).await.map_err(|error| privileges::redacted(&scope.own, error))?;
+    if let Some(block) = &mut state.explicit {
+        block.own = scope.own;
+    }
+    Ok(())
+}
+
 /// FETCH and MOVE. Errors: 34000, 55000 when the cursor goes forward only.
 pub(crate) async fn fetch(
     session: &SessionHandle,
     cx: &Cx,
-    state: &mut SessionState,
+    state: &mut StateGuard,
     fetch: &Fetch,
 ) -> Result<Execution> {
     let Fetch { name, step, moves } = fetch;
+    if lacks_rows(state.cursors.find(&name.text)?, *step) {
+        read_in_block(session, cx, state, fetch).await?;
+    }
+    let copy = spool::writer(state, &session.db);
     let format = state.settings.format;
     let cursor = state.cursors.find(&name.text)?;
     let step = match *step {
@@ -108,14 +170,30 @@ pub(crate) async fn fetch(
         FetchStep::Absolute(row @ 1..) => FetchStep::Absolute(row - cursor.passed_count),
         step => step,
     };
+    let (rows, all) = match &mut cursor.rows {
+        CursorRows::All(all) => (&**all, Some(all.clone())),
+        CursorRows::First { read, .. } => (read.written(cx).await?, None),
+        CursorRows::Unusable => return Err(on_demand::unusable()),
+    };
     let range = cursor.place.step(step)?;
-    cursor.current = cursor.keys_here(cx).await?;
+    cursor.current = cursor.place.keys_here(cx, rows, &cursor.keys).await?;
     if *moves {
         return Ok(Execution::Done(Tag::rows("MOVE", range.count)));
     }
     let link = Link::detached(session, format);
     let tag = Tag::rows("FETCH", range.count);
-    Ok(Execution::Rows(Rows::of_spool_reader(reader(cursor, &range), cursor.fields.clone(), tag, link)))
+    let RowRange { first, count, backward } = range;
+    let first_row = (first - 1).max(0) as u64;
+    let (spool, row) = match all {
+        Some(all) => (all, first_row),
+        // The result may be read after the cursor has grown, so it gets its own rows.
+        None => {
+            let lowest = if backward { first_row - count.saturating_sub(1) } else { first_row };
+            (Arc::new(copied(cx, rows, lowest..lowest + count, copy).await?), first_row - lowest)
+        }
+    };
+    let reader = SpoolReader { spool, row, count, backward, column_count: cursor.fields.len(), error: None };
+    Ok(Execution::Rows(Rows::of_spool_reader(reader, cursor.fields.clone(), tag, link)))
 }
 
 /// Rewrites `WHERE CURRENT OF` to carry the keys of the cursor's current row. Returns `None` if the statement
@@ -159,8 +237,16 @@ pub(crate) fn close(state: &mut SessionState, name: Option<&str>) -> Result<Tag>
     }
 }
 
-fn reader(cursor: &Cursor, range: &RowRange) -> SpoolReader {
-    let RowRange { first, count, backward } = *range;
-    let (spool, row) = (cursor.rows.clone(), (first - 1).max(0) as u64);
-    SpoolReader { spool, row, count, backward, column_count: cursor.fields.len(), error: None }
+async fn copied(
+    cx: &Cx,
+    rows: &Spool,
+    mut range: std::ops::Range<u64>,
+    mut copy: SpoolWriter,
+) -> Result<Spool> {
+    while !range.is_empty() {
+        let batch = rows.rows(cx, range.start, range.end - range.start).await?;
+        range.start += batch.row_count as u64;
+        copy.push(cx, batch).await?;
+    }
+    copy.finish(cx).await
 }

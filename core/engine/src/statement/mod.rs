@@ -19,6 +19,7 @@ pub(crate) mod execute_many;
 pub(crate) mod explain;
 pub(crate) mod fast_path;
 mod hooks;
+mod on_demand;
 
 mod cached;
 pub(crate) mod maintained;

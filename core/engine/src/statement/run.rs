@@ -425,6 +425,7 @@ impl Running<'_> {
         ready: &Ready,
         params: &Params,
     ) -> Result<Execution> {
+        let loop_query = self.scope.calls.loop_query.take();
         if let (true, Bound::Dml(statement)) = (ready.is_exact, &*ready.bound) {
             let context = self.context(&ready.catalog, &[], &[])?;
             params.check_exact(&context, param_types(statement))?;
@@ -452,6 +453,12 @@ impl Running<'_> {
         match &*ready.bound {
             Bound::Dml(Statement::Query(plan)) if let Some(command) = prepared.procedure_tag() => {
                 Box::pin(self.run_procedure(plan, ready, values, command)).await
+            }
+            Bound::Dml(Statement::Query(plan))
+                if let Some(open) = &loop_query
+                    && self.can_pause(plan) =>
+            {
+                Box::pin(self.open_for_loop(plan, ready, values, open)).await
             }
             Bound::Dml(statement) => {
                 self.dml(statement, ready, values).await.map_err(|error| with_schema(error, &ready.catalog))
@@ -710,6 +717,9 @@ impl Running<'_> {
     /// Applies DDL that was bound under `catalog`. Errors: 55006 if a changed table has deferred checks
     /// pending.
     pub(crate) async fn change_schema(&mut self, ddl: &Ddl, catalog: &Arc<Catalog>) -> Result<()> {
+        if !matches!(ddl, Ddl::CreateTable(_)) {
+            self.finish_open_queries().await?;
+        }
         let context = self.context(catalog, &[], &[])?;
         if let Some(deferred) = context.deferred.as_ref().filter(|it| !it.is_empty()) {
             for table in ddl.changed_tables() {

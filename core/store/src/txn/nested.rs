@@ -15,6 +15,13 @@ pub struct SuspendedStatement {
     reading: Option<Reading>,
 }
 
+/// What a statement reads, kept while later statements of its transaction run: its snapshot, and the writes before it.
+pub struct PausedStatement {
+    txn: Arc<Txn>,
+    statement_start: u32,
+    reading: Option<Reading>,
+}
+
 impl Txn {
     /// A transaction on the same snapshot, for writes that are read and never committed. It takes them on a follower too. Errors: 25000.
     pub fn scratch(&self) -> orrery_base::Result<Arc<Txn>> {
@@ -26,17 +33,43 @@ impl Txn {
     }
 
     pub fn suspend_statement(self: &Arc<Self>) -> SuspendedStatement {
-        let reading =
-            self.reading().as_ref().filter(|_| self.options.isolation == Isolation::ReadCommitted).map(
-                |it| {
-                    self.store.views.hold(it.timestamp);
-                    Reading { timestamp: it.timestamp, view: it.view.clone(), epoch: it.epoch }
-                },
-            );
         SuspendedStatement {
             txn: self.clone(),
             statement_start: self.statement_start.load(Ordering::Relaxed),
-            reading,
+            reading: self.held_copy(self.reading().as_ref()),
+        }
+    }
+
+    /// Keeps what the current statement reads, for a cursor.
+    pub fn pause_statement(self: &Arc<Self>) -> PausedStatement {
+        PausedStatement {
+            txn: self.clone(),
+            statement_start: self.statement_start.load(Ordering::Relaxed),
+            reading: self.held_copy(self.reading().as_ref()),
+        }
+    }
+
+    fn held_copy(&self, reading: Option<&Reading>) -> Option<Reading> {
+        let reading = reading.filter(|_| self.options.isolation == Isolation::ReadCommitted)?;
+        self.store.views.hold(reading.timestamp);
+        Some(Reading { timestamp: reading.timestamp, view: reading.view.clone(), epoch: reading.epoch })
+    }
+}
+
+impl PausedStatement {
+    /// Makes it the current statement, and returns the one that was.
+    pub fn resume(&self) -> SuspendedStatement {
+        let current = self.txn.suspend_statement();
+        let reading = self.txn.held_copy(self.reading.as_ref());
+        drop(SuspendedStatement { txn: self.txn.clone(), statement_start: self.statement_start, reading });
+        current
+    }
+}
+
+impl Drop for PausedStatement {
+    fn drop(&mut self) {
+        if let Some(reading) = &self.reading {
+            self.txn.store.views.release(reading.timestamp);
         }
     }
 }

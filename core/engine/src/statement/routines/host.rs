@@ -3,6 +3,7 @@
 use super::Outcome;
 use super::identity::Outside;
 use super::identity::table_owner;
+use crate::state::open_query::OpenQuery;
 use crate::state::params::Params;
 use crate::state::prepared::Prepared;
 use crate::state::transaction::Marks;
@@ -16,7 +17,7 @@ use orrery_exec::spool::SpoolWriter;
 use orrery_exec::{Batch, CallRequest, CallResult};
 use orrery_expr::functions::{self, EvalContext};
 use orrery_parse::ast::Statement as Ast;
-use orrery_pl::{Host, Instance, Location, Output, RowSource, Statement};
+use orrery_pl::{Host, Instance, Location, Output, QueryHandle, RowSource, Statement};
 use orrery_sql::bind::{Bound, RoutineResolver};
 use orrery_store::SuspendedStatement;
 use orrery_types::LogicalType;
@@ -165,6 +166,10 @@ impl<'a> SessionHost<'a> {
     }
 
     async fn run_utility(&mut self, prepared: &Arc<Prepared>) -> Result<Execution> {
+        if let Ast::Fetch(fetch) = &*prepared.parsed.statement {
+            // The routines that the cursor's query calls nest inside this one.
+            cursors::read_for(&mut self.running, fetch).await?;
+        }
         self.update_block();
         let Running { session, cx, state, scope, .. } = &mut self.running;
         // The modes of a transaction can change only before the store has begun it.
@@ -279,6 +284,32 @@ impl Host for SessionHost<'_> {
         })
     }
 
+    fn open<'a>(
+        &'a mut self,
+        statement: &'a mut Statement,
+        values: Vec<Datum>,
+        from: Location,
+    ) -> BoxFuture<'a, Result<(Output, Option<QueryHandle>)>> {
+        Box::pin(async move {
+            let rest = Arc::<OpenQuery>::default();
+            self.running.scope.calls.loop_query = Some(rest.clone());
+            let output = self.execute(statement, values, from).await;
+            self.running.scope.calls.loop_query = None;
+            Ok((output?, rest.is_paused().then_some(rest as QueryHandle)))
+        })
+    }
+
+    fn pull(&mut self, query: QueryHandle) -> BoxFuture<'_, Result<Option<Batch>>> {
+        Box::pin(async move {
+            let query =
+                query.downcast::<OpenQuery>().map_err(|_| Error::internal("a query of another host"))?;
+            let batch = self.running.pull(&query).await;
+            self.identifiers.take();
+            self.follow_session();
+            batch.map_err(|error| self.shown(error))
+        })
+    }
+
     fn emit(&mut self, batch: Batch) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             self.rows
@@ -319,6 +350,11 @@ impl Host for SessionHost<'_> {
 
     fn end_transaction(&mut self, commits: bool, chain: bool) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
+            if self.may_commit && self.subtransactions.is_empty() {
+                // Loops go on in the next transaction, and cursors do not.
+                self.running.state.cursors.close_unheld();
+                self.running.finish_open_queries().await?;
+            }
             self.update_block();
             let Running { session, cx, state, scope, .. } = &mut self.running;
             let Some(block) = state.explicit.as_ref().filter(|_| self.may_commit) else {
