@@ -144,16 +144,17 @@ impl Shared {
         if let Some((value, body)) = expr.as_shared_value() {
             if let Some(ty) = expr.tested_element() {
                 let Datum::Array(array) = self.step(cx, value, columns, row).await? else {
-                    return Ok(true.into());
+                    return Ok(Datum::Null);
                 };
+                let mut result = Datum::Bool(true);
                 for value in array.items.iter().cloned() {
-                    if self.step(cx, &body(&Expr::Literal { value, ty }), columns, row).await?
-                        == Datum::Bool(false)
-                    {
-                        return Ok(false.into());
+                    match self.step(cx, &body(&Expr::Literal { value, ty }), columns, row).await? {
+                        Datum::Bool(false) => return Ok(false.into()),
+                        Datum::Null => result = Datum::Null,
+                        _ => {}
                     }
                 }
-                return Ok(true.into());
+                return Ok(result);
             }
             let value = Expr::Literal { value: self.step(cx, value, columns, row).await?, ty: value.ty() };
             return self.step(cx, &body(&value), columns, row).await;

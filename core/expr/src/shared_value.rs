@@ -16,7 +16,7 @@ static USE: Scalar = typed_entry("value", &[], SqlType::Unknown, false, |_| {
 })
 .changing(Volatility::Volatile);
 
-/// Like `LET`, but the expression is a condition on each element of the value. The result is whether it is false for none.
+/// Like `LET`, but the expression is a condition on each element of the value. The result is that of SQL's ALL.
 static EACH: Scalar = typed_entry("each element", &[], SqlType::Bool, false, |_| {
     Err(Error::internal("a test of elements as a function"))
 });

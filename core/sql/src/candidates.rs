@@ -265,6 +265,8 @@ fn bytes_of(key: &Expr, table: &Table) -> f64 {
 /// By itself, whatever its operands do.
 fn may_raise(expr: &Expr) -> bool {
     match expr {
+        // A `json` value keeps escapes that no text can hold, such as \u0000, and they fail whatever reads it.
+        Expr::Call { args, .. } if args.iter().any(|arg| arg.ty() == SqlType::Json) => true,
         Expr::Call { function, .. } => {
             !matches!(function.operator, Some(Operator::Compare(_)))
                 && !TOTAL_FUNCTIONS.contains(&function.name)

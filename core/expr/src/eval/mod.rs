@@ -172,21 +172,21 @@ fn with_shared_value(
         return evaluate(expr, columns, row_count, context);
     };
     if let Some(ty) = expr.tested_element() {
-        let (arrays, test) = (
-            evaluate_array(value, columns, row_count, context)?,
-            Expr::Not(Box::new(body(&Expr::Column { id: 0, ty }))),
-        );
-        let passes = |row| match datum_at(&*arrays, value.ty(), row)? {
-            Datum::Array(array) if !array.items.is_empty() => {
-                Ok(filter_mask(&test, &[columns::array_of(&array.items, ty)?], array.items.len(), context)?
-                    .true_count()
-                    == 0)
+        let arrays = evaluate_array(value, columns, row_count, context)?;
+        let test = body(&Expr::Column { id: columns.len(), ty });
+        let passes = |row| {
+            let Datum::Array(array) = datum_at(&*arrays, value.ty(), row)? else { return Ok(None) };
+            if array.items.is_empty() {
+                return Ok(Some(true));
             }
-            _ => Ok(true),
+            let mut test = test.clone();
+            fix_to_row(&mut test, columns, row)?;
+            let truths =
+                evaluate_array(&test, &[columns::array_of(&array.items, ty)?], array.items.len(), context)?;
+            let has_false = truths.as_boolean_opt().is_some_and(|truths| truths.false_count() > 0);
+            Ok((has_false || truths.logical_null_count() == 0).then_some(!has_false))
         };
-        return Ok(Value::Array(Arc::new(BooleanArray::from(
-            (0..row_count).map(passes).collect::<Result<Vec<bool>>>()?,
-        ))));
+        return Ok(Value::Array(Arc::new((0..row_count).map(passes).collect::<Result<BooleanArray>>()?)));
     }
     let body = body(&Expr::Column { id: columns.len(), ty: value.ty() });
     evaluate(
@@ -195,6 +195,23 @@ fn with_shared_value(
         row_count,
         context,
     )
+}
+
+/// Puts the values of one row in place of `columns`. The column after them becomes the first.
+fn fix_to_row(expr: &mut Expr, columns: &[ArrayRef], row: usize) -> Result<()> {
+    if let Expr::Column { id, ty } = *expr {
+        *expr = match columns.get(id) {
+            Some(column) => Expr::Literal { value: datum_at(&**column, ty, row)?, ty },
+            None => Expr::Column { id: 0, ty },
+        };
+    }
+    let mut outcome = Ok(());
+    expr.children_mut(|child| {
+        if outcome.is_ok() {
+            outcome = fix_to_row(child, columns, row)
+        }
+    });
+    outcome
 }
 
 fn call_within_limits(

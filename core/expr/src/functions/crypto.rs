@@ -95,6 +95,10 @@ pub(super) static ENTRIES: &[Scalar] = &[
         })
     }),
     volatile("gen_random_bytes", &[SqlType::Int4], SqlType::Bytea, random_bytes),
+];
+
+/// Those of `uuid-ossp`.
+pub(super) static UUID_ENTRIES: &[Scalar] = &[
     volatile("uuid_generate_v1", &[], SqlType::Uuid, by_time),
     volatile("uuid_generate_v1mc", &[], SqlType::Uuid, by_time),
     volatile("uuid_generate_v4", &[], SqlType::Uuid, uuids),

@@ -35,18 +35,34 @@ pub fn quantified(op: &str, all: bool) -> Option<&'static Scalar> {
     Some(if all { &found.1 } else { &found.0 })
 }
 
+/// Whether those functions can apply an operator to an input and elements of these types.
+pub fn can_compare(op: &str, input: SqlType, element: SqlType) -> bool {
+    operator(op, compared_types(input, element)).is_some()
+}
+
+/// Labels of enums are equal as texts are; their order the binder has made one of numbers.
+fn compared_types(input: SqlType, element: SqlType) -> [SqlType; 2] {
+    [input, element].map(|ty| if matches!(ty, SqlType::Enum(_)) { SqlType::Text } else { ty.base() })
+}
+
+fn operator(op: &str, operands: [SqlType; 2]) -> Option<&'static Scalar> {
+    let of_extensions = super::extensions::scalars(op).iter().map(|(_, overload)| *overload);
+    let of_text_backed =
+        || super::extras::comparison(op).filter(|_| matches!(operands[1], SqlType::TextBacked(_)));
+    super::scalars(op)
+        .iter()
+        .copied()
+        .chain(of_extensions)
+        .find(|overload| overload.args == operands)
+        .or_else(of_text_backed)
+}
+
 /// SQL's rules: with ANY, true if true for an element, otherwise NULL if NULL for one, otherwise false; ALL is its mirror.
 fn quantify(call: &TypedCall<'_>, op: &'static str, all: bool) -> Result<Value> {
     let element = call.types[1].element().unwrap_or(SqlType::Unknown).base();
-    // Labels of enums are equal as texts are; their order the binder has made one of numbers.
-    let compared = |ty| if matches!(ty, SqlType::Enum(_)) { SqlType::Text } else { ty };
-    let wanted = [compared(call.types[0].base()), compared(element)];
-    let mut overloads =
-        super::scalars(op).iter().copied().chain(super::extensions::scalars(op).iter().map(|it| it.1));
-    let of_text_backed =
-        || super::extras::comparison(op).filter(|_| matches!(element, SqlType::TextBacked(_)));
-    let function = overloads.find(|it| it.args == wanted).or_else(of_text_backed);
-    let function = function.ok_or_else(|| Error::unsupported(format!("{op} ANY of {}", wanted[1])))?;
+    let wanted = compared_types(call.types[0], element);
+    let function =
+        operator(op, wanted).ok_or_else(|| Error::unsupported(format!("{op} ANY of {}", wanted[1])))?;
     let [input, arrays] = call.args else { return Err(Error::internal("ANY takes two arguments")) };
     let run = |left: Value, right: Value, rows: usize| match function.typed {
         None => (function.eval)(call.context, &[left, right], rows),

@@ -270,6 +270,17 @@ fn key_words(catalog: &Catalog, index: &Index, place: usize) -> String {
     }
 }
 
+/// The same for the text of a placeholder index.
+fn with_qualified_classes(catalog: &Catalog, text: &str) -> String {
+    let classes = [("gist_trgm_ops", "pg_trgm"), ("gin_trgm_ops", "pg_trgm"), ("gist_hstore_ops", "hstore")];
+    classes.into_iter().fold(text.to_owned(), |text, (class, extension)| {
+        match print::extensions::unsearched_schema(catalog, extension) {
+            Some(schema) => text.replace(&format!(" {class}"), &format!(" {schema}.{class}")),
+            None => text,
+        }
+    })
+}
+
 /// The indexes of a table: numbers, stored names, texts.
 pub fn index_texts(catalog: &Catalog, table: &Table, style: Style) -> Vec<(i64, String, String)> {
     let text = |name: &str, unique: bool, definition: &str| {
@@ -306,7 +317,7 @@ pub fn index_texts(catalog: &Catalog, table: &Table, style: Style) -> Vec<(i64, 
         all.push((oids::of(index.tree.0), index.name.clone(), shown));
     }
     for placeholder in &table.placeholder_indexes {
-        let mut shown = text(&placeholder.name, false, &placeholder.text);
+        let mut shown = text(&placeholder.name, false, &with_qualified_classes(catalog, &placeholder.text));
         // A placeholder index is not passed on to partitions. PostgreSQL does that for one without ONLY.
         let has_it = |part: &std::sync::Arc<Table>| {
             part.placeholder_indexes.iter().any(|it| it.text == placeholder.text)

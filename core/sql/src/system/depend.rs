@@ -51,6 +51,13 @@ fn rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
             catalog.members_of(extension).into_iter().filter_map(|id| address(catalog, &Node::Object(id)));
         all.extend(members.map(|it| (it, (EXTENSION, oids::of(extension.id), 0), "e")));
     }
+    if catalog.extensions.values().next().is_some() {
+        for function in super::functions::of_system(catalog) {
+            all.extend(function.extension.map(|extension| {
+                ((FUNCTION, function.number, 0), (EXTENSION, oids::of(extension.id), 0), "e")
+            }));
+        }
+    }
     // Who depends on a column is not listed for the whole relation too.
     let on_columns = all.iter().filter(|it| it.1.2 > 0);
     for whole in on_columns.map(|&(from, on, kind)| (from, (on.0, on.1, 0), kind)).collect::<Vec<_>>() {

@@ -8,6 +8,7 @@ use crate::bind::print::{self, Style};
 use orrery_expr::functions::{self, ResultType, Volatility};
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
+use orrery_types::catalog::declared::Extension;
 use orrery_types::catalog::{Catalog, Function, FunctionParameter, ParameterMode, Pseudo, ValueType};
 use orrery_types::datum::Datum;
 use orrery_types::names;
@@ -121,6 +122,8 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
 
 /// A function that is there from the start. The numbers are not PostgreSQL's.
 pub(super) struct SystemFunction {
+    /// The extension that it belongs to, if that was created.
+    pub(super) extension: Option<Extension>,
     pub(super) number: i64,
     pub(super) name: String,
     kind: &'static str,
@@ -139,7 +142,7 @@ fn value_type(ty: SqlType) -> ValueType {
 }
 
 /// All of them.
-pub(super) fn of_system() -> impl Iterator<Item = SystemFunction> {
+pub(super) fn of_system(catalog: &Catalog) -> impl Iterator<Item = SystemFunction> {
     let is_called =
         |name: &&str| name.bytes().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == b'_');
     let rows = functions::names().into_iter().filter(is_called).flat_map(|name| {
@@ -147,15 +150,41 @@ pub(super) fn of_system() -> impl Iterator<Item = SystemFunction> {
             functions::scalars(name).iter().map(|it| ("f", it.args, it.result, it.strict, it.volatility));
         let aggregates = functions::aggregates(name).iter();
         let aggregates = aggregates.map(|it| ("a", it.args, it.result, false, Volatility::Immutable));
-        plain.chain(aggregates).map(|it| (name, it)).collect::<Vec<_>>()
+        plain.chain(aggregates).map(|overload| (name, None, overload)).collect::<Vec<_>>()
     });
-    let called = rows.enumerate().map(|(place, (name, (kind, args, result, strict, volatility)))| {
+    let of_extensions = functions::extensions::all()
+        .filter(move |(_, function)| is_called(&function.name))
+        .map(|(extension, function)| {
+            (
+                function.name,
+                Some(extension),
+                ("f", function.args, function.result, function.strict, function.volatility),
+            )
+        });
+    // They are numbered before those of missing extensions are left out, so that no number changes.
+    let called = rows.chain(of_extensions).enumerate().filter_map(|(place, (name, needed, overload))| {
+        let (kind, args, result, strict, volatility) = overload;
+        let extension = match needed {
+            Some(extension) => Some(catalog.extensions.get(extension)?.clone()),
+            None => {
+                functions::extension_of(name).and_then(|extension| catalog.extensions.get(extension)).cloned()
+            }
+        };
         let result = match result {
             ResultType::Fixed(ty) => value_type(ty),
             ResultType::From(_) => ValueType::Pseudo(Pseudo::AnyElement),
         };
         let (number, args) = (oids::BUILT_IN + place as i64, args.iter().map(|ty| value_type(*ty)).collect());
-        SystemFunction { number, name: name.to_owned(), kind, args, result, strict, volatility }
+        Some(SystemFunction {
+            extension,
+            number,
+            name: name.to_owned(),
+            kind,
+            args,
+            result,
+            strict,
+            volatility,
+        })
     });
     called.chain(of_types())
 }
@@ -169,6 +198,7 @@ fn of_types() -> impl Iterator<Item = SystemFunction> {
             let (of, other) = (value_type(ty), value_type(*text));
             let (arg, result) = if place % 2 == 0 { (other, of) } else { (of, other) };
             SystemFunction {
+                extension: None,
                 number: oids::OF_TYPES + 4 * family + place as i64,
                 name: format!("{stem}{part}"),
                 kind: "f",
@@ -182,11 +212,14 @@ fn of_types() -> impl Iterator<Item = SystemFunction> {
 }
 
 fn system_rows(catalog: &Catalog) -> impl Iterator<Item = Vec<Datum>> {
-    of_system().map(|it| {
+    of_system(catalog).map(|it| {
         vec![
             oid(it.number),
             text(&it.name),
-            oid(oids::PG_CATALOG),
+            oid(it
+                .extension
+                .as_ref()
+                .map_or(oids::PG_CATALOG, |extension| extension.schema.map_or(oids::PUBLIC, oids::of))),
             oid(10),
             text(it.kind),
             Datum::Bool(false),

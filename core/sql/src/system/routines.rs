@@ -181,13 +181,18 @@ pub(super) fn all(catalog: &Catalog) -> Vec<Routine> {
             result: function_result(catalog, function),
         }
     });
-    let of_system = super::functions::of_system().map(|it| {
+    let of_system = super::functions::of_system(catalog).map(|it| {
+        let schema = it.extension.as_ref().map_or("pg_catalog", |extension| {
+            extension.schema.and_then(|id| catalog.schemas.get(&id)).map_or("public", String::as_str)
+        });
         let types: Vec<String> = it.args.iter().map(|ty| type_text(catalog, *ty)).collect();
         Routine {
             number: it.number,
-            schema: "pg_catalog".to_owned(),
+            schema: schema.to_owned(),
             name: it.name,
-            is_visible: true,
+            is_visible: it.extension.as_ref().is_none_or(|extension| {
+                print::extensions::unsearched_schema(catalog, &extension.name).is_none()
+            }),
             types: types.join(","),
             arguments: types.join(", "),
             result: Some(type_text(catalog, it.result)),

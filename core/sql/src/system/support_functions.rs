@@ -40,7 +40,7 @@ pub(super) fn number(catalog: &Catalog, function: &SupportFunction) -> i64 {
     match function {
         SupportFunction::User(id) => oids::of(*id),
         SupportFunction::BuiltIn(name) => {
-            let listed = of_system().find(|it| it.name == *name).map(|it| it.number);
+            let listed = of_system(catalog).find(|it| it.name == *name).map(|it| it.number);
             listed.or_else(|| unlisted(catalog).find(|it| it.1 == name).map(|it| it.0)).unwrap_or(0)
         }
     }

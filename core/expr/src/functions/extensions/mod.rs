@@ -20,18 +20,24 @@ use std::sync::LazyLock;
 /// An extension's name, and one of its functions.
 type Entry = (&'static str, &'static Scalar);
 
+/// In an order that does not change while the program runs.
+pub fn all() -> impl Iterator<Item = Entry> {
+    let tables = [
+        ("citext", citext::ENTRIES),
+        ("hstore", hstore::ENTRIES),
+        ("pg_trgm", trigrams::ENTRIES),
+        ("unaccent", UNACCENT),
+    ];
+    let tables = tables.into_iter().chain(vectors::ENTRIES.map(|entries| ("vector", entries)));
+    tables.flat_map(|(extension, entries)| entries.iter().map(move |function| (extension, function)))
+}
+
 /// The overloads of a function or operator.
 pub fn scalars(name: &str) -> &'static [Entry] {
     static INDEX: LazyLock<BTreeMap<&str, Vec<Entry>>> = LazyLock::new(|| {
         let mut index: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        let all = [
-            ("citext", citext::ENTRIES),
-            ("hstore", hstore::ENTRIES),
-            ("pg_trgm", trigrams::ENTRIES),
-            ("unaccent", UNACCENT),
-        ];
-        for (extension, entries) in all.into_iter().chain(vectors::ENTRIES.map(|it| ("vector", it))) {
-            entries.iter().for_each(|it| index.entry(it.name).or_default().push((extension, it)));
+        for (extension, function) in all() {
+            index.entry(function.name).or_default().push((extension, function));
         }
         index
     });

@@ -69,6 +69,14 @@ impl ExprBinder<'_, '_> {
         if let Some(users) = users {
             bound = self.binder.gathered_row(function, users, bound)?;
         }
+        // Bytes are joined as their hexadecimal digits, which have the same order.
+        let joins_bytes = computed == "string_agg" && bound.iter().any(|(arg, _)| arg.ty() == SqlType::Bytea);
+        if joins_bytes {
+            bound = bound
+                .into_iter()
+                .map(|(arg, at)| Ok((self.binder.hex_call("encode", arg, at)?, at)))
+                .collect::<Result<_>>()?;
+        }
         let (aggregate, mut args, ty) = self.binder.aggregate(computed, bound, at)?;
         let mut order_by = match within_order {
             Some(order) => vec![order],
@@ -91,17 +99,15 @@ impl ExprBinder<'_, '_> {
             position: at,
             stage: orrery_expr::Stage::Whole,
         };
-        if let Some(depth) = depth {
-            let value = self.binder.outer_aggregate(depth, call, &captured)?;
-            return self.binder.ordered_back(value, back, at);
+        let value = match depth {
+            Some(depth) => self.binder.outer_aggregate(depth, call, &captured)?,
+            None => self.binder.own_aggregate(call),
+        };
+        if joins_bytes {
+            self.binder.hex_call("decode", value, at)
+        } else {
+            self.binder.ordered_back(value, back, at)
         }
-        if let Some((id, _)) = self.binder.level.aggregates.iter().find(|(_, known)| known.same(&call)) {
-            return self.binder.ordered_back(Expr::Column { id: *id, ty }, back, at);
-        }
-        let id = self.binder.column(ty);
-        self.binder.inherit_collation(id, call.args.first());
-        self.binder.level.aggregates.push((id, call));
-        self.binder.ordered_back(Expr::Column { id, ty }, back, at)
     }
 
     /// An argument that has one value for the whole group: a column, filled when the groups are known.
@@ -175,6 +181,22 @@ impl ExprBinder<'_, '_> {
 }
 
 impl Binder<'_> {
+    /// An aggregate of the current query. One that is written twice is computed once.
+    fn own_aggregate(&mut self, call: orrery_expr::AggregateCall) -> Expr {
+        if let Some((id, _)) = self.level.aggregates.iter().find(|(_, known)| known.same(&call)) {
+            return self.column_expr(*id);
+        }
+        let id = self.column(call.ty);
+        self.inherit_collation(id, call.args.first());
+        self.level.aggregates.push((id, call));
+        self.column_expr(id)
+    }
+
+    fn hex_call(&mut self, function: &str, value: Expr, at: u32) -> Result<Expr> {
+        let args = vec![(value, at), (crate::bind::system::text("hex"), 0)];
+        self.plain_call(&Name { text: function.to_owned(), at }, args, at)
+    }
+
     /// An aggregate of nothing but columns outside is computed by the query outside. `captured`: how many columns each scope
     /// out there had given before.
     fn outer_aggregate(

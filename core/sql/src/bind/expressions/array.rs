@@ -16,6 +16,7 @@ use orrery_expr::functions::extensions::citext::{FOLD, FOLD_ALL};
 use orrery_expr::functions::extensions::hstore::HSTORE;
 use orrery_expr::functions::text_search::{QUERY, VECTOR};
 use orrery_expr::functions::{self, CastContext, Scalar, arrays, quantified};
+use orrery_expr::shared_value::EachElement;
 use orrery_expr::{AggregateCall, ArgumentOrder, Expr, Stage, SubqueryUse};
 use orrery_parse::ast::{self, ExprKind, Name, Subscript};
 use orrery_plan::logical::Logical;
@@ -274,42 +275,70 @@ impl ExprBinder<'_, '_> {
         // The operator is found for an element; what casts it needs, the array gets.
         let stand_in = self.binder.column(element);
         self.binder.inherit_collation(stand_in, [&array]);
-        let sides = vec![(input, at_input), (Expr::Column { id: stand_in, ty: element }, at_array)];
+        let sides = vec![(input.clone(), at_input), (Expr::Column { id: stand_in, ty: element }, at_array)];
         let test = self.binder.operator(op, sides, at)?;
         if test.ty() != SqlType::Bool {
             let message = "op ANY/ALL (array) requires operator to yield boolean";
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
-        let refused = || Error::unsupported(format!("{op} {}", if all { "ALL" } else { "ANY" })).at(at);
-        let Expr::Call { function, args, .. } = test else { return Err(refused()) };
-        let quantified = quantified::quantified(function.name, all).ok_or_else(refused)?;
-        let Ok([input, side]) = <[Expr; 2]>::try_from(args) else { return Err(refused()) };
-        let array = match side {
-            Expr::Column { .. } => array,
-            // A sort key or a folded text, which no cast makes of an array.
-            Expr::Call { function, .. }
-                if [&SORT_KEY, &LOWER].iter().any(|it| std::ptr::eq(*it, function)) =>
-            {
-                return Err(refused());
-            }
-            Expr::Call { function, .. } if std::ptr::eq(function, &FOLD) => {
-                self.binder.call(&FOLD_ALL, vec![(array, at_array)], at)?
-            }
-            other => {
-                let ty = other.ty().base().array().ok_or_else(refused)?;
-                self.binder.coerce(array, ty, CastContext::Explicit, at_array)?
-            }
-        };
-        self.binder.fold(Expr::Call {
-            function: quantified,
-            args: vec![input, array],
-            ty: SqlType::Bool,
-            position: at,
-        })
+        if let Some(call) = self.binder.quantified_call(&test, (&array, at_array), all, at)? {
+            return Ok(call);
+        }
+        // Any other test is computed for each element. ANY is that its negation does not hold for all.
+        let mut input = input;
+        let shared = self.binder.share(&mut input);
+        let sides = vec![(input, at_input), (Expr::Column { id: stand_in, ty: element }, at_array)];
+        let each = EachElement::new(stand_in, element);
+        let test = self
+            .binder
+            .operator(op, sides, at)?
+            .replace_columns(&|id| (id == stand_in).then(|| each.placeholder.clone()));
+        Ok(shared.within(negate_if(each.passes(array, negate_if(test, !all)), !all)))
     }
 }
 
 impl Binder<'_> {
+    /// ANY or ALL as one call, which an index can serve. `test` compares the input with a column that stands for an element.
+    fn quantified_call(
+        &mut self,
+        test: &Expr,
+        (array, at_array): (&Expr, u32),
+        all: bool,
+        at: u32,
+    ) -> Result<Option<Expr>> {
+        let Expr::Call { function, args, .. } = test else { return Ok(None) };
+        let (Some(quantifier), [input, side]) = (quantified::quantified(function.name, all), &args[..])
+        else {
+            return Ok(None);
+        };
+        if !quantified::can_compare(function.name, input.ty(), side.ty()) {
+            return Ok(None);
+        }
+        let array = match side {
+            Expr::Column { .. } => array.clone(),
+            // A sort key or a folded text, which no cast makes of an array.
+            Expr::Call { function, .. }
+                if [&SORT_KEY, &LOWER].iter().any(|known| std::ptr::eq(*known, *function)) =>
+            {
+                return Ok(None);
+            }
+            Expr::Call { function, .. } if std::ptr::eq(*function, &FOLD) => {
+                self.call(&FOLD_ALL, vec![(array.clone(), at_array)], at)?
+            }
+            other => {
+                let Some(ty) = other.ty().base().array() else { return Ok(None) };
+                self.coerce(array.clone(), ty, CastContext::Explicit, at_array)?
+            }
+        };
+        self.fold(Expr::Call {
+            function: quantifier,
+            args: vec![input.clone(), array],
+            ty: SqlType::Bool,
+            position: at,
+        })
+        .map(Some)
+    }
+
     /// Which of the functions of arrays of any type a call means, its arguments cast; `None` when it means none of them.
     pub(crate) fn polymorphic(
         &mut self,

@@ -686,7 +686,7 @@ impl ExprBinder<'_, '_> {
             return self.window_call(function, None, over, at);
         }
         if !functions::aggregates(&name.text).is_empty() {
-            if let Some(other) = rewritten_aggregate(self.scope, function, at) {
+            if let Some(other) = rewritten_aggregate(function, at) {
                 return self.expr(&other);
             }
             return self.aggregate_call(function, None, at);

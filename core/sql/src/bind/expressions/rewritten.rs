@@ -1,11 +1,9 @@
-//! Aggregates that are said by means of others: hypothetical-set aggregates, percentiles of several fractions, `string_agg` of bytes.
+//! Aggregates that are said by means of others: hypothetical-set aggregates, and percentiles of several fractions.
 
 use crate::bind::expressions::expr::ExprBinder;
-use crate::bind::queries::scope::Scope;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{Expr, ExprKind, FunctionCall, Name, OrderItem};
 use orrery_types::SqlType;
-use std::rc::Rc;
 
 impl ExprBinder<'_, '_> {
     /// `rank(x) WITHIN GROUP (ORDER BY y)` and the like: what the row x would get among the rows of the group. They are counts of the
@@ -70,23 +68,12 @@ impl ExprBinder<'_, '_> {
 }
 
 /// An aggregate call in other words. `None`: as it is.
-pub(crate) fn rewritten_aggregate(scope: &Rc<Scope>, call: &FunctionCall, at: u32) -> Option<Expr> {
-    let build = Build { at };
+pub(crate) fn rewritten_aggregate(call: &FunctionCall, at: u32) -> Option<Expr> {
     match (call.name.text.as_str(), call.args.as_slice()) {
         ("percentile_cont" | "percentile_disc", [Expr { kind: ExprKind::Array(items), .. }])
             if !call.within.is_empty() && !items.is_empty() =>
         {
             Some(each_fraction(call, items, at))
-        }
-        ("string_agg", [value, delimiter]) if !call.distinct && is_bytes(scope, value) => {
-            let hex = |value: Expr| {
-                let bytes = build.cast(value, SqlType::Bytea);
-                build.call("encode", vec![bytes, build.expr(ExprKind::String("hex".to_owned()))])
-            };
-            let args = vec![hex(value.clone()), hex(delimiter.clone())];
-            let inner = FunctionCall { args, ..call.clone() };
-            let inner = build.expr(ExprKind::Function(Box::new(inner)));
-            Some(build.call("decode", vec![inner, build.expr(ExprKind::String("hex".to_owned()))]))
         }
         _ => None,
     }
@@ -102,18 +89,6 @@ fn each_fraction(call: &FunctionCall, items: &[Expr], at: u32) -> Expr {
         }
     };
     Expr { kind: ExprKind::Array(items.iter().map(one).collect()), at }
-}
-
-fn is_bytes(scope: &Scope, expr: &Expr) -> bool {
-    match &expr.kind {
-        ExprKind::Column { table, name } => {
-            let has_schema = |it: &Name| orrery_types::names::split_written(&it.text).is_some();
-            let table = table.as_ref().map(|it| if has_schema(it) { it.own() } else { it.clone() });
-            matches!(scope.find(table.as_ref(), name), Ok(Some(column)) if column.ty == SqlType::Bytea)
-        }
-        ExprKind::Cast { ty, .. } => *ty == SqlType::Bytea,
-        _ => false,
-    }
 }
 
 /// Makes trees that stand in one place.

@@ -575,8 +575,10 @@ fn is_constant(expr: &Expr) -> bool {
             is_constant = false;
         }
         Node::Expr(Expr { kind: ExprKind::Coerced { ty, .. }, .. }) => {
-            is_constant &= ty.ty.element().is_none()
+            is_constant &= ty.ty.element().is_none() && ty.named.as_ref().is_none_or(|named| !named.is_array);
         }
+        Node::Expr(Expr { kind: ExprKind::Cast { ty, .. }, .. }) => is_constant &= ty.element().is_none(),
+        Node::Expr(Expr { kind: ExprKind::NamedCast { named, .. }, .. }) => is_constant &= !named.is_array,
         _ => {}
     });
     is_constant

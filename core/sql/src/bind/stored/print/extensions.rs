@@ -12,7 +12,8 @@ impl Printer<'_> {
     pub(super) fn extension_schema(&mut self, function: &str) {
         let owner =
             functions::extensions::scalars(function).first().filter(|_| functions::is_of_extension(function));
-        if let Some(schema) = owner.and_then(|it| unsearched_schema(self.catalog, it.0)) {
+        let owner = owner.map(|(extension, _)| *extension).or_else(|| functions::extension_of(function));
+        if let Some(schema) = owner.and_then(|extension| unsearched_schema(self.catalog, extension)) {
             self.push(&format!("{schema}."));
         }
     }
