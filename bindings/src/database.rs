@@ -403,10 +403,15 @@ impl Database {
         }
     }
 
-    /// Walks every page and every free unit, decodes every row and looks up its entry in every index; an empty list of
-    /// findings is a clean bill.
+    /// Walks every page and every free unit, decodes every row and looks up its entry in every index. Then it holds the rows
+    /// against their constraints. An empty list of findings is a clean bill.
     pub fn check(&self) -> Result<(CheckSummary, Vec<CheckFinding>)> {
         orrery_drivers::run(&*self.0.driver, self.0.engine("check")?.check())
+    }
+
+    /// Like [`Database::check`], without what a faithful copy would have too: broken constraints, and indexes that wait for REINDEX.
+    pub fn check_for_damage(&self) -> Result<(CheckSummary, Vec<CheckFinding>)> {
+        orrery_drivers::run(&*self.0.driver, self.0.engine("check")?.check_for_damage())
     }
 
     /// A hash of what the database holds: keys and values in order, of the catalog, all tables, indexes and the key-value pairs.

@@ -101,7 +101,7 @@ fn check_and_copy(source: &Path, part: &Part, key: Option<&Key>) -> Result<Backu
         return Err(Error::corrupt("the backup is an empty file"));
     }
     let backup = Database::open_with_key(source, &Options { read_only: true, ..Options::default() }, key)?;
-    match backup.check()?.1.first() {
+    match backup.check_for_damage()?.1.first() {
         Some(finding) => Err(Error::corrupt(format!("the backup is damaged: {finding}"))),
         None => backup.copy_to(part),
     }

@@ -77,7 +77,7 @@ impl Database {
         let report = fill(&*driver, salvage, &copy)?;
         copy.begin_timeline()?;
         copy.checkpoint()?;
-        let (_, findings) = copy.check()?;
+        let (_, findings) = copy.check_for_damage()?;
         if let Some(finding) = findings.first() {
             return Err(Error::corrupt(format!("the new database does not fit together: {finding}")));
         }

@@ -94,7 +94,8 @@ pub fn refused_by_node(data: &str) -> Error {
 /// Errors: XX001.
 fn checked_row_count(file: &Path, key: Option<&Key>) -> Result<u64> {
     let (summary, findings) =
-        Database::open_with_key(file, &Options { read_only: true, ..Options::default() }, key)?.check()?;
+        Database::open_with_key(file, &Options { read_only: true, ..Options::default() }, key)?
+            .check_for_damage()?;
     match findings.first() {
         Some(finding) => Err(Error::corrupt(format!("a restored database is damaged: {finding}"))),
         None => Ok(summary.entry_count),

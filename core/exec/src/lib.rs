@@ -66,7 +66,10 @@ mod window;
 
 pub use build::{CopiedRows, build_index, duplicated, refuse_newer_rows};
 pub use calls::{CallChannel, CallRequest, CallResult, ChunkRequest};
-pub use dml::{ConstraintModes, Deferred, Parts, change, check_foreign_key, insert_many, repeated};
+pub use dml::{
+    ConstraintCheck, ConstraintModes, Deferred, Parts, Violation, change, check_foreign_key, insert_many,
+    repeated,
+};
 pub use dml::{fire_truncate_triggers, last_orphan_ends, past_referrers, rows_of, violated_domain};
 pub use environment::{
     AdvisoryLocks, Environment, Routines, SequenceSource, Signals, SystemViews, Vectors, WorkSpace,

@@ -200,7 +200,12 @@ pub enum Statement {
     /// CLOSE: all cursors when none is named.
     Close(Option<Name>),
     /// REINDEX: what kind is named, and its name.
-    Reindex(Reindexed, Name),
+    Reindex {
+        kind: Reindexed,
+        name: Name,
+        /// With CONCURRENTLY, and for SYSTEM: users must not be locked out of tables whose indexes cannot be stale.
+        spares_sound: bool,
+    },
     Explain {
         options: ExplainOptions,
         statement: Arc<Parsed>,

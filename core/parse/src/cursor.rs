@@ -101,14 +101,15 @@ impl Parser<'_> {
 
     /// What follows REINDEX.
     pub(super) fn reindex(&mut self) -> Result<Statement> {
+        let mut spares_sound = false;
         if self.accept_punct(b'(')? {
             self.list(|parser| {
                 for word in ["verbose", "concurrently"] {
                     if parser.accept(word)? {
-                        let _value = parser.accept("on")?
+                        let is_on = parser.accept("on")?
                             || parser.accept("true")?
-                            || parser.accept("off")?
-                            || parser.accept("false")?;
+                            || !(parser.accept("off")? || parser.accept("false")?);
+                        spares_sound |= is_on && word == "concurrently";
                         return Ok(());
                     }
                 }
@@ -128,12 +129,10 @@ impl Parser<'_> {
         ];
         for (word, kind) in kinds {
             if self.accept(word)? {
-                self.accept("concurrently")?;
+                spares_sound |= self.accept("concurrently")? || word == "system";
                 let is_relation = matches!(kind, Reindexed::Index | Reindexed::Table);
-                return Ok(Statement::Reindex(
-                    kind,
-                    if is_relation { self.table_name() } else { self.name() }?,
-                ));
+                let name = if is_relation { self.table_name() } else { self.name() }?;
+                return Ok(Statement::Reindex { kind, name, spares_sound });
             }
         }
         let next = self.peek()?;

@@ -695,24 +695,13 @@ impl Catalog {
             || self.user_type(name).is_some()
     }
 
-    /// The indexes whose entries may not be as they should be, of those that are named: tables and index names. An index on a user's
-    /// function is among them, because the function may have been replaced.
-    pub fn indexes_to_rebuild(&self, is_named: &dyn Fn(&Table, &Index) -> bool) -> Vec<(Arc<Table>, String)> {
-        let calls_function = |table: &Table, index: &Index| {
-            let hidden = index.columns.iter().map(|it| &table.columns[it.ordinal]).filter(|it| it.hidden);
-            hidden
-                .flat_map(|it| &it.generated)
-                .flat_map(Definition::objects)
-                .any(|id| self.functions.contains_key(&id))
-        };
-        let is_it = |table: &Table, index: &&Index| {
-            is_named(table, index) && (index.entries != Entries::Sound || calls_function(table, index))
-        };
-        let of_table = |table: &Arc<Table>| {
-            let names = table.indexes.iter().filter(|it| is_it(table, it)).map(|it| it.name.clone());
-            names.map(|name| (table.clone(), name)).collect::<Vec<_>>()
-        };
-        self.tables.values().flat_map(of_table).collect()
+    /// Tables, each with the name of an index that passes the test.
+    pub fn indexes_where(&self, passes: &dyn Fn(&Arc<Table>, &Index) -> bool) -> Vec<(Arc<Table>, String)> {
+        let all =
+            self.tables.values().flat_map(|table| table.indexes.iter().map(move |index| (table, index)));
+        all.filter(|(table, index)| passes(table, index))
+            .map(|(table, index)| (table.clone(), index.name.clone()))
+            .collect()
     }
 
     /// The user's type of this name.
@@ -725,6 +714,13 @@ impl Table {
     /// The names of its secondary indexes, those without entries among them.
     pub fn index_names(&self) -> impl Iterator<Item = &String> {
         self.indexes.iter().map(|it| &it.name).chain(self.placeholder_indexes.iter().map(|it| &it.name))
+    }
+
+    /// Whether an index may lack entries without any damage. The values of an expression are stored if they may change, as when a
+    /// function is replaced.
+    pub fn may_be_stale(&self, index: &Index) -> bool {
+        let mut keys = index.columns.iter().map(|key| &self.columns[key.ordinal]);
+        index.entries != Entries::Sound || keys.any(|column| column.hidden && !column.is_virtual)
     }
 
     /// The positions of the indexes that may be read.

@@ -1,5 +1,5 @@
 //! The logical half of the integrity check (I8): every row decodes and is stored under its key, and every
-//! index has exactly one correct entry per row.
+//! index has exactly one correct entry per row. The rows also meet their constraints.
 //!
 //! For an index, each row's entry is looked up and compared, and then the entries are counted. If every row
 //! has its entry and the counts are equal, there is no extra entry. GIN compares a checksum of all postings instead.
@@ -11,7 +11,7 @@ use orrery_base::kv::{self, Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink
 use orrery_base::task::Task;
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::methods::{IndexAccess, Tally, method_of};
-use orrery_exec::repeated;
+use orrery_exec::{ConstraintCheck, Violation, repeated};
 use orrery_sql::ddl::load_catalog;
 use orrery_store::{CheckFinding, CheckSummary, Store, TxnOptions};
 use orrery_types::catalog::{Catalog, Entries, Index, Table};
@@ -25,11 +25,19 @@ const NAMED_MAX: u64 = 5;
 /// Rows looked at between two batches of a scan.
 const BATCH_ROW_COUNT: usize = 1024;
 
+/// What is looked for. Each includes those before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Sought {
+    Damage,
+    StaleIndexes,
+    BrokenConstraints,
+}
+
 /// Compares every table with its indexes. Errors: the disk's; damage is reported.
 pub(crate) async fn tables(
     cx: &Cx,
     store: &Arc<Store>,
-    lists_stale_indexes: bool,
+    sought: Sought,
     report: &mut Vec<CheckFinding>,
 ) -> Result<()> {
     let options = TxnOptions { isolation: Isolation::RepeatableRead, read_only: true };
@@ -39,14 +47,23 @@ pub(crate) async fn tables(
         Ok(catalog) => catalog,
         Err(error) => return damage(error, "the catalog", report),
     };
-    if lists_stale_indexes {
+    if sought >= Sought::StaleIndexes {
         report.extend(catalog.tables.values().flat_map(|table| invalid_definitions(&catalog, table)));
         report.extend(
             catalog.tables.values().flat_map(|table| table.indexes.iter().filter_map(|it| stale(table, it))),
         );
     }
     let unreadable = store.pages().check_objects(cx).await?;
+    let known_count = report.len();
     all(cx, &*txn, &catalog, &unreadable, report).await?;
+    // In damaged tables, a missing row is no news.
+    if sought == Sought::BrokenConstraints && report.len() == known_count {
+        for table in catalog.tables.values() {
+            if let Err(error) = constraints(cx, &*txn, &catalog, table, report).await {
+                damage(error, &format!("table {}", table.name), report)?;
+            }
+        }
+    }
     txn.rollback();
     Ok(())
 }
@@ -118,6 +135,35 @@ async fn all(
                 Err(error) => damage(error, &place(table, index), report)?,
             }
         }
+    }
+    Ok(())
+}
+
+async fn constraints(
+    cx: &Cx,
+    txn: &dyn Transaction,
+    catalog: &Catalog,
+    table: &Table,
+    report: &mut Vec<CheckFinding>,
+) -> Result<()> {
+    let mut check = ConstraintCheck::new(catalog, table, orrery_sql::bind::lasting_checks(catalog, table)?)?;
+    let layout = encode::layout(table);
+    let old = OldRows::of(table);
+    let mut scan = txn.scan(table.tree, KeyRange::all(), ReadMode::Snapshot, false)?;
+    let mut has_more = true;
+    while has_more {
+        let mut batch = Batch::default();
+        has_more = scan.next_batch(cx, &mut batch).await?;
+        let rows: Vec<_> =
+            batch.0.iter().map(|(_, value)| old.decode(&layout, value)).collect::<Result<_>>()?;
+        check.rows(cx, txn, &rows).await?;
+    }
+    for (constraint, Violation { row_count, example }) in check.violations {
+        let rows = if row_count == 1 { "the row".to_owned() } else { format!("{row_count} rows, first by") };
+        report.push(CheckFinding {
+            place: format!("table {}", catalog.shown_name(&table.name)),
+            message: format!("{constraint} is violated by {rows} {example}"),
+        });
     }
     Ok(())
 }
@@ -244,20 +290,20 @@ impl Database {
     /// Verifies every page, compares every row with its index entries, and reports each problem with its
     /// location (I8).
     pub fn check(&self) -> Task<Result<(CheckSummary, Vec<CheckFinding>)>> {
-        self.check_all(true)
+        self.check_all(Sought::BrokenConstraints)
     }
 
-    /// Like [`Database::check`], without the indexes that only wait for REINDEX. A backup is whole with those.
+    /// Like [`Database::check`], without broken constraints and the indexes that only wait for REINDEX. A backup is whole with those.
     pub fn check_for_damage(&self) -> Task<Result<(CheckSummary, Vec<CheckFinding>)>> {
-        self.check_all(false)
+        self.check_all(Sought::Damage)
     }
 
-    fn check_all(&self, lists_stale_indexes: bool) -> Task<Result<(CheckSummary, Vec<CheckFinding>)>> {
+    fn check_all(&self, sought: Sought) -> Task<Result<(CheckSummary, Vec<CheckFinding>)>> {
         let store = self.0.store.clone();
         Task::new(self.0.hooks.clone(), move |cx| async move {
             let mut findings = Vec::new();
             let mut summary = store.check(&cx, &mut |finding| findings.push(finding)).await?;
-            tables(&cx, &store, lists_stale_indexes, &mut findings).await?;
+            tables(&cx, &store, sought, &mut findings).await?;
             summary.finding_count = findings.len() as u64;
             Ok((summary, findings))
         })

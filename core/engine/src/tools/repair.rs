@@ -62,7 +62,7 @@ fn tolerated(outcome: Result<()>) -> Result<()> {
 async fn rebuild(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
     let session = SessionHandle::new(db.clone(), INTERNAL_SESSION_ID);
     let (mut state, mut scope, catalog) = bind::read_catalog(&session, cx).await?;
-    let indexes = catalog.indexes_to_rebuild(&|_, index| index.entries == Entries::Unchecked);
+    let indexes = catalog.indexes_where(&|_, index| index.entries == Entries::Unchecked);
     // An automatic index must take any value, for which the catalog must move to format 4. Any change does that.
     let needs_format = catalog.format < db.newest_format()
         && catalog.tables.values().flat_map(|it| &it.indexes).any(|it| it.is_automatic());

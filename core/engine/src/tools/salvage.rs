@@ -136,7 +136,7 @@ impl Database {
                 catalog
             };
             let mut damaged = Vec::new();
-            check::tables(&cx, &db.store, true, &mut damaged).await?;
+            check::tables(&cx, &db.store, check::Sought::StaleIndexes, &mut damaged).await?;
             let mut tables = Vec::new();
             for table in catalog.tables.values() {
                 let name = catalog.shown_name(&table.name);

@@ -508,13 +508,7 @@ async fn find(
     values: &[Datum],
     lock: Option<RowLock>,
 ) -> Result<bool> {
-    let (tree, order) = key_tree(table, columns)?;
-    let mut key = Vec::new();
-    for (ordinal, descending) in order {
-        let place = columns.iter().position(|column| *column == ordinal);
-        let place = place.ok_or_else(|| Error::internal("a key of other columns"))?;
-        encode::push_key(&mut key, &values[place], table.columns[ordinal].ty, descending)?;
-    }
+    let (tree, key) = place_of_key(table, columns, values)?;
     if let Some(lock) = lock
         && !context.txn.try_lock(tree, &key, lock)?
     {
@@ -522,6 +516,18 @@ async fn find(
     }
     let found = crate::get(cx, context, tree, &key, ReadMode::Current, &mut |_| {}).await?;
     Ok(matches!(found, Lookup::Found { .. }))
+}
+
+/// Where the row is found that has these values in the columns of a key.
+pub(super) fn place_of_key(table: &Table, columns: &[usize], values: &[Datum]) -> Result<(TreeId, Vec<u8>)> {
+    let (tree, order) = key_tree(table, columns)?;
+    let mut key = Vec::new();
+    for (ordinal, descending) in order {
+        let place = columns.iter().position(|column| *column == ordinal);
+        let place = place.ok_or_else(|| Error::internal("a key of other columns"))?;
+        encode::push_key(&mut key, &values[place], table.columns[ordinal].ty, descending)?;
+    }
+    Ok((tree, key))
 }
 
 /// The tree whose keys are exactly these columns, and their order in it.

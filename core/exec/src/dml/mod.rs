@@ -27,6 +27,7 @@ mod tables;
 mod target;
 mod triggers;
 mod unique;
+mod verify;
 mod writer;
 
 pub(super) use check::shown_key;
@@ -41,6 +42,7 @@ pub use parts::Parts;
 pub use past_cascade::{last_orphan_ends, past_referrers};
 pub use triggers::fire_truncate_triggers;
 pub use unique::repeated;
+pub use verify::{ConstraintCheck, Violation};
 
 use self::triggers::Occasion;
 use super::{Batch, DmlOutcome, ExecContext};

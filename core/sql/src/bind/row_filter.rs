@@ -84,7 +84,7 @@ pub(super) fn resolve(
 }
 
 /// The binder makes constants of `current_user`, `tableoid` and their like, so they would pass as immutable.
-fn reads_session_or_system(table: &Table, tree: &ast::Expr) -> bool {
+pub(super) fn reads_session_or_system(table: &Table, tree: &ast::Expr) -> bool {
     let mut found = false;
     walk(Node::Expr(&mut tree.clone()), &mut |node| {
         let Node::Expr(expr) = node else { return };

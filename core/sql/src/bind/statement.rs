@@ -240,9 +240,9 @@ fn bind_command(binder: &mut Binder<'_>, parsed: &Parsed) -> Result<Bound> {
         ast::Statement::Declare(declare) => control(Control::Declare(declare.clone())),
         ast::Statement::Fetch(fetch) => control(Control::Fetch(fetch.clone())),
         ast::Statement::Close(name) => control(Control::Close(name.as_ref().map(|name| name.text.clone()))),
-        ast::Statement::Reindex(kind, name) => {
+        ast::Statement::Reindex { kind, name, spares_sound } => {
             DdlBinder::new(binder).check_reindex(*kind, name)?;
-            let indexes = DdlBinder::new(binder).reindexed(*kind, name);
+            let indexes = DdlBinder::new(binder).reindexed(*kind, name, *spares_sound);
             match indexes.is_empty() {
                 true => control(Control::Reindex),
                 false => Ok(Bound::Ddl(Ddl::Reindex { indexes, is_forced: false })),

@@ -6,6 +6,7 @@ use crate::bind::definitions::partitions::is_partition;
 use crate::bind::definitions::sequence::next_value;
 use crate::bind::expressions::expr::location;
 use crate::bind::queries::scope::Scope;
+use crate::bind::routines::inlining::has_immutable_parts;
 use crate::bind::state::Level;
 use crate::bind::writes::dml::{TableScope, without_positions};
 use orrery_base::{Error, Result, SqlState};
@@ -15,7 +16,7 @@ use orrery_parse::ast;
 use orrery_plan::Rule;
 use orrery_plan::logical::ColumnId;
 use orrery_types::catalog::access::{ObjectKind, Privileges};
-use orrery_types::catalog::{Bound, Column, PartitionKey, Partitioning, Table};
+use orrery_types::catalog::{Bound, Catalog, Column, Definition, PartitionKey, Partitioning, Table};
 use orrery_types::datum::Datum;
 use orrery_types::names;
 use std::rc::Rc;
@@ -263,6 +264,26 @@ impl Binder<'_> {
         }
         Ok(value)
     }
+}
+
+/// The valid CHECK constraints of a table whose outcome depends on the row alone: names, and conditions over the columns by ordinal.
+pub fn lasting_checks(catalog: &Catalog, table: &Table) -> Result<Vec<(String, Expr)>> {
+    let mut own = Table { inheritance: Default::default(), ..table.clone() };
+    own.columns.iter_mut().for_each(|column| column.domain = None);
+    let needs_session = |condition: &Definition| {
+        condition.objects().iter().any(|id| catalog.functions.contains_key(id))
+            || orrery_parse::stored::expression(condition)
+                .is_ok_and(|tree| super::row_filter::reads_session_or_system(table, &tree))
+    };
+    own.checks.retain(|check| !check.unchecked && !needs_session(&check.expression));
+    let bound = crate::bind::Alter::new(catalog, &Arc::new(own)).checks()?;
+    let lasting = |(rule, condition)| match rule {
+        Rule::Check(name) if has_immutable_parts(&condition) && !condition.calls_engine() => {
+            Some((name, condition))
+        }
+        _ => None,
+    };
+    Ok(bound.into_iter().filter_map(lasting).collect())
 }
 
 /// Computes the keys of a partial index only for the rows that pass its predicate, which may protect them from an error.

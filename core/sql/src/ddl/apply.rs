@@ -119,6 +119,7 @@ async fn apply(change: &mut Change, cx: &Cx, ctx: &ExecContext, ddl: Ddl) -> Res
         Ddl::Reindex { indexes, is_forced } => {
             for (table, name) in indexes {
                 change.rebuild_index(at, &table, &name, is_forced).await?;
+                change.txn.begin_statement()?;
             }
         }
         Ddl::DropIndex(indexes) => change.drop_indexes(&indexes, false)?,

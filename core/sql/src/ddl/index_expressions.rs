@@ -50,9 +50,6 @@ impl Change {
         // A rewrite would cost the table its history, which routine maintenance must not.
         let is_current = table.indexes[position].entries == Entries::Sound
             && self.is_current(at, &table, position).await?;
-        if is_current && !is_forced {
-            return Ok(());
-        }
         let mut index = table.indexes.remove(position);
         self.txn.drop_tree(index.tree)?;
         if !is_current
@@ -93,8 +90,10 @@ impl Change {
     async fn is_current(&self, at: At<'_>, table: &Table, position: usize) -> Result<bool> {
         let mut computed = Alter::new(&self.catalog, &Arc::new(table.clone())).generated()?;
         let is_key = |ordinal| table.indexes[position].columns.iter().any(|it| it.ordinal == ordinal);
-        computed.retain(|it| table.columns[it.0].hidden && is_key(it.0));
-        has_values(at.cx, at.ctx, table, &computed).await
+        computed.retain(|&(ordinal, _)| {
+            table.columns[ordinal].hidden && !table.columns[ordinal].is_virtual && is_key(ordinal)
+        });
+        Ok(computed.is_empty() || has_values(at.cx, at.ctx, table, &computed).await?)
     }
 
     /// Writes the rows anew, with the values that the index's expressions have now.

@@ -204,10 +204,10 @@ pub enum Ddl {
     },
     /// CREATE INDEX: on which tables, and what. There are several where the first one is partitioned.
     CreateIndex(Vec<(Arc<Table>, NewIndex)>),
-    /// REINDEX of indexes that need it: tables and index names.
+    /// REINDEX: tables and index names.
     Reindex {
         indexes: Vec<(Arc<Table>, String)>,
-        /// Sound indexes are built again too. Where rows are equal that should not be, they stay, and the index is [`orrery_types::catalog::Entries::Repeated`].
+        /// Where rows are equal that should not be, they stay, and the index is [`orrery_types::catalog::Entries::Repeated`].
         is_forced: bool,
     },
     /// DROP INDEX: tables and index names.

@@ -39,6 +39,11 @@ pub(crate) fn authorize(catalog: &Catalog, statement: &Statement, mut bound: Bou
     match &mut bound {
         // Name by name, while it was bound.
         Bound::Dml(_) => {}
+        Bound::Ddl(Ddl::Reindex { indexes, .. }) if let Statement::Reindex { kind, name, .. } = statement => {
+            authorizer.authorize_reindex(*kind, name)?;
+            // An index's functions would run with this user's rights, so the tables of others are skipped.
+            indexes.retain(|(table, _)| catalog.access.owns(catalog.viewer.current, table.id.0));
+        }
         Bound::Ddl(ddl) => authorizer.authorize_ddl(ddl)?,
         Bound::Control(control) => authorizer.authorize_control(statement, control)?,
     }
@@ -79,7 +84,7 @@ impl Authorizer<'_> {
                 Ok(())
             }
             Control::Reindex => match statement {
-                Statement::Reindex(kind, name) => self.authorize_reindex(*kind, name),
+                Statement::Reindex { kind, name, .. } => self.authorize_reindex(*kind, name),
                 _ => Err(Error::internal("REINDEX of nothing")),
             },
             // These are bound without a catalog when they run, so the engine asks again.

@@ -320,16 +320,41 @@ impl DdlBinder<'_, '_> {
         Err(error.at(name.at))
     }
 
-    /// The indexes that REINDEX names and that need it: all others are as they should be.
-    pub(crate) fn reindexed(&self, kind: Reindexed, name: &Name) -> Vec<(Arc<Table>, String)> {
+    /// The indexes that REINDEX builds again, with their tables.
+    pub(crate) fn reindexed(
+        &self,
+        kind: Reindexed,
+        name: &Name,
+        spares_sound: bool,
+    ) -> Vec<(Arc<Table>, String)> {
         let stored = self.names.stored(&name.text);
-        let is_named = |table: &Table, index: &Index| match kind {
-            Reindexed::Index => index.name == *stored,
-            Reindexed::Table => table.name == *stored,
-            Reindexed::Schema => self.catalog.schema_name(&table.name) == name.text,
-            Reindexed::Database => true,
+        let is_named = |table: &Arc<Table>, index: &Index| {
+            // The name of a partitioned table, or of its index, stands for those of all its partitions.
+            let line = || self.catalog.partition_line(table).into_iter();
+            let is_part_of = |parent: &Table, whole: &Index| {
+                parent.id != table.id
+                    && table
+                        .index_like(parent, whole)
+                        .is_some_and(|place| table.indexes[place].tree == index.tree)
+            };
+            match kind {
+                Reindexed::Index => {
+                    index.name == *stored
+                        || line().any(|parent| {
+                            parent
+                                .indexes
+                                .iter()
+                                .any(|whole| whole.name == *stored && is_part_of(&parent, whole))
+                        })
+                }
+                Reindexed::Table => line().any(|parent| parent.name == *stored),
+                Reindexed::Schema => line().any(|parent| self.catalog.schema_name(&parent.name) == name.text),
+                Reindexed::Database => !orrery_types::catalog::is_temporary(&table.name),
+            }
         };
-        self.catalog.indexes_to_rebuild(&is_named)
+        self.catalog.indexes_where(&|table, index| {
+            (!spares_sound || table.may_be_stale(index)) && is_named(table, index)
+        })
     }
 
     pub(crate) fn rename_index(&mut self, name: &Name, if_exists: bool, to: &Name) -> Result<Ddl> {
