@@ -20,6 +20,7 @@ pub mod differential;
 pub mod history;
 pub mod pg_isolation;
 pub mod pg_regress;
+pub mod session_use;
 pub mod sessions;
 pub mod sqlite_corpus;
 pub mod tpch;

@@ -3,16 +3,20 @@
 //! 1. A file goes on after a failing record; the test lists all of them.
 //! 2. After the file, `check` must find nothing.
 //! 3. Under the nasty drivers only the topics that write run, whose point is the store, and those that wait in unusual places.
-//! 4. The groups `row` and `batch` run in memory with that executor forced.
+//! 4. The groups `row` and `batch` run in memory with that executor forced, and `uninlined` with every SQL function called.
+//! 5. The group `reopened` opens the database again after each statement, while no session has state that would be lost.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use libtest_mimic::{Arguments, Failed, Trial};
 use orrery_tests::adapter::{self, Letter, TestSession};
 use orrery_tests::databases::{ALL, Under};
-use sqllogictest::{Record, Runner};
+use orrery_tests::session_use::SessionUse;
+use orrerydb::{Database, Driver, MemoryDriver, Options};
+use sqllogictest::{MakeConnection, Record, Runner};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 const NASTY_TOPICS: [&str; 9] =
     ["constraints", "copy", "ddl", "dml", "joins", "limits", "partitions", "subqueries", "transactions"];
@@ -21,7 +25,9 @@ const NASTY_TOPICS: [&str; 9] =
 #[derive(Clone, Copy, PartialEq)]
 enum Way {
     Planned,
-    Executor(&'static str),
+    /// Under this setting.
+    Set(&'static str),
+    Reopened,
     /// Over column leaves: a checkpoint comes before each query that follows a statement.
     Columns,
 }
@@ -34,13 +40,23 @@ fn main() {
     assert!(files.len() > 20, "the corpus is at {}", root.display());
     let mut trials = Vec::new();
     let drivers = ALL.map(|under| (under.name(), under, Way::Planned));
-    let ways =
-        [("by_row", Way::Executor("row")), ("by_batch", Way::Executor("batch")), ("by_column", Way::Columns)];
+    let ways = [
+        ("by_row", Way::Set("orrery.executor = 'row'")),
+        ("by_batch", Way::Set("orrery.executor = 'batch'")),
+        ("by_column", Way::Columns),
+        ("uninlined", Way::Set("orrery.inline_functions = off")),
+        ("reopened", Way::Reopened),
+    ];
     for (group, under, way) in drivers.into_iter().chain(ways.map(|(group, way)| (group, Under::Memory, way)))
     {
         for file in &files {
             let name = file.strip_prefix(&root).expect("it was found there").with_extension("");
             let topic = name.iter().next().and_then(|topic| topic.to_str()).unwrap_or("");
+            if group == "uninlined"
+                && !std::fs::read_to_string(file).unwrap().to_lowercase().contains("create function")
+            {
+                continue;
+            }
             if matches!(under, Under::Memory | Under::File) || NASTY_TOPICS.contains(&topic) {
                 let (file, name) = (file.clone(), format!("{group}::{}", name.display()));
                 trials.push(Trial::test(name, move || run(&file, under, way)));
@@ -61,20 +77,38 @@ fn collect(dir: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-fn run(file: &Path, under: Under, way: Way) -> Result<(), Failed> {
-    let temp = tempfile::tempdir()?;
-    copy_tables(file, temp.path())?;
-    let database = under.open(temp.path()).map_err(|error| format!("open: {error}"))?;
-    let records: Vec<Record<Letter>> = sqllogictest::parse_file(file).map_err(|error| error.to_string())?;
-    let mut runner = Runner::new(|| async {
+fn runner_on(
+    database: Database,
+    way: Way,
+    temp: PathBuf,
+) -> Runner<TestSession, impl MakeConnection<Conn = TestSession>> {
+    let mut runner = Runner::new(move || {
         let mut connection = database.connect();
-        if let Way::Executor(executor) = way {
-            connection.run(&format!("SET orrery.executor = '{executor}'")).unwrap();
+        if let Way::Set(setting) = way {
+            connection.run(&format!("SET {setting}")).unwrap();
         }
-        Ok::<_, adapter::StatementError>(TestSession::new(connection, temp.path().to_owned()))
+        std::future::ready(Ok::<_, adapter::StatementError>(TestSession::new(connection, temp.clone())))
     });
     runner.with_validator(adapter::rows_match);
     runner.with_column_validator(adapter::types_match);
+    runner
+}
+
+fn run(file: &Path, under: Under, way: Way) -> Result<(), Failed> {
+    let temp = tempfile::tempdir()?;
+    copy_tables(file, temp.path())?;
+    let driver: Arc<dyn Driver> = Arc::new(MemoryDriver::new());
+    let open = || {
+        match way {
+            Way::Reopened => Database::with_driver(driver.clone(), &Options::default()),
+            _ => under.open(temp.path()),
+        }
+        .map_err(|error| format!("open: {error}"))
+    };
+    let mut database = open()?;
+    let records: Vec<Record<Letter>> = sqllogictest::parse_file(file).map_err(|error| error.to_string())?;
+    let mut runner = runner_on(database.clone(), way, temp.path().to_owned());
+    let mut sessions = SessionUse::of(&records);
     let (mut failures, mut failure_count, mut record_count) = (String::new(), 0, 0);
     let mut has_changes = false;
     if way == Way::Columns {
@@ -93,9 +127,16 @@ fn run(file: &Path, under: Under, way: Way) -> Result<(), Failed> {
             continue;
         }
         record_count += usize::from(matches!(record, Record::Statement { .. } | Record::Query { .. }));
+        let reopens = way == Way::Reopened && sessions.may_reopen_after(&record);
         if let Err(error) = runner.run(record) {
             failure_count += 1;
             writeln!(failures, "{error}").expect("writing to a string");
+        }
+        if reopens {
+            drop(runner);
+            database.close().map_err(|error| format!("close: {error}"))?;
+            database = open()?;
+            runner = runner_on(database.clone(), way, temp.path().to_owned());
         }
     }
     drop(runner);

@@ -146,3 +146,60 @@ fn a_row_under_another_key_and_a_row_that_is_none_are_found() {
     let found = opened.findings();
     assert!(found.starts_with("table t, row "), "{found}");
 }
+
+#[test]
+fn orphans_are_found_and_are_no_damage() {
+    let opened = Opened::new();
+    opened.sql(
+        "create table parts (id int primary key) partition by hash (id);
+         create table even partition of parts for values with (modulus 2, remainder 0);
+         create table odd partition of parts for values with (modulus 2, remainder 1);
+         insert into parts select generate_series(1, 9);
+         create table uses (id int primary key, part bigint references parts, b text references t (b));
+         insert into uses select id, id, b from t where id < 10",
+    );
+    assert_eq!(opened.findings(), "");
+    opened.sql(
+        "set session_replication_role = replica; delete from parts where id > 7; delete from t where id = 1",
+    );
+    assert_eq!(
+        opened.findings(),
+        "table uses: foreign key uses_b_fkey is violated by the row (id)=(1)\n\
+         table uses: foreign key uses_part_fkey is violated by 2 rows, first by (id)=(8)\n"
+    );
+    assert_eq!(run(&*opened.driver, opened.database.check_for_damage()).unwrap().1, []);
+}
+
+#[test]
+fn rows_that_break_a_check_or_not_null_are_found() {
+    let opened = Opened::new();
+    opened.sql("drop index t_a, t_b");
+    let (tree, rows) = opened.entries(None);
+    opened.sql(
+        "delete from t where b is null or a = 0;
+         alter table t alter b set not null, add constraint divides check (7 / a > 0), add check (a < 0) not valid",
+    );
+    assert_eq!(opened.findings(), "");
+    opened.change(rows.into_iter().map(|(key, value)| (tree, key, Some(value))).collect());
+    assert_eq!(
+        opened.findings(),
+        "table t: NOT NULL of column b is violated by 16 rows, first by (id)=(3)\n\
+         table t: check constraint divides is violated by 7 rows, first by (id)=(7)\n"
+    );
+}
+
+#[test]
+fn equal_rows_under_a_deferrable_constraint_are_found() {
+    let opened = Opened::new();
+    opened.sql("drop index t_a, t_b; alter table t add constraint once unique (b) deferrable");
+    let trees = [opened.entries(None), opened.entries(Some("once"))];
+    opened.sql("update t set id = 99 where id = 1");
+    assert_eq!(opened.findings(), "");
+    for (tree, entries) in trees {
+        opened.change(entries.into_iter().map(|(key, value)| (tree, key, Some(value))).collect());
+    }
+    assert_eq!(
+        opened.findings(),
+        "table t: unique constraint once is violated by 2 rows, first by (id)=(1)\n"
+    );
+}

@@ -15,6 +15,8 @@ pub const CI_TIER: &[&str] = &[
     "by_row::",
     "by_batch::",
     "by_column::",
+    "uninlined::",
+    "reopened::",
     "kept_seed::",
     "queries_as_views::",
     "salvage::each_page",

@@ -140,7 +140,7 @@ impl SessionState {
     pub(crate) fn roll_back_block(&mut self) -> bool {
         let Some(mut block) = self.explicit.take() else { return false };
         if let Some(settings) = block.settings_after(false) {
-            self.settings = Arc::new(*settings);
+            self.settings = settings;
         }
         self.cursors.rolled_back();
         self.channels.roll_back_to(0);

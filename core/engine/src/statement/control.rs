@@ -327,7 +327,7 @@ fn chain_on(state: &mut StateGuard, cx: &Cx, next: Option<TransactionModes>) -> 
 
 pub(super) fn restore(state: &mut StateGuard, settings: Option<Arc<Settings>>) {
     if let Some(settings) = settings {
-        state.settings = Arc::new(*settings);
+        state.settings = settings;
     }
 }
 

@@ -8,7 +8,6 @@ use crate::logical::{ColumnId, Logical, PartitionedScan};
 use orrery_expr::eval;
 use orrery_expr::functions::aggregates::COUNT_TAKEN;
 use orrery_expr::{Expr, SubqueryUse};
-use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 
 /// See [`stays_small`].

@@ -135,7 +135,7 @@ impl ExprBinder<'_, '_> {
             ExprKind::IsTruth { input, value, negated } => self.truth_test(input, *value, *negated),
             ExprKind::IsDistinct { left, right, negated } => {
                 if let (Some(left), Some(right)) = (parts(left), parts(right)) {
-                    return self.row_distinct((left, right), *negated, at);
+                    return self.row_distinct((left, right), *negated, at).map(Typed::from);
                 }
                 let (left, right) = self.alike("IS DISTINCT FROM", left, right, at)?;
                 Ok(negate_if(Expr::IsNotDistinct(Box::new(left), Box::new(right)), !*negated))

@@ -57,8 +57,10 @@ impl Binder<'_> {
             true => child.recursive_query(position, definition)?,
             false => child.query(&definition.query)?,
         };
-        let mut parts = self.shared.statement.subqueries[first_subquery..].iter().chain([&query]);
-        if self.shared.with.uses.add(&definition.query) > 1 && parts.any(|part| is_volatile(&part.root)) {
+        let mut subqueries = self.shared.statement.subqueries[first_subquery..].iter();
+        if self.shared.with.uses.add(&definition.query) > 1
+            && (is_volatile(&query.root) || subqueries.any(|subquery| is_volatile(&subquery.root)))
+        {
             self.compute_once_next_time(definition)?;
         }
         rename_fields(&mut query, &definition.name, &definition.columns)?;

@@ -15,7 +15,6 @@ use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::{JoinKind, ROW_KEY};
 use orrery_types::{CastContext, Reg, SqlType};
 use std::rc::Rc;
-use std::sync::Arc;
 
 /// An item of FROM, or several joined.
 struct Item {
