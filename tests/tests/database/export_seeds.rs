@@ -1,4 +1,5 @@
 //! Schemas from a seed: whatever statements made a database, its export makes an equal one, whose export is the same text again.
+//! No statement gives an internal error, and `check` finds nothing.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -122,6 +123,45 @@ const STATEMENTS: &[&str] = &[
     "drop table $t",
     "drop view v$n",
 ];
+/// Tables of every kind, which have the same columns, so that most of [`CHANGES`] apply to them.
+const KINDS: &[&str] = &[
+    "create table $t (a integer primary key, b integer, c text, e jsonb)",
+    "create table $t (a integer unique, b integer references $t (a) $f, c text, e jsonb)",
+    "create table $t (a integer not null, b integer, c text, e jsonb)",
+    "create unlogged table $t (a integer unique deferrable, b integer, c text, e jsonb)",
+    "create temporary table t$n (a integer primary key, b integer, c text, e jsonb)",
+    "create table $t (a integer primary key, b integer, c text, e jsonb) partition by range (a)",
+    "create table $t (a integer, b integer, c text, e jsonb) partition by hash (b)",
+    "create table $t partition of $t default",
+    "create table $t partition of $t for values from ($n) to (7)",
+    "create table $t partition of $t for values with (modulus 2, remainder $n)",
+    "create table $t () inherits ($t)",
+    "select create_hypertable('$t', 'a', chunk_time_interval => 2, migrate_data => true)",
+];
+const CHANGES: &[&str] = &[
+    "insert into $t (a, b, c, e) select g, $n, 'x' || g, to_jsonb(g) from generate_series($n, 8) g on conflict do nothing",
+    "insert into $t (a, b) values ($n, $n) on conflict (a) do update set b = excluded.a returning *",
+    "update $t set a = a + 5 where b = $n returning *",
+    "update $t x set b = y.a from $t y where x.a = y.a + $n",
+    "delete from $t where a = $n returning *",
+    "merge into $t x using $t y on x.a = y.b when matched and y.a = $n then delete when not matched then insert (a) values (y.a)",
+    "merge into $t x using (values ($n)) y (a) on x.a = y.a when matched then update set a = 9, c = 'm'",
+    "with gone as (delete from $t where a > $n returning a) insert into $t (a) select a from gone",
+    "do 'declare r record; begin for r in select a from $t for update loop delete from $t where a = r.a + 1; end loop; end'",
+    "truncate $t cascade",
+    "create unique index on $t (a, lower(c)) where b > $n",
+    "create index on $t using gin (e)",
+    "alter table $t alter e type text",
+    "alter table $t alter b type bigint",
+    "alter table $t add foreign key (b) references $t (a) $f",
+    "alter table $t attach partition $t default",
+    "create materialized view m$n with (incremental) as select b, count(*), max(c) from $t group by b",
+    "refresh materialized view m$n",
+    "select drop_chunks('$t', older_than => 4)",
+    "reindex table $t",
+    "analyze $t",
+    "checkpoint",
+];
 const DEFAULTS: &[&str] =
     &["1", "'2'", "'x'", "7 + 1", "now()", "null", "'{}'", "'2024-01-01'", "true", "nextval('q1')", "g1(2)"];
 const ACTIONS: &[&str] = &["", "on delete cascade", "on update set null deferrable", "on delete set default"];
@@ -183,11 +223,15 @@ fn load(connection: &mut Connection, script: &[String]) -> Result<(), (String, o
     Ok(())
 }
 
-fn seed(number: u64) -> Result<(), String> {
+/// Statements to draw from, as many times as there are entries.
+type Steps = Vec<&'static [&'static str]>;
+
+fn seed(number: u64, steps: &Steps) -> Result<(), String> {
     let mut draw = Draw::new(number);
     let db = Database::in_memory().unwrap();
     let mut connection = db.connect();
     let mut log: Vec<String> = [
+        "create extension timescaledb",
         "create schema s",
         "create schema \"S 2\"",
         "create domain positive as integer default 3 check (value > 0)",
@@ -198,24 +242,35 @@ fn seed(number: u64) -> Result<(), String> {
     .map(str::to_owned)
     .to_vec();
     log.iter().for_each(|text| connection.run(text).unwrap());
-    for _ in 0..70 {
-        // Tables first.
-        let among = if log.len() < 12 { &STATEMENTS[..12] } else { STATEMENTS };
+    for among in steps {
         let template = draw.pick(among);
         let text = filled(template, &mut draw);
-        if connection.run(&text).is_ok() {
-            log.push(text);
+        match connection.run(&text) {
+            Ok(()) => log.push(text),
+            Err(error) if error.code().as_str().starts_with("XX") => {
+                return Err(format!("seed {number}: {error}\nof {text}\nafter\n{};", log.join(";\n")));
+            }
+            Err(_) => {}
         }
     }
-    let wrong = |what: String| Err(format!("seed {number}: {what}\nafter\n{};", log.join(";\n")));
+    drop(connection);
+    export_is_faithful(&db).map_err(|what| format!("seed {number}: {what}\nafter\n{};", log.join(";\n")))
+}
+
+fn export_is_faithful(db: &Database) -> Result<(), String> {
+    let (_, findings) = db.check().unwrap();
+    if !findings.is_empty() {
+        return Err(format!("check found {findings:?}"));
+    }
+    let mut connection = db.connect();
     let first = match exported(&mut connection) {
         Ok(script) => script,
-        Err(error) => return wrong(format!("no export: {error}")),
+        Err(error) => return Err(format!("no export: {error}")),
     };
     let copy = Database::in_memory().unwrap();
     let mut connection = copy.connect();
     if let Err((statement, error)) = load(&mut connection, &first) {
-        return wrong(format!("the export does not load: {error}\n{statement}"));
+        return Err(format!("the export does not load: {error}\n{statement}"));
     }
     let second = exported(&mut connection).unwrap();
     if first == second {
@@ -223,15 +278,36 @@ fn seed(number: u64) -> Result<(), String> {
     }
     let lost: Vec<&String> = first.iter().filter(|it| !second.contains(it)).collect();
     let new: Vec<&String> = second.iter().filter(|it| !first.contains(it)).collect();
-    wrong(format!("the copy is another database\nlost: {lost:#?}\nnew: {new:#?}"))
+    Err(format!("the copy is another database\nlost: {lost:#?}\nnew: {new:#?}"))
 }
 
 #[test]
 fn an_export_makes_the_same_database() {
+    // Tables come first.
+    seeds(&[vec![&STATEMENTS[..12]; 24], vec![STATEMENTS; 60]].concat());
+}
+
+#[test]
+fn tables_of_all_kinds_bear_any_changes() {
+    seeds(&[vec![KINDS; 20], [KINDS, CHANGES, STATEMENTS, CHANGES, STATEMENTS, CHANGES].repeat(20)].concat());
+}
+
+#[test]
+fn views_in_a_cycle_are_exported() {
+    let db = orrery_tests::sessions::database(
+        "create view v as select 1 as n;
+        create function f() returns setof v language plpgsql as 'begin return query select 2; end';
+        create or replace view v as select n from f();
+        create view own as select 1 as n; create or replace view own as select n from own",
+    );
+    export_is_faithful(&db).unwrap();
+}
+
+fn seeds(steps: &Steps) {
     // ORRERY_SEEDS=FROM..TO runs others.
     let range = std::env::var("ORRERY_SEEDS").unwrap_or_else(|_| "0..60".to_owned());
     let (from, to) = range.split_once("..").expect("two numbers");
     let seeds = from.parse::<u64>().unwrap()..to.parse().unwrap();
-    let wrong: Vec<String> = seeds.filter_map(|number| seed(number).err()).collect();
+    let wrong: Vec<String> = seeds.filter_map(|number| seed(number, steps).err()).collect();
     assert!(wrong.is_empty(), "{} seeds\n{}", wrong.len(), wrong.join("\n\n"));
 }

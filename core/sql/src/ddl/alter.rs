@@ -14,6 +14,7 @@ use orrery_base::{Cx, Error, Result, SqlState, TreeId, limits};
 use orrery_exec::ExecContext;
 use orrery_expr::Expr;
 use orrery_parse::ast::{AlterAction, AlterTable, ColumnDef, Constraint, IdentityDef, Name, SequenceOptions};
+use orrery_plan::Rule;
 use orrery_types::SqlType;
 use orrery_types::catalog::declared::DeclaredColumn;
 use orrery_types::catalog::{Column, Definition, Identity, Index, Node, Sequence, Table};
@@ -457,7 +458,15 @@ impl Change {
         new.statistics = None;
         self.txn.delete(super::STATISTICS, &table.id.0.to_be_bytes())?;
         let retyped = Arc::new(new.clone());
-        let checks = Alter::new(&self.catalog, &retyped).checks()?;
+        let mut checks = Alter::new(&self.catalog, &retyped).checks()?;
+        checks.retain(|(rule, test)| match rule {
+            // Rows from before a NOT VALID check need not pass it.
+            Rule::Check(name) => !new.checks.iter().any(|check| check.name == *name && check.unchecked),
+            Rule::Domain { .. } => {
+                !test.has_columns() || !test.columns_all(|ordinal| !changed.contains(&ordinal))
+            }
+            _ => true,
+        });
         if keeps_all {
             self.put_altered(new.clone())?;
         } else {

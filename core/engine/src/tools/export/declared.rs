@@ -1,7 +1,8 @@
 //! The statements for what the catalog only keeps and CREATE TABLE cannot say, and for foreign keys that are switched off.
 
 use super::syntax::{name, path};
-use orrery_types::catalog::{Catalog, Table};
+use orrery_expr::gin::OperatorClass;
+use orrery_types::catalog::{Catalog, IndexKind, Table, is_temporary};
 
 pub(super) fn extensions(catalog: &Catalog) -> Vec<String> {
     let statement = |it: &orrery_types::catalog::declared::Extension| {
@@ -9,7 +10,23 @@ pub(super) fn extensions(catalog: &Catalog) -> Vec<String> {
             it.schema.and_then(|id| catalog.schemas.get(&id)).map(|it| format!(" WITH SCHEMA {}", name(it)));
         format!("CREATE EXTENSION IF NOT EXISTS {}{}", name(&it.name), schema.unwrap_or_default())
     };
-    catalog.extensions.values().map(statement).collect()
+    let mut statements = std::collections::BTreeMap::from_iter(
+        catalog.extensions.values().map(|extension| (extension.name.as_str(), statement(extension))),
+    );
+    if catalog.tables.values().any(|table| needs_btree_gin(table)) {
+        statements
+            .entry("btree_gin")
+            .or_insert_with(|| "CREATE EXTENSION IF NOT EXISTS btree_gin".to_owned());
+    }
+    statements.into_values().collect()
+}
+
+/// ALTER COLUMN TYPE can leave a GIN index of plain values without that extension, which CREATE INDEX asks for.
+fn needs_btree_gin(table: &Table) -> bool {
+    let mut indexes =
+        table.indexes.iter().filter(|index| index.kind == IndexKind::Gin && index.key_column_count() == 1);
+    !is_temporary(&table.name)
+        && indexes.any(|index| matches!(OperatorClass::of(table, index, 0), Ok(OperatorClass::Scalar(_))))
 }
 
 /// They come after all foreign keys. A table whose triggers were disabled before it got further keys has all of them disabled.

@@ -152,10 +152,12 @@ impl Script<'_> {
     /// Views, and the types and functions that need a relation.
     fn remaining_objects(&mut self) {
         let catalog = self.catalog;
+        let replacements = self.break_cycles();
         let views = catalog.views.values().chain(catalog.materialized.values()).map(|it| &it.id);
         self.make(
             &catalog.types.keys().chain(catalog.functions.keys()).chain(views).copied().collect::<Vec<_>>(),
         );
+        self.out.after.extend(replacements);
         if !catalog.functions.is_empty() {
             self.out.after.push("RESET check_function_bodies".to_owned());
         }

@@ -61,6 +61,31 @@ impl Script<'_> {
         }
     }
 
+    /// Creates the views that depend on themselves without their queries. Returns the statements that add those.
+    pub(super) fn break_cycles(&mut self) -> Vec<String> {
+        let catalog = self.catalog;
+        let mut replacements = Vec::new();
+        for view in catalog.views.values().filter(|view| !is_temporary(&view.name)) {
+            if self.is_in_cycle(view) && self.visited.insert(view.id) {
+                self.out.after.push(syntax::view_of_nulls(catalog, view));
+                replacements.push(syntax::view(catalog, view).replacen("CREATE", "CREATE OR REPLACE", 1));
+            }
+        }
+        replacements
+    }
+
+    fn is_in_cycle(&self, view: &View) -> bool {
+        // Only OR REPLACE closes a cycle, by naming an object that is not older than the view.
+        let mut open = Vec::from_iter(view.depends.iter().filter(|id| **id >= view.id));
+        let mut reached = BTreeSet::new();
+        while let Some(id) = open.pop() {
+            if reached.insert(id) {
+                open.extend(self.prerequisites.get(id).into_iter().flatten());
+            }
+        }
+        reached.contains(&view.id)
+    }
+
     fn create(&mut self, id: u32) {
         let catalog = self.catalog;
         if catalog.name_by_id(id).is_none_or(is_temporary) || catalog.extension_of(id).is_some() {

@@ -68,6 +68,15 @@ pub(super) fn view(catalog: &Catalog, view: &View) -> String {
     }
 }
 
+/// A view with the same columns that depends on nothing but their types.
+pub(super) fn view_of_nulls(catalog: &Catalog, view: &View) -> String {
+    let columns = view
+        .columns
+        .iter()
+        .map(|column| format!("NULL::{} AS {}", type_name(catalog, column.ty), name(&column.name)));
+    format!("CREATE VIEW {} AS SELECT {}", path(catalog, &view.name), list(columns))
+}
+
 /// Its kind and its name. A built-in one would hide a name without a schema.
 pub(super) fn text_object(
     catalog: &Catalog,
