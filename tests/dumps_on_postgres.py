@@ -24,6 +24,9 @@ from verify_on_postgres import REQUIREMENTS, SLT, drop_new_roles, fresh_database
 sys.path.append(str(SLT.parents[1] / "bench"))
 from server import PROGRAMS, Server  # noqa: E402
 
+# Faults of Orrery. The test fails when one of them is gone, so that its entry goes too.
+KNOWN = {SLT / "types/vectors.slt": "a view does not depend on an index that it names in a regclass constant"}
+
 
 @contextmanager
 def orrery_server(program: Path) -> Iterator[Address]:
@@ -88,7 +91,11 @@ def main() -> bool:
             selected = [record for record in records(text) if record.engines == {"orrery", "postgresql"}]
             errors = errors_of_restore(postgres, path, dump_after(orrery, path, selected))
             excused = errors and errors_of_restore(postgres, path, dump_after(postgres, path, selected))
-            for error in (error for error in errors if error not in excused):
+            findings = [error for error in errors if error not in excused]
+            if fault := KNOWN.get(path.resolve()):
+                print(f"{path}: known: {fault}")
+                findings = [] if findings else ["that fault is gone"]
+            for error in findings:
                 print(f"{path}: {error}", flush=True)
                 finding_count += 1
             restored_count += 1

@@ -85,6 +85,7 @@ fn compare_with_postgres() -> Result<Outcome, Failure> {
     let python = || clients::python_with(&[suites::POSTGRES]);
     let definitions = python()?.args(["tests/definitions_on_postgres.py", "--seeds", "10", "--orrery"]);
     definitions.args([clients::orrery(Checked)?]).run()?;
+    python()?.args(["tests/dumps_on_postgres.py", "--orrery"]).args([clients::orrery(Checked)?]).run()?;
     let with_module = bindings::python::installed()?.map_err(Failure::new)?;
     program(&with_module.to_string_lossy())
         .args(["-B", "tests/random_on_postgres.py", "--seeds", "17"])

@@ -58,6 +58,9 @@ fn rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
             }));
         }
     }
+    for (trigger, of_parent) in super::triggers::inherited(catalog) {
+        all.insert(((super::triggers::CLASS, trigger, 0), (super::triggers::CLASS, of_parent, 0), "P"));
+    }
     // Who depends on a column is not listed for the whole relation too.
     let on_columns = all.iter().filter(|it| it.1.2 > 0);
     for whole in on_columns.map(|&(from, on, kind)| (from, (on.0, on.1, 0), kind)).collect::<Vec<_>>() {

@@ -89,6 +89,16 @@ fn number(catalog: &Catalog, relation: u32, applied: AppliedTrigger<'_>) -> i64 
     }
 }
 
+/// The number of each trigger that a partition has from its parent, with that of the parent's.
+pub(super) fn inherited(catalog: &Catalog) -> impl Iterator<Item = (i64, i64)> {
+    seen(catalog).filter(|(relation, applied)| *relation != applied.owner).filter_map(
+        |(relation, applied)| {
+            let parent = catalog.table_by_id(relation)?.inheritance.parents.first()?;
+            Some((number(catalog, relation, applied), number(catalog, *parent, applied)))
+        },
+    )
+}
+
 fn catalog_row(catalog: &Catalog, (relation, applied): (u32, AppliedTrigger<'_>)) -> Vec<Datum> {
     let (AppliedTrigger { owner, trigger, firing }, table) = (applied, catalog.table_by_id(relation));
     let parent = table.filter(|_| relation != owner).and_then(|it| it.inheritance.parents.first());

@@ -564,7 +564,7 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
     }
     let tables = catalog.tables.values().filter(|it| super::relations::is_seen(catalog, &it.name));
     let relations = tables.map(|it| (it.id.0, &it.name));
-    for (id, name) in relations.chain(catalog.views.values().map(|it| (it.id, &it.name))) {
+    for (id, name) in relations.chain(super::relations::seen_views(catalog).map(|it| (it.id, &it.name))) {
         let own = plain(oids::row_type(id), names::last(name).to_owned(), oids::schema(catalog, name));
         let owner = catalog.access.of(id).owner;
         let of = array(oids::array_type(id), own.number, &own.name, own.schema, 0);
