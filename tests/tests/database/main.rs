@@ -10,6 +10,7 @@ mod columns;
 mod concurrency;
 mod conformance;
 mod crash;
+mod cursors;
 mod damage;
 mod describe;
 mod differential;

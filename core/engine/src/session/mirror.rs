@@ -163,7 +163,7 @@ impl Session {
         block.txn.iter().for_each(|txn| txn.rollback());
         if let Some(before) = block.settings_after(false) {
             settings.extend(block.settings_after(true).map(|it| it.image()));
-            settings.push(std::mem::replace(&mut state.settings, before.into()).image());
+            settings.push(std::mem::replace(&mut state.settings, before).image());
         }
         let TransactionBlock { read_only, deferrable, is_implicit, start, .. } = block;
         let level = LEVELS.iter().position(|it| *it == block.level)?;

@@ -5,7 +5,7 @@ use orrery_exec::spool::Spool;
 use orrery_exec::{ExecContext, Query};
 use orrery_sql::bind::Bound;
 use orrery_store::PausedStatement;
-use orrery_types::catalog::Catalog;
+use orrery_types::catalog::{Catalog, Table};
 use std::sync::{Arc, Mutex};
 
 /// Dropping it ends the query.
@@ -31,6 +31,8 @@ pub(crate) struct PausedQuery {
     pub(crate) query: Query,
     pub(crate) context: ExecContext,
     pub(crate) statement: PausedStatement,
+    /// Its tables, if it locks rows.
+    pub(crate) locked_tables: Vec<Arc<Table>>,
     /// As in [`super::calls::CallScope`], for the routines that it calls.
     pub(crate) bound: Option<Arc<Bound>>,
     pub(crate) catalog: Option<Arc<Catalog>>,

@@ -1,7 +1,7 @@
 //! Runs the query of a cursor or a FOR loop as far as its rows are asked for, so that it locks no other rows and calls no function for them.
 //!
-//! - DEM1: it reads the snapshot of the statement that opened it, and none of the transaction's later writes.
-//! - DEM2: it runs to its end before its transaction changes a definition, and before a procedure ends the transaction.
+//! - DEM1: it reads the snapshot of the statement that opened it, and none of the transaction's later writes or schema changes.
+//! - DEM2: it runs to its end before a procedure ends the transaction.
 
 use crate::state::open_query::{OpenQuery, PausedQuery, Remaining};
 use crate::state::prepared::Ready;
@@ -12,6 +12,7 @@ use orrery_base::kv::Isolation;
 use orrery_base::{BoxFuture, Error, Result, SqlState};
 use orrery_exec::{Batch, Query};
 use orrery_plan::{Op, Plan, Statement};
+use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
 use std::sync::{Arc, Weak};
 
@@ -48,6 +49,7 @@ impl Running<'_> {
             query: Query::open(plan.clone(), context.clone()),
             context,
             statement: self.scope.txn.pause_statement(),
+            locked_tables: if plan.locks_rows() { plan.tables.clone() } else { Vec::new() },
             bound: self.scope.calls.bound.clone(),
             catalog: self.scope.calls.catalog.clone(),
         })));
@@ -95,6 +97,7 @@ impl Running<'_> {
     }
 
     async fn resume(&mut self, paused: &mut PausedQuery) -> Result<Option<Batch>> {
+        self.check_lockable(&paused.locked_tables)?;
         let _fetching = paused.statement.resume();
         let calls = &mut self.scope.calls;
         let own_bound = std::mem::replace(&mut calls.bound, paused.bound.clone());
@@ -104,6 +107,22 @@ impl Running<'_> {
         self.scope.calls.catalog = own_catalog;
         // A position would be one in the text of another statement.
         batch.map_err(|error| error.moved_to(None))
+    }
+
+    /// A lock is taken on the newest version of a row, which must still be where and what the plan takes it to be. Errors: 55006.
+    fn check_lockable(&self, tables: &[Arc<Table>]) -> Result<()> {
+        let Some(catalog) = &self.scope.own.catalog else { return Ok(()) };
+        for table in tables {
+            let is_alike = |current: &Arc<Table>| {
+                current.tree == table.tree && current.columns.len() == table.columns.len()
+            };
+            if !catalog.table_by_id(table.id.0).is_some_and(is_alike) {
+                let message =
+                    format!("table \"{}\" was changed while an open query locks its rows", table.name);
+                return Err(Error::new(SqlState::OBJECT_IN_USE, message));
+            }
+        }
+        Ok(())
     }
 
     /// DEM2. Errors: those of the queries.

@@ -717,9 +717,6 @@ impl Running<'_> {
     /// Applies DDL that was bound under `catalog`. Errors: 55006 if a changed table has deferred checks
     /// pending.
     pub(crate) async fn change_schema(&mut self, ddl: &Ddl, catalog: &Arc<Catalog>) -> Result<()> {
-        if !matches!(ddl, Ddl::CreateTable(_)) {
-            self.finish_open_queries().await?;
-        }
         let context = self.context(catalog, &[], &[])?;
         if let Some(deferred) = context.deferred.as_ref().filter(|it| !it.is_empty()) {
             for table in ddl.changed_tables() {
