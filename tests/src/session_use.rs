@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 const LASTING: [&str; 7] =
     ["temp ", "temporary ", "pg_temp", "with hold", "set_config", "advisory", "setseed"];
 /// A statement with one of these reads what earlier ones have left in memory.
-const LOOKING_BACK: [&str; 5] = ["currval", "lastval", "from orrery.", "pg_stat_", "tune"];
+const LOOKING_BACK: [&str; 7] =
+    ["currval", "lastval", "from orrery.", "pg_stat_", "tune", "buffers", "checkpoint"];
 
 /// Follows the records of one file.
 pub struct SessionUse {

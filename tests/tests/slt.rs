@@ -12,11 +12,10 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use orrery_tests::adapter::{self, Letter, TestSession};
 use orrery_tests::databases::{ALL, Under};
 use orrery_tests::session_use::SessionUse;
-use orrerydb::{Database, Driver, MemoryDriver, Options};
+use orrerydb::Database;
 use sqllogictest::{MakeConnection, Record, Runner};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 const NASTY_TOPICS: [&str; 9] =
     ["constraints", "copy", "ddl", "dml", "joins", "limits", "partitions", "subqueries", "transactions"];
@@ -45,9 +44,11 @@ fn main() {
         ("by_batch", Way::Set("orrery.executor = 'batch'")),
         ("by_column", Way::Columns),
         ("uninlined", Way::Set("orrery.inline_functions = off")),
-        ("reopened", Way::Reopened),
     ];
-    for (group, under, way) in drivers.into_iter().chain(ways.map(|(group, way)| (group, Under::Memory, way)))
+    for (group, under, way) in drivers
+        .into_iter()
+        .chain(ways.map(|(group, way)| (group, Under::Memory, way)))
+        .chain([("reopened", Under::File, Way::Reopened)])
     {
         for file in &files {
             let name = file.strip_prefix(&root).expect("it was found there").with_extension("");
@@ -97,14 +98,7 @@ fn runner_on(
 fn run(file: &Path, under: Under, way: Way) -> Result<(), Failed> {
     let temp = tempfile::tempdir()?;
     copy_tables(file, temp.path())?;
-    let driver: Arc<dyn Driver> = Arc::new(MemoryDriver::new());
-    let open = || {
-        match way {
-            Way::Reopened => Database::with_driver(driver.clone(), &Options::default()),
-            _ => under.open(temp.path()),
-        }
-        .map_err(|error| format!("open: {error}"))
-    };
+    let open = || under.open(temp.path()).map_err(|error| format!("open: {error}"));
     let mut database = open()?;
     let records: Vec<Record<Letter>> = sqllogictest::parse_file(file).map_err(|error| error.to_string())?;
     let mut runner = runner_on(database.clone(), way, temp.path().to_owned());

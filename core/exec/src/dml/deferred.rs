@@ -142,12 +142,17 @@ impl Deferred {
         if matches!(command, "CREATE TRIGGER" | "ALTER TRIGGER" | "COMMENT") {
             return Ok(());
         }
-        // A dropped trigger must not fire later, but no check depends on it.
+        let is_affected = |event: &Event| match command {
+            // A dropped trigger must not fire later, but no check depends on it.
+            "DROP TRIGGER" => false,
+            "REINDEX" => matches!(event, Event::Repeats { .. }),
+            _ => true,
+        };
         let is_of = |(relations, event): &(Arc<Relations>, Event)| {
-            command != "DROP TRIGGER" && event.is_of(relations, table)
+            is_affected(event) && event.is_of(relations, table)
         };
         if !lock(&self.waiting).pending().any(is_of)
-            && lock(&self.triggers).pending().all(|it| it.trigger.table != table)
+            && (command == "REINDEX" || lock(&self.triggers).pending().all(|it| it.trigger.table != table))
         {
             return Ok(());
         }

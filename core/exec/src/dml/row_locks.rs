@@ -35,9 +35,15 @@ fn key_assignments<'a>(
     assignments.iter().filter(|(ordinal, _)| key_columns(table).any(|column| column == *ordinal))
 }
 
-/// ON CONFLICT DO UPDATE locks its row before it can compute anything, so it goes by the columns that it names.
+/// ON CONFLICT DO UPDATE locks its row before it can compute anything, so it goes by the columns that it names, and takes
+/// all generated ones to change.
 pub(crate) fn upsert_lock(table: &Table, assignments: &[(usize, Expr)]) -> RowLock {
-    if key_assignments(table, assignments).next().is_some() { RowLock::Update } else { RowLock::NoKeyUpdate }
+    let has_generated_key = key_columns(table).any(|ordinal| table.columns[ordinal].generated.is_some());
+    if has_generated_key || key_assignments(table, assignments).next().is_some() {
+        RowLock::Update
+    } else {
+        RowLock::NoKeyUpdate
+    }
 }
 
 impl Target<'_> {

@@ -162,6 +162,8 @@ pub(super) struct CteUses {
     pub(super) functions: FunctionUses,
     /// The volatile queries of an inner WITH that are used twice. Each runs once, as a subquery.
     pub(super) computed_once: RefCell<Vec<CteName>>,
+    /// Those of them that depend on an outer row, and are volatile only by INL1. They are put in place after all.
+    pub(super) correlated: RefCell<Vec<CteName>>,
     /// The plan would be wrong, and what was found out makes the next one right.
     pub(super) needs_attempt: std::cell::Cell<bool>,
 }
@@ -187,9 +189,16 @@ impl CteUses {
         }
     }
 
-    /// How many queries run apart.
+    /// How many queries run apart. One whose text is parsed anew for each attempt does not count, since no attempt will know it again.
     pub(super) fn repeated_count(&self) -> usize {
-        self.repeated.borrow().len()
+        let outlives_attempt =
+            |query: &&Arc<ast::Query>| Arc::strong_count(query) > 1 + usize::from(self.has(query));
+        self.repeated.borrow().iter().filter(outlives_attempt).count()
+    }
+
+    /// It grows when a failed attempt has found something out that helps the next.
+    pub(super) fn finding_count(&self) -> usize {
+        self.repeated_count() + self.correlated.borrow().len()
     }
 
     /// Before the statement is bound anew.
@@ -199,6 +208,7 @@ impl CteUses {
             repeated,
             functions: self.functions.clone(),
             computed_once: self.computed_once.clone(),
+            correlated: self.correlated.clone(),
             ..CteUses::default()
         })
     }

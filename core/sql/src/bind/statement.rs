@@ -96,7 +96,7 @@ fn bind_in_attempts(
 ) -> Result<Unoptimized> {
     let mut first_error = None;
     loop {
-        let known = attempt.cte_uses.repeated_count();
+        let known = attempt.cte_uses.finding_count();
         let outcome = bind_once(parsed, attempt.context(parsed, catalog, param_types, settings));
         let uses = &attempt.cte_uses;
         let param_uses = match outcome {
@@ -108,7 +108,7 @@ fn bind_in_attempts(
                 attempt.param_uses.anew()
             }
             Ok(unoptimized) => return Ok(unoptimized),
-            Err(_) if uses.repeated_count() > known => attempt.param_uses.anew(),
+            Err(_) if uses.finding_count() > known => attempt.param_uses.anew(),
             Err(error) => {
                 let Some(other) = attempt.param_uses.with_filter_first() else {
                     return Err(first_error.unwrap_or(error));

@@ -148,7 +148,9 @@ impl Binder<'_> {
         for (arg, parameter) in call.args.iter().zip(call.function.inputs()) {
             let ty = arg.ty();
             let id = self.column_in_domain(arg, parameter.ty.domain());
-            if !crate::system::is_written(call.function.id) {
+            if !crate::system::is_written(call.function.id)
+                && self.collation_of(&call.args) != orrery_types::Collation::Indeterminate
+            {
                 self.inherit_collation(id, &call.args);
             }
             if let Some(shape) = self.shape_of(arg) {

@@ -85,6 +85,9 @@ impl Binder<'_> {
             uses.repeat(&definition.query);
             return Err(used_twice(definition));
         }
+        if self.is_correlated(definition) {
+            return Ok(());
+        }
         let is_news = match self.calls.last() {
             // Each call computes the rows anew.
             Some(frame) => uses.functions.call_from_now_on(frame.function),
@@ -113,7 +116,11 @@ impl Binder<'_> {
             .borrow()
             .iter()
             .any(|name| *name == self.cte_name(definition));
-        if !is_needed || !self.calls.is_empty() || !self.shared.with.recursions.is_empty() {
+        if !is_needed
+            || self.is_correlated(definition)
+            || !self.calls.is_empty()
+            || !self.shared.with.recursions.is_empty()
+        {
             return Ok(());
         }
         let position = self.ctes.len() - 1;
@@ -121,7 +128,14 @@ impl Binder<'_> {
         let bound = Binder { hidden: std::slice::from_ref(&all_outer), ..self.child() }
             .cte_query(position, definition.name.at);
         let query = bound.map_err(|error| match error.code() {
-            SqlState::UNDEFINED_COLUMN | SqlState::UNDEFINED_TABLE => used_twice(definition),
+            SqlState::UNDEFINED_COLUMN | SqlState::UNDEFINED_TABLE => {
+                // A query that is volatile by itself is refused before any function stops being inlined.
+                let uses = &self.shared.with.uses;
+                uses.correlated
+                    .borrow_mut()
+                    .extend(uses.functions.calls_any().then(|| self.cte_name(definition)));
+                used_twice(definition)
+            }
             _ => error,
         })?;
         let types = self.column_types(&query.output);
@@ -129,6 +143,11 @@ impl Binder<'_> {
         Rc::make_mut(&mut self.ctes[position]).rows =
             Some(SharedRows { subquery: self.subquery(query), fields, types });
         Ok(())
+    }
+
+    fn is_correlated(&self, definition: &CommonTable) -> bool {
+        self.calls.is_empty()
+            && self.shared.with.uses.correlated.borrow().contains(&self.cte_name(definition))
     }
 
     fn cte_name(&self, definition: &CommonTable) -> CteName {

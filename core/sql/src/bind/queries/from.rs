@@ -2,6 +2,7 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::coerce::common_type;
+use crate::bind::expressions::logical_types::common_domain;
 use crate::bind::queries::qualifier::SYSTEM_RELATION;
 use crate::bind::queries::sampled::{SampledBy, sample};
 use crate::bind::queries::scope::{Scope, ScopeColumn, Source, SourceColumn, StoredTable};
@@ -452,6 +453,9 @@ impl FromBinder<'_, '_> {
             if column.id != kept.id {
                 column.source = Source { range: at, column: SourceColumn::Derived(merged.len() as u32) };
             }
+            // The merged column may be that of one side, so that GROUP BY can name either. That side then loses its domain too.
+            let known = &mut self.binder.shared.statement.columns;
+            known[column.id].domain = common_domain([known[a.id].domain, known[b.id].domain]);
             merged.push(column);
             for column in left.columns.iter_mut().filter(|column| column.id == a.id) {
                 column.merged = true;

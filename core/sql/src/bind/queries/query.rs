@@ -50,7 +50,7 @@ impl Binder<'_> {
             let outer_count = self.outer.len();
             self.ctes.push(Rc::new(Cte { definition: definition.clone(), visible, outer_count, rows: None }));
             self.parameters_of(definition);
-            if is_top {
+            if is_top && self.calls.is_empty() {
                 self.shared.with.own.push(definition.query.clone());
                 self.bind_repeated(definition)?;
             } else {

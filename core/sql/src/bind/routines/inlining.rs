@@ -47,6 +47,10 @@ impl FunctionUses {
         self.called.borrow_mut().insert(function)
     }
 
+    pub(crate) fn calls_any(&self) -> bool {
+        !self.called.borrow().is_empty()
+    }
+
     pub(crate) fn record_inlined_reader(&self, function: &Function) {
         if function.volatility == Volatility::Volatile && !crate::system::is_written(function.id) {
             self.inlined_readers.borrow_mut().insert(function.id);
