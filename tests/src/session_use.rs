@@ -46,15 +46,19 @@ impl SessionUse {
                 if words.contains(&"to") || sql.contains("and chain") => {}
             ["commit" | "rollback", "prepared", ..] => {}
             ["commit" | "end" | "rollback" | "abort", ..] | ["prepare", "transaction", ..] => {
-                drop(self.in_block.remove(&connection))
+                self.in_block.remove(&connection);
             }
             _ if fails => {}
-            ["begin" | "start", ..] => drop(self.in_block.insert(connection)),
+            ["begin" | "start", ..] => {
+                self.in_block.insert(connection);
+            }
             ["set", "local" | "transaction" | "constraints", ..] => {}
-            ["set" | "prepare", name, ..] => drop(self.named.insert((connection, name.to_owned()))),
+            ["set" | "prepare", name, ..] => {
+                self.named.insert((connection, name.to_owned()));
+            }
             // A rollback would bring the setting back.
             ["reset" | "deallocate", name, ..] if !self.in_block.contains(&connection) => {
-                drop(self.named.remove(&(connection, name.to_owned())))
+                self.named.remove(&(connection, name.to_owned()));
             }
             _ => {}
         }

@@ -22,9 +22,11 @@ from postgres_oracle.records import records  # noqa: E402
 
 SLT = HERE.parent / "slt"
 CREATE = re.compile(r"^create\s+table\s+(?:if not exists\s+)?([\w.]+)", re.IGNORECASE | re.MULTILINE)
-# What shards lack: a long history, hypertables, column leaves, exact sizes, one statement log. The last file ends its own session.
+# What shards lack: a long history, hypertables, column leaves, exact sizes, one statement log, cursors on demand.
+# The last file ends its own session.
 LEFT_OUT = re.compile(
-    r"eras|system_time|history_is_kept|partitions/past|time_series/|columns/|explain/|sizes|advice_[jt]|result_cache|unsupported/queries"
+    r"eras|system_time|history_is_kept|partitions/past|time_series/|columns/|explain/|sizes|advice_[jt]|result_cache|on_demand"
+    r"|unsupported/queries"
 )
 NAMES = sorted(str(it.relative_to(SLT)) for it in SLT.rglob("*.slt") if CREATE.search(it.read_text()))
 TESTED = [name for name in NAMES if not LEFT_OUT.search(name)]

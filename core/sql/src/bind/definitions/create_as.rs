@@ -70,15 +70,11 @@ impl DdlBinder<'_, '_> {
             self.refuse_row_type(ty, name.at)?;
             let mut column = Column::new(column, ty);
             // Nobody writes to a materialized view, and a domain must not fail its refresh.
-            if let Some(domain) = self.binder.shared.statement.columns[bound.output[ordinal]]
-                .domain
-                .filter(|_| materialized.is_none())
-            {
-                let base = self.catalog.domains(domain).pop().map(|own| own.base);
-                column.set_type(
-                    base.filter(|_| !self.catalog.is_array_of_domain(ty, domain)).unwrap_or(ty),
-                    Some(domain),
-                );
+            let domain = self.binder.shared.statement.columns[bound.output[ordinal]].domain;
+            if let Some(domain) = domain.filter(|_| materialized.is_none()) {
+                let is_array = self.catalog.is_array_of_domain(ty, domain);
+                let base = self.catalog.domains(domain).pop().filter(|_| !is_array).map(|own| own.base);
+                column.set_type(base.unwrap_or(ty), Some(domain));
             }
             column.declared.collation =
                 self.binder.collation_name(&self.binder.column_expr(bound.output[ordinal]))?;

@@ -99,11 +99,8 @@ impl DmlBinder<'_, '_> {
             None => None,
         };
         let targets = insert_columns(&table, below.as_ref().unwrap_or(columns), parts)?;
-        self.binder.access().require_change(
-            &target,
-            Privileges::INSERT,
-            targets.ordinals.iter().copied().take(source_width(source)),
-        )?;
+        let given = targets.ordinals.iter().copied().take(source_width(source));
+        self.binder.access().require_change(&target, Privileges::INSERT, given)?;
         let mut source = match source {
             InsertSource::Materialized => {
                 let rows = self.materialized_query(&table, name)?;
