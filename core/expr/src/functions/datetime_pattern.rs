@@ -61,7 +61,7 @@ pub(super) struct Field {
 
 /// Each character of a template becomes a node, in a list that doubles as it grows. Errors: 53200.
 pub(super) fn check_template_size(template: &str, governor: &Governor) -> Result<()> {
-    governor.check_held(template.len().saturating_mul(2 * size_of::<Node>()))
+    governor.check_growing(template.len().saturating_mul(2 * size_of::<Node>()))
 }
 
 /// The second argument of `to_char` or a relative. Errors: 53200.

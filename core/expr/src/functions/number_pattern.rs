@@ -102,8 +102,8 @@ impl Template {
                 continue;
             }
             let found = KEYS.iter().find(|(name, _)| {
-                let lower = name.to_ascii_lowercase();
-                rest.starts_with(name) || rest.starts_with(&lower)
+                let lower = name.bytes().map(|byte| byte.to_ascii_lowercase());
+                rest.starts_with(name) || lower.eq(rest.bytes().take(name.len()))
             });
             let Some((name, key)) = found else {
                 template.nodes.push(Node::Text(c.to_string()));
