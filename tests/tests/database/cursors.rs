@@ -72,3 +72,14 @@ fn a_cursor_locks_no_rows_of_a_rewritten_table() {
     session.run("alter table queue alter n type text").unwrap();
     assert_eq!(code(session.run("fetch jobs")), orrerydb::SqlState::OBJECT_IN_USE);
 }
+
+#[test]
+fn a_cursor_draws_no_values_that_its_altered_sequence_gives_again() {
+    let mut session = database("create sequence numbers").connect();
+    session
+        .run("begin; declare drawn cursor for select nextval('numbers') from generate_series(1, 3)")
+        .unwrap();
+    assert_eq!(number(&mut session, "fetch drawn"), 1);
+    session.run("alter sequence numbers maxvalue 100").unwrap();
+    assert_eq!(code(session.run("fetch drawn")), orrerydb::SqlState::OBJECT_IN_USE);
+}

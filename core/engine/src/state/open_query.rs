@@ -5,7 +5,7 @@ use orrery_exec::spool::Spool;
 use orrery_exec::{ExecContext, Query};
 use orrery_sql::bind::Bound;
 use orrery_store::PausedStatement;
-use orrery_types::catalog::{Catalog, Table};
+use orrery_types::catalog::{Catalog, Sequence, Table};
 use std::sync::{Arc, Mutex};
 
 /// Dropping it ends the query.
@@ -33,6 +33,7 @@ pub(crate) struct PausedQuery {
     pub(crate) statement: PausedStatement,
     /// Its tables, if it locks rows.
     pub(crate) locked_tables: Vec<Arc<Table>>,
+    pub(crate) sequences: Vec<Sequence>,
     /// As in [`super::calls::CallScope`], for the routines that it calls.
     pub(crate) bound: Option<Arc<Bound>>,
     pub(crate) catalog: Option<Arc<Catalog>>,

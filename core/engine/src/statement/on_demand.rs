@@ -12,7 +12,6 @@ use orrery_base::kv::Isolation;
 use orrery_base::{BoxFuture, Error, Result, SqlState};
 use orrery_exec::{Batch, Query};
 use orrery_plan::{Op, Plan, Statement};
-use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
 use std::sync::{Arc, Weak};
 
@@ -50,6 +49,11 @@ impl Running<'_> {
             context,
             statement: self.scope.txn.pause_statement(),
             locked_tables: if plan.locks_rows() { plan.tables.clone() } else { Vec::new() },
+            sequences: plan
+                .sequences
+                .iter()
+                .filter_map(|id| ready.catalog.sequences.get(id).cloned())
+                .collect(),
             bound: self.scope.calls.bound.clone(),
             catalog: self.scope.calls.catalog.clone(),
         })));
@@ -97,7 +101,7 @@ impl Running<'_> {
     }
 
     async fn resume(&mut self, paused: &mut PausedQuery) -> Result<Option<Batch>> {
-        self.check_lockable(&paused.locked_tables)?;
+        self.check_unchanged(paused)?;
         let _fetching = paused.statement.resume();
         let calls = &mut self.scope.calls;
         let own_bound = std::mem::replace(&mut calls.bound, paused.bound.clone());
@@ -109,20 +113,23 @@ impl Running<'_> {
         batch.map_err(|error| error.moved_to(None))
     }
 
-    /// A lock is taken on the newest version of a row, which must still be where and what the plan takes it to be. Errors: 55006.
-    fn check_lockable(&self, tables: &[Arc<Table>]) -> Result<()> {
+    /// Row locks and sequences are beyond the snapshot, so they must still be where and what the plan takes them to be. Errors: 55006.
+    fn check_unchanged(&self, paused: &PausedQuery) -> Result<()> {
         let Some(catalog) = &self.scope.own.catalog else { return Ok(()) };
-        for table in tables {
-            let is_alike = |current: &Arc<Table>| {
-                current.tree == table.tree && current.columns.len() == table.columns.len()
-            };
-            if !catalog.table_by_id(table.id.0).is_some_and(is_alike) {
-                let message =
-                    format!("table \"{}\" was changed while an open query locks its rows", table.name);
-                return Err(Error::new(SqlState::OBJECT_IN_USE, message));
-            }
-        }
-        Ok(())
+        let changed_table = paused.locked_tables.iter().find(|table| {
+            catalog.table_by_id(table.id.0).is_none_or(|current| {
+                current.tree != table.tree || current.columns.len() != table.columns.len()
+            })
+        });
+        let changed_sequence = paused.sequences.iter().find(|sequence| {
+            catalog.sequences.get(&sequence.id).is_none_or(|current| current.value_id != sequence.value_id)
+        });
+        let Some(name) = changed_table.map(|table| &table.name).or_else(|| changed_sequence?.name.as_ref())
+        else {
+            return Ok(());
+        };
+        let message = format!("relation \"{name}\" was changed while an open query uses it");
+        Err(Error::new(SqlState::OBJECT_IN_USE, message))
     }
 
     /// DEM2. Errors: those of the queries.
