@@ -91,7 +91,7 @@ fn bind_in_attempts(
     parsed: &Parsed,
     catalog: &Catalog,
     param_types: &[SqlType],
-    settings: BindSettings,
+    mut settings: BindSettings,
     attempt: &mut Attempt,
 ) -> Result<Unoptimized> {
     let mut first_error = None;
@@ -109,6 +109,11 @@ fn bind_in_attempts(
             }
             Ok(unoptimized) => return Ok(unoptimized),
             Err(_) if uses.finding_count() > known => attempt.param_uses.anew(),
+            // Only the bodies of its functions can show that a WITH query may be put in place twice.
+            Err(_) if !settings.methods.inline_functions && !uses.computed_once.take().is_empty() => {
+                settings.methods.inline_functions = true;
+                attempt.param_uses.anew()
+            }
             Err(error) => {
                 let Some(other) = attempt.param_uses.with_filter_first() else {
                     return Err(first_error.unwrap_or(error));

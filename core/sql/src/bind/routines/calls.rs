@@ -14,7 +14,7 @@ use orrery_pl::Direct;
 use orrery_plan::Field;
 use orrery_plan::logical::{Logical, Query};
 use orrery_types::catalog::{Catalog, Function, Language, Volatility};
-use orrery_types::{CastContext, SqlType};
+use orrery_types::{CastContext, Collation, SqlType};
 use std::sync::Arc;
 
 impl Binder<'_> {
@@ -33,7 +33,10 @@ impl Binder<'_> {
         let routine = Routine {
             function: call.function.clone(),
             arg_types,
-            collation: self.collation_of(&args),
+            // As in PostgreSQL, arguments that disagree leave the function the default.
+            collation: Some(self.collation_of(&args))
+                .filter(|merged| *merged != Collation::Indeterminate)
+                .unwrap_or_default(),
             result: call.result,
             fields: call.fields.clone(),
             transition_names: [None, None],
