@@ -77,9 +77,10 @@ fn a_cursor_locks_no_rows_of_a_rewritten_table() {
 fn a_cursor_draws_no_values_that_its_altered_sequence_gives_again() {
     let mut session = database("create sequence numbers").connect();
     session
-        .run("begin; declare drawn cursor for select nextval('numbers') from generate_series(1, 3)")
+        .run("begin; declare drawn cursor for select nextval('numbers') from generate_series(1, 20000)")
         .unwrap();
     assert_eq!(number(&mut session, "fetch drawn"), 1);
-    session.run("alter sequence numbers maxvalue 100").unwrap();
-    assert_eq!(code(session.run("fetch drawn")), orrerydb::SqlState::OBJECT_IN_USE);
+    session.run("alter sequence numbers maxvalue 1000000").unwrap();
+    // The values of the first batch were drawn before the change.
+    assert_eq!(code(session.run("move all in drawn")), orrerydb::SqlState::OBJECT_IN_USE);
 }
