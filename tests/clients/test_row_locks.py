@@ -115,6 +115,7 @@ def test_a_restarted_statement_undoes_its_settings_with_its_rows(connection):
         CREATE TRIGGER log_once BEFORE UPDATE ON parents EXECUTE FUNCTION log_once()
     """)
     with psycopg.connect(autocommit=True) as updater, ThreadPoolExecutor() as pool, psycopg.connect() as deleter:
+        updater.execute("SET orrery.on_changed_row = restart")
         deleter.execute("DELETE FROM parents")
         updating = pool.submit(updater.execute, UPDATES[0])
         await_waiters(connection, 1)

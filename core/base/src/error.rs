@@ -247,6 +247,8 @@ pub enum Cause {
     JobCode,
     /// Another relation has this name.
     NameTaken { name: String },
+    /// A row that a statement has waited for went to another partition.
+    RowLeftPartition,
 }
 crate::stored!(enum Cause {
     0 = ChunksChanged {},
@@ -257,6 +259,7 @@ crate::stored!(enum Cause {
     5 = FunctionNotBuilt {},
     6 = NameTaken { name },
     7 = JobCode {},
+    8 = RowLeftPartition {},
 });
 
 /// What an error can name apart from its message, for programs: PostgreSQL's fields of these names.

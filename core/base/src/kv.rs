@@ -348,6 +348,23 @@ pub enum Wait {
     Skip,
 }
 
+/// What later commits did to the key of a row that a snapshot has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RowFate {
+    /// The row is still at its key, or was deleted.
+    Stayed,
+    /// It got another key. `step` is from where to follow it further.
+    Moved { key: Vec<u8>, step: u64 },
+    /// It went to another partition.
+    LeftTree,
+    /// It was deleted, and another row has had its key since.
+    Replaced,
+    /// Too many rows moved to remember them all.
+    Forgotten,
+    /// Moves in its tree are not recorded.
+    Untracked,
+}
+
 /// A point in a transaction to which its writes and locks can be rolled back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Savepoint(pub u64);
@@ -427,6 +444,14 @@ pub trait Transaction: Send + Sync {
 
     /// Deletes in the private write set. A key that does not exist is no error.
     fn delete(&self, tree: TreeId, key: &[u8]) -> Result<()>;
+
+    /// Records that a locked row was written under another key, or with `None` to another tree. Savepoints undo it like a write.
+    fn record_move(&self, _tree: TreeId, _from: &[u8], _to: Option<&[u8]>) {}
+
+    /// The first thing that happened to a locked key after the snapshot, and after `step`, which begins at 0.
+    fn row_fate(&self, _tree: TreeId, _key: &[u8], _step: u64) -> RowFate {
+        RowFate::Untracked
+    }
 
     /// Appends to what the commit adds to the change log. Savepoints undo it like a write. Errors: those of [`Transaction::put`].
     fn log_change(&self, write: &mut dyn FnMut(&mut Vec<u8>)) -> Result<()> {

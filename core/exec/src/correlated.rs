@@ -64,6 +64,13 @@ impl Correlated {
         }
     }
 
+    /// Whether the plan still has the subquery. One that became a join is left without columns and rows.
+    pub fn has(&self, index: usize) -> bool {
+        self.plan.subqueries.get(index).is_some_and(|node| {
+            !(node.fields.is_empty() && matches!(node.op, orrery_plan::Op::Values { .. }))
+        })
+    }
+
     /// Whether the subquery has a second plan, which answers for many rows at once.
     pub fn is_batched(&self, index: usize) -> bool {
         self.plan.batched.iter().any(|it| it.subquery == index)

@@ -145,6 +145,11 @@ pub trait Routines: Send + Sync {
         None
     }
 
+    /// Whether READ COMMITTED restarts a statement that meets a changed row, unless a plain condition can judge that.
+    fn restarts_statements(&self) -> bool {
+        false
+    }
+
     /// Whether the transaction is known to have deleted this key itself.
     fn has_deleted(&self, _tree: orrery_base::TreeId, _key: &[u8]) -> bool {
         false

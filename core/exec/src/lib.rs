@@ -39,6 +39,7 @@ mod project;
 pub mod pushdown;
 pub mod query;
 mod reads;
+mod recheck;
 mod recursive;
 mod repeated_values;
 pub mod reservoir;

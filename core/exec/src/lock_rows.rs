@@ -1,8 +1,7 @@
 //! SELECT … FOR UPDATE and the like: locks each row as it is asked for and gives it as it is then.
 //!
 //! A batch is one row, so that a LIMIT above leaves all others unlocked. A row that another transaction changed after the
-//! snapshot is read again and judged again (READ COMMITTED), or is 40001 (above). One that is gone is left out; a row whose
-//! primary key was changed counts as gone.
+//! snapshot is read again and judged again (READ COMMITTED), or is 40001 (above). One that was deleted is left out.
 //!
 //! FOR KEY SHARE asks for no more than the row's keys: a change that left them alone is none to it, at any level, and the row is given as the
 //! snapshot has it.
@@ -10,38 +9,23 @@
 //! FOR UPDATE locks the row's unique keys, too: a reference to one of them waits, as if the row were about to go.
 
 use super::Batch;
-use super::dml::{Newest, Target, changed_concurrently};
+use super::dml::{Latest, Newest, Target, changed_concurrently};
 use super::query::{BoxOperator, Operator, Place};
+use crate::recheck::{Rechecker, RowVersions};
 use arrow_array::cast::AsArray;
-use orrery_base::kv::{Isolation, ReadMode, RowLock, Wait};
+use orrery_base::kv::{Isolation, ReadMode, RowLock};
 use orrery_base::{BoxFuture, Cx, Result};
-use orrery_expr::Expr;
+use orrery_plan::logical::RowMark;
 use orrery_types::catalog::{Index, Table};
-use orrery_types::columns::array_of;
 use orrery_types::encode;
-use std::sync::Arc;
-
-/// Which rows, and how.
-pub struct Spec {
-    /// Of which table.
-    pub table: Arc<Table>,
-    /// If set, `table` becomes the one of these that has the current row.
-    pub members: Option<orrery_plan::TablesByNumber>,
-    /// Ordinals of the columns it gives.
-    pub columns: Vec<usize>,
-    /// See [`orrery_plan::Op::LockRows`].
-    pub recheck: Option<Expr>,
-    /// Whether a changed row can be judged by itself.
-    pub can_recheck: bool,
-    pub lock: RowLock,
-    /// What to do where another has a lock.
-    pub wait: Wait,
-}
 
 /// See the module.
 pub struct LockRows {
     input: BoxOperator,
-    spec: Spec,
+    marks: Vec<RowMark>,
+    /// How many columns it gives.
+    width: usize,
+    rechecker: Option<Rechecker>,
     place: Place,
     /// The batch being locked, and its next row.
     batch: Option<(Batch, usize)>,
@@ -49,8 +33,14 @@ pub struct LockRows {
 
 impl LockRows {
     /// Over `input`.
-    pub fn new(input: BoxOperator, spec: Spec, place: Place) -> Self {
-        LockRows { input, spec, place, batch: None }
+    pub(crate) fn new(
+        input: BoxOperator,
+        marks: Vec<RowMark>,
+        width: usize,
+        rechecker: Option<Rechecker>,
+        place: Place,
+    ) -> Self {
+        LockRows { input, marks, width, rechecker, place, batch: None }
     }
 
     async fn step(&mut self, cx: &Cx) -> Result<Option<Batch>> {
@@ -68,70 +58,69 @@ impl LockRows {
             let columns = batch.columns.iter().map(|column| column.slice(row, 1)).collect();
             self.batch = Some((batch, row + 1));
             cx.charge(256).await?;
-            if let Some(locked) = self.row(cx, Batch { columns, row_count: 1 }).await? {
+            if let Some(mut locked) = self.row(cx, Batch { columns, row_count: 1 }).await? {
+                locked.columns.truncate(self.width);
                 return Ok(Some(locked));
             }
         }
     }
 
-    /// One row, locked; `None`: it is left out.
+    /// One row, with the rows of all its tables locked; `None`: it is left out.
     async fn row(&mut self, cx: &Cx, mut row: Batch) -> Result<Option<Batch>> {
-        if let Some(members) = &self.spec.members {
-            let member = row
-                .columns
-                .pop()
-                .and_then(|it| members.get(&it.as_primitive::<arrow_array::types::Int64Type>().value(0)));
-            self.spec.table =
-                member.ok_or_else(|| orrery_base::Error::internal("a row of no partition"))?.clone();
-        }
         let context = &self.place.shared.context;
-        let target = Target::new(context, &self.spec.table);
-        let tree = self.spec.table.tree;
-        let keys = row.columns.pop();
-        let key = keys.as_ref().map_or(&[][..], |keys| keys.as_binary::<i32>().value(0));
-        if !context.txn.try_lock(tree, key, self.spec.lock)?
-            && !context.txn.lock(cx, tree, key, self.spec.lock, self.spec.wait).await?
-        {
-            return Ok(None);
-        }
-        if target.is_touched(key) {
-            return Ok(None);
-        }
-        let newest = match target.newest(cx, tree, key, ReadMode::Current).await? {
-            Newest::Row(bytes, is_newer) => {
-                if !lock_keys(cx, &self.spec, &target, &bytes, key).await? {
+        let is_read_committed = context.txn.isolation() == Isolation::ReadCommitted;
+        let mut locked = Vec::with_capacity(self.marks.len());
+        let mut has_changed = false;
+        for mark in &self.marks {
+            let mut last_column = || row.columns.pop().expect("the input has the columns of each mark");
+            let table = match &mark.members {
+                Some((_, members)) => {
+                    members.get(&last_column().as_primitive::<arrow_array::types::Int64Type>().value(0))
+                }
+                None => Some(&mark.table),
+            };
+            let target = Target::new(
+                context,
+                table.ok_or_else(|| orrery_base::Error::internal("a row of no partition"))?,
+            );
+            let seen_key = last_column().as_binary::<i32>().value(0).to_vec();
+            let (key, bytes) = match target.lock_latest(cx, &seen_key, mark.lock, mark.wait).await? {
+                Latest::Unchanged(bytes) => (seen_key.clone(), bytes),
+                Latest::Changed { key, bytes } => {
+                    has_changed |= key != seen_key || !keeps_keys(cx, mark, &target, &bytes, &key).await?;
+                    (key, bytes)
+                }
+                // A cursor comes to a row that a later statement of its own transaction has deleted.
+                Latest::Missing if context.environment.has_deleted(target.table.tree, &seen_key) => {
                     return Ok(None);
                 }
-                if !is_newer || keeps_keys(cx, &self.spec, &target, &bytes, key).await? {
-                    return Ok(Some(row));
+                // A row that left its partition is found again when the statement restarts.
+                Latest::Missing if !is_read_committed || mark.members.is_some() => {
+                    return Err(changed_concurrently("delete"));
                 }
-                Some(bytes)
+                Latest::Skipped | Latest::Deleted | Latest::Missing => return Ok(None),
+            };
+            if !lock_keys(cx, mark, &target, &bytes, &key).await? {
+                return Ok(None);
             }
-            // A cursor comes to a row that a later statement of its own transaction has deleted.
-            Newest::Gone if context.environment.has_deleted(tree, key) => return Ok(None),
-            Newest::Gone => None,
-        };
-        // A row that left its partition is found again when the statement restarts.
-        if context.txn.isolation() != Isolation::ReadCommitted || self.spec.members.is_some() {
-            return Err(changed_concurrently(if newest.is_some() { "update" } else { "delete" }));
+            if has_changed && (!is_read_committed || self.rechecker.is_none()) {
+                return Err(changed_concurrently("update"));
+            }
+            locked.push((target, seen_key, key, bytes));
         }
-        let Some(bytes) = newest else { return Ok(None) };
-        if !self.spec.can_recheck {
-            return Err(changed_concurrently("update"));
+        let Some(rechecker) = self.rechecker.as_mut().filter(|_| has_changed) else { return Ok(Some(row)) };
+        let mut versions = Vec::with_capacity(locked.len());
+        for (target, seen_key, key, bytes) in locked {
+            versions.push(Some(RowVersions::read(cx, &target, &seen_key, key, &bytes).await?));
         }
-        let values = target.decode(&bytes)?;
-        let column = |ordinal: &usize| array_of(&values[*ordinal..=*ordinal], target.types[*ordinal]);
-        let columns = self.spec.columns.iter().map(column).collect::<Result<Vec<_>>>()?;
-        let Some(recheck) = &self.spec.recheck else { return Ok(Some(Batch { columns, row_count: 1 })) };
-        let still_qualifies = self.place.shared.mask(cx, recheck, &columns, 1).await?.value(0);
-        Ok(still_qualifies.then_some(Batch { columns, row_count: 1 }))
+        rechecker.run(cx, &row, &versions).await
     }
 }
 
 /// FOR KEY SHARE: whether the row of the snapshot has the keys that the newest one has.
-async fn keeps_keys(cx: &Cx, spec: &Spec, target: &Target<'_>, newest: &[u8], key: &[u8]) -> Result<bool> {
-    let table = &spec.table;
-    if spec.lock != RowLock::KeyShare {
+async fn keeps_keys(cx: &Cx, mark: &RowMark, target: &Target<'_>, newest: &[u8], key: &[u8]) -> Result<bool> {
+    let table = target.table;
+    if mark.lock != RowLock::KeyShare {
         return Ok(false);
     }
     let Newest::Row(seen, _) = target.newest(cx, table.tree, key, ReadMode::Snapshot).await? else {
@@ -154,8 +143,9 @@ pub(crate) fn is_key(table: &Table, index: &Index) -> bool {
 }
 
 /// FOR UPDATE: locks what other tables may refer to the row by; `false`: it is left out.
-async fn lock_keys(cx: &Cx, spec: &Spec, target: &Target<'_>, bytes: &[u8], key: &[u8]) -> Result<bool> {
-    let Spec { table, lock, wait, .. } = spec;
+async fn lock_keys(cx: &Cx, mark: &RowMark, target: &Target<'_>, bytes: &[u8], key: &[u8]) -> Result<bool> {
+    let RowMark { lock, wait, .. } = mark;
+    let table = target.table;
     if *lock != RowLock::Update || !table.indexes.iter().any(|index| is_key(table, index)) {
         return Ok(true);
     }

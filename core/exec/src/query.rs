@@ -383,17 +383,9 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place, reads: &Rea
         },
         Op::Filter { predicate, .. } => Box::new(filter::Filter::new(input()?, predicate.clone(), place)),
         Op::Project { exprs, .. } => Box::new(project::Project::new(input()?, exprs.clone(), place)),
-        Op::LockRows { table, members, columns, recheck, can_recheck, lock, wait, .. } => {
-            let spec = lock_rows::Spec {
-                members: members.clone(),
-                table: table.clone(),
-                columns: columns.clone(),
-                recheck: recheck.clone(),
-                can_recheck: *can_recheck,
-                lock: *lock,
-                wait: *wait,
-            };
-            Box::new(lock_rows::LockRows::new(input()?, spec, place))
+        Op::LockRows { marks, is_simple, row_recheck, .. } => {
+            let rechecker = crate::recheck::Rechecker::new(row_recheck.as_ref(), *is_simple, &place.shared);
+            Box::new(lock_rows::LockRows::new(input()?, marks.clone(), node.fields.len(), rechecker, place))
         }
         Op::Limit { limit, offset, .. } => {
             Box::new(limit::Limit::new(input()?, limit.clone(), offset.clone(), place))

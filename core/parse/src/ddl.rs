@@ -10,6 +10,7 @@ use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::Action;
 use orrery_types::catalog::IndexKind;
+use orrery_types::catalog::IndexOrigin;
 use orrery_types::catalog::declared::{DeclaredTable, StorageOptions};
 use orrery_types::keywords;
 
@@ -569,6 +570,8 @@ impl Parser<'_> {
     }
 
     fn create_index(&mut self, unique: bool) -> Result<CreateIndex> {
+        let origin =
+            if self.follows_comment(IndexOrigin::HINT)? { IndexOrigin::Tuning } else { IndexOrigin::User };
         let concurrently = self.accept("concurrently")?;
         let if_not_exists = self.accept_all(&["if", "not", "exists"])?;
         let name = if self.is_word("on")? { None } else { Some(self.name()?) };
@@ -579,7 +582,7 @@ impl Parser<'_> {
         self.expect("on")?;
         let (table, only) = self.table_with_only()?;
         let mut create =
-            CreateIndex { name, concurrently, if_not_exists, only, unique, ..CreateIndex::on(table) };
+            CreateIndex { origin, name, concurrently, if_not_exists, only, unique, ..CreateIndex::on(table) };
         if self.accept("using")? {
             let method = self.name()?.text;
             match method.as_str() {

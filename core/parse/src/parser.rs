@@ -213,6 +213,12 @@ impl<'a> Parser<'a> {
         &self.text[token.start..token.end]
     }
 
+    /// Whether this comment stands right before the next token.
+    pub(super) fn follows_comment(&mut self, comment: &str) -> Result<bool> {
+        let next = self.peek()?;
+        Ok(self.slice(Token { start: 0, end: next.start, ..next }).trim_ascii_end().ends_with(comment))
+    }
+
     /// The position of the next token.
     pub(super) fn at(&mut self) -> Result<u32> {
         Ok(self.peek()?.at)

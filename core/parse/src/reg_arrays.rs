@@ -1,10 +1,10 @@
-//! Casts to `regclass[]` and the like. Such an array is a `bigint[]`, which cannot look a name up, so the cast is written out element by element.
+//! Casts to `regclass[]` and the like. A constant is cast element by element, so that a definition depends on each object.
 
-use super::ast::{Expr, ExprKind, SelectItem, SetExpr, TableExpr};
+use super::ast::{Expr, ExprKind};
 use super::lexer::Kind;
-use super::parser::{self, Parser};
+use super::parser::Parser;
 use super::types::simple;
-use orrery_base::{Error, Result};
+use orrery_base::Result;
 use orrery_types::array::ArrayValue;
 use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
@@ -45,27 +45,8 @@ impl Parser<'_> {
             {
                 items.into_iter().map(|it| it.kind).collect()
             }
-            ExprKind::Param(_) => return each_of(input, kind),
-            ExprKind::Cast { ty, .. } if ty.element() == Some(SqlType::Text) => return each_of(input, kind),
             other => return Ok(cast(other, SqlType::Array(Element::of_reg(kind))).kind),
         };
         Ok(ExprKind::Array(items.into_iter().map(|item| cast(item, SqlType::Reg(kind))).collect()))
     }
-}
-
-/// The cast of an array of names that is known only when the statement runs.
-fn each_of(names: Expr, kind: Reg) -> Result<ExprKind> {
-    let text = format!("ARRAY(SELECT n::{} FROM unnest(NULL::text[]) AS n)", SqlType::Reg(kind));
-    let mut all = parser::expression(&text, parser::Dialect::Stored)?.kind;
-    if let ExprKind::ArrayQuery(query) = &mut all
-        && let SetExpr::Select(select) = &mut query.body
-        && let [SelectItem::Expr { expr, .. }] = select.items.as_mut_slice()
-        && let [TableExpr::Function { call, .. }] = select.from.as_mut_slice()
-        && let [Expr { kind: ExprKind::Cast { input, .. }, .. }] = call.args.as_mut_slice()
-    {
-        expr.at = names.at;
-        **input = names;
-        return Ok(all);
-    }
-    Err(Error::internal("the query over an array of names has another shape"))
 }

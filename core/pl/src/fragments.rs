@@ -10,7 +10,7 @@ use orrery_parse::plpgsql::{Reference, SqlId, VariableId, Variables, VisibleVari
 use orrery_parse::{Called, Parsed, Target};
 use orrery_types::catalog::Language;
 use orrery_types::datum::Datum;
-use orrery_types::{Collation, LogicalType, Reg, SqlType, text};
+use orrery_types::{Collation, LogicalType, SqlType, text};
 use std::sync::Arc;
 
 pub(crate) struct Fragment {
@@ -148,7 +148,7 @@ impl Call<'_> {
     /// A value as its type's output function writes it.
     pub(crate) async fn text(&mut self, id: SqlId) -> Result<Option<String>> {
         let (mut value, mut ty) = self.evaluate(id, SqlType::Unknown.into()).await?;
-        if matches!(ty, SqlType::Reg(kind) if kind != Reg::Oid) {
+        if ty.named_objects().is_some() {
             (value, ty) = (self.convert(value, ty, SqlType::Text.into()).await?, SqlType::Text);
         }
         Ok((!value.is_null()).then(|| text::format(&value, ty, self.host.format())))

@@ -14,6 +14,7 @@ mod outline;
 mod partitioned;
 pub mod physical;
 mod reasons;
+pub mod recheck;
 mod relations;
 mod statement_exprs;
 pub mod triggers;

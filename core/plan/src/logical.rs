@@ -214,21 +214,42 @@ pub struct LogicalKey {
 /// Rows to be locked.
 #[derive(Clone, Debug)]
 pub struct LockRows {
+    /// In the order in which they are locked.
+    pub marks: Vec<RowMark>,
+    /// The columns before.
+    pub old: Vec<ColumnId>,
+    /// The same columns as they are once the rows are locked.
+    pub columns: Vec<ColumnId>,
+    /// They are the columns of one table, by ordinal, and the conditions have no subquery.
+    pub is_simple: bool,
+    pub row_recheck: Option<crate::recheck::RowRecheck>,
+}
+
+/// A table whose rows a query locks.
+#[derive(Clone, Debug)]
+pub struct RowMark {
+    pub table: Arc<Table>,
     /// Of a table that others inherit from: the column with the number of the table that has the row, and those tables.
     pub members: Option<(ColumnId, crate::TablesByNumber)>,
-    /// Of which table.
-    pub table: Arc<Table>,
-    /// The columns before, by ordinal.
-    pub old: Vec<ColumnId>,
     /// The row's key.
     pub key: ColumnId,
-    /// The columns as they are once the row is locked, by ordinal.
-    pub columns: Vec<ColumnId>,
     pub lock: RowLock,
     /// What to do where another has a lock.
     pub wait: Wait,
-    /// Whether a row that changed meanwhile can be judged by itself.
-    pub can_recheck: bool,
+}
+
+impl LockRows {
+    /// The columns that it reads to give those at these places, and its recheck over them. The columns of the marks come last.
+    pub(crate) fn inputs_for(&self, places: &[usize]) -> (Vec<ColumnId>, Option<crate::recheck::RowRecheck>) {
+        let outputs = Vec::from_iter(places.iter().map(|&place| self.old[place]));
+        let recheck = self.row_recheck.clone().map(|recheck| recheck.for_outputs(outputs.clone()));
+        let mut inputs = recheck.as_ref().map_or(outputs, |recheck| recheck.layout.clone());
+        for mark in self.marks.iter().rev() {
+            inputs.push(mark.key);
+            inputs.extend(mark.members.iter().map(|(table_number, _)| table_number));
+        }
+        (inputs, recheck)
+    }
 }
 
 impl Logical {
@@ -241,6 +262,10 @@ impl Logical {
     #[must_use]
     pub fn barrier(self) -> Logical {
         Logical::Limit { input: Box::new(self), limit: None, offset: None }
+    }
+
+    pub fn locks_rows(&self) -> bool {
+        matches!(self, Logical::LockRows { .. }) || self.inputs().into_iter().any(Logical::locks_rows)
     }
 
     /// No row at all.

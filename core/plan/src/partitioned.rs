@@ -3,7 +3,7 @@
 //! The source of such a change gives the columns of the named table, then the number of the table that each row is stored in, then what stands
 //! after the row. Each member has the statement's expressions over its own columns, so that its rows are changed as any table's.
 
-use super::{Insert, MergeAction, Recheck};
+use super::{Insert, MergeAction};
 use crate::checks::Rule;
 use orrery_expr::Expr;
 use orrery_types::SqlType;
@@ -35,8 +35,6 @@ pub struct Member {
     pub insert: Insert,
     /// UPDATE: ordinal and new value, over the table's columns and those after the row's key.
     pub assignments: Vec<(usize, Expr)>,
-    /// As in [`super::Update`].
-    pub recheck: Option<Recheck>,
     /// MERGE: its actions; those that insert are over the named table's columns.
     pub actions: Vec<MergeAction>,
 }

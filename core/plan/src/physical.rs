@@ -5,10 +5,10 @@ use crate::KeyBounds;
 use crate::checks::Rule;
 use crate::nodes::splits_batches;
 use crate::optimize::ParameterGuard;
+use crate::recheck::RowRecheck;
 use crate::virtual_table::VirtualTable;
 use crate::{Estimates, PartitionedChange, Reasons, Relations};
 use orrery_base::TreeId;
-use orrery_base::kv::{RowLock, Wait};
 use orrery_expr::functions::sets::SetFunction;
 use orrery_expr::{AggregateCall, Expr, WindowCall};
 use orrery_types::LogicalType;
@@ -129,8 +129,9 @@ impl Plan {
     /// The tables of the rows it locks.
     pub fn locked_tables(&self) -> Vec<TreeId> {
         let of_node = |node: &PlanNode| {
-            let Op::LockRows { table, members, .. } = &node.op else { return None };
-            Some(members.iter().flat_map(|it| it.values()).chain([table]).map(|it| it.id).collect::<Vec<_>>())
+            let Op::LockRows { marks, .. } = &node.op else { return None };
+            let members = marks.iter().flat_map(|mark| &mark.members).flat_map(|(_, tables)| tables.values());
+            Some(Vec::from_iter(members.chain(marks.iter().map(|mark| &mark.table)).map(|table| table.id)))
         };
         self.gather(&of_node).concat()
     }
@@ -349,21 +350,17 @@ pub enum Op {
     },
     /// Locks rows one after the other, as they are asked for, and gives them in their newest version.
     LockRows {
-        /// Columns `columns` of the rows, then their keys.
+        /// The columns that it gives, those that `row_recheck` pins, and then for each mark, the last first, its key and its table's number.
         input: Box<PlanNode>,
-        /// The tables that have the rows, if there are several. A last input column says which.
-        members: Option<TablesByNumber>,
-        /// Of which table.
-        table: Arc<Table>,
-        /// Ordinals of the columns it gives.
+        marks: Vec<crate::logical::RowMark>,
+        /// If `is_simple`, the ordinals of the columns that it gives.
         columns: Vec<usize>,
-        /// What a row that changed meanwhile must satisfy, over the output columns.
+        /// If `is_simple`, what a changed row must satisfy, over the output columns. The row executor uses it.
         recheck: Option<Expr>,
-        /// Whether that can be said; otherwise it is 40001.
-        can_recheck: bool,
-        lock: RowLock,
-        /// What to do where another has a lock.
-        wait: Wait,
+        /// See [`crate::logical::LockRows::is_simple`].
+        is_simple: bool,
+        /// `None`: a changed row restarts the statement.
+        row_recheck: Option<Arc<RowRecheck>>,
     },
     /// LIMIT and OFFSET: bigint expressions without columns. NULL is no limit; negative is 2201W/2201X.
     Limit {
@@ -597,16 +594,16 @@ impl Arbiters {
     }
 }
 
-/// UPDATE: `source` gives all table columns in order, then [`ROW_KEY`], then what UPDATE … FROM computed. Its filter is also kept in `recheck` for
-/// re-evaluation on the newest version of a row.
+/// UPDATE: `source` gives all table columns in order, then [`ROW_KEY`], then what UPDATE … FROM computed, then what `row_recheck` pins.
 #[derive(Clone, Debug)]
 pub struct Update {
     pub table: Arc<Table>,
     /// The rows to change.
     pub source: Arc<Plan>,
-    /// The whole WHERE over the table's columns when the statement is over this one relation without subqueries: such
-    /// a statement re-evaluates, any other restarts.
+    /// The whole WHERE over the table's columns when the statement is over this one relation without subqueries. The row executor uses it.
     pub recheck: Option<Recheck>,
+    /// `None`: a changed row restarts the statement.
+    pub row_recheck: Option<Arc<RowRecheck>>,
     /// Ordinal and new value, over the table's columns and those that the source gives after the row's key.
     pub assignments: Vec<(usize, Expr)>,
     /// As in `Insert`.
@@ -632,6 +629,8 @@ pub struct Delete {
     pub generated: Vec<(usize, Expr)>,
     /// As in `Update`.
     pub recheck: Option<Recheck>,
+    /// As in `Update`.
+    pub row_recheck: Option<Arc<RowRecheck>>,
     /// As in `Insert`.
     pub relations: Option<Arc<Relations>>,
     /// As in `Insert`, of the old row.
@@ -647,6 +646,8 @@ pub struct Merge {
     /// Into which.
     pub table: Arc<Table>,
     pub source: Arc<Plan>,
+    /// As in `Update`.
+    pub row_recheck: Option<Arc<RowRecheck>>,
     /// What the clauses do.
     pub actions: Vec<MergeAction>,
     /// As in `Insert`.

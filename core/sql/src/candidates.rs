@@ -12,7 +12,7 @@ use orrery_expr::functions::Operator;
 use orrery_plan::Demand;
 use orrery_types::SqlType;
 use orrery_types::catalog::DISTANCES;
-use orrery_types::catalog::{Catalog, Index, Table, full_name};
+use orrery_types::catalog::{Catalog, Index, IndexOrigin, Table, full_name};
 use orrery_types::names::{self, quoted};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -124,14 +124,14 @@ pub(crate) fn without_hidden(catalog: &Catalog) -> Cow<'_, Catalog> {
 }
 
 impl Candidate {
-    /// What makes it as self-tuning's own.
+    /// What makes it, as the advisor shows it.
     pub fn statement(&self) -> String {
         format!("CREATE INDEX {} {}", quoted(&self.name), self.definition)
     }
 
-    /// The same, to be run beside writers.
+    /// What makes it as self-tuning's own, beside writers.
     pub fn online_statement(&self) -> String {
-        format!("CREATE INDEX CONCURRENTLY {} {}", quoted(&self.name), self.definition)
+        format!("CREATE INDEX {} CONCURRENTLY {} {}", IndexOrigin::HINT, quoted(&self.name), self.definition)
     }
 
     /// The catalog as if it had been made; `None` if it cannot be.
@@ -193,12 +193,7 @@ fn candidate(
     let words =
         std::iter::once(names::last(&table.name)).chain(columns.iter().map(|it| &*table.columns[*it].name));
     let words = words.collect::<Vec<_>>().join("_");
-    let name = format!(
-        "{}{}{:04x}",
-        names::cut(&words, 50),
-        Index::AUTOMATIC_MARK,
-        hash64(0, definition.as_bytes()) >> 48
-    );
+    let name = format!("{}_orrery_{:04x}", names::cut(&words, 50), hash64(0, definition.as_bytes()) >> 48);
     let share = rare.map_or(1.0, |it| it.1);
     Some(Candidate {
         table: table.clone(),
@@ -208,7 +203,7 @@ fn candidate(
         columns,
         share,
         bytes: (table.assumed_rows() as f64 * share * (key_bytes + ENTRY_BYTES)) as u64,
-        is_total: exprs().all(|expr| !expr.any(&mut |it| may_raise(it))),
+        is_total: exprs().all(|expr| !expr.any(&mut may_raise)),
         is_approximate: false,
     })
 }
@@ -262,6 +257,36 @@ fn bytes_of(key: &Expr, table: &Table) -> f64 {
     if matches!(key, Expr::Column { .. }) { bytes } else { bytes.min(40.0) }
 }
 
+/// Whether no row can fail to get its entry. Only such an index may be automatic, so that self-tuning never fails a write.
+pub fn takes_every_row(catalog: &Catalog, table: &Arc<Table>, index: &Index) -> bool {
+    let is_own = |ordinal: usize| {
+        table.columns[ordinal].hidden && index.columns.iter().any(|key| key.ordinal == ordinal)
+    };
+    let is_total = |(ordinal, expr): &(usize, Expr)| !is_own(*ordinal) || !expr.any(&mut may_raise);
+    !index.unique
+        && index.kind.is_ordered()
+        && bind::Alter::new(catalog, table).generated().is_ok_and(|all| all.iter().all(is_total))
+}
+
+/// Whether an index has just the name that its candidate would have, with the checksum of its definition. That is how exports from
+/// before format 10 say that it is automatic.
+pub fn is_named_as_candidate(catalog: &Catalog, table: &Arc<Table>, index: &Index) -> bool {
+    let Ok(generated) = bind::Alter::new(catalog, table).generated() else { return false };
+    let mut keys = Vec::from_iter(index.columns.iter().map(|key| {
+        let column = &table.columns[key.ordinal];
+        let value = match generated.iter().find(|(ordinal, _)| *ordinal == key.ordinal && column.hidden) {
+            Some((_, expr)) => expr.clone(),
+            None => Expr::Column { id: key.ordinal, ty: column.ty },
+        };
+        (value, key.descending)
+    }));
+    let rare = match keys.pop_if(|_| index.predicate.is_some()) {
+        Some((Expr::Case { mut branches, .. }, _)) => branches.pop().map(|(predicate, _)| (predicate, 1.0)),
+        _ => None,
+    };
+    candidate(catalog, table, &keys, rare.as_ref()).is_some_and(|own| own.name == names::last(&index.name))
+}
+
 /// By itself, whatever its operands do.
 fn may_raise(expr: &Expr) -> bool {
     match expr {
@@ -274,6 +299,7 @@ fn may_raise(expr: &Expr) -> bool {
         Expr::Cast { input, ty, .. } => {
             *ty != SqlType::Text && (input.ty(), *ty) != (SqlType::Timestamp, SqlType::Date)
         }
+        Expr::Callee(_) => true,
         _ => false,
     }
 }

@@ -61,6 +61,7 @@ fn table(
                 entries: Default::default(),
                 kind: Default::default(),
                 declared: Default::default(),
+                origin: Default::default(),
                 limits_keys: false,
                 is_sparse: false,
             })

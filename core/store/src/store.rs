@@ -83,6 +83,7 @@ pub struct Store {
     pub(crate) watches: crate::commit::watch::KeyWatches,
     /// The background work of this store and of the layers above it.
     pub jobs: orrery_base::jobs::JobLog,
+    pub(crate) moves: crate::lock::moves::MoveLog,
     pub(crate) tree_watches: crate::commit::tree_watch::TreeWatches,
     pub(crate) change_order: crate::changes::ChangeOrder,
     pub(crate) growing: AsyncMutex,
@@ -246,6 +247,7 @@ impl Store {
             prepared: Mutex::default(),
             watches: Default::default(),
             jobs: Default::default(),
+            moves: Default::default(),
             tree_watches: Default::default(),
             change_order: Default::default(),
             growing: AsyncMutex::default(),

@@ -14,11 +14,14 @@ mod functions;
 pub mod hypertable;
 mod index_kind;
 mod inheritance;
+mod lineage;
 mod lookups;
 mod memo;
 mod nested_types;
 pub mod publications;
 mod statistics;
+mod table_kind;
+mod temporary;
 pub mod text_objects;
 pub mod trees;
 pub mod triggers;
@@ -34,11 +37,14 @@ pub use function_kind::{FunctionKind, SupportFunction, UserAggregate};
 pub use functions::{
     Function, FunctionParameter, Language, PSEUDO_TYPES, ParameterMode, Pseudo, ValueType, Volatility,
 };
-pub use index_kind::{DISTANCES, IndexKind};
+pub use index_kind::{DISTANCES, IndexKind, IndexOrigin};
 pub use inheritance::{Bound, Edge, Inheritance, PartitionKey, Partitioning, Strategy, range_key};
+pub use lineage::Lineage;
 use orrery_base::{Error, SqlState, TreeId};
 pub use statistics::{ColumnGroup, ColumnStatistics, LiveRows, TableStatistics};
 use std::sync::Arc;
+pub use table_kind::{TableKind, TableOperation};
+pub use temporary::{is_temporary, temporary_number, temporary_prefix, temporary_schema};
 pub use visible::{full_name, is_visible, visible_name};
 
 /// One version of the schema.
@@ -48,6 +54,11 @@ pub struct Catalog {
     pub version: u64,
     /// Which forms its rows may have.
     pub format: CatalogFormat,
+    /// An earlier release made its first change. Its users may rely on how that behaved, as in restarting statements.
+    pub predates_format_10: bool,
+    pub lineage: Lineage,
+    /// It is a snapshot's catalog plus changes of temporary objects, and may lack what others have committed since (DDL5).
+    pub is_private: bool,
     /// See [`Catalog::memoized`].
     pub memo: memo::Memo,
     /// By name. Names are folded to lower case by the parser unless quoted.
@@ -83,7 +94,7 @@ pub struct Catalog {
     /// The next free tree id and object id.
     pub next_tree: u32,
     /// What the names of the session's temporary tables begin with, in the view of a session that has some: see
-    /// [`TEMPORARY`].
+    /// [`temporary_prefix`].
     pub temporary: Option<Arc<str>>,
     /// Where the session looks for names, in its view of the catalog; `None`: in `public`.
     pub path: Option<SearchPath>,
@@ -119,17 +130,6 @@ pub enum CommentedPart {
 
 /// The schemas of `search_path`, in order, whether they exist or not.
 pub type SearchPath = Arc<[String]>;
-
-/// What the names of temporary tables and of what belongs to them begin with; then comes a number, one for each session
-/// that makes some, and a dot. They are stored in the catalog like others; a session sees its own by their short names.
-pub const TEMPORARY: &str = "pg_temp_";
-
-/// Whether a stored name is one of a temporary table, or of what belongs to it.
-pub fn is_temporary(name: &str) -> bool {
-    name.strip_prefix(TEMPORARY)
-        .and_then(|rest| rest.split_once('.'))
-        .is_some_and(|(number, _)| !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit()))
-}
 
 /// A table.
 #[derive(Clone, Debug, Default)]
@@ -485,8 +485,9 @@ pub struct Index {
     /// How its entries were made.
     pub entries: Entries,
     pub kind: IndexKind,
+    pub origin: IndexOrigin,
     /// Rows that do not pass the predicate have no entry. So is every partial index that is not unique, unless it is of a file from before
-    /// format version 2.
+    /// format version 2, and from version 10 on a unique one over expressions.
     pub is_sparse: bool,
     /// It refuses long keys even if it is not unique, because catalog format 3 has none. Not stored.
     pub limits_keys: bool,
@@ -510,15 +511,8 @@ pub enum Entries {
 }
 
 impl Index {
-    /// The name of an automatic index ends in this and four hexadecimal digits.
-    pub const AUTOMATIC_MARK: &str = "_orrery_";
-
-    /// Whether self-tuning made it. One that is renamed is the user's.
     pub fn is_automatic(&self) -> bool {
-        let digits = self.name.rsplit_once(Index::AUTOMATIC_MARK).map(|it| it.1);
-        !self.unique
-            && self.kind.is_ordered()
-            && digits.is_some_and(|it| it.len() == 4 && it.bytes().all(|byte| byte.is_ascii_hexdigit()))
+        self.origin == IndexOrigin::Tuning
     }
 
     /// Whether no two rows ever have equal keys without NULLs.
@@ -649,10 +643,9 @@ impl Sequence {
 impl Catalog {
     /// A stored name as users read it: with its schema, unless that is `public`.
     pub fn shown_name(&self, stored: &str) -> String {
-        match crate::names::schema_of(stored) {
-            Some(_) => format!("{}.{}", self.schema_name(stored), crate::names::last(stored)),
-            None => stored.to_owned(),
-        }
+        let own = crate::names::last(stored);
+        let is_public = crate::names::schema_of(stored).is_none() && !is_temporary(stored);
+        if is_public { stored.to_owned() } else { format!("{}.{own}", self.schema_name(stored)) }
     }
 
     /// The id of a user's schema.
@@ -664,8 +657,7 @@ impl Catalog {
     pub fn schema_name<'a>(&'a self, stored: &'a str) -> &'a str {
         match crate::names::schema_of(stored) {
             Some(id) => self.schemas.get(&id).map_or("", String::as_str),
-            None if is_temporary(stored) => stored.split('.').next().unwrap_or(stored),
-            None => "public",
+            None => temporary_schema(stored).unwrap_or("public"),
         }
     }
 

@@ -102,7 +102,7 @@ pub enum SqlType {
     /// An enum type, by its id: its values are their labels' texts. Their order is known to the binder alone.
     Enum(u32),
     /// The number of an object of the catalog, `bigint` to everything but the binder, which knows what it is a number of.
-    /// No result is of it, users get the name, or the number; of tables' columns only [`Reg::Oid`] can be.
+    /// No result is of it, users get the name, or the number.
     Reg(Reg),
     /// A type whose values are texts in a normal form.
     TextBacked(TextBacked),
@@ -134,6 +134,12 @@ pub enum Reg {
     Role,
     /// `regoperator`
     Operator,
+}
+
+impl Reg {
+    /// Those that are written as names. Their places are stored.
+    pub const NAMED: [Reg; 7] =
+        [Reg::Class, Reg::Type, Reg::Namespace, Reg::Proc, Reg::Procedure, Reg::Role, Reg::Operator];
 }
 
 /// A modifier that rounds: `numeric(p, s)` that is no [`SqlType::Decimal`], fewer than six digits of seconds, or an interval's fields.
@@ -285,16 +291,15 @@ impl Element {
     /// Of an `oid[]` in a served statement, which is a `bigint[]` to everything but the protocol. Never stored.
     pub const OID: Element = Element { tag: SqlType::Int8.tag(), modifier: 2 };
 
-    /// Of a cast to `regtype[]` and the like. Only syntax trees have it: the value is a `bigint[]`.
+    /// Of `regtype[]` and the like, whose values are those of a `bigint[]`.
     pub const fn of_reg(kind: Reg) -> Element {
         Element { modifier: Element::OID.modifier + kind as u32, ..Element::OID }
     }
 
     /// The other way round.
-    pub fn reg(self) -> Option<Reg> {
-        [Reg::Class, Reg::Type, Reg::Namespace, Reg::Proc, Reg::Procedure, Reg::Role, Reg::Operator]
-            .into_iter()
-            .find(|it| Element::of_reg(*it) == self)
+    pub const fn reg(self) -> Option<Reg> {
+        let place = self.modifier.wrapping_sub(Element::of_reg(Reg::NAMED[0]).modifier) as usize;
+        if self.tag == Element::OID.tag && place < Reg::NAMED.len() { Some(Reg::NAMED[place]) } else { None }
     }
 
     fn is_vector(self) -> bool {
@@ -316,7 +321,8 @@ impl Element {
             SqlType::TextBacked(TextBacked::Void) => (SqlType::Text.tag(), 0),
             SqlType::TextBacked(own) => (27, own.code()),
             // `oid[]` is `bigint[]`.
-            SqlType::Reg(_) => (4, 0),
+            SqlType::Reg(Reg::Oid) => (4, 0),
+            SqlType::Reg(kind) => return Some(Element::of_reg(kind)),
             other => (other.tag(), 0),
         };
         Some(Element { tag, modifier })
@@ -324,6 +330,9 @@ impl Element {
 
     /// The type; `Unknown` of [`Element::ANY`].
     pub const fn ty(self) -> SqlType {
+        if let Some(kind) = self.reg() {
+            return SqlType::Reg(kind);
+        }
         let limit = if self.modifier == 0 { None } else { Some(self.modifier - 1) };
         match self.tag {
             8 => SqlType::Decimal { precision: (self.modifier >> 8) as u8, scale: self.modifier as u8 },
@@ -383,7 +392,7 @@ impl SqlType {
             SqlType::TextBacked(_) => 27,
             SqlType::Reg(Reg::Oid) => 28,
             SqlType::Vector(kind, _) => 29 + *kind as u8,
-            // Nothing of them is kept.
+            // Their values are numbers. Only the catalog says of what.
             SqlType::Reg(_) => 4,
         }
     }
@@ -430,6 +439,20 @@ impl SqlType {
             SqlType::Array(element) => Some(element.ty()),
             _ => None,
         }
+    }
+
+    /// What its values or their elements name, if it is `regclass` or the like, or an array of that.
+    pub fn named_objects(self) -> Option<Reg> {
+        match self.element().unwrap_or(self) {
+            SqlType::Reg(kind) if kind != Reg::Oid => Some(kind),
+            _ => None,
+        }
+    }
+
+    /// The type with `bigint` in place of `regclass` and the like, as formats before 10 have it.
+    #[must_use]
+    pub fn as_numbers(self) -> SqlType {
+        if self.named_objects().is_some() { self.base() } else { self }
     }
 
     /// The kind and the declared dimensions of one of pgvector's types.
@@ -526,7 +549,7 @@ impl SqlType {
             SqlType::Decimal { precision, scale } => format!("numeric({precision},{scale})"),
             SqlType::Varchar(Some(limit)) => format!("character varying({limit})"),
             SqlType::Char(Some(limit)) => format!("character({limit})"),
-            SqlType::Array(element) if let Some(kind) = element.reg() => format!("{}[]", SqlType::Reg(kind)),
+
             SqlType::Array(element) if !element.is_vector() => format!("{}[]", element.ty().name()),
             SqlType::Typmod(typmod) => typmod.name(),
             SqlType::TextBacked(own) => own.name(),
@@ -604,7 +627,17 @@ impl SqlType {
                 SqlType::Record(_) => "record[]",
                 SqlType::Enum(_) => "enum[]",
                 SqlType::TextBacked(own) => own.about().array_name,
-                SqlType::Array(_) | SqlType::Typmod(_) | SqlType::Reg(_) => "array of arrays",
+                SqlType::Reg(kind) => [
+                    "oid[]",
+                    "regclass[]",
+                    "regtype[]",
+                    "regnamespace[]",
+                    "regproc[]",
+                    "regprocedure[]",
+                    "regrole[]",
+                    "regoperator[]",
+                ][kind as usize],
+                SqlType::Array(_) | SqlType::Typmod(_) => "array of arrays",
             },
         }
     }

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `name` | stored: in `public`. Written: to be looked for |
 //! | `␀5␀name` | stored: in the schema whose id is 5 |
+//! | `␀pg_temp_5␀name` | stored: in a session's temporary schema |
 //! | `schema␀name` | written: with its schema |
 //!
 //! What users read goes through [`shown`].
@@ -44,11 +45,7 @@ pub fn prefix_of(stored: &str) -> &str {
 
 /// The name itself, without its schema.
 pub fn last(name: &str) -> &str {
-    match name.rsplit_once('\0') {
-        Some((_, last)) => last,
-        None if crate::catalog::is_temporary(name) => name.split_once('.').map_or(name, |it| it.1),
-        None => name,
-    }
+    name.rsplit_once('\0').map_or(name, |(_, last)| last)
 }
 
 /// The longest beginning of a text that has so many bytes at most and ends with a character.
@@ -69,8 +66,9 @@ pub fn shown(text: &str) -> Cow<'_, str> {
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('\0') {
         shown.push_str(before);
+        let temporary = crate::catalog::temporary_schema(&rest[before.len()..]);
         rest = after;
-        let digits = after.bytes().take_while(u8::is_ascii_digit).count();
+        let digits = temporary.map_or_else(|| after.bytes().take_while(u8::is_ascii_digit).count(), str::len);
         if after[digits..].starts_with('\0') {
             rest = &after[digits + 1..];
         } else {
@@ -112,7 +110,7 @@ mod tests {
             (Some(1005), "t", "\u{0}1005\u{0}")
         );
         assert_eq!((schema_of("t"), last("t"), prefix_of("t")), (None, "t", ""));
-        assert_eq!((last("pg_temp_3.t"), prefix_of("pg_temp_3.t")), ("t", "pg_temp_3."));
+        assert_eq!((last("pg_temp_3.t"), &*shown("\0pg_temp_3\0t")), ("pg_temp_3.t", "t"));
         assert_eq!(split_written(&written("s", "t")), Some(("s", "t")));
         assert_eq!((split_written("t"), split_written(&stored)), (None, None));
     }

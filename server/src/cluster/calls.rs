@@ -3,7 +3,7 @@
 
 use super::ClusterNode;
 use super::admin::Request;
-use super::formats::{FORMAT_7_PROTOCOL, PROTOCOL};
+use super::formats::Understood;
 use super::forward::{Forwarded, Origin};
 use super::keys::Keys;
 use super::links::Caller;
@@ -91,9 +91,9 @@ impl From<RemoteError> for Error {
 /// A connection whose other end has proved that it has a key of the cluster.
 pub(crate) struct Call {
     pub(crate) stream: Box<dyn Stream>,
-    /// It runs a release that knows [`PROTOCOL`].
+    /// It runs a release that knows these calls.
     pub(super) is_current: bool,
-    pub(super) knows_format_7: bool,
+    pub(super) understood: Understood,
     pub(super) public_key: Vec<u8>,
 }
 
@@ -102,9 +102,13 @@ impl Call {
         let state = stream.get_ref().1;
         let public_key =
             state.peer_certificates().and_then(|it| Some(it.first()?.to_vec())).unwrap_or_default();
-        let knows_format_7 = state.alpn_protocol() == Some(FORMAT_7_PROTOCOL);
-        let is_current = knows_format_7 || state.alpn_protocol() == Some(PROTOCOL);
-        Call { is_current, knows_format_7, public_key, stream: Box::new(stream) }
+        let understood = Understood::of(state.alpn_protocol());
+        Call {
+            is_current: understood >= Understood::Format4,
+            understood,
+            public_key,
+            stream: Box::new(stream),
+        }
     }
 
     /// Tries each of a host's addresses in turn. For `may_stall`, see [`Platform::connect_for_bulk`]. Errors: 08006.

@@ -1,8 +1,8 @@
 //! Which catalog format the other nodes understand, and what follows from it.
 //!
-//! A node that understands format 4 and [`super::calls`] says so in the TLS handshake (ALPN), which an earlier release ignores.
+//! A node says what it understands in the TLS handshake (ALPN). The first release with clusters says nothing.
 //!
-//! - FORMAT1: the engine may write format 4 only while every member is known to understand it.
+//! - FORMAT1: the engine may write a format only while every member is known to understand it.
 //! - FORMAT2: once the catalog has that format, nothing is taken from an older node or sent to it. So it is neither admitted nor given
 //!   entries that it would misread.
 //! - FORMAT3: range tombstones are logged only while every member is known to understand format 7.
@@ -15,10 +15,40 @@ use orrery_types::catalog::CatalogFormat;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
-/// See the module.
-pub(super) const PROTOCOL: &[u8] = b"orrery/3";
-/// The same calls, from a release that also understands format 7.
-pub(super) const FORMAT_7_PROTOCOL: &[u8] = b"orrery/4";
+/// The newest file format that a node is known to understand.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Understood {
+    #[default]
+    Format3,
+    /// Also [`super::calls`].
+    Format4,
+    Format7,
+    Format10,
+}
+
+/// In the order of preference.
+pub(super) const PROTOCOLS: [(&[u8], Understood); 3] = [
+    (b"orrery/5", Understood::Format10),
+    (b"orrery/4", Understood::Format7),
+    (b"orrery/3", Understood::Format4),
+];
+
+impl Understood {
+    pub(super) fn of(negotiated: Option<&[u8]>) -> Understood {
+        PROTOCOLS
+            .into_iter()
+            .find_map(|(name, understood)| (Some(name) == negotiated).then_some(understood))
+            .unwrap_or_default()
+    }
+
+    fn catalog(self) -> CatalogFormat {
+        match self {
+            Understood::Format3 => CatalogFormat::V3,
+            Understood::Format4 | Understood::Format7 => CatalogFormat::V4,
+            Understood::Format10 => CatalogFormat::V10,
+        }
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Formats(Mutex<Known>);
@@ -26,9 +56,8 @@ pub(super) struct Formats(Mutex<Known>);
 #[derive(Default)]
 struct Known {
     /// What each node's latest handshake said.
-    of_nodes: BTreeMap<NodeNumber, CatalogFormat>,
-    knows_format_7: BTreeMap<NodeNumber, bool>,
-    /// That of the catalog, when it was last looked at.
+    of_nodes: BTreeMap<NodeNumber, Understood>,
+    /// The newest that a catalog of the node was seen to have.
     of_catalog: CatalogFormat,
     database: Weak<Database>,
 }
@@ -40,70 +69,75 @@ impl Formats {
         (known.database, known.of_catalog) = (Arc::downgrade(database), CatalogFormat::V3);
     }
 
+    fn record_catalog(&self, format: CatalogFormat) {
+        let mut known = lock(&self.0);
+        known.of_catalog = known.of_catalog.max(format);
+    }
+
     /// FORMAT2
     pub(super) fn is_too_old(&self, node: NodeNumber) -> bool {
         let known = lock(&self.0);
-        known.of_nodes.get(&node).is_some_and(|it| *it < known.of_catalog)
+        known.of_nodes.get(&node).is_some_and(|understood| understood.catalog() < known.of_catalog)
     }
 }
 
 impl ClusterNode {
     /// Records what a handshake with a node has negotiated. Errors: why no link with it may be used.
-    pub(super) async fn greet(
-        &self,
-        node: NodeNumber,
-        is_current: bool,
-        knows_format_7: bool,
-    ) -> orrery_base::Result<()> {
-        let format = if is_current { CatalogFormat::V4 } else { CatalogFormat::V3 };
+    pub(super) async fn greet(&self, node: NodeNumber, understood: Understood) -> orrery_base::Result<()> {
+        let format = understood.catalog();
         let database = {
             let mut known = lock(&self.formats.0);
-            known.of_nodes.insert(node, format);
-            known.knows_format_7.insert(node, knows_format_7);
+            known.of_nodes.insert(node, understood);
             known.database.upgrade()
         };
         if let Some(database) = database.filter(|_| format < CatalogFormat::NEWEST) {
-            database.engine.set_members_are_current(false);
+            database.engine.set_members_format(
+                format.min(self.understood_by_all(&database.member().status()).catalog()),
+            );
             self.read_format(&database).await;
         }
         match self.formats.is_too_old(node) {
             true => Err(orrery_base::Error::denied(format!(
-                "node {node} runs an earlier release, which cannot read the catalog (format 4): upgrade it"
+                "node {node} runs an earlier release, which cannot read the catalog: upgrade it"
             ))),
             false => Ok(()),
         }
     }
 
-    /// Whether every member is known to run this release.
-    pub(crate) fn are_current(&self, status: &ClusterStatus) -> bool {
-        let known = lock(&self.formats.0);
-        let is_current =
-            |number| number == self.number || known.of_nodes.get(&number) == Some(&CatalogFormat::NEWEST);
-        !status.members.is_empty() && status.members.iter().all(|it| is_current(it.number))
+    /// The newest catalog format that every member is known to understand.
+    pub(crate) fn common_format(&self, status: &ClusterStatus) -> CatalogFormat {
+        self.understood_by_all(status).catalog()
     }
 
-    fn all_know_format_7(&self, status: &ClusterStatus) -> bool {
+    fn understood_by_all(&self, status: &ClusterStatus) -> Understood {
         let known = lock(&self.formats.0);
-        let knows = |number| number == self.number || known.knows_format_7.get(&number) == Some(&true);
-        !status.members.is_empty() && status.members.iter().all(|it| knows(it.number))
+        let of_node = |number| {
+            if number == self.number {
+                Understood::Format10
+            } else {
+                known.of_nodes.get(&number).copied().unwrap_or_default()
+            }
+        };
+        status.members.iter().map(|member| of_node(member.number)).min().unwrap_or_default()
     }
 
     /// FORMAT1 and FORMAT3. It is called at each tick.
     pub(super) fn follow_members(&self, database: &Database, status: &ClusterStatus) {
-        // An earlier release is in no other group than the first.
-        let are_current = database.name != self.first.name || self.are_current(status);
-        database.engine.set_members_are_current(are_current);
-        database.engine.store().set_members_read_ranges(self.all_know_format_7(status));
-        // A schema change may have been under way when an older member came.
-        if !are_current && let Some(format) = database.engine.last_known_format() {
-            lock(&self.formats.0).of_catalog = format;
+        let understood = self.understood_by_all(status);
+        // A release from before format 4 is in no other group than the first.
+        let least = if database.name == self.first.name { CatalogFormat::V3 } else { CatalogFormat::V4 };
+        database.engine.set_members_format(understood.catalog().max(least));
+        database.engine.store().set_members_read_ranges(understood >= Understood::Format7);
+        // A schema change may have been under way when an older member came, and any of the databases may have made one.
+        if let Some(format) = database.engine.last_known_format() {
+            self.formats.record_catalog(format);
         }
     }
 
     async fn read_format(&self, database: &Database) {
         // A node that cannot read its catalog does not lead, and so admits nobody.
         if let Ok(catalog) = database.runner().run(database.engine.committed_catalog()).await {
-            lock(&self.formats.0).of_catalog = catalog.format;
+            self.formats.record_catalog(catalog.format);
         }
     }
 }

@@ -81,8 +81,7 @@ impl Keys {
             .with_custom_certificate_verifier(same)
             .with_client_cert_resolver(Arc::new(rustls::client::AlwaysResolvesClientRawPublicKeys::new(own)));
         client.resumption = rustls::client::Resumption::disabled();
-        server.alpn_protocols =
-            vec![super::formats::FORMAT_7_PROTOCOL.to_vec(), super::formats::PROTOCOL.to_vec()];
+        server.alpn_protocols = super::formats::PROTOCOLS.map(|(name, _)| name.to_vec()).into();
         client.alpn_protocols.clone_from(&server.alpn_protocols);
         let mut derived_secret = [0; 32];
         derived_secret.copy_from_slice(

@@ -169,7 +169,7 @@ impl ClusterNode {
             call.answer(accepted.as_ref().map(drop)).await?;
         }
         let link = accepted?;
-        self.greet(caller.number, call.is_current, call.knows_format_7).await?;
+        self.greet(caller.number, call.understood).await?;
         let lane = &link.lanes[usize::from(caller.is_bulk)];
         lane.has_called.notify_waiters();
         link.incoming_count.fetch_add(1, Ordering::SeqCst);
@@ -318,7 +318,7 @@ impl ClusterNode {
     async fn send_to(&self, number: NodeNumber, address: &str, link: &Link) -> Result<()> {
         let (platform, keys, own_address) = (&*self.platform, self.keys(), &self.peers[&self.number]);
         let mut control = Call::connect(platform, &keys, address, false).await?;
-        self.greet(number, control.is_current, control.knows_format_7).await?;
+        self.greet(number, control.understood).await?;
         if !control.is_current {
             let greeting: Greeting =
                 (Envelope::VERSION, ((self.number.into(), own_address.clone()), number.into()));

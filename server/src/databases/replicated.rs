@@ -163,8 +163,7 @@ impl Databases {
         }
         let first = node.first.database()?;
         let format = first.runner().run(first.engine.committed_catalog()).await?.format;
-        if format < orrery_types::catalog::CatalogFormat::NEWEST
-            && !node.are_current(&first.member().status())
+        if format.max(node.common_format(&first.member().status())) < orrery_types::catalog::CatalogFormat::V4
         {
             return Err(Error::unsupported(
                 "a second database while a member of the cluster may run an earlier release",

@@ -98,7 +98,9 @@ impl Host {
         self.run_until(|host| host.cluster().is_some_and(|it| it.is_whole() && it.leader().is_some()))?;
         if let Machines::Three { cluster, leader } = &mut self.machines {
             *leader = cluster.leader().expect("it was waited for");
-            self.database = cluster.database(*leader).inspect(|it| it.set_members_are_current(true));
+            self.database = cluster
+                .database(*leader)
+                .inspect(|it| it.set_members_format(orrery_types::catalog::CatalogFormat::NEWEST));
         }
         Ok(())
     }

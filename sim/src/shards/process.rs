@@ -97,7 +97,7 @@ impl Process {
             Some(store) if has_sql => {
                 let db =
                     cx.run(Database::open(self.hooks.clone(), DatabaseOptions { store, name: None })).await?;
-                db.set_members_are_current(true);
+                db.set_members_format(orrery_types::catalog::CatalogFormat::NEWEST);
                 (Some(db.store().clone()), Some(db))
             }
             Some(options) => (Some(Store::open(cx, options).await?), None),

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use orrery_tests::sessions::{code, database, number};
+use orrery_tests::sessions::{database, number};
 
 const QUEUE: &str = "create table queue (id integer primary key, n integer);
     insert into queue select g, 1 from generate_series(1, 20000) g";
@@ -19,7 +19,7 @@ fn workers_share_a_queue() {
         .unwrap();
     let mut workers = [db.connect(), db.connect(), db.connect()];
     for worker in &mut workers {
-        worker.run("begin isolation level repeatable read; declare jobs cursor for select id::bigint from queue order by id for update skip locked").unwrap();
+        worker.run("begin; declare jobs cursor for select id::bigint from queue order by id for update skip locked").unwrap();
     }
     assert_eq!(workers.each_mut().map(|worker| number(worker, "fetch jobs")), [1, 2, 3]);
     let [first, second, third] = workers.each_mut().map(|worker| number(worker, "select next_job()"));
@@ -64,13 +64,13 @@ fn a_cursor_outlasts_the_table_that_its_transaction_made() {
 }
 
 #[test]
-fn a_cursor_locks_no_rows_of_a_rewritten_table() {
+fn a_cursor_locks_its_rows_before_their_table_is_rewritten() {
     let mut session = database(QUEUE).connect();
     session
-        .run("begin isolation level repeatable read; declare jobs cursor for select id from queue for update")
+        .run("begin isolation level repeatable read; declare jobs cursor for select id::bigint from queue for update")
         .unwrap();
     session.run("alter table queue alter n type text").unwrap();
-    assert_eq!(code(session.run("fetch jobs")), orrerydb::SqlState::OBJECT_IN_USE);
+    assert_eq!(number(&mut session, "fetch jobs"), 1);
 }
 
 #[test]
@@ -81,6 +81,6 @@ fn a_cursor_draws_no_values_that_its_altered_sequence_gives_again() {
         .unwrap();
     assert_eq!(number(&mut session, "fetch drawn"), 1);
     session.run("alter sequence numbers maxvalue 1000000").unwrap();
-    // The values of the first batch were drawn before the change.
-    assert_eq!(code(session.run("move all in drawn")), orrerydb::SqlState::OBJECT_IN_USE);
+    assert_eq!(number(&mut session, "fetch last from drawn"), 20000);
+    assert!(number(&mut session, "select nextval('numbers')") > 20000);
 }

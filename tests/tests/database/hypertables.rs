@@ -189,3 +189,37 @@ fn a_snapshot_with_a_dropped_chunk_does_not_take_over_a_new_column() {
     db.connect().run("select drop_chunks('m', 0); alter table m add added int").unwrap();
     assert_eq!(code(old.run("delete from m")), SqlState::SERIALIZATION_FAILURE);
 }
+
+#[test]
+fn the_buckets_of_dropped_chunks_follow_a_new_label() {
+    let db = database(
+        "create extension timescaledb; create type level as enum ('info', 'warning', 'error');
+        create table events (time int not null, level level); select create_hypertable('events', by_range('time', 10));
+        create materialized view worst with (timescaledb.continuous) as
+            select time_bucket(100, time), min(level), max(level), last(time, level) from events group by 1;
+        insert into events values (1, 'error'), (2, 'info'); select drop_chunks('events', older_than => 100)");
+    let mut session = db.connect();
+    for (change, expected) in [
+        ("alter type level add value 'notice' after 'info'", "info error 1"),
+        ("alter type level add value 'debug' before 'info'", "info error 1"),
+        ("insert into events values (3, 'debug'), (4, 'warning')", "debug error 1"),
+    ] {
+        session.run(change).unwrap();
+        assert_eq!(
+            value(&mut session, "select concat_ws(' ', min, max, last) from worst"),
+            expected,
+            "{change}"
+        );
+    }
+}
+
+#[test]
+fn a_policy_follows_its_renamed_function() {
+    let db = database(
+        "create extension timescaledb; create table ticks (t int not null); select create_hypertable('ticks', by_range('t', 10));
+        create schema clocks; create function clocks.present() returns int language sql stable as 'select 1000';
+        select set_integer_now_func('ticks', 'clocks.present'); select add_retention_policy('ticks', 100);
+        insert into ticks values (1), (999); alter function clocks.present rename to \"Now\"; alter schema clocks rename to times;
+        do 'declare job int := (select job_id from timescaledb_information.jobs); begin call run_job(job); end'");
+    assert_eq!(value(&mut db.connect(), "select min(t) from ticks"), "999");
+}

@@ -332,7 +332,10 @@ create table rest partition of task default; insert into task values (1, 10), (2
     }
     assert_eq!(code(b.run("select from one for share nowait")), SqlState::LOCK_NOT_AVAILABLE);
     a.run("update task set kind = 3 where n = 10").unwrap();
-    let waiter = start(db.connect(), "insert into task select kind, 0 from task where n = 10 for update");
+    let waiter = start(
+        db.connect(),
+        "set orrery.on_changed_row = restart; insert into task select kind, 0 from task where n = 10 for update",
+    );
     until_waiting(&db, 1);
     a.run("commit").unwrap();
     waiter.join().unwrap().1.unwrap();

@@ -38,6 +38,8 @@ mod schema_changes;
 mod schema_locks;
 mod serializable;
 mod system_views;
+mod table_kinds;
+mod temporary_tables;
 mod tiers;
 mod tpch;
 mod trigger_copies;

@@ -69,7 +69,7 @@ fn an_index_on_an_expression_keeps_the_history() {
 #[test]
 fn neither_a_long_value_nor_dropping_an_automatic_index_holds_up_a_query() {
     let db = database(&format!(
-        "{SETUP}; create index whole_orrery_0001 on t (mail); create index start_orrery_0002 on t (left(mail, 5))"
+        "{SETUP}; create index /*+ automatic */ whole_orrery_0001 on t (mail); create index /*+ automatic */ start_orrery_0002 on t (left(mail, 5))"
     ));
     let (mut writer, mut reader) = (db.connect(), db.connect());
     let query = "select id from t where mail = 'U7'";

@@ -78,10 +78,9 @@ impl Database {
         self.0.server.hooks.get_or_init(|| server);
     }
 
-    /// Says whether every member of the cluster is known to understand the newest catalog format. Until then a node's schema
-    /// changes keep the format that the catalog has.
-    pub fn set_members_are_current(&self, are_current: bool) {
-        self.0.members_are_current.store(are_current, Ordering::Relaxed);
+    /// Says which catalog format every member of the cluster is known to understand. A node's schema changes move to no newer one.
+    pub fn set_members_format(&self, format: orrery_types::catalog::CatalogFormat) {
+        *orrery_base::task::lock(&self.0.members_format) = format;
     }
 
     /// The format of the catalog that was read last, without reading it again.

@@ -115,7 +115,11 @@ impl Session {
     /// `current_user`; empty while a statement runs, and once the session may not be that role any more.
     pub fn current_role(&self) -> String {
         let Some(mut state) = self.handle.slot.borrow() else { return String::new() };
-        let own = state.explicit.as_ref().filter(|it| it.own.changed).and_then(|it| it.own.catalog.clone());
+        let own = state
+            .explicit
+            .as_ref()
+            .filter(|it| it.own.has_shared_changes())
+            .and_then(|it| it.own.catalog.clone());
         let Some(catalog) = own.or_else(|| self.handle.db.schema.last_known()) else {
             return state.login.as_ref().map_or(ROLE_NAME, |it| &it.name).to_owned();
         };

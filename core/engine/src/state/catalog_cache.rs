@@ -89,6 +89,7 @@ impl SchemaCache {
                 None if self.roles.get().is_some() => Arc::new(self.with_roles((**catalog).clone(), None)),
                 _ => catalog.followed().map_or_else(|| catalog.clone(), Arc::new),
             };
+            catalog.mark_committed();
             *lock(&self.cached) = Some(Cached { epoch, read_at, catalog });
         }
     }
@@ -133,7 +134,7 @@ impl ChangeInFlight {
     pub(crate) fn done_with(self, at: Timestamp, base: Option<u64>, changed: &Arc<Catalog>) {
         let (cache, before) = (self.cache.clone(), self.before);
         self.done();
-        if base != Some(before) {
+        if base != Some(before) || changed.is_private {
             return;
         }
         let catalog = match (&changed.temporary, &changed.path) {

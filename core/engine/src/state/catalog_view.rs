@@ -71,6 +71,9 @@ impl CatalogView {
         if has_names && view.viewer == catalog.viewer {
             return catalog.clone();
         }
+        if catalog.is_committed() {
+            view.mark_committed();
+        }
         *seen = Some((catalog.clone(), view.clone()));
         view
     }

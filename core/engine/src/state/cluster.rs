@@ -13,7 +13,6 @@ use orrery_types::catalog::CatalogFormat;
 use orrery_types::catalog::trees::TUNING_DIRECTIVES;
 use orrery_types::catalog::trees::{CHANGE_READERS, CHANGE_RELATIONS, SEQUENCE_VALUES};
 use std::sync::Weak;
-use std::sync::atomic::Ordering;
 
 /// Invalidates the catalog cache and the reserved sequence values when replicated writes arrive.
 pub(crate) struct Caches(pub(crate) Weak<DatabaseState>);
@@ -96,9 +95,10 @@ impl DatabaseState {
 
     /// The newest catalog format that a schema change may write.
     pub(crate) fn newest_format(&self) -> CatalogFormat {
-        match self.store.member().is_none() || self.members_are_current.load(Ordering::Relaxed) {
-            true => CatalogFormat::NEWEST,
-            false => CatalogFormat::V3,
+        if self.store.member().is_none() {
+            CatalogFormat::NEWEST
+        } else {
+            *orrery_base::task::lock(&self.members_format)
         }
     }
 }

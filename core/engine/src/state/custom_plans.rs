@@ -4,7 +4,7 @@
 
 use crate::state::prepared::Planned;
 use orrery_types::datum::Datum;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 /// How many are kept for one statement.
 const PLAN_COUNT_MAX: usize = 16;
@@ -35,6 +35,13 @@ impl CustomPlans {
             }
         }
         best
+    }
+
+    /// The same plans, for a catalog under which their generic one still holds.
+    pub(super) fn under(&self, catalog: &Arc<orrery_types::catalog::Catalog>) -> CustomPlans {
+        let carried = CustomPlans::default();
+        self.0.iter().map_while(OnceLock::get).for_each(|planned| carried.add(&planned.under(catalog)));
+        carried
     }
 
     pub(crate) fn add(&self, planned: &Planned) {

@@ -22,7 +22,7 @@ use orrery_base::{Cx, SimHooks};
 use orrery_exec::methods::vector::VectorRuntime;
 use orrery_plan::optimize::Methods;
 use orrery_store::Store;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 pub(crate) struct DatabaseState {
@@ -56,8 +56,8 @@ pub(crate) struct DatabaseState {
     pub(crate) seed: u64,
     /// When it was opened.
     pub(crate) opened: orrery_base::time::Micros,
-    /// See [`crate::Database::set_members_are_current`].
-    pub(crate) members_are_current: AtomicBool,
+    /// See [`crate::Database::set_members_format`].
+    pub(crate) members_format: std::sync::Mutex<orrery_types::catalog::CatalogFormat>,
     next_session: AtomicU64,
     next_temp_file: AtomicU64,
     /// Temporary files that are no longer used and wait to be removed.
@@ -105,7 +105,7 @@ impl DatabaseState {
             hooks,
             seed,
             opened,
-            members_are_current: AtomicBool::new(false),
+            members_format: Default::default(),
             clock: Default::default(),
             next_session: AtomicU64::new(1),
             next_temp_file: AtomicU64::new(1),

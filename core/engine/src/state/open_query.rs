@@ -49,7 +49,7 @@ impl OpenQuery {
         *lock(&self.0) = remaining;
     }
 
-    pub(crate) fn is_paused(&self) -> bool {
-        matches!(*lock(&self.0), Remaining::Paused(_))
+    pub(crate) fn is_paused_and(&self, test: impl Fn(&PausedQuery) -> bool) -> bool {
+        matches!(&*lock(&self.0), Remaining::Paused(paused) if test(paused))
     }
 }

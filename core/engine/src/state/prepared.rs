@@ -110,13 +110,48 @@ impl Planned {
         if let Bound::Dml(statement) = &*self.bound { Some(statement) } else { None }
     }
 
-    fn is_of(&self, catalog: &Arc<Catalog>, settings: BindSettings) -> bool {
+    /// Whether it may run under these. It may be carried over for that.
+    fn fits(&mut self, catalog: &Arc<Catalog>, settings: BindSettings) -> bool {
+        self.carry_over(catalog);
         self.is_reusable_under(catalog) && self.settings == settings
     }
 
     /// A plan that reads files is made anew for each run (FILE1).
     fn is_reusable_under(&self, catalog: &Arc<Catalog>) -> bool {
         Arc::ptr_eq(&self.catalog, catalog) && self.signature.files.is_empty()
+    }
+
+    /// Makes it a plan of `catalog`, if that differs only in other sessions' temporary objects, or in chunks that it does not use.
+    fn carry_over(&mut self, catalog: &Arc<Catalog>) {
+        let Some(statement) = self.statement().filter(|_| !Arc::ptr_eq(&self.catalog, catalog)) else {
+            return;
+        };
+        let uses_hypertable = |part: &Statement| {
+            let related = part
+                .relations()
+                .into_iter()
+                .flat_map(|relations| relations.tables.values())
+                .map(|related| &related.table);
+            related
+                .chain(part.target())
+                .chain(&part.source().tables)
+                .any(|table| table.is_hypertable() || catalog.hypertable_of(table).is_some())
+        };
+        // A comment on a temporary table is in no lineage.
+        if self.signature.reads_catalog && catalog.temporary.is_some() {
+            return;
+        }
+        catalog.start_memo();
+        if catalog.binds_like(&self.catalog, || {
+            self.signature.reads_catalog || statement.parts().into_iter().any(uses_hypertable)
+        }) {
+            *self = self.under(catalog);
+        }
+    }
+
+    pub(super) fn under(&self, catalog: &Arc<Catalog>) -> Planned {
+        let custom = self.custom.as_ref().map(|plans| Arc::new(plans.under(catalog)));
+        Planned { catalog: catalog.clone(), custom, cached_query: Arc::default(), ..self.clone() }
     }
 
     /// Whether self-tuning would still steer the planner in the same way.
@@ -544,7 +579,9 @@ impl Prepared {
         settings: BindSettings,
         governor: &Arc<Governor>,
     ) -> Result<Planned> {
-        let known = lock(&self.planned).as_ref().filter(|it| it.is_of(catalog, settings)).cloned();
+        let known = lock(&self.planned)
+            .as_mut()
+            .and_then(|planned| planned.fits(catalog, settings).then(|| planned.clone()));
         known.map_or_else(|| self.bind_steered(catalog, settings, Planning { steering: None, governor }), Ok)
     }
 
@@ -555,8 +592,8 @@ impl Prepared {
         settings: BindSettings,
         planning: Planning<'_>,
     ) -> Result<Planned> {
-        if let Some(planned) = &*lock(&self.planned)
-            && planned.is_of(catalog, settings)
+        if let Some(planned) = &mut *lock(&self.planned)
+            && planned.fits(catalog, settings)
             && planned.is_steered_as(planning.steering)
         {
             return Ok(planned.clone());
@@ -601,11 +638,11 @@ impl Prepared {
         if types.iter().all(|ty| *ty == SqlType::Unknown) {
             return asked;
         }
-        let known = lock(&self.typed).iter().find(|it| it.0 == types).map(|it| it.1.clone());
-        if let Some(planned) =
-            known.filter(|it| it.is_of(catalog, settings) && it.is_steered_as(planning.steering))
+        if let Some((_, planned)) = lock(&self.typed).iter_mut().find(|(known, _)| *known == types)
+            && planned.fits(catalog, settings)
+            && planned.is_steered_as(planning.steering)
         {
-            return Ok(planned);
+            return Ok(planned.clone());
         }
         let planned = match (self.plan_for_values(catalog, settings, &types, planning), asked) {
             (Err(error), Ok(asked)) if is_of_types(&error) && asked.casts(&types) => {

@@ -7,9 +7,8 @@
 //!   transaction block does.
 
 use crate::state::database::DatabaseState;
-use orrery_base::Error;
 use orrery_base::task::lock;
-use orrery_types::catalog::TEMPORARY;
+use orrery_types::catalog::temporary_prefix;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
@@ -58,21 +57,11 @@ impl TemporarySpace {
         let number = stored.last().copied().unwrap_or(0).max(numbers.last) + 1;
         numbers.last = number;
         numbers.live.insert(number);
-        TemporarySpace { db: db.clone(), number, prefix: Arc::from(format!("{TEMPORARY}{number}.")) }
+        TemporarySpace { db: db.clone(), number, prefix: Arc::from(temporary_prefix(number)) }
     }
 
     /// The prefix of the stored names.
     pub(crate) fn prefix(&self) -> &Arc<str> {
         &self.prefix
-    }
-
-    /// Removes the prefix from the stored names in a text.
-    pub(crate) fn shown(&self, text: &str) -> String {
-        text.replace(&*self.prefix, "")
-    }
-
-    /// Removes the prefix from the stored names in an error.
-    pub(crate) fn shown_error(&self, error: Error) -> Error {
-        error.reworded(|text| self.shown(text))
     }
 }

@@ -262,7 +262,7 @@ pub(crate) async fn commit(
         }
         (Some(change), ..) => change.done(),
     }
-    if let Some(catalog) = own.catalog.as_ref().filter(|_| own.changed && outcome.is_ok()) {
+    if let Some(catalog) = own.catalog.as_ref().filter(|_| own.has_shared_changes() && outcome.is_ok()) {
         super::retention::apply(db, catalog);
         super::tiers::apply(db, catalog);
     }
@@ -355,6 +355,35 @@ pub(crate) struct OwnCatalog {
     pub(crate) hides_values: bool,
     /// Who made the transaction's latest audited change.
     pub(crate) author: Option<Arc<Actor>>,
+}
+
+impl OwnCatalog {
+    /// Whether it has changed the schema, starting from the newest catalog (DDL1).
+    pub(crate) fn has_shared_changes(&self) -> bool {
+        self.changed && self.private_catalog().is_none()
+    }
+
+    /// Its catalog, if it has changed only temporary objects beside its snapshot (DDL5).
+    pub(crate) fn private_catalog(&self) -> Option<&Arc<Catalog>> {
+        self.catalog.as_ref().filter(|catalog| catalog.is_private)
+    }
+
+    /// Above READ COMMITTED: goes on under other definitions, with the temporary objects that it has.
+    pub(crate) fn adopt(&mut self, snapshot: Catalog) {
+        assert!(!self.has_shared_changes(), "only temporary objects can be carried over");
+        let snapshot = Arc::new(snapshot);
+        self.catalog = Some(match self.private_catalog() {
+            Some(own) => Arc::new(Catalog {
+                version: own.version,
+                format: own.format,
+                is_private: true,
+                temporary: own.temporary.clone(),
+                ..snapshot.with_temporary_objects_of(own)
+            }),
+            None => snapshot.clone(),
+        });
+        self.snapshot = Some(snapshot);
+    }
 }
 
 impl Scope {

@@ -76,30 +76,19 @@ async fn bind_and_lock(
         if scope.governor.produced_bytes() > CACHED_CONSTANT_BYTES_MAX {
             scope.view.plans.forget(prepared.text());
         }
+        privileges::check_bound(scope, &catalog, &planned.bound)?;
+        if scope.read_only && rebuilds_sound_indexes(&planned.bound) {
+            planned.bound = Arc::new(Bound::Control(Control::Reindex));
+        }
         let bound = planned.bound.clone();
-        privileges::check_bound(scope, &catalog, &bound)?;
+        if scope.calls.frame.is_some() {
+            check_labels(&catalog, &bound, params)?;
+        }
         (scope.calls.bound, scope.calls.catalog) = (Some(bound.clone()), Some(base.clone()));
         if (scope.read_only || kept.is_some())
             && let Some(what) = writing_command(&bound)
         {
-            let is_frozen = scope.calls.frame.as_ref().is_some_and(|it| it.is_frozen);
-            // A non-volatile function cannot write on the leader either, so a follower must not suggest a retry.
-            return Err(match scope.read_only && (kept.is_none() || is_frozen) {
-                true => with_leader(
-                    db,
-                    Error::new(
-                        SqlState::READ_ONLY_SQL_TRANSACTION,
-                        format!("cannot execute {what} in a read-only transaction"),
-                    ),
-                ),
-                false if is_frozen => {
-                    Error::unsupported(format!("{what} in a function that a schema change calls"))
-                }
-                false => Error::new(
-                    SqlState::FEATURE_NOT_SUPPORTED,
-                    format!("{what} is not allowed in a non-volatile function"),
-                ),
-            });
+            return Err(write_refusal(db, scope, what, kept.is_some()));
         }
         // A time-travel query reads immutable versions, so it needs no table locks, even if a table is
         // dropped meanwhile.
@@ -132,6 +121,49 @@ async fn bind_and_lock(
         SqlState::SERIALIZATION_FAILURE,
         "the schema kept changing while the statement was planned",
     ))
+}
+
+/// Why the command `what` must not run here.
+fn write_refusal(db: &Arc<DatabaseState>, scope: &Scope, what: &str, is_non_volatile: bool) -> Error {
+    let is_frozen = scope.calls.frame.as_ref().is_some_and(|it| it.is_frozen);
+    // A non-volatile function cannot write on the leader either, so a follower must not suggest a retry.
+    match scope.read_only && (!is_non_volatile || is_frozen) {
+        true => with_leader(
+            db,
+            Error::new(
+                SqlState::READ_ONLY_SQL_TRANSACTION,
+                format!("cannot execute {what} in a read-only transaction"),
+            ),
+        ),
+        false if is_frozen => Error::unsupported(format!("{what} in a function that a schema change calls")),
+        false => Error::new(
+            SqlState::FEATURE_NOT_SUPPORTED,
+            format!("{what} is not allowed in a non-volatile function"),
+        ),
+    }
+}
+
+/// A read-only transaction may ask for that, as in PostgreSQL. It cannot write, so it leaves them as they are.
+fn rebuilds_sound_indexes(bound: &Bound) -> bool {
+    let Bound::Ddl(ddl::Ddl::Reindex { indexes, .. }) = bound else { return false };
+    indexes.iter().all(|(table, name)| {
+        !table.indexes.iter().any(|index| index.name == *name && table.may_be_stale(index))
+    })
+}
+
+/// A routine's variable may hold a label that was renamed after it was assigned, which no row may get. Errors: 22P02.
+fn check_labels(catalog: &Catalog, bound: &Bound, params: &Params) -> Result<()> {
+    let Bound::Dml(statement) = bound else { return Ok(()) };
+    let unknown = params
+        .values()
+        .iter()
+        .zip(statement.param_types())
+        .find_map(|(value, &ty)| catalog.unknown_label(value, ty));
+    match unknown.filter(|_| writing_command(bound).is_some()) {
+        Some((name, label)) => Err(orrery_expr::functions::enums::no_label(name, label)
+            .with_detail("The label was renamed while the function was running.")),
+        None => Ok(()),
+    }
 }
 
 /// The statements of a routine count as the execution of its caller.
@@ -365,7 +397,8 @@ async fn changed_definitions(
     }
     let Some(snapshot) = &scope.own.snapshot else { return Ok(None) };
     // Its own schema change started from the newest catalog, and keeps others out (DDL3).
-    let has_newest = scope.own.catalog.as_ref().is_some_and(|it| it.version != snapshot.version);
+    let has_newest =
+        scope.own.catalog.as_ref().is_some_and(|own| own.version != snapshot.version && !own.is_private);
     if has_newest || written.is_empty() && read.is_empty() || db.schema.is_current(snapshot) {
         return Ok(None);
     }
@@ -380,11 +413,10 @@ async fn changed_definitions(
 /// Lets a transaction that keeps its snapshot go on under the newest definitions. Errors: 40001 if it has changed the schema itself, or has
 /// adopted this version already and still uses a table that was rewritten.
 fn adopt(scope: &mut Scope, newest: &Catalog, adopted_version: &mut Option<u64>) -> Result<()> {
-    if let Some(snapshot) = scope.own.snapshot.as_ref().filter(|_| !scope.own.changed)
+    if let Some(snapshot) = scope.own.snapshot.as_ref().filter(|_| !scope.own.has_shared_changes())
         && adopted_version.replace(newest.version) != Some(newest.version)
     {
-        scope.own.snapshot = Some(Arc::new(ddl::newest_for_snapshot(newest, snapshot)));
-        scope.own.catalog.clone_from(&scope.own.snapshot);
+        scope.own.adopt(ddl::newest_for_snapshot(newest, snapshot));
         return Ok(());
     }
     let message = "could not serialize access due to a concurrent change of the table's definition";

@@ -133,7 +133,7 @@ impl Running<'_> {
         let committed = catalog_cache::newest(&self.session.db, self.cx).await?;
         let mut unknown = Vec::from_iter(ids.into_iter().flat_map(|id| committed.chunks(id).0.to_vec()));
         unknown.retain(|it| known.table_by_id(it.id.0).is_none());
-        if !unknown.is_empty() && self.scope.own.changed {
+        if !unknown.is_empty() && self.scope.own.has_shared_changes() {
             // The transaction may have dropped them itself.
             let own = self.newest_catalog().await?;
             unknown.retain(|it| own.table_by_id(it.id.0).is_some());
@@ -144,7 +144,7 @@ impl Running<'_> {
     /// The newest committed catalog, with the transaction's own changes.
     async fn newest_catalog(&mut self) -> Result<Arc<Catalog>> {
         let db = &self.session.db;
-        let newest = match self.scope.own.changed {
+        let newest = match self.scope.own.has_shared_changes() {
             false => catalog_cache::newest(db, self.cx).await?,
             true => {
                 let _statement = self.scope.txn.suspend_statement();
@@ -195,8 +195,8 @@ impl Running<'_> {
 
     /// HYP3
     async fn may_commit_chunk(&self, own: &Catalog, hypertable: TreeId) -> Result<bool> {
-        let OwnCatalog { changed, has_made_chunks, .. } = self.scope.own;
-        if has_made_chunks || changed && self.scope.isolation != Isolation::ReadCommitted {
+        let changed = self.scope.own.has_shared_changes();
+        if self.scope.own.has_made_chunks || changed && self.scope.isolation != Isolation::ReadCommitted {
             return Ok(false);
         }
         if !changed {
@@ -253,7 +253,7 @@ impl Running<'_> {
         if let Some(changed) = ddl::add_chunk(self.cx, context, catalog, wanted, &host).await? {
             let own = &mut self.scope.own;
             // Unless it had changed the schema before, it does not know which epoch that catalog follows.
-            own.base_epoch = own.base_epoch.filter(|_| own.changed);
+            own.base_epoch = own.base_epoch.filter(|_| own.has_shared_changes());
             (own.catalog, own.changed) = (Some(Arc::new(changed)), true);
         }
         Ok(())
@@ -277,7 +277,9 @@ impl Running<'_> {
 
     /// Adds the newer chunks to the catalog of a snapshot. Errors: 40001 if one has taken the place of a chunk that the snapshot has.
     fn adopt_chunks(&mut self, newest: &Catalog, hypertable: TreeId) -> Result<()> {
-        let Some(snapshot) = self.scope.own.catalog.as_ref().filter(|_| !self.scope.own.changed) else {
+        let Some(snapshot) =
+            self.scope.own.snapshot.as_ref().filter(|_| !self.scope.own.has_shared_changes())
+        else {
             return Ok(());
         };
         let (known, mut catalog) = (snapshot.chunks(hypertable.0), Catalog::clone(snapshot));
@@ -293,8 +295,7 @@ impl Running<'_> {
                 .for_each(|it| catalog.insert_sequence(it.clone()));
             catalog.insert_table(Table::clone(chunk));
         }
-        self.scope.own.snapshot = Some(Arc::new(catalog));
-        self.scope.own.catalog.clone_from(&self.scope.own.snapshot);
+        self.scope.own.adopt(catalog);
         Ok(())
     }
 }

@@ -493,8 +493,12 @@ pub(crate) async fn in_transaction(
         Control::Prepare { name, types, statement } => {
             running.state.refuse_if_restricted("execute PREPARE")?;
             // A parameter has no typmod, so numeric(5,1) means numeric.
-            let types =
-                types.iter().map(|ty| if matches!(ty, SqlType::Reg(_)) { *ty } else { ty.base() }).collect();
+            let types = types
+                .iter()
+                .map(
+                    |ty| if matches!(ty.element().unwrap_or(*ty), SqlType::Reg(_)) { *ty } else { ty.base() },
+                )
+                .collect();
             let prepared =
                 Arc::new(Prepared::new(statement.clone(), types).read_under(running.scope.settings.format));
             let (db, settings) = (&running.session.db, running.scope.settings);

@@ -155,6 +155,10 @@ impl orrery_exec::Routines for StatementEnvironment {
         Some(&self.calls)
     }
 
+    fn restarts_statements(&self) -> bool {
+        self.settings.on_changed_row.restarts(&self.catalog)
+    }
+
     fn has_deleted(&self, tree: orrery_base::TreeId, key: &[u8]) -> bool {
         self.txn.has_deleted(tree, key)
     }

@@ -92,9 +92,6 @@ pub(crate) async fn explain(
             &EvalContext { params: &params, ..context },
         ));
     }
-    if let Some(temporary) = &running.state.temporary {
-        lines.iter_mut().for_each(|line| *line = temporary.shown(line));
-    }
     lines.iter_mut().for_each(|line| *line = orrery_types::names::shown(line).into_owned());
     let link = running.link(false);
     if running.is_implicit && options.analyze {

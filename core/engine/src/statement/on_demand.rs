@@ -1,7 +1,8 @@
 //! Runs the query of a cursor or a FOR loop as far as its rows are asked for, so that it locks no other rows and calls no function for them.
 //!
 //! - DEM1: it reads the snapshot of the statement that opened it, and none of the transaction's later writes or schema changes.
-//! - DEM2: it runs to its end before a procedure ends the transaction.
+//! - DEM2: it runs to its end before a procedure ends the transaction, and before the transaction alters a table whose rows it locks or a
+//!   sequence that it uses.
 
 use crate::state::open_query::{OpenQuery, PausedQuery, Remaining};
 use crate::state::prepared::Ready;
@@ -12,14 +13,23 @@ use orrery_base::kv::Isolation;
 use orrery_base::{BoxFuture, Error, Result, SqlState};
 use orrery_exec::{Batch, Query};
 use orrery_plan::{Op, Plan, Statement};
+use orrery_sql::ddl::Ddl;
 use orrery_types::datum::Datum;
 use std::sync::{Arc, Weak};
 
 impl Running<'_> {
     pub(super) fn can_pause(&self, plan: &Plan) -> bool {
+        let prefers_restart = self
+            .scope
+            .calls
+            .catalog
+            .as_ref()
+            .is_none_or(|catalog| self.state.settings.on_changed_row.restarts(catalog));
         // A statement cannot restart once it has given a row.
         let restarts = plan.gather(&|node| match &node.op {
-            Op::LockRows { can_recheck, members, .. } => Some(!can_recheck || members.is_some()),
+            Op::LockRows { is_simple, row_recheck, .. } => {
+                Some(row_recheck.is_none() || prefers_restart && !is_simple)
+            }
             _ => None,
         });
         let may_restart = self.scope.isolation == Isolation::ReadCommitted && restarts.contains(&true);
@@ -133,11 +143,22 @@ impl Running<'_> {
     }
 
     /// DEM2. Errors: those of the queries.
-    pub(super) fn finish_open_queries(&mut self) -> BoxFuture<'_, Result<()>> {
+    pub(super) fn finish_open_queries<'f>(
+        &'f mut self,
+        only_for: Option<&'f Ddl>,
+    ) -> BoxFuture<'f, Result<()>> {
+        let is_concerned = move |paused: &PausedQuery| {
+            only_for.is_none_or(|ddl| {
+                ddl.locks().iter().any(|(id, _)| {
+                    paused.locked_tables.iter().any(|table| table.id == *id)
+                        || paused.sequences.iter().any(|sequence| sequence.id == id.0)
+                })
+            })
+        };
         Box::pin(async move {
             let all = Vec::from_iter(self.state.cursors.queries.iter().filter_map(Weak::upgrade));
             for open in all {
-                if open.is_paused() {
+                if open.is_paused_and(is_concerned) {
                     let mut rest = spool::writer(self.state, &self.session.db);
                     let outcome = async {
                         while let Some(batch) = self.pull(&open).await? {

@@ -29,7 +29,7 @@ pub(crate) async fn current(
     then: &Arc<Catalog>,
 ) -> Result<Arc<Catalog>> {
     // A transaction that changed the schema has the newest catalog (DDL3), but for the server's roles.
-    if scope.own.changed {
+    if scope.own.has_shared_changes() {
         return Ok(scope.view.of(&then.followed().map_or_else(|| then.clone(), Arc::new)));
     }
     if scope.isolation == Isolation::ReadCommitted || scope.view.from.identity == Identity::default() {
@@ -37,9 +37,12 @@ pub(crate) async fn current(
     }
     let now = catalog_cache::newest(db, cx).await?;
     let has_newest_roles = then.access.served.as_ref().is_none_or(|it| it.is_current());
-    if now.version == then.version && has_newest_roles && !scope.is_time_travel {
+    let private = scope.own.private_catalog();
+    let committed_then = private.and(scope.own.snapshot.as_ref()).unwrap_or(then);
+    if now.version == committed_then.version && has_newest_roles && !scope.is_time_travel {
         return Ok(scope.view.of(then));
     }
+    let now = private.map(|own| Arc::new(now.with_temporary_objects_of(own))).unwrap_or(now);
     let mut catalog = scope.view.from.see(Catalog { access: now.access.clone(), ..(**then).clone() });
     if !catalog.access.is_superuser(catalog.viewer.current) {
         catalog.viewer.is_past = scope.is_time_travel;
@@ -173,7 +176,7 @@ pub(crate) async fn newest_catalog(
     cx: &Cx,
     state: &mut SessionState,
 ) -> Result<Arc<Catalog>> {
-    let block = state.explicit.as_ref().filter(|it| it.own.changed);
+    let block = state.explicit.as_ref().filter(|it| it.own.has_shared_changes());
     let catalog = match block.and_then(|it| Some((it, it.own.catalog.clone()?, it.txn.clone()?))) {
         Some((block, own, txn))
             if !block.failed

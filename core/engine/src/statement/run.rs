@@ -79,16 +79,12 @@ pub(crate) async fn statement(
         // Discard the notifications of an earlier statement that failed or was dropped.
         state.channels.roll_back_to(0);
     }
-    let mut outcome = match control::immediate(session, cx, &mut state, prepared).await {
+    let outcome = match control::immediate(session, cx, &mut state, prepared).await {
         Some(outcome) => outcome,
         None => within_transaction(session, cx, &mut state, prepared, params, deadline).await,
     };
     if outcome.is_ok() && state.explicit.is_none() {
         state.channels.commit();
-    }
-    if let (Err(_), Some(temporary)) = (&outcome, &state.temporary) {
-        let temporary = temporary.clone();
-        outcome = outcome.map_err(|error| temporary.shown_error(error));
     }
     let mut outcome = outcome.map_err(|error| run.placed(shown_error(error)));
     if outcome.is_ok() || state.explicit.as_ref().is_none_or(|explicit| explicit.failed) {
@@ -615,6 +611,7 @@ impl Running<'_> {
     pub(crate) fn should_restart(&self, error: &Error) -> bool {
         self.scope.isolation == Isolation::ReadCommitted
             && error.code() == SqlState::SERIALIZATION_FAILURE
+            && !error.is_caused_by(orrery_base::Cause::RowLeftPartition)
             && !self.scope.calls.has_failed
     }
 
@@ -697,6 +694,7 @@ impl Running<'_> {
             return Ok(Execution::Done(tag));
         }
         hooks::admit_ddl(self, ddl, &ready.catalog)?;
+        self.finish_open_queries(Some(ddl)).await?;
         for table in bind::written_tables(&ready.bound) {
             self.scope.txn.redefine(table.tree);
         }

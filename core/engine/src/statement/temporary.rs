@@ -12,7 +12,7 @@ use orrery_base::{Cx, Result};
 use orrery_parse::ast::Statement;
 use orrery_sql::ddl::{self, Ddl};
 use orrery_store::TxnOptions;
-use orrery_types::catalog::{Catalog, TEMPORARY, is_temporary};
+use orrery_types::catalog::{Catalog, Node, temporary_number};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -31,12 +31,6 @@ pub(crate) fn creates_temporary_object(statement: &Statement) -> bool {
         }
         _ => false,
     }
-}
-
-/// The number under which a temporary relation is stored.
-fn number_of(name: &str) -> Option<u64> {
-    is_temporary(name).then_some(())?;
-    name.strip_prefix(TEMPORARY)?.split_once('.')?.0.parse().ok()
 }
 
 /// Gives the session a temporary namespace if it has none, and drops orphaned temporary objects.
@@ -88,7 +82,7 @@ pub(crate) async fn drop_orphans(
     let running = Running { session, cx, state, scope: &mut scope, deadline: None, is_implicit: true };
     let context = running.context(&catalog, &[], &[])?;
     let mut dropped = Ok((*catalog).clone());
-    for drop in [orphaned_functions, orphaned_views, orphaned_tables, orphaned_sequences] {
+    for drop in [orphaned_functions, orphaned_views, orphaned_tables, orphaned_sequences, orphaned_types] {
         if let Ok(catalog) = &dropped
             && let Some(ddl) = drop(catalog, &|name| is_orphan(db, name))
         {
@@ -118,13 +112,14 @@ fn temporary_names(catalog: &Catalog) -> BTreeSet<u64> {
             .chain(views)
             .chain(sequences)
             .chain(catalog.functions.values().map(|it| &it.name))
-            .filter_map(|name| number_of(name)),
+            .chain(catalog.types.values().map(|ty| &ty.name))
+            .filter_map(|name| temporary_number(name)),
     )
 }
 
 /// Whether the object belongs to a session that has ended.
 fn is_orphan(db: &DatabaseState, name: &str) -> bool {
-    number_of(name).is_some_and(|it| !db.temporary.is_in_use(it))
+    temporary_number(name).is_some_and(|it| !db.temporary.is_in_use(it))
 }
 
 type IsOrphan<'a> = &'a dyn Fn(&str) -> bool;
@@ -149,4 +144,18 @@ fn orphaned_sequences(catalog: &Catalog, is_orphan: IsOrphan<'_>) -> Option<Ddl>
 fn orphaned_functions(catalog: &Catalog, is_orphan: IsOrphan<'_>) -> Option<Ddl> {
     let functions: Vec<_> = catalog.functions.values().filter(|it| is_orphan(&it.name)).cloned().collect();
     (!functions.is_empty()).then_some(Ddl::Function(ddl::FunctionChange::Drop { functions, cascade: true }))
+}
+
+fn orphaned_types(catalog: &Catalog, is_orphan: IsOrphan<'_>) -> Option<Ddl> {
+    // Nothing keeps a permanent table from using one, and its column must not go with it.
+    let is_unused = |id: u32| {
+        catalog
+            .cascade(&[Node::Object(id)])
+            .order
+            .iter()
+            .all(|node| catalog.name_by_id(node.object()).is_some_and(is_orphan))
+    };
+    let types =
+        Vec::from_iter(catalog.types.values().filter(|ty| is_orphan(&ty.name) && is_unused(ty.id)).cloned());
+    (!types.is_empty()).then_some(Ddl::DropTypes { types, domain: false, cascade: true })
 }

@@ -8,7 +8,7 @@
 //! An index whose expression may have meant another function is rebuilt in the same way. If the expression now
 //! fails for a row, the index stays unread, and `orrery check` reports it.
 //!
-//! GIN indexes that an earlier release only declared are built.
+//! GIN indexes that an earlier release only declared are built. An automatic index that could refuse a row is dropped.
 //!
 //! A full disk does not prevent opening: reads avoid such indexes, writes that would change them are refused,
 //! and the next open tries again.
@@ -20,6 +20,7 @@ use crate::statement::bind;
 use crate::statement::run::Running;
 use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Result};
+use orrery_sql::candidates::{is_named_as_candidate, takes_every_row};
 use orrery_sql::ddl::{Ddl, NewIndex};
 use orrery_types::catalog::{Commented, CommentedPart, Entries, PlaceholderIndex};
 use std::sync::Arc;
@@ -64,9 +65,15 @@ async fn rebuild(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
     let (mut state, mut scope, catalog) = bind::read_catalog(&session, cx).await?;
     let indexes = catalog.indexes_where(&|_, index| index.entries == Entries::Unchecked);
     // An automatic index must take any value, for which the catalog must move to format 4. Any change does that.
-    let needs_format = catalog.format < db.newest_format()
+    let needs_format = catalog.format < db.newest_format().min(orrery_types::catalog::CatalogFormat::V4)
         && catalog.tables.values().flat_map(|it| &it.indexes).any(|it| it.is_automatic());
-    if indexes.is_empty() && !needs_format {
+    let fallible = catalog.indexes_where(&|table, index| {
+        // Those releases took any index with such a suffix for their own, so the whole name must fit.
+        index.is_automatic()
+            && is_named_as_candidate(&catalog, table, index)
+            && !takes_every_row(&catalog, table, index)
+    });
+    if indexes.is_empty() && fallible.is_empty() && !needs_format {
         scope.txn.rollback();
         return Ok(());
     }
@@ -80,6 +87,11 @@ async fn rebuild(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
         is_implicit: true,
     };
     running.change_schema(&rebuild, &catalog).await?;
+    if !fallible.is_empty() {
+        running.scope.txn.begin_statement()?;
+        let catalog = bind::catalog(db, cx, running.scope).await?;
+        running.change_schema(&Ddl::DropIndex(fallible), &catalog).await?;
+    }
     transaction::commit(db, cx, &scope.txn, &scope.own).await?;
     Ok(())
 }

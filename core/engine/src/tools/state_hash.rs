@@ -5,8 +5,9 @@ use orrery_base::hash::hash64;
 use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{Cx, Result, TreeId};
-use orrery_sql::ddl::{STATE_TREES, load_catalog};
+use orrery_sql::ddl::{STATE_TREES, canonical_state_row, load_catalog};
 use orrery_store::{Store, TxnOptions};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -27,6 +28,7 @@ async fn state_hash(cx: &Cx, store: &Arc<Store>, others: &[TreeId]) -> Result<u6
     let mut hasher = Hasher::default();
     for tree in trees {
         hasher.tree = Some(tree);
+        hasher.is_state_tree = tree == orrery_types::catalog::trees::STATE;
         let mut scan = txn.scan(tree, KeyRange::all(), ReadMode::Snapshot, false)?;
         while scan.next_batch(cx, &mut hasher).await? {}
     }
@@ -39,6 +41,7 @@ struct Hasher {
     state: u64,
     /// The tree's id, until its first row is hashed.
     tree: Option<TreeId>,
+    is_state_tree: bool,
     key: Vec<u8>,
 }
 
@@ -58,8 +61,15 @@ impl RowSink for Hasher {
             let mut key = std::mem::take(&mut self.key);
             key.clear();
             row.key_into(&mut key);
-            self.add(&key);
-            self.add(row.value);
+            let value = if self.is_state_tree {
+                canonical_state_row(&key, row.value).map(Cow::Owned)
+            } else {
+                Some(Cow::Borrowed(row.value))
+            };
+            if let Some(value) = value {
+                self.add(&key);
+                self.add(&value);
+            }
             self.key = key;
         }
         Ok(Flow::More)

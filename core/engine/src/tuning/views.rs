@@ -220,7 +220,11 @@ fn indexes(tuner: &Tuner, db: &DatabaseState, catalog: &Catalog) -> ViewRows {
             rows.push(vec![
                 text(name),
                 text(catalog.shown_name(&table.name)),
-                text(create_index(catalog, table, index)),
+                text(create_index(
+                    catalog,
+                    table,
+                    &orrery_types::catalog::Index { origin: Default::default(), ..index.clone() },
+                )),
                 text(if is_on_trial { "on trial" } else { "kept" }),
                 int(db.store.tree_stats(index.tree).page_bytes),
                 int(tuner.index_scan_count(index)),

@@ -1,6 +1,7 @@
 //! Works off a statement's queue of foreign-key checks and actions (FK2).
 
-use orrery_base::kv::{Isolation, ReadMode, RowLock};
+use super::referrers::{Referrers, ReferringRow};
+use orrery_base::kv::{Isolation, RowLock};
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_plan::{Referrer, Related, Relations};
 use orrery_types::catalog::triggers::Operation;
@@ -8,13 +9,11 @@ use orrery_types::catalog::{Action, ForeignKey, Table};
 use orrery_types::datum::Datum;
 
 use super::change::RowsToChange;
-use super::foreign::{
-    Event, converted, has_values, must_be_free, must_be_one, must_refer, pick, referring, related,
-};
+use super::foreign::{Event, converted, must_be_free, must_be_one, must_refer, pick, related};
 use super::tables::{TableChange, Tables};
 use super::triggers::Occasion;
 use super::writer::RowWriter;
-use super::{Newest, Target, changed_concurrently};
+use super::{Target, changed_concurrently};
 use crate::query::reserve_sequences;
 
 impl RowWriter<'_> {
@@ -105,8 +104,12 @@ impl RowWriter<'_> {
         self.begin_operation(cx, child.table.id.0, occasion).await?;
         self.set_assigned(columns.iter().copied());
         let lock = if deletes { RowLock::Update } else { RowLock::NoKeyUpdate };
-        for row_key in referring(cx, context, &child.table, &key.columns, &wanted).await? {
-            let Some(row) = lock_referrer(cx, &target, &row_key, lock, key, &wanted).await? else { continue };
+        let mut referrers = Referrers::new(&target, &key.columns, &wanted, lock);
+        while let Some(ReferringRow { key: row_key, row, is_newer }) = referrers.next(cx).await? {
+            // The snapshot has another version of it (FK3).
+            if is_newer && context.txn.isolation() != Isolation::ReadCommitted {
+                return Err(changed_concurrently("update"));
+            }
             let mut found = RowsToChange::one(row_key, row);
             let values = match (action, new) {
                 (Action::Cascade, None) => {
@@ -159,29 +162,6 @@ impl RowWriter<'_> {
         }
         Ok(values)
     }
-}
-
-/// Locks a row, and returns it if it still refers to these values. Errors: 40001 (FK3).
-async fn lock_referrer(
-    cx: &Cx,
-    target: &Target<'_>,
-    row_key: &[u8],
-    lock: RowLock,
-    key: &ForeignKey,
-    values: &[Datum],
-) -> Result<Option<Vec<Datum>>> {
-    cx.charge(256).await?;
-    target.lock(cx, target.table.tree, row_key, lock).await?;
-    let Newest::Row(bytes, is_newer) =
-        target.newest(cx, target.table.tree, row_key, ReadMode::Current).await?
-    else {
-        return Ok(None);
-    };
-    let row = Some(target.decode(&bytes)?).filter(|row| has_values(target.table, row, &key.columns, values));
-    if row.is_some() && is_newer && target.context.txn.isolation() != Isolation::ReadCommitted {
-        return Err(changed_concurrently("update"));
-    }
-    Ok(row)
 }
 
 fn out_of_range(child: &Table, key: &ForeignKey) -> Error {

@@ -1,22 +1,21 @@
 //! The steps of UPDATE and DELETE: locking rows, computing their new values, and replacing them.
 
 use super::insert::put_new_row;
-use super::target::{Newest, Target};
-use super::{changed_concurrently, columns_of, rows_of};
+use super::latest::Latest;
+use super::target::Target;
+use super::{changed_concurrently, columns_of};
 use crate::Batch;
+use crate::recheck::{Rechecker, RowVersions};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BinaryArray};
-use orrery_base::kv::{Isolation, ReadMode, RowLock};
+use orrery_base::kv::{Isolation, RowLock, Wait};
 use orrery_base::{Cx, Error, Result, injected_bug};
 use orrery_expr::Expr;
-use orrery_expr::eval;
-use orrery_expr::functions::EvalContext;
-use orrery_plan::Recheck;
 use orrery_types::datum::Datum;
 use orrery_types::encode;
 
 /// The rows of a batch that are to be changed, as their newest versions are.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct RowsToChange {
     pub(super) keys: Vec<Vec<u8>>,
     pub(super) rows: Vec<Vec<Datum>>,
@@ -28,86 +27,83 @@ impl RowsToChange {
     }
 }
 
-/// Locks the rows of a batch and looks at them again (DML2): those that still qualify, in their newest version. `None`: the
-/// statement must start again on a fresh snapshot.
+/// Rows of the source that are locked and still qualify.
+pub(super) struct LockedRows {
+    pub(super) found: RowsToChange,
+    /// What the source gives for them. Under MERGE, a row that has changed may be for another action now, or match no row.
+    pub(super) source: Batch,
+    pub(super) is_rechecked: bool,
+}
+
+/// Locks the rows of a batch and looks at them again (DML2). Each row that has changed is a run of its own. `None`: the statement must
+/// start again on a fresh snapshot.
 pub(super) async fn lock_rows(
     cx: &Cx,
     target: &Target<'_>,
-    recheck: Option<&Recheck>,
+    mut rechecker: Option<&mut Rechecker>,
     batch: &Batch,
+    key_column: usize,
+    decoded: Vec<Vec<Datum>>,
     lock: RowLock,
-    context: &EvalContext<'_>,
-) -> Result<Option<RowsToChange>> {
-    let column_count = target.types.len();
-    let keys: &BinaryArray = batch.columns[column_count].as_binary();
-    let rows = rows_of(&batch.columns[..column_count], &target.types, batch.row_count)?;
-    lock_keys(cx, target, recheck, keys, rows.into_iter().map(Some), lock, context).await
-}
-
-/// [`lock_rows`], of these keys. A row that is `None` is read where it is.
-pub(super) async fn lock_keys(
-    cx: &Cx,
-    target: &Target<'_>,
-    recheck: Option<&Recheck>,
-    keys: &BinaryArray,
-    rows: impl Iterator<Item = Option<Vec<Datum>>>,
-    lock: RowLock,
-    context: &EvalContext<'_>,
-) -> Result<Option<RowsToChange>> {
-    let mut found =
-        RowsToChange { keys: Vec::with_capacity(keys.len()), rows: Vec::with_capacity(keys.len()) };
-    let tree = target.table.tree;
+) -> Result<Option<Vec<LockedRows>>> {
+    let keys: &BinaryArray = batch.columns[key_column].as_binary();
     let key_of = |row, key: &mut Vec<u8>| {
         key.extend_from_slice(keys.value(row));
         Ok(())
     };
     target.lock_ahead(cx, keys.len(), lock, key_of).await?;
-    for (at, row) in rows.enumerate() {
+    let run_before = |end: usize, found: RowsToChange| {
+        let count = found.keys.len();
+        (count > 0).then(|| LockedRows {
+            source: batch.slice(end - count, count),
+            found,
+            is_rechecked: false,
+        })
+    };
+    let mut decoded = decoded.into_iter();
+    let mut runs = Vec::new();
+    let mut unchanged = RowsToChange::default();
+    for at in 0..keys.len() {
         cx.charge(256).await?;
-        let key = keys.value(at);
-        target.lock(cx, tree, key, lock).await?;
-        if target.is_touched(key) {
+        let seen_key = keys.value(at);
+        let seen = decoded.next();
+        let latest = match target.lock_latest(cx, seen_key, lock, Wait::Block).await? {
+            Latest::Changed { bytes, .. } if injected_bug!(cx.hooks(), SkipRecheckAfterLock) => {
+                Latest::Unchanged(bytes)
+            }
+            latest => latest,
+        };
+        if let Latest::Unchanged(bytes) = &latest {
+            unchanged.keys.push(seen_key.to_vec());
+            unchanged.rows.push(seen.map_or_else(|| target.decode(bytes), Ok)?);
             continue;
         }
-        if injected_bug!(cx.hooks(), SkipRecheckAfterLock)
-            && let Some(row) = row
-        {
-            found.keys.push(key.to_vec());
-            found.rows.push(row);
-            continue;
-        }
-        let newest = match target.newest(cx, tree, key, ReadMode::Current).await? {
-            Newest::Row(bytes, false) => {
-                found.keys.push(key.to_vec());
-                found.rows.push(row.map_or_else(|| target.decode(&bytes), Ok)?);
+        runs.extend(run_before(at, std::mem::take(&mut unchanged)));
+        let is_read_committed = target.context.txn.isolation() == Isolation::ReadCommitted;
+        let versions = match latest {
+            Latest::Skipped | Latest::Unchanged(_) => {
+                target.check_touched(cx, seen_key).await?;
                 continue;
             }
-            Newest::Row(bytes, true) => Some(bytes),
-            Newest::Gone if target.was_deleted_by_call(tree, key) => {
+            Latest::Deleted | Latest::Missing if target.was_deleted_by_call(target.table.tree, seen_key) => {
                 return Err(super::target::changed_by_call());
             }
-            Newest::Gone => None,
-        };
-        if target.context.txn.isolation() != Isolation::ReadCommitted {
-            return Err(changed_concurrently(if newest.is_some() { "update" } else { "delete" }));
-        }
-        // A row that is gone may have moved to another key, where only a fresh snapshot finds it.
-        let (Some(Recheck(predicate)), Some(bytes)) = (recheck, newest) else { return Ok(None) };
-        let row = target.decode(&bytes)?;
-        let still_qualifies = match predicate {
-            None => true,
-            Some(predicate) if predicate.has_correlated() => return Ok(None),
-            Some(predicate) => {
-                let columns = columns_of(std::slice::from_ref(&row), &target.types)?;
-                eval::filter_mask(predicate, &columns, 1, context)?.value(0)
+            Latest::Missing if is_read_committed => return Ok(None),
+            Latest::Missing => return Err(changed_concurrently("delete")),
+            Latest::Changed { .. } if !is_read_committed => return Err(changed_concurrently("update")),
+            Latest::Changed { key, bytes } => {
+                Some(Box::pin(RowVersions::read(cx, target, seen_key, key, &bytes)).await?)
             }
+            Latest::Deleted => None,
         };
-        if still_qualifies {
-            found.keys.push(key.to_vec());
-            found.rows.push(row);
+        let Some(rechecker) = rechecker.as_deref_mut() else { return Ok(None) };
+        if let Some(source) = rechecker.run(cx, &batch.slice(at, 1), std::slice::from_ref(&versions)).await? {
+            let found = versions.map(|row| RowsToChange::one(row.key, row.newest)).unwrap_or_default();
+            runs.push(LockedRows { found, source, is_rechecked: true });
         }
     }
-    Ok(Some(found))
+    runs.extend(run_before(keys.len(), unchanged));
+    Ok(Some(runs))
 }
 
 /// The rows with their assignments made.
@@ -200,5 +196,8 @@ async fn move_row(
     target.delete_key(key)?;
     target.vacate(target.table.tree, key);
     entries.iter().filter(|it| it.is_unique).for_each(|entry| target.vacate(entry.tree, &entry.key));
-    put_new_row(cx, target, new_key, new_row, false, None, scratch).await.map(drop)
+    put_new_row(cx, target, new_key, new_row, false, None, scratch).await?;
+    target.context.txn.record_move(target.table.tree, key, Some(new_key));
+    target.has_moved_rows.store(true, std::sync::atomic::Ordering::Relaxed);
+    Ok(())
 }

@@ -12,9 +12,10 @@
 use super::check::of_constraint;
 use super::check::shown_key;
 use super::deferred::Deferred;
+use super::referrers::Referrers;
 use super::triggers::QueuedTrigger;
 
-use super::target::{Newest, Target};
+use super::target::Target;
 use crate::ExecContext;
 use crate::calls::ChunkRequest;
 use crate::entries::{EntryScan, may_have_long_keys};
@@ -313,16 +314,10 @@ pub(super) async fn must_be_free(
         return Ok(());
     };
     let target = Target::new(context, child);
-    for row_key in referring(cx, context, child, &key.columns, &wanted).await? {
-        cx.charge(256).await?;
-        target.lock(cx, child.tree, &row_key, RowLock::KeyShare).await?;
-        let newest = target.newest(cx, child.tree, &row_key, ReadMode::Current).await?;
-        let Newest::Row(bytes, _) = newest else { continue };
-        if has_values(child, &target.decode(&bytes)?, &key.columns, &wanted) {
-            return Err(still_referenced(parent, child, key, old));
-        }
+    match Referrers::new(&target, &key.columns, &wanted, RowLock::KeyShare).next(cx).await? {
+        Some(_) => Err(still_referenced(parent, child, key, old)),
+        None => Ok(()),
     }
-    Ok(())
 }
 
 pub(super) fn pick(row: &[Datum], ordinals: &[usize]) -> Vec<Datum> {

@@ -1,15 +1,17 @@
 //! MERGE: of each batch of the join, the rows of each clause are deleted, changed or inserted by the code of DELETE, UPDATE and
-//! INSERT. A row that changed since the snapshot begins the statement again on a fresh one (READ COMMITTED).
+//! INSERT. Under READ COMMITTED, a row that changed since the snapshot gets the clause that applies to it now.
 //!
 //! Invariant MRG1: no row is changed twice by one statement (21000).
 
 use super::tables::{Changed, Tables};
 use super::writer::RowWriter;
+use crate::Batch;
 use crate::partition::take;
-use crate::{Batch, Shared};
+use crate::recheck::Rechecker;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int32Type;
 use arrow_array::{BinaryArray, UInt32Array};
+use orrery_base::kv::RowLock;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_plan::MergeAction;
@@ -23,6 +25,7 @@ pub(super) async fn apply(
     cx: &Cx,
     tables: &mut Tables<'_>,
     writer: &mut RowWriter<'_>,
+    mut rechecker: Option<&mut Rechecker>,
     actions: &[MergeAction],
     batch: &Batch,
     touched: &mut Touched,
@@ -33,16 +36,15 @@ pub(super) async fn apply(
         actions.iter().enumerate().filter_map(|(at, it)| Some((kind_of(it)?, at))).collect();
     order.sort_unstable();
     for (_, at) in order {
-        let mut chosen = part_of(batch, key_column + 1, at + 1)?;
+        let chosen = part_of(batch, key_column + 1, at + 1)?;
         if chosen.row_count == 0 {
             continue;
         }
         if let MergeAction::Insert(row) = &actions[at] {
-            let rows = inserted_rows(cx, row, &chosen, key_column, writer.runtime).await?;
-            changed.add(tables.insert(cx, writer, &rows).await?);
+            changed.add(insert(cx, tables, writer, row, &chosen).await?);
             continue;
         }
-        chosen.columns.remove(key_column + 1);
+
         for rows in tables.runs(chosen)? {
             // Before it is looked for: what this statement took away would seem to have gone meanwhile.
             let keys: &BinaryArray = rows.batch.columns[key_column].as_binary();
@@ -51,35 +53,46 @@ pub(super) async fn apply(
             }) {
                 return Err(changed_twice());
             }
-            let assignments = if let MergeAction::Update(it) = &tables.change(rows.place).actions[at] {
-                Some(&it[..])
-            } else {
-                None
+            let own_actions = tables.change(rows.place).actions;
+            let assignments = |at: usize| {
+                if let MergeAction::Update(set) = &own_actions[at] { Some(&set[..]) } else { None }
             };
-            let Some(more) = tables.update_or_delete(cx, writer, &rows, assignments).await? else {
+            let Some(runs) =
+                tables.lock(cx, writer, rechecker.as_deref_mut(), &rows, assignments(at)).await?
+            else {
                 return Ok(None);
             };
-            changed.add(more);
+            for locked in runs {
+                let number = locked.source.columns[key_column + 1].as_primitive::<Int32Type>().value(0);
+                let Some(at) = (number as usize).checked_sub(1) else { continue };
+                if locked.is_rechecked && matches!(actions[at], MergeAction::Delete) {
+                    // It may have been locked for an update (DML5).
+                    let target = tables.target(rows.place);
+                    target.lock(cx, target.table.tree, &locked.found.keys[0], RowLock::Update).await?;
+                }
+                changed.add(match &actions[at] {
+                    MergeAction::Nothing => continue,
+                    MergeAction::Insert(row) => insert(cx, tables, writer, row, &locked.source).await?,
+                    MergeAction::Update(_) | MergeAction::Delete => {
+                        tables.update_or_delete(cx, writer, rows.place, locked, assignments(at)).await?
+                    }
+                });
+            }
         }
     }
     Ok(Some(changed))
 }
 
-/// The rows that MERGE inserts, with the columns of the named table.
-async fn inserted_rows(
+/// Inserts `row` for each row of the source in `chosen`.
+async fn insert(
     cx: &Cx,
+    tables: &mut Tables<'_>,
+    writer: &mut RowWriter<'_>,
     row: &[Expr],
     chosen: &Batch,
-    width: usize,
-    runtime: &Shared,
-) -> Result<Batch> {
-    let row_count = chosen.row_count;
-    let mut columns = chosen.columns[..width].to_vec();
-    columns.extend_from_slice(&chosen.columns[width + 2..]);
-    Ok(Batch {
-        columns: crate::project::computed(cx, runtime, row, &Batch { columns, row_count }).await?,
-        row_count,
-    })
+) -> Result<Changed> {
+    let columns = crate::project::computed(cx, writer.runtime, row, &tables.inputs(chosen)).await?;
+    tables.insert(cx, writer, &Batch { columns, row_count: chosen.row_count }).await
 }
 
 /// 21000

@@ -17,11 +17,13 @@ mod conflict;
 mod deferred;
 mod foreign;
 mod insert;
+mod latest;
 mod merge;
 mod partitioned;
 mod parts;
 mod past_cascade;
 mod range_delete;
+mod referrers;
 mod row_locks;
 mod tables;
 mod target;
@@ -32,6 +34,7 @@ mod writer;
 
 pub(super) use check::shown_key;
 pub(super) use foreign::{Event, KeyPath, key_tree, prefix_tree};
+pub(super) use latest::Latest;
 pub(super) use row_locks::{is_key, upsert_lock};
 pub(super) use target::{Newest, Target};
 
@@ -47,10 +50,11 @@ pub use verify::{ConstraintCheck, Violation};
 use self::triggers::Occasion;
 use super::{Batch, DmlOutcome, ExecContext};
 use crate::Query;
+use crate::recheck::Rechecker;
 use arrow_array::ArrayRef;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
 use orrery_plan::Statement;
-use orrery_plan::{Insert, Returning};
+use orrery_plan::{Delete, Insert, Returning, Update};
 use orrery_types::SqlType;
 use orrery_types::catalog::triggers::Timing;
 use orrery_types::columns::{array_of, datum_at};
@@ -83,6 +87,14 @@ async fn run(cx: &Cx, context: &ExecContext, statement: &Statement) -> Result<Dm
     let mut writer = RowWriter::new(&runtime, statement.relations());
     let mut tables = Tables::new(context, named, statement.members().map(|it| &**it));
     let mut touched = merge::Touched::new();
+    let mut rechecker = match statement {
+        Statement::Update(Update { row_recheck, recheck, .. })
+        | Statement::Delete(Delete { row_recheck, recheck, .. }) => {
+            Rechecker::new(row_recheck.as_ref(), recheck.is_some(), &runtime)
+        }
+        Statement::Merge(merge) => Rechecker::new(merge.row_recheck.as_ref(), false, &runtime),
+        Statement::Insert(_) | Statement::Query(_) | Statement::With(_) => None,
+    };
     let operations = if writer.has_triggers() { named.operations(statement) } else { Vec::new() };
     for (operation, assigned) in &operations {
         writer.begin_operation(cx, named.table.id.0, Occasion::of_statement(*operation, assigned)).await?;
@@ -108,7 +120,17 @@ async fn run(cx: &Cx, context: &ExecContext, statement: &Statement) -> Result<Dm
                 }
             }
             Statement::Merge(_) => {
-                match merge::apply(cx, &mut tables, &mut writer, named.actions, &batch, &mut touched).await? {
+                match merge::apply(
+                    cx,
+                    &mut tables,
+                    &mut writer,
+                    rechecker.as_mut(),
+                    named.actions,
+                    &batch,
+                    &mut touched,
+                )
+                .await?
+                {
                     Some(more) => changed.add(more),
                     None => return Ok(DmlOutcome::Restart),
                 }
@@ -117,9 +139,14 @@ async fn run(cx: &Cx, context: &ExecContext, statement: &Statement) -> Result<Dm
                 for rows in tables.runs(batch)? {
                     let assignments = matches!(statement, Statement::Update(_))
                         .then(|| tables.change(rows.place).assignments);
-                    match tables.update_or_delete(cx, &mut writer, &rows, assignments).await? {
-                        Some(more) => changed.add(more),
-                        None => return Ok(DmlOutcome::Restart),
+                    let Some(runs) = tables.lock(cx, &writer, rechecker.as_mut(), &rows, assignments).await?
+                    else {
+                        return Ok(DmlOutcome::Restart);
+                    };
+                    for locked in runs {
+                        changed.add(
+                            tables.update_or_delete(cx, &mut writer, rows.place, locked, assignments).await?,
+                        );
                     }
                 }
             }

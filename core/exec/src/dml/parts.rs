@@ -9,20 +9,24 @@
 use super::foreign::Event;
 use super::writer::RowWriter;
 use crate::{ExecContext, Query};
+use orrery_base::hash::hash64;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Result, TreeId};
 use orrery_plan::{Plan, Relations};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
 
 /// Keys, by tree.
 pub(super) type Keys = Mutex<BTreeSet<(TreeId, Vec<u8>)>>;
 
+/// Rows by tree and key, each with a hash of what was written.
+type Touched = Mutex<BTreeMap<(TreeId, Vec<u8>), u64>>;
+
 /// See the module.
 #[derive(Default)]
 pub struct Parts {
     /// Keys by tree of the rows that were changed (CTE1); `None` where no two parts change one table.
-    touched: Option<Keys>,
+    touched: Option<Touched>,
     /// Keys, by tree, that rows moved away from: see [`super::Target::vacate`].
     pub(super) vacated: Keys,
     pub(super) statements: super::triggers::StatementTriggers,
@@ -41,14 +45,22 @@ impl Parts {
         self.touched.is_some()
     }
 
-    pub(super) fn touch(&self, tree: TreeId, key: &[u8]) {
+    /// `row` is empty if it was deleted.
+    pub(super) fn touch(&self, tree: TreeId, key: &[u8], row: &[u8]) {
         if let Some(touched) = &self.touched {
-            lock(touched).insert((tree, key.to_vec()));
+            lock(touched).insert((tree, key.to_vec()), hash64(0, row));
         }
     }
 
     pub(super) fn is_touched(&self, tree: TreeId, key: &[u8]) -> bool {
-        self.touched.as_ref().is_some_and(|touched| lock(touched).contains(&(tree, key.to_vec())))
+        self.touched.as_ref().is_some_and(|touched| lock(touched).contains_key(&(tree, key.to_vec())))
+    }
+
+    /// Whether a part has written something else than `row` there.
+    pub(super) fn has_written_other(&self, tree: TreeId, key: &[u8], row: &[u8]) -> bool {
+        let written =
+            self.touched.as_ref().and_then(|touched| lock(touched).get(&(tree, key.to_vec())).copied());
+        written.is_some_and(|hash| hash != hash64(0, row))
     }
 
     pub(super) fn leave(&self, relations: &Arc<Relations>, events: VecDeque<Event>) {

@@ -63,13 +63,10 @@ impl Target<'_> {
             {
                 continue;
             }
-            // Assignments do not see the row's key, which follows the table's columns.
-            let mut inputs = batch.columns.clone();
-            inputs.remove(self.types.len());
-            let values = runtime.array(cx, expr, &inputs, batch.row_count).await?;
+            let values = runtime.array(cx, expr, &batch.columns, batch.row_count).await?;
             let ty = self.types[*ordinal];
             for row in 0..batch.row_count {
-                if !datum_at(&*values, ty, row)?.identical(&datum_at(&*inputs[*ordinal], ty, row)?) {
+                if !datum_at(&*values, ty, row)?.identical(&datum_at(&*batch.columns[*ordinal], ty, row)?) {
                     return Ok(RowLock::Update);
                 }
             }

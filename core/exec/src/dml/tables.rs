@@ -3,24 +3,22 @@
 //!
 //! Invariant PRT1: rows are taken in the order of the source, so that RETURNING gives them in that order.
 
+use crate::recheck::Rechecker;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, UInt32Array};
 use orrery_base::kv::RowLock;
 use orrery_base::{Cx, Error, Result};
 use orrery_expr::Expr;
 use orrery_plan::Relations;
 use orrery_plan::triggers::BoundTrigger;
-use orrery_plan::{
-    Arbiters, ConflictUpdate, Insert, MergeAction, PartitionedChange, Recheck, Returning, Statement,
-};
+use orrery_plan::{Arbiters, ConflictUpdate, Insert, MergeAction, PartitionedChange, Returning, Statement};
 use orrery_types::catalog::Table;
 use orrery_types::catalog::triggers::{Operation, Timing};
 use orrery_types::datum::Datum;
 
-use super::change::{RowsToChange, assign, lock_keys, lock_rows};
+use super::change::{LockedRows, RowsToChange, assign, lock_rows};
 use super::chunks::ChunkWriter;
 use super::conflict::Upsert;
 use super::insert::insert_batch;
@@ -38,7 +36,6 @@ pub(super) struct TableChange<'a> {
     pub(super) skip: Option<&'a Arbiters>,
     pub(super) conflict_update: Option<&'a ConflictUpdate>,
     pub(super) assignments: &'a [(usize, Expr)],
-    pub(super) recheck: Option<&'a Recheck>,
     pub(super) actions: &'a [MergeAction],
     pub(super) returning: Option<&'a Returning>,
 }
@@ -51,7 +48,7 @@ impl<'a> TableChange<'a> {
             skip: None,
             conflict_update: None,
             assignments: &[],
-            recheck: None,
+
             actions: &[],
             returning: None,
         }
@@ -74,18 +71,10 @@ impl<'a> TableChange<'a> {
         Some(match statement {
             Statement::Insert(it) => (TableChange::of_insert(it), &it.source),
             Statement::Update(it) => (
-                TableChange {
-                    rules: (&it.generated, &it.checks),
-                    assignments: &it.assignments,
-                    recheck: it.recheck.as_ref(),
-                    ..plain
-                },
+                TableChange { rules: (&it.generated, &it.checks), assignments: &it.assignments, ..plain },
                 &it.source,
             ),
-            Statement::Delete(it) => (
-                TableChange { rules: (&it.generated, &[]), recheck: it.recheck.as_ref(), ..plain },
-                &it.source,
-            ),
+            Statement::Delete(it) => (TableChange { rules: (&it.generated, &[]), ..plain }, &it.source),
             Statement::Merge(it) => (
                 TableChange { rules: (&it.generated, &it.checks), actions: &it.actions, ..plain },
                 &it.source,
@@ -200,7 +189,7 @@ impl<'a> Tables<'a> {
         let Some(it) = self.members.map(|members| &members.tables[place]) else { return self.named };
         TableChange {
             assignments: &it.assignments,
-            recheck: it.recheck.as_ref(),
+
             actions: &it.actions,
             ..TableChange::of_insert(&it.insert)
         }
@@ -295,31 +284,66 @@ impl<'a> Tables<'a> {
         })
     }
 
-    /// Updates rows, or without assignments deletes them. `None`: the statement must start again.
-    pub(super) async fn update_or_delete(
+    /// Locks rows to update them, or without assignments to delete them. `None`: the statement must start again.
+    pub(super) async fn lock(
         &self,
         cx: &Cx,
-        writer: &mut RowWriter<'_>,
+        writer: &RowWriter<'_>,
+        rechecker: Option<&mut Rechecker>,
         rows: &TableRows,
         assignments: Option<&[(usize, Expr)]>,
-    ) -> Result<Option<Changed>> {
-        let (target, runtime) = (self.target(rows.place), writer.runtime);
+    ) -> Result<Option<Vec<LockedRows>>> {
+        let target = self.target(rows.place);
+        let batch = &rows.batch;
         let lock = match assignments {
             None => RowLock::Update,
             // The rows of a member are read only under their locks.
             Some(_) if self.members.is_some() => RowLock::NoKeyUpdate,
-            Some(assignments) => target.expected_lock(cx, runtime, assignments, &rows.batch).await?,
+            Some(assignments) => {
+                target.expected_lock(cx, writer.runtime, assignments, &self.inputs(batch)).await?
+            }
         };
-        let Some(mut found) = self.lock(cx, writer, rows, lock).await? else { return Ok(None) };
-        // What the source computed beside the rows. A statement that has such columns drops no row when it locks.
-        let beside = &rows.batch.columns[self.key_column() + 1..];
+        self.context.spill_writes(cx, target.table).await?;
+        // A member may have columns that the source does not give.
+        let decoded = match self.members {
+            None => super::rows_of(&batch.columns[..self.key_column()], &target.types, batch.row_count)?,
+            Some(_) => Vec::new(),
+        };
+        lock_rows(cx, target, rechecker, batch, self.key_column(), decoded, lock).await
+    }
+
+    /// What the source computed beside the rows. It follows their keys, and under MERGE the numbers of their actions.
+    fn beside<'b>(&self, batch: &'b Batch) -> &'b [ArrayRef] {
+        &batch.columns[self.key_column() + 1 + usize::from(!self.named.actions.is_empty())..]
+    }
+
+    /// The columns of the source that new values are computed from.
+    pub(super) fn inputs(&self, batch: &Batch) -> Batch {
+        Batch {
+            columns: [&batch.columns[..self.key_column()], self.beside(batch)].concat(),
+            row_count: batch.row_count,
+        }
+    }
+
+    /// Updates locked rows, or without assignments deletes them.
+    pub(super) async fn update_or_delete(
+        &self,
+        cx: &Cx,
+        writer: &mut RowWriter<'_>,
+        place: usize,
+        LockedRows { mut found, source, .. }: LockedRows,
+        assignments: Option<&[(usize, Expr)]>,
+    ) -> Result<Changed> {
+        let target = self.target(place);
+        let runtime = writer.runtime;
+        let beside = self.beside(&source);
         let Some(assignments) = assignments else {
             let beside =
                 &remaining(beside, writer.before_change(cx, target, &mut found, None).await?.as_ref())?;
             for (key, row) in found.keys.iter().zip(&found.rows) {
                 writer.delete(cx, target, (key, row), None).await?;
             }
-            return self.returned(cx, writer, rows.place, &found.rows, beside).await.map(Some);
+            return self.returned(cx, writer, place, &found.rows, beside).await;
         };
         let mut new_rows = assign(cx, target, assignments, &found.rows, beside, runtime).await?;
         writer.set_assigned(assignments.iter().map(|it| it.0));
@@ -328,42 +352,14 @@ impl<'a> Tables<'a> {
         let (beside, assignments) =
             (&remaining(beside, stay.as_ref())?, stay.is_none().then_some(assignments));
         let places = self.members.map_or(Ok(Vec::new()), |it| {
-            partitioned::new_places(it, rows.place, assignments, &new_rows, &runtime.eval())
+            partitioned::new_places(it, place, assignments, &new_rows, &runtime.eval())
         })?;
-        match places.iter().all(|it| *it == rows.place) {
-            true => self.replace(cx, writer, rows.place, &found, new_rows, beside).await,
+        match places.iter().all(|it| *it == place) {
+            true => self.replace(cx, writer, place, &found, new_rows, beside).await,
             false => {
-                Box::pin(self.replace_or_move(cx, writer, rows.place, found, (new_rows, places), beside))
-                    .await
+                Box::pin(self.replace_or_move(cx, writer, place, found, (new_rows, places), beside)).await
             }
         }
-        .map(Some)
-    }
-
-    async fn lock(
-        &self,
-        cx: &Cx,
-        writer: &RowWriter<'_>,
-        rows: &TableRows,
-        lock: RowLock,
-    ) -> Result<Option<RowsToChange>> {
-        let (target, recheck) = (self.target(rows.place), self.change(rows.place).recheck);
-        self.context.spill_writes(cx, target.table).await?;
-        if self.members.is_none() {
-            return lock_rows(cx, target, recheck, &rows.batch, lock, &writer.runtime.eval()).await;
-        }
-        // A member may have columns that the source does not give.
-        let keys = rows.batch.columns[self.key_column()].as_binary();
-        lock_keys(
-            cx,
-            target,
-            recheck,
-            keys,
-            std::iter::repeat_n(None, keys.len()),
-            lock,
-            &writer.runtime.eval(),
-        )
-        .await
     }
 
     async fn replace(

@@ -16,11 +16,12 @@ use orrery_types::codec::RowLayout;
 use orrery_types::datum::Datum;
 use orrery_types::encode::{self, OldRows};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 /// A table being written to.
 pub(crate) struct Target<'a> {
     pub(crate) context: &'a ExecContext,
-    pub(super) table: &'a Arc<Table>,
+    pub(crate) table: &'a Arc<Table>,
     /// Whose foreign keys and triggers apply: `table`, or the hypertable through which a row goes into a chunk.
     pub(super) governed_by: &'a Arc<Table>,
     pub(super) layout: RowLayout,
@@ -29,6 +30,8 @@ pub(crate) struct Target<'a> {
     pub(super) computed: VirtualColumns,
     /// Keys, by tree, that rows of this statement moved away from, where it has no others beside it.
     vacated: Keys,
+    /// The statement has given a row another key.
+    pub(super) has_moved_rows: AtomicBool,
 }
 
 /// The newest version of a row.
@@ -59,6 +62,7 @@ impl<'a> Target<'a> {
             old: OldRows::of(table),
             computed: VirtualColumns::new(table, generated),
             vacated: Keys::default(),
+            has_moved_rows: AtomicBool::new(false),
         }
     }
 
@@ -96,9 +100,9 @@ impl<'a> Target<'a> {
         self.context.parts.as_ref().is_some_and(|parts| parts.is_touched(self.table.tree, key))
     }
 
-    fn touch(&self, key: &[u8]) {
+    fn touch(&self, key: &[u8], row: &[u8]) {
         if let Some(parts) = &self.context.parts {
-            parts.touch(self.table.tree, key);
+            parts.touch(self.table.tree, key, row);
         }
     }
 
@@ -157,6 +161,19 @@ impl<'a> Target<'a> {
         }
     }
 
+    /// Errors: 27000 if a routine has changed a row after another part of the statement did.
+    pub(super) async fn check_touched(&self, cx: &Cx, key: &[u8]) -> Result<()> {
+        let Some(parts) = self.context.parts.as_ref().filter(|_| self.context.has_nested_writes()) else {
+            return Ok(());
+        };
+        let newest = kv::value_of(cx, &*self.context.txn, self.table.tree, key, ReadMode::Current).await?;
+        if parts.has_written_other(self.table.tree, key, &newest.unwrap_or_default()) {
+            Err(changed_by_call())
+        } else {
+            Ok(())
+        }
+    }
+
     pub(crate) fn decode(&self, bytes: &[u8]) -> Result<Vec<Datum>> {
         self.old.decode(&self.layout, bytes)
     }
@@ -174,7 +191,7 @@ impl<'a> Target<'a> {
 
     /// Removes a locked row whose index entries are gone.
     pub(super) fn delete_key(&self, key: &[u8]) -> Result<()> {
-        self.touch(key);
+        self.touch(key, &[]);
         self.context.txn.delete(self.table.tree, key)
     }
 
@@ -194,7 +211,7 @@ impl<'a> Target<'a> {
     /// Writes a row under its key, and leaves its bytes in `scratch`.
     pub(super) fn put_row(&self, key: &[u8], row: &[Datum], scratch: &mut Vec<u8>) -> Result<()> {
         encode::row(&self.layout, &self.types, row, scratch)?;
-        self.touch(key);
+        self.touch(key, scratch);
         self.context.txn.put(self.table.tree, key, scratch)
     }
 }

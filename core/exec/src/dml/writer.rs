@@ -191,6 +191,7 @@ impl<'a> RowWriter<'a> {
         if moved.is_some() {
             // It was locked for an update (DML5).
             target.lock(cx, target.table.tree, key, RowLock::Update).await?;
+            target.context.txn.record_move(target.table.tree, key, None);
         }
         target.check_unchanged(cx, key, old).await?;
         target.delete_row(cx, key, old).await?;

@@ -114,6 +114,26 @@ impl Accumulator {
         Ok(best.count > 0 && removed.bytes.0 >= best.bytes.0)
     }
 
+    /// The enum `ty` gets a label at `place`, which moves those from there on. Errors: XX001.
+    pub(super) fn shift_ranks(&mut self, of: &Aggregate, ty: SqlType, place: i32) -> Result<()> {
+        let [value_is_rank, key_is_rank] = of.ranked.map(|ranked| ranked == Some(ty));
+        let Some(best) = self.added.as_mut().filter(|_| key_is_rank) else { return Ok(()) };
+        let descending = of.kind == AggregateKind::Max;
+        let (key, value) = best.bytes.0.split_at_checked(best.value_at).ok_or_else(super::damaged)?;
+        let rank = orrery_types::key::KeyReader::new(key).i32(descending)?.ok_or_else(super::damaged)?;
+        let shifted = Datum::Int4(rank + i32::from(rank >= place));
+        let mut bytes = Vec::new();
+        encode::push_key(&mut bytes, &shifted, SqlType::Int4, descending)?;
+        best.value_at = bytes.len();
+        if value_is_rank {
+            write_datum(&mut bytes, &shifted)
+        } else {
+            bytes.extend_from_slice(value)
+        }
+        best.bytes = Bytes(bytes.into());
+        Ok(())
+    }
+
     /// Errors: 22003, 22008.
     pub(super) fn value(&self, of: &Aggregate) -> Result<Datum> {
         match (&self.sum, &self.added) {

@@ -59,6 +59,14 @@ impl Group {
         read_row(&self.keys.0, &query.core_types[..query.key_count])
     }
 
+    /// Follows the enum `ty`, which gets a label at `place`. Errors: XX001.
+    pub fn shift_ranks(&mut self, query: &IncrementalQuery, ty: SqlType, place: i32) -> Result<()> {
+        self.accumulators
+            .iter_mut()
+            .zip(&query.aggregates)
+            .try_for_each(|(state, of)| state.shift_ranks(of, ty, place))
+    }
+
     /// How often its row is in the result, if it passes HAVING.
     pub fn multiplicity(&self, query: &IncrementalQuery) -> i64 {
         if query.is_grouped { i64::from(self.count > 0 || query.has_single_group()) } else { self.count }

@@ -1,5 +1,6 @@
 //! A transaction that reads some trees from another one, in which maintained views were brought up to date.
 
+use orrery_base::kv::RowFate;
 use orrery_base::kv::{
     Isolation, KeyRange, Lookup, Period, ReadMode, RowLock, Savepoint, Scan, TableLock, Transaction,
     Versions, Wait,
@@ -51,6 +52,8 @@ impl Transaction for Overlay {
         versions(tree: TreeId, range: KeyRange, period: Period) -> Result<Box<dyn Versions>>;
         put(tree: TreeId, key: &[u8], value: &[u8]) -> Result<()>;
         delete(tree: TreeId, key: &[u8]) -> Result<()>;
+        record_move(tree: TreeId, from: &[u8], to: Option<&[u8]>);
+        row_fate(tree: TreeId, key: &[u8], step: u64) -> RowFate;
         log_change(write: &mut dyn FnMut(&mut Vec<u8>)) -> Result<()>;
         is_going_to_write(tree: TreeId, key: &[u8]) -> Result<()>;
         drop_tree(tree: TreeId) -> Result<()>;

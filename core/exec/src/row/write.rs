@@ -1,5 +1,6 @@
 //! Inserts, updates, deletes and locks rows, by the rules DML1 to DML5 of [`crate::dml`].
 
+use orrery_base::kv::RowFate;
 use orrery_base::kv::{Isolation, ReadMode, RowLock, Wait};
 use orrery_base::{TreeId, injected_bug};
 use orrery_plan::Arbiters;
@@ -97,6 +98,9 @@ impl Write {
         let (row, is_newer) = frame.read(self.codec.table.tree, ReadMode::Current)?.ok_or(Stop::Fallback)?;
         if is_newer && !injected_bug!(frame.context.hooks, SkipRecheckAfterLock) {
             require(is_read_committed(frame) && target.recheck.is_some())?;
+            // The newer version may be another row that has taken the key.
+            let fate = frame.context.txn.row_fate(self.codec.table.tree, frame.scratch.arena.get(key), 0);
+            require(matches!(fate, RowFate::Stayed | RowFate::Untracked))?;
             self.codec.decode(row, target.row.iter().copied().enumerate(), frame)?;
             if !frame.passes(&target.recheck)? {
                 return Ok(None);

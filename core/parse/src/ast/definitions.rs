@@ -410,6 +410,7 @@ pub struct UniqueKey {
 /// CREATE INDEX
 #[derive(Clone, Debug)]
 pub struct CreateIndex {
+    pub origin: orrery_types::catalog::IndexOrigin,
     pub concurrently: bool,
     /// Its name, if given.
     pub name: Option<Name>,
@@ -441,6 +442,7 @@ impl CreateIndex {
     /// One that says nothing yet.
     pub fn on(table: Name) -> Self {
         CreateIndex {
+            origin: Default::default(),
             name: None,
             concurrently: false,
             if_not_exists: false,

@@ -34,6 +34,8 @@ pub struct Aggregate {
     pub kind: AggregateKind,
     /// The places of its first and its last argument in a row of the core.
     pub args: [usize; 2],
+    /// For each of those that is a rank, the type of the value that was ranked.
+    pub ranked: [Option<SqlType>; 2],
     pub ty: SqlType,
 }
 
@@ -270,7 +272,7 @@ fn take_spellings(
             Text | Varchar(_) | Bytea | Uuid => {}
             ty => spellings.push((
                 std::mem::replace(id, new_column(columns, ty)),
-                Aggregate { kind: AggregateKind::Min, args: [at, at], ty },
+                Aggregate { kind: AggregateKind::Min, args: [at, at], ranked: [None; 2], ty },
             )),
         }
     }
@@ -373,6 +375,14 @@ fn aggregate(mut call: AggregateCall, exprs: &mut Vec<Expr>) -> Result<Aggregate
     if call.args.is_empty() {
         call.args.push(Expr::bool(true));
     }
+    let ranked = [call.args.first(), call.args.last()].map(|arg| match arg {
+        Some(Expr::Call { function, args, .. })
+            if std::ptr::eq(*function, &orrery_expr::functions::enums::RANK) =>
+        {
+            Some(args[0].ty())
+        }
+        _ => None,
+    });
     let first = exprs.len();
     exprs.extend(call.args.into_iter().map(|arg| match (call.filter.clone(), arg.ty()) {
         (Some(filter), ty) => Expr::Case {
@@ -382,7 +392,7 @@ fn aggregate(mut call: AggregateCall, exprs: &mut Vec<Expr>) -> Result<Aggregate
         },
         (None, _) => arg,
     }));
-    Ok(Aggregate { kind, args: [first, exprs.len() - 1], ty: call.ty })
+    Ok(Aggregate { kind, args: [first, exprs.len() - 1], ranked, ty: call.ty })
 }
 
 fn bucketed_time(input: &Input, key: &Expr) -> Option<ColumnId> {

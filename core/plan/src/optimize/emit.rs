@@ -233,18 +233,14 @@ impl Planner {
         let ordinals: Vec<usize> =
             (0..rows.columns.len()).filter(|at| required.contains(rows.columns[*at])).collect();
         let layout: Vec<ColumnId> = ordinals.iter().map(|at| rows.columns[*at]).collect();
-        let mut below: Vec<ColumnId> = ordinals.iter().map(|at| rows.old[*at]).collect();
-        below.push(rows.key);
-        below.extend(rows.members.iter().map(|it| it.0));
+        let (below, row_recheck) = rows.inputs_for(&ordinals);
         let op = Op::LockRows {
-            members: rows.members.as_ref().map(|it| it.1.clone()),
             input: Box::new(self.exactly(input, &below)),
-            table: rows.table.clone(),
+            marks: rows.marks.clone(),
             columns: ordinals,
             recheck: recheck.map(|expr| placed(expr.clone(), &layout)),
-            can_recheck: rows.can_recheck,
-            lock: rows.lock,
-            wait: rows.wait,
+            is_simple: rows.is_simple,
+            row_recheck: row_recheck.map(Into::into),
         };
         Emitted { node: node(op, self.fields(&layout), path), layout }
     }

@@ -21,16 +21,31 @@ impl Hidden {
     }
 
     /// Puts the columns in place of their expressions, in the predicates over tables.
-    pub(super) fn put_in(&self, node: &mut Logical, parameters: &Parameters) {
+    pub(super) fn put_in(&mut self, node: &mut Logical, parameters: &Parameters) {
         if self.0.is_empty() {
             return;
         }
         if let Logical::Filter { input, predicates } = node
             && matches!(**input, Logical::Scan { .. })
         {
+            self.drop_implied_guards(predicates, &input.columns());
             predicates.iter_mut().for_each(|predicate| self.replace(predicate, parameters));
         }
         node.inputs_mut().into_iter().for_each(|input| self.put_in(input, parameters));
+    }
+
+    /// Among the rows that pass a partial index's predicate, the column of one of its keys holds just that key.
+    fn drop_implied_guards(&mut self, predicates: &[Expr], scanned: &[ColumnId]) {
+        for (expr, _) in
+            self.0.iter_mut().filter(|(_, column)| column.columns_all(|id| scanned.contains(&id)))
+        {
+            let Some((guard, key)) = guarded_key(expr) else { continue };
+            let mut guard = guard.clone();
+            super::simplify::simplify(&mut guard);
+            if super::partial::implies(&Expr::And(predicates.to_vec()), &guard) {
+                *expr = key.clone();
+            }
+        }
     }
 
     /// The conjuncts of the partial index's predicate that a hidden column is of, in the form that they have in a scan's predicates.
@@ -111,4 +126,13 @@ fn unify<'a>(indexed: &'a Expr, expr: &'a Expr, pairs: &mut Vec<(&'a Expr, &'a E
         }
         _ => false,
     }
+}
+
+/// The predicate and the key in the expression of a partial index's key column, which is NULL for the other rows.
+fn guarded_key(expr: &Expr) -> Option<(&Expr, &Expr)> {
+    let Expr::Case { branches, .. } = expr else { return None };
+    // The condition is the index's last column: true if its predicate is, and otherwise NULL.
+    let [(Expr::Case { branches: of_condition, .. }, key)] = branches.as_slice() else { return None };
+    let [(predicate, passed)] = of_condition.as_slice() else { return None };
+    (passed.same(&Expr::bool(true)) && key.has_columns()).then_some((predicate, key))
 }

@@ -75,7 +75,7 @@ fn limit_window(node: &mut Logical, row_count: i64) {
     };
     if partition.is_empty()
         && calls.iter().all(|it| looks_back(&it.1))
-        && !locks_rows(input)
+        && !input.locks_rows()
         && !input.any_expr(&mut |it| has_effect(it))
     {
         *row_limit = u64::try_from(row_count).ok();
@@ -117,7 +117,7 @@ fn narrow(node: &mut Logical, keys: &[LogicalKey], row_count: i64) {
         | Logical::Apply { left, kind: JoinKind::Left, on, .. } => {
             let columns = left.columns();
             let is_told = keys.iter().all(|key| columns.contains(&key.column));
-            if is_told && !on.iter().any(has_effect) && !locks_rows(left) {
+            if is_told && !on.iter().any(has_effect) && !left.locks_rows() {
                 limit(left, keys.to_vec(), row_count);
             }
         }
@@ -126,7 +126,7 @@ fn narrow(node: &mut Logical, keys: &[LogicalKey], row_count: i64) {
         }
         // Without an order the inputs are asked one after the other, and no further than needed.
         Logical::Append { inputs, columns, .. } if !keys.is_empty() => {
-            for (input, own) in inputs.iter_mut().filter(|it| !locks_rows(&it.0)) {
+            for (input, own) in inputs.iter_mut().filter(|it| !it.0.locks_rows()) {
                 let renamed = keys.iter().map(|key| {
                     let place = columns.iter().position(|id| *id == key.column)?;
                     Some(LogicalKey { column: own[place], ..*key })
@@ -157,9 +157,4 @@ pub(super) fn limit(node: &mut Logical, keys: Vec<LogicalKey>, row_count: i64) {
 /// Whether it matters for how many rows it is computed.
 fn has_effect(expr: &Expr) -> bool {
     expr.is_volatile() || expr.effect_count() > 0
-}
-
-/// Whether rows are locked below: all that are asked for must be.
-fn locks_rows(node: &Logical) -> bool {
-    matches!(node, Logical::LockRows { .. }) || node.inputs().into_iter().any(locks_rows)
 }

@@ -514,12 +514,10 @@ impl Planner {
         used: &ColumnSet,
     ) -> Rc<Path> {
         let mut used = used.clone();
-        used.insert(rows.key);
-        rows.members.iter().for_each(|it| used.insert(it.0));
-        // A row that is judged again may be asked for any of its columns.
-        let is_read = |it: &(&ColumnId, &ColumnId)| rows.can_recheck || used.contains(*it.1);
-        let read: Vec<ColumnId> =
-            rows.old.iter().zip(&rows.columns).filter(is_read).map(|it| *it.0).collect();
+        let places = Vec::from_iter(
+            (0..rows.columns.len()).filter(|&place| rows.is_simple || used.contains(rows.columns[place])),
+        );
+        let (read, _) = rows.inputs_for(&places);
         read.into_iter().for_each(|id| used.insert(id));
         // Locking may skip rows, so a sort below must keep them all.
         let best = cheapest(&self.paths(input, &Wanted::default(), &used), wanted.row_count);

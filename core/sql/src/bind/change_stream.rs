@@ -10,8 +10,9 @@ use orrery_plan::logical::{Logical, Query};
 use orrery_plan::optimize::Guide;
 use orrery_plan::{Field, Plan, Statement};
 use orrery_types::SqlType;
+use orrery_types::catalog::TableOperation;
 use orrery_types::catalog::access::Privileges;
-use orrery_types::catalog::{Catalog, Table, is_temporary};
+use orrery_types::catalog::{Catalog, Table};
 use std::sync::Arc;
 
 /// The working table that [`visible_rows`] reads: all columns of the table, then a `bigint` that numbers the rows.
@@ -24,7 +25,7 @@ pub fn table(catalog: &Catalog, name: &str) -> Result<Arc<Table>> {
     let binder = context.binder();
     if catalog.view(&binder.names().stored(&name.text)).is_none() {
         let table = binder.names().table(&name).map_err(|error| error.moved_to(None))?;
-        if !catalog.materialized.contains_key(&table.id.0) && !is_temporary(&table.name) {
+        if catalog.supports(&table, TableOperation::Stream) {
             return Ok(table);
         }
     }

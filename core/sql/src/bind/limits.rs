@@ -28,6 +28,8 @@ const FOLDED_BYTES_MAX: usize = 16 << 20;
 pub(super) struct Limits {
     pub(super) governor: Arc<Governor>,
     pub(super) files: Rc<FileUse>,
+    /// See [`super::Signature::reads_catalog`].
+    pub(super) reads_catalog: Rc<std::cell::Cell<bool>>,
     depth: usize,
     node_count: usize,
     folded_bytes: usize,
@@ -36,7 +38,7 @@ pub(super) struct Limits {
 impl Limits {
     pub(super) fn new(governor: Arc<Governor>, access: FileAccess) -> Self {
         let files = Rc::new(FileUse { access, ..FileUse::default() });
-        Limits { governor, files, depth: 0, node_count: 0, folded_bytes: 0 }
+        Limits { governor, files, reads_catalog: Rc::default(), depth: 0, node_count: 0, folded_bytes: 0 }
     }
 
     /// Checks an expression of which there will be so many copies. Errors: 54001, 53200, 57014.

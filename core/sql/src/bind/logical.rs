@@ -7,8 +7,9 @@ use crate::bind::writes::merge::BoundMerge;
 use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_plan as plan;
-use orrery_plan::logical::{self, Logical, Query};
+use orrery_plan::logical::{self, Query};
 use orrery_plan::optimize::{self, Guide, Methods};
+use orrery_plan::recheck::{RecheckBuilder, RowRecheck};
 use orrery_types::{LogicalType, SqlType};
 use std::sync::Arc;
 
@@ -22,6 +23,7 @@ pub(super) struct LogicalPlan {
     pub(super) param_types: Vec<SqlType>,
     /// The parts of WITH that run once, as statements of their own.
     changes: Vec<LogicalChange>,
+    reads_ctid: bool,
 }
 
 /// What a statement does with the rows of its query.
@@ -31,6 +33,18 @@ pub(super) enum Action {
     Update(BoundChange),
     Delete(BoundChange),
     Merge(BoundMerge),
+}
+
+impl Action {
+    fn source_mut(&mut self) -> &mut Query {
+        match self {
+            Action::Query(source)
+            | Action::Insert(BoundInsert { source, .. })
+            | Action::Update(BoundChange { source, .. })
+            | Action::Delete(BoundChange { source, .. })
+            | Action::Merge(BoundMerge { source, .. }) => source,
+        }
+    }
 }
 
 /// A [`plan::Change`] before optimization.
@@ -56,19 +70,14 @@ impl LogicalPlan {
         if !binder.reading.defines {
             super::replica_identity::check(binder.catalog, &action, relations.as_deref())?;
         }
-        binder.check_orders(match &mut action {
-            Action::Query(source)
-            | Action::Insert(BoundInsert { source, .. })
-            | Action::Update(BoundChange { source, .. })
-            | Action::Delete(BoundChange { source, .. })
-            | Action::Merge(BoundMerge { source, .. }) => source,
-        })?;
+        binder.check_orders(action.source_mut())?;
         Ok(LogicalPlan {
             action,
             relations,
             statement: std::mem::take(&mut binder.shared.statement),
             param_types: std::mem::take(&mut binder.shared.parameters.types),
             changes: std::mem::take(&mut binder.shared.with.changes),
+            reads_ctid: !binder.shared.keys.ctids.is_empty(),
         })
     }
 
@@ -90,15 +99,12 @@ impl LogicalPlan {
 
     /// Whether the rows that it could see may change while it runs, through its own work or while it waits for others.
     pub(super) fn writes_or_waits(&self) -> bool {
-        fn locks_rows(node: &Logical) -> bool {
-            matches!(node, Logical::LockRows { .. }) || node.inputs().into_iter().any(locks_rows)
-        }
         let Action::Query(main) = &self.action else { return true };
         let mut has_effect = |expr: &Expr| {
             expr.is_volatile_routine() || matches!(expr, Expr::Call { function, .. } if function.has_effect())
         };
         let mut queries = self.statement.subqueries.iter().chain([main]);
-        queries.any(|query| locks_rows(&query.root) || query.root.any_expr(&mut has_effect))
+        queries.any(|query| query.root.locks_rows() || query.root.any_expr(&mut has_effect))
             || self.changes.iter().any(|change| change.plan.writes_or_waits())
     }
 
@@ -119,14 +125,43 @@ impl LogicalPlan {
         ))
     }
 
+    /// Gives each locking clause its recheck, and returns that of the rows that the statement changes.
+    fn add_rechecks(&mut self) -> Option<Arc<RowRecheck>> {
+        // Programs rely on each update giving a row another `ctid`. Here it is the row's key, so only a restart leaves that row alone.
+        let has_plain_condition = matches!(&self.action, Action::Update(change) | Action::Delete(change) if change.recheck.is_some());
+        if self.reads_ctid && !has_plain_condition {
+            return None;
+        }
+        let LogicalPlan { action, statement, param_types, .. } = self;
+        // In this order, the copy that a recheck keeps of a subquery has the recheck of that.
+        for index in 0..statement.subqueries.len() {
+            if statement.subqueries[index].root.locks_rows() {
+                let mut root = statement.subqueries[index].root.clone();
+                RecheckBuilder { statement, param_types }.attach_to_locks(&mut root);
+                statement.subqueries[index].root = root;
+            }
+        }
+        let builder = RecheckBuilder { statement, param_types };
+        builder.attach_to_locks(&mut action.source_mut().root);
+        match action {
+            Action::Query(_) | Action::Insert(_) => None,
+            Action::Update(BoundChange { source, table, columns, .. })
+            | Action::Delete(BoundChange { source, table, columns, .. })
+            | Action::Merge(BoundMerge { source, table, columns, .. }) => {
+                builder.for_change(source, table, *columns)
+            }
+        }
+    }
+
     /// Chooses the physical plan. `guide` applies to the main statement only, not to the changes in its WITH.
     pub(super) fn optimize(
-        self,
+        mut self,
         methods: Methods,
         guide: Guide,
         governor: &Arc<orrery_base::Governor>,
     ) -> Result<plan::Statement> {
-        let LogicalPlan { action, relations, statement, param_types, changes } = self;
+        let row_recheck = self.add_rechecks();
+        let LogicalPlan { action, relations, statement, param_types, changes, .. } = self;
         let mut planned = Vec::with_capacity(changes.len());
         for LogicalChange { name, working, plan } in changes {
             planned.push(plan::Change {
@@ -160,6 +195,7 @@ impl LogicalPlan {
                 table: it.table,
                 source: optimize::plan(input, it.source)?,
                 recheck: it.recheck.map(plan::Recheck),
+                row_recheck,
                 assignments: it.assignments,
                 generated: it.generated,
                 checks: it.checks,
@@ -172,6 +208,7 @@ impl LogicalPlan {
                 table: it.table,
                 source: optimize::plan(input, it.source)?,
                 recheck: it.recheck.map(plan::Recheck),
+                row_recheck,
                 relations,
                 returning: it.returning,
                 members: it.members,
@@ -179,6 +216,7 @@ impl LogicalPlan {
             Action::Merge(it) => plan::Statement::Merge(plan::Merge {
                 table: it.table,
                 source: optimize::plan(input, it.source)?,
+                row_recheck,
                 actions: it.actions,
                 generated: it.generated,
                 checks: it.checks,

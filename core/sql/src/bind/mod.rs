@@ -81,6 +81,7 @@ pub use stored::print;
 pub(crate) use stored::reshape::Reshape;
 pub(crate) use stored::{as_format_3, resolve_old_texts};
 pub(crate) use system_columns::refuse_name as refuse_system_name;
+pub(crate) use table::guard_partial_keys;
 pub use table::lasting_checks;
 pub(crate) use writes::dml::without_positions;
 pub use writes::triggers::truncate_triggers;

@@ -14,9 +14,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::RoutineKind;
 use orrery_parse::ast::{self, Callee, Name, NamedType, TypeName};
 use orrery_types::catalog::access::{DATABASE, ObjectKind, Privileges};
-use orrery_types::catalog::{
-    Catalog, Function, PSEUDO_TYPES, Ref, Table, UserTypeKind, ValueType, is_temporary,
-};
+use orrery_types::catalog::{Catalog, Function, PSEUDO_TYPES, Ref, Table, UserTypeKind, ValueType};
 use orrery_types::vector::VectorKind;
 use orrery_types::{SqlType, names};
 use std::borrow::Cow;
@@ -190,8 +188,14 @@ impl NameResolver<'_> {
         }
         let lists_all =
             |it: &Function| it.is_procedure && it.parameters.iter().map(|it| it.ty).eq(types.iter().copied());
-        let found =
-            all.into_iter().find(|it| it.takes_the_same(&types) || lists_all(it)).ok_or_else(|| {
+        let found = all
+            .iter()
+            .find(|it| it.takes_the_same(&types) || lists_all(it))
+            .or_else(|| {
+                all.iter().find(|old| self.catalog.predates_format_10 && old.was_declared_with(&types))
+            })
+            .cloned()
+            .ok_or_else(|| {
                 let types: Vec<String> = types.iter().map(|ty| self.catalog.shown_type(*ty)).collect();
                 undefined(format!("{kind} {shown}({}) does not exist", types.join(", ")))
             })?;
@@ -233,7 +237,7 @@ impl NameResolver<'_> {
         if let Some(Ref::Object(id)) = Ref::of(name) {
             return self.catalog.name_by_id(id).map_or(Cow::Borrowed(name), |it| Cow::Owned(it.to_owned()));
         }
-        if name.starts_with('\0') || is_temporary(name) {
+        if name.starts_with('\0') {
             return Cow::Borrowed(name);
         }
         if let Some((schema, own)) = names::split_written(name) {
@@ -300,7 +304,7 @@ impl NameResolver<'_> {
         Ok(self.new_name(&Name { text: there, at: schema.at })?.text)
     }
 
-    /// The name that a relation or type to be made is stored under. Errors: 3F000, 42501, 42939.
+    /// The name that a relation or type to be made is stored under. Errors: 3F000, 42501.
     pub(crate) fn new_name(&self, name: &Name) -> Result<Name> {
         let stored = self.placed_name(name)?;
         self.catalog.require_schema(self.access.actor.user, &stored.text, Privileges::CREATE).map(|()| stored)
@@ -328,9 +332,7 @@ impl NameResolver<'_> {
                 }
             },
         }
-        let own = name.own();
-        crate::bind::definitions::temporary::refuse_reserved(&own)?;
-        Ok(own)
+        Ok(name.own())
     }
 
     /// The name of a temporary relation to be made.
@@ -342,7 +344,7 @@ impl NameResolver<'_> {
         Ok(Name { text: format!("{prefix}{}", name.text), at: name.at })
     }
 
-    /// The name that a table to be made is stored under. Errors: 42939, 3F000; 42P16 for a temporary one in a schema.
+    /// The name that a table to be made is stored under. Errors: 3F000; 42P16 for a temporary one in a schema.
     pub(crate) fn temporary_name_if(&self, temporary: bool, name: &Name) -> Result<Name> {
         match names::split_written(&name.text) {
             _ if !temporary => self.new_name(name),

@@ -31,6 +31,8 @@ pub struct Signature {
     pub columns: Vec<ColumnSource>,
     /// The files that binding opened. This field is filled for every statement.
     pub files: Vec<std::sync::Arc<orrery_plan::external::FileScan>>,
+    /// The plan depends on objects that the statement does not name, as one over `pg_class` does. Filled for every statement too.
+    pub reads_catalog: bool,
 }
 
 /// Where a column of a result comes from.

@@ -51,7 +51,11 @@ pub fn bind_with_uses(
         Unoptimized::Rows(plan) => Bound::Dml(plan.optimize(settings.methods, guide.clone(), governor)?),
         Unoptimized::Other(bound) => access::authorize(catalog, &parsed.statement, bound)?,
     };
-    let signature = Signature { files: attempt.limits.files.opened.take(), ..attempt.signature.take() };
+    let signature = Signature {
+        files: attempt.limits.files.opened.take(),
+        reads_catalog: attempt.limits.reads_catalog.get(),
+        ..attempt.signature.take()
+    };
     Ok((bound, attempt.param_uses.all(parsed.param_count as usize), signature))
 }
 

@@ -95,12 +95,6 @@ impl ExprBinder<'_, '_> {
         if name.text == "pg_partition_ancestors" {
             return self.series_call("unnest", &ancestors(args, at)?, at).map(Some);
         }
-        if let ("array_to_string", [array, rest @ ..]) = (&*name.text, args)
-            && let Some(names) = self.names_of_objects(array)?
-        {
-            let args = [vec![(names, at)], self.located(rest)?].concat();
-            return self.binder.plain_call(name, args, at).map(Some);
-        }
         if name.text == "set_config" {
             let bound = self.located(args)?;
             return self.binder.nested_set_config(bound, at).map(Some);
@@ -120,20 +114,6 @@ impl ExprBinder<'_, '_> {
             return self.binder.catalog_call(name, bound, at).map(Some);
         }
         self.sequence_call(name, args, at)
-    }
-
-    /// A cast to `regtype[]` or the like as an array of names. `None`: it is another expression.
-    pub(super) fn names_of_objects(&mut self, array: &ast::Expr) -> Result<Option<Expr>> {
-        let ExprKind::Cast { ty: SqlType::Array(element), .. } = array.kind else { return Ok(None) };
-        let Some((what, ty)) = element.reg().and_then(name_lookup).zip(SqlType::Text.array()) else {
-            return Ok(None);
-        };
-        Ok(Some(call(
-            &functions::NAMES,
-            vec![self.expr(array)?, known_objects(self.binder.catalog, what)?],
-            ty,
-            0,
-        )))
     }
 }
 
@@ -283,6 +263,7 @@ impl Binder<'_> {
         shown: &Name,
         renamed: &[Name],
     ) -> Result<(Logical, Scope)> {
+        self.record_catalog_read();
         let ids: Vec<ColumnId> = view.columns.iter().map(|it| self.column(it.1)).collect();
         let actor = &self.actor;
         if view.name == system::AUTHID && actor.is_checked && !self.catalog.access.is_superuser(actor.reader)
@@ -358,8 +339,54 @@ impl Binder<'_> {
         self.looked_up(&functions::NAME, expr, what)
     }
 
+    /// A value as `regclass[]` or the like.
+    pub(super) fn coerce_reg_array(
+        &mut self,
+        expr: Expr,
+        kind: Reg,
+        context: CastContext,
+        at: u32,
+    ) -> Result<Expr> {
+        let ty = SqlType::Array(orrery_types::Element::of_reg(kind));
+        let from = expr.ty();
+        if from == SqlType::Unknown || from.element().unwrap_or(from).base() == SqlType::Text {
+            let names = self.coerce(expr, text_array(), CastContext::Explicit, at)?;
+            self.record_catalog_read();
+            return super::expressions::composite::read_text(self.catalog, names, ty, at);
+        }
+        Ok(call(&functions::RETYPE, vec![self.coerce(expr, ty.base(), context, at)?], ty, at))
+    }
+
+    /// [`Binder::plain_reg`] for each element.
+    pub(super) fn plain_reg_array(&mut self, array: Expr, kind: Reg, target: SqlType) -> Result<Expr> {
+        let numbers = array.ty().base();
+        Ok(
+            match name_lookup(kind).filter(|_| {
+                matches!(target.element().unwrap_or(target).base(), SqlType::Text | SqlType::Char(_))
+            }) {
+                Some(what) => call(
+                    &functions::CONVERT,
+                    vec![array, known_objects(self.whole_catalog(), what)?],
+                    text_array(),
+                    0,
+                ),
+                None => call(&functions::RETYPE, vec![array], numbers, 0),
+            },
+        )
+    }
+
+    /// The catalog, for a plan that depends on objects which the statement does not name.
+    pub(super) fn whole_catalog(&self) -> &Catalog {
+        self.record_catalog_read();
+        self.catalog
+    }
+
+    pub(super) fn record_catalog_read(&self) {
+        self.shared.limits.reads_catalog.set(true);
+    }
+
     fn looked_up(&mut self, function: &'static Scalar, number: Expr, what: Lookup) -> Result<Expr> {
-        let known = known_objects(self.catalog, what)?;
+        let known = known_objects(self.whole_catalog(), what)?;
         let number = match number.ty() {
             SqlType::Int8 => number,
             _ => self.coerce(number, SqlType::Int8, CastContext::Implicit, 0)?,
@@ -378,6 +405,7 @@ impl Binder<'_> {
 
     /// A function that asks the catalog. Errors: 42883, and those of names in literals.
     fn catalog_call(&mut self, name: &Name, args: Vec<Located>, at: u32) -> Result<Expr> {
+        self.record_catalog_read();
         let types: Vec<SqlType> = args.iter().map(|it| it.0.ty()).collect();
         let wrong = || no_function(&name.text, &types, at);
         let mut args = args.into_iter();
@@ -426,7 +454,7 @@ impl Binder<'_> {
                 let number = self.coerce(first, SqlType::Int8, CastContext::Implicit, at_first)?;
                 let (modifier, at_second) = rest.into_iter().next().ok_or_else(wrong)?;
                 let modifier = self.coerce(modifier, SqlType::Int4, CastContext::Implicit, at_second)?;
-                let known = known_objects(self.catalog, Lookup::Type)?;
+                let known = known_objects(self.whole_catalog(), Lookup::Type)?;
                 let args = vec![number, modifier, known];
                 return Ok(call(&functions::FORMAT_TYPE, args, SqlType::Text, at));
             }
@@ -576,7 +604,7 @@ pub(super) fn system_view(name: &Name) -> Option<&'static SystemView> {
 }
 
 /// The answers by number, as a [`dictionary`].
-fn known_objects(catalog: &Catalog, what: Lookup) -> Result<Expr> {
+pub(super) fn known_objects(catalog: &Catalog, what: Lookup) -> Result<Expr> {
     catalog.memoized(what, || {
         let answers = system::lookup(catalog, what).into_iter();
         dictionary::literal(answers.map(|(number, text)| (number.to_be_bytes(), text)))
@@ -598,11 +626,15 @@ fn call(function: &'static Scalar, args: Vec<Expr>, ty: SqlType, position: u32) 
     Expr::Call { function, args, ty, position }
 }
 
+fn text_array() -> SqlType {
+    SqlType::Text.array().expect("text has arrays")
+}
+
 fn is_constant(expr: &Expr, wanted: bool) -> bool {
     matches!(expr, Expr::Literal { value: Datum::Bool(value), .. } if *value == wanted)
 }
 
-fn name_lookup(kind: Reg) -> Option<Lookup> {
+pub(super) fn name_lookup(kind: Reg) -> Option<Lookup> {
     Some(match kind {
         Reg::Oid => return None,
         Reg::Class => Lookup::Relation,

@@ -144,7 +144,7 @@ impl TableBinder<'_, '_> {
             let value = child.coerce_assignment(value, &column.name, column.assigned(), 0)?;
             generated.push((ordinal, scope.by_ordinal(value, table)));
         }
-        guard_partial_keys(table, &mut generated);
+        table.indexes.iter().for_each(|index| guard_partial_keys(table, index, &mut generated));
         Ok(generated)
     }
 
@@ -287,18 +287,20 @@ pub fn lasting_checks(catalog: &Catalog, table: &Table) -> Result<Vec<(String, E
 }
 
 /// Computes the keys of a partial index only for the rows that pass its predicate, which may protect them from an error.
-fn guard_partial_keys(table: &Table, generated: &mut [(usize, Expr)]) {
-    for (predicate, keys) in
-        table.indexes.iter().filter(|it| it.is_sparse).filter_map(|it| it.columns.split_last())
-    {
-        let Some((_, passes)) = generated.iter().find(|it| it.0 == predicate.ordinal).cloned() else {
-            continue;
-        };
-        let is_key =
-            |ordinal: usize| table.columns[ordinal].is_virtual && keys.iter().any(|it| it.ordinal == ordinal);
-        for (_, key) in generated.iter_mut().filter(|it| is_key(it.0)) {
-            let otherwise = Box::new(Expr::Literal { value: orrery_types::datum::Datum::Null, ty: key.ty() });
-            *key = Expr::Case { ty: key.ty(), branches: vec![(passes.clone(), key.clone())], otherwise };
-        }
+pub(crate) fn guard_partial_keys(
+    table: &Table,
+    index: &orrery_types::catalog::Index,
+    generated: &mut [(usize, Expr)],
+) {
+    let Some((predicate, keys)) = index.columns.split_last().filter(|_| index.is_sparse) else { return };
+    let Some((_, passes)) = generated.iter().find(|(ordinal, _)| *ordinal == predicate.ordinal).cloned()
+    else {
+        return;
+    };
+    let is_key =
+        |ordinal: usize| table.columns[ordinal].hidden && keys.iter().any(|key| key.ordinal == ordinal);
+    for (_, key) in generated.iter_mut().filter(|(ordinal, _)| is_key(*ordinal)) {
+        let otherwise = Box::new(crate::bind::null(key.ty()));
+        *key = Expr::Case { ty: key.ty(), branches: vec![(passes.clone(), key.clone())], otherwise };
     }
 }

@@ -61,6 +61,7 @@ pub(crate) fn catalog() -> Catalog {
         entries: Default::default(),
         kind: Default::default(),
         declared: Default::default(),
+        origin: Default::default(),
         limits_keys: false,
         is_sparse: false,
     });

@@ -3,6 +3,7 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::Located;
+use crate::bind::expressions::object_names::number_arguments;
 use crate::bind::names::NameResolver;
 use crate::bind::queries::from::named;
 use crate::bind::queries::scope::{Scope, StoredTable};
@@ -95,12 +96,7 @@ impl Binder<'_> {
     /// A text that is known when the statement runs as the number of an object; `is_lax`: NULL for what there is not.
     pub(super) fn number_of_text(&mut self, expr: Expr, kind: Reg, is_lax: bool, at: u32) -> Result<Expr> {
         let expr = self.coerce(expr, SqlType::Text, CastContext::Implicit, at)?;
-        let numbers = self.catalog.memoized(kind, || {
-            let known = system::known_names(self.catalog, kind).into_iter();
-            dictionary::literal(known.map(|(name, number)| (name, number.to_be_bytes())))
-        })?;
-        let ty = Expr::Literal { value: Datum::Text(functions::kind(kind).0.into()), ty: SqlType::Text };
-        let args = vec![expr, ty, Expr::bool(is_lax), numbers, text(self.catalog.database_name())];
+        let args = [vec![expr], number_arguments(self.whole_catalog(), kind, is_lax)?].concat();
         Ok(Expr::Call { function: &functions::NUMBER, args, ty: SqlType::Reg(kind), position: at })
     }
 

@@ -85,6 +85,7 @@ impl Change {
         // Each table, as it was, with what it is to do; then those that inherit from it.
         let mut open = vec![(current, alter.actions.clone())];
         while let Some((table, actions)) = open.pop() {
+            cx.charge(64 * changed.len()).await?;
             self.alter_one(at, &table, &actions).await?;
             if alter.only {
                 break;
@@ -254,26 +255,6 @@ impl Change {
         // Only now: what is dropped is not read any more.
         self.drop_trees(old)?;
         Ok((new, row_count))
-    }
-
-    /// The table with hidden columns more, its rows written anew.
-    pub(super) async fn with_hidden(
-        &mut self,
-        cx: &Cx,
-        ctx: &ExecContext,
-        table: &Table,
-        hidden: &[Column],
-    ) -> Result<Table> {
-        let new = super::virtual_columns::with_index_columns(&self.catalog, table, hidden)?;
-        if new.columns.last().is_some_and(|it| it.is_virtual) {
-            return Ok(new);
-        }
-        let mut fills = keep_all(table);
-        let generated = Alter::new(&self.catalog, &Arc::new(new.clone())).generated()?;
-        let added = generated.into_iter().filter(|it| it.0 >= table.columns.len());
-        fills.extend(added.map(|it| Fill::Expr(it.1)));
-        let (new, _) = self.rewrite(At { cx, ctx }, table, new, &mut fills).await?;
-        Ok(new)
     }
 
     async fn add_column(

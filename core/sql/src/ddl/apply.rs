@@ -47,8 +47,9 @@ pub async fn execute(
     let copies = Box::pin(shards::copy_and_lock(At { cx, ctx }, catalog, host, ddl)).await?;
     let mut held = SchemaLocks::default();
     held.acquire(cx, &*ctx.txn, SchemaLocks::expected(ddl)).await?;
+    let mut is_temporary = ddl.names_temporary_objects(catalog);
     loop {
-        let mut change = Change::begin(cx, ctx, catalog, host).await?;
+        let mut change = Change::begin_holding(cx, ctx, catalog, host, &held, is_temporary).await?;
         change.shards.copies.clone_from(&copies);
         change.raise_format(host.newest_format);
         change.check_redefined(ddl, catalog)?;
@@ -67,6 +68,7 @@ pub async fn execute(
         change.check_row_types()?;
         change.keep_access()?;
         change.store_old_definitions()?;
+        is_temporary &= change.reach() == super::state::Reach::Temporary;
         let trees_to_shard = change.trees_to_shard()?;
         if let Some(changed) = change.finish(cx, &mut held).await? {
             for (tree, scheme) in trees_to_shard {
@@ -159,7 +161,15 @@ pub async fn set_statistics(
 ) -> Result<Catalog> {
     let mut held = SchemaLocks::default();
     loop {
-        let mut change = Change::begin(cx, ctx, catalog, host).await?;
+        let mut change = Change::begin_holding(
+            cx,
+            ctx,
+            catalog,
+            host,
+            &held,
+            orrery_types::catalog::is_temporary(&table.name),
+        )
+        .await?;
         let table = change.current(table)?;
         change.txn.put(STATISTICS, &table.id.0.to_be_bytes(), &codec::encode_statistics(&statistics))?;
         change.catalog.insert_table(Table { statistics: Some(statistics.clone()), ..table });
@@ -184,6 +194,9 @@ impl Change {
     /// Tables, views and indexes share one space of names.
     pub(super) fn check_free(&self, name: &str) -> Result<()> {
         self.check_schema(name)?;
+        if codec::looks_temporary(name) {
+            self.catalog.format.require(CatalogFormat::V10, "such a name")?;
+        }
         if self.catalog.is_taken(name) {
             return Err(Error::duplicate_relation(name));
         }
@@ -208,6 +221,9 @@ impl Change {
         }
         if self.catalog.format < CatalogFormat::V4 {
             table.forget_declarations();
+        }
+        if self.catalog.format < CatalogFormat::V10 {
+            table.indexes.iter_mut().for_each(|index| index.origin = codec::implied_origin(index));
         }
         // PostgreSQL refuses these, so a dump with them would not load. Our own options apply to the partitions.
         if table.is_partitioned() && !table.is_hypertable() {
@@ -328,10 +344,7 @@ impl Change {
     }
 
     pub(super) fn new_index(&mut self, new: NewIndex) -> Result<Index> {
-        Ok(Index {
-            limits_keys: self.catalog.format < CatalogFormat::V4,
-            ..new.into_index(TreeId(self.next_id()?))
-        })
+        Ok(new.into_index(TreeId(self.next_id()?), self.catalog.format))
     }
 
     pub(super) fn drop_trees(&self, table: &Table) -> Result<()> {
@@ -358,13 +371,19 @@ impl Change {
                 let message = format!("relation \"{}\" was changed by another transaction", table.name);
                 return Err(Error::new(SqlState::SERIALIZATION_FAILURE, message));
             }
-            table = self.with_hidden(cx, ctx, &table, &new.hidden).await?;
+            let extended = super::virtual_columns::with_index_columns(&self.catalog, &table, &new.hidden)?;
+            if extended.columns.last().is_some_and(|column| !column.is_virtual) {
+                // The rewrite gives each index its tree.
+                let index = new.into_index(table.tree, self.catalog.format);
+                return self.add_stored_index(At { cx, ctx }, &table, extended, index).await;
+            }
+            table = extended;
         }
         let has_hidden = !new.hidden.is_empty();
         let index = match new.built {
             Some(tree) => {
                 self.txn.delete(STATE, &super::online::unfinished_key(tree))?;
-                new.into_index(tree)
+                new.into_index(tree, self.catalog.format)
             }
             None => {
                 let index = self.new_index(new)?;
@@ -385,26 +404,6 @@ impl Change {
             self.trim_virtual_columns(table)?;
         }
         Ok(())
-    }
-
-    /// Forgets the virtual columns of dropped indexes where they are the last, which no row has.
-    fn trim_virtual_columns(&mut self, table: &Table) -> Result<()> {
-        let mut table = self.current(table)?;
-        let count = table
-            .columns
-            .iter()
-            .rposition(|it| !it.is_virtual || it.generated.is_some())
-            .map_or(0, |last| last + 1);
-        if count == table.columns.len() {
-            return Ok(());
-        }
-        table.columns.truncate(count);
-        if let Some(statistics) = table.statistics.as_mut().map(Arc::make_mut) {
-            statistics.columns.truncate(count);
-            statistics.groups.retain(|it| it.columns.iter().all(|it| *it < count));
-            self.txn.put(STATISTICS, &table.id.0.to_be_bytes(), &codec::encode_statistics(statistics))?;
-        }
-        self.put_altered(table)
     }
 
     pub(super) fn drop_index(&mut self, table: &Table, name: &str) -> Result<()> {

@@ -4,7 +4,7 @@
 //! - DDL2: a change stands only if it held its [locks](super::locks) when it started, or if no other change committed before it got them.
 //!   Otherwise it is undone and runs again, and keeps the locks.
 //! - DDL3: a transaction commits changes under the exclusive lock on the state row. It takes that lock with its first change if it cannot
-//!   follow those of others: above READ COMMITTED, and in a cluster that is still in format 3.
+//!   follow those of others: above READ COMMITTED (but see DDL5 in [`super::private`]), and in a cluster that is still in format 3.
 //! - DDL4: a change fails with 40001 if an object that it replaces or newly uses was redefined after the statement was bound. At
 //!   READ COMMITTED the engine then binds it again, with the locks still held.
 
@@ -16,12 +16,12 @@ use orrery_base::kv::{Isolation, ReadMode, RowLock, Savepoint, Transaction, Wait
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec::ExecContext;
 use orrery_types::catalog::Node;
-use orrery_types::catalog::{Catalog, CatalogFormat};
+use orrery_types::catalog::{Catalog, CatalogFormat, Table};
 
 use super::Ddl;
 use super::load::load;
 use super::locks::{CatalogWriter, SchemaLocks};
-use super::state::{IdAllocator, State, count_change};
+use super::state::{IdAllocator, Reach, State, count_change};
 use super::{STATE, STATE_KEY};
 
 /// What a schema change needs from its database.
@@ -65,8 +65,32 @@ impl Change {
         if !is_alone {
             txn.rollback_to(unlocked);
         }
+        catalog.is_private = false;
+        Ok(Change::of(ctx, catalog, host))
+    }
+
+    /// [`Change::begin`], under DDL5 if the change `is_temporary` and that is possible.
+    pub(super) async fn begin_holding(
+        cx: &Cx,
+        ctx: &ExecContext,
+        bound_under: &Catalog,
+        host: &DdlHost,
+        held: &SchemaLocks,
+        is_temporary: bool,
+    ) -> Result<Change> {
+        if is_temporary && super::private::may_stay_private(cx, &*ctx.txn, bound_under, held).await? {
+            return Ok(Change::of(ctx, Catalog { is_private: true, ..bound_under.clone() }, host));
+        }
+        Change::begin(cx, ctx, bound_under, host).await
+    }
+
+    pub(super) fn reach(&self) -> Reach {
+        self.txn.reach(&self.before, &self.catalog)
+    }
+
+    fn of(ctx: &ExecContext, mut catalog: Catalog, host: &DdlHost) -> Change {
         catalog.next_tree = catalog.next_tree.max(host.ids.peek());
-        Ok(Change {
+        Change {
             txn: CatalogWriter::new(ctx.txn.clone()),
             before: catalog.clone(),
             catalog,
@@ -75,8 +99,8 @@ impl Change {
             shards: Default::default(),
             ids: host.ids.clone(),
             new_ids: BTreeSet::new(),
-            start: txn.savepoint(),
-        })
+            start: ctx.txn.savepoint(),
+        }
     }
 
     /// Returns the changed catalog, or `None` if the change was undone and must run again (DDL2).
@@ -85,14 +109,16 @@ impl Change {
             (&*self.txn, SchemaLocks::needed(&self.txn, &self.before, &self.catalog, &self.new_ids));
         let was_unprotected =
             held.acquire(cx, txn, needed).await? && !injected_bug!(cx.hooks(), SkipSchemaRerun);
+        let reach = self.reach();
         if self.is_outdated
+            || self.catalog.is_private && reach != Reach::Temporary
             || was_unprotected
                 && State::read(cx, txn, ReadMode::Current).await?.version != self.before.version
         {
             txn.undo_writes_to(self.start);
             return txn.begin_statement().map(|()| None);
         }
-        count_change(cx, txn, &mut self.catalog).await?;
+        count_change(cx, txn, &mut self.catalog, reach).await?;
         Ok(Some(self.catalog))
     }
 
@@ -103,6 +129,16 @@ impl Change {
 
     /// DDL4, before the change is applied.
     pub(super) fn check_redefined(&self, ddl: &Ddl, bound_under: &Catalog) -> Result<()> {
+        // Above READ COMMITTED the statement lists the chunks of its snapshot.
+        let has_new_chunks = |table: &Table| {
+            table.is_hypertable()
+                && self.before.child_counts.get(&table.id.0) > bound_under.child_counts.get(&table.id.0)
+        };
+        if self.txn.isolation() != Isolation::ReadCommitted
+            && ddl.tables().into_iter().any(|table| has_new_chunks(table))
+        {
+            return Err(concurrent_change());
+        }
         let Some(id) = ddl.replaced_object().filter(|_| self.follows_others(bound_under)) else {
             return Ok(());
         };

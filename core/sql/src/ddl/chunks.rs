@@ -6,7 +6,7 @@
 
 use super::apply::ROW_ID_CACHE;
 use super::change::{Change, DdlHost};
-use super::state::count_change;
+use super::state::{Reach, count_change};
 use super::{STATE, STATE_KEY, codec};
 use crate::bind::{free_name, index_name, index_words};
 use orrery_base::kv::{RowLock, Transaction, Wait};
@@ -46,7 +46,7 @@ pub async fn add_chunk(
         change.txn.put(SECURITY, &id.to_be_bytes(), &codec::encode_security(security))?;
     }
     change.store_relation(&change.newest(id)?)?;
-    count_change(cx, &*change.txn, &mut change.catalog).await?;
+    count_change(cx, &*change.txn, &mut change.catalog, Reach::Chunk).await?;
     Ok(Some(change.catalog))
 }
 
@@ -127,6 +127,7 @@ impl Change {
             chunk.indexes.push(orrery_types::catalog::Index {
                 name,
                 tree: TreeId(self.next_id()?),
+                origin: orrery_types::catalog::IndexOrigin::User,
                 ..index.clone()
             });
         }

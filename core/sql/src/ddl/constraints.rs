@@ -387,6 +387,9 @@ impl Change {
             Some(found) => found.clone_from(&to.text),
             None => return Err(no_constraint(table, name)),
         }
+        if let Some(index) = new.indexes.iter_mut().find(|index| index.name == to.text) {
+            index.origin = orrery_types::catalog::IndexOrigin::User;
+        }
         self.put_altered(new)
     }
 

@@ -51,6 +51,14 @@ impl Change {
         found.filter(|it| it.id != function.id).cloned()
     }
 
+    fn twin_from_before_format_10(&self, function: &Function) -> Option<Arc<Function>> {
+        let args = Vec::from_iter(function.inputs().iter().map(|input| input.ty));
+        self.catalog
+            .functions_named(&function.name)
+            .find(|old| self.catalog.predates_format_10 && old.was_declared_with(&args))
+            .cloned()
+    }
+
     fn check_free_signature(&self, function: &Function) -> Result<()> {
         self.check_schema(&function.name)?;
         if self.twin(function).is_some() {
@@ -71,7 +79,8 @@ impl Change {
         replace: bool,
         security: FunctionSecurity,
     ) -> Result<()> {
-        match self.twin(&function).filter(|_| replace) {
+        match self.twin(&function).or_else(|| self.twin_from_before_format_10(&function)).filter(|_| replace)
+        {
             Some(old) => {
                 self.catalog.require_owner(old.id)?;
                 self.check_replaced(&old, &function)?;
@@ -106,11 +115,12 @@ impl Change {
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "cannot change routine kind")
                 .with_detail(format!("\"{shown}\" is {kind}.")));
         }
-        if (old.result, old.is_set) != (new.result, new.is_set) {
+        if ![new.result, new.result.before_format_10()].contains(&old.result) || old.is_set != new.is_set {
             return refuse("cannot change return type of existing function".to_owned());
         }
-        let outputs =
-            |it: &Function| it.outputs().iter().map(|it| (it.name.clone(), it.ty)).collect::<Vec<_>>();
+        let outputs = |it: &Function| {
+            it.outputs().iter().map(|it| (it.name.clone(), it.ty.before_format_10())).collect::<Vec<_>>()
+        };
         if outputs(old) != outputs(new)
             && (new.is_procedure || old.outputs().len().max(new.outputs().len()) > 1)
         {

@@ -9,13 +9,14 @@ use super::rewrite::{Rows, has_rows, validate};
 use super::{NewIndex, STATISTICS, SchemaChange};
 use crate::bind::{Alter, check_keys, free_name};
 use orrery_base::{Error, Result, SqlState, TreeId};
+use orrery_types::catalog::TableOperation;
 use orrery_types::catalog::access::{Acl, Grant, ObjectKind, Privileges, RoleId, schema_id};
+use orrery_types::catalog::full_name;
+use orrery_types::catalog::hypertable::INTEGER_NOW;
 use orrery_types::catalog::hypertable::{
     self as own, CHUNK_INTERVAL, CHUNK_SCHEMA, HYPERTABLE, is_integer, is_own_option, time_of,
 };
-use orrery_types::catalog::{
-    Column, Definition, IndexColumn, PartitionKey, Partitioning, Strategy, Table, is_temporary,
-};
+use orrery_types::catalog::{Column, Definition, IndexColumn, PartitionKey, Partitioning, Strategy, Table};
 use orrery_types::datum::{Datum, Interval};
 use orrery_types::text::{self, FormatSettings};
 use orrery_types::{SqlType, civil, encode, names};
@@ -52,6 +53,30 @@ impl Change {
             Box::pin(self.check_chunks(at, id)).await?;
         }
         self.follow_owners();
+        self.follow_renamed_clocks()
+    }
+
+    /// Dumps load the option by name, so it is renamed with its function or that function's schema.
+    fn follow_renamed_clocks(&mut self) -> Result<()> {
+        if self.before.functions.difference(&self.catalog.functions).next().is_none()
+            && self.before.schemas.difference(&self.catalog.schemas).next().is_none()
+        {
+            return Ok(());
+        }
+        for table in Vec::from_iter(self.catalog.hypertables().cloned()) {
+            let Some(name) = table.declared.options.get(INTEGER_NOW) else { continue };
+            let old = self.before.functions.values().find(|function| {
+                function.inputs().is_empty() && full_name(&self.before, &function.name) == name
+            });
+            let new_name = old
+                .and_then(|old| self.catalog.functions.get(&old.id))
+                .map(|new| full_name(&self.catalog, &new.name));
+            if let Some(new_name) = new_name.filter(|new_name| new_name != name) {
+                let mut table = Table::clone(&table);
+                table.declared.options.set(INTEGER_NOW, Some(&new_name));
+                self.put_table(table)?;
+            }
+        }
         Ok(())
     }
 
@@ -279,7 +304,7 @@ impl Change {
             )
             .with_detail("A table that has partitions or children, or is one, cannot become a hypertable."));
         }
-        if is_temporary(&table.name) || self.catalog.materialized.contains_key(&id) {
+        if !self.catalog.supports(table, TableOperation::BecomeHypertable) {
             return Err(Error::unsupported("a hypertable that is temporary or a materialized view"));
         }
         if table.foreign_keys.iter().any(|it| it.target == id) {

@@ -1,15 +1,74 @@
-//! Indexes that are made anew: after a column in their expressions got another type, and by REINDEX.
+//! The columns that indexes have for their expressions, and indexes that are made anew: after a column in their expressions got another type, and by REINDEX.
 
 use super::alter::At;
 use super::apply::no_index;
 use super::change::Change;
 use super::rewrite::{Fill, has_values, keep_all};
+use super::{STATISTICS, codec};
 use crate::bind::Alter;
 use orrery_base::{Result, SqlState, TreeId};
-use orrery_types::catalog::{Entries, Index, Table};
+use orrery_types::catalog::{Column, Entries, Index, Table};
 use std::sync::Arc;
 
 impl Change {
+    /// Adds an index whose expressions are stored in the rows. `new` is the table with their columns.
+    pub(super) async fn add_stored_index(
+        &mut self,
+        at: At<'_>,
+        old: &Table,
+        mut new: Table,
+        index: Index,
+    ) -> Result<()> {
+        new.indexes.push(index);
+        let generated = Alter::new(&self.catalog, &Arc::new(new.clone())).generated()?;
+        let mut fills = keep_all(old);
+        fills.extend(
+            generated
+                .into_iter()
+                .filter(|(ordinal, _)| *ordinal >= old.columns.len())
+                .map(|(_, value)| Fill::Expr(value)),
+        );
+        for ordinal in self.forget_unused_columns(&mut new, Column::is_of_index)? {
+            fills.remove(ordinal);
+        }
+        let (new, _) = self.rewrite(at, old, new, &mut fills).await?;
+        self.put_altered(new)
+    }
+
+    /// Forgets the virtual columns of dropped indexes, as far as no row has a place for them.
+    pub(super) fn trim_virtual_columns(&mut self, table: &Table) -> Result<()> {
+        let mut table = self.current(table)?;
+        if self.forget_unused_columns(&mut table, |column| column.is_virtual)?.is_empty() {
+            return Ok(());
+        }
+        self.put_altered(table)
+    }
+
+    /// Removes the columns of dropped indexes from among the last ones that `may_move`. Returns their ordinals, the highest first.
+    fn forget_unused_columns(&self, table: &mut Table, may_move: fn(&Column) -> bool) -> Result<Vec<usize>> {
+        let movable = table.columns.iter().enumerate().rev().take_while(|(_, column)| may_move(column));
+        let unused = Vec::from_iter(
+            movable.filter(|(_, column)| column.generated.is_none()).map(|(ordinal, _)| ordinal),
+        );
+        for &ordinal in &unused {
+            table.columns.remove(ordinal);
+            for key in table.indexes.iter_mut().flat_map(|index| &mut index.columns) {
+                key.ordinal -= usize::from(key.ordinal > ordinal);
+            }
+            if let Some(statistics) = table
+                .statistics
+                .as_mut()
+                .filter(|statistics| ordinal < statistics.columns.len())
+                .map(Arc::make_mut)
+            {
+                statistics.columns.remove(ordinal);
+                statistics.groups.retain(|group| group.columns.iter().all(|&column| column < ordinal));
+                self.txn.put(STATISTICS, &table.id.0.to_be_bytes(), &codec::encode_statistics(statistics))?;
+            }
+        }
+        Ok(unused)
+    }
+
     /// Drops the indexes whose expressions or operator classes depend on one of these columns. Gives the table without them, and what they were.
     pub(super) fn drop_indexes_over(
         &mut self,
@@ -100,12 +159,15 @@ impl Change {
     async fn with_expressions_computed(&mut self, at: At<'_>, old: Table, index: &Index) -> Result<Table> {
         let (old, mut fills) = (Arc::new(old.clone()), keep_all(&old));
         let mut new = (*old).clone();
+        let mut values = Vec::new();
         for column in index.columns.iter().filter(|it| old.columns[it.ordinal].hidden) {
             let Some(expression) = &old.columns[column.ordinal].generated else { continue };
             let value = Alter::new(&self.catalog, &old).index_value(expression)?;
             new.columns[column.ordinal].set_type(value.ty(), None);
-            fills[column.ordinal] = Fill::Expr(value);
+            values.push((column.ordinal, value));
         }
+        crate::bind::guard_partial_keys(&old, index, &mut values);
+        values.into_iter().for_each(|(ordinal, value)| fills[ordinal] = Fill::Expr(value));
         Ok(self.rewrite(at, &old, new, &mut fills).await?.0)
     }
 

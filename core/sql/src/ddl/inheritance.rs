@@ -617,13 +617,16 @@ impl Change {
                 .cloned()
                 .collect();
             let first_hidden = table.columns.len();
-            let table = match hidden.is_empty() {
-                true => table,
-                false => Arc::new(self.with_hidden(at.cx, at.ctx, &table, &hidden).await?),
+            let mut new = super::virtual_columns::with_index_columns(&self.catalog, &table, &hidden)?;
+            let made = Index {
+                origin: orrery_types::catalog::IndexOrigin::User,
+                ..self.index_of(parent, &new, index, first_hidden)?
             };
-            let made = self.index_of(parent, &table, index, first_hidden)?;
-            self.build_index(at, &table, &made).await?;
-            let mut new = (*table).clone();
+            if new.columns[first_hidden..].iter().any(|column| !column.is_virtual) {
+                self.add_stored_index(at, &table, new, made).await?;
+                continue;
+            }
+            self.build_index(at, &new, &made).await?;
             new.indexes.push(made);
             self.put_altered(new)?;
         }

@@ -70,8 +70,15 @@ pub fn newest_for_snapshot(newest: &Catalog, snapshot: &Catalog) -> Catalog {
     merged
 }
 
-/// The newest catalog, if it differs from the snapshot's only in statistics and automatic indexes.
+/// The newest catalog, if it differs from the snapshot's only in statistics and automatic indexes, or only in new chunks and
+/// temporary objects.
 pub(super) async fn load_if_only_tuned(cx: &Cx, txn: &dyn Transaction) -> Result<Option<Catalog>> {
+    let then = State::read(cx, txn, ReadMode::Snapshot).await?;
+    let now = State::read(cx, txn, ReadMode::Current).await?;
+    if then.format() >= CatalogFormat::V10 && then.lineage.definitions == now.lineage.definitions {
+        return load(cx, txn, ReadMode::Current).await.map(Some);
+    }
+
     for tree in
         [SEQUENCES, VIEWS, SCHEMAS, TYPES, FUNCTIONS, COMMENTS, EXTENSIONS, ROLES, SECURITY, PUBLICATIONS]
     {
@@ -101,7 +108,15 @@ pub(super) async fn load_if_only_tuned(cx: &Cx, txn: &dyn Transaction) -> Result
 pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Result<Catalog> {
     let state = State::read(cx, txn, mode).await?;
     let (version, next_tree, format) = (state.version, state.next_tree, state.format());
-    let mut catalog = Catalog { version, next_tree, format, ..Catalog::default() };
+    let predates_format_10 = super::state::predates_format_10(cx, txn, mode).await?;
+    let mut catalog = Catalog {
+        version,
+        next_tree,
+        format,
+        predates_format_10,
+        lineage: state.lineage,
+        ..Catalog::default()
+    };
     // Tables are indexed by the types and collations that they use.
     load_types(cx, txn, mode, &mut catalog).await?;
     for (_, value) in rows(cx, txn, SEQUENCES, mode).await? {

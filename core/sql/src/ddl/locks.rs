@@ -3,11 +3,13 @@
 //! A change locks exclusively the rows that it writes, the objects that it redefines and the names that it takes. It locks in shared mode what
 //! it newly depends on. Old dependencies need no lock, since other changes see them.
 
+use super::SEQUENCE_VALUES;
+use super::state::Reach;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 
-use orrery_base::kv::{RowLock, Transaction, Wait};
+use orrery_base::kv::{self, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::task::lock;
 use orrery_base::{Cx, Result, TreeId};
 use orrery_types::catalog::Catalog;
@@ -56,6 +58,26 @@ impl CatalogWriter {
     pub(super) fn delete(&self, tree: TreeId, key: &[u8]) -> Result<()> {
         lock(&self.written).insert((tree, key.to_vec()));
         self.txn.delete(tree, key)
+    }
+
+    pub(super) fn reach(&self, before: &Catalog, after: &Catalog) -> Reach {
+        let written = lock(&self.written);
+        let is_temporary = |tree: TreeId, id: u32| {
+            let mut names =
+                [before, after].into_iter().filter_map(|catalog| catalog.name_by_id(id)).peekable();
+            let is_of_object =
+                DEFINITIONS.contains(&tree) || [STATISTICS, COMMENTS, SECURITY].contains(&tree);
+            // A sequence without a name has the row ids of a table, which is written with it.
+            is_of_object
+                && (names.peek().is_some() || tree == SEQUENCES)
+                && names.all(orrery_types::catalog::is_temporary)
+        };
+        let mut rows = written.iter().filter(|(tree, _)| *tree != SEQUENCE_VALUES).peekable();
+        if rows.peek().is_some() && rows.all(|(tree, key)| is_temporary(*tree, id_of(key))) {
+            Reach::Temporary
+        } else {
+            Reach::Everybody
+        }
     }
 
     /// The objects that were created, altered or dropped.
@@ -150,6 +172,21 @@ impl SchemaLocks {
             self.add(resource, is_exclusive);
         }
         Ok(has_new)
+    }
+
+    /// Whether nobody has redefined a locked object, or changed its privileges, since the transaction's snapshot.
+    pub(super) async fn are_as_in_snapshot(&self, cx: &Cx, txn: &dyn Transaction) -> Result<bool> {
+        for resource in self.0.keys() {
+            let Resource::Object(id) = resource else { continue };
+            let key = id.to_be_bytes();
+            for tree in DEFINITIONS.into_iter().chain([SECURITY]) {
+                let then = kv::value_of(cx, txn, tree, &key, ReadMode::Snapshot).await?;
+                if then != kv::value_of(cx, txn, tree, &key, ReadMode::Current).await? {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
     }
 
     fn add(&mut self, resource: Resource, is_exclusive: bool) {

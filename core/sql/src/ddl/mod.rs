@@ -5,7 +5,8 @@
 //! | 10 tables | table id, u32 big-endian | the table (see [`codec`]) |
 //! | 11 statistics | table id, u32 big-endian | what ANALYZE found |
 //! | 12 sequences | sequence id, u32 big-endian | the definition |
-//! | 13 state | one zero byte | u8 version = 1 (2 while trees 20 and 21 have rows, 3 in format 4), u64 schema version, u32 next free id |
+//! | 13 state | one zero byte | u8 version = 1 (2 while trees 20 and 21 have rows, 3 in format 4, 4 in format 10), u64 schema version, u32 next free id; in format 10, two u64 of lineage |
+//! | 13 state | u8 3 | nothing: the database rechecks changed rows by default |
 //! | 13 state | u8 1, tree id u32 big-endian | nothing: the tree belongs to an index build that has not finished |
 //! | 14 sequence values | value id, u32 big-endian | i64 the last value reserved and u8 1; or i64 the next one (and u8 0) |
 //! | 15 views | view id, u32 big-endian | the view |
@@ -48,6 +49,7 @@ mod index_expressions;
 mod inheritance;
 mod load;
 pub mod online;
+mod private;
 mod publications;
 mod rename;
 mod rewrite;
@@ -66,7 +68,7 @@ pub use chunks::{add_chunk, wait_to_add_chunk};
 pub use inheritance::locks_of_new;
 pub use load::{load_catalog, newest_for_snapshot};
 pub use sequences::apply_options;
-pub use state::{IdAllocator, prepare_commit};
+pub use state::{IdAllocator, canonical_state_row, prepare_commit};
 pub use virtual_columns::virtual_columns;
 
 use orrery_parse::ast::{
@@ -76,8 +78,8 @@ use orrery_types::catalog::CommentedPart;
 use orrery_types::catalog::access::RoleId;
 use orrery_types::catalog::declared::{DeclaredIndex, DeclaredTable};
 use orrery_types::catalog::{
-    Check, CheckOption, Column, Commented, Definition, ForeignKey, Function, IndexColumn, Inheritance,
-    Sequence, Table, UserType, View, ViewColumn,
+    CatalogFormat, Check, CheckOption, Column, Commented, Definition, ForeignKey, Function, IndexColumn,
+    IndexOrigin, Inheritance, Sequence, Table, UserType, View, ViewColumn,
 };
 use std::sync::Arc;
 
@@ -367,6 +369,7 @@ pub struct NewIndex {
     /// Hidden columns that its expressions need beside those of the table: their ordinals follow the table's.
     pub hidden: Vec<Column>,
     pub kind: orrery_types::catalog::IndexKind,
+    pub origin: IndexOrigin,
     /// It is a placeholder index: see [`orrery_types::catalog::PlaceholderIndex`].
     pub placeholder: Option<String>,
     /// The tree in which an [`online`] build has put its entries.
@@ -376,7 +379,11 @@ pub struct NewIndex {
 
 impl NewIndex {
     /// As the catalog has it, once its entries are stored in this tree.
-    pub(crate) fn into_index(self, tree: orrery_base::TreeId) -> orrery_types::catalog::Index {
+    pub(crate) fn into_index(
+        self,
+        tree: orrery_base::TreeId,
+        format: CatalogFormat,
+    ) -> orrery_types::catalog::Index {
         let NewIndex {
             name,
             columns,
@@ -386,7 +393,8 @@ impl NewIndex {
             is_constraint,
             predicate,
             include,
-            hidden: _,
+            hidden,
+            origin,
             kind,
             placeholder: _,
             built: _,
@@ -400,8 +408,10 @@ impl NewIndex {
             nulls_equal,
             timing,
             is_constraint,
-            limits_keys: false,
-            is_sparse: predicate.is_some() && !unique,
+            origin,
+            limits_keys: format < CatalogFormat::V4,
+            // The predicate has a hidden column too.
+            is_sparse: predicate.is_some() && (!unique || hidden.len() > 1 && format >= CatalogFormat::V10),
             predicate,
             include,
             entries: orrery_types::catalog::Entries::Sound,
@@ -423,6 +433,7 @@ impl NewIndex {
             include: Vec::new(),
             hidden: Vec::new(),
             kind: Default::default(),
+            origin: IndexOrigin::User,
             placeholder: None,
             built: None,
             declared: DeclaredIndex::default(),

@@ -55,7 +55,7 @@ impl IndexBuild {
         {
             return Ok(None);
         }
-        let index = new.clone().into_index(TreeId(0));
+        let index = new.clone().into_index(TreeId(0), catalog.format);
         Ok(Some(IndexBuild {
             computed: super::virtual_columns::virtual_columns_with(catalog, &extended, &index)?,
             index,

@@ -10,7 +10,8 @@ use orrery_base::kv::Transaction;
 use orrery_base::sharding::{Position, Scheme, ShardAction, ShardedTree, Sharding};
 use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_parse::ast::{self, ShardKey, SplitPoints};
-use orrery_types::catalog::{Catalog, Index, Table, is_temporary};
+use orrery_types::catalog::TableOperation;
+use orrery_types::catalog::{Catalog, Index, Table};
 use orrery_types::{SqlType, encode, names};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -253,16 +254,12 @@ async fn position_of(
 }
 
 pub fn check_shardable(catalog: &Catalog, table: &Table) -> Result<()> {
-    let obstacles = [
-        (table.is_hypertable() || catalog.hypertable_of(table).is_some(), "a hypertable"),
-        (table.is_partitioned(), "a partitioned table as a whole"),
-        (is_temporary(&table.name), "a temporary table"),
-        (catalog.materialized.contains_key(&table.id.0), "a materialized view"),
-    ];
-    obstacles
-        .into_iter()
-        .find(|it| it.0)
-        .map_or(Ok(()), |it| Err(Error::unsupported(format!("sharding {}", it.1))))
+    let kind = catalog.kind_of(table);
+    if kind.supports(TableOperation::Shard) {
+        Ok(())
+    } else {
+        Err(Error::unsupported(format!("sharding {}", kind.description())))
+    }
 }
 
 /// See [`Scheme::widths`]. A tag precedes each value.

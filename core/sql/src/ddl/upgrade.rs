@@ -16,7 +16,9 @@ impl Change {
             return;
         }
         self.catalog.format = format;
-        for table in self.before.tables.values() {
+        for table in
+            self.before.tables.values().filter(|table| table.indexes.iter().any(|index| index.limits_keys))
+        {
             let mut table = (**table).clone();
             table.indexes.iter_mut().for_each(|it| it.limits_keys = false);
             self.catalog.insert_table(table);
@@ -26,8 +28,10 @@ impl Change {
     /// See the module.
     pub(super) fn store_old_definitions(&self) -> Result<()> {
         match (self.before.format, self.catalog.format) {
-            (CatalogFormat::V4, _) => Ok(()),
-            (CatalogFormat::V3, CatalogFormat::V4) => self.store_definitions(&self.catalog),
+            (CatalogFormat::V4 | CatalogFormat::V10, _) => Ok(()),
+            (CatalogFormat::V3, CatalogFormat::V4 | CatalogFormat::V10) => {
+                self.store_definitions(&self.catalog)
+            }
             (CatalogFormat::V3, CatalogFormat::V3) => self.store_definitions(&as_format_3(&self.catalog)),
         }
     }

@@ -12,7 +12,7 @@ use orrery_types::SqlType;
 use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::declared::COLLATIONS;
 use orrery_types::catalog::{
-    Catalog, Column, Definition, Node, Table, Use, UserType, UserTypeKind, ValueType,
+    Catalog, CatalogFormat, Column, Definition, Node, Table, Use, UserType, UserTypeKind, ValueType,
 };
 use orrery_types::names;
 use orrery_types::text_backed::{Span, TextBacked, UserSpan};
@@ -54,17 +54,19 @@ impl Change {
 
     /// An older member of the cluster could not read a row that names a newer built-in type, and would ignore a collation. Errors: 55000.
     pub(super) fn check_new_types(&self) -> Result<()> {
-        let Err(refusal) = self.catalog.format.require_v4("this type or collation") else {
+        let Err(refusal) = self.catalog.format.require(CatalogFormat::V10, "this type or collation") else {
             return Ok(());
         };
         let (catalog, mut used) = (&self.catalog, Vec::new());
+        let is_format_3 = catalog.format < CatalogFormat::V4;
         for id in self.txn.redefined() {
             let has_language = |it: &Column| {
                 it.declared.collation.as_ref().is_some_and(|name| COLLATIONS.iter().all(|it| it.0 != name))
                     || it.generated.as_ref().is_some_and(|it| it.code().contains(INDEX_KEY))
             };
-            if catalog.table_by_id(id).is_some_and(|it| it.columns.iter().any(has_language))
-                || has_nested_type(catalog, id)
+            if is_format_3
+                && (catalog.table_by_id(id).is_some_and(|it| it.columns.iter().any(has_language))
+                    || has_nested_type(catalog, id))
             {
                 return Err(refusal);
             }
@@ -87,7 +89,11 @@ impl Change {
             }
         }
         let is_new = |ty: &SqlType| matches!(ty.element().unwrap_or(*ty), SqlType::TextBacked(own) if own.needs_format_4());
-        if used.iter().any(is_new) { Err(refusal) } else { Ok(()) }
+        if used.iter().any(|ty| ty.named_objects().is_some() || is_format_3 && is_new(ty)) {
+            Err(refusal)
+        } else {
+            Ok(())
+        }
     }
 
     /// Stored rows of a table's type do not follow changes of its columns. This also keeps a table from containing itself. Errors: 0A000.

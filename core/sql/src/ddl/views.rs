@@ -93,7 +93,11 @@ impl Change {
     }
 
     /// Keeps a view under the name that it has.
-    pub(super) fn put_view(&mut self, view: View) -> Result<()> {
+    pub(super) fn put_view(&mut self, mut view: View) -> Result<()> {
+        if self.catalog.format < orrery_types::catalog::CatalogFormat::V10 {
+            // The query is bound anew at each use, so no answer depends on these.
+            view.columns.iter_mut().for_each(|column| column.ty = column.ty.as_numbers());
+        }
         if view.materialized.is_some() {
             return self.put_materialized(view);
         }
@@ -122,7 +126,7 @@ fn keeps_columns(old: &View, new: &[orrery_types::catalog::ViewColumn]) -> Resul
                 before.name, now.name
             ));
         }
-        if before.ty != now.ty {
+        if before.ty != now.ty && before.ty != now.ty.as_numbers() {
             return refuse(format!(
                 "cannot change data type of view column \"{}\" from {} to {}",
                 before.name,

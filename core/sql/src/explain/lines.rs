@@ -2,6 +2,7 @@
 
 use orrery_parse::ast::ExplainFormat;
 use orrery_types::json::{self, Node, Value};
+use orrery_types::names::shown;
 use std::iter::Peekable;
 
 /// One of them, and how deep it stands.
@@ -87,7 +88,7 @@ pub(super) fn document(
     let mut rest = lines.iter().peekable();
     let mut members = vec![("Plan".to_owned(), node(&mut rest, with_costs, Vec::new()))];
     if !why.is_empty() {
-        let lines = why.into_iter().map(|line| Value::String(line).into()).collect();
+        let lines = why.into_iter().map(|line| Value::String(shown(&line).into()).into()).collect();
         members.push(("Why".to_owned(), Value::Array(lines).into()));
     }
     members.extend(summary.into_iter().map(|(key, value)| (key.to_owned(), Value::Number(value).into())));
@@ -109,7 +110,7 @@ fn node<'l>(
     with_costs: bool,
     mut members: Vec<(String, Node)>,
 ) -> Node {
-    let string = |text: &str| Node::from(Value::String(text.to_owned()));
+    let string = |text: &str| Node::from(Value::String(shown(text).into()));
     let Some(Line { depth, what: What::Node(_, properties, figures) }) = rest.next() else {
         return Value::Null.into();
     };

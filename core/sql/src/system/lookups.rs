@@ -7,6 +7,7 @@ use orrery_expr::functions::{Scalar, typed_entry};
 use orrery_types::array::ArrayValue;
 use orrery_types::blanks::TrimBlanks;
 use orrery_types::datum::Datum;
+use orrery_types::record::{Field, RecordValue};
 use orrery_types::text::oid;
 use orrery_types::{Reg, SqlType};
 
@@ -30,18 +31,48 @@ pub static NAME: Scalar = typed_entry("reg name", &[Int8, Bytea], Text, true, |c
     call.rows(true, |values| name(&values[0], &values[1]))
 });
 
-/// The same for each element of an array.
-pub static NAMES: Scalar = typed_entry("reg names", &[], Text, true, |call| {
-    call.rows(true, |values| {
-        let Datum::Array(array) = &values[0] else { return Ok(Datum::Null) };
-        let items = array
-            .items
-            .iter()
-            .map(|it| if it.is_null() { Ok(Datum::Null) } else { name(it, &values[1]) })
-            .collect::<Result<_>>()?;
-        Ok(Datum::Array(ArrayValue { element: Text, dimensions: array.dimensions.clone(), items }.into()))
-    })
+/// Turns the numbers in an array or a row into names, or the names into numbers. The second argument is NULL for what stays, a row
+/// for a row's fields, the dictionary of [`NAME`] for a number, and a row of the further arguments of [`NUMBER`] for a name.
+pub static CONVERT: Scalar = typed_entry("reg names", &[], Unknown, true, |call| {
+    call.rows(true, |values| convert(&values[0], &values[1]))
 });
+
+fn convert(value: &Datum, plan: &Datum) -> Result<Datum> {
+    match (value, plan) {
+        (Datum::Null, _) | (_, Datum::Null) => Ok(value.clone()),
+        (Datum::Array(array), _) => {
+            let items = array.items.iter().map(|item| convert(item, plan)).collect::<Result<_>>()?;
+            Ok(Datum::Array(
+                ArrayValue {
+                    element: converted_type(array.element),
+                    dimensions: array.dimensions.clone(),
+                    items,
+                }
+                .into(),
+            ))
+        }
+        (Datum::Record(row), Datum::Record(plans)) => {
+            let fields = row.fields.iter().zip(&plans.fields).map(|(field, Field { value: plan, .. })| {
+                let ty = if plan.is_null() { field.ty } else { converted_type(field.ty) };
+                Ok(Field { name: field.name.clone(), ty, value: convert(&field.value, plan)? })
+            });
+            Ok(Datum::Record(RecordValue { fields: fields.collect::<Result<_>>()? }.into()))
+        }
+        (_, Datum::Record(arguments)) => {
+            number_of(value, &Vec::from_iter(arguments.fields.iter().map(|field| field.value.clone())))
+        }
+        _ => name(value, plan),
+    }
+}
+
+fn converted_type(ty: SqlType) -> SqlType {
+    match ty.base() {
+        Int8 => Text,
+        Text => Int8,
+        SqlType::Array(element) => converted_type(element.ty()).array().unwrap_or(ty),
+        _ => ty,
+    }
+}
 
 fn name(object: &Datum, names: &Datum) -> Result<Datum> {
     Ok(match (find(object, names)?, number(object)?) {
@@ -79,29 +110,31 @@ pub static PRETTY_EXPRESSION: Scalar = typed_entry("pretty expression", &[Text],
 /// name, the database's name. Errors: 42P01 and the like for others, 42725.
 pub static NUMBER: Scalar =
     typed_entry("number of", &[Text, Text, SqlType::Bool, Bytea, Text], Unknown, true, |call| {
-        call.rows(true, |values| {
-            let [Datum::Text(name), Datum::Text(ty), Datum::Bool(is_lax), numbers, database] = values else {
-                return Err(Error::internal("a name that is none"));
-            };
-            if let Ok(number) = name.trim_blanks().parse::<i64>() {
-                return Ok(Datum::Int8(number));
-            }
-            let Some((kind, _, word, code)) = KINDS.iter().find(|it| it.1 == &**ty) else {
-                let message = format!("invalid input syntax for type oid: \"{name}\"");
-                return Err(Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message));
-            };
-            let find = |key: &str| {
-                let found = dictionary::get(numbers, key.as_bytes()).and_then(<[u8]>::first_chunk);
-                Ok(found.copied().map(i64::from_be_bytes))
-            };
-            match super::named(*kind, name, text_of(database)?, &find)? {
-                Some(found) => Ok(Datum::Int8(found)),
-                None if **name == *"-" => Ok(Datum::Int8(0)),
-                None if *is_lax => Ok(Datum::Null),
-                None => Err(Error::new(*code, format!("{word} \"{name}\" does not exist"))),
-            }
-        })
+        call.rows(true, |values| number_of(&values[0], &values[1..]))
     });
+
+fn number_of(name: &Datum, rest: &[Datum]) -> Result<Datum> {
+    let (Datum::Text(name), [Datum::Text(ty), Datum::Bool(is_lax), numbers, database]) = (name, rest) else {
+        return Err(Error::internal("a name that is none"));
+    };
+    if let Ok(number) = name.trim_blanks().parse::<i64>() {
+        return Ok(Datum::Int8(number));
+    }
+    let Some((kind, _, word, code)) = KINDS.iter().find(|it| it.1 == &**ty) else {
+        let message = format!("invalid input syntax for type oid: \"{name}\"");
+        return Err(Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message));
+    };
+    let find = |key: &str| {
+        let found = dictionary::get(numbers, key.as_bytes()).and_then(<[u8]>::first_chunk);
+        Ok(found.copied().map(i64::from_be_bytes))
+    };
+    match super::named(*kind, name, text_of(database)?, &find)? {
+        Some(found) => Ok(Datum::Int8(found)),
+        None if **name == *"-" => Ok(Datum::Int8(0)),
+        None if *is_lax => Ok(Datum::Null),
+        None => Err(Error::new(*code, format!("{word} \"{name}\" does not exist"))),
+    }
+}
 
 /// The kinds of objects with the types of their numbers, and what errors say of them.
 const KINDS: [(Reg, &str, &str, SqlState); 7] = [

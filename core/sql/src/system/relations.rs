@@ -235,7 +235,7 @@ fn namespaces(catalog: &Catalog) -> Vec<Vec<Datum>> {
     rows.extend((!catalog.lacks_public).then(|| owned(PUBLIC_SCHEMA, "public")));
     rows.push(row(oids::INFORMATION_SCHEMA, "information_schema"));
     if let Some(prefix) = &catalog.temporary {
-        rows.push(row(13_001, prefix.trim_end_matches('.')));
+        rows.push(row(13_001, prefix.trim_matches('\0')));
     }
     rows.extend(catalog.schemas.iter().map(|(id, name)| owned(*id, name)));
     rows

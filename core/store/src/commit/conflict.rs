@@ -185,7 +185,13 @@ impl Conflicts {
             return Ok(());
         }
         me.writes.add(what);
-        let readers = state.concurrent(txn, |it| it.reads.meets(what));
+        // A reader of a version that was replaced before this snapshot comes before the one who replaced it, and through that before this.
+        let me = &state.members[&txn];
+        let has_replaced = |writer: &TxnId| {
+            state.members.get(writer).is_some_and(|writer| me.sees(writer) && writer.writes.meets(what))
+        };
+        let readers = state
+            .concurrent(txn, |reader| reader.reads.meets(what) && !reader.after.iter().any(has_replaced));
         readers.into_iter().try_for_each(|reader| self.order(&mut state, txn, reader, txn))
     }
 

@@ -65,6 +65,9 @@ impl Store {
             if let Some(transition) = &mut commit.locks.transition {
                 transition.is_committed = true;
             }
+            if let Some(moves) = commit.locks.moves.take() {
+                self.moves.publish(*moves, timestamp, self.views.oldest_snapshot());
+            }
             commit.locks.release_all(&self.locks, item.txn);
             self.counters.commits.add(1);
         }

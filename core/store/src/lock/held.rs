@@ -1,6 +1,7 @@
 //! The locks of one transaction in the order of acquisition, each with the write sequence number at that
 //! time. ROLLBACK TO releases a suffix of them, and the end of the transaction releases all.
 
+use super::moves::OwnMoves;
 use super::private::{HeldRow, PrivateRows};
 use super::session::{HeldAdvisory, SessionLocks};
 use super::{LockId, LockTable, Modes, SHARD_COUNT};
@@ -30,6 +31,8 @@ pub struct HeldLocks {
     /// Lock escalation: the trees whose rows need no locks, and since when, because a table lock keeps all
     /// others out.
     covered: Vec<(TreeId, u32)>,
+    /// What those who wait for its row locks must learn if it commits.
+    pub(crate) moves: Option<Box<OwnMoves>>,
     /// Ends when all locks are released.
     pub(crate) transition: Option<Box<crate::txn::two_phase::Transition>>,
 }
@@ -142,6 +145,7 @@ impl HeldLocks {
             table.release_private(&private);
         }
         self.covered.clear();
+        self.moves = None;
         self.transition = None;
         for held in self.tables.drain(..) {
             table.reduce(LockId::Table(held.table), txn, 0);

@@ -20,6 +20,7 @@
 
 pub mod held;
 pub mod list;
+pub mod moves;
 mod private;
 mod queue;
 pub mod session;

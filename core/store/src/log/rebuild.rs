@@ -48,11 +48,15 @@ impl Rebuilt {
             )));
         }
         match operation {
-            Operation::Put { tree, key, value } => self.writes.write(tree, key, Some(value), 0),
+            Operation::Put { tree, key, value } => {
+                self.writes.write(tree, key, Some(value), 0);
+            }
             Operation::PutBlock { tree, packed } => {
                 for_each_row(packed, |key, value| self.add(Operation::Put { tree, key, value }))?;
             }
-            Operation::Delete { tree, key } => self.writes.write(tree, key, None, 0),
+            Operation::Delete { tree, key } => {
+                self.writes.write(tree, key, None, 0);
+            }
             Operation::DropTree { tree } => self.writes.drop_tree(tree, 0),
             Operation::DeleteRange { tree, start, end } => {
                 self.writes.delete_range(DeletedRange::new(tree, start, end), 0)

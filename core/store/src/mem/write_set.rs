@@ -168,7 +168,7 @@ impl TreeWrites {
     }
 
     #[inline]
-    fn write(&mut self, key: &[u8], value: Option<&[u8]>, sequence: u32) {
+    fn write(&mut self, key: &[u8], value: Option<&[u8]>, sequence: u32) -> bool {
         debug_assert!(u16::try_from(key.len()).is_ok(), "the key's length fits an entry");
         debug_assert!(
             value.is_none_or(|it| it.len() < TOMBSTONE as usize),
@@ -205,6 +205,7 @@ impl TreeWrites {
         let at = self.arena.push(key, value.unwrap_or_default());
         let value_len = value.map_or(TOMBSTONE, |value| value.len() as u32);
         self.entries.push(Entry { at, value_len, sequence, older, key_len: key.len() as u16 });
+        older != NONE && self.entries[older as usize].value_len == TOMBSTONE
     }
 
     /// Undoes the newest write if it is numbered `limit` or above.
@@ -388,11 +389,12 @@ impl WriteSet {
 
     /// Adds a write; `None` deletes.
     #[inline]
-    pub fn write(&mut self, tree: TreeId, key: &[u8], value: Option<&[u8]>, sequence: u32) {
+    /// Returns whether it follows a deletion of the key that is still in memory.
+    pub fn write(&mut self, tree: TreeId, key: &[u8], value: Option<&[u8]>, sequence: u32) -> bool {
         let huge_pages = self.huge_pages;
         let writes = self.trees.entry(tree).or_insert_with(|| TreeWrites::new(huge_pages));
         let before = writes.byte_count();
-        writes.write(key, value, sequence);
+        let follows_deletion = writes.write(key, value, sequence);
         // The index may have shrunk, when it was sorted.
         self.byte_count = self.byte_count + writes.byte_count() - before;
         self.counted.set(self.byte_count);
@@ -400,6 +402,7 @@ impl WriteSet {
             self.long.long_bytes += value.len() as u64;
             self.long.long_count += 1;
         }
+        follows_deletion
     }
 
     /// About how many keys of the tree were written.

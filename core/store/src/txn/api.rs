@@ -2,6 +2,7 @@
 
 use super::Txn;
 use crate::commit::Access;
+use crate::lock::moves::KeyEvent;
 use crate::lock::session::SessionLocks;
 use crate::lock::{
     Attempt, LockId, Modes, Requester, WaitOutcome, WaitSlot, deadlock, not_available, row_mode, table_mode,
@@ -10,8 +11,8 @@ use crate::lock::{
 use crate::mem::write_set::OwnWrite;
 use crate::sharded::lease::lock_outcome;
 use orrery_base::kv::{
-    AdvisoryKey, AdvisoryMode, AdvisoryScope, Isolation, KeyRange, Lookup, Period, ReadMode, RowLock,
-    Savepoint, Scan, TableLock, Transaction, Versions, Wait,
+    AdvisoryKey, AdvisoryMode, AdvisoryScope, Isolation, KeyRange, Lookup, Period, ReadMode, RowFate,
+    RowLock, Savepoint, Scan, TableLock, Transaction, Versions, Wait,
 };
 use orrery_base::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use orrery_base::task::lock;
@@ -162,6 +163,23 @@ impl Transaction for Txn {
         self.write(tree, key, None)
     }
 
+    fn record_move(&self, tree: TreeId, from: &[u8], to: Option<&[u8]>) {
+        let Some(to) = to else { return self.record_key_event(tree, from, KeyEvent::LeftTree) };
+        // The arrival comes first, so that whoever follows the move does not meet it.
+        self.record_key_event(tree, to, KeyEvent::Arrived);
+        self.record_key_event(tree, from, KeyEvent::MovedTo(to.to_vec()));
+    }
+
+    fn row_fate(&self, tree: TreeId, key: &[u8], step: u64) -> RowFate {
+        if self.store.sharded_tree(tree).is_some() || self.uses_leases() {
+            return RowFate::Untracked;
+        }
+        if injected_bug!(self.store.hooks, MovedRowIsLost) {
+            return RowFate::Stayed;
+        }
+        self.store.moves.fate(tree, key, self.snapshot_timestamp(), step)
+    }
+
     fn log_change(&self, write: &mut dyn FnMut(&mut Vec<u8>)) -> Result<()> {
         self.append_change(write)
     }
@@ -274,6 +292,9 @@ impl Transaction for Txn {
                 sharded.undo_writes_from(mark_of(savepoint));
             }
             self.undo_changes_from(mark_of(savepoint));
+            if let Some(moves) = &mut lock(&self.held).moves {
+                moves.rollback_to(mark_of(savepoint));
+            }
             let keeps_some = lock(&self.writes).rollback_to(mark_of(savepoint));
             self.record_written_anew();
             if keeps_some {
@@ -420,12 +441,25 @@ impl Txn {
             self.statement_start.load(Ordering::Relaxed) <= self.mark.load(Ordering::Relaxed),
             "a statement does not see its own writes"
         );
-        writes.write(tree, key, value, self.mark.load(Ordering::Relaxed));
+        let follows_deletion = writes.write(tree, key, value, self.mark.load(Ordering::Relaxed));
         writes.count_in(&self.store.gauges.write_sets);
         self.record_written(writes.byte_count());
         drop(writes);
+        if follows_deletion && value.is_some() {
+            self.record_key_event(tree, key, KeyEvent::Arrived);
+        }
         self.has_writes.store(true, Ordering::Release);
         Ok(())
+    }
+
+    #[cold]
+    fn record_key_event(&self, tree: TreeId, key: &[u8], event: KeyEvent) {
+        lock(&self.held).moves.get_or_insert_default().record(
+            tree,
+            key,
+            event,
+            self.mark.load(Ordering::Relaxed),
+        );
     }
 
     /// Whether row locks of a tree need not be taken. Errors: 25000.

@@ -514,6 +514,16 @@ impl Txn {
     /// Apart, so that the other levels pay for no call.
     #[inline(never)]
     fn record_serializable_read(&self, mode: ReadMode, what: Access<'_>) -> Result<()> {
+        use orrery_base::system_trees::SystemTree::*;
+        let (Access::Key(tree, _) | Access::Range(tree, _) | Access::Tree(tree)) = what;
+        // Schema locks protect the catalog, which is mostly read from a cache. Its reads would only make unrelated changes conflict.
+        if [State, Tables, Statistics, Sequences, Views, Functions, Comments, Security]
+            .iter()
+            .any(|catalog| catalog.id() == tree)
+        {
+            return Ok(());
+        }
+
         match mode {
             ReadMode::Snapshot => self.store.conflicts.read(self.id, what),
             ReadMode::Current => {

@@ -60,6 +60,9 @@ impl PausedStatement {
     /// Makes it the current statement, and returns the one that was.
     pub fn resume(&self) -> SuspendedStatement {
         let current = self.txn.suspend_statement();
+        if orrery_base::injected_bug!(self.txn.store.hooks, CursorReadsLaterSnapshot) {
+            return current;
+        }
         let reading = self.txn.held_copy(self.reading.as_ref());
         drop(SuspendedStatement { txn: self.txn.clone(), statement_start: self.statement_start, reading });
         current

@@ -6,7 +6,7 @@
 //! type        u8 tag: 0 unknown, 1 boolean, 2 smallint, 3 integer, 4 bigint, 5 real, 6 double, 7 numeric,
 //!             8 numeric(p,s) + u8 p + u8 s, 9 text, 10 varchar + opt u32, 11 bytea, 12 date, 13 timestamp,
 //!             14 timestamptz, 15 interval, 16 uuid, …, 24 row + u32 id, 25 enum + u32 id, 27 own + u32 `TextBacked::code`,
-//!             29 vector, 30 halfvec, 31 sparsevec, each + u32 dimensions or 0
+//!             29 vector, 30 halfvec, 31 sparsevec, each + u32 dimensions or 0, 32 + u8 place in `Reg::NAMED`
 //! table       u8 version = 2, u32 id, u32 tree, str name, u32 schema version, list column, list u32 primary key,
 //!             opt str primary key name, opt u32 row-id sequence, list index, list check; version 1 ends here;
 //!             list column more, list index more, list foreign key; version 2 ends here, version 3 has: list u32 parents,
@@ -24,7 +24,7 @@
 //! index       u32 tree, str name, list (u32 ordinal, bits descending and other NULLs), kind, bits is constraint, NULLS NOT
 //!             DISTINCT, DEFERRABLE, INITIALLY DEFERRED, and of NULLS NOT DISTINCT: entries are sound (not there: see
 //!             [`crate::catalog::Entries`]), rows repeat; USING hash; sparse
-//! kind        u8: 0 B-tree, 1 unique B-tree, 2 GIN, 3 exclusion constraint + str method + list str operators
+//! kind        u8: 0 B-tree, 1 unique B-tree, 2 GIN, 3 exclusion constraint + str method + list str operators; before it may stand u8 6, bool automatic
 //! check       str name, str expression
 //! column more bits hidden, of a domain and virtual, u32 domain if so, opt str generated, datum of rows from before the column
 //! index more  opt str predicate, list u32 included columns
@@ -51,14 +51,14 @@
 //!             15 interval (i32 months, i32 days, i64 µs), 16 uuid (16 bytes)
 //! ```
 
-use super::IndexKind;
+use super::{IndexKind, IndexOrigin};
 use crate::catalog::{
     Check, CheckOption, Column, Definition, Entries, Identity, Index, IndexColumn, Inheritance, LiveRows,
     PlaceholderIndex, Table, View, ViewColumn,
 };
 use crate::datum::{Datum, Interval};
 use crate::numeric::Numeric;
-use crate::{SqlType, Typmod};
+use crate::{Reg, SqlType, Typmod};
 use orrery_base::{Error, Result, TreeId};
 
 mod access;
@@ -67,6 +67,7 @@ mod constraints;
 mod declared;
 mod functions;
 mod inheritance;
+mod names;
 mod sequences;
 mod statistics;
 mod triggers;
@@ -76,6 +77,7 @@ pub use access::{decode_role, decode_security, encode_role, encode_security};
 pub use comments::{decode_comment, decode_commented, encode_comment, encode_commented};
 pub use declared::{decode_extension, encode_extension};
 pub use functions::{decode_function, encode_function};
+pub use names::{implied_origin, looks_temporary};
 pub use sequences::{decode_sequence, encode_sequence};
 pub use statistics::{decode_statistics, encode_statistics};
 pub use types::{
@@ -93,6 +95,10 @@ const VERSION_4: u8 = 4;
 const VERSION_5: u8 = 5;
 /// The fields of version 5, of a captured table. An earlier release would write to it without logging the changes.
 const VERSION_6: u8 = 6;
+/// Comes before the kind of an index whose name implies another origin.
+const STATES_ORIGIN: u8 = 6;
+/// The tag of `regclass` and the like.
+const NAMED_OID: u8 = 32;
 
 /// Encodes a table. Its statistics are stored in a row of their own.
 pub fn encode_table(table: &Table) -> Vec<u8> {
@@ -124,7 +130,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
     let mut out = Writer(vec![version]);
     out.u32(id.0);
     out.u32(tree.0);
-    out.str(name);
+    out.name(name);
     out.u32(*schema_version);
     out.list(columns, |out, column| {
         let Column {
@@ -151,7 +157,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
         });
     });
     out.list(primary_key, |out, ordinal| out.u32(*ordinal as u32));
-    out.opt(primary_key_name.as_ref(), |out, name| out.str(name));
+    out.opt(primary_key_name.as_ref(), |out, name| out.name(name));
     out.opt(row_id_sequence.as_ref(), |out, sequence| out.u32(*sequence));
     out.list(indexes, encode_index);
     out.list(checks, encode_check);
@@ -162,7 +168,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
     if version >= VERSION_4 {
         out.list(placeholder_indexes, |out, placeholder| {
             out.u32(placeholder.id);
-            out.str(&placeholder.name);
+            out.name(&placeholder.name);
             out.str(&placeholder.text);
         });
     }
@@ -186,15 +192,20 @@ fn encode_index(out: &mut Writer, index: &Index) {
         entries,
         kind,
         is_sparse,
+        origin,
         limits_keys: _,
         declared: _,
     } = index;
     out.u32(tree.0);
-    out.str(name);
+    out.name(name);
     out.list(columns, |out, column| {
         out.u32(column.ordinal as u32);
         out.bits(&[column.descending, column.other_nulls]);
     });
+    if *origin != implied_origin(index) {
+        out.0.push(STATES_ORIGIN);
+        out.bool(index.is_automatic());
+    }
     match kind {
         IndexKind::BTree | IndexKind::Hash => out.bool(*unique),
         IndexKind::Gin => out.0.push(2),
@@ -230,7 +241,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
     let mut table = Table {
         id: TreeId(input.u32()?),
         tree: TreeId(input.u32()?),
-        name: input.str()?,
+        name: input.name()?,
         schema_version: input.u32()?,
         columns: input.list(|input| {
             let (name, ty) = (input.str()?, input.ty()?);
@@ -243,7 +254,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
             })
         })?,
         primary_key: input.list(|input| Ok(input.u32()? as usize))?,
-        primary_key_name: input.opt(Reader::str)?,
+        primary_key_name: input.opt(Reader::name)?,
         row_id_sequence: input.opt(Reader::u32)?,
         indexes: input.list(decode_index)?,
         checks: input.list(decode_check)?,
@@ -262,7 +273,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
     }
     if version >= VERSION_4 {
         table.placeholder_indexes = input.list(|input| {
-            Ok(PlaceholderIndex { id: input.u32()?, name: input.str()?, text: input.str()? })
+            Ok(PlaceholderIndex { id: input.u32()?, name: input.name()?, text: input.str()? })
         })?;
     }
     if version >= VERSION_5 {
@@ -290,19 +301,25 @@ fn encode_check(out: &mut Writer, check: &Check) {
     // Marks that no name begins with.
     let marks = [(*unchecked, UNCHECKED), (*no_inherit, NO_INHERIT), (*inherited, INHERITED)];
     let mut marked: String = marks.iter().filter(|it| it.0).map(|it| it.1).collect();
-    marked.push_str(name);
+    marked.push_str(&names::encoded(name));
     out.str(&marked);
     out.definition(expression);
 }
 
 fn decode_index(input: &mut Reader<'_>) -> Result<Index> {
-    let (tree, name) = (TreeId(input.u32()?), input.str()?);
+    let (tree, name) = (TreeId(input.u32()?), input.name()?);
     let columns = input.list(|input| {
         let ordinal = input.u32()? as usize;
         let [descending, other_nulls] = input.bits()?;
         Ok(IndexColumn { ordinal, descending, other_nulls })
     })?;
-    let (unique, kind) = match input.u8()? {
+    let mut tag = input.u8()?;
+    let mut origin = None;
+    if tag == STATES_ORIGIN {
+        origin = Some(if input.bool()? { IndexOrigin::Tuning } else { IndexOrigin::User });
+        tag = input.u8()?;
+    }
+    let (unique, kind) = match tag {
         unique @ (0 | 1) => (unique == 1, IndexKind::BTree),
         2 => (false, IndexKind::Gin),
         3 => (false, IndexKind::Exclusion { method: input.str()?, operators: input.list(Reader::str)? }),
@@ -318,7 +335,7 @@ fn decode_index(input: &mut Reader<'_>) -> Result<Index> {
         (_, _, true) => Entries::Repeated,
         _ => Entries::Sound,
     };
-    Ok(Index {
+    let index = Index {
         tree,
         name,
         columns,
@@ -331,9 +348,11 @@ fn decode_index(input: &mut Reader<'_>) -> Result<Index> {
         entries,
         kind,
         is_sparse,
+        origin: IndexOrigin::User,
         limits_keys: false,
         declared: Default::default(),
-    })
+    };
+    Ok(Index { origin: origin.unwrap_or_else(|| implied_origin(&index)), ..index })
 }
 
 fn decode_check(input: &mut Reader<'_>) -> Result<Check> {
@@ -348,7 +367,7 @@ fn decode_check(input: &mut Reader<'_>) -> Result<Check> {
     };
     let (unchecked, no_inherit) = (is_marked(UNCHECKED), is_marked(NO_INHERIT));
     let inherited = is_marked(INHERITED);
-    Ok(Check { name: own.to_owned(), expression, unchecked, no_inherit, inherited })
+    Ok(Check { name: names::decoded(own.to_owned()), expression, unchecked, no_inherit, inherited })
 }
 
 /// What the stored name of a CHECK begins with that is NOT VALID.
@@ -364,7 +383,7 @@ pub fn encode_view(view: &View) -> Vec<u8> {
     let is_plain = materialized.is_none() && check_option.is_none();
     let mut out = Writer(vec![if is_plain { VERSION } else { VERSION_2 }]);
     out.u32(*id);
-    out.str(name);
+    out.name(name);
     out.list(columns, |out, column| {
         out.str(&column.name);
         out.str(&column.inner_name);
@@ -386,7 +405,7 @@ pub fn decode_view(bytes: &[u8]) -> Result<View> {
     let (mut input, version) = Reader::versioned(bytes)?;
     let mut view = View {
         id: input.u32()?,
-        name: input.str()?,
+        name: input.name()?,
         columns: input
             .list(|input| Ok(ViewColumn { name: input.str()?, inner_name: input.str()?, ty: input.ty()? }))?,
         query: input.definition()?,
@@ -466,6 +485,9 @@ impl Writer {
     }
 
     fn ty(&mut self, ty: SqlType) {
+        if let Some(place) = Reg::NAMED.iter().position(|&kind| ty == SqlType::Reg(kind)) {
+            return self.0.extend([NAMED_OID, place as u8]);
+        }
         let tag = ty.tag();
         self.0.push(tag);
         match ty {
@@ -674,6 +696,7 @@ impl<'a> Reader<'a> {
                     (u16::from_le_bytes(self.array()?), i16::from_le_bytes(self.array()?));
                 SqlType::Typmod(Typmod::of_parts(tag, precision, scale).ok_or_else(damaged)?)
             }
+            NAMED_OID => SqlType::Reg(*Reg::NAMED.get(usize::from(self.u8()?)).ok_or_else(damaged)?),
             24 => SqlType::Record(self.u32()?),
             25 => SqlType::Enum(self.u32()?),
             27 => {
@@ -737,7 +760,7 @@ macro_rules! stored_as_in_catalog {
 }
 
 stored_as_in_catalog! {
-    SqlType: |out: &mut Writer, it: &SqlType| out.ty(*it), ty;
+    SqlType: |out: &mut Writer, it: &SqlType| out.ty(it.as_numbers()), ty;
     Datum: Writer::datum, datum;
 }
 

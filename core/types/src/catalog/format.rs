@@ -11,15 +11,22 @@ pub enum CatalogFormat {
     V3,
     /// Definitions are stored resolved, and rows may have further fields at their end.
     V4,
+    /// File format 10: the `reg` types are stored, and no name says what kind of object has it.
+    V10,
 }
 
 impl CatalogFormat {
     /// The format that this release writes when nothing holds it back.
-    pub const NEWEST: CatalogFormat = CatalogFormat::V4;
+    pub const NEWEST: CatalogFormat = CatalogFormat::V10;
 
     /// Errors: 55000 while an older member of the cluster could not read `what`.
     pub fn require_v4(self, what: &str) -> Result<()> {
-        if self >= CatalogFormat::V4 {
+        self.require(CatalogFormat::V4, what)
+    }
+
+    /// As [`CatalogFormat::require_v4`], for any format.
+    pub fn require(self, needed: CatalogFormat, what: &str) -> Result<()> {
+        if self >= needed {
             return Ok(());
         }
         let message = format!("{what} needs every node of the cluster to run this release");

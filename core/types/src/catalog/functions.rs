@@ -308,3 +308,21 @@ pub enum Volatility {
     /// New each time.
     Volatile,
 }
+
+impl Function {
+    /// Whether a release before format 10 may have stored it for these arguments. To those, `regclass[]` and the like were `bigint[]`.
+    pub fn was_declared_with(&self, other: &[ValueType]) -> bool {
+        self.takes_the_same(&Vec::from_iter(other.iter().map(|ty| ty.before_format_10())))
+    }
+}
+
+impl ValueType {
+    /// See [`Function::was_declared_with`].
+    #[must_use]
+    pub fn before_format_10(self) -> ValueType {
+        match self {
+            ValueType::Plain(ty @ SqlType::Array(_)) => ValueType::Plain(ty.as_numbers()),
+            other => other,
+        }
+    }
+}

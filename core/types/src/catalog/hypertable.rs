@@ -30,6 +30,8 @@ pub const DROP_AFTER: &str = "timescaledb.drop_after";
 pub const DROP_CREATED_BEFORE: &str = "timescaledb.drop_created_before";
 pub const RETENTION_SCHEDULE: &str = "timescaledb.retention_schedule";
 pub const RETENTION_START: &str = "timescaledb.retention_start";
+/// The full name of the function that tells the present in integer time.
+pub const INTEGER_NOW: &str = "timescaledb.integer_now_func";
 /// Of a chunk: microseconds since 1970.
 pub const CREATED: &str = "timescaledb.created";
 

@@ -83,3 +83,17 @@ impl Table {
         self.readable_indexes().filter(|it| self.indexes[*it].kind == IndexKind::Gin)
     }
 }
+
+/// Who has made an index.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum IndexOrigin {
+    #[default]
+    User,
+    /// Self-tuning, which may drop it again. Renaming it makes it the user's.
+    Tuning,
+}
+
+impl IndexOrigin {
+    /// The comment after `CREATE INDEX` that says [`IndexOrigin::Tuning`]. An export that has it still loads into PostgreSQL.
+    pub const HINT: &str = "/*+ automatic */";
+}

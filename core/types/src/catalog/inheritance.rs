@@ -156,8 +156,8 @@ impl Catalog {
             return Vec::new();
         }
         let is_child = |it: &&Arc<Table>| it.inheritance.parents.contains(&table.id.0);
-        let mut children: Vec<&Arc<Table>> = self.tables.values().filter(is_child).collect();
-        children.sort_by_key(|child| child.id.0);
+        let mut children: Vec<&Arc<Table>> =
+            self.users_of(table.id.0).filter_map(|id| self.table_by_id(id)).filter(is_child).collect();
         if let Some(partitioning) = &table.inheritance.partitioning {
             let place = |child: &&Arc<Table>| {
                 let bound = child.inheritance.bound.as_ref();
@@ -187,10 +187,11 @@ impl Catalog {
             return all;
         }
         let mut open: Vec<Arc<Table>> = self.children(table).into_iter().cloned().collect();
+        let mut seen = std::collections::BTreeSet::new();
         let mut next = 0;
         while let Some(child) = open.get(next).cloned() {
             next += 1;
-            if all.iter().any(|known| known.id == child.id) {
+            if !seen.insert(child.id) {
                 continue;
             }
             open.extend(self.children(&child).into_iter().cloned());

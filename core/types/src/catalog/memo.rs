@@ -11,7 +11,10 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 /// Pairs of a key and its value, of any types. They are few: one for each relation and function of the system that was used.
 #[derive(Debug, Default)]
-pub struct Memo(OnceLock<Mutex<Vec<Box<dyn Any + Send>>>>);
+pub struct Memo {
+    pairs: OnceLock<Mutex<Vec<Box<dyn Any + Send>>>>,
+    committed: OnceLock<()>,
+}
 
 impl Clone for Memo {
     fn clone(&self) -> Self {
@@ -20,9 +23,18 @@ impl Clone for Memo {
 }
 
 impl Catalog {
+    /// Marks it as just what a commit has left, but for who looks at it. A copy, which may be changed, lacks the mark.
+    pub fn mark_committed(self: &Arc<Self>) {
+        self.memo.committed.get_or_init(|| ());
+    }
+
+    pub fn is_committed(&self) -> bool {
+        self.memo.committed.get().is_some()
+    }
+
     /// From now on [`Catalog::memoized`] keeps its values.
     pub fn start_memo(self: &Arc<Self>) {
-        self.memo.0.get_or_init(Mutex::default);
+        self.memo.pairs.get_or_init(Mutex::default);
     }
 
     /// What `compute` gives, which depends on nothing but this catalog and `key`. Errors: those of `compute`, which are not kept.
@@ -31,7 +43,7 @@ impl Catalog {
         K: PartialEq + Send + 'static,
         V: Clone + Send + 'static,
     {
-        let Some(pairs) = self.memo.0.get() else { return compute() };
+        let Some(pairs) = self.memo.pairs.get() else { return compute() };
         let find = |pairs: &[Box<dyn Any + Send>]| {
             let mut typed = pairs.iter().filter_map(|pair| pair.downcast_ref::<(K, V)>());
             typed.find(|pair| pair.0 == key).map(|pair| pair.1.clone())

@@ -1,7 +1,9 @@
 //! Types that are made of others: rows, and arrays of domains.
 
+use super::UserType;
 use super::{Catalog, UserTypeKind};
 use crate::SqlType;
+use crate::datum::Datum;
 
 impl Catalog {
     /// The names, types and domains of the fields of a composite type, a table or a view.
@@ -30,5 +32,49 @@ impl Catalog {
     /// What follows the domain's name where such a type is written.
     pub fn domain_brackets(&self, ty: SqlType, domain: u32) -> &'static str {
         if self.is_array_of_domain(ty, domain) { "[]" } else { "" }
+    }
+}
+
+impl Catalog {
+    /// Whether a value of this type may hold a `regclass` or the like.
+    pub fn names_objects(&self, ty: SqlType) -> bool {
+        match ty.element().unwrap_or(ty) {
+            SqlType::Record(id) => {
+                self.row_fields(id).into_iter().any(|(_, field, _)| self.names_objects(field))
+            }
+            _ => ty.named_objects().is_some(),
+        }
+    }
+
+    /// The enums whose labels a value of this type may hold.
+    pub fn enums_in(&self, ty: SqlType) -> Vec<u32> {
+        match ty.element().unwrap_or(ty) {
+            SqlType::Enum(id) => vec![id],
+            SqlType::Record(id) => {
+                self.row_fields(id).into_iter().flat_map(|(_, field, _)| self.enums_in(field)).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// A label in the value that its enum does not have, with that enum's name.
+    pub fn unknown_label<'a>(&'a self, value: &'a Datum, ty: SqlType) -> Option<(&'a str, &'a str)> {
+        match (value, ty.element().unwrap_or(ty)) {
+            (Datum::Text(label), SqlType::Enum(id)) => {
+                let UserType { name, kind: UserTypeKind::Enum(labels), .. } = &**self.types.get(&id)? else {
+                    return None;
+                };
+                labels.iter().all(|known| **known != **label).then_some((name, label))
+            }
+            (Datum::Array(array), element @ (SqlType::Enum(_) | SqlType::Record(1..))) => {
+                array.items.iter().find_map(|item| self.unknown_label(item, element))
+            }
+            (Datum::Record(row), SqlType::Record(id @ 1..)) => row
+                .fields
+                .iter()
+                .zip(self.row_fields(id))
+                .find_map(|(field, (_, ty, _))| self.unknown_label(&field.value, ty)),
+            _ => None,
+        }
     }
 }

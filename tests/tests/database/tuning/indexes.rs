@@ -214,7 +214,7 @@ fn an_automatic_index_yields_to_a_change_of_type() {
     for key in ["(email)", "(lower(email))", "(total) where email = 'x'"] {
         let mut bench = Bench::with_orders();
         bench.run(&format!(
-            "create index a_orrery_0001 on orders {key}; alter table orders alter email type int using id"
+            "create index /*+ automatic */ a_orrery_0001 on orders {key}; alter table orders alter email type int using id"
         ));
         assert_eq!(bench.value(OWN), "0", "{key}");
         assert!(bench.db.check().unwrap().1.is_empty());
@@ -227,7 +227,7 @@ fn a_partitioned_index_adopts_no_automatic_one() {
     let index = "create index on whole (customer)";
     for [first, second] in [[attach, index], [index, attach]] {
         let mut bench = Bench::with_orders();
-        bench.run("create index a_orrery_0001 on orders (customer); create table whole (like orders) partition by range (id)");
+        bench.run("create index /*+ automatic */ a_orrery_0001 on orders (customer); create table whole (like orders) partition by range (id)");
         bench.run(&format!("{first}; {second}; drop index a_orrery_0001"));
         assert_eq!(bench.value("select count(*) from pg_indexes where indexdef ~ 'customer'"), "2");
     }
@@ -259,7 +259,7 @@ fn copy_from_the_client_puts_long_values_into_automatic_indexes() {
     // In the first batch, in a later one, and in the last line, which has no end.
     for long in [5001, 9000, 12_000] {
         let mut bench = Bench::with_orders();
-        bench.run("create index a_orrery_0001 on orders (email); create index b_orrery_0002 on orders (lower(email)); create index on orders ((id + 1))");
+        bench.run("create index /*+ automatic */ a_orrery_0001 on orders (email); create index /*+ automatic */ b_orrery_0002 on orders (lower(email)); create index on orders ((id + 1))");
         let line = |id| format!("{id}\t{}", "x".repeat(if id == long { 9000 } else { 1 }));
         let text = (5001..=12_000).map(line).collect::<Vec<_>>().join("\n");
         let mut copy = bench.connection.copy_in("copy orders (id, email) from stdin").unwrap();
@@ -281,7 +281,11 @@ fn an_older_snapshot_changes_the_schema_after_self_tuning() {
     ] {
         let mut bench = Bench::with_orders();
         bench.run(&format!("begin isolation level {level}; select 1"));
-        bench.db.connect().run("create index concurrently a_orrery_0001 on orders (lower(email))").unwrap();
+        bench
+            .db
+            .connect()
+            .run("create index /*+ automatic */ concurrently a_orrery_0001 on orders (lower(email))")
+            .unwrap();
         bench.db.connect().run("analyze").unwrap();
         bench.run(&format!("{ddl}; insert into orders (id, email) values (0, 'USER7@example.org')"));
         assert_eq!(bench.value(FIND), "2");

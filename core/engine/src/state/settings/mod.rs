@@ -61,6 +61,7 @@ pub struct Settings {
     pub format: FormatSettings,
     /// `enable_hashjoin` and the like: what plans may be made of.
     pub methods: Methods,
+    pub(crate) on_changed_row: OnChangedRow,
     /// `orrery.executor`
     pub(crate) executor: ExecutorChoice,
     /// `orrery.result_cache`
@@ -131,6 +132,7 @@ impl Default for Settings {
             temp_file_limit_bytes: None,
             format: FormatSettings::default(),
             methods: Methods::default(),
+            on_changed_row: OnChangedRow::Auto,
             executor: ExecutorChoice::Auto,
             result_cache: CacheMode::Auto,
             result_cache_ttl_ms: TTL_MS_DEFAULT,
@@ -355,5 +357,23 @@ impl Settings {
             keeps_types: self.is_served && !self.is_attached,
             files: Default::default(),
         }
+    }
+}
+
+/// The setting `orrery.on_changed_row`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnChangedRow {
+    /// What the release did that made the database.
+    Auto,
+    Recheck,
+    Restart,
+}
+
+impl OnChangedRow {
+    const NAMES: &[&str] = &["auto", "recheck", "restart"];
+    const ALL: [Self; 3] = [Self::Auto, Self::Recheck, Self::Restart];
+
+    pub(crate) fn restarts(self, catalog: &orrery_types::catalog::Catalog) -> bool {
+        self == Self::Restart || self == Self::Auto && catalog.predates_format_10
     }
 }

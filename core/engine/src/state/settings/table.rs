@@ -1,6 +1,7 @@
 //! The table of all settings, one row each. `docs/reference/configuration.md` lists the same settings, and a test
 //! compares the two.
 
+use super::OnChangedRow;
 use super::Settings;
 use super::setting::Context::{Session, Unlisted};
 use super::setting::Kind::{Bool, Enum, Integer, Kilobytes, Milliseconds, Real, Text};
@@ -295,6 +296,12 @@ pub(super) static TABLE: &[Setting] = &[
         .about(PLANNER, "For tests: whether optimizations for large inputs also apply to small ones.")
         .set(|s, to| to.parse(boolean).map(|on| s.methods.for_many = on))
         .show(|it| switch(it.session.methods.for_many)),
+    Setting::new("orrery.on_changed_row", "auto", Enum(OnChangedRow::NAMES))
+        .about(LOCKS, "What a READ COMMITTED statement does about a row that changed after it began.")
+        .set(|settings, to| {
+            to.one_of(OnChangedRow::NAMES).map(|at| settings.on_changed_row = OnChangedRow::ALL[at])
+        })
+        .show(|shown| text(OnChangedRow::NAMES[shown.session.on_changed_row as usize])),
     Setting::new("orrery.executor", "auto", Enum(EXECUTORS))
         .about(PLANNER, "For tests: which executor runs the plans that both can run.")
         .set(|s, to| {

@@ -9,6 +9,7 @@ mod redis_keys;
 
 use crate::state::params::Params;
 use crate::state::prepared::{Prepared, Ready};
+use crate::state::settings::OnChangedRow;
 use crate::statement::hooks::{FastAdmission, FastStatement, PlannedStatement, StatementHooks, Work};
 use crate::statement::result::{Execution, Tag};
 use crate::statement::run::Running;
@@ -84,7 +85,14 @@ async fn run(
         Box::pin(change_log::find(running, &query, ready, params.values(), table, &mut logged)).await?;
     }
     let log = txn.log_deletes(catalog.tables.values().map(|it| it.tree).collect())?;
-    running.change(statement, ready, params.values()).await?;
+    // A row that was deleted and inserted again during a wait is the same row to ERASE, and only a restart finds it.
+    let setting = std::mem::replace(
+        &mut Arc::make_mut(&mut running.state.settings).on_changed_row,
+        OnChangedRow::Restart,
+    );
+    let deleted = running.change(statement, ready, params.values()).await;
+    Arc::make_mut(&mut running.state.settings).on_changed_row = setting;
+    deleted?;
     for key in log.take() {
         versions.entry(key).or_default();
     }

@@ -9,10 +9,12 @@ use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, RowLock, TableLock, T
 use orrery_base::{Cx, Error, Result, SqlState, TreeId, injected_bug, probe};
 use orrery_exec::incremental::{Evaluator, Group, Groups, damaged};
 use orrery_exec::{ExecContext, Query};
+use orrery_plan::incremental::IncrementalQuery;
 use orrery_sql::ddl::Ddl;
 use orrery_store::{Txn, read_rows};
-use orrery_types::catalog::trees::TABLES;
-use orrery_types::catalog::{Catalog, Table};
+use orrery_types::SqlType;
+use orrery_types::catalog::trees::{TABLES, TYPES};
+use orrery_types::catalog::{Catalog, Table, UserType, UserTypeKind, codec};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy)]
@@ -31,6 +33,9 @@ pub(crate) async fn before_ddl(
     catalog: &Catalog,
     ddl: &Ddl,
 ) -> Result<()> {
+    if let Ddl::AlterType(changed) = ddl {
+        return follow_new_label(cx, txn, catalog, changed).await;
+    }
     let chunks = ddl.expired_chunks(catalog);
     let hypertables: BTreeSet<TreeId> = match ddl {
         Ddl::Truncate { tables, .. } => {
@@ -62,9 +67,68 @@ pub(crate) async fn before_ddl(
         } else {
             let (query, context) =
                 (&*orrery_sql::maintain::of_view(catalog, view)?, &super::neutral(context));
+            require_same_labels(cx, txn, catalog, query).await?;
             groups
                 .add(Evaluator { cx, context, query, bytes_max: db.store.memory_bytes() / 8 }, &chunks)
                 .await?;
+        }
+    }
+    Ok(())
+}
+
+fn ranked_types(query: &IncrementalQuery) -> impl Iterator<Item = SqlType> {
+    query.aggregates.iter().flat_map(|aggregate| aggregate.ranked).flatten()
+}
+
+/// The states of `min`, `max`, `first` and `last` hold the places of labels, which a new label in front moves. Errors: 0A000, 40001.
+async fn follow_new_label(cx: &Cx, txn: &Txn, catalog: &Catalog, changed: &UserType) -> Result<()> {
+    let before = catalog.types.get(&changed.id).map(|ty| &ty.kind);
+    let (Some(UserTypeKind::Enum(old)), UserTypeKind::Enum(new)) = (before, &changed.kind) else {
+        return Ok(());
+    };
+    let Some(place) = old.iter().zip(new).position(|(old, new)| old != new) else { return Ok(()) };
+    assert_eq!(old[place..], new[place + 1..], "one label is added");
+    let ty = SqlType::Enum(changed.id);
+    for view in Vec::from_iter(catalog.maintained_views().filter(|view| view.is_continuous())) {
+        let query = orrery_sql::maintain::of_view(catalog, view)?;
+        let holders = Vec::from_iter(
+            ranked_types(&query).filter(|ranked| catalog.enums_in(*ranked).contains(&changed.id)),
+        );
+        let groups = ExpiredGroups::of(cx, txn, view)?;
+        if holders.is_empty() || !groups.lock(view).await? {
+            continue;
+        }
+        require_same_labels(cx, txn, catalog, &query).await?;
+        let mut unread = ExpiredGroups::all();
+        while let some = groups.next(&mut unread).await?
+            && !some.is_empty()
+        {
+            if holders.iter().any(|holder| *holder != ty) {
+                return Err(Error::unsupported(format!(
+                    "moving the labels by which continuous aggregate \"{}\" has ordered arrays or rows",
+                    view.name
+                ))
+                .with_hint("Add the label at the end."));
+            }
+            for (key, mut group) in some {
+                group.shift_ranks(&query, ty, place as i32)?;
+                txn.put(groups.tree, &stored_key(&key), &group.to_bytes())?;
+            }
+            txn.spill_writes(cx).await?;
+        }
+    }
+    Ok(())
+}
+
+/// The stored places are those of the newest labels. Errors: 40001 if the statement was bound under others.
+async fn require_same_labels(cx: &Cx, txn: &Txn, catalog: &Catalog, query: &IncrementalQuery) -> Result<()> {
+    for id in Vec::from_iter(ranked_types(query).flat_map(|ty| catalog.enums_in(ty))) {
+        let newest = kv::value_of(cx, txn, TYPES, &id.to_be_bytes(), ReadMode::Current).await?;
+        if newest != catalog.types.get(&id).map(|ty| codec::encode_type(ty)) {
+            return Err(Error::new(
+                SqlState::SERIALIZATION_FAILURE,
+                "could not serialize access due to a concurrent schema change",
+            ));
         }
     }
     Ok(())

@@ -188,10 +188,7 @@ impl<'a> SessionHost<'a> {
     /// A handler can read an error, so it must look as the client would see it.
     fn shown(&self, error: Error) -> Error {
         let error = privileges::redacted(&self.running.scope.own, error);
-        shown_error(match &self.running.state.temporary {
-            Some(temporary) => temporary.shown_error(error),
-            None => error,
-        })
+        shown_error(error)
     }
 }
 
@@ -295,7 +292,7 @@ impl Host for SessionHost<'_> {
             self.running.scope.calls.loop_query = Some(rest.clone());
             let output = self.execute(statement, values, from).await;
             self.running.scope.calls.loop_query = None;
-            Ok((output?, rest.is_paused().then_some(rest as QueryHandle)))
+            Ok((output?, rest.is_paused_and(|_| true).then_some(rest as QueryHandle)))
         })
     }
 
@@ -353,7 +350,7 @@ impl Host for SessionHost<'_> {
             if self.may_commit && self.subtransactions.is_empty() {
                 // Loops go on in the next transaction, and cursors do not.
                 self.running.state.cursors.close_unheld();
-                self.running.finish_open_queries().await?;
+                self.running.finish_open_queries(None).await?;
             }
             self.update_block();
             let Running { session, cx, state, scope, .. } = &mut self.running;

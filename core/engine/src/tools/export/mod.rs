@@ -147,6 +147,19 @@ impl Script<'_> {
             .filter(|id| !late.contains(id));
         self.make(&Vec::from_iter(BTreeSet::from_iter(early.copied())));
         self.make(&self.lasting_tables().iter().map(|it| it.id.0).collect::<Vec<_>>());
+        // A row may name a view or a function, which must exist by then.
+        if self
+            .lasting_tables()
+            .iter()
+            .flat_map(|table| table.visible())
+            .any(|(_, column)| catalog.names_objects(column.ty))
+            && !catalog.views.values().any(|view| self.is_in_cycle(view))
+        {
+            let views = catalog.views.values().chain(catalog.materialized.values()).map(|view| view.id);
+            self.make(&Vec::from_iter(
+                views.chain(catalog.functions.keys().chain(catalog.types.keys()).copied()),
+            ));
+        }
     }
 
     /// Views, and the types and functions that need a relation.

@@ -74,7 +74,7 @@ impl Script<'_> {
         replacements
     }
 
-    fn is_in_cycle(&self, view: &View) -> bool {
+    pub(super) fn is_in_cycle(&self, view: &View) -> bool {
         // Only OR REPLACE closes a cycle, by naming an object that is not older than the view.
         let mut open = Vec::from_iter(view.depends.iter().filter(|id| **id >= view.id));
         let mut reached = BTreeSet::new();

@@ -226,7 +226,12 @@ pub(crate) fn create_index(catalog: &Catalog, table: &Table, index: &Index) -> S
         "btree" => String::new(),
         name => format!("USING {name} "),
     };
-    let mut text = format!("CREATE {unique}INDEX {shown} ON {on} {method}({})", list(keys));
+    let hint = if index.is_automatic() {
+        format!("{} ", orrery_types::catalog::IndexOrigin::HINT)
+    } else {
+        String::new()
+    };
+    let mut text = format!("CREATE {unique}INDEX {hint}{shown} ON {on} {method}({})", list(keys));
     if !index.include.is_empty() {
         text.push_str(&format!(" INCLUDE ({})", columns(table, &index.include)));
     }

@@ -1,6 +1,7 @@
 //! Compiles INSERT, UPDATE, DELETE and row locks. The registers that they return are what RETURNING reads.
 
 use orrery_plan::WriteEffects;
+use orrery_plan::logical::RowMark;
 use std::sync::Arc;
 
 use orrery_base::kv::RowLock;
@@ -118,16 +119,19 @@ impl Compiler<'_> {
     }
 
     pub(super) fn lock_rows(&mut self, (input, below): Compiled, op: &Op) -> Option<Compiled> {
-        let Op::LockRows { table, members: None, columns, recheck, can_recheck, lock, wait, .. } = op else {
-            return None;
-        };
+        let Op::LockRows { marks, columns, recheck, is_simple, .. } = op else { return None };
+        let [RowMark { table, members: None, lock, wait, .. }] = marks.as_slice() else { return None };
         // The newest version of a row would show the statement's own change.
         if self.is_write {
             return None;
         }
         let row = self.slots(encode::types(table).into_iter());
-        let output: Vec<Slot> = columns.iter().map(|it| row.get(*it).copied()).collect::<Option<_>>()?;
-        let recheck = (*can_recheck && *lock != RowLock::KeyShare).then(|| Recheck(recheck.clone()));
+        let output = if *is_simple {
+            columns.iter().map(|&ordinal| row[ordinal]).collect()
+        } else {
+            below[..columns.len()].to_vec()
+        };
+        let recheck = (*is_simple && *lock != RowLock::KeyShare).then(|| Recheck(recheck.clone()));
         let target = Target {
             key: *below.last()?,
             row,

@@ -105,6 +105,7 @@ static NUMBER: Scalar = typed_entry("number by name", &[SqlType::Unknown; 4], Sq
 impl Binder<'_> {
     /// Errors: 42883, and those of the names in its arguments.
     pub(crate) fn privilege_call(&mut self, name: &Name, mut args: Vec<Located>, at: u32) -> Result<Expr> {
+        self.record_catalog_read();
         let types: Vec<SqlType> = args.iter().map(|it| it.0.ty()).collect();
         let wrong = || no_function(&name.text, &types, at);
         let subject = Subject::of(&name.text).ok_or_else(wrong)?;

@@ -6,9 +6,10 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{
     Name, Objects, PublicationChange, PublicationMember, PublicationStatement, PublicationTable,
 };
+use orrery_types::catalog::Table;
+use orrery_types::catalog::TableOperation;
 use orrery_types::catalog::access::{DATABASE, ObjectKind, PUBLIC_SCHEMA, Privileges, RoleId};
 use orrery_types::catalog::publications::{ListedTable, Operations, Publication};
-use orrery_types::catalog::{Table, is_temporary};
 use orrery_types::names;
 use orrery_types::text::parse_bool;
 use std::collections::BTreeSet;
@@ -182,11 +183,7 @@ impl Edit<'_> {
     fn listed(&self, table: &Arc<Table>, named: &PublicationTable) -> Result<ListedTable> {
         let catalog = self.catalog;
         catalog.require_owner(table.id.0)?;
-        if is_temporary(&table.name)
-            || table.declared.is_unlogged
-            || catalog.materialized.contains_key(&table.id.0)
-            || catalog.hypertable_of(table).is_some()
-        {
+        if !catalog.supports(table, TableOperation::Publish) {
             return Err(unpublishable(&table.name));
         }
         Ok(ListedTable {

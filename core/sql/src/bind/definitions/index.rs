@@ -7,13 +7,17 @@ use crate::bind::definitions::ddl::is_taken;
 use crate::bind::expressions::collations;
 use crate::bind::expressions::names;
 use crate::bind::stored::{Place, print};
+use crate::candidates::{is_named_as_candidate, takes_every_row};
 use crate::ddl::{Ddl, NewIndex};
 use crate::system::{oids, operator_classes};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{self, IndexKey};
 use orrery_types::SqlType;
+use orrery_types::catalog::codec::implied_origin;
 use orrery_types::catalog::declared::DeclaredKey;
-use orrery_types::catalog::{Catalog, Column, Definition, Index, IndexColumn, Table};
+use orrery_types::catalog::{
+    Catalog, CatalogFormat, Column, Definition, Index, IndexColumn, IndexOrigin, Table,
+};
 use std::sync::Arc;
 
 impl DdlBinder<'_, '_> {
@@ -34,7 +38,8 @@ impl DdlBinder<'_, '_> {
         if let Some(placeholder) = &create.placeholder {
             return self.create_placeholder_index(&table, name.as_ref(), placeholder);
         }
-        let index = self.new_index(&table, name.as_ref(), create)?;
+        let mut index = self.new_index(&table, name.as_ref(), create)?;
+        index.origin = self.origin_of(&table, &index, create.origin);
         let mut all = vec![(table.clone(), index)];
         if !table.is_partitioned() {
             return Ok(Ddl::CreateIndex(all));
@@ -52,6 +57,19 @@ impl DdlBinder<'_, '_> {
             }
         }
         Ok(Ddl::CreateIndex(all))
+    }
+
+    fn origin_of(&self, table: &Table, index: &NewIndex, asked: IndexOrigin) -> IndexOrigin {
+        let (table, index) = as_made(table, index);
+        let table = Arc::new(table);
+        let is_asked = asked == IndexOrigin::Tuning
+            || implied_origin(&index) == IndexOrigin::Tuning
+                && is_named_as_candidate(self.catalog, &table, &index);
+        if is_asked && takes_every_row(self.catalog, &table, &index) {
+            IndexOrigin::Tuning
+        } else {
+            IndexOrigin::User
+        }
     }
 
     /// An index of a method that is not built. Errors: 42703.
@@ -221,7 +239,7 @@ pub(crate) fn hidden(
 pub(crate) fn as_made(table: &Table, index: &NewIndex) -> (Table, Index) {
     let mut with = table.clone();
     with.columns.extend(index.hidden.iter().cloned());
-    (with, index.clone().into_index(table.tree))
+    (with, index.clone().into_index(table.tree, CatalogFormat::NEWEST))
 }
 
 fn key_at(key: &IndexKey) -> u32 {

@@ -7,6 +7,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_parse::Parsed;
 use orrery_parse::ast::{self, InsertSource, Name};
 use orrery_plan::Field;
+use orrery_types::catalog::TableOperation;
 use orrery_types::catalog::{Catalog, Table, ViewColumn};
 use orrery_types::names;
 use std::sync::Arc;
@@ -98,7 +99,7 @@ impl DdlBinder<'_, '_> {
     ) -> Result<Ddl> {
         let named = self.names.with_descendants(names)?;
         let tables = crate::bind::definitions::foreign_key::truncated(self.catalog, named, cascade)?;
-        let is_one = |table: &&Arc<Table>| self.catalog.materialized.contains_key(&table.id.0);
+        let is_one = |table: &&Arc<Table>| !self.catalog.supports(table, TableOperation::Write);
         if let Some(table) = tables.iter().find(is_one) {
             let message = format!("\"{}\" is not a table", names::last(&table.name));
             let at = names.first().map_or(0, |name| name.0.at);
@@ -114,7 +115,7 @@ pub(crate) fn is_materialized(catalog: &Catalog, stored: &str) -> bool {
 
 /// Errors: 42809 for a change of a materialized view.
 pub(crate) fn refuse_change(catalog: &Catalog, table: &Table, name: &Name) -> Result<()> {
-    if !catalog.materialized.contains_key(&table.id.0) {
+    if catalog.supports(table, TableOperation::Write) {
         return Ok(());
     }
     let message = format!("cannot change materialized view \"{}\"", name.own().text);

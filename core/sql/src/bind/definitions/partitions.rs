@@ -46,7 +46,9 @@ impl DdlBinder<'_, '_> {
                     _ => self.partition_expr(table, tree, place + 1)?,
                 },
             };
-            if matches!(key.ty, SqlType::Enum(_) | SqlType::Record(_)) {
+            if matches!(key.ty, SqlType::Enum(_) | SqlType::Record(_))
+                || key.is_column && key.ty.element().is_none() && key.ty.named_objects().is_some()
+            {
                 return Err(Error::unsupported(format!("partition key of type {}", key.ty.name())).at(*at));
             }
             for column in table.columns.iter().filter(|it| key.expression.reads(&it.name)) {

@@ -2,15 +2,14 @@
 
 use crate::bind::definitions::DdlBinder;
 use crate::ddl::Ddl;
-use orrery_base::{Error, Result, SqlState};
-use orrery_parse::ast::{self, Name};
+use orrery_base::{Error, Result};
+use orrery_parse::ast;
 use orrery_types::catalog::{Catalog, Table, is_temporary};
 use orrery_types::names;
 use std::sync::Arc;
 
 impl DdlBinder<'_, '_> {
-    /// CREATE TABLE with its names as they are stored: those of what belongs to the table begin as its own does. Errors: 42939
-    /// for a name that only a temporary table may have, 3F000.
+    /// CREATE TABLE with its names as they are stored: those of what belongs to the table begin as its own does. Errors: 3F000.
     pub(crate) fn new_table(&mut self, create: &ast::CreateTable) -> Result<Ddl> {
         if !create.likes.is_empty() {
             let mut ddl = self.new_table(&self.without_likes(create)?)?;
@@ -57,13 +56,4 @@ pub(crate) fn descendants(catalog: &Catalog, table: &Table) -> Vec<Arc<Table>> {
     let mut all = catalog.descendants(table);
     all.retain(|table| is_visible(catalog, table));
     all
-}
-
-/// Errors: 42939.
-pub(crate) fn refuse_reserved(name: &Name) -> Result<()> {
-    if is_temporary(&name.text) {
-        let message = format!("unacceptable relation name \"{}\"", name.text);
-        return Err(Error::new(SqlState::RESERVED_NAME, message).at(name.at));
-    }
-    Ok(())
 }

@@ -14,7 +14,7 @@ use orrery_parse::ast::{self, Name, NewType, TypeName};
 use orrery_types::catalog::{Check, Column, Definition, Domain, UserType, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::{Span, TextBacked, UserSpan};
-use orrery_types::{Reg, SqlType, names};
+use orrery_types::{SqlType, names};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -131,9 +131,7 @@ impl DdlBinder<'_, '_> {
     /// Errors: 0A000 for a type whose values cannot be stored.
     pub(crate) fn refuse_row_type(&self, ty: SqlType, at: u32) -> Result<()> {
         match ty.element().unwrap_or(ty) {
-            _ if ty.is_vector() || matches!(ty, SqlType::Reg(kind) if kind != Reg::Oid) => {
-                Err(Error::unsupported(format!("column of type {}", ty.name())).at(at))
-            }
+            _ if ty.is_vector() => Err(Error::unsupported(format!("column of type {}", ty.name())).at(at)),
             SqlType::Record(id)
                 if self
                     .catalog

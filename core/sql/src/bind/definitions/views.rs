@@ -110,7 +110,7 @@ pub(crate) fn column_places(view: &View, fields: &[Field]) -> Result<Vec<usize>>
     let stored = |ty: SqlType| match ty {
         SqlType::Reg(_) => SqlType::Int8,
         _ if ty.is_vector() => ty.base(),
-        _ => ty,
+        _ => ty.as_numbers(),
     };
     for column in &view.columns {
         let is_it = |field: &Field| field.name == column.inner_name && stored(field.ty) == stored(column.ty);

@@ -235,6 +235,7 @@ impl ExprBinder<'_, '_> {
             let element = match input.ty() {
                 SqlType::Unknown => SqlType::Text,
                 VECTOR if op == "@@" => QUERY,
+                ty @ SqlType::Reg(_) if matches!(array, Expr::Literal { .. }) => ty,
                 ty => ty.base(),
             };
             let ty = element.array().ok_or_else(|| Error::unsupported("ANY of an array of arrays").at(at))?;
@@ -406,7 +407,11 @@ fn element_of(catalog: &Catalog, function: &Scalar, args: &[Located]) -> Option<
     if strict && elements.iter().any(|it| it.0 != first) {
         return None;
     }
-    common_type(catalog, "ARRAY", &elements).ok().map(|ty| ty.base())
+    // Beside `regclass` or the like, a literal holds names.
+    let named = args.iter().find_map(|(arg, _)| arg.ty().named_objects()).map(SqlType::Reg);
+    common_type(catalog, "ARRAY", &elements)
+        .ok()
+        .map(|ty| named.filter(|_| ty == SqlType::Int8).unwrap_or(ty.base()))
 }
 
 /// Which bounds a slice has (bits), and how many subscripts.

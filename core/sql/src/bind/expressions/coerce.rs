@@ -142,6 +142,21 @@ impl Binder<'_> {
             let plain = self.plain_reg(expr, kind, target)?;
             return self.coerce(plain, target, context, at);
         }
+        if let Some(kind) =
+            target.named_objects().filter(|_| !matches!(expr, Expr::Literal { value: Datum::Null, .. }))
+        {
+            return self.coerce_reg_array(expr, kind, context, at);
+        }
+        if let Some(kind) = from.named_objects() {
+            let plain = self.plain_reg_array(expr, kind, target)?;
+            return self.coerce(plain, target, context, at);
+        }
+        if matches!(from.element().unwrap_or(from), SqlType::Record(_))
+            && target.base() == SqlType::Text
+            && let Some(row) = self.with_names(&expr)?
+        {
+            return self.convert(row, target, context, at);
+        }
         if let SqlType::Record(id @ 1..) = target {
             return self.coerce_row(expr, id, context, at);
         }
@@ -175,6 +190,12 @@ impl Binder<'_> {
             let explicit = context == CastContext::Explicit;
             return self.fold(Expr::Cast { input: Box::new(plain), ty: target, explicit, position: at });
         }
+        self.convert_plain(expr, target, context, at)
+    }
+
+    /// The target needs neither the catalog nor a modifier of its own kind.
+    fn convert_plain(&mut self, expr: Expr, target: SqlType, context: CastContext, at: u32) -> Result<Expr> {
+        let from = expr.ty();
         match expr {
             Expr::Literal { value: Datum::Null, .. } => Ok(Expr::Literal { value: Datum::Null, ty: target }),
             Expr::Literal { value: Datum::Text(value), ty: SqlType::Unknown } => {

@@ -1,6 +1,7 @@
 //! Row values: `ROW(…)`, a table's name as a value, fields. A row value says at run time what it is made of; here its fields'
 //! names and types are known, if they can be.
 
+use super::object_names::with_numbers;
 use crate::bind::binder::Binder;
 use crate::bind::expressions::comparable::is_enum;
 use crate::bind::expressions::enums::labels;
@@ -476,7 +477,7 @@ impl Binder<'_> {
             ty: SqlType::Record(id),
             position: at,
         };
-        self.coerce_row(row, id, CastContext::Explicit, at)
+        self.coerce_row(with_numbers(self.catalog, row, SqlType::Record(id))?, id, CastContext::Explicit, at)
     }
 
     /// The text of an array, or an array of texts, as an array of a user's type. Errors: 22P02, and what an element's text gives.
@@ -510,7 +511,7 @@ impl Binder<'_> {
 
     /// What users get of row values: their texts.
     pub(crate) fn shown(&mut self, expr: Expr) -> Result<Expr> {
-        match self.shown_as(expr.ty()) {
+        match self.shown_as(&expr, expr.ty()) {
             Some(shown) => self.coerce(expr, shown, CastContext::Explicit, 0),
             None => Ok(expr),
         }
@@ -520,8 +521,8 @@ impl Binder<'_> {
     pub(crate) fn show_rows(&mut self, query: &mut orrery_plan::logical::Query) -> Result<()> {
         let mut exprs = Vec::new();
         for (output, field) in query.output.iter_mut().zip(&mut query.fields) {
-            if let Some(shown) = self.shown_as(field.ty) {
-                let value = self.column_expr(*output);
+            let value = self.column_expr(*output);
+            if let Some(shown) = self.shown_as(&value, field.ty) {
                 let value = self.shown(value)?;
                 field.ty = shown;
                 *output = self.column(shown);
@@ -537,14 +538,20 @@ impl Binder<'_> {
     }
 
     /// As what users get values of types that only the binder knows.
-    fn shown_as(&self, ty: SqlType) -> Option<SqlType> {
+    fn shown_as(&self, value: &Expr, ty: SqlType) -> Option<SqlType> {
         // A routine takes values as they are.
         if self.shared.called.is_some() {
             return None;
         }
         let keeps_types = self.reading.keeps_types;
+        let has_names = |fields: Shape| fields.iter().any(|(_, ty)| self.catalog.names_objects(*ty));
         match ty.element().unwrap_or(ty) {
             SqlType::VOID => Some(SqlType::Text),
+            SqlType::Record(_)
+                if self.catalog.names_objects(ty) || self.shape_of(value).is_some_and(has_names) =>
+            {
+                Some(SqlType::Text)
+            }
             // The row of a function's OUT parameters has no type in the catalog.
             SqlType::Record(id)
                 if keeps_types
@@ -557,6 +564,7 @@ impl Binder<'_> {
             SqlType::Enum(_) | SqlType::Reg(Reg::Oid) if keeps_types => None,
             SqlType::Record(_) | SqlType::Enum(_) => Some(SqlType::Text),
             SqlType::Reg(Reg::Oid) => Some(SqlType::Int8),
+            SqlType::Reg(_) if ty.element().is_some() => SqlType::Text.array(),
             SqlType::Reg(_) => Some(SqlType::Text),
             _ => None,
         }
@@ -608,7 +616,7 @@ pub(crate) fn field_domains(catalog: &Catalog, id: u32) -> Vec<Option<Arc<UserTy
 pub(crate) fn read_text(catalog: &Catalog, text: Expr, ty: SqlType, at: u32) -> Result<Expr> {
     let value = made_of(catalog, ty).map_err(|error| error.at(at))?;
     let of = Expr::Literal { ty: value.natural_type(), value };
-    Ok(Expr::Call { function: &records::READ, args: vec![text, of], ty, position: at })
+    with_numbers(catalog, Expr::Call { function: &records::READ, args: vec![text, of], ty, position: at }, ty)
 }
 
 /// See [`records::READ`].
@@ -627,6 +635,8 @@ fn made_of(catalog: &Catalog, ty: SqlType) -> Result<Datum> {
             }
             Datum::Array(ArrayValue::of(SqlType::Text, items).into())
         }
+        // `with_numbers` looks it up afterwards.
+        _ if ty.named_objects().is_some() => Datum::Int8(SqlType::Text.code()),
         plain => Datum::Int8(plain.code()),
     })
 }
@@ -636,7 +646,7 @@ fn row_made_of(catalog: &Catalog, id: u32) -> Result<Datum> {
     Ok(row_of(shape.into_iter().map(|(name, ty)| Ok((name, made_of(catalog, ty)?))).collect::<Result<_>>()?))
 }
 
-fn row_of(parts: Vec<(String, Datum)>) -> Datum {
+pub(super) fn row_of(parts: Vec<(String, Datum)>) -> Datum {
     let field = |(name, value): (String, Datum)| Field { name: name.into(), ty: value.natural_type(), value };
     Datum::Record(RecordValue { fields: parts.into_iter().map(field).collect() }.into())
 }

@@ -199,14 +199,7 @@ impl ExprBinder<'_, '_> {
 
     fn cast(&mut self, input: &ast::Expr, ty: SqlType, at: u32) -> Result<Expr> {
         let at_input = location(input);
-        if ty.element().unwrap_or(ty).base() == SqlType::Text
-            && let Some(names) = self.names_of_objects(input)?
-        {
-            return self.binder.coerce(names, ty, CastContext::Explicit, at);
-        }
-        let ty = if matches!(ty, SqlType::Array(it) if it.reg().is_some())
-            || ty == SqlType::Array(Element::OID) && !self.binder.has_catalog_types()
-        {
+        let ty = if ty == SqlType::Array(Element::OID) && !self.binder.has_catalog_types() {
             ty.base()
         } else {
             ty

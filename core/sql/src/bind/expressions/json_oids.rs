@@ -11,6 +11,7 @@ fn text_type(ty: SqlType) -> Option<SqlType> {
     match ty {
         SqlType::Reg(_) => Some(SqlType::Text),
         SqlType::Array(Element::OID | Element::OID_VECTOR) => SqlType::Text.array(),
+        SqlType::Array(element) if element.reg().is_some() => SqlType::Text.array(),
         _ => None,
     }
 }
@@ -42,12 +43,19 @@ impl Binder<'_> {
         mut args: Vec<Located>,
     ) -> Result<Vec<Located>> {
         let first = match function {
-            "concat" => 0,
+            "concat" | "array_to_string" => 0,
             "concat_ws" | "format" => 1,
             _ => return Ok(args),
         };
-        for (arg, _) in args.iter_mut().skip(first).filter(|it| matches!(it.0.ty(), SqlType::Reg(_))) {
-            *arg = self.coerce(arg.clone(), SqlType::Text, CastContext::Explicit, 0)?;
+        for (arg, _) in args.iter_mut().skip(first) {
+            if arg.ty().named_objects().is_none()
+                && let Some(rows) = self.with_names(arg)?
+            {
+                *arg = rows;
+            }
+            if let Some(ty) = text_type(arg.ty()).filter(|_| arg.ty().named_objects().is_some()) {
+                *arg = self.coerce(arg.clone(), ty, CastContext::Explicit, 0)?;
+            }
         }
         Ok(args)
     }
@@ -58,7 +66,7 @@ impl Binder<'_> {
         }
         let shape = matches!(value.ty(), SqlType::Record(_)).then(|| self.shape_of(&value)).flatten();
         let Some(shape) = shape.filter(|all| all.iter().any(|it| text_type(it.1).is_some())) else {
-            return Ok(value);
+            return Ok(self.with_names(&value)?.unwrap_or(value));
         };
         self.shared.limits.check_copies(&value, shape.len() + 1, 0)?;
         let (shared, ty, mut fields) = (self.share(&mut value), SqlType::Record(0), Vec::new());

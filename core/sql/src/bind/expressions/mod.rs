@@ -16,6 +16,7 @@ mod json_oids;
 pub(crate) mod lists;
 pub(crate) mod logical_types;
 pub(crate) mod names;
+pub(super) mod object_names;
 pub(crate) mod overloads;
 pub(crate) mod params;
 pub(crate) mod plain_calls;

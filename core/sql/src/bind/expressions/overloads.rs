@@ -357,6 +357,10 @@ fn taken_as(parameter: ValueType, given: SqlType) -> Option<SqlType> {
         _ => true,
     };
     match parameter {
+        // A text is implicitly a `regclass`, and as with `name` that is no exact match.
+        ValueType::Plain(SqlType::Reg(orrery_types::Reg::Class)) if given.base() == SqlType::Text => {
+            Some(SqlType::Name)
+        }
         ValueType::Plain(ty) | ValueType::Domain(ty, _) => same_row(ty).then(|| ty.base()),
         ValueType::Pseudo(pseudo) => match (pseudo, given) {
             (Pseudo::Void | Pseudo::Trigger, _) => None,

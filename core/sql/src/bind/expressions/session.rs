@@ -49,7 +49,7 @@ impl NameResolver<'_> {
             ("current_schemas", [Expr::Literal { value: Datum::Bool(implicit), .. }]) => {
                 let mut names: Vec<String> = Vec::new();
                 if let (true, Some(prefix)) = (*implicit, &self.catalog.temporary) {
-                    names.push(prefix.trim_end_matches('.').to_owned());
+                    names.push(prefix.trim_matches('\0').to_owned());
                 }
                 if *implicit {
                     names.push("pg_catalog".to_owned());

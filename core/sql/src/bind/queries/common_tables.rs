@@ -61,7 +61,7 @@ impl Binder<'_> {
         if self.shared.with.uses.add(&definition.query) > 1
             && (is_volatile(&query.root) || subqueries.any(|subquery| is_volatile(&subquery.root)))
         {
-            self.compute_once_next_time(definition)?;
+            self.compute_once_next_time(definition, is_volatile(&query.root))?;
         }
         rename_fields(&mut query, &definition.name, &definition.columns)?;
         Ok(query)
@@ -79,14 +79,19 @@ impl Binder<'_> {
     }
 
     /// Errors: 0A000, after which the statement is bound again if that can help.
-    fn compute_once_next_time(&self, definition: &CommonTable) -> Result<()> {
+    fn compute_once_next_time(&self, definition: &CommonTable, is_volatile_itself: bool) -> Result<()> {
         let uses = &self.shared.with.uses;
         if self.shared.with.own.iter().any(|own| Arc::ptr_eq(own, &definition.query)) {
             uses.repeat(&definition.query);
             return Err(used_twice(definition));
         }
         if self.is_correlated(definition) {
-            return Ok(());
+            // Nothing computes it once for each outer row. Released programs may use one whose volatile part is a subquery or a SQL function.
+            return if is_volatile_itself && !uses.functions.calls_any() {
+                Err(used_twice(definition))
+            } else {
+                Ok(())
+            };
         }
         let is_news = match self.calls.last() {
             // Each call computes the rows anew.
@@ -129,11 +134,7 @@ impl Binder<'_> {
             .cte_query(position, definition.name.at);
         let query = bound.map_err(|error| match error.code() {
             SqlState::UNDEFINED_COLUMN | SqlState::UNDEFINED_TABLE => {
-                // A query that is volatile by itself is refused before any function stops being inlined.
-                let uses = &self.shared.with.uses;
-                uses.correlated
-                    .borrow_mut()
-                    .extend(uses.functions.calls_any().then(|| self.cte_name(definition)));
+                self.shared.with.uses.correlated.borrow_mut().push(self.cte_name(definition));
                 used_twice(definition)
             }
             _ => error,

@@ -12,7 +12,7 @@ use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind, Locking, Name, OrderItem, Select, SelectItem, SetExpr, TableExpr};
 use orrery_plan::ROW_KEY;
 use orrery_plan::Returning;
-use orrery_plan::logical::{LockRows, Logical, LogicalKey, Query};
+use orrery_plan::logical::{LockRows, Logical, LogicalKey, Query, RowMark};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use std::rc::Rc;
@@ -34,10 +34,11 @@ impl Binder<'_> {
     ) -> Result<(Query, Rc<Scope>)> {
         let [lock, ..] = locks else { return Err(Error::internal("no row locking clause")) };
         let SetExpr::Select(select) = body else { return refuse(lock, "anything but a SELECT") };
-        let is_simple = !is_cursor && !self.shared.keys.marks.wants_more() && self.is_one_table(&select.from);
+        let is_one_table =
+            !is_cursor && !self.shared.keys.marks.wants_more() && self.is_one_table(&select.from);
         let keys: Option<Vec<_>> =
             order_by.iter().map(|it| Some((sort_key(&it.expr, &select.items)?, it))).collect();
-        let Some(keys) = keys.filter(|_| is_simple) else {
+        let Some(keys) = keys.filter(|_| is_one_table) else {
             return self.locked_many(select, order_by, locks, is_cursor);
         };
         let Select { distinct, distinct_on, items, from, filter, group_by, having, windows, .. } = &**select;
@@ -87,20 +88,23 @@ impl Binder<'_> {
         conditions.retain(|it| it.effect_count() == 0 || it.has_columns());
         let is_of_row =
             |it: &Expr| it.effect_count() == 0 && !it.any(&mut |it| matches!(it, Expr::Subquery { .. }));
-        let can_recheck = conditions.iter().all(is_of_row);
+        let is_simple = conditions.iter().all(is_of_row);
         root = Logical::LockRows {
             input: Box::new(root),
             rows: LockRows {
-                members: None,
-                table: table.clone(),
+                marks: vec![RowMark {
+                    table: table.clone(),
+                    members: None,
+                    key,
+                    lock: lock.lock,
+                    wait: lock.wait,
+                }],
                 old: scope.ids.clone(),
-                key,
                 columns: locked.ids.clone(),
-                lock: lock.lock,
-                wait: lock.wait,
-                can_recheck,
+                row_recheck: None,
+                is_simple,
             },
-            recheck: Expr::conjunction(conditions).filter(|_| can_recheck).map(moved),
+            recheck: Expr::conjunction(conditions).filter(|_| is_simple).map(moved),
         };
         let Returning { exprs, fields, types } =
             child.unshown_items(&locked.scope, items).map_err(|error| {

@@ -199,7 +199,10 @@ impl Binder<'_> {
         if let SqlType::Record(id) = ty {
             return self.inner_row(found, base, id, at);
         }
-        if is_json(ty) || matches!(ty.element().unwrap_or(ty), SqlType::Enum(_)) {
+        if is_json(ty)
+            || ty.named_objects().is_some()
+            || matches!(ty.element().unwrap_or(ty), SqlType::Enum(_))
+        {
             return self.coerce(found, ty, CastContext::Explicit, at);
         }
         let cast = |input, ty| Expr::Cast { input: Box::new(input), ty, explicit: false, position: at };

@@ -1,8 +1,8 @@
 //! Keys of rows beside a query's own columns: for row locks over more than one plain table (joins, views, queries in FROM), and for
 //! cursors, whose rows `WHERE CURRENT OF` changes. The tables are found while FROM is bound, and each gives its rows' keys as a column more.
 //!
-//! Rows are locked after ORDER BY and before LIMIT. One that another transaction changed meanwhile cannot be judged by itself here: under
-//! READ COMMITTED the statement begins anew, with the locks that it has.
+//! Rows are locked after ORDER BY and before LIMIT. One that another transaction changed meanwhile is judged again by
+//! [`orrery_plan::recheck`].
 
 use crate::bind::binder::Binder;
 use crate::bind::queries::locking::{combined, refuse};
@@ -18,7 +18,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Locking, Name, OrderItem, RowKeys, Select, SetExpr, TableExpr};
 use orrery_plan::Field;
-use orrery_plan::logical::{ColumnId, LockRows, Logical, Query};
+use orrery_plan::logical::{ColumnId, LockRows, Logical, Query, RowMark};
 use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
 use orrery_types::key::KeyReader;
@@ -145,12 +145,20 @@ impl Binder<'_> {
             exprs = own;
             root = *input;
         }
-        for Marked { table, key, lock, members } in &self.shared.keys.marks.found[count..] {
-            let Some((lock, wait)) = *lock else { continue };
+        let marks = Vec::from_iter(self.shared.keys.marks.found[count..].iter().filter_map(
+            |Marked { table, key, lock, members }| {
+                lock.map(|(lock, wait)| RowMark {
+                    table: table.clone(),
+                    members: members.clone(),
+                    key: *key,
+                    lock,
+                    wait,
+                })
+            },
+        ));
+        if !marks.is_empty() {
             let columns = root.columns();
-            let (table, key, old, can_recheck) = (table.clone(), *key, columns.clone(), false);
-            let rows =
-                LockRows { members: members.clone(), table, old, key, columns, lock, wait, can_recheck };
+            let rows = LockRows { marks, old: columns.clone(), columns, is_simple: false, row_recheck: None };
             root = Logical::LockRows { input: Box::new(root), rows, recheck: None };
         }
         if !exprs.is_empty() {

@@ -135,14 +135,31 @@ impl DmlBinder<'_, '_> {
         guards: &mut Vec<(Expr, Expr)>,
     ) -> Result<Arbiters> {
         let none = || no_arbiter().at(at);
-        let hidden = self.binder.for_table(table).hidden_exprs()?;
+        let mut hidden = self.binder.for_table(table).hidden_exprs()?;
+        // The keys of a sparse index stand inside a test of its predicate.
+        for key in table
+            .indexes
+            .iter()
+            .filter(|index| index.is_sparse)
+            .flat_map(|index| &index.columns[..index.key_column_count()])
+        {
+            if let Some((_, guarded)) = hidden.iter_mut().find(|(ordinal, _)| *ordinal == key.ordinal)
+                && let Expr::Case { branches, .. } = guarded
+                && let Some((_, value)) = branches.pop()
+            {
+                *guarded = value;
+            }
+        }
+        // Several indexes may have one expression, each in a column of its own.
+        let first_column =
+            |expr: &Expr| hidden.iter().find(|(_, own)| own.same(expr)).map(|(ordinal, _)| *ordinal);
         let mut wanted = Vec::with_capacity(keys.len());
         for key in keys {
             wanted.push(match key {
                 IndexKey::Column(name) => table.column(&name.text).ok_or_else(|| no_column(None, name))?,
                 IndexKey::Expr(_, tree) => {
                     let bound = self.binder.for_table(table).index_expr(tree, None)?;
-                    hidden.iter().find(|it| it.1.same(&bound)).map(|it| it.0).ok_or_else(none)?
+                    first_column(&bound).ok_or_else(none)?
                 }
             });
         }
@@ -153,6 +170,13 @@ impl DmlBinder<'_, '_> {
         wanted.sort();
         wanted.dedup();
         let same = |mut ordinals: Vec<usize>| {
+            for ordinal in &mut ordinals {
+                *ordinal = hidden
+                    .iter()
+                    .find(|(own, _)| own == ordinal)
+                    .and_then(|(_, expr)| first_column(expr))
+                    .unwrap_or(*ordinal);
+            }
             ordinals.sort();
             ordinals.dedup();
             ordinals == wanted

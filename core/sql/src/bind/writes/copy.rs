@@ -16,7 +16,7 @@ use orrery_types::catalog::access::Privileges;
 use orrery_types::catalog::triggers::Operation;
 use orrery_types::datum::Datum;
 use orrery_types::encodings::Charset;
-use orrery_types::{CastContext, SqlType};
+use orrery_types::{CastContext, Element, Reg, SqlType};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -27,7 +27,9 @@ impl DmlBinder<'_, '_> {
         let mut read = BTreeMap::new();
         for (index, &ordinal) in targets.iter().enumerate() {
             let ty = table.columns[ordinal].ty;
-            if matches!(ty.element().unwrap_or(ty), SqlType::Record(_) | SqlType::Enum(_)) {
+            if matches!(ty.element().unwrap_or(ty), SqlType::Record(_) | SqlType::Enum(_))
+                || ty.named_objects().is_some()
+            {
                 let text = Expr::Param { index, ty: SqlType::Text };
                 read.insert(index, self.binder.coerce(text, ty, CastContext::Explicit, 0)?);
             }
@@ -108,7 +110,7 @@ impl DmlBinder<'_, '_> {
         }
         let format = file_format(file.as_deref(), options, true)?;
         let statement = match source {
-            CopySource::Table(name, columns) => Arc::new(self.rows_of_table(name, columns)?),
+            CopySource::Table(name, columns) => Arc::new(self.rows_of_table(name, columns, format.binary)?),
             CopySource::Statement(statement) => {
                 let returning = match &**statement {
                     ast::Statement::Insert(it) => Some(&it.returning),
@@ -134,7 +136,7 @@ impl DmlBinder<'_, '_> {
         Ok(CopyTo { source, file: file.clone(), format })
     }
 
-    fn rows_of_table(&mut self, name: &Name, columns: &[Name]) -> Result<ast::Statement> {
+    fn rows_of_table(&mut self, name: &Name, columns: &[Name], is_binary: bool) -> Result<ast::Statement> {
         let stored = self.binder.names().stored(&name.text);
         let what = match () {
             () if self.catalog.view(&stored).is_some() => "view",
@@ -156,14 +158,30 @@ impl DmlBinder<'_, '_> {
             return Err(if what != "sequence" { error.with_hint(hint) } else { error });
         }
         let table = self.binder.names().table(name)?;
-        let item = |column: &str| {
-            let name = Name { text: column.to_owned(), at: name.at };
-            let expr = Tree { kind: ExprKind::Column { table: None, name: name.clone() }, at: name.at };
+        let item = |column: &orrery_types::catalog::Column| {
+            let name = Name { text: column.name.clone(), at: name.at };
+            let mut expr = Tree { kind: ExprKind::Column { table: None, name: name.clone() }, at: name.at };
+            if is_binary && column.ty.named_objects().is_some() {
+                // The binary form of an object is its number.
+                let ty = if column.ty.element().is_some() {
+                    SqlType::Array(Element::OID)
+                } else {
+                    SqlType::Reg(Reg::Oid)
+                };
+                expr = Tree { kind: ExprKind::Cast { input: Box::new(expr), ty }, at: name.at };
+            }
             SelectItem::Expr { expr, alias: None }
         };
         let mut select = ast::Select::empty(name.at);
         for ordinal in copied_columns(&table, columns)? {
-            select.items.push(item(&table.columns[ordinal].name));
+            let column = &table.columns[ordinal];
+            if is_binary && column.ty.named_objects().is_none() && self.catalog.names_objects(column.ty) {
+                return Err(Error::unsupported(
+                    "binary COPY of a composite type with a field such as regclass",
+                )
+                .at(name.at));
+            }
+            select.items.push(item(column));
         }
         select.from.push(TableExpr::Table { name: name.clone(), alias: None, only: !table.is_hypertable() });
         Ok(ast::Statement::Query(ast::Query {

@@ -15,6 +15,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind, InsertSource, Name, SelectItem, SetExpr};
 use orrery_plan::logical::{ColumnId, Logical, Query};
+use orrery_plan::recheck::SourceColumns;
 use orrery_plan::{Arbiters, ConflictUpdate, Field, PartitionedChange, ROW_KEY, Returning, Rule, Written};
 use orrery_types::catalog::access::Privileges;
 use orrery_types::catalog::triggers::Operation;
@@ -40,6 +41,7 @@ pub(crate) struct BoundInsert {
 pub(crate) struct BoundChange {
     pub(crate) table: Arc<Table>,
     pub(crate) source: Query,
+    pub(crate) columns: SourceColumns,
     /// The whole WHERE over the table's columns, unless a subquery is in the statement.
     pub(crate) recheck: Option<Option<Expr>>,
     pub(crate) assignments: Vec<(usize, Expr)>,
@@ -447,14 +449,9 @@ impl DmlBinder<'_, '_> {
             // What the view does not show is not there to the statement's own conditions.
             predicate = Expr::conjunction(through.conditions().chain(predicate).collect());
         }
-        let mut output = scope.ids.clone();
-        output.push(key);
-        let mut fields = table_fields(&table);
+        let mut output = [&scope.ids[..], &[key]].concat();
+        let mut fields = keyed_fields(&table, &scope);
         let mut root = self.rows_to_change(changed, key, secured.as_ref(), command)?;
-        if scope.is_of_several(&table) {
-            fields.push(Field { name: "tableoid".to_owned(), ty: SqlType::Reg(Reg::Oid) });
-        }
-        fields.push(Field { name: "row_key".to_owned(), ty: SqlType::Bytea });
         let (mut generated, mut checks, mut view_checks) = (Vec::new(), Vec::new(), Vec::new());
         if !assignments.is_empty() || table.columns.iter().any(|it| it.is_virtual) {
             generated = self.binder.for_table(&table).generated(&scope)?;
@@ -478,6 +475,7 @@ impl DmlBinder<'_, '_> {
         let is_alone = from_clause.is_none() && predicate.iter().all(|it| it.columns_all(|id| id != key));
         let recheck = predicate.clone().filter(|_| is_alone).map(|it| scope.by_ordinal(it, &table));
         predicate.into_iter().for_each(|it| it.into_conjuncts(&mut predicates));
+        let mut columns = SourceColumns { key, partner_count: None };
         let assignments = match from_clause {
             None => {
                 if !predicates.is_empty() {
@@ -488,7 +486,7 @@ impl DmlBinder<'_, '_> {
             }
             Some(from_clause) => {
                 // What RETURNING reads of the other tables follows the row, too.
-                root = self.once_each(
+                (root, columns.partner_count) = self.once_each(
                     root,
                     from_clause.root,
                     predicates,
@@ -504,19 +502,38 @@ impl DmlBinder<'_, '_> {
             }
         };
         let returning = given.map(|given| self.returning_over_extras(given, &scope, &output));
-        // Over one relation without subqueries and barriers, a row that changed meanwhile is evaluated again by itself.
+        // Over one relation without subqueries and barriers, the condition alone judges a row that changed meanwhile.
         let recheck = (is_alone && !has_barrier && self.binder.shared.statement.subqueries.is_empty())
             .then_some(recheck);
         let mut members = None;
         if scope.is_of_several(&table) {
-            let (assignments, recheck) = (assignments.as_slice(), recheck.as_ref());
             let (returning, view_checks) = (returning.as_ref(), view_checks.as_slice());
-            let change = Change { assignments, recheck, returning, view_checks, ..Change::default() };
+            let change = Change { assignments: &assignments, returning, view_checks, ..Change::default() };
             members = Some(self.members(&table, &change)?);
         }
         let source = Query { root, output, fields };
-        Ok(BoundChange { table, source, recheck, assignments, generated, checks, returning, members })
+        Ok(BoundChange {
+            table,
+            source,
+            columns,
+            recheck,
+            assignments,
+            generated,
+            checks,
+            returning,
+            members,
+        })
     }
+}
+
+/// The fields that the source of an UPDATE or DELETE begins with.
+fn keyed_fields(table: &Table, scope: &TableScope) -> Vec<Field> {
+    let mut fields = table_fields(table);
+    if scope.is_of_several(table) {
+        fields.push(Field { name: "tableoid".to_owned(), ty: SqlType::Reg(Reg::Oid) });
+    }
+    fields.push(Field { name: "row_key".to_owned(), ty: SqlType::Bytea });
+    fields
 }
 
 /// The ordinals that INSERT or COPY names; all when it names none. Errors: 42703, 42701.

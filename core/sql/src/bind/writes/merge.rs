@@ -15,6 +15,7 @@ use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind, MergeAction, MergeClause, Name};
 use orrery_plan as plan;
 use orrery_plan::logical::{ColumnId, Logical, Query};
+use orrery_plan::recheck::SourceColumns;
 use orrery_plan::{Field, JoinKind, Rule, Written};
 use orrery_types::catalog::Table;
 use orrery_types::catalog::access::Privileges;
@@ -46,6 +47,7 @@ struct Sides {
 pub(crate) struct BoundMerge {
     pub(crate) table: Arc<Table>,
     pub(crate) source: Query,
+    pub(crate) columns: SourceColumns,
     pub(crate) actions: Vec<plan::MergeAction>,
     pub(crate) generated: Vec<(usize, Expr)>,
     pub(crate) checks: Vec<(Rule, Expr)>,
@@ -56,6 +58,7 @@ pub(crate) struct BoundMerge {
 struct MergeBody {
     table: Arc<Table>,
     source: Query,
+    key: ColumnId,
     actions: Vec<plan::MergeAction>,
     /// The rows are stored in several tables.
     is_several: bool,
@@ -65,7 +68,7 @@ struct MergeBody {
 
 impl DmlBinder<'_, '_> {
     pub(crate) fn merge(&mut self, merge: &ast::Merge) -> Result<LogicalPlan> {
-        let MergeBody { table, source, actions, is_several, policies } =
+        let MergeBody { table, source, key, actions, is_several, policies } =
             self.binder.with(&merge.with, |binder| DmlBinder::new(binder).merge_body(merge))?;
         let own = TableScope::new(self.binder, &table, &table.name);
         let generated = self.binder.for_table(&table).generated(&own)?;
@@ -78,8 +81,9 @@ impl DmlBinder<'_, '_> {
             false => None,
         };
         // A row that goes to another partition is inserted there, and would be held to the policies of INSERT.
-        let key = members.as_ref().and_then(|it| it.router.as_ref()).map_or(&[][..], |it| &it.columns);
-        let moves = |it: &plan::MergeAction| matches!(it, plan::MergeAction::Update(set) if set.iter().any(|it| key.contains(&it.0)));
+        let partition_key =
+            members.as_ref().and_then(|it| it.router.as_ref()).map_or(&[][..], |it| &it.columns);
+        let moves = |it: &plan::MergeAction| matches!(it, plan::MergeAction::Update(set) if set.iter().any(|it| partition_key.contains(&it.0)));
         if !policies.is_empty() && actions.iter().any(moves) {
             return Err(Error::unsupported("MERGE that updates a partition key under row-level security"));
         }
@@ -88,7 +92,8 @@ impl DmlBinder<'_, '_> {
             members.as_deref(),
             &[Operation::Insert, Operation::Delete, Operation::Update],
         )?;
-        let bound = BoundMerge { table, source, actions, generated, checks, members };
+        let columns = SourceColumns { key, partner_count: None };
+        let bound = BoundMerge { table, source, columns, actions, generated, checks, members };
         LogicalPlan::new(self.binder, logical::Action::Merge(bound), relations)
     }
 
@@ -158,6 +163,7 @@ impl DmlBinder<'_, '_> {
         Ok(MergeBody {
             table: sides.table,
             source: Query { root, output, fields },
+            key,
             actions,
             is_several,
             policies,

@@ -10,8 +10,8 @@ use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_plan::logical::{ColumnId, Logical, PartitionLevel, PartitionedScan};
 use orrery_plan::{
-    Arbiters, ConflictUpdate, Insert, Member, MergeAction, Next, PartitionedChange, Plan, ROW_KEY, Recheck,
-    Relations, Returning, Router, RouterNode, Rule,
+    Arbiters, ConflictUpdate, Insert, Member, MergeAction, Next, PartitionedChange, Plan, ROW_KEY, Relations,
+    Returning, Router, RouterNode, Rule,
 };
 use orrery_types::catalog::{Bound, Catalog, Definition, Index, Table};
 use orrery_types::{Reg, SqlType};
@@ -22,7 +22,6 @@ use std::sync::Arc;
 #[derive(Default)]
 pub(crate) struct Change<'a> {
     pub(crate) assignments: &'a [(usize, Expr)],
-    pub(crate) recheck: Option<&'a Option<Expr>>,
     pub(crate) returning: Option<&'a Returning>,
     pub(crate) skip: Option<&'a Arbiters>,
     pub(crate) conflict_update: Option<&'a ConflictUpdate>,
@@ -206,7 +205,7 @@ impl DmlBinder<'_, '_> {
             }),
         };
         let assignments = assigned(change.assignments, false)?;
-        let recheck = change.recheck.map(|it| Recheck(it.as_ref().map(|it| placed(it, false))));
+
         let returning = change.returning.map(|it| Returning {
             exprs: it.exprs.iter().map(|it| placed(it, false)).collect(),
             fields: it.fields.clone(),
@@ -244,7 +243,7 @@ impl DmlBinder<'_, '_> {
             returning,
             members: None,
         };
-        Ok(Member { number: oids::of(member.id.0), places, insert, assignments, recheck, actions })
+        Ok(Member { number: oids::of(member.id.0), places, insert, assignments, actions })
     }
 
     /// What tells partitions apart, and the tables that it leads to.

@@ -1,6 +1,7 @@
 //! UPDATE … FROM and DELETE … USING: rows of the table beside rows of others.
 
 use crate::bind::queries::scope::Scope;
+use crate::bind::queries::select::ranking;
 use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::TableScope;
 use orrery_base::Result;
@@ -44,25 +45,33 @@ impl DmlBinder<'_, '_> {
         }))
     }
 
-    /// The rows of the table that some row beside it goes with, each once, with one such row.
+    /// The rows of the table that some row beside it goes with, each once, with one such row. The column counts those rows.
     pub(crate) fn once_each(
         &mut self,
         target: Logical,
         other: Logical,
         on: Vec<Expr>,
         key: Option<Vec<ColumnId>>,
-    ) -> Result<Logical> {
+    ) -> Result<(Logical, Option<ColumnId>)> {
         let (left, right) = (Box::new(target), Box::new(other));
         let root = Logical::Join { left, right, kind: JoinKind::Inner, on };
         // A view's triggers fire for each match.
-        let Some(key) = key else { return Ok(root) };
+        let Some(key) = key else { return Ok((root, None)) };
         let number = self.binder.column(SqlType::Int8);
-        let calls = vec![(number, crate::bind::queries::select::ranking(WindowFunction::RowNumber))];
+        let count = self.binder.column(SqlType::Int8);
+        let count_rows = orrery_expr::functions::aggregates("count")
+            .iter()
+            .find(|function| function.args.is_empty())
+            .expect("count(*) is built in");
+        let calls = vec![
+            (number, ranking(WindowFunction::RowNumber)),
+            (count, ranking(WindowFunction::Aggregate(count_rows))),
+        ];
         let (input, order) = (Box::new(root), Vec::new());
         let root = Logical::Window { input, partition: key, order, calls, row_limit: None };
         let one = Expr::Literal { value: Datum::Int8(1), ty: SqlType::Int8 };
         let is_first = self.binder.operator("=", vec![(self.binder.column_expr(number), 0), (one, 0)], 0)?;
-        Ok(Logical::Filter { input: Box::new(root), predicates: vec![is_first] })
+        Ok((Logical::Filter { input: Box::new(root), predicates: vec![is_first] }, Some(count)))
     }
 
     /// Computes the new values after the row, and says where they stand.

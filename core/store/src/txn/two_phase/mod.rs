@@ -174,11 +174,11 @@ impl Store {
         let refusal = |state, why| {
             Err(Error::new(state, format!("prepared transaction with identifier \"{name}\" {why}")))
         };
-        let member = match lock(&self.prepared).get_mut(name) {
-            Some(Parked { txn, phase: phase @ Phase::Prepared, .. }) => {
+        let (member, moves) = match lock(&self.prepared).get_mut(name) {
+            Some(Parked { txn, phase: phase @ Phase::Prepared, locks }) => {
                 permit(txn)?;
                 *phase = Phase::Finishing;
-                (commits && txn.is_serializable).then_some(txn.id)
+                ((commits && txn.is_serializable).then_some(txn.id), locks.moves.clone().filter(|_| commits))
             }
             Some(_) => return refusal(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "is busy"),
             None => return refusal(SqlState::UNDEFINED_OBJECT, "does not exist"),
@@ -197,6 +197,7 @@ impl Store {
         })
         .await?;
         record::delete(&writer, name, part_count)?;
+        lock(&writer.held).moves = moves;
         writer.commit(cx).await
     }
 
@@ -209,7 +210,11 @@ impl Store {
             let (mut locks, mut writes) = (HeldLocks::default(), AccessSet::default());
             record::read(cx, &reader, &txn.name, |item| {
                 match item {
-                    Item::Write(tree, key, _) => writes.add(Access::Key(tree, key)),
+                    Item::Write(tree, key, _) => {
+                        // The record does not say which of its writes were moves.
+                        locks.moves.get_or_insert_default().forget(tree, 0);
+                        writes.add(Access::Key(tree, key));
+                    }
                     Item::DeleteRange(range) => writes.add(Access::Range(range.tree, &range.keys())),
                     Item::Lock(..) if injected_bug!(self.hooks, PreparedForgetsLocks) => {}
                     Item::Lock(id, mode) => match self.locks.attempt(id, txn.id, mode)? {

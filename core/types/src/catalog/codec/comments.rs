@@ -19,7 +19,7 @@ pub fn encode_commented(on: &Commented) -> Vec<u8> {
                 CommentedPart::Constraint(_) => 3,
                 _ => 4,
             });
-            key.extend_from_slice(name.as_bytes());
+            key.extend_from_slice(super::names::encoded(name).as_bytes());
         }
     }
     key
@@ -29,7 +29,7 @@ pub fn encode_commented(on: &Commented) -> Vec<u8> {
 pub fn decode_commented(key: &[u8]) -> Result<Commented> {
     let (object, rest) = key.split_first_chunk::<4>().ok_or_else(damaged)?;
     let (kind, rest) = rest.split_first().ok_or_else(damaged)?;
-    let name = || String::from_utf8(rest.to_vec()).map_err(|_| damaged());
+    let name = || String::from_utf8(rest.to_vec()).map(super::names::decoded).map_err(|_| damaged());
     let part = match (kind, rest) {
         (0, []) => CommentedPart::Whole,
         (1, &[a, b, c, d]) => CommentedPart::Column(u32::from_be_bytes([a, b, c, d]) as usize),

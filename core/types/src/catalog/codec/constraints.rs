@@ -32,7 +32,7 @@ pub fn encode(out: &mut Writer, columns: &[Column], indexes: &[Index], foreign_k
             skips_check: _,
             skips_actions: _,
         } = key;
-        out.str(name);
+        out.name(name);
         out.ordinals(columns);
         out.u32(*target);
         out.ordinals(target_columns);
@@ -73,7 +73,7 @@ pub fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
     }
     table.foreign_keys = input.list(|input| {
         let mut key = ForeignKey {
-            name: input.str()?,
+            name: input.name()?,
             columns: input.ordinals()?,
             target: input.u32()?,
             target_columns: input.ordinals()?,

@@ -37,7 +37,7 @@ pub fn encode_function(function: &Function) -> Vec<u8> {
     } = function;
     let mut out = Writer(vec![VERSION]);
     out.u32(*id);
-    out.str(name);
+    out.name(name);
     out.list(parameters, |out, FunctionParameter { name, mode, ty, default }| {
         out.opt(name.as_ref(), |out, name| out.str(name));
         out.place(&MODES, mode);
@@ -67,7 +67,7 @@ pub fn decode_function(bytes: &[u8]) -> Result<Function> {
     let mut input = Reader::new(bytes)?;
     let mut function = Function {
         id: input.u32()?,
-        name: input.str()?,
+        name: input.name()?,
         parameters: input.list(|input| {
             Ok(FunctionParameter {
                 name: input.opt(Reader::str)?,

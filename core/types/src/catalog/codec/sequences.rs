@@ -27,7 +27,7 @@ pub fn encode_sequence(sequence: &Sequence) -> Vec<u8> {
     out.i64(*increment);
     out.u32(*cache);
     out.u32(*value_id);
-    out.opt(name.as_ref(), |out, name| out.str(name));
+    out.opt(name.as_ref(), |out, name| out.name(name));
     out.ty(*ty);
     out.i64(*min);
     out.i64(*max);
@@ -51,7 +51,7 @@ pub fn decode_sequence(bytes: &[u8]) -> Result<Sequence> {
     let mut sequence = Sequence::new(id, start, increment, cache);
     if version >= VERSION_2 {
         sequence.value_id = input.u32()?;
-        sequence.name = input.opt(Reader::str)?;
+        sequence.name = input.opt(Reader::name)?;
         sequence.ty = input.ty()?;
         sequence.min = input.i64()?;
         sequence.max = input.i64()?;

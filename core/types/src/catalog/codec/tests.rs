@@ -46,6 +46,7 @@ fn table() -> Table {
             entries: Entries::Repeated,
             kind: crate::catalog::IndexKind::Hash,
             declared: Default::default(),
+            origin: Default::default(),
             limits_keys: false,
             is_sparse: false,
         }],

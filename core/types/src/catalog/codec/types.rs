@@ -12,7 +12,7 @@ pub fn encode_type(ty: &UserType) -> Vec<u8> {
     let UserType { id, name, kind } = ty;
     let mut out = Writer(vec![VERSION]);
     out.u32(*id);
-    out.str(name);
+    out.name(name);
     match kind {
         UserTypeKind::Enum(labels) => {
             out.0.push(0);
@@ -46,7 +46,7 @@ pub fn encode_type(ty: &UserType) -> Vec<u8> {
 /// The other way round; XX001 for bytes that are no type.
 pub fn decode_type(bytes: &[u8]) -> Result<UserType> {
     let mut input = Reader::new(bytes)?;
-    let (id, name) = (input.u32()?, input.str()?);
+    let (id, name) = (input.u32()?, input.name()?);
     let kind = match input.u8()? {
         0 => UserTypeKind::Enum(input.list(Reader::str)?),
         1 => UserTypeKind::Composite(

@@ -1,0 +1,65 @@
+//! Finds and locks the rows that refer to a key which is going away.
+
+use super::foreign::{has_values, referring};
+use super::target::{Newest, Target};
+use orrery_base::kv::{ReadMode, RowLock};
+use orrery_base::{Cx, Result};
+use orrery_types::datum::Datum;
+use std::collections::BTreeSet;
+
+pub(super) struct Referrers<'a> {
+    target: &'a Target<'a>,
+    columns: &'a [usize],
+    values: &'a [Datum],
+    lock: RowLock,
+    /// The keys that searches have found, of which the first `visited_count` are done.
+    keys: Vec<Vec<u8>>,
+    visited_count: usize,
+    needs_search: bool,
+}
+
+pub(super) struct ReferringRow {
+    pub(super) key: Vec<u8>,
+    pub(super) row: Vec<Datum>,
+    /// Another transaction committed it after the snapshot.
+    pub(super) is_newer: bool,
+}
+
+impl<'a> Referrers<'a> {
+    pub(super) fn new(
+        target: &'a Target<'a>,
+        columns: &'a [usize],
+        values: &'a [Datum],
+        lock: RowLock,
+    ) -> Self {
+        Referrers { target, columns, values, lock, keys: Vec::new(), visited_count: 0, needs_search: true }
+    }
+
+    pub(super) async fn next(&mut self, cx: &Cx) -> Result<Option<ReferringRow>> {
+        let Referrers { target, columns, values, lock, .. } = *self;
+        let table = target.table;
+        loop {
+            if self.visited_count == self.keys.len() && std::mem::take(&mut self.needs_search) {
+                let mut found = referring(cx, target.context, table, columns, values).await?;
+                let visited = BTreeSet::from_iter(&self.keys);
+                found.retain(|key| !visited.contains(key));
+                self.keys.extend(found);
+            }
+            let Some(key) = self.keys.get(self.visited_count) else { return Ok(None) };
+            self.visited_count += 1;
+            cx.charge(256).await?;
+            target.lock(cx, table.tree, key, lock).await?;
+            // A row that got another key during the wait still refers to these values, and only a new search finds it.
+            let Newest::Row(bytes, is_newer) = target.newest(cx, table.tree, key, ReadMode::Current).await?
+            else {
+                self.needs_search = true;
+                continue;
+            };
+            self.needs_search |= is_newer;
+            let row = target.decode(&bytes)?;
+            if has_values(table, &row, columns, values) {
+                return Ok(Some(ReferringRow { key: key.clone(), row, is_newer }));
+            }
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! `regclass` and the like inside arrays and rows. Such a value holds numbers, and its text has names.
+
+use super::composite::{Shape, row_of, shape_by_id};
+use crate::bind::binder::Binder;
+use crate::bind::system::{known_objects, name_lookup};
+use crate::system::{self, dictionary, lookups};
+use orrery_base::{Error, Result};
+use orrery_expr::Expr;
+use orrery_types::catalog::Catalog;
+use orrery_types::datum::Datum;
+use orrery_types::{Reg, SqlType};
+
+/// Gives what converts the values of one kind.
+type Converter = fn(&Catalog, Reg) -> Result<Datum>;
+
+impl Binder<'_> {
+    /// A row, or an array of rows, with names in place of its objects' numbers. `None`: it has no such field.
+    pub(super) fn with_names(&self, rows: &Expr) -> Result<Option<Expr>> {
+        let names: Converter = |catalog, kind| {
+            name_lookup(kind).map_or(Ok(Datum::Null), |what| constant(known_objects(catalog, what)?))
+        };
+        let plan = match self.shape_of(rows) {
+            Some(shape) => plan_of_fields(self.catalog, shape, names)?,
+            None => plan_of(self.catalog, rows.ty(), names)?,
+        };
+        Ok((!plan.is_null()).then(|| {
+            self.record_catalog_read();
+            converted(rows.clone(), plan, rows.ty().base())
+        }))
+    }
+}
+
+/// Looks up the names in a value that was read from its text.
+pub(super) fn with_numbers(catalog: &Catalog, value: Expr, ty: SqlType) -> Result<Expr> {
+    let numbers: Converter = |catalog, kind| {
+        let arguments = number_arguments(catalog, kind, false)?.into_iter();
+        Ok(row_of(arguments.map(|argument| Ok((String::new(), constant(argument)?))).collect::<Result<_>>()?))
+    };
+    let plan = plan_of(catalog, ty, numbers)?;
+    Ok(if plan.is_null() { value } else { converted(value, plan, ty) })
+}
+
+/// Those of [`lookups::NUMBER`] after the name.
+pub(in crate::bind) fn number_arguments(catalog: &Catalog, kind: Reg, is_lax: bool) -> Result<Vec<Expr>> {
+    let numbers = catalog.memoized(kind, || {
+        dictionary::literal(
+            system::known_names(catalog, kind).into_iter().map(|(name, number)| (name, number.to_be_bytes())),
+        )
+    })?;
+    let text = crate::bind::system::text;
+    Ok(vec![text(SqlType::Reg(kind).base_name()), Expr::bool(is_lax), numbers, text(catalog.database_name())])
+}
+
+fn converted(value: Expr, plan: Datum, ty: SqlType) -> Expr {
+    let args = vec![value, Expr::Literal { ty: plan.natural_type(), value: plan }];
+    Expr::Call { function: &lookups::CONVERT, args, ty, position: 0 }
+}
+
+/// See [`lookups::CONVERT`].
+fn plan_of(catalog: &Catalog, ty: SqlType, converter: Converter) -> Result<Datum> {
+    match (ty.named_objects(), ty.element().unwrap_or(ty)) {
+        (Some(kind), _) => converter(catalog, kind),
+        (None, SqlType::Record(id)) => {
+            plan_of_fields(catalog, shape_by_id(catalog, id).unwrap_or_default(), converter)
+        }
+        (None, _) => Ok(Datum::Null),
+    }
+}
+
+fn plan_of_fields(catalog: &Catalog, shape: Shape, converter: Converter) -> Result<Datum> {
+    let plans = shape
+        .into_iter()
+        .map(|(name, ty)| Ok((name, plan_of(catalog, ty, converter)?)))
+        .collect::<Result<Vec<_>>>()?;
+    Ok(if plans.iter().all(|(_, plan)| plan.is_null()) { Datum::Null } else { row_of(plans) })
+}
+
+fn constant(expr: Expr) -> Result<Datum> {
+    if let Expr::Literal { value, .. } = expr {
+        Ok(value)
+    } else {
+        Err(Error::internal("a dictionary that is no constant"))
+    }
+}
