@@ -1,8 +1,8 @@
 //! The workload `bookings`: a GIN index, an exclusion constraint, triggers and two-phase commit, under concurrent writers, faults and crashes.
 //!
-//! Each transaction changes bookings, adds one to a shared counter, and writes its number into a ledger. What must hold: a search gives the
+//! Each transaction changes bookings, adds one to a shared counter, which may get another key, and writes its number into a ledger. What must hold: a search gives the
 //! rows of a table scan; no bookings of a room overlap; the counters add up to the ledger, and what triggers logged to the bookings; and a transaction that was acknowledged as prepared
-//! stays so until its verdict, which the ledger then agrees with.
+//! stays so until its verdict, which the ledger then agrees with. A cursor reads the snapshot of its DECLARE.
 
 use super::kv;
 use super::tuning::{Shared, compare, note, number, query};
@@ -47,9 +47,9 @@ pub async fn prepare(cx: &Cx, db: &Database) -> Result<()> {
             FOR EACH ROW EXECUTE FUNCTION log_delta()",
         CREATE_INDEX,
         &format!(
-            "CREATE TABLE counters AS SELECT n - 1 AS id, 0 AS total FROM generate_series(1, {COUNTER_COUNT}) n"
+            "CREATE TABLE counters AS SELECT n - 1 AS id, -n::bigint AS slot, 0 AS total FROM generate_series(1, {COUNTER_COUNT}) n"
         ),
-        "ALTER TABLE counters ADD PRIMARY KEY (id)",
+        "ALTER TABLE counters ADD PRIMARY KEY (slot)",
         "CREATE TABLE ledger (id bigint PRIMARY KEY)",
     ] {
         query(cx, &session, statement).await?;
@@ -113,9 +113,10 @@ pub async fn user(cx: Cx, shared: Shared, mut rng: Rng) {
             rng.pick(&["@>", "&&", "<@"]),
             tags(&mut rng)
         );
-        let outcome = match rng.below(8) {
+        let outcome = match rng.below(9) {
             0 => check_rows(&cx, &session).await,
             1 | 2 => compare(&cx, &session, &search).await,
+            3 => check_cursor(&cx, &session).await,
             _ => transact(&cx, &shared, &session, id, &mut rng).await,
         };
         if let Err(error) = outcome {
@@ -140,13 +141,51 @@ fn change(rng: &mut Rng) -> String {
     }
 }
 
+/// Each form judges a counter that changed during its wait in another way.
+fn increment(transaction: u64, rng: &mut Rng) -> String {
+    let id = rng.below(COUNTER_COUNT);
+    let set = format!(
+        "SET total = total + 1, slot = {}",
+        if rng.chance(1, 2) { transaction.to_string() } else { "slot".to_owned() }
+    );
+    match rng.below(5) {
+        0 => format!("UPDATE counters {set} FROM (VALUES ({id})) v (chosen) WHERE id = chosen"),
+        1 => format!("UPDATE counters {set} WHERE id = {id} AND total >= (SELECT min(total) FROM counters)"),
+        2 => {
+            format!("UPDATE counters {set} WHERE id IN (SELECT id FROM counters WHERE id = {id} FOR UPDATE)")
+        }
+        3 => format!(
+            "MERGE INTO counters USING (VALUES ({id})) v (chosen) ON id = chosen WHEN MATCHED THEN UPDATE {set}"
+        ),
+        _ => format!("UPDATE counters {set} WHERE id = {id}"),
+    }
+}
+
+async fn check_cursor(cx: &Cx, session: &Session) -> Result<()> {
+    const COUNT: &str = "SELECT count(*) FROM ledger";
+    query(cx, session, "BEGIN").await?;
+    let before = numbers(cx, session, COUNT).await?;
+    query(cx, session, &format!("DECLARE counted CURSOR FOR {COUNT}")).await?;
+    let after = numbers(cx, session, COUNT).await?;
+    kv::pause(cx, PAUSE_MICROS_MAX).await;
+    // This moves the transaction to a newer snapshot.
+    numbers(cx, session, COUNT).await?;
+    let fetched = numbers(cx, session, "FETCH counted").await?;
+    if fetched < before || fetched > after {
+        return Err(Error::internal(format!(
+            "a cursor counts {fetched:?}, not from {before:?} to {after:?}"
+        )));
+    }
+    query(cx, session, "COMMIT").await.map(drop)
+}
+
 async fn transact(cx: &Cx, shared: &Shared, session: &Session, id: u64, rng: &mut Rng) -> Result<()> {
     let level = *rng.pick(&["READ COMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]);
     for statement in [
         format!("BEGIN ISOLATION LEVEL {level}"),
         change(rng),
         change(rng),
-        format!("UPDATE counters SET total = total + 1 WHERE id = {}", rng.below(COUNTER_COUNT)),
+        increment(id, rng),
         format!("INSERT INTO ledger VALUES ({id})"),
     ] {
         query(cx, session, &statement).await?;
