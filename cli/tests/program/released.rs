@@ -27,6 +27,7 @@ const FORMAT_5: &str = "released-88082ff.tar.gz";
 const FORMAT_6: &str = "released-8a1ca72.tar.gz";
 const FORMAT_7: &str = "released-22689f2.tar.gz";
 const FORMAT_8: &str = "released-ceca49d.tar.gz";
+const FORMAT_10: &str = "released-6028f4c.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -53,6 +54,7 @@ fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
         "columns" => FORMAT_6,
         "tiered" => FORMAT_7,
         "changes" => FORMAT_8,
+        "typed" => FORMAT_10,
         _ => FORMAT_0,
     };
     unpack(archive, name, home.path());
@@ -251,4 +253,19 @@ fn a_dump_with_roles_loads_as_written_and_so_does_its_export() {
 fn resolved_definitions_and_what_was_declared() {
     opens_whole("resolved");
     old_export_is_equal("resolved");
+}
+
+/// It also has a table whose name looks temporary, and an index whose name looks automatic.
+#[test]
+fn names_of_objects_in_rows_and_signatures() {
+    opens_whole("typed");
+    old_export_is_equal("typed");
+}
+
+#[test]
+fn the_state_hash_is_the_one_that_ec3c169_computes() {
+    for (name, expected) in [("resolved", 0x0422_8ab3_6917_c91e), ("columns", 0x42c7_5940_54fb_5e43)] {
+        let hash = with_copy(name, |home, _| orrerydb::Database::open(home.join("db")).unwrap().state_hash());
+        assert_eq!(hash.unwrap(), expected, "{name}");
+    }
 }

@@ -25,6 +25,7 @@ ALTER TABLE entries SHARD BY RANGE (account) COLOCATE WITH accounts;
 ALTER TABLE accounts SPLIT AT VALUES (100), (200)"""
 FILTER = "SELECT id, total FROM accounts WHERE total % 7 = 0 ORDER BY id"
 AGGREGATE = "SELECT is_odd, count(*), sum(total), min(total), max(total), avg(total) FROM accounts WHERE total > 50 GROUP BY 1 ORDER BY 1"
+OF_FORMAT_10 = "CREATE TABLE watched AS SELECT 'plain'::regclass AS relation"
 # A node that stops or hands over its leadership may cause these. A connection that is refused or cut has no SQLSTATE.
 TRANSIENT_STATES = {None, "08006", "08007", "40001", "57P01", "57P03"}
 
@@ -123,6 +124,10 @@ def test_from_ec3c169_with_shards_and_under_writes(cluster):
     with repeating([writer.write for writer in writers]):
         for upgraded in NODES:
             writers[0].check()
+            if upgraded > 1:
+                move_leader(cluster, 1)
+                with pytest.raises(errors.ObjectNotInPrerequisiteState):
+                    cluster.value(OF_FORMAT_10, 1)
             upgrade(cluster, upgraded)
             # Node 1 is the first to be upgraded, and node 3 the last. So followers are stopped, and at the end a leader.
             for leader in (1, 3):
@@ -135,6 +140,8 @@ def test_from_ec3c169_with_shards_and_under_writes(cluster):
                     with cluster.connect(node) as connection:
                         check_writes(connection, added)
                         check_pushdown(connection, added)
+    cluster.value(OF_FORMAT_10)
+    assert {cluster.value("SELECT relation::text FROM watched", node) for node in NODES} == {"plain"}
 
 
 def test_from_432e227(cluster):
