@@ -18,6 +18,7 @@ import redis
 from harness import run
 from nodes import HOST, NODES, cluster_in, free_ports
 from psycopg import errors
+from test_rechecks import after_waiting
 
 ARCHIVE = Path(__file__).parents[2] / "cli/tests/data/released-ec3c169.tar.gz"
 # That commit's answers are in the archive, as expected.txt.
@@ -99,6 +100,14 @@ def test_a_restored_server(home, source):
     orrery(home, f"restore {source} --data restored --key-file test.key")
     with served(home, "restored") as old:
         check_contents(old)
+
+
+def test_a_waiting_statement_still_restarts_in_format_10(home):
+    orrery(home, "restore backup --data restored --key-file test.key")
+    with served(home, "restored") as old:
+        old.psql("create table jobs as select 1 as id, 'docs'::regclass as relation")
+        with psycopg.connect(old.address, autocommit=True) as holder, psycopg.connect(old.address, autocommit=True) as other:
+            assert after_waiting(holder, other, "delete from jobs; insert into jobs values (2)", "delete from jobs returning id") == [(2,)]
 
 
 def test_a_killed_server_keeps_its_api_key_slot_and_prepared_transaction(home):

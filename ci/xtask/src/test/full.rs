@@ -68,7 +68,7 @@ pub const SLICES: &[Step] = &[
 /// The least share of PostgreSQL's regression statements that must pass. It is raised with the score, never lowered.
 const REGRESS_LEAST_PERCENT: &str = "90";
 /// The same for the interleavings of PostgreSQL's isolation specs.
-const ISOLATION_LEAST_PERCENT: &str = "92";
+const ISOLATION_LEAST_PERCENT: &str = "97.9";
 
 /// An empty `workload` lets each seed choose. The run must reach every rare state that `tests/seeds/PROBES.txt` lists.
 fn simulate(workload: &str, from: u64, count: u64, probes: &str) -> Result<Outcome, Failure> {
