@@ -4,6 +4,7 @@ use super::UserType;
 use super::{Catalog, UserTypeKind};
 use crate::SqlType;
 use crate::datum::Datum;
+use std::collections::BTreeSet;
 
 impl Catalog {
     /// The names, types and domains of the fields of a composite type, a table or a view.
@@ -36,25 +37,32 @@ impl Catalog {
 }
 
 impl Catalog {
+    /// The types at the bottom of its rows and arrays. Each row type is visited once, since there may be 2^n paths to it.
+    fn scalar_types_in(&self, ty: SqlType) -> Vec<SqlType> {
+        let mut scalars = Vec::new();
+        let mut seen = BTreeSet::new();
+        let mut open = vec![ty];
+        while let Some(ty) = open.pop() {
+            match ty.element().unwrap_or(ty) {
+                SqlType::Record(id) if seen.insert(id) => {
+                    open.extend(self.row_fields(id).into_iter().map(|(_, field, _)| field))
+                }
+                SqlType::Record(_) => {}
+                scalar => scalars.push(scalar),
+            }
+        }
+        scalars
+    }
+
     /// Whether a value of this type may hold a `regclass` or the like.
     pub fn names_objects(&self, ty: SqlType) -> bool {
-        match ty.element().unwrap_or(ty) {
-            SqlType::Record(id) => {
-                self.row_fields(id).into_iter().any(|(_, field, _)| self.names_objects(field))
-            }
-            _ => ty.named_objects().is_some(),
-        }
+        self.scalar_types_in(ty).into_iter().any(|scalar| scalar.named_objects().is_some())
     }
 
     /// The enums whose labels a value of this type may hold.
     pub fn enums_in(&self, ty: SqlType) -> Vec<u32> {
-        match ty.element().unwrap_or(ty) {
-            SqlType::Enum(id) => vec![id],
-            SqlType::Record(id) => {
-                self.row_fields(id).into_iter().flat_map(|(_, field, _)| self.enums_in(field)).collect()
-            }
-            _ => Vec::new(),
-        }
+        let id_of = |scalar| if let SqlType::Enum(id) = scalar { Some(id) } else { None };
+        self.scalar_types_in(ty).into_iter().filter_map(id_of).collect()
     }
 
     /// A label in the value that its enum does not have, with that enum's name.

@@ -160,6 +160,8 @@ const DEFINITIONS: &[[&str; 3]] = &[
     ["CREATE DOMAIN d0 AS int", "CREATE DOMAIN d# AS d@ CHECK (VALUE > -#)", "SELECT b::d# FROM t"],
     ["CREATE TYPE c0 AS (x int)", "CREATE TYPE c# AS (x c@)", "SELECT '()'::c#::text"],
     ["CREATE TYPE c0 AS (x int)", "CREATE TYPE c# AS (x c@, y c@)", "SELECT '(,)'::c#::text"],
+    ["CREATE TYPE c0 AS (x int)", "CREATE TYPE c# AS (x c@, y c@)", "SELECT t::c# FROM lower('(,)') t"],
+    ["CREATE TYPE c0 AS (x regclass)", "CREATE TYPE c# AS (x c@, y c@)", "SELECT NULL::c#"],
     ["CREATE TABLE u0 (x int)", "CREATE TABLE u# () INHERITS (u@)", "SELECT * FROM u0"],
     ["CREATE TABLE u0 (x int)", "CREATE TABLE u# () INHERITS (u@)", "ALTER TABLE u0 ADD y int"],
     [

@@ -469,7 +469,7 @@ impl Binder<'_> {
         if field_domains(self.catalog, id).iter().all(Option::is_none) {
             return read_text(self.catalog, text, SqlType::Record(id), at);
         }
-        let value = row_made_of(self.catalog, id).map_err(|error| error.at(at))?;
+        let value = row_made_of(self.catalog, id, &mut 0).map_err(|error| error.at(at))?;
         let of = Expr::Literal { ty: value.natural_type(), value };
         let row = Expr::Call {
             function: &records::READ,
@@ -614,19 +614,21 @@ pub(crate) fn field_domains(catalog: &Catalog, id: u32) -> Vec<Option<Arc<UserTy
 
 /// A text that is known when the statement runs as a value of a type that is, or has in it, a user's.
 pub(crate) fn read_text(catalog: &Catalog, text: Expr, ty: SqlType, at: u32) -> Result<Expr> {
-    let value = made_of(catalog, ty).map_err(|error| error.at(at))?;
+    let value = made_of(catalog, ty, &mut 0).map_err(|error| error.at(at))?;
     let of = Expr::Literal { ty: value.natural_type(), value };
     with_numbers(catalog, Expr::Call { function: &records::READ, args: vec![text, of], ty, position: at }, ty)
 }
 
 /// See [`records::READ`].
-fn made_of(catalog: &Catalog, ty: SqlType) -> Result<Datum> {
+fn made_of(catalog: &Catalog, ty: SqlType, field_count: &mut usize) -> Result<Datum> {
     Ok(match ty {
-        SqlType::Array(element) => row_of(vec![(String::new(), made_of(catalog, element.ty())?)]),
+        SqlType::Array(element) => {
+            row_of(vec![(String::new(), made_of(catalog, element.ty(), field_count)?)])
+        }
         SqlType::Record(id) if field_domains(catalog, id).iter().any(Option::is_some) => {
             return Err(Error::unsupported("cast of a text to a type with domains inside another type"));
         }
-        SqlType::Record(id) => row_made_of(catalog, id)?,
+        SqlType::Record(id) => row_made_of(catalog, id, field_count)?,
         SqlType::Enum(id) => {
             let (labels, name) = labels(catalog, id)?;
             let mut items = vec![Datum::Text(name.into())];
@@ -641,9 +643,23 @@ fn made_of(catalog: &Catalog, ty: SqlType) -> Result<Datum> {
     })
 }
 
-fn row_made_of(catalog: &Catalog, id: u32) -> Result<Datum> {
+/// Of a type that is read from text, at any depth. A row type counts each time that it is used.
+const NESTED_FIELD_COUNT_MAX: usize = 100_000;
+
+fn row_made_of(catalog: &Catalog, id: u32, field_count: &mut usize) -> Result<Datum> {
     let shape = shape_by_id(catalog, id).ok_or_else(|| Error::unsupported("a text as a row of no type"))?;
-    Ok(row_of(shape.into_iter().map(|(name, ty)| Ok((name, made_of(catalog, ty)?))).collect::<Result<_>>()?))
+    *field_count += shape.len();
+    if *field_count > NESTED_FIELD_COUNT_MAX {
+        let message =
+            format!("a type with more than {NESTED_FIELD_COUNT_MAX} nested fields cannot be read from text");
+        return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
+    }
+    Ok(row_of(
+        shape
+            .into_iter()
+            .map(|(name, ty)| Ok((name, made_of(catalog, ty, field_count)?)))
+            .collect::<Result<_>>()?,
+    ))
 }
 
 pub(super) fn row_of(parts: Vec<(String, Datum)>) -> Datum {

@@ -4,11 +4,14 @@ use super::composite::{Shape, row_of, shape_by_id};
 use crate::bind::binder::Binder;
 use crate::bind::system::{known_objects, name_lookup};
 use crate::system::{self, dictionary, lookups};
-use orrery_base::{Error, Result};
+use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
+
+/// The rows in a type that have such a field, at any depth. A row type counts each time that it is used.
+const ROW_COUNT_MAX: usize = 256;
 
 /// Gives what converts the values of one kind.
 type Converter = fn(&Catalog, Reg) -> Result<Datum>;
@@ -20,8 +23,8 @@ impl Binder<'_> {
             name_lookup(kind).map_or(Ok(Datum::Null), |what| constant(known_objects(catalog, what)?))
         };
         let plan = match self.shape_of(rows) {
-            Some(shape) => plan_of_fields(self.catalog, shape, names)?,
-            None => plan_of(self.catalog, rows.ty(), names)?,
+            Some(shape) => plan_of_fields(self.catalog, shape, names, &mut 0)?,
+            None => plan_of(self.catalog, rows.ty(), names, &mut 0)?,
         };
         Ok((!plan.is_null()).then(|| {
             self.record_catalog_read();
@@ -36,7 +39,7 @@ pub(super) fn with_numbers(catalog: &Catalog, value: Expr, ty: SqlType) -> Resul
         let arguments = number_arguments(catalog, kind, false)?.into_iter();
         Ok(row_of(arguments.map(|argument| Ok((String::new(), constant(argument)?))).collect::<Result<_>>()?))
     };
-    let plan = plan_of(catalog, ty, numbers)?;
+    let plan = plan_of(catalog, ty, numbers, &mut 0)?;
     Ok(if plan.is_null() { value } else { converted(value, plan, ty) })
 }
 
@@ -57,20 +60,30 @@ fn converted(value: Expr, plan: Datum, ty: SqlType) -> Expr {
 }
 
 /// See [`lookups::CONVERT`].
-fn plan_of(catalog: &Catalog, ty: SqlType, converter: Converter) -> Result<Datum> {
+fn plan_of(catalog: &Catalog, ty: SqlType, converter: Converter, row_count: &mut usize) -> Result<Datum> {
     match (ty.named_objects(), ty.element().unwrap_or(ty)) {
         (Some(kind), _) => converter(catalog, kind),
-        (None, SqlType::Record(id)) => {
-            plan_of_fields(catalog, shape_by_id(catalog, id).unwrap_or_default(), converter)
+        (None, SqlType::Record(id)) if catalog.names_objects(ty) => {
+            *row_count += 1;
+            if *row_count > ROW_COUNT_MAX {
+                let message = format!("a type holds more than {ROW_COUNT_MAX} rows with names of objects");
+                return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
+            }
+            plan_of_fields(catalog, shape_by_id(catalog, id).unwrap_or_default(), converter, row_count)
         }
         (None, _) => Ok(Datum::Null),
     }
 }
 
-fn plan_of_fields(catalog: &Catalog, shape: Shape, converter: Converter) -> Result<Datum> {
+fn plan_of_fields(
+    catalog: &Catalog,
+    shape: Shape,
+    converter: Converter,
+    row_count: &mut usize,
+) -> Result<Datum> {
     let plans = shape
         .into_iter()
-        .map(|(name, ty)| Ok((name, plan_of(catalog, ty, converter)?)))
+        .map(|(name, ty)| Ok((name, plan_of(catalog, ty, converter, row_count)?)))
         .collect::<Result<Vec<_>>>()?;
     Ok(if plans.iter().all(|(_, plan)| plan.is_null()) { Datum::Null } else { row_of(plans) })
 }
