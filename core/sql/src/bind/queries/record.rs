@@ -199,6 +199,12 @@ impl Binder<'_> {
         if let SqlType::Record(id) = ty {
             return self.inner_row(found, base, id, at);
         }
+        if let SqlType::Reg(kind) = ty
+            && ty.named_objects().is_some()
+        {
+            // A cast would take a constant member for a name that a stored definition has written at this position.
+            return self.number_of_text(found, kind, false, at);
+        }
         if is_json(ty)
             || ty.named_objects().is_some()
             || matches!(ty.element().unwrap_or(ty), SqlType::Enum(_))
