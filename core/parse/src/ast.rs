@@ -137,7 +137,7 @@ pub enum Statement {
     IndexOptions {
         name: Name,
         if_exists: bool,
-        changes: orrery_types::catalog::declared::OptionChanges,
+        changes: orrery_types::catalog::options::OptionChanges,
     },
     Extension(ExtensionStatement),
     Text(TextStatement),

@@ -11,7 +11,8 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::Action;
 use orrery_types::catalog::IndexKind;
 use orrery_types::catalog::IndexOrigin;
-use orrery_types::catalog::declared::{DeclaredTable, StorageOptions};
+use orrery_types::catalog::declared::DeclaredTable;
+use orrery_types::catalog::options::StorageOptions;
 use orrery_types::keywords;
 
 impl Parser<'_> {

@@ -84,7 +84,6 @@ pub use placeholders::{has_arithmetic, number_named_placeholders, number_percent
 pub use query::unnamed_subquery;
 pub use shape::{Plain, Shape, place_with_literals, shape};
 use std::sync::Arc;
-pub use storage::history_micros;
 pub use tags::written_tag;
 
 /// About what a statement takes beside its tokens.

@@ -6,7 +6,10 @@ use super::ast::{AlterAction, Name, OnCommit, StorageChange};
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::catalog::declared::{COLLATIONS, DeclaredColumn, OptionChanges, StorageOptions};
+use orrery_types::catalog::declared::{COLLATIONS, DeclaredColumn, ReplicaIdentity};
+use orrery_types::catalog::options::{
+    OptionChanges, OptionName, Parameter, ParameterType, StorageOptions, duration_micros,
+};
 
 /// Numbers, with the least and the greatest that they may be.
 const NUMBERS: [(&str, i64, i64); 23] = [
@@ -131,7 +134,7 @@ impl Parser<'_> {
             }
             let value = has_values.then(|| value.unwrap_or_else(|| "true".to_owned()));
             // PostgreSQL shows neither among the table's options.
-            Ok((!is_of_toast && name.text != "oids").then_some((name.text, value)))
+            Ok((!is_of_toast && name.text != "oids").then_some((OptionName::parse(&name.text), value)))
         })?;
         self.expect_punct(b')')?;
         Ok(all.into_iter().flatten().collect())
@@ -167,11 +170,13 @@ impl Parser<'_> {
         if self.accept_all(&["replica", "identity", "using", "index"])? {
             return of_table(StorageChange::IdentityIndex(self.name()?.text));
         }
-        for word in ["default", "full", "nothing"] {
+        for (word, identity) in [
+            ("default", ReplicaIdentity::PrimaryKey),
+            ("full", ReplicaIdentity::Full),
+            ("nothing", ReplicaIdentity::Nothing),
+        ] {
             if self.accept_all(&["replica", "identity", word])? {
-                return of_table(StorageChange::ReplicaIdentity(
-                    (word != "default").then(|| word.to_owned()),
-                ));
+                return of_table(StorageChange::ReplicaIdentity(identity));
             }
         }
         if self.is_word("set")? || self.is_word("reset")? {
@@ -303,8 +308,8 @@ fn check(name: &Name, value: Option<&str>) -> Result<()> {
         let message = format!("value {shown} out of bounds for option \"{name}\"");
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_detail(detail));
     }
-    if name == "history" || name == "changes" {
-        return match value.and_then(history_micros) {
+    if Parameter::named(name).is_some_and(|parameter| parameter.ty() == ParameterType::Duration) {
+        return match value.and_then(duration_micros) {
             Some(_) => Ok(()),
             None => invalid(format!("invalid value for option \"{name}\": {}", value.unwrap_or("true")))
                 .map_err(|it| it.with_hint("Give seconds, or a duration such as '15min', '12h' or '30d'.")),
@@ -333,17 +338,4 @@ fn check(name: &Name, value: Option<&str>) -> Result<()> {
         return Ok(());
     }
     invalid(format!("invalid value for boolean option \"{name}\": {value}"))
-}
-
-/// The value of a table's option `history` or `changes`.
-pub fn history_micros(value: &str) -> Option<u64> {
-    let (number, unit) = value.split_at(value.find(|it: char| !it.is_ascii_digit()).unwrap_or(value.len()));
-    let seconds = match unit.trim() {
-        "" | "s" | "second" | "seconds" => 1,
-        "min" | "minute" | "minutes" => 60,
-        "h" | "hour" | "hours" => 3600,
-        "d" | "day" | "days" => 86_400,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(seconds * 1_000_000)
 }

@@ -18,6 +18,7 @@ mod lineage;
 mod lookups;
 mod memo;
 mod nested_types;
+pub mod options;
 pub mod publications;
 mod statistics;
 mod table_kind;
@@ -175,11 +176,8 @@ pub struct PlaceholderIndex {
     pub name: String,
     /// Its definition from `USING` on, as it was written.
     pub text: String,
-}
-
-impl PlaceholderIndex {
-    /// Ends the text of a GIN index whose build failed for a row.
-    pub const FAILED_MARK: &str = " /* failed */";
+    /// It is a GIN index of an older file, and building it failed for a row.
+    pub has_failed: bool,
 }
 
 /// Rows of a table that was never analysed, as long as nobody looked.
@@ -304,6 +302,8 @@ pub struct Column {
     /// A hidden column for an index's expression that is computed from the row whenever an entry is needed. What a row holds in its place
     /// means nothing, and after the last other column it holds nothing.
     pub is_virtual: bool,
+    /// A hidden column that only keeps the place which a dropped index had in the rows.
+    pub is_of_dropped_index: bool,
     /// What rows have that were written before the column was added.
     pub missing: Datum,
     pub declared: declared::DeclaredColumn,
@@ -368,6 +368,7 @@ impl Column {
             generated: None,
             hidden: false,
             is_virtual: false,
+            is_of_dropped_index: false,
             missing: Datum::Null,
             declared: declared::DeclaredColumn::default(),
         }

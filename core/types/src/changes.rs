@@ -1,5 +1,6 @@
 //! The records of the change log (docs/internals/format.md), and the table definitions that they refer to.
 
+use crate::catalog::options::Parameter;
 use crate::catalog::publications::Route;
 use crate::catalog::{Catalog, Table, codec, is_temporary};
 use crate::codec::{RowLayout, RowView};
@@ -9,12 +10,6 @@ use orrery_base::codec::Stored;
 use orrery_base::kv::Transaction;
 use orrery_base::{Error, Result, TreeId, stored};
 use std::sync::Arc;
-
-/// A table's option: for how long its changes are kept for change streams.
-pub const RETENTION_OPTION: &str = "changes";
-/// The option of a materialized view that is maintained.
-pub const INCREMENTAL_OPTION: &str = "incremental";
-pub const CONTINUOUS_OPTION: &str = "timescaledb.continuous";
 
 /// The order of the variants is part of the file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -237,13 +232,12 @@ impl Relation {
 impl Table {
     /// Whether it has the rows of an incrementally maintained view.
     pub fn is_maintained(&self) -> bool {
-        self.is_continuous()
-            || self.declared.options.get(INCREMENTAL_OPTION).and_then(crate::text::parse_bool) == Some(true)
+        self.is_continuous() || self.declared.options.is_on(Parameter::Incremental)
     }
 
     /// Whether that view is a continuous aggregate, which keeps the buckets of dropped chunks.
     pub fn is_continuous(&self) -> bool {
-        self.declared.options.get(CONTINUOUS_OPTION) == Some("true")
+        self.declared.options.is_on(Parameter::Continuous)
     }
 
     /// The tree with the groups of a maintained view. It has the number of the sequence of row ids, which no other tree has.
@@ -267,7 +261,7 @@ impl Catalog {
     /// Whether a change stream, a publication or a maintained view reads the changes of a table, or of one that it is a partition of.
     pub fn needs_changes_of(&self, table: &Table) -> bool {
         let is_read = |table: &Arc<Table>| {
-            table.declared.options.get(RETENTION_OPTION).is_some()
+            table.declared.options.has(Parameter::Changes)
                 || self.maintained_views_on(table.id.0).next().is_some()
         };
         !is_temporary(&table.name) && self.partition_line(table).iter().any(is_read)

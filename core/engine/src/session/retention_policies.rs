@@ -13,12 +13,9 @@ use crate::state::session::SessionHandle;
 use orrery_base::jobs::{JobId, JobStatus};
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Result};
-use orrery_types::catalog::hypertable::{
-    DROP_AFTER, DROP_CREATED_BEFORE, RETENTION_SCHEDULE, RETENTION_START,
-};
+use orrery_types::catalog::options::Parameter;
 use orrery_types::catalog::{Catalog, Table};
-use orrery_types::datum::Datum;
-use orrery_types::{SqlType, civil, text};
+use orrery_types::civil;
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -34,24 +31,24 @@ const RUN_MS_MAX: u64 = 300_000;
 /// A kind of policy: its options, and the function that runs it once.
 struct Policy {
     name: &'static str,
-    ages: &'static [&'static str],
-    schedule: &'static str,
-    start: Option<&'static str>,
+    ages: &'static [Parameter],
+    schedule: Parameter,
+    start: Option<Parameter>,
     function: &'static str,
 }
 
 static POLICIES: [Policy; 2] = [
     Policy {
         name: "retention policy",
-        ages: &[DROP_AFTER, DROP_CREATED_BEFORE],
-        schedule: RETENTION_SCHEDULE,
-        start: Some(RETENTION_START),
+        ages: &[Parameter::DropAfter, Parameter::DropCreatedBefore],
+        schedule: Parameter::RetentionSchedule,
+        start: Some(Parameter::RetentionStart),
         function: "_timescaledb_retain",
     },
     Policy {
         name: "tiering policy",
-        ages: &["timescaledb.move_after"],
-        schedule: "timescaledb.tiering_schedule",
+        ages: &[Parameter::MoveAfter],
+        schedule: Parameter::TieringSchedule,
         start: None,
         function: "_timescaledb_tier",
     },
@@ -71,8 +68,7 @@ impl Job for RunPolicies {
         let catalog = catalog_cache::newest(db, cx).await?;
         let mut policies = Vec::new();
         for table in catalog.hypertables().filter(|_| db.is_writable()) {
-            let is_set =
-                |policy: &&Policy| policy.ages.iter().any(|age| table.declared.options.get(age).is_some());
+            let is_set = |policy: &&Policy| policy.ages.iter().any(|&age| table.declared.options.has(age));
             policies.extend(
                 POLICIES
                     .iter()
@@ -116,15 +112,11 @@ async fn wait_for_tick(db: &DatabaseState, cx: &Cx) {
 }
 
 fn is_due(table: &Table, policy: &Policy, job: &JobStatus, now: Micros) -> bool {
-    let option = |name, ty| table.declared.options.get(name).and_then(|it| text::parse(it, ty).ok());
-    let start = policy.start.and_then(|it| option(it, SqlType::Timestamptz));
-    if matches!(start, Some(Datum::Timestamptz(start)) if i128::from(now) < start.into()) {
+    let micros = |parameter| table.declared.options.number::<i128>(parameter);
+    if policy.start.and_then(micros).is_some_and(|start| i128::from(now) < start) {
         return false;
     }
-    let pause = match option(policy.schedule, SqlType::Interval) {
-        Some(Datum::Interval(pause)) => civil::interval_key(pause),
-        _ => civil::DAY.into(),
-    };
+    let pause = micros(policy.schedule).unwrap_or(civil::DAY.into());
     job.succeeded_at.is_none_or(|last| i128::from(now.abs_diff(last)) >= pause)
 }
 

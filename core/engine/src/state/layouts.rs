@@ -4,6 +4,7 @@ use super::catalog_cache::SchemaCache;
 use super::database::DatabaseState;
 use orrery_base::task::lock;
 use orrery_store::pages::{Layout, LayoutSource, TreeLayout, TreeLayouts};
+use orrery_types::catalog::options::Parameter;
 use orrery_types::catalog::{Catalog, CatalogFormat, Table};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -92,7 +93,7 @@ impl LayoutSource for TableLayouts {
 
 /// A partition that names no layout has its parent's.
 fn layout_of(catalog: &Catalog, table: &Table) -> Option<Layout> {
-    let own = table.declared.options.0.iter().find_map(|it| Layout::named(it.strip_prefix("layout=")?));
+    let own = table.declared.options.text(Parameter::Layout).and_then(Layout::named);
     own.or_else(|| layout_of(catalog, catalog.table_by_id(*table.inheritance.parents.first()?)?))
 }
 

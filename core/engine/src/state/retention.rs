@@ -4,6 +4,7 @@ use crate::state::catalog_cache::newest;
 use crate::state::database::DatabaseState;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Result};
+use orrery_types::catalog::options::Parameter;
 use orrery_types::catalog::{Catalog, Table};
 use std::collections::BTreeMap;
 
@@ -27,5 +28,5 @@ pub(crate) async fn expire(db: &DatabaseState, cx: &Cx) -> Result<()> {
 }
 
 fn retention_of(table: &Table) -> Option<Micros> {
-    table.declared.options.0.iter().find_map(|it| orrery_parse::history_micros(it.strip_prefix("history=")?))
+    table.declared.options.number(Parameter::History)
 }

@@ -6,6 +6,7 @@ use crate::state::jobs::Job;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_store::pages::Tier;
+use orrery_types::catalog::options::Parameter;
 use orrery_types::catalog::{Catalog, CatalogFormat, Table};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -17,7 +18,11 @@ const TICK_MICROS: Micros = 60_000_000;
 /// A partition that names no tier has its parent's.
 pub(crate) fn tier_of(catalog: &Catalog, table: &Table) -> Tier {
     let of_parent = || Some(tier_of(catalog, catalog.table_by_id(*table.inheritance.parents.first()?)?));
-    table.declared.options.get("tier").and_then(Tier::named).or_else(of_parent).unwrap_or_default()
+    own_tier(table).or_else(of_parent).unwrap_or_default()
+}
+
+fn own_tier(table: &Table) -> Option<Tier> {
+    table.declared.options.text(Parameter::Tier).and_then(Tier::named)
 }
 
 /// Indexes have the tier of their table.
@@ -37,7 +42,7 @@ pub(crate) fn apply(db: &DatabaseState, catalog: &Catalog) {
 /// The notice for a schema change that asks for object storage where there is none. It is no error, so that a dump can be restored anywhere.
 pub(crate) fn notice(db: &DatabaseState, before: &Catalog, after: &Catalog) -> Option<String> {
     let count = |catalog: &Catalog| {
-        catalog.tables.values().filter(|it| it.declared.options.get("tier") == Some("object")).count()
+        catalog.tables.values().filter(|table| own_tier(table) == Some(Tier::Object)).count()
     };
     (!db.store.has_object_store() && count(after) > count(before))
         .then(|| "no object storage is configured, so the table stays in the data file".to_owned())

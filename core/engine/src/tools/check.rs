@@ -87,7 +87,7 @@ fn stale(table: &Table, index: &Index) -> Option<CheckFinding> {
 /// The GIN definitions of an earlier release that cannot be built.
 fn invalid_definitions(catalog: &Catalog, table: &Table) -> impl Iterator<Item = CheckFinding> {
     table.placeholder_indexes.iter().filter_map(|index| {
-        let error = orrery_sql::system::unbuilt_gin(catalog, table, &index.text)?.err()?;
+        let error = orrery_sql::system::unbuilt_gin(catalog, table, index)?.err()?;
         let message = format!(
             "it cannot be built: {}. Run DROP INDEX {}.",
             error.message(),

@@ -106,16 +106,19 @@ async fn replace_placeholder(
 ) -> Result<()> {
     let session = SessionHandle::new(db.clone(), INTERNAL_SESSION_ID);
     let (mut state, mut scope, catalog) = bind::read_catalog(&session, cx).await?;
-    let bound =
-        catalog.table(table).and_then(|it| orrery_sql::system::unbuilt_gin(&catalog, it, &index.text));
+    let bound = catalog.table(table).and_then(|it| orrery_sql::system::unbuilt_gin(&catalog, it, index));
     let Some(Ok(mut indexes)) = bound else { return Ok(()) };
     indexes[0].1.name.clone_from(&index.name);
     let table = indexes[0].0.clone();
     if has_failed {
-        let placeholder = Some(index.text.clone() + PlaceholderIndex::FAILED_MARK);
+        let placeholder = Some(index.text.clone());
         indexes = vec![(
             table.clone(),
-            NewIndex { placeholder, ..NewIndex::plain(index.name.clone(), Vec::new(), false, false) },
+            NewIndex {
+                placeholder,
+                has_failed,
+                ..NewIndex::plain(index.name.clone(), Vec::new(), false, false)
+            },
         )];
     }
     let commented = Commented { object: table.id.0, part: CommentedPart::Index(index.name.clone()) };

@@ -2,7 +2,8 @@
 
 use super::{Expr, InheritanceClauses, Name, PartitionBound, Query};
 use orrery_types::SqlType;
-use orrery_types::catalog::declared::{DeclaredColumn, DeclaredTable, OptionChanges, StorageOptions};
+use orrery_types::catalog::declared::{DeclaredColumn, DeclaredTable, ReplicaIdentity};
+use orrery_types::catalog::options::{OptionChanges, StorageOptions};
 use orrery_types::catalog::{Action, CheckOption};
 
 /// CREATE VIEW
@@ -330,7 +331,7 @@ pub enum StorageChange {
     /// The same of the index with this stored name.
     IndexOptions(String, OptionChanges),
     Unlogged(bool),
-    ReplicaIdentity(Option<String>),
+    ReplicaIdentity(ReplicaIdentity),
     /// REPLICA IDENTITY USING INDEX
     IdentityIndex(String),
     /// SET STORAGE

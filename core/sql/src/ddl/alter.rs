@@ -629,10 +629,11 @@ pub(super) fn drop_hidden(table: &mut Table, index: &Index) -> bool {
     let hidden: Vec<usize> =
         index.columns.iter().map(|it| it.ordinal).filter(|&ordinal| table.columns[ordinal].hidden).collect();
     for &ordinal in &hidden {
-        let name = format!("{}{ordinal}", Column::OF_DROPPED_INDEX);
+        let name = format!("{}{ordinal}", super::codec::OF_DROPPED_INDEX);
         table.columns[ordinal] = Column {
             name,
             is_virtual: table.columns[ordinal].is_virtual,
+            is_of_dropped_index: true,
             ..dropped_column(ordinal, table.columns[ordinal].ty)
         };
     }

@@ -11,6 +11,7 @@ use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::ExecContext;
 use orrery_types::catalog::Commented;
 use orrery_types::catalog::access::ObjectKind;
+use orrery_types::catalog::options::{Parameter, ParameterScope};
 
 use orrery_types::catalog::{
     Catalog, CatalogFormat, Definition, Entries, Identity, Index, IndexColumn, LiveRows, PlaceholderIndex,
@@ -214,9 +215,7 @@ impl Change {
         if !table.declared.key_include.is_empty() {
             self.catalog.format.require_v4("INCLUDE in a primary key")?;
         }
-        if table.is_maintained()
-            || table.declared.options.get(orrery_types::changes::RETENTION_OPTION).is_some()
-        {
+        if table.is_maintained() || table.declared.options.has(Parameter::Changes) {
             self.catalog.format.require_v4("logging the changes of a table")?;
         }
         if self.catalog.format < CatalogFormat::V4 {
@@ -227,9 +226,7 @@ impl Change {
         }
         // PostgreSQL refuses these, so a dump with them would not load. Our own options apply to the partitions.
         if table.is_partitioned() && !table.is_hypertable() {
-            table.declared.options.0.retain(|it| {
-                ["history=", "changes=", "layout=", "tier="].iter().any(|name| it.starts_with(name))
-            });
+            table.declared.options.retain(|name| name.is_for(ParameterScope::Table));
             table.declared.is_unlogged = false;
         }
         self.txn.put(TABLES, &table.id.0.to_be_bytes(), &codec::encode_table(&table))?;
@@ -289,12 +286,13 @@ impl Change {
             }
         }
         let mut placeholder_indexes = Vec::with_capacity(placeholders.len());
-        for NewIndex { name, placeholder, .. } in placeholders {
+        for NewIndex { name, placeholder, has_failed, .. } in placeholders {
             self.check_free(&name)?;
             placeholder_indexes.push(PlaceholderIndex {
                 id: self.next_id()?,
                 name,
                 text: placeholder.unwrap_or_default(),
+                has_failed,
             });
         }
         let targets: Vec<u32> = foreign_keys.iter().map(|key| key.target).collect();
@@ -362,7 +360,12 @@ impl Change {
         let mut table = self.current(table)?;
         self.check_free(&new.name)?;
         if let Some(text) = new.placeholder {
-            table.placeholder_indexes.push(PlaceholderIndex { id: self.next_id()?, name: new.name, text });
+            table.placeholder_indexes.push(PlaceholderIndex {
+                id: self.next_id()?,
+                name: new.name,
+                text,
+                has_failed: new.has_failed,
+            });
             return self.put_altered(table);
         }
         if !new.hidden.is_empty() {

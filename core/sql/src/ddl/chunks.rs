@@ -12,8 +12,9 @@ use crate::bind::{free_name, index_name, index_words};
 use orrery_base::kv::{RowLock, Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::ExecContext;
-use orrery_types::catalog::hypertable::{self, CHUNK_SCHEMA, CREATED, is_own_option};
-use orrery_types::catalog::publications::USING_INDEX;
+use orrery_types::catalog::declared::ReplicaIdentity;
+use orrery_types::catalog::hypertable::{self, CHUNK_SCHEMA};
+use orrery_types::catalog::options::{Parameter, ParameterScope};
 use orrery_types::catalog::trees::SECURITY;
 use orrery_types::catalog::{Catalog, Inheritance, Sequence, Table};
 use orrery_types::names;
@@ -110,9 +111,9 @@ impl Change {
         constraints.for_each(|name| *name = names::stored_in(schema, names::last(name)));
         chunk.primary_key_name =
             parent.primary_key_name.as_ref().map(|_| free_name(&chunk.name, &[], "pkey", |_| false));
-        chunk.declared.options.0.retain(|it| !is_own_option(it));
-        chunk.declared.options.set(orrery_types::changes::RETENTION_OPTION, None);
-        chunk.declared.options.set(CREATED, Some(&ctx.statement_start.to_string()));
+        chunk.declared.options.retain(|name| !name.is_for(ParameterScope::TimeSeries));
+        chunk.declared.options.set(Parameter::Changes, None);
+        chunk.declared.options.set(Parameter::Created, Some(&ctx.statement_start.to_string()));
         if parent.row_id_sequence.is_some() {
             chunk.row_id_sequence =
                 Some(self.create_sequence(cx, ctx, Sequence::new(0, first_row_id, 1, ROW_ID_CACHE)).await?);
@@ -122,7 +123,7 @@ impl Change {
             self.catalog.insert_table(chunk.clone());
             let name = index_name(&self.catalog, &chunk, &index_words(parent, index)?, index.is_constraint);
             if parent.identity_index() == Some(&index.name) {
-                chunk.declared.replica_identity = Some(format!("{USING_INDEX}{name}"));
+                chunk.declared.replica_identity = ReplicaIdentity::Index(name.clone());
             }
             chunk.indexes.push(orrery_types::catalog::Index {
                 name,

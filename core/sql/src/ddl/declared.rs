@@ -9,6 +9,7 @@ use crate::system::type_length;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{Name, StorageChange};
 use orrery_types::catalog::declared::Extension;
+use orrery_types::catalog::options::{Parameter, ParameterScope};
 use orrery_types::catalog::text_objects::{TextKind, TextObject};
 use orrery_types::catalog::trees::EXTENSIONS;
 use orrery_types::catalog::triggers::Firing;
@@ -35,9 +36,11 @@ impl Change {
                 }
             }
             (StorageChange::Unlogged(is_unlogged), _) => new.declared.is_unlogged = *is_unlogged,
-            (StorageChange::ReplicaIdentity(word), _) => new.declared.replica_identity.clone_from(word),
+            (StorageChange::ReplicaIdentity(identity), _) => {
+                new.declared.replica_identity.clone_from(identity)
+            }
             (StorageChange::IdentityIndex(name), _) => {
-                new.declared.replica_identity = Some(self.identity_using(table, name)?)
+                new.declared.replica_identity = self.identity_using(table, name)?
             }
             // PostgreSQL has one way to store a value of fixed length.
             (StorageChange::Storage(word), Some(column)) if type_length(column.ty) < 0 => {
@@ -141,13 +144,14 @@ pub(super) fn check_vector_options(table: &Table) -> Result<()> {
         .iter()
         .map(|it| &it.declared.options)
         .chain([&table.declared.options, &table.declared.key_options]);
-    let mut names = lists.flat_map(|it| &it.0).filter_map(|it| it.split('=').next());
+    let mut parameters =
+        lists.flat_map(|options| options.iter()).filter_map(|option| option.name.parameter());
     let of_indexes = table.indexes.iter().map(|it| &it.declared.options).chain([&table.declared.key_options]);
-    let for_tables =
-        ["layout", "tier"].into_iter().find(|name| of_indexes.clone().any(|it| it.get(name).is_some()));
-    if let Some(name) =
-        names.find(|it| matches!(*it, "m" | "ef_construction" | "lists" | "quantizer")).or(for_tables)
-    {
+    let for_tables = [Parameter::Layout, Parameter::Tier]
+        .into_iter()
+        .find(|&parameter| of_indexes.clone().any(|options| options.has(parameter)));
+    let for_vectors = parameters.find(|parameter| parameter.scope() == ParameterScope::VectorIndex);
+    if let Some(name) = for_vectors.or(for_tables).map(Parameter::name) {
         return Err(Error::new(
             SqlState::INVALID_PARAMETER_VALUE,
             format!("unrecognized parameter \"{name}\""),

@@ -12,16 +12,18 @@ use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_types::catalog::TableOperation;
 use orrery_types::catalog::access::{Acl, Grant, ObjectKind, Privileges, RoleId, schema_id};
 use orrery_types::catalog::full_name;
-use orrery_types::catalog::hypertable::INTEGER_NOW;
-use orrery_types::catalog::hypertable::{
-    self as own, CHUNK_INTERVAL, CHUNK_SCHEMA, HYPERTABLE, is_integer, is_own_option, time_of,
-};
+use orrery_types::catalog::hypertable::{self as own, CHUNK_SCHEMA, is_integer, time_of};
+use orrery_types::catalog::options::{Parameter, ParameterScope, ParameterType};
 use orrery_types::catalog::{Column, Definition, IndexColumn, PartitionKey, Partitioning, Strategy, Table};
 use orrery_types::datum::{Datum, Interval};
 use orrery_types::text::{self, FormatSettings};
 use orrery_types::{SqlType, civil, encode, names};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// These say how a table becomes a hypertable, and are not stored.
+const FOR_CONVERSION: [Parameter; 3] =
+    [Parameter::PartitionColumn, Parameter::DefaultIndexes, Parameter::MigrateData];
 
 fn invalid(message: String) -> Error {
     Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
@@ -35,11 +37,11 @@ impl Change {
         for id in self.txn.redefined() {
             let was_one = self.before.table_by_id(id).is_some_and(|it| it.is_hypertable());
             match self.catalog.table_by_id(id).cloned() {
-                Some(table) if was_one && table.declared.options.get(HYPERTABLE) != Some("true") => {
+                Some(table) if was_one && !table.declared.options.is_on(Parameter::Hypertable) => {
                     return Err(Error::unsupported("turning a hypertable back into an ordinary table"));
                 }
                 Some(table) if was_one => self.check_options(at.ctx.format, &table)?,
-                Some(table) if table.declared.options.get(HYPERTABLE) == Some("true") => {
+                Some(table) if table.declared.options.is_on(Parameter::Hypertable) => {
                     Box::pin(self.convert(at, &table)).await?
                 }
                 table => {
@@ -64,7 +66,7 @@ impl Change {
             return Ok(());
         }
         for table in Vec::from_iter(self.catalog.hypertables().cloned()) {
-            let Some(name) = table.declared.options.get(INTEGER_NOW) else { continue };
+            let Some(name) = table.declared.options.text(Parameter::IntegerNow) else { continue };
             let old = self.before.functions.values().find(|function| {
                 function.inputs().is_empty() && full_name(&self.before, &function.name) == name
             });
@@ -73,7 +75,7 @@ impl Change {
                 .map(|new| full_name(&self.catalog, &new.name));
             if let Some(new_name) = new_name.filter(|new_name| new_name != name) {
                 let mut table = Table::clone(&table);
-                table.declared.options.set(INTEGER_NOW, Some(&new_name));
+                table.declared.options.set(Parameter::IntegerNow, Some(&new_name));
                 self.put_table(table)?;
             }
         }
@@ -116,7 +118,7 @@ impl Change {
         if let Some(table) = table.filter(|it| {
             parent.is_none()
                 && !it.is_continuous()
-                && it.declared.options.0.iter().any(|it| is_own_option(it))
+                && it.declared.options.iter().any(|option| option.name.is_for(ParameterScope::TimeSeries))
         }) && !is_chunk(id)
         {
             return Err(Error::new(
@@ -191,7 +193,7 @@ impl Change {
         };
         // For a hypertable the check would ask the engine, which still knows the dropped chunks.
         let (mut catalog, mut partitioned) = (self.catalog.clone(), Table::clone(hypertable));
-        partitioned.declared.options.set(HYPERTABLE, None);
+        partitioned.declared.options.set(Parameter::Hypertable, None);
         catalog.insert_table(partitioned);
         for table in referrers {
             for key in table.foreign_keys.iter().filter(|it| it.target == id.0) {
@@ -240,13 +242,9 @@ impl Change {
         keys.indexes.iter_mut().zip(&old.indexes).for_each(|(new, old)| new.unique = old.unique);
         check_keys(&keys, &partitioning)?;
         let options = &mut table.declared.options;
-        let (migrates, adds_index) = (
-            options.get(own::MIGRATE_DATA) == Some("true"),
-            options.get(own::DEFAULT_INDEXES) != Some("false"),
-        );
-        [own::MIGRATE_DATA, own::DEFAULT_INDEXES, own::PARTITION_COLUMN]
-            .into_iter()
-            .for_each(|it| options.set(it, None));
+        let migrates = options.is_on(Parameter::MigrateData);
+        let adds_index = options.switch(Parameter::DefaultIndexes).unwrap_or(true);
+        FOR_CONVERSION.into_iter().for_each(|parameter| options.set(parameter, None));
         if !migrates && has_rows(at.cx, at.ctx, old).await? {
             return Err(Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
@@ -310,7 +308,7 @@ impl Change {
         if table.foreign_keys.iter().any(|it| it.target == id) {
             return Err(Error::unsupported("a hypertable that refers to itself"));
         }
-        let time = match table.declared.options.get(own::PARTITION_COLUMN) {
+        let time = match table.declared.options.text(Parameter::PartitionColumn) {
             Some(name) => table.column(name).ok_or_else(|| {
                 Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"))
             })?,
@@ -372,58 +370,58 @@ impl Change {
     fn check_options(&mut self, format: FormatSettings, table: &Table) -> Result<()> {
         let (mut new, ty) = (table.clone(), table.columns[table.time_column()?].ty);
         let (before, options) = (self.before.table_by_id(table.id.0), &mut new.declared.options);
-        if let Some(name) = [own::PARTITION_COLUMN, own::DEFAULT_INDEXES, own::MIGRATE_DATA]
-            .into_iter()
-            .find(|it| options.get(it).is_some())
+        if let Some(name) =
+            FOR_CONVERSION.into_iter().find(|&parameter| options.has(parameter)).map(Parameter::name)
         {
             return Err(invalid(format!("\"{name}\" cannot be set on a table that is a hypertable already")));
         }
-        let is_new = |name: &&str| {
-            before.and_then(|it| it.declared.options.get(name)) != table.declared.options.get(name)
-        };
-        if options.get(CHUNK_INTERVAL).is_none() || is_new(&CHUNK_INTERVAL) {
-            let length = chunk_interval(options.get(CHUNK_INTERVAL), ty, format)?;
-            options.set(CHUNK_INTERVAL, Some(&length));
+        if !options.has(Parameter::ChunkInterval) {
+            options.set(Parameter::ChunkInterval, Some(&chunk_interval(None, ty, format)?));
         }
-        let age = if is_integer(ty) { SqlType::Int8 } else { SqlType::Interval };
-        let typed = [
-            (own::DROP_AFTER, age),
-            (own::DROP_CREATED_BEFORE, SqlType::Interval),
-            (own::RETENTION_SCHEDULE, SqlType::Interval),
-            (own::RETENTION_START, SqlType::Timestamptz),
-            ("timescaledb.move_after", age),
-            ("timescaledb.tiering_schedule", SqlType::Interval),
-            ("timescaledb.compress_after", age),
-            ("timescaledb.compress_created_before", SqlType::Interval),
-            ("timescaledb.compression_schedule", SqlType::Interval),
-        ];
-        for (name, ty) in typed.into_iter().filter(|it| is_new(&it.0)) {
-            let value = options.get(name).map(|it| text::parse_with(it, ty, format)).transpose()?;
-            options.set(name, value.map(|it| text::format(&it, ty, FormatSettings::default())).as_deref());
-        }
-        for name in
-            ["timescaledb.compress_segmentby", "timescaledb.compress_orderby"].into_iter().filter(is_new)
-        {
-            for item in
-                options.get(name).unwrap_or_default().split(',').filter_map(|it| it.split_whitespace().next())
-            {
-                let column = if item.starts_with('"') {
-                    item.trim_matches('"').to_owned()
-                } else {
-                    item.to_lowercase()
-                };
-                if table.visible().all(|it| it.1.name.split_whitespace().next() != Some(&column)) {
-                    return Err(Error::new(
-                        SqlState::UNDEFINED_COLUMN,
-                        format!("column \"{}\" does not exist", names::shown(&column)),
-                    ));
-                }
+        for option in table.declared.options.iter() {
+            let Some(parameter) = option.name.parameter() else { continue };
+            if before.and_then(|before| before.declared.options.text(parameter)) == Some(&option.text) {
+                continue;
             }
+            let normalised = |ty: SqlType| {
+                text::parse_with(&option.text, ty, format)
+                    .map(|value| text::format(&value, ty, FormatSettings::default()))
+            };
+            let stored = match parameter.ty() {
+                ParameterType::Span if parameter == Parameter::ChunkInterval => {
+                    chunk_interval(Some(&option.text), ty, format)?
+                }
+                ParameterType::Span if is_integer(ty) => normalised(SqlType::Int8)?,
+                ParameterType::Span | ParameterType::Interval => normalised(SqlType::Interval)?,
+                ParameterType::Timestamp => normalised(SqlType::Timestamptz)?,
+                ParameterType::Columns => {
+                    check_columns(table, &option.text)?;
+                    continue;
+                }
+                ParameterType::Switch
+                | ParameterType::Number
+                | ParameterType::Duration
+                | ParameterType::Text => continue,
+            };
+            options.set(parameter, Some(&stored));
         }
         // The same settings give the same dump, in whatever order they were made.
-        new.declared.options.0.sort();
+        new.declared.options.sort();
         self.put_table(new)
     }
+}
+
+/// Checks a list such as `device, time DESC`. Errors: 42703.
+fn check_columns(table: &Table, list: &str) -> Result<()> {
+    for item in list.split(',').filter_map(|item| item.split_whitespace().next()) {
+        let name =
+            if item.starts_with('"') { item.trim_matches('"').to_owned() } else { item.to_lowercase() };
+        if table.visible().all(|(_, column)| column.name.split_whitespace().next() != Some(&name)) {
+            let message = format!("column \"{}\" does not exist", names::shown(&name));
+            return Err(Error::new(SqlState::UNDEFINED_COLUMN, message));
+        }
+    }
+    Ok(())
 }
 
 /// The length of chunks as it is stored. For a time that is no integer, a number means microseconds, and a month has 30 days.

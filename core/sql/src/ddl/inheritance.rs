@@ -17,7 +17,7 @@ use orrery_base::kv::TableLock;
 use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_parse::ast::{AlterAction, Constraint, ConstraintKind, Name, PartitionBound, StorageChange};
 use orrery_plan::Rule;
-use orrery_types::catalog::hypertable::is_own_option;
+use orrery_types::catalog::options::ParameterScope;
 use orrery_types::catalog::{Bound, Column, ForeignKey, Index, Inheritance, Table};
 use orrery_types::names;
 use std::sync::Arc;
@@ -176,7 +176,9 @@ impl Change {
             AlterAction::RenameColumn { from, .. } if child.column(&from.text).is_none() => None,
             AlterAction::EnableTriggers(_) if is_partition => Some(action.clone()),
             AlterAction::Storage(None, StorageChange::Options(changes)) if before.is_hypertable() => {
-                let changes = Vec::from_iter(changes.iter().filter(|it| !is_own_option(&it.0)).cloned());
+                let changes = Vec::from_iter(
+                    changes.iter().filter(|(name, _)| !name.is_for(ParameterScope::TimeSeries)).cloned(),
+                );
                 (!changes.is_empty()).then_some(AlterAction::Storage(None, StorageChange::Options(changes)))
             }
             AlterAction::SetType { .. }

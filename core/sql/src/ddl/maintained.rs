@@ -6,9 +6,9 @@ use crate::maintain;
 use orrery_base::kv::{RowLock, Wait};
 use orrery_base::{Cx, Error, Result, TreeId};
 use orrery_plan::incremental::unmaintainable;
+use orrery_types::catalog::options::Parameter;
 use orrery_types::catalog::trees::CHANGE_READERS;
 use orrery_types::catalog::{Catalog, Table, UserTypeKind};
-use orrery_types::changes::RETENTION_OPTION;
 use orrery_types::{SqlType, names};
 use std::collections::BTreeSet;
 
@@ -129,7 +129,7 @@ fn check_altered(old: &Table, new: &Table) -> Result<()> {
             old.tree != new.tree || old.columns.len() != new.columns.len(),
             "a change that rewrites a maintained view",
         ),
-        (new.declared.options.get(RETENTION_OPTION).is_some(), "a change stream of a maintained view"),
+        (new.declared.options.has(Parameter::Changes), "a change stream of a maintained view"),
     ];
     obstacles.into_iter().find(|it| it.0).map_or(Ok(()), |it| Err(Error::unsupported(it.1)))
 }

@@ -372,6 +372,8 @@ pub struct NewIndex {
     pub origin: IndexOrigin,
     /// It is a placeholder index: see [`orrery_types::catalog::PlaceholderIndex`].
     pub placeholder: Option<String>,
+    /// The placeholder stands for an index whose build has failed.
+    pub has_failed: bool,
     /// The tree in which an [`online`] build has put its entries.
     pub built: Option<orrery_base::TreeId>,
     pub declared: DeclaredIndex,
@@ -397,6 +399,7 @@ impl NewIndex {
             origin,
             kind,
             placeholder: _,
+            has_failed: _,
             built: _,
             declared,
         } = self;
@@ -435,6 +438,7 @@ impl NewIndex {
             kind: Default::default(),
             origin: IndexOrigin::User,
             placeholder: None,
+            has_failed: false,
             built: None,
             declared: DeclaredIndex::default(),
         }

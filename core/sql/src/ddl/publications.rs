@@ -4,7 +4,8 @@ use super::change::Change;
 use super::comments::new_name;
 use orrery_base::codec::Stored;
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::catalog::publications::{Publication, USING_INDEX};
+use orrery_types::catalog::declared::ReplicaIdentity;
+use orrery_types::catalog::publications::Publication;
 use orrery_types::catalog::trees::PUBLICATIONS;
 use orrery_types::catalog::{CommentedPart, Table};
 use orrery_types::names;
@@ -74,7 +75,7 @@ impl Change {
     }
 
     fn keep_identity_index(&mut self, old: &Table, new: &Table) -> Result<()> {
-        let Some(name) = new.identity_index().filter(|it| !it.is_empty()) else { return Ok(()) };
+        let Some(name) = new.identity_index() else { return Ok(()) };
         let key = new.replica_identity().1;
         if let Some(column) = key.iter().map(|it| &new.columns[*it]).find(|it| !it.not_null) {
             return Err(Error::new(
@@ -86,18 +87,17 @@ impl Change {
             return Ok(());
         }
         let mut table = new.clone();
-        table.declared.replica_identity =
-            Some(match new_name(&CommentedPart::Index(name.to_owned()), old, new) {
-                Some(CommentedPart::Index(renamed)) => format!("{USING_INDEX}{renamed}"),
-                _ => USING_INDEX.to_owned(),
-            });
+        table.declared.replica_identity = match new_name(&CommentedPart::Index(name.to_owned()), old, new) {
+            Some(CommentedPart::Index(renamed)) => ReplicaIdentity::Index(renamed),
+            _ => ReplicaIdentity::DroppedIndex,
+        };
         self.put_altered(table)
     }
 
     /// What a table stores for REPLICA IDENTITY USING INDEX. Errors: 42704, 42809, 0A000.
-    pub(super) fn identity_using(&self, table: &Table, name: &str) -> Result<String> {
+    pub(super) fn identity_using(&self, table: &Table, name: &str) -> Result<ReplicaIdentity> {
         if let Some(key) = table.primary_key_name.as_ref().filter(|it| names::last(it) == name) {
-            return Ok(format!("{USING_INDEX}{key}"));
+            return Ok(ReplicaIdentity::Index(key.clone()));
         }
         let Some(index) = table.indexes.iter().find(|it| names::last(&it.name) == name) else {
             let stored = names::schema_of(&table.name)
@@ -119,7 +119,7 @@ impl Change {
             () if index.predicate.is_some() => (SqlState::FEATURE_NOT_SUPPORTED, "is partial"),
             () if columns().any(|it| it.hidden) => (SqlState::FEATURE_NOT_SUPPORTED, "has an expression"),
             () if columns().any(|it| !it.not_null) => (SqlState::WRONG_OBJECT_TYPE, "has a nullable column"),
-            () => return Ok(format!("{USING_INDEX}{}", index.name)),
+            () => return Ok(ReplicaIdentity::Index(index.name.clone())),
         };
         Err(Error::new(
             code,

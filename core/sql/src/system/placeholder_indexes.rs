@@ -14,7 +14,7 @@ use orrery_types::names::quoted;
 pub(super) struct ParsedPlaceholder<'a> {
     pub(super) number: i64,
     /// Its stored name.
-    pub(super) name: &'a str,
+    pub(super) name: &'a str,stored: &'a PlaceholderIndex,
     pub(super) index: PlaceholderDefinition,
     /// Its keys, then what it includes: the ordinal where it is a column, and its text.
     pub(super) parts: Vec<(Option<usize>, String)>,
@@ -34,7 +34,7 @@ fn read<'a>(table: &Table, placeholder: &'a PlaceholderIndex) -> ParsedPlacehold
         PlaceholderKey::Expr(text) => (None, text.clone()),
     });
     let parts = keys.chain(index.include.iter().map(|name| column(&name.text))).collect();
-    ParsedPlaceholder { number: oids::of(placeholder.id), name: &placeholder.name, index, parts }
+    ParsedPlaceholder { number: oids::of(placeholder.id), name: &placeholder.name, stored: placeholder, index, parts }
 }
 
 impl ParsedPlaceholder<'_> {
@@ -49,7 +49,7 @@ impl ParsedPlaceholder<'_> {
         let exprs: Vec<&str> = keys.iter().filter(|it| it.0.is_none()).map(|it| it.1.as_str()).collect();
         let mut row =
             vec![oid(self.number), oid(oids::of(table.id.0)), int2(self.parts.len()), int2(keys.len())];
-        let is_valid = unbuilt_gin(catalog, table, &self.index.text).is_none_or(|it| it.is_ok());
+        let is_valid = unbuilt_gin(catalog, table, self.stored).is_none_or(|it| it.is_ok());
         // From `indisunique` to `indisreplident`: it is immediate, ready and live.
         row.extend(
             [false, false, false, false, true, false, is_valid, false, true, true, false].map(Datum::Bool),
@@ -70,9 +70,14 @@ impl ParsedPlaceholder<'_> {
 }
 
 /// Binds a placeholder's text, if it is a GIN index of an earlier release: the index of the table, then those of its partitions.
-pub fn unbuilt_gin(catalog: &Catalog, table: &Table, text: &str) -> Option<Result<TableIndexes>> {
+pub fn unbuilt_gin(
+    catalog: &Catalog,
+    table: &Table,
+    index: &PlaceholderIndex,
+) -> Option<Result<TableIndexes>> {
+    let text = &index.text;
     text.starts_with("USING gin ").then(|| {
-        if text.ends_with(PlaceholderIndex::FAILED_MARK) {
+        if index.has_failed {
             return Err(Error::new(
                 orrery_base::SqlState::DATA_EXCEPTION,
                 "its expression or key failed for a row",

@@ -8,6 +8,7 @@ use super::{
 use crate::bind::print::{self, Style};
 use orrery_types::SqlType;
 use orrery_types::catalog::access::{PUBLIC_SCHEMA, Security};
+use orrery_types::catalog::declared::ReplicaIdentity;
 use orrery_types::catalog::{Catalog, Column, Index, IndexColumn, Table, View, is_temporary};
 use orrery_types::datum::Datum;
 use orrery_types::names;
@@ -271,7 +272,7 @@ struct Class<'a> {
     /// WITH
     options: Vec<String>,
     is_unlogged: bool,
-    replica_identity: Option<&'a str>,
+    replica_identity: Option<&'a ReplicaIdentity>,
 }
 
 fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum> {
@@ -333,12 +334,7 @@ fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum
                     .values()
                     .any(|it| oids::of(it.id) == number && it.materialized == Some(true)),
         ),
-        text(match replica_identity {
-            Some("full") => "f",
-            Some(it) if it.starts_with(orrery_types::catalog::publications::USING_INDEX) => "i",
-            None if matches!(kind, "r" | "m" | "p") => "d",
-            _ => "n",
-        }),
+        text(char::from(replica_identity.unwrap_or(&ReplicaIdentity::Nothing).letter()).to_string()),
         Datum::Bool(is_partition),
         access::items(catalog, security.acl.as_ref().filter(|_| kind != "c")),
         match options.is_empty() {
@@ -378,9 +374,9 @@ fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 has_children: catalog.has_children(table),
                 is_partition: table.inheritance.bound.is_some(),
                 bound: super::bound_text(catalog, table),
-                options: table.declared.options.0.clone(),
+                options: table.declared.options.reloptions(),
                 is_unlogged: table.declared.is_unlogged,
-                replica_identity: table.declared.replica_identity.as_deref(),
+                replica_identity: Some(&table.declared.replica_identity),
             },
         ));
         rows.extend(index_classes(catalog, table));
@@ -452,13 +448,19 @@ fn index_classes(catalog: &Catalog, table: &Table) -> Vec<Vec<Datum>> {
             name,
             column_count,
             oids::BTREE,
-            table.declared.key_options.0.clone(),
+            table.declared.key_options.reloptions(),
         ));
     }
     for it in &table.indexes {
         let column_count = definitions::key_columns(it).len() + it.include.len();
         let method = oids::method(&it.kind);
-        rows.push(index(oids::of(it.tree.0), &it.name, column_count, method, it.declared.options.0.clone()));
+        rows.push(index(
+            oids::of(it.tree.0),
+            &it.name,
+            column_count,
+            method,
+            it.declared.options.reloptions(),
+        ));
     }
     for placeholder in placeholder_indexes::of(table) {
         rows.push(index(

@@ -1,7 +1,8 @@
 //! The hypertables and their chunks, as `time_series.sql` reads them. All other relations of the catalog show a hypertable as an ordinary table.
 
 use super::{CatalogView, INT4, NAME, OID, TEXT, full_name, oid, oids, text};
-use orrery_types::catalog::hypertable::{CREATED, finite_times, is_integer, is_own_option};
+use orrery_types::catalog::hypertable::{finite_times, is_integer};
+use orrery_types::catalog::options::{Parameter, ParameterScope};
 use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, civil, names};
@@ -99,7 +100,7 @@ fn aggregates(catalog: &Catalog) -> Vec<Vec<Datum>> {
 
 /// The extension's options without their namespace, as an object.
 fn options(table: &Table) -> Option<Datum> {
-    let own = table.declared.options.0.iter().filter(|it| is_own_option(it));
+    let own = table.declared.options.iter().filter(|option| option.name.is_for(ParameterScope::TimeSeries));
     let member = |(name, value): (&str, &str)| {
         let escaped = value.chars().map(|it| match it {
             '"' | '\\' | '\0'..' ' => format!("\\u{:04x}", it as u32),
@@ -107,7 +108,10 @@ fn options(table: &Table) -> Option<Datum> {
         });
         format!("\"{name}\": \"{}\"", String::from_iter(escaped))
     };
-    let members = Vec::from_iter(own.filter_map(|it| it.split_once('.')?.1.split_once('=')).map(member));
+    let members = Vec::from_iter(
+        own.filter_map(|option| Some((option.name.as_str().rsplit('.').next()?, option.text.as_str())))
+            .map(member),
+    );
     orrery_types::text::parse(&format!("{{{}}}", members.join(", ")), SqlType::Jsonb).ok()
 }
 
@@ -125,7 +129,7 @@ fn chunks(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 true => Datum::Timestamptz(time),
                 false => Datum::Timestamptz(if time < 0 { i64::MIN } else { i64::MAX }),
             };
-            let created = chunk.declared.options.get(CREATED).and_then(|it| it.parse().ok());
+            let created = chunk.declared.options.number(Parameter::Created);
             rows.push(vec![
                 oid(oids::of(chunk.id.0)),
                 oid(oids::of(parent.id.0)),
@@ -136,7 +140,7 @@ fn chunks(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 shown(low),
                 shown(high),
                 created.map_or(Datum::Null, Datum::Timestamptz),
-                chunk.declared.options.get("tier").map_or(Datum::Null, text),
+                chunk.declared.options.text(Parameter::Tier).map_or(Datum::Null, text),
             ]);
         }
     }

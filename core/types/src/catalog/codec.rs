@@ -99,6 +99,10 @@ const VERSION_6: u8 = 6;
 const STATES_ORIGIN: u8 = 6;
 /// The tag of `regclass` and the like.
 const NAMED_OID: u8 = 32;
+/// Ends the stored text of a placeholder index that has failed.
+const FAILED_MARK: &str = " /* failed */";
+/// Begins the name of a hidden column that belonged to a dropped index.
+pub const OF_DROPPED_INDEX: &str = "........index.";
 
 /// Encodes a table. Its statistics are stored in a row of their own.
 pub fn encode_table(table: &Table) -> Vec<u8> {
@@ -144,9 +148,11 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
             generated: _,
             hidden: _,
             is_virtual: _,
+            is_of_dropped_index,
             missing: _,
             declared: _,
         } = column;
+        debug_assert!(!is_of_dropped_index || name.starts_with(OF_DROPPED_INDEX));
         out.str(name);
         out.ty(column.assigned());
         out.bool(*not_null);
@@ -169,7 +175,9 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
         out.list(placeholder_indexes, |out, placeholder| {
             out.u32(placeholder.id);
             out.name(&placeholder.name);
-            out.str(&placeholder.text);
+            out.str(
+                &[placeholder.text.as_str(), if placeholder.has_failed { FAILED_MARK } else { "" }].concat(),
+            );
         });
     }
     if version >= VERSION_5 {
@@ -273,7 +281,11 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
     }
     if version >= VERSION_4 {
         table.placeholder_indexes = input.list(|input| {
-            Ok(PlaceholderIndex { id: input.u32()?, name: input.name()?, text: input.str()? })
+            let id = input.u32()?;
+            let name = input.name()?;
+            let stored = input.str()?;
+            let text = stored.strip_suffix(FAILED_MARK).unwrap_or(&stored).to_owned();
+            Ok(PlaceholderIndex { id, name, has_failed: text.len() < stored.len(), text })
         })?;
     }
     if version >= VERSION_5 {

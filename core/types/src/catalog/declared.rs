@@ -1,6 +1,7 @@
 //! What a definition says that changes no stored row: precision 6, collations, operator classes, storage options.
 //! The catalog keeps it, so that a tool which compares a model with the database finds no difference, and a dump loses nothing.
 
+use super::options::StorageOptions;
 use super::{Column, Index, Table};
 use crate::SqlType;
 use crate::names::quoted;
@@ -8,34 +9,6 @@ use crate::text_backed::TextBacked;
 
 /// The collations that order by bytes, as the default does, with their numbers.
 pub const COLLATIONS: [(&str, i64); 3] = [("C", 950), ("POSIX", 951), ("ucs_basic", 962)];
-
-/// `WITH (…)`: each as `name=value`, as `reloptions` has them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct StorageOptions(pub Vec<String>);
-
-/// Options to set; one without a value is reset.
-pub type OptionChanges = Vec<(String, Option<String>)>;
-
-impl StorageOptions {
-    pub fn change(&mut self, changes: &[(String, Option<String>)]) {
-        for (name, value) in changes {
-            self.0.retain(|option| option.split('=').next() != Some(name));
-            self.0.extend(value.iter().map(|value| format!("{name}={value}")));
-        }
-    }
-
-    /// The clause with a blank before it, or nothing.
-    pub fn clause(&self) -> String {
-        let shown = |option: &String| match option.split_once('=') {
-            Some((name, value)) if quoted(value) != value => {
-                format!("{name}='{}'", value.replace('\'', "''"))
-            }
-            _ => option.clone(),
-        };
-        let all: Vec<String> = self.0.iter().map(shown).collect();
-        if all.is_empty() { String::new() } else { format!(" WITH ({})", all.join(", ")) }
-    }
-}
 
 /// Of a column.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -93,14 +66,38 @@ pub struct DeclaredTable {
     pub options: StorageOptions,
     /// UNLOGGED. It is logged all the same.
     pub is_unlogged: bool,
-    /// REPLICA IDENTITY: `full`, `nothing`, or [`super::publications::USING_INDEX`] and a name.
-    pub replica_identity: Option<String>,
+    pub replica_identity: ReplicaIdentity,
     /// INCLUDE of its primary key: ordinals.
     pub key_include: Vec<usize>,
     /// WITH of its primary key.
     pub key_options: StorageOptions,
     /// Its writers add to the change log. Schema changes derive it: see [`super::Catalog::needs_changes_of`].
     pub is_captured: bool,
+}
+
+/// By which columns a subscriber finds a row.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum ReplicaIdentity {
+    #[default]
+    PrimaryKey,
+    Full,
+    Nothing,
+    /// The stored name of an index.
+    Index(String),
+    /// It acts as [`ReplicaIdentity::Nothing`], but the catalog still says that an index is used.
+    DroppedIndex,
+}
+
+impl ReplicaIdentity {
+    /// The letter of `pg_class.relreplident`.
+    pub fn letter(&self) -> u8 {
+        match self {
+            ReplicaIdentity::PrimaryKey => b'd',
+            ReplicaIdentity::Full => b'f',
+            ReplicaIdentity::Nothing => b'n',
+            ReplicaIdentity::Index(_) | ReplicaIdentity::DroppedIndex => b'i',
+        }
+    }
 }
 
 /// An extension that was created. What it brings is built in.
@@ -128,12 +125,9 @@ impl Index {
 }
 
 impl Column {
-    /// What the name of a column begins with that held the values of an index that is gone.
-    pub const OF_DROPPED_INDEX: &str = "........index.";
-
     /// Whether an index added it. Unlike a dropped column it has no number in the catalog.
     pub fn is_of_index(&self) -> bool {
-        self.hidden && (self.generated.is_some() || self.name.starts_with(Column::OF_DROPPED_INDEX))
+        self.hidden && (self.generated.is_some() || self.is_of_dropped_index)
     }
 }
 

@@ -1,11 +1,11 @@
 //! Hypertables: tables that are partitioned by ranges of one time column, and whose partitions, the chunks, are made as rows arrive.
 //!
-//! A hypertable is stored as a partitioned table with the storage option [`HYPERTABLE`]. Its settings and policies are options too.
+//! A hypertable is stored as a partitioned table with the storage option [`Parameter::Hypertable`]. Its settings and policies are options too.
 //!
 //! Invariant HYP1: a chunk has its hypertable's columns at the same ordinals, and its checks, foreign keys, indexes and triggers. It may have
 //! more indexes, but nothing else of its own. So what was bound for the hypertable is right for each chunk, even for one that is made later.
 
-use super::declared::StorageOptions;
+use super::options::Parameter;
 use super::{Bound, Catalog, Edge, Table};
 use crate::datum::Datum;
 use crate::{SqlType, civil};
@@ -18,41 +18,8 @@ pub const EXTENSION: &str = "timescaledb";
 /// The schema of all chunks.
 pub const CHUNK_SCHEMA: &str = "_timescaledb_internal";
 
-pub const HYPERTABLE: &str = "timescaledb.hypertable";
-/// The length of new chunks: an interval, or a number for integer time.
-pub const CHUNK_INTERVAL: &str = "timescaledb.chunk_interval";
-/// These three say how a table becomes a hypertable, and are not stored.
-pub const PARTITION_COLUMN: &str = "timescaledb.partition_column";
-pub const DEFAULT_INDEXES: &str = "timescaledb.create_default_indexes";
-pub const MIGRATE_DATA: &str = "timescaledb.migrate_data";
-/// The retention policy goes by the time of the rows, or by that at which a chunk was made.
-pub const DROP_AFTER: &str = "timescaledb.drop_after";
-pub const DROP_CREATED_BEFORE: &str = "timescaledb.drop_created_before";
-pub const RETENTION_SCHEDULE: &str = "timescaledb.retention_schedule";
-pub const RETENTION_START: &str = "timescaledb.retention_start";
-/// The full name of the function that tells the present in integer time.
-pub const INTEGER_NOW: &str = "timescaledb.integer_now_func";
-/// Of a chunk: microseconds since 1970.
-pub const CREATED: &str = "timescaledb.created";
-
 /// Times in the unit of their column: microseconds, days, or the integer itself. An open end is the least or the greatest `i128`.
 pub type TimeRange = Range<i128>;
-
-impl StorageOptions {
-    pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.iter().find_map(|it| it.strip_prefix(name)?.strip_prefix('='))
-    }
-
-    /// `None` removes the option.
-    pub fn set(&mut self, name: &str, value: Option<&str>) {
-        self.change(&[(name.to_owned(), value.map(str::to_owned))]);
-    }
-}
-
-/// Whether an option, or its name, belongs to the extension.
-pub fn is_own_option(option: &str) -> bool {
-    option.strip_prefix(EXTENSION).is_some_and(|it| it.starts_with('.'))
-}
 
 /// A time in the unit of its type. `None`: it is NULL, or no time.
 pub fn time_of(value: &Datum) -> Option<i64> {
@@ -102,7 +69,7 @@ pub fn bound_of(range: &TimeRange, ty: SqlType) -> Bound {
 
 impl Table {
     pub fn is_hypertable(&self) -> bool {
-        self.is_partitioned() && self.declared.options.get(HYPERTABLE).is_some()
+        self.is_partitioned() && self.declared.options.has(Parameter::Hypertable)
     }
 
     /// The ordinal of a hypertable's time column.
@@ -124,12 +91,8 @@ impl Table {
 
     /// The length of a hypertable's new chunks, in the unit of its time column.
     fn chunk_length(&self, ty: SqlType) -> Option<i128> {
-        let text = self.declared.options.get(CHUNK_INTERVAL)?;
-        if is_integer(ty) {
-            return text.parse().ok();
-        }
-        let Ok(Datum::Interval(length)) = crate::text::parse(text, SqlType::Interval) else { return None };
-        Some(civil::interval_key(length) / i128::from(if ty == SqlType::Date { civil::DAY } else { 1 }))
+        let length: i128 = self.declared.options.number(Parameter::ChunkInterval)?;
+        Some(length / i128::from(if ty == SqlType::Date { civil::DAY } else { 1 }))
     }
 }
 
@@ -202,8 +165,8 @@ impl Catalog {
             }
             let mut plain = Table::clone(&hypertable);
             let column = plain.inheritance.partitioning.take().and_then(|it| it.keys.first()?.column());
-            plain.declared.options.set(PARTITION_COLUMN, column.as_deref());
-            plain.declared.options.set(DEFAULT_INDEXES, Some("false"));
+            plain.declared.options.set(Parameter::PartitionColumn, column.as_deref());
+            plain.declared.options.set(Parameter::DefaultIndexes, Some("false"));
             self.insert_table(plain);
         }
         if let Some(id) = self.schema(CHUNK_SCHEMA).filter(|_| self.has_time_series()) {

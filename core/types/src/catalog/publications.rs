@@ -1,15 +1,13 @@
 //! Publications and replica identity: which changes of a table subscribers get, and how they find its rows.
 
 use super::access::schema_id;
+use super::declared::ReplicaIdentity;
 use super::{Catalog, Definition, Table, is_temporary};
 use crate::names;
 use orrery_base::codec::Stored;
 use orrery_base::{Error, Result, SqlState, stored};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// In `DeclaredTable::replica_identity`, before the index's stored name. The name is empty once the index is dropped.
-pub const USING_INDEX: &str = "index:";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Publication {
@@ -138,26 +136,21 @@ impl Publication {
 impl Table {
     /// The stored name in REPLICA IDENTITY USING INDEX.
     pub fn identity_index(&self) -> Option<&str> {
-        self.declared.replica_identity.as_deref()?.strip_prefix(USING_INDEX)
+        if let ReplicaIdentity::Index(name) = &self.declared.replica_identity { Some(name) } else { None }
     }
 
     /// The letter of `pg_class.relreplident`, and the identity's columns.
     pub fn replica_identity(&self) -> (u8, Vec<usize>) {
-        match (self.declared.replica_identity.as_deref(), self.identity_index()) {
-            (None, _) => (b'd', self.primary_key.clone()),
-            (Some("full"), _) => (b'f', self.visible().map(|it| it.0).collect()),
-            (_, None) => (b'n', Vec::new()),
-            (_, name) if self.primary_key_name.as_deref() == name => (b'i', self.primary_key.clone()),
-            (_, Some(name)) => (
-                b'i',
-                self.indexes
-                    .iter()
-                    .filter(|it| it.name == name)
-                    .flat_map(|it| &it.columns)
-                    .map(|it| it.ordinal)
-                    .collect(),
-            ),
-        }
+        let columns = match &self.declared.replica_identity {
+            ReplicaIdentity::Full => self.visible().map(|(ordinal, _)| ordinal).collect(),
+            ReplicaIdentity::Nothing | ReplicaIdentity::DroppedIndex => Vec::new(),
+            ReplicaIdentity::Index(name) if self.primary_key_name.as_ref() != Some(name) => {
+                let index = self.indexes.iter().filter(|index| index.name == *name);
+                index.flat_map(|index| &index.columns).map(|key| key.ordinal).collect()
+            }
+            ReplicaIdentity::PrimaryKey | ReplicaIdentity::Index(_) => self.primary_key.clone(),
+        };
+        (self.declared.replica_identity.letter(), columns)
     }
 }
 

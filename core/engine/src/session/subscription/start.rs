@@ -16,8 +16,8 @@ use crate::statement::{audit, bind, privileges, spool};
 use orrery_base::kv::{Isolation, Transaction};
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_sql::bind::change_stream;
+use orrery_types::catalog::options::Parameter;
 use orrery_types::catalog::{Catalog, Table};
-use orrery_types::changes::RETENTION_OPTION;
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -98,14 +98,11 @@ impl<'a> Reading<'a> {
     }
 
     fn has_retention(&self, table: &Table) -> bool {
-        self.catalog
-            .partition_line(table)
-            .iter()
-            .any(|it| it.declared.options.get(RETENTION_OPTION).is_some())
+        self.catalog.partition_line(table).iter().any(|it| it.declared.options.has(Parameter::Changes))
     }
 
     fn enabling_statement(&self, table: &Table) -> String {
-        format!("ALTER TABLE {} SET ({RETENTION_OPTION} = '1d')", self.name_of(table))
+        format!("ALTER TABLE {} SET (changes = '1d')", self.name_of(table))
     }
 
     fn name_of(&self, table: &Table) -> String {

@@ -7,8 +7,8 @@ use orrery_base::time::Micros;
 use orrery_base::{Cx, Result, SqlState};
 use orrery_store::{Lsn, Txn, TxnOptions};
 use orrery_types::catalog::Catalog;
+use orrery_types::catalog::options::Parameter;
 use orrery_types::catalog::trees::{CHANGE_READERS, CHANGE_RELATIONS};
-use orrery_types::changes::RETENTION_OPTION;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
@@ -62,8 +62,12 @@ async fn trim_once(db: &DatabaseState, cx: &Cx, count_max: usize) -> Result<Opti
 }
 
 fn longest_retention(catalog: &Catalog) -> Micros {
-    let options = catalog.tables.values().filter_map(|it| it.declared.options.get(RETENTION_OPTION));
-    options.filter_map(orrery_parse::history_micros).max().unwrap_or(0)
+    catalog
+        .tables
+        .values()
+        .filter_map(|table| table.declared.options.number(Parameter::Changes))
+        .max()
+        .unwrap_or(0)
 }
 
 /// Removes the definitions of dropped trees, once the floor has passed the position at which they were found. `catalog` is not older than `txn`.

@@ -2,6 +2,7 @@
 
 use super::syntax::{name, path};
 use orrery_expr::gin::OperatorClass;
+use orrery_types::catalog::declared::ReplicaIdentity;
 use orrery_types::catalog::{Catalog, IndexKind, Table, is_temporary};
 
 pub(super) fn extensions(catalog: &Catalog) -> Vec<String> {
@@ -49,13 +50,15 @@ pub(super) fn alterations(catalog: &Catalog, tables: &[&Table]) -> Vec<String> {
                 alter(format!("ALTER COLUMN {} SET STATISTICS {target}", name(&column.name)));
             }
         }
-        if let Some(identity) = &table.declared.replica_identity {
-            let words = match table.identity_index() {
-                None => identity.to_ascii_uppercase(),
-                Some("") => "NOTHING".to_owned(),
-                Some(index) => format!("USING INDEX {}", super::syntax::own(index)),
-            };
-            alter(format!("REPLICA IDENTITY {words}"));
+        match &table.declared.replica_identity {
+            ReplicaIdentity::PrimaryKey => {}
+            ReplicaIdentity::Full => alter("REPLICA IDENTITY FULL".to_owned()),
+            ReplicaIdentity::Nothing | ReplicaIdentity::DroppedIndex => {
+                alter("REPLICA IDENTITY NOTHING".to_owned())
+            }
+            ReplicaIdentity::Index(index) => {
+                alter(format!("REPLICA IDENTITY USING INDEX {}", super::syntax::own(index)))
+            }
         }
         if idle_targets.contains(&table.id.0) || table.foreign_keys.iter().any(|key| key.skips_check) {
             alter("DISABLE TRIGGER ALL".to_owned());

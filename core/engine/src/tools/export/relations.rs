@@ -10,7 +10,7 @@ use orrery_sql::system::{
 };
 use orrery_sql::system::{exclusion_text, unbuilt_gin};
 use orrery_types::catalog::declared::collate_clause;
-use orrery_types::catalog::hypertable::HYPERTABLE;
+use orrery_types::catalog::options::Parameter;
 use orrery_types::catalog::{Action, Catalog, Check, Column, ForeignKey, Index, Table, timing_words};
 
 impl Script<'_> {
@@ -89,7 +89,7 @@ impl Script<'_> {
             let valid = table
                 .placeholder_indexes
                 .iter()
-                .filter(|it| unbuilt_gin(self.catalog, table, &it.text).is_none_or(|it| it.is_ok()));
+                .filter(|it| unbuilt_gin(self.catalog, table, it).is_none_or(|it| it.is_ok()));
             self.out.after.extend(valid.map(|note| {
                 format!(
                     "CREATE INDEX {} ON {} {}",
@@ -290,7 +290,7 @@ fn rows(catalog: &Catalog, table: &Table) -> TableRows {
     let column_count = given.len();
     let given = given.join(", ");
     // The rows of a hypertable are in its chunks.
-    let only = if table.declared.options.get(HYPERTABLE).is_some() { "" } else { "ONLY " };
+    let only = if table.declared.options.has(Parameter::Hypertable) { "" } else { "ONLY " };
     let (target, query) = match column_count {
         0 => (shown.clone(), format!("SELECT count(*) FROM {only}{shown}")),
         _ => (format!("{shown} ({given})"), format!("SELECT {given} FROM {only}{shown}")),

@@ -3,6 +3,7 @@
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::gin::no_class;
 use orrery_types::SqlType;
+use orrery_types::catalog::options::Parameter;
 use orrery_types::catalog::{Index, IndexKind, Table};
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::TextBacked;
@@ -63,13 +64,15 @@ impl Definition {
 
     /// The parser has checked the range of each.
     fn with_options(mut self, index: &Index) -> Result<Self> {
-        for (name, value) in index.declared.options.0.iter().filter_map(|it| it.split_once('=')) {
-            match (self.is_graph, name, value.parse::<f64>().map_or(0, |it| it as usize)) {
-                (true, "m", m @ 2..=100) => self.m = m,
-                (true, "ef_construction", ef) => self.ef_construction = ef,
-                (false, "lists", count @ 1..) => self.list_count = Some(count),
-                (false, "quantizer", _) => self.has_codebook = value == "pq",
-                _ => return Err(invalid(format!("unrecognized parameter \"{name}\""))),
+        let options = &index.declared.options;
+        for option in options.iter() {
+            let parameter = option.name.parameter();
+            match (self.is_graph, parameter, parameter.and_then(|parameter| options.number(parameter))) {
+                (true, Some(Parameter::M), Some(m @ 2..=100)) => self.m = m,
+                (true, Some(Parameter::EfConstruction), Some(ef)) => self.ef_construction = ef,
+                (false, Some(Parameter::Lists), Some(count @ 1..)) => self.list_count = Some(count),
+                (false, Some(Parameter::Quantizer), _) => self.has_codebook = option.text == "pq",
+                _ => return Err(invalid(format!("unrecognized parameter \"{}\"", option.name.as_str()))),
             }
         }
         if self.ef_construction < 2 * self.m {

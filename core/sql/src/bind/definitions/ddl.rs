@@ -7,7 +7,7 @@ use crate::bind::definitions::temporary::refuse_temporary;
 use crate::ddl::{Ddl, NewColumnSequence, NewIndex, NewTable};
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_parse::ast::{self, ConstraintKind, Name, Reindexed};
-use orrery_types::catalog::declared::OptionChanges;
+use orrery_types::catalog::options::OptionChanges;
 use orrery_types::catalog::{Catalog, Check, Column, Definition, Index, IndexColumn, Table};
 use orrery_types::names;
 use std::sync::Arc;

@@ -10,7 +10,8 @@ use orrery_parse::ast::{
     UniqueKey,
 };
 use orrery_types::catalog::Definition;
-use orrery_types::catalog::declared::{DeclaredColumn, StorageOptions};
+use orrery_types::catalog::declared::DeclaredColumn;
+use orrery_types::catalog::options::StorageOptions;
 use orrery_types::catalog::{
     Column, Commented, CommentedPart, Index, IndexColumn, Sequence, Table, UserTypeKind,
 };
@@ -113,7 +114,11 @@ impl DdlBinder<'_, '_> {
             let name = self.index_name(new, "idx", if words.is_empty() { &["expr"] } else { &words });
             pair(&placeholder.name, &name);
             let plain = NewIndex::plain(name, Vec::new(), false, false);
-            new.placeholders.push(NewIndex { placeholder: Some(placeholder.text.clone()), ..plain });
+            new.placeholders.push(NewIndex {
+                placeholder: Some(placeholder.text.clone()),
+                has_failed: placeholder.has_failed,
+                ..plain
+            });
         }
         Ok(())
     }

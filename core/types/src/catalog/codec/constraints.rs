@@ -60,6 +60,7 @@ pub fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
     }
     for (column, (flags, domain, generated, missing)) in table.columns.iter_mut().zip(columns) {
         ((column.hidden, column.is_virtual), column.domain) = (flags, domain);
+        column.is_of_dropped_index = column.hidden && column.name.starts_with(super::OF_DROPPED_INDEX);
         column.generated = generated;
         column.missing = missing;
     }

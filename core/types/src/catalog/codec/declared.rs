@@ -3,9 +3,13 @@
 use super::{Reader, VERSION, Writer, damaged};
 use crate::catalog::Table;
 use crate::catalog::declared::{
-    DeclaredColumn, DeclaredIndex, DeclaredKey, DeclaredTable, Extension, StorageOptions,
+    DeclaredColumn, DeclaredIndex, DeclaredKey, DeclaredTable, Extension, ReplicaIdentity,
 };
+use crate::catalog::options::{OptionName, StorageOptions};
 use orrery_base::Result;
+
+/// Comes before the name of the index that is a replica identity.
+const USING_INDEX: &str = "index:";
 
 /// Whether a table's row needs version 5.
 pub(super) fn is_needed(table: &Table) -> bool {
@@ -14,11 +18,13 @@ pub(super) fn is_needed(table: &Table) -> bool {
 
 pub(super) fn encode(out: &mut Writer, table: &Table) {
     let word = |out: &mut Writer, word: &Option<String>| out.opt(word.as_ref(), |out, word| out.str(word));
-    let options = |out: &mut Writer, options: &StorageOptions| out.list(&options.0, |out, it| out.str(it));
+    let options = |out: &mut Writer, options: &StorageOptions| {
+        out.list(&options.reloptions(), |out, option| out.str(option))
+    };
     let declared = &table.declared;
     options(out, &declared.options);
     out.bool(declared.is_unlogged);
-    word(out, &declared.replica_identity);
+    word(out, &identity_word(&declared.replica_identity));
     out.ordinals(&declared.key_include);
     options(out, &declared.key_options);
     for DeclaredColumn { collation, has_full_precision, storage, statistics_target } in
@@ -40,11 +46,10 @@ pub(super) fn encode(out: &mut Writer, table: &Table) {
 }
 
 pub(super) fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
-    let options = |input: &mut Reader<'_>| input.list(Reader::str).map(StorageOptions);
     table.declared = DeclaredTable {
         options: options(input)?,
         is_unlogged: input.bool()?,
-        replica_identity: input.opt(Reader::str)?,
+        replica_identity: replica_identity(input)?,
         key_include: input.ordinals()?,
         key_options: options(input)?,
         is_captured: false,
@@ -70,6 +75,35 @@ pub(super) fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
         [key.skips_check, key.skips_actions] = input.bits()?;
     }
     Ok(())
+}
+
+fn options(input: &mut Reader<'_>) -> Result<StorageOptions> {
+    let mut options = StorageOptions::default();
+    for stored in input.list(Reader::str)? {
+        let (name, value) = stored.split_once('=').ok_or_else(damaged)?;
+        options.change(&[(OptionName::parse(name), Some(value.to_owned()))]);
+    }
+    Ok(options)
+}
+
+fn identity_word(identity: &ReplicaIdentity) -> Option<String> {
+    Some(match identity {
+        ReplicaIdentity::PrimaryKey => return None,
+        ReplicaIdentity::Full => "full".to_owned(),
+        ReplicaIdentity::Nothing => "nothing".to_owned(),
+        ReplicaIdentity::Index(name) => format!("{USING_INDEX}{name}"),
+        ReplicaIdentity::DroppedIndex => USING_INDEX.to_owned(),
+    })
+}
+
+fn replica_identity(input: &mut Reader<'_>) -> Result<ReplicaIdentity> {
+    Ok(match input.opt(Reader::str)?.as_deref() {
+        None => ReplicaIdentity::PrimaryKey,
+        Some("full") => ReplicaIdentity::Full,
+        Some("nothing") => ReplicaIdentity::Nothing,
+        Some(USING_INDEX) => ReplicaIdentity::DroppedIndex,
+        Some(word) => ReplicaIdentity::Index(word.strip_prefix(USING_INDEX).ok_or_else(damaged)?.to_owned()),
+    })
 }
 
 /// Encodes an extension.

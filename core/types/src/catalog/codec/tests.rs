@@ -89,6 +89,7 @@ fn table() -> Table {
         live_rows: LiveRows::default(),
         declared: Default::default(),
         placeholder_indexes: vec![PlaceholderIndex {
+            has_failed: false,
             id: 1009,
             name: "g".into(),
             text: "USING gin (a)".into(),
