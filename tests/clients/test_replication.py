@@ -57,6 +57,7 @@ def test_postgres_subscribes(server, database, connection, options):
         CREATE TABLE kinds (id int PRIMARY KEY, u int UNIQUE, m mood DEFAULT 'ok', ms mood[] DEFAULT '{sad}', p pair DEFAULT '(1,ok)',
             s small DEFAULT 1, ss small[] DEFAULT '{1}', n numeric(8, 2) DEFAULT 1.5, f float8 DEFAULT random(), c char(3) DEFAULT 'é',
             at timestamptz DEFAULT now(), j jsonb DEFAULT '{"a": [1]}', b bytea DEFAULT '\\x00ff', i interval DEFAULT '-1 day 2s',
+            r regclass DEFAULT 'pg_class', rs regtype[] DEFAULT '{mood}',
             span int4range DEFAULT '[1,3)', words varchar(5)[] DEFAULT '{a,NULL}', g int GENERATED ALWAYS AS (id * 2) STORED);
         CREATE TABLE heap (a int REFERENCES kinds ON DELETE CASCADE, b text); ALTER TABLE heap REPLICA IDENTITY FULL;
         CREATE TABLE part (k int NOT NULL UNIQUE, secret text, v int); ALTER TABLE part REPLICA IDENTITY USING INDEX part_k_key;

@@ -210,6 +210,17 @@ fn check_same(home: &Path, copy: &str) {
 }
 
 #[test]
+fn rows_that_name_indexes_load() {
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    let made = "CREATE TABLE watched (r regclass); CREATE TABLE z (a int UNIQUE, b text);
+        CREATE INDEX by_b ON z (lower(b)); INSERT INTO watched VALUES ('by_b'), ('z_a_key')";
+    run(home, &["a.db"], made).ok();
+    run(home, &["b.db"], &run(home, &["export", "a.db"], "").ok()).ok();
+    assert_eq!(run(home, &["b.db", "--format", "csv"], "TABLE watched").ok(), "r\nby_b\nz_a_key\n");
+}
+
+#[test]
 fn a_script_makes_the_same_database_anew() {
     let home = tempfile::tempdir().unwrap();
     let home = home.path();

@@ -56,6 +56,7 @@ impl RowVersions {
             ));
         }
         let column = &table.columns[ordinal];
+        // A child or a partition may have the column at another ordinal than the table that the statement names.
         let own = if table.id == self.table.id { Some(ordinal) } else { self.table.column(&column.name) };
         let own = own.ok_or_else(|| Error::internal("a table lacks a column of its parent"))?;
         Ok((array_of([&self.newest[own]], column.ty)?, !self.newest[own].identical(&self.seen[own])))
@@ -104,6 +105,7 @@ impl Rechecker {
             (1, recheck.layout.len()),
             "one row with its pinned columns"
         );
+        // The steps begin with the row as the snapshot gave it, and replace only what depends on a changed column.
         self.values = recheck.layout.iter().copied().zip(row.columns.iter().cloned()).collect();
         self.changed.clear();
         let qualifies = self.passes(cx, &recheck.steps, locked).await?;
@@ -146,6 +148,7 @@ impl Rechecker {
                     }
                     Step::Compute(id, formula) => {
                         let is_changed = self.may_differ(formula);
+                        // The row lacks a value that only a later step reads, so that is computed even if it is unchanged.
                         if is_changed || !self.values.contains_key(id) {
                             let value = self.evaluate(cx, &formula.expr).await?;
                             self.set(*id, value, is_changed);
@@ -153,6 +156,7 @@ impl Rechecker {
                     }
                     Step::Outer { steps, columns } => {
                         if !self.passes(cx, steps, locked).await? {
+                            // The pinned partner has stopped matching, and no other one is looked for.
                             for &(id, ty) in columns {
                                 self.set(id, nulls_of(ty, 1)?, true);
                             }
@@ -180,6 +184,7 @@ impl Rechecker {
         let mut inputs = Vec::new();
         let mut subqueries = Vec::new();
         self.place(&mut placed, &mut inputs, &mut subqueries);
+        // The optimizer may have made joins of the subqueries. Then they get a plan of their own, which later rows use too.
         let is_in_plan = |index: &usize| self.runtime.correlated.as_ref().is_some_and(|all| all.has(*index));
         if !subqueries.iter().all(is_in_plan) && !self.subquery_runtimes.contains_key(&subqueries) {
             let context = ExecContext {

@@ -148,7 +148,7 @@ impl Call<'_> {
     /// A value as its type's output function writes it.
     pub(crate) async fn text(&mut self, id: SqlId) -> Result<Option<String>> {
         let (mut value, mut ty) = self.evaluate(id, SqlType::Unknown.into()).await?;
-        if ty.named_objects().is_some() {
+        if self.host.catalog().names_objects(ty) {
             (value, ty) = (self.convert(value, ty, SqlType::Text.into()).await?, SqlType::Text);
         }
         Ok((!value.is_null()).then(|| text::format(&value, ty, self.host.format())))

@@ -114,6 +114,7 @@ impl RecheckBuilder<'_> {
 
 impl Walk<'_> {
     fn add_steps(&mut self, node: &Logical, steps: &mut Vec<Step>) -> Option<()> {
+        // A subtree without a locked table is pinned, and needs no step.
         let Some(mark) = self.mark_in(node) else { return Some(()) };
         let (table, key) = self.marks[mark];
         match node {
@@ -144,6 +145,7 @@ impl Walk<'_> {
             }
             Logical::Apply { left, right, kind, on, args } => {
                 self.add_steps(left, steps)?;
+                // A lateral side that depends on a locked row would have to run again, and might give any number of rows.
                 if self.mark_in(right).is_some() || args.iter().any(|(_, value)| self.is_dependent(value)) {
                     return None;
                 }
@@ -179,6 +181,7 @@ impl Walk<'_> {
         match kind {
             JoinKind::Inner => steps.extend(of_right),
             JoinKind::Left => {
+                // Even pinned columns depend on the locked row here, since they become NULL if the condition fails.
                 let ids = right.columns();
                 self.dependent.extend(&ids);
                 let columns = ids.into_iter().map(|id| (id, self.statement.columns[id].ty)).collect();
@@ -260,6 +263,7 @@ impl RowRecheck {
                 }
                 add_subqueries_of_tree(&subquery.root, &mut used);
             } else {
+                // An empty query keeps the numbers of the others as they are.
                 *subquery = nothing.clone();
             }
         }
@@ -277,6 +281,7 @@ impl RowRecheck {
 
 /// Drops the steps whose values nobody reads. `needed` goes from the columns that are read after the steps to those that they take.
 fn keep_needed(steps: &mut Vec<Step>, needed: &mut BTreeSet<ColumnId>) {
+    // This is a liveness analysis, so it goes from the last step to the first.
     steps.reverse();
     steps.retain_mut(|step| {
         match step {

@@ -93,7 +93,7 @@ impl ExprBinder<'_, '_> {
     /// Functions that ask sequences, the session or the catalog. `None`: it is another one.
     pub(super) fn system_call(&mut self, name: &Name, args: &[ast::Expr], at: u32) -> Result<Option<Expr>> {
         if name.text == "pg_partition_ancestors" {
-            return self.series_call("unnest", &ancestors(args, at)?, at).map(Some);
+            return self.series_call("unnest", &ancestors(args, at)?, at).map(|typed| Some(typed.expr));
         }
         if name.text == "set_config" {
             let bound = self.located(args)?;

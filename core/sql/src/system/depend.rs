@@ -52,6 +52,11 @@ fn rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
         all.extend(members.map(|it| (it, (EXTENSION, oids::of(extension.id), 0), "e")));
     }
     if catalog.extensions.values().next().is_some() {
+        for operator in super::operators::of_system(catalog) {
+            all.extend(operator.extension.map(|extension| {
+                ((super::operators::CLASS, operator.number, 0), (EXTENSION, oids::of(extension.id), 0), "e")
+            }));
+        }
         for function in super::functions::of_system(catalog) {
             all.extend(function.extension.map(|extension| {
                 ((FUNCTION, function.number, 0), (EXTENSION, oids::of(extension.id), 0), "e")

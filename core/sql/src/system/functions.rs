@@ -133,7 +133,7 @@ pub(super) struct SystemFunction {
     volatility: Volatility,
 }
 
-fn value_type(ty: SqlType) -> ValueType {
+pub(super) fn value_type(ty: SqlType) -> ValueType {
     match ty {
         SqlType::Unknown => ValueType::Pseudo(Pseudo::AnyElement),
         ty if ty == SqlType::ANY_ARRAY => ValueType::Pseudo(Pseudo::AnyArray),

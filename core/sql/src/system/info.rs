@@ -242,20 +242,16 @@ fn columns(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
     for table in seen(catalog) {
         for (ordinal, column) in table.visible().filter(|it| is_shown(catalog, table.id.0, Some(it.0))) {
-            let ty = column.assigned();
-            rows.push(column_row(
-                catalog,
-                &table.name,
-                (table.column_number(ordinal), &column.name, ty),
-                Some(column),
-            ));
+            rows.push(column_row(catalog, &table.name, table.column_number(ordinal), column, true));
         }
     }
     for view in relations::seen_views(catalog) {
-        for (ordinal, column) in
-            view.columns.iter().enumerate().filter(|it| is_shown(catalog, view.id, Some(it.0)))
+        for (ordinal, column) in crate::bind::view_columns(catalog, view)
+            .iter()
+            .enumerate()
+            .filter(|it| is_shown(catalog, view.id, Some(it.0)))
         {
-            rows.push(column_row(catalog, &view.name, (ordinal + 1, &column.name, column.ty), None));
+            rows.push(column_row(catalog, &view.name, ordinal + 1, column, false));
         }
     }
     rows
@@ -264,9 +260,11 @@ fn columns(catalog: &Catalog) -> Vec<Vec<Datum>> {
 fn column_row(
     catalog: &Catalog,
     relation: &str,
-    (position, name, ty): (usize, &str, SqlType),
-    column: Option<&Column>,
+    position: usize,
+    column: &Column,
+    is_updatable: bool,
 ) -> Vec<Datum> {
+    let ty = column.assigned();
     let limit = match ty {
         SqlType::Varchar(limit) => limit.map(i64::from),
         SqlType::Char(limit) => limit.map(i64::from),
@@ -308,17 +306,17 @@ fn column_row(
     let number = |value: Option<i64>| value.map_or(Datum::Null, int4);
     let (data_type, udt_schema, udt_name) = type_words(catalog, ty);
     let shown = |it| print::expression(catalog, it, Style::Catalog);
-    let default = column.and_then(|it| it.default.as_ref()).map(shown);
-    let identity = column.and_then(|it| it.identity);
-    let generated = column.and_then(|it| it.generated.as_ref()).map(shown);
+    let default = column.default.as_ref().map(shown);
+    let identity = column.identity;
+    let generated = column.generated.as_ref().map(shown);
     let sequence = identity.and_then(|it| catalog.sequences.get(&it.sequence));
     let of_sequence = |of: fn(&Sequence) -> i64| opt_text(sequence.map(|it| of(it).to_string()));
     let mut row = full(catalog, relation);
     row.extend([
-        text(name),
+        text(&column.name),
         int4(position as i64),
         opt_text(default),
-        yes_no(!column.is_some_and(|it| it.not_null)),
+        yes_no(!column.not_null),
         text(data_type),
         number(limit.or(bit_count)),
         number(octets),
@@ -326,10 +324,10 @@ fn column_row(
         number(radix),
         number(scale),
         number(datetime_precision),
-        opt_text(column.and_then(|it| it.declared.collation.as_ref())),
+        opt_text(column.declared.collation.as_ref()),
     ]);
-    let domain = column
-        .and_then(|it| catalog.types.get(&it.domain.filter(|id| !catalog.is_array_of_domain(it.ty, *id))?));
+    let domain =
+        column.domain.filter(|id| !catalog.is_array_of_domain(ty, *id)).and_then(|id| catalog.types.get(&id));
     row.extend(domain.map_or_else(|| vec![Datum::Null; 3], |it| full(catalog, &it.name)));
     row.extend([
         text(udt_schema),
@@ -343,7 +341,7 @@ fn column_row(
         yes_no(sequence.is_some_and(|it| it.cycle)),
         text(if generated.is_some() { "ALWAYS" } else { "NEVER" }),
         opt_text(generated),
-        yes_no(column.is_some()),
+        yes_no(is_updatable),
     ]);
     row
 }

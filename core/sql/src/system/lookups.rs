@@ -37,7 +37,7 @@ pub static CONVERT: Scalar = typed_entry("reg names", &[], Unknown, true, |call|
     call.rows(true, |values| convert(&values[0], &values[1]))
 });
 
-fn convert(value: &Datum, plan: &Datum) -> Result<Datum> {
+pub(crate) fn convert(value: &Datum, plan: &Datum) -> Result<Datum> {
     match (value, plan) {
         (Datum::Null, _) | (_, Datum::Null) => Ok(value.clone()),
         (Datum::Array(array), _) => {
@@ -65,7 +65,7 @@ fn convert(value: &Datum, plan: &Datum) -> Result<Datum> {
     }
 }
 
-fn converted_type(ty: SqlType) -> SqlType {
+pub(crate) fn converted_type(ty: SqlType) -> SqlType {
     match ty.base() {
         Int8 => Text,
         Text => Int8,

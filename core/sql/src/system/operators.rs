@@ -2,8 +2,9 @@
 
 use super::functions::number_of;
 use super::{BOOL, CatalogView, NAME, OID, TEXT, oid, oids, text, types};
-use orrery_expr::functions::{self, CastContext, ResultType};
+use orrery_expr::functions::{self, CastContext, ResultType, Scalar};
 use orrery_types::SqlType;
+use orrery_types::catalog::declared::Extension;
 use orrery_types::catalog::{Catalog, FunctionKind};
 use orrery_types::datum::Datum;
 
@@ -71,31 +72,56 @@ fn casts(_: &Catalog) -> Vec<Vec<Datum>> {
     rows
 }
 
-fn operators(catalog: &Catalog) -> Vec<Vec<Datum>> {
-    let is_symbol = |name: &&str| name.bytes().all(|it| b"+-*/<>=~!@#%^&|`?".contains(&it));
-    let number = |ty: SqlType| match ty {
-        SqlType::Unknown => 2283,
-        ty if ty == SqlType::ANY_ARRAY => 2277,
-        ty => types::type_oid(ty),
+/// An operator that no user has created.
+pub(super) struct SystemOperator<'c> {
+    pub(super) number: i64,
+    pub(super) extension: Option<&'c Extension>,
+    function: &'static Scalar,
+}
+
+/// The built-in operators, and those of the extensions that were created.
+pub(super) fn of_system(catalog: &Catalog) -> impl Iterator<Item = SystemOperator<'_>> {
+    let is_operator = |function: &Scalar| {
+        matches!(function.args.len(), 1 | 2)
+            && function.name.bytes().all(|byte| b"+-*/<>=~!@#%^&|`?".contains(&byte))
     };
+    let built_in =
+        functions::names().into_iter().flat_map(functions::scalars).map(|function| (None, *function));
+    let of_extensions = functions::extensions::all().map(|(extension, function)| (Some(extension), function));
+    // They are numbered before those of missing extensions are left out, so that no number changes.
+    let numbered = built_in
+        .chain(of_extensions)
+        .filter(move |(_, function)| is_operator(function))
+        .zip(oids::OPERATORS..);
+    numbered.filter_map(|((needed, function), number)| {
+        let extension = match needed {
+            Some(name) => Some(catalog.extensions.get(name)?),
+            None => None,
+        };
+        Some(SystemOperator { number, extension, function })
+    })
+}
+
+fn operators(catalog: &Catalog) -> Vec<Vec<Datum>> {
+    let type_number = |ty: SqlType| number_of(catalog, super::functions::value_type(ty));
     let mut rows = Vec::new();
-    for name in functions::names().into_iter().filter(is_symbol) {
-        for function in functions::scalars(name) {
-            let (kind, left, right) = match function.args {
-                [right] => ("l", 0, number(*right)),
-                [left, right] => ("b", number(*left), number(*right)),
-                _ => continue,
-            };
-            let result = match function.result {
-                ResultType::Fixed(ty) => number(ty),
-                ResultType::From(_) => 2283,
-            };
-            let is_equality = Datum::Bool(name == "=");
-            let mut row = vec![oid(oids::OPERATORS + rows.len() as i64), text(name), oid(oids::PG_CATALOG)];
-            row.extend([oid(oids::ROLE), text(kind), is_equality.clone(), is_equality]);
-            row.extend([left, right, result, 0, 0, 0, 0, 0].map(oid));
-            rows.push(row);
-        }
+    for SystemOperator { number, extension, function } in of_system(catalog) {
+        let (kind, left, right) = match *function.args {
+            [right] => ("l", 0, type_number(right)),
+            [left, right] => ("b", type_number(left), type_number(right)),
+            _ => continue,
+        };
+        let result = match function.result {
+            ResultType::Fixed(ty) => type_number(ty),
+            ResultType::From(_) => type_number(SqlType::Unknown),
+        };
+        let schema =
+            extension.map_or(oids::PG_CATALOG, |extension| extension.schema.map_or(oids::PUBLIC, oids::of));
+        let is_equality = Datum::Bool(function.name == "=");
+        let mut row = vec![oid(number), text(function.name), oid(schema)];
+        row.extend([oid(oids::ROLE), text(kind), is_equality.clone(), is_equality]);
+        row.extend([left, right, result, 0, 0, 0, 0, 0].map(oid));
+        rows.push(row);
     }
     for operator in catalog.functions.values() {
         let FunctionKind::Operator(function) = &operator.kind else { continue };

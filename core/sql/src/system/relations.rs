@@ -574,8 +574,15 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
         }
     }
     for view in seen_views(catalog) {
-        for (place, column) in view.columns.iter().enumerate() {
-            let mut row = attribute(catalog, oids::of(view.id), place + 1, &column.name, column.ty, None);
+        for (place, column) in crate::bind::view_columns(catalog, view).iter().enumerate() {
+            let mut row = attribute(
+                catalog,
+                oids::of(view.id),
+                place + 1,
+                &column.name,
+                column.assigned(),
+                Some(column),
+            );
             row[ACL] = access::items(catalog, catalog.access.of(view.id).columns.get(&place));
             rows.push(row);
         }

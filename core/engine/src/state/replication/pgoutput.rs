@@ -8,6 +8,7 @@ use orrery_base::time::Micros;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::EvalContext;
 use orrery_sql::binary::send_field;
+use orrery_sql::bind::ObjectNames;
 use orrery_sql::system::{column_modifier, oids, type_oid};
 use orrery_store::{LoggedCommit, Lsn};
 use orrery_types::catalog::{Catalog, Column};
@@ -37,8 +38,10 @@ pub fn protocol_time(time: Micros) -> [u8; 8] {
 
 pub(super) struct Encoder {
     pub(super) options: Options,
-    /// The newest, for the names of types.
-    pub(super) catalog: Arc<Catalog>,
+    /// The newest, for the names of types and objects.
+    catalog: Arc<Catalog>,
+    /// For the types met so far that may hold a `regclass` or the like.
+    object_names: Vec<(SqlType, Option<ObjectNames>)>,
     pub(super) settings: Arc<Settings>,
     pub(super) messages: Vec<ChangeMessage>,
     tables: BTreeMap<RelationId, Arc<TableOutput>>,
@@ -55,7 +58,36 @@ impl Encoder {
     pub(super) fn new(options: Options, catalog: Arc<Catalog>, settings: Arc<Settings>) -> Encoder {
         let (messages, tables, described, truncated) = Default::default();
         let commit = LoggedCommit { start: Lsn::FIRST, end: Lsn::FIRST, txn: 0, time: 0 };
-        Encoder { options, catalog, settings, messages, tables, described, commit, position: None, truncated }
+        Encoder {
+            options,
+            catalog,
+            object_names: Vec::new(),
+            settings,
+            messages,
+            tables,
+            described,
+            commit,
+            position: None,
+            truncated,
+        }
+    }
+
+    pub(super) fn set_catalog(&mut self, catalog: Arc<Catalog>) {
+        if !Arc::ptr_eq(&self.catalog, &catalog) {
+            self.object_names.clear();
+        }
+        self.catalog = catalog;
+    }
+
+    /// The number of an object means nothing to a subscriber, so it gets the name.
+    fn object_names(&mut self, ty: SqlType) -> Result<Option<&ObjectNames>> {
+        if !matches!(ty.element().unwrap_or(ty), SqlType::Reg(_) | SqlType::Record(_)) {
+            return Ok(None);
+        }
+        if self.object_names.iter().all(|(known, _)| *known != ty) {
+            self.object_names.push((ty, ObjectNames::of(&self.catalog, ty)?));
+        }
+        Ok(self.object_names.iter().find(|(known, _)| *known == ty).and_then(|(_, names)| names.as_ref()))
     }
 
     /// Errors: 0A000, 22P05, 54000, and those of a row filter.
@@ -140,7 +172,7 @@ impl Encoder {
     }
 
     /// `kind` is `N` for a new row, `O` for an old one, or `K` for its key alone.
-    fn tuple(&self, out: &mut Vec<u8>, kind: u8, output: &TableOutput, row: &[Datum]) -> Result<()> {
+    fn tuple(&mut self, out: &mut Vec<u8>, kind: u8, output: &TableOutput, row: &[Datum]) -> Result<()> {
         let (charset, mut shown) = (self.settings.charset, String::new());
         out.push(kind);
         out.extend((output.route.columns.len() as u16).to_be_bytes());
@@ -153,7 +185,11 @@ impl Encoder {
                 send_field(out, value, ty, charset, Some(&self.catalog))?;
             } else {
                 shown.clear();
-                text::format_into(&mut shown, value, ty, self.settings.format);
+                let format = self.settings.format;
+                match self.object_names(ty)? {
+                    Some(names) => shown = names.format(value, format)?,
+                    None => text::format_into(&mut shown, value, ty, format),
+                }
                 let encoded = charset.encode(&shown)?;
                 out.push(b't');
                 out.extend((encoded.len() as u32).to_be_bytes());

@@ -161,7 +161,7 @@ impl Sender {
             }
             self.lag_samples.push_back((last.commit.end, last.commit.time));
         }
-        self.encoder.catalog = catalog;
+        self.encoder.set_catalog(catalog);
         let context = EvalContext::constant(cx.now(), cx.now(), self.encoder.settings.format, governor);
         batches.iter().try_for_each(|it| self.encoder.encode(it, &context))?;
         let mut progress = lock(&self.claim.progress);

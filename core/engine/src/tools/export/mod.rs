@@ -129,6 +129,11 @@ impl Script<'_> {
         self.catalog.tables.values().map(|it| &**it).filter(is_lasting).collect()
     }
 
+    fn rows_name_objects(&self) -> bool {
+        let mut columns = self.lasting_tables().into_iter().flat_map(Table::visible);
+        columns.any(|(_, column)| self.catalog.names_objects(column.ty))
+    }
+
     fn before_the_rows(&mut self) {
         let catalog = self.catalog;
         self.out.before = roles::statements(&catalog.access);
@@ -147,14 +152,13 @@ impl Script<'_> {
             .filter(|id| !late.contains(id));
         self.make(&Vec::from_iter(BTreeSet::from_iter(early.copied())));
         self.make(&self.lasting_tables().iter().map(|it| it.id.0).collect::<Vec<_>>());
-        // A row may name a view or a function, which must exist by then.
-        if self
-            .lasting_tables()
-            .iter()
-            .flat_map(|table| table.visible())
-            .any(|(_, column)| catalog.names_objects(column.ty))
-            && !catalog.views.values().any(|view| self.is_in_cycle(view))
-        {
+        if !self.rows_name_objects() {
+            return;
+        }
+        // A row may name an index, a view or a function, which must exist by then.
+        let indexes = self.indexes();
+        self.out.before.extend(indexes);
+        if !catalog.views.values().any(|view| self.is_in_cycle(view)) {
             let views = catalog.views.values().chain(catalog.materialized.values()).map(|view| view.id);
             self.make(&Vec::from_iter(
                 views.chain(catalog.functions.keys().chain(catalog.types.keys()).copied()),

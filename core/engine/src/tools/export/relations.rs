@@ -76,12 +76,12 @@ impl Script<'_> {
         }
     }
 
-    /// Unique keys and indexes, then foreign keys, then whose the sequences are.
-    pub(super) fn after_the_rows(&mut self) {
-        let tables: Vec<Table> = self.lasting_tables().into_iter().cloned().collect();
-        for table in &tables {
+    /// The unique keys and indexes that were not created with their tables.
+    pub(super) fn indexes(&self) -> Vec<String> {
+        let mut statements = Vec::new();
+        for table in self.lasting_tables() {
             for index in table.indexes.iter().filter(|it| !keeps_an_expression(table, it)) {
-                self.out.after.push(match index.is_constraint && index.unique {
+                statements.push(match index.is_constraint && index.unique {
                     true => unique(self.catalog, table, index),
                     false => create_index(self.catalog, table, index),
                 });
@@ -90,7 +90,7 @@ impl Script<'_> {
                 .placeholder_indexes
                 .iter()
                 .filter(|it| unbuilt_gin(self.catalog, table, it).is_none_or(|it| it.is_ok()));
-            self.out.after.extend(valid.map(|note| {
+            statements.extend(valid.map(|note| {
                 format!(
                     "CREATE INDEX {} ON {} {}",
                     own(&note.name),
@@ -98,6 +98,16 @@ impl Script<'_> {
                     note.text
                 )
             }));
+        }
+        statements
+    }
+
+    /// Unique keys and indexes, then foreign keys, then whose the sequences are.
+    pub(super) fn after_the_rows(&mut self) {
+        let tables: Vec<Table> = self.lasting_tables().into_iter().cloned().collect();
+        if !self.rows_name_objects() {
+            let indexes = self.indexes();
+            self.out.after.extend(indexes);
         }
         for Deferred { needs, statement } in std::mem::take(&mut self.deferred) {
             self.make(&needs);

@@ -9,8 +9,12 @@ use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name};
 use orrery_plan::Field;
 use orrery_plan::logical::Logical;
+use orrery_types::Collation;
 use orrery_types::SqlType;
+use orrery_types::catalog::Column;
+use orrery_types::catalog::declared::DeclaredColumn;
 use orrery_types::catalog::{Catalog, Definition, View, ViewColumn, is_temporary};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl DdlBinder<'_, '_> {
@@ -96,6 +100,47 @@ pub fn view_error(catalog: &Catalog, view: &Arc<View>) -> Option<Error> {
     let mut context = BindContext::unchecked(catalog);
     context.reading.defines = true;
     context.binder().view_query(view, &Name { text: view.name.clone(), at: 0 }).err()
+}
+
+/// The columns of a view with their domains and collations. Those follow from its query, and are not stored.
+pub(crate) fn view_columns(catalog: &Catalog, view: &Arc<View>) -> Vec<Column> {
+    let mut columns = Vec::from_iter(view.columns.iter().map(|column| Column::new(&column.name, column.ty)));
+    if !may_have_declared_types(catalog, view) {
+        return columns;
+    }
+    let mut context = BindContext::unchecked(catalog);
+    context.reading.defines = true;
+    let mut binder = context.binder();
+    // A view that cannot be read is listed all the same, and says why when it is used.
+    let Ok(query) = binder.view_query(view, &Name { text: view.name.clone(), at: 0 }) else { return columns };
+    for (column, ty) in columns.iter_mut().zip(binder.column_types(&query.output)) {
+        column.domain = ty.domain;
+        if let Collation::Named(name) = ty.collation {
+            let declared = DeclaredColumn { collation: Some(name.to_string()), ..DeclaredColumn::default() };
+            column.declared = declared.of_type(column.ty);
+        }
+    }
+    columns
+}
+
+/// Tools read all columns of all views, and binding a view costs far more than this.
+fn may_have_declared_types(catalog: &Catalog, view: &View) -> bool {
+    let is_declared = |column: &Column| column.domain.is_some() || column.declared.collation.is_some();
+    let mut open = vec![view.id];
+    let mut visited = BTreeSet::new();
+    while let Some(id) = open.pop() {
+        if !visited.insert(id) {
+            continue;
+        }
+        match (catalog.table_by_id(id), catalog.view_by_id(id)) {
+            (Some(table), _) if !table.columns.iter().any(is_declared) => {}
+            (None, Some(view)) if !orrery_parse::stored::has_name(&view.query, "collate") => {
+                open.extend(&view.depends)
+            }
+            _ => return true,
+        }
+    }
+    false
 }
 
 /// Where the view's columns are among what its query gives: in a text that could not be resolved, `*` may give more by now.

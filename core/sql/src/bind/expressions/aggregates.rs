@@ -2,6 +2,7 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::{ExprBinder, Located, location};
+use crate::bind::expressions::logical_types::{Arguments, Typed, aggregated_domain};
 use crate::bind::expressions::resolve::no_function;
 use crate::bind::routines::aggregates::GATHER;
 use orrery_base::{Error, Result, SqlState};
@@ -18,7 +19,7 @@ impl ExprBinder<'_, '_> {
         function: &FunctionCall,
         users: Option<&Arc<Function>>,
         at: u32,
-    ) -> Result<Expr> {
+    ) -> Result<Typed> {
         let FunctionCall { name, args, star, distinct, order_by, filter, within, .. } = function;
         if self.binder.level.in_aggregate {
             let message = "aggregate function calls cannot be nested";
@@ -45,7 +46,8 @@ impl ExprBinder<'_, '_> {
         let parts = self.aggregate_parts(args, filter.as_ref(), is_ordered_set);
         let keys = self.aggregate_keys(if is_ordered_set { within } else { order_by });
         self.binder.level.in_aggregate = false;
-        let ((mut bound, filter), mut keys) = (parts?, keys?);
+        let (Arguments { values: mut bound, domains }, filter) = parts?;
+        let mut keys = keys?;
         let mut within_order = None;
         if is_ordered_set {
             let (value, at_value, descending, nulls_first) = keys.remove(0);
@@ -103,11 +105,12 @@ impl ExprBinder<'_, '_> {
             Some(depth) => self.binder.outer_aggregate(depth, call, &captured)?,
             None => self.binder.own_aggregate(call),
         };
-        if joins_bytes {
-            self.binder.hex_call("decode", value, at)
+        let expr = if joins_bytes {
+            self.binder.hex_call("decode", value, at)?
         } else {
-            self.binder.ordered_back(value, back, at)
-        }
+            self.binder.ordered_back(value, back, at)?
+        };
+        Ok(Typed { domain: aggregated_domain(self.binder.catalog, expr.ty(), &domains), expr })
     }
 
     /// An argument that has one value for the whole group: a column, filled when the groups are known.
@@ -166,12 +169,13 @@ impl ExprBinder<'_, '_> {
         args: &[ast::Expr],
         filter: Option<&ast::Expr>,
         are_direct: bool,
-    ) -> Result<(Vec<Located>, Option<Expr>)> {
-        let mut bound = Vec::with_capacity(args.len());
-        for arg in args {
-            let value = if are_direct { self.direct_argument(arg)? } else { self.expr(arg)? };
-            bound.push((value, location(arg)));
-        }
+    ) -> Result<(Arguments, Option<Expr>)> {
+        let bound = if are_direct {
+            let values = args.iter().map(|arg| Ok((self.direct_argument(arg)?, location(arg))));
+            values.collect::<Result<Vec<Located>>>()?.into()
+        } else {
+            self.arguments(args)?
+        };
         let filter = match filter {
             Some(filter) => Some(self.condition(filter, "FILTER")?),
             None => None,

@@ -9,6 +9,7 @@ use crate::bind::expressions::coerce::without_relabelling;
 use crate::bind::expressions::coerce::{common_type, common_type_of, is_implicit};
 use crate::bind::expressions::expr::negate_if;
 use crate::bind::expressions::expr::{ExprBinder, Located, location};
+use crate::bind::expressions::logical_types::{Typed, common_domain, element_domain};
 use crate::bind::expressions::subquery::compared_type;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::collations::{LOWER, SORT_KEY};
@@ -23,7 +24,7 @@ use orrery_plan::logical::Logical;
 use orrery_types::array::ArrayValue;
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
-use orrery_types::{Element, Reg, SqlType};
+use orrery_types::{Element, LogicalType, Reg, SqlType};
 
 impl ExprBinder<'_, '_> {
     /// `ARRAY[…]`, its elements of type `target` if a cast says so.
@@ -33,15 +34,17 @@ impl ExprBinder<'_, '_> {
         items: &[ast::Expr],
         target: Option<SqlType>,
         at: u32,
-    ) -> Result<Expr> {
+    ) -> Result<Typed> {
         let mut bound = Vec::with_capacity(items.len());
+        let mut domains = Vec::with_capacity(items.len());
         for item in items {
             let at_item = location(item);
-            let expr = match &item.kind {
+            let Typed { expr, domain } = match &item.kind {
                 ExprKind::Array(inner) => self.array_constructor(inner, target, at_item)?,
-                _ => self.expr(item)?,
+                _ => self.typed(item)?,
             };
             bound.push((expr, at_item));
+            domains.push(domain);
         }
         if bound.is_empty() && target.is_none() {
             let message = "cannot determine type of empty array";
@@ -63,11 +66,19 @@ impl ExprBinder<'_, '_> {
         let ty = ty.array().unwrap_or(ty);
         let array =
             self.binder.fold(Expr::Call { function: &arrays::CONSTRUCTOR, args, ty, position: at })?;
-        if is_of_oids {
-            self.binder.coerce(array, SqlType::Array(Element::OID), CastContext::Explicit, at)
+        let expr = if is_of_oids {
+            self.binder.coerce(array, SqlType::Array(Element::OID), CastContext::Explicit, at)?
         } else {
-            Ok(array)
-        }
+            array
+        };
+        Ok(Typed { expr, domain: element_domain(self.binder.catalog, ty, common_domain(domains)) })
+    }
+
+    /// `whole` is `ARRAY(query)`.
+    pub(crate) fn typed_array_query(&mut self, whole: &ast::Expr, query: &ast::Query) -> Result<Typed> {
+        let expr = self.bound_once(whole, |binder| binder.array_query(query, whole.at))?;
+        let Expr::Coalesce { args, .. } = &expr else { return Ok(expr.into()) };
+        Ok(Typed { domain: self.binder.logical_type(&args[0]).domain, expr })
     }
 
     /// `ARRAY(SELECT …)`: the rows in the query's order.
@@ -109,7 +120,9 @@ impl ExprBinder<'_, '_> {
             position: at,
             stage: Stage::Whole,
         };
-        let id = self.binder.column(ty);
+        let of_elements = self.binder.shared.statement.columns[*output].logical_type();
+        let domain = element_domain(self.binder.catalog, ty, of_elements.domain);
+        let id = self.binder.typed_column(LogicalType { ty, domain, ..of_elements });
         let input = Box::new(std::mem::replace(
             &mut query.root,
             Logical::Values { columns: Vec::new(), rows: Vec::new() },
@@ -125,9 +138,23 @@ impl ExprBinder<'_, '_> {
     }
 
     /// `a[1]`, `a[1:2]`; of a jsonb, its members.
-    pub(crate) fn subscript(&mut self, input: &ast::Expr, subscripts: &[Subscript], at: u32) -> Result<Expr> {
-        let at_input = location(input);
-        let mut bound = self.expr(input)?;
+    pub(crate) fn subscript(
+        &mut self,
+        input: &ast::Expr,
+        subscripts: &[Subscript],
+        at: u32,
+    ) -> Result<Typed> {
+        let whole = self.typed(input)?;
+        let domain = element_domain(self.binder.catalog, whole.expr.ty(), whole.domain);
+        Ok(Typed { expr: self.subscripted((whole.expr, location(input)), subscripts, at)?, domain })
+    }
+
+    fn subscripted(
+        &mut self,
+        (mut bound, at_input): Located,
+        subscripts: &[Subscript],
+        at: u32,
+    ) -> Result<Expr> {
         if bound.ty() == HSTORE {
             let key = self.hstore_key(subscripts, at)?;
             return self.binder.operator("->", vec![(bound, at_input), (key, at)], at);

@@ -73,7 +73,7 @@ impl ExprBinder<'_, '_> {
             && all.iter().any(|it| it.aggregate().is_some())
             && let Some(value) = self.users_aggregate(call, &all, at)?
         {
-            return Ok(Some(value.into()));
+            return Ok(Some(value));
         }
         let is_plain = !star && !distinct && order_by.is_empty() && filter.is_none() && within.is_empty();
         if !is_plain || over.is_some() {

@@ -218,9 +218,10 @@ impl Binder<'_> {
         let ty = SqlType::Text.array().ok_or_else(|| Error::internal("text has an array type"))?;
         let value = Datum::Array(ArrayValue::of(SqlType::Text, names).into());
         let mut args = vec![Expr::Literal { value, ty }];
-        // A value does not say which enum its fields are of: where one is among them, the call stays.
+        // A value does not say which enum or kind of object its fields are of: where one is among them, the call stays.
         let is_plain = !values.iter().any(|it| {
             is_enum(it.ty())
+                || self.catalog.names_objects(it.ty())
                 || matches!(it.ty().element().unwrap_or(it.ty()), SqlType::TextBacked(_))
                 || matches!(it, Expr::Call { .. })
         });
@@ -313,6 +314,16 @@ impl Binder<'_> {
             insert(&mut root, &row.beside, (row.column, value));
         }
         Ok(root)
+    }
+
+    /// Keeps the fields of an anonymous row that becomes a column, if its text has names of objects.
+    pub(crate) fn record_row_names(&mut self, column: ColumnId, value: &Expr) {
+        if value.ty() == SqlType::Record(0)
+            && let Some(shape) = self.shape_of(value)
+            && shape.iter().any(|(_, ty)| self.catalog.names_objects(*ty))
+        {
+            self.shared.rows.shapes.push((column, shape));
+        }
     }
 
     /// What is known of a row value's fields.

@@ -28,7 +28,7 @@ impl ExprBinder<'_, '_> {
         let at_input = location(input);
         let inner = match (&input.kind, ty) {
             (ast::ExprKind::Array(items), SqlType::Array(_)) => {
-                self.array_constructor(items, ty.element(), at_input)?
+                self.array_constructor(items, ty.element(), at_input)?.expr
             }
             _ => self.expr(input)?,
         };

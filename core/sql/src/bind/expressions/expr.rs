@@ -156,9 +156,9 @@ impl ExprBinder<'_, '_> {
             ExprKind::QuantifiedArray { input, op, all, array } => {
                 self.quantified_array(input, (op, *all), array, at)
             }
-            ExprKind::Array(items) => self.array_constructor(items, None, at),
-            ExprKind::ArrayQuery(query) => self.bound_once(expr, |it| it.array_query(query, at)),
-            ExprKind::Subscript { input, subscripts } => self.subscript(input, subscripts, at),
+            ExprKind::Array(items) => return self.array_constructor(items, None, at),
+            ExprKind::ArrayQuery(query) => return self.typed_array_query(expr, query),
+            ExprKind::Subscript { input, subscripts } => return self.subscript(input, subscripts, at),
             ExprKind::Row(parts) => self.row_value(parts, at),
             ExprKind::Field { input, name } => self.field(input, name),
             ExprKind::AllFields(input) => self.row_of_star(input),
@@ -179,7 +179,7 @@ impl ExprBinder<'_, '_> {
             ExprKind::Function(function) => return self.function_call(function, at),
             ExprKind::Coalesce(args) => return self.coalesce(args, at),
             ExprKind::NullIf(a, b) => self.null_if(a, b, at),
-            ExprKind::Extreme { greatest, args } => self.extreme(*greatest, args, at),
+            ExprKind::Extreme { greatest, args } => return self.extreme(*greatest, args, at),
             ExprKind::Exists(query) => self.bound_once(expr, |it| it.exists(query, at)),
             ExprKind::Subquery(query) => self.bound_once(expr, |it| it.scalar_subquery(query, None, at)),
             ExprKind::SubqueryPart { query, part, width } => {
@@ -207,7 +207,7 @@ impl ExprBinder<'_, '_> {
         let mut inner = match (&input.kind, ty) {
             // The elements are cast, not the array.
             (ExprKind::Array(items), SqlType::Array(_)) => {
-                self.array_constructor(items, ty.element(), at_input)?
+                self.array_constructor(items, ty.element(), at_input)?.expr
             }
             _ => self.expr(input)?,
         };
@@ -599,15 +599,16 @@ impl ExprBinder<'_, '_> {
     }
 
     /// GREATEST and LEAST ignore NULLs.
-    fn extreme(&mut self, greatest: bool, args: &[ast::Expr], at: u32) -> Result<Expr> {
+    fn extreme(&mut self, greatest: bool, args: &[ast::Expr], at: u32) -> Result<Typed> {
         let what = if greatest { "GREATEST" } else { "LEAST" };
-        let (mut args, ty, _) = self.one_type(what, args)?;
-        let [first, second, ..] = args.as_slice() else { return Ok(args.remove(0)) };
+        let (mut args, ty, domain) = self.one_type(what, args)?;
+        let [first, second, ..] = args.as_slice() else { return Ok(Typed { expr: args.remove(0), domain }) };
         // The type must have an order.
         self.binder.operator("<", vec![(first.clone(), at), (second.clone(), at)], at)?;
         if let Some(args) = self.binder.collation_keys(&args)? {
             let function = if greatest { &extremes::GREATEST } else { &extremes::LEAST };
-            return Ok(Binder::text_of_key(Expr::Call { function, args, ty: SqlType::Text, position: at }));
+            let key = Expr::Call { function, args, ty: SqlType::Text, position: at };
+            return Ok(Typed { expr: Binder::text_of_key(key), domain });
         }
         let keys = args.iter().map(|arg| self.binder.ranked(arg.clone())).collect::<Result<Vec<_>>>()?;
         let is_rank = |key: &Expr| matches!(key, Expr::Call { function, .. } if std::ptr::eq(*function, &functions::enums::RANK));
@@ -623,7 +624,7 @@ impl ExprBinder<'_, '_> {
         } else {
             &extremes::LEAST
         };
-        Ok(Expr::Call { function, args, ty, position: at })
+        Ok(Typed { expr: Expr::Call { function, args, ty, position: at }, domain })
     }
 
     fn function_call(&mut self, function: &FunctionCall, at: u32) -> Result<Typed> {
@@ -635,11 +636,11 @@ impl ExprBinder<'_, '_> {
         }
         match self.users_call(function, at)? {
             Some(call) => Ok(call),
-            None => self.built_in_call(function, at).map(Typed::from),
+            None => self.built_in_call(function, at),
         }
     }
 
-    pub(crate) fn built_in_call(&mut self, function: &FunctionCall, at: u32) -> Result<Expr> {
+    pub(crate) fn built_in_call(&mut self, function: &FunctionCall, at: u32) -> Result<Typed> {
         let FunctionCall {
             name,
             callee: _,
@@ -666,42 +667,42 @@ impl ExprBinder<'_, '_> {
             return self.built_in_call(&FunctionCall { name, ..function.clone() }, at);
         }
         if let Some(call) = self.ranges_call(function, at)? {
-            return Ok(call);
+            return Ok(call.into());
         }
         if *variadic {
             let spread = functions::spread_name(&name.text);
             if functions::scalars(&spread).is_empty() || over.is_some() {
                 return Err(Error::function_not_built(format!("VARIADIC in a call of {}", name.text)).at(at));
             }
-            return self.spread_call(&spread, args, at);
+            return self.spread_call(&spread, args, at).map(Typed::from);
         }
         if let Some(over) = over {
             return self.window_call(function, None, over, at);
         }
         if !functions::aggregates(&name.text).is_empty() {
             if let Some(other) = rewritten_aggregate(function, at) {
-                return self.expr(&other);
+                return self.expr(&other).map(Typed::from);
             }
             return self.aggregate_call(function, None, at);
         }
         if !within.is_empty() && crate::bind::expressions::window::is_window_function(&name.text) {
-            return self.hypothetical(function, at);
+            return self.hypothetical(function, at).map(Typed::from);
         }
         if crate::bind::expressions::window::is_window_function(&name.text) {
             let message = format!("window function {} requires an OVER clause", name.text);
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
         if name.text == "grouping" {
-            return self.grouping_call(args, at);
+            return self.grouping_call(args, at).map(Typed::from);
         }
         let is_plain = !*star && !*distinct && order_by.is_empty() && filter.is_none();
         if is_plain && let Some(call) = self.system_call(name, args, at)? {
-            return Ok(call);
+            return Ok(call.into());
         }
         if let ([arg], true) = (args.as_slice(), is_plain)
             && let Some(field) = self.field_called(name, arg)?
         {
-            return Ok(field);
+            return Ok(self.binder.reference(field));
         }
         let is_set = crate::bind::queries::set_returning::is_series(&name.text);
         if !is_set && functions::scalars(&name.text).is_empty() && functions::unbuilt::is_known(&name.text) {
@@ -713,17 +714,22 @@ impl ExprBinder<'_, '_> {
         if is_set {
             return self.series_call(&name.text, args, at);
         }
+        self.scalar_call(name, args, at)
+    }
+
+    fn scalar_call(&mut self, name: &Name, args: &[ast::Expr], at: u32) -> Result<Typed> {
         let bound = self.arguments(args)?;
         if let ("pg_typeof", [(value, _)], &[Some(domain)]) =
             (&*name.text, &bound.values[..], &bound.domains[..])
         {
             let shown = self.binder.catalog.shown_type(ValueType::Domain(value.ty(), domain));
-            return Ok(Expr::Literal { value: shown.into(), ty: SqlType::Text });
+            return Ok(Expr::Literal { value: shown.into(), ty: SqlType::Text }.into());
         }
+        let domain = bound.array_domain(self.binder.catalog, &name.text);
         let call = self.binder.plain_call(name, bound.values, at)?;
         match args.first().filter(|_| name.text.ends_with("_populate_record")) {
-            Some(base) => self.binder.of_domain(call, base, at),
-            None => Ok(call),
+            Some(base) => self.binder.of_domain(call, base, at).map(Typed::from),
+            None => Ok(Typed { domain: domain.filter(|_| call.ty().element().is_some()), expr: call }),
         }
     }
 }

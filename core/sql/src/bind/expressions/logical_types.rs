@@ -1,11 +1,11 @@
 //! The [`LogicalType`] of expressions and columns. A collation passes through all that makes a text of texts. A domain passes only
-//! through what hands a value on as it is: a name, a field, a subquery, or a choice among values of that domain.
+//! through what hands a value on as it is: a name, a field, a subquery, an array, a window, or a choice among values of that domain.
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::composite::{field_domains, shape_by_id};
 use crate::bind::expressions::expr::{ExprBinder, Located, location};
 use orrery_base::Result;
-use orrery_expr::functions::records;
+use orrery_expr::functions::{self, ResultType, records};
 use orrery_expr::{Expr, SubqueryUse};
 use orrery_parse::ast;
 use orrery_plan::logical::{ColumnId, ColumnInfo};
@@ -35,6 +35,46 @@ impl From<Vec<Located>> for Arguments {
     fn from(values: Vec<Located>) -> Arguments {
         Arguments { domains: vec![None; values.len()], values }
     }
+}
+
+impl Arguments {
+    /// The domain of a column of a built-in function that returns a set.
+    pub(crate) fn set_domain(&self, catalog: &Catalog, function: &str, column: usize) -> Option<u32> {
+        let (array, _) = self.values.get(column).filter(|_| function == "unnest")?;
+        element_domain(catalog, array.ty(), self.domains[column])
+    }
+
+    /// The domain of the elements, should a built-in function of this name make an array of them, as `array_append` does.
+    pub(crate) fn array_domain(&self, catalog: &Catalog, function: &str) -> Option<u32> {
+        self.domains.iter().flatten().next()?;
+        let overload = functions::scalars(function).iter().find(|overload| {
+            overload.args.len() == self.values.len() && matches!(overload.result, ResultType::From(_))
+        })?;
+        let is_polymorphic =
+            |parameter: &SqlType| matches!(*parameter, SqlType::Unknown | SqlType::ANY_ARRAY);
+        let domains = self
+            .domains
+            .iter()
+            .zip(overload.args)
+            .filter(|(_, parameter)| is_polymorphic(parameter))
+            .map(|(domain, _)| *domain);
+        element_domain(catalog, SqlType::ANY_ARRAY, common_domain(domains))
+    }
+}
+
+/// `domain`, if `ty` is an array of it. A domain over an array passes neither into arrays nor to its elements.
+pub(crate) fn element_domain(catalog: &Catalog, ty: SqlType, domain: Option<u32>) -> Option<u32> {
+    domain.filter(|&id| catalog.is_array_of_domain(ty, id))
+}
+
+/// A built-in aggregate of one argument that gives an array has gathered or chosen that argument's values.
+pub(crate) fn aggregated_domain(
+    catalog: &Catalog,
+    result: SqlType,
+    arguments: &[Option<u32>],
+) -> Option<u32> {
+    let &[domain] = arguments else { return None };
+    element_domain(catalog, result, domain)
 }
 
 /// The domain of a choice among values (PostgreSQL's documentation, 10.5).

@@ -8,6 +8,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
+use orrery_types::text::{self, FormatSettings};
 use orrery_types::{Reg, SqlType};
 
 /// The rows in a type that have such a field, at any depth. A row type counts each time that it is used.
@@ -19,9 +20,6 @@ type Converter = fn(&Catalog, Reg) -> Result<Datum>;
 impl Binder<'_> {
     /// A row, or an array of rows, with names in place of its objects' numbers. `None`: it has no such field.
     pub(super) fn with_names(&self, rows: &Expr) -> Result<Option<Expr>> {
-        let names: Converter = |catalog, kind| {
-            name_lookup(kind).map_or(Ok(Datum::Null), |what| constant(known_objects(catalog, what)?))
-        };
         let plan = match self.shape_of(rows) {
             Some(shape) => plan_of_fields(self.catalog, shape, names, &mut 0)?,
             None => plan_of(self.catalog, rows.ty(), names, &mut 0)?,
@@ -30,6 +28,29 @@ impl Binder<'_> {
             self.record_catalog_read();
             converted(rows.clone(), plan, rows.ty().base())
         }))
+    }
+}
+
+fn names(catalog: &Catalog, kind: Reg) -> Result<Datum> {
+    name_lookup(kind).map_or(Ok(Datum::Null), |what| constant(known_objects(catalog, what)?))
+}
+
+/// Gives the values of one type their objects' names, outside of a query.
+pub struct ObjectNames {
+    plan: Datum,
+    ty: SqlType,
+}
+
+impl ObjectNames {
+    /// `None` if the type holds no `regclass` or the like. Errors: 54000.
+    pub fn of(catalog: &Catalog, ty: SqlType) -> Result<Option<ObjectNames>> {
+        let plan = plan_of(catalog, ty, names, &mut 0)?;
+        Ok((!plan.is_null()).then(|| ObjectNames { plan, ty: lookups::converted_type(ty) }))
+    }
+
+    /// The value as its type's output function writes it.
+    pub fn format(&self, value: &Datum, settings: FormatSettings) -> Result<String> {
+        Ok(text::format(&lookups::convert(value, &self.plan)?, self.ty, settings))
     }
 }
 

@@ -150,7 +150,7 @@ impl ExprBinder<'_, '_> {
                 let gathered = FunctionCall { name: Name { text, at: call.name.at }, ..call.clone() };
                 let is_common = name == "range_intersect_agg";
                 let function = if is_common { &extras::ranges::COMMON_OF } else { &extras::ranges::ALL_OF };
-                (function, self.aggregate_call(&gathered, None, at)?)
+                (function, self.aggregate_call(&gathered, None, at)?.expr)
             }
             (_, Some(TextBacked::Multirange(_)), [array]) => (&extras::ranges::OF_ARRAY, self.expr(array)?),
             _ => return Ok(None),

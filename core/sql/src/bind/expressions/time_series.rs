@@ -59,7 +59,7 @@ impl ExprBinder<'_, '_> {
                 Some(over) => self.known_window_call(&call, None, over, at),
                 None => self.aggregate_call(&call, None, at),
             }
-            .map(Some);
+            .map(|typed| Some(typed.expr));
         }
         if call.star
             || call.distinct

@@ -3,6 +3,7 @@
 use crate::bind::binder::Binder;
 use crate::bind::expressions::coerce::{Category, category, common_type_of};
 use crate::bind::expressions::expr::{ExprBinder, location};
+use crate::bind::expressions::logical_types::{Arguments, Typed, aggregated_domain, common_domain};
 use crate::bind::expressions::resolve::no_function;
 use crate::bind::queries::group::Grouping;
 use crate::bind::routines::aggregates::GATHER;
@@ -71,6 +72,13 @@ fn in_order(windows: &mut Vec<Bound>, mut known: Vec<Expr>) {
     windows.extend(sorted.into_iter().map(|it| it.1));
 }
 
+struct TypedCall {
+    call: WindowCall,
+    /// See [`Binder::as_ordered`].
+    back: Option<SqlType>,
+    domain: Option<u32>,
+}
+
 /// A window with its base's parts taken over.
 #[derive(Clone, Default)]
 struct Resolved {
@@ -113,7 +121,7 @@ impl ExprBinder<'_, '_> {
         users: Option<&Arc<Function>>,
         over: &Over,
         at: u32,
-    ) -> Result<Expr> {
+    ) -> Result<Typed> {
         let is_aggregate = users.is_some() || !functions::aggregates(&function.name.text).is_empty();
         let own = window_function(&function.name.text).filter(|_| users.is_none());
         if !is_aggregate && own.is_none() {
@@ -138,14 +146,14 @@ impl ExprBinder<'_, '_> {
         users: Option<&Arc<Function>>,
         over: &Over,
         at: u32,
-    ) -> Result<Expr> {
+    ) -> Result<Typed> {
         let own = window_function(&function.name.text).filter(|_| users.is_none());
         self.binder.level.window_allowed(at)?;
         let spec = self.binder.level.resolve_window(over)?;
         self.binder.level.in_window = true;
         let bound = self.window_parts(function, users, own, spec, at);
         self.binder.level.in_window = false;
-        let (partition, order, (call, back)) = bound?;
+        let (partition, order, TypedCall { call, back, domain }) = bound?;
         let ty = call.ty;
         let same = |window: &&Bound| {
             window.partition.len() == partition.len()
@@ -159,7 +167,7 @@ impl ExprBinder<'_, '_> {
             place.and_then(|place| self.binder.level.windows[place].calls.iter().find(|it| it.1.same(&call)));
         if let Some((id, _)) = known {
             let known = Expr::Column { id: *id, ty };
-            return self.binder.ordered_back(known, back, at);
+            return Ok(Typed { expr: self.binder.ordered_back(known, back, at)?, domain });
         }
         let id = self.binder.column(ty);
         self.binder.inherit_collation(id, call.args.first());
@@ -167,10 +175,10 @@ impl ExprBinder<'_, '_> {
             Some(place) => self.binder.level.windows[place].calls.push((id, call)),
             None => self.binder.level.windows.push(Bound { partition, order, calls: vec![(id, call)] }),
         }
-        self.binder.ordered_back(Expr::Column { id, ty }, back, at)
+        Ok(Typed { expr: self.binder.ordered_back(Expr::Column { id, ty }, back, at)?, domain })
     }
 
-    /// The keys and the call; with it, see [`Binder::as_ordered`].
+    /// The keys and the call.
     #[expect(clippy::type_complexity, reason = "taken apart at once")]
     fn window_parts(
         &mut self,
@@ -180,12 +188,12 @@ impl ExprBinder<'_, '_> {
         own: Option<WindowFunction>,
         spec: Resolved,
         at: u32,
-    ) -> Result<(Vec<Expr>, Vec<(Expr, bool, bool)>, (WindowCall, Option<SqlType>))> {
+    ) -> Result<(Vec<Expr>, Vec<(Expr, bool, bool)>, TypedCall)> {
         self.binder.shared.parameters.record_window();
         // Arguments first, as PostgreSQL: they may give parameters their types.
         let frame = self.frame(None, &[], at)?;
-        let (mut call, back) = match own {
-            Some(own) => (self.own_call(function, own, frame, at)?, None),
+        let mut typed = match own {
+            Some(own) => self.own_call(function, own, frame, at)?,
             None => self.aggregate_over(function, users, frame, at)?,
         };
         let mut partition: Vec<Expr> = Vec::with_capacity(spec.partition_by.len());
@@ -200,8 +208,8 @@ impl ExprBinder<'_, '_> {
             let bound = self.window_key(expr)?;
             order.push((bound, *descending, nulls_first.unwrap_or(*descending)));
         }
-        call.frame = self.frame(spec.frame.as_ref(), &order, at)?;
-        Ok((partition, order, (call, back)))
+        typed.call.frame = self.frame(spec.frame.as_ref(), &order, at)?;
+        Ok((partition, order, typed))
     }
 
     /// An expression of PARTITION BY or ORDER BY.
@@ -223,7 +231,7 @@ impl ExprBinder<'_, '_> {
         users: Option<&Arc<Function>>,
         frame: Frame,
         at: u32,
-    ) -> Result<(WindowCall, Option<SqlType>)> {
+    ) -> Result<TypedCall> {
         let FunctionCall { name, args, star, distinct, order_by, filter, within, .. } = function;
         let computed = if users.is_some() { GATHER } else { &name.text };
         if !within.is_empty() || functions::is_ordered_set(computed) {
@@ -242,10 +250,7 @@ impl ExprBinder<'_, '_> {
             let message = format!("{}(*) must be used to call a parameterless aggregate function", name.text);
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
-        let mut bound = Vec::with_capacity(args.len());
-        for arg in args {
-            bound.push((self.expr(arg)?, location(arg)));
-        }
+        let Arguments { values: mut bound, domains } = self.arguments(args)?;
         let filter = filter
             .as_ref()
             .map(|it| self.binder.in_clause("FILTER", |binder| binder.condition(self.scope, it, "FILTER")));
@@ -256,7 +261,8 @@ impl ExprBinder<'_, '_> {
         let back = self.binder.as_ordered(computed, &mut bound)?;
         let (aggregate, args, ty) = self.binder.aggregate(computed, bound, at)?;
         let function = WindowFunction::Aggregate(aggregate);
-        Ok((WindowCall { function, args, filter, frame, ty, position: at }, back))
+        let domain = aggregated_domain(self.binder.catalog, ty, &domains);
+        Ok(TypedCall { call: WindowCall { function, args, filter, frame, ty, position: at }, back, domain })
     }
 
     /// A function of windows only: its arguments and type.
@@ -267,7 +273,7 @@ impl ExprBinder<'_, '_> {
         own: WindowFunction,
         frame: Frame,
         at: u32,
-    ) -> Result<WindowCall> {
+    ) -> Result<TypedCall> {
         let FunctionCall { name, args, star, distinct, order_by, filter, within, .. } = function;
         if filter.is_some() {
             let message = "FILTER is not implemented for non-aggregate window functions";
@@ -287,11 +293,7 @@ impl ExprBinder<'_, '_> {
             let message = format!("{what} specified, but {} is not an aggregate function", name.text);
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
-        let mut bound = Vec::with_capacity(args.len());
-        for arg in args {
-            let at_arg = location(arg);
-            bound.push((self.expr(arg)?, at_arg));
-        }
+        let Arguments { values: bound, domains } = self.arguments(args)?;
         let types: Vec<SqlType> = bound.iter().map(|(arg, _)| arg.ty().base()).collect();
         let counts = match own {
             WindowFunction::Ntile | WindowFunction::FirstValue | WindowFunction::LastValue => 1..=1,
@@ -332,7 +334,11 @@ impl ExprBinder<'_, '_> {
             WindowFunction::Ntile => SqlType::Int4,
             _ => value_type,
         };
-        Ok(WindowCall { function: own, args: cast, filter: None, frame, ty, position: at })
+        // A literal default takes the value's type, but nothing checks it against a domain, so it counts as the base type.
+        let domain =
+            common_domain((0..domains.len()).filter(|&place| !is_count(place)).map(|place| domains[place]));
+        let call = WindowCall { function: own, args: cast, filter: None, frame, ty, position: at };
+        Ok(TypedCall { call, back: None, domain })
     }
 
     fn frame(

@@ -1,12 +1,16 @@
 //! The uses of a WITH query. It is put in place of each use, where that cannot be noticed. A volatile one that is used twice runs
-//! once: as a part of the statement if it stands in the statement's own WITH, and otherwise as a subquery.
+//! once: as a part of the statement if it stands in the statement's own WITH, and otherwise as a subquery. One that depends
+//! on an outer row is gathered into an array for each such row.
 
 use super::from::{is_volatile, rename_fields};
+use super::set_returning::SetPart;
 use crate::bind::binder::Binder;
 use crate::bind::state::{Cte, Level};
 use orrery_base::{Error, Result, SqlState};
-use orrery_parse::ast::{CommonTable, Name};
-use orrery_plan::logical::{FIRST_SUBQUERY_ROWS, Logical, Query};
+use orrery_expr::{AggregateCall, Expr, Stage};
+use orrery_parse::ast::{self, CommonTable, Name};
+use orrery_plan::JoinKind;
+use orrery_plan::logical::{ColumnId, FIRST_SUBQUERY_ROWS, Logical, Query};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -18,12 +22,22 @@ pub(crate) struct CteName {
     at: u32,
 }
 
-/// The subquery that has the rows of a WITH query.
+/// The rows of a WITH query that runs once.
 #[derive(Clone)]
 pub(crate) struct SharedRows {
-    subquery: usize,
+    source: RowSource,
     fields: Vec<orrery_plan::Field>,
     types: Vec<orrery_types::LogicalType>,
+}
+
+#[derive(Clone, Copy)]
+enum RowSource {
+    Subquery(usize),
+    /// A column of the scope at this depth has them as an array.
+    Gathered {
+        depth: usize,
+        column: ColumnId,
+    },
 }
 
 impl Binder<'_> {
@@ -32,8 +46,16 @@ impl Binder<'_> {
         self.shared.limits.governor.spend(self.ctes.len())?;
         let cte = self.ctes[position].clone();
         let Cte { definition, visible, outer_count, rows } = &*cte;
-        if let Some(SharedRows { subquery, fields, types }) = rows {
-            return Ok(self.working_rows(FIRST_SUBQUERY_ROWS + subquery, fields.clone(), types));
+        if let Some(rows) = rows {
+            return match rows.source {
+                RowSource::Subquery(subquery) => {
+                    Ok(self.working_rows(FIRST_SUBQUERY_ROWS + subquery, rows.fields.clone(), &rows.types))
+                }
+                RowSource::Gathered { depth, column } => {
+                    let array = self.capture(depth, column, self.column_expr(column).ty(), &definition.name);
+                    self.unnested(array, rows, at)
+                }
+            };
         }
         if let Some(query) = self.rows_of_part(definition)? {
             return Ok(query);
@@ -86,7 +108,7 @@ impl Binder<'_> {
             return Err(used_twice(definition));
         }
         if self.is_correlated(definition) {
-            // Nothing computes it once for each outer row. Released programs may use one whose volatile part is a subquery or a SQL function.
+            // Only the WITH of a query is gathered, and not that of a recursive UNION. Released programs may use one whose volatile part is a subquery or a SQL function.
             return if is_volatile_itself && !uses.functions.calls_any() {
                 Err(used_twice(definition))
             } else {
@@ -142,8 +164,83 @@ impl Binder<'_> {
         let types = self.column_types(&query.output);
         let fields = query.fields.clone();
         Rc::make_mut(&mut self.ctes[position]).rows =
-            Some(SharedRows { subquery: self.subquery(query), fields, types });
+            Some(SharedRows { source: RowSource::Subquery(self.subquery(query)), fields, types });
         Ok(())
+    }
+
+    /// Binds the body of a query. Each of its WITH queries from `first` on that must run once for an outer row becomes the left side of a
+    /// lateral join, whose one row has all its rows.
+    pub(super) fn body_with_gathered_rows(&mut self, query: &ast::Query, first: usize) -> Result<Query> {
+        let Some(position) =
+            (first..self.ctes.len()).find(|&position| self.is_correlated(&self.ctes[position].definition))
+        else {
+            return self.query_body(query);
+        };
+        let at = self.ctes[position].definition.name.at;
+        let rows = self.cte_query(position, at)?;
+        let types = self.column_types(&rows.output);
+        let (gathered, column) = self.gathered(rows.root, &rows.output, at)?;
+        let source = RowSource::Gathered { depth: self.outer.len(), column };
+        Rc::make_mut(&mut self.ctes[position]).rows = Some(SharedRows { source, fields: rows.fields, types });
+        // The scope between has no names, so the body reaches the array only through the WITH query.
+        let (_, bound) = self.inside(Rc::default(), Level::default(), |binder| {
+            binder.body_with_gathered_rows(query, position + 1)
+        });
+        let (body, captures) = bound?;
+        let args = captures.into_iter().map(|(parameter, value, _)| (parameter, value)).collect();
+        let root = Logical::Apply {
+            left: Box::new(gathered),
+            right: Box::new(body.root),
+            kind: JoinKind::Inner,
+            on: Vec::new(),
+            args,
+        };
+        Ok(Query { root, ..body })
+    }
+
+    /// One row, and its column, with an array of all rows of `input`.
+    fn gathered(&mut self, input: Logical, columns: &[ColumnId], at: u32) -> Result<(Logical, ColumnId)> {
+        let values = columns.iter().map(|&id| self.column_expr(id)).collect();
+        let row = self.make_row(vec![String::new(); columns.len()], values, 0, at)?;
+        let (function, args, ty) = self.aggregate("array_agg", vec![(row, at)], at)?;
+        let call = AggregateCall {
+            function,
+            args,
+            order_by: Vec::new(),
+            distinct: false,
+            filter: None,
+            ty,
+            position: at,
+            stage: Stage::Whole,
+        };
+        let column = self.column(ty);
+        Ok((
+            Logical::Aggregate {
+                input: Box::new(input),
+                groups: Vec::new(),
+                aggregates: vec![(column, call)],
+            },
+            column,
+        ))
+    }
+
+    /// The inverse of [`Binder::gathered`].
+    fn unnested(&mut self, array: Expr, rows: &SharedRows, at: u32) -> Result<Query> {
+        let part = self.set_function("unnest", vec![(array, at)], at)?.pop();
+        let SetPart { function, args, ty, .. } =
+            part.ok_or_else(|| Error::internal("unnest gives no column"))?;
+        let column = self.column(ty);
+        let shape = Vec::from_iter(rows.types.iter().map(|field| (String::new(), field.ty)));
+        let mut exprs = Vec::new();
+        for (place, field) in rows.types.iter().enumerate() {
+            exprs.push((
+                self.typed_column(field.clone()),
+                self.field_at(self.column_expr(column), &shape, place, at)?,
+            ));
+        }
+        let output = exprs.iter().map(|(id, _)| *id).collect();
+        let input = Box::new(Logical::Series { function, args, column, position: at });
+        Ok(Query { root: Logical::Extend { input, exprs }, output, fields: rows.fields.clone() })
     }
 
     fn is_correlated(&self, definition: &CommonTable) -> bool {

@@ -99,7 +99,7 @@ impl Binder<'_> {
             return Err(Error::new(SqlState::UNDEFINED_FUNCTION, message).at(name.at));
         }
         let mut request = FileRequest::new(format_of(&name.text), Vec::new());
-        for (place, (expr, at)) in self.located_arguments(args)?.into_iter().enumerate() {
+        for (place, (expr, at)) in self.arguments_in_from(args)?.values.into_iter().enumerate() {
             let (values, is_map) = self.texts_of(&expr, &name.text).map_err(|error| error.at(at))?;
             let fields = |option| fields_of(option, &values, is_map).map_err(|error| error.at(at));
             match name_at(place).map(|it| it.text.as_str()) {

@@ -3,7 +3,7 @@
 use crate::bind::binder::Binder;
 use crate::bind::expressions::coerce::common_type;
 use crate::bind::expressions::composite::{Shape, shape_by_id};
-use crate::bind::expressions::expr::Located;
+use crate::bind::expressions::logical_types::Arguments;
 use crate::bind::queries::from::named;
 use crate::bind::queries::scope::Scope;
 use crate::bind::queries::set_returning::SetPart;
@@ -60,7 +60,11 @@ impl Binder<'_> {
             let kind = ast::ExprKind::Function(Box::new(call.clone()));
             return self.value_in_from(&ast::Expr { kind, at: name.at }, ordinality, alias);
         }
-        let bound = self.located_arguments(args)?;
+        let arguments = self.arguments_in_from(args)?;
+        let domains = Vec::from_iter(
+            (0..args.len()).map(|column| arguments.set_domain(self.catalog, &name.text, column)),
+        );
+        let bound = arguments.values;
         let shown = alias.map_or(name, |alias| &alias.name);
         if is_record {
             let row_type = bound.first().filter(|_| populates).map_or(SqlType::Unknown, |it| it.0.ty());
@@ -78,6 +82,7 @@ impl Binder<'_> {
         for SetPart { function, label, args, ty } in parts {
             let column = self.column(ty);
             self.inherit_collation(column, &args);
+            self.shared.statement.columns[column].domain = domains.get(columns.len()).copied().flatten();
             series.push(Logical::Series { function, args, column, position: name.at });
             let label = alias.filter(|_| !is_named).map_or(label, |alias| alias.name.text.as_str());
             columns.push((label, column, ty));
@@ -112,8 +117,8 @@ impl Binder<'_> {
     }
 
     /// The arguments of a function in FROM.
-    pub(crate) fn located_arguments(&mut self, args: &[ast::Expr]) -> Result<Vec<Located>> {
-        self.in_clause("functions in FROM", |binder| binder.in_scope(&Rc::default()).located(args))
+    pub(crate) fn arguments_in_from(&mut self, args: &[ast::Expr]) -> Result<Arguments> {
+        self.in_clause("functions in FROM", |binder| binder.in_scope(&Rc::default()).arguments(args))
     }
 
     /// integer, bigint, numeric, or timestamps with an interval step.

@@ -23,7 +23,9 @@ impl Binder<'_> {
     /// A query with its WITH.
     pub(crate) fn query(&mut self, query: &ast::Query) -> Result<Query> {
         self.enter_level(0)?;
-        let bound = self.with(&query.with, |binder| binder.query_body(query));
+        let bound = self.with(&query.with, |binder| {
+            binder.body_with_gathered_rows(query, binder.ctes.len() - query.with.len())
+        });
         self.leave_level();
         bound
     }
@@ -113,7 +115,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    fn query_body(&mut self, query: &ast::Query) -> Result<Query> {
+    pub(super) fn query_body(&mut self, query: &ast::Query) -> Result<Query> {
         let ast::Query { with: _, body, order_by, limit, offset, with_ties, locks, at } = query;
         self.shared.keys.check_lockable(query)?;
         let is_cursor = std::mem::take(&mut self.shared.keys.marks.is_cursor);

@@ -2,7 +2,8 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::bodies::{Body, Call};
-use crate::bind::expressions::expr::{ExprBinder, Located, location};
+use crate::bind::expressions::expr::{ExprBinder, Located};
+use crate::bind::expressions::logical_types::Typed;
 use crate::bind::queries::group::Grouping;
 use crate::bind::state::Level;
 use orrery_base::{Cause, Error, Result, SqlState};
@@ -372,12 +373,14 @@ impl Binder<'_> {
 
 impl ExprBinder<'_, '_> {
     /// A set-returning function as an expression.
-    pub(crate) fn series_call(&mut self, name: &str, args: &[ast::Expr], at: u32) -> Result<Expr> {
+    pub(crate) fn series_call(&mut self, name: &str, args: &[ast::Expr], at: u32) -> Result<Typed> {
         self.binder.level.check_series(at)?;
-        let mut bound = Vec::with_capacity(args.len());
-        for arg in args {
-            bound.push((self.expr(arg)?, location(arg)));
-        }
+        let bound = self.arguments(args)?;
+        let domain = bound.set_domain(self.binder.catalog, name, 0);
+        Ok(Typed { expr: self.series_of(name, args, bound.values, at)?, domain })
+    }
+
+    fn series_of(&mut self, name: &str, args: &[ast::Expr], bound: Vec<Located>, at: u32) -> Result<Expr> {
         if let Some(set) = record_set(name) {
             let row = self.binder.record_series(set, bound, at)?;
             return args.first().map_or(Ok(row.clone()), |base| self.binder.of_domain(row, base, at));

@@ -6,6 +6,7 @@
 use crate::bind::binder::Binder;
 use crate::bind::expressions::bodies::{Call, result_fields};
 use crate::bind::expressions::expr::{ExprBinder, Located};
+use crate::bind::expressions::logical_types::Typed;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::{Expr, functions};
 use orrery_parse::ast::FunctionCall;
@@ -27,7 +28,7 @@ impl ExprBinder<'_, '_> {
         written: &FunctionCall,
         all: &[Arc<Function>],
         at: u32,
-    ) -> Result<Option<Expr>> {
+    ) -> Result<Option<Typed>> {
         // The arguments are bound here only for their types. An outer query must not count them as ungrouped columns.
         let captured: Vec<usize> = self.binder.outer.iter().map(|it| it.captures.len()).collect();
         let known_subqueries = self.binder.level.written_subqueries.take();
@@ -46,7 +47,7 @@ impl ExprBinder<'_, '_> {
             Some(over) => self.window_call(written, Some(&call.function), over, at)?,
             None => self.aggregate_call(written, Some(&call.function), at)?,
         };
-        self.binder.folded(&call, aggregate, rows).map(Some)
+        Ok(Some(self.binder.folded(&call, aggregate, rows.expr)?.into()))
     }
 }
 
