@@ -10,6 +10,7 @@ use super::Batch;
 use super::memory::{Memory, Reservation};
 use super::query::{Shared, build};
 use super::subquery::{self, Demand};
+use crate::common_table::CommonTable;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{ArrayRef, Int64Array};
@@ -289,6 +290,12 @@ impl Shared {
         Arc::new(Shared { working: all, ..self.copy() })
     }
 
+    pub fn with_common_table(&self, table: CommonTable) -> Arc<Shared> {
+        let mut shared = self.copy();
+        shared.common_tables.push(Arc::new(table));
+        Arc::new(shared)
+    }
+
     pub fn with_query_batch(&self, batch: Arc<crate::nearest::QueryBatch>) -> Arc<Shared> {
         Arc::new(Shared { query_batch: Some(batch), ..self.copy() })
     }
@@ -300,6 +307,7 @@ impl Shared {
             sequences: self.sequences.clone(),
             memory: self.memory.clone(),
             working: self.working.clone(),
+            common_tables: self.common_tables.clone(),
             runtime_filters: self.runtime_filters.clone(),
             query_batch: None,
             correlated: self.correlated.clone(),

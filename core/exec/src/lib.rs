@@ -6,6 +6,7 @@ mod apply;
 mod build;
 mod calls;
 mod catalog_scan;
+mod common_table;
 mod correlated;
 mod dictionary;
 mod direct;

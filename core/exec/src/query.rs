@@ -20,6 +20,7 @@ use super::{
     hash_join, index, limit, lock_rows, merge_join, nested_loop, project, recursive, scan, system_view_scan,
     values, versions, window,
 };
+use crate::common_table::CommonTable;
 use crate::nearest;
 use arrow_array::{Array, ArrayRef};
 use arrow_schema::DataType;
@@ -73,6 +74,8 @@ pub struct Shared {
     pub memory: Memory,
     /// The rows that came last in each recursion under way around here.
     pub working: Vec<(usize, Arc<Vec<Batch>>)>,
+    /// Those of the enclosing [`Op::With`] nodes.
+    pub common_tables: Vec<Arc<CommonTable>>,
     /// What joins have told scans.
     pub runtime_filters: Arc<RuntimeFilters>,
     /// The queries of the outer rows, for an exact search on the inner side of a dependent join.
@@ -260,6 +263,7 @@ async fn open(
         subqueries: Arc::new(SubqueryResults::with(correlated.clone(), plan.subqueries.len())),
         correlated: Some(correlated.clone()),
         working: context.working.clone(),
+        common_tables: Vec::new(),
         context,
         sequences,
         memory,
@@ -305,6 +309,7 @@ fn build_bare(node: &PlanNode, place: Place, reads: &Reads) -> Result<BoxOperato
     let below: Vec<&PlanNode> = match &node.op {
         Op::Apply { left, .. } => vec![left],
         Op::Recursive { anchor, .. } => vec![anchor],
+        Op::With { shared, .. } => vec![shared],
         _ => inputs(node),
     };
     let mut next_number = number + 1;
@@ -355,6 +360,10 @@ fn build_bare(node: &PlanNode, place: Place, reads: &Reads) -> Result<BoxOperato
             };
             let right = (right.as_ref().clone(), next_number);
             Box::new(apply::Apply::new(left, right, (args.clone(), unread.clone()), matcher, place))
+        }
+        Op::With { body, working, .. } => {
+            let source = operators.pop().ok_or_else(|| Error::internal("an operator without its input"))?;
+            build(body, &shared.with_common_table(CommonTable::new(*working, source, &place)), next_number)?
         }
         Op::Recursive { step, working, distinct, .. } => {
             let anchor = operators.pop().ok_or_else(|| Error::internal("an operator without its input"))?;
@@ -408,7 +417,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place, reads: &Rea
         Op::Aggregate { groups, aggregates, sorted, .. } => {
             aggregate::open(input()?, groups.clone(), aggregates.clone(), *sorted, place)
         }
-        Op::Apply { .. } | Op::Recursive { .. } => {
+        Op::Apply { .. } | Op::Recursive { .. } | Op::With { .. } => {
             return Err(Error::internal("what runs again and again is built apart"));
         }
         Op::Working { working, columns } => {

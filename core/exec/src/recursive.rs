@@ -146,13 +146,21 @@ impl Working {
 }
 
 impl Operator for Working {
-    fn next<'a>(&'a mut self, _cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
+    fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(async move {
-            let tables = &self.place.shared.working;
-            let Some((_, rows)) = tables.iter().find(|it| it.0 == self.working) else {
+            let shared = &self.place.shared;
+            let batch = if let Some((_, rows)) =
+                shared.working.iter().find(|(working, _)| *working == self.working)
+            {
+                rows.get(self.next).cloned()
+            } else if let Some(table) =
+                shared.common_tables.iter().find(|table| table.working == self.working)
+            {
+                table.batch(cx, self.next).await?
+            } else {
                 return self.next_of_subquery();
             };
-            let Some(batch) = rows.get(self.next) else { return Ok(None) };
+            let Some(batch) = batch else { return Ok(None) };
             self.next += 1;
             let columns = self.columns.iter().map(|column| batch.columns[*column].clone()).collect();
             Ok(Some(Batch { columns, row_count: batch.row_count }))

@@ -103,7 +103,7 @@ fn kind(op: &Op) -> usize {
         Op::Aggregate { .. } | Op::Distinct { .. } => 11,
         Op::Sort { .. } => 12,
         Op::Window { .. } => 13,
-        Op::Apply { .. } | Op::Recursive { .. } | Op::LockRows { .. } => 14,
+        Op::Apply { .. } | Op::Recursive { .. } | Op::With { .. } | Op::LockRows { .. } => 14,
         Op::Values { .. }
         | Op::SystemViewScan { .. }
         | Op::GenerateSeries { .. }

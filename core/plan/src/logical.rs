@@ -152,6 +152,13 @@ pub enum Logical {
         /// UNION: a row is dropped if an earlier one agrees with it in so many leading columns.
         distinct: Option<usize>,
     },
+    /// The rows of `body`, in which each [`Logical::Working`] of this number reads `shared`. That runs once, and only as far as it is read.
+    With {
+        shared: Box<(Logical, Vec<ColumnId>)>,
+        body: Box<(Logical, Vec<ColumnId>)>,
+        columns: Vec<ColumnId>,
+        working: usize,
+    },
     /// The rows that the last step of a recursion gave.
     Working { working: usize, columns: Vec<ColumnId> },
     /// Sorts.
@@ -285,6 +292,7 @@ impl Logical {
             Logical::Values { columns, .. }
             | Logical::Distinct { columns, .. }
             | Logical::Recursive { columns, .. }
+            | Logical::With { columns, .. }
             | Logical::Working { columns, .. }
             | Logical::VirtualScan { columns, .. }
             | Logical::Append { columns, .. } => {

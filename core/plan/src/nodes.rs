@@ -59,6 +59,7 @@ pub fn own_exprs(node: &PlanNode, f: &mut dyn FnMut(&Expr)) {
         Op::Distinct { .. }
         | Op::Append { .. }
         | Op::Recursive { .. }
+        | Op::With { .. }
         | Op::Working { .. }
         | Op::SystemViewScan { .. } => {}
     }
@@ -74,6 +75,7 @@ pub fn inputs(node: &PlanNode) -> Vec<&PlanNode> {
         | Op::SystemViewScan { .. }
         | Op::Working { .. } => Vec::new(),
         Op::Recursive { anchor, step, .. } => vec![anchor, step],
+        Op::With { shared, body, .. } => vec![shared, body],
         Op::Filter { input, .. }
         | Op::Project { input, .. }
         | Op::Aggregate { input, .. }
@@ -100,6 +102,7 @@ pub(crate) fn inputs_mut(node: &mut PlanNode) -> Vec<&mut PlanNode> {
         | Op::SystemViewScan { .. }
         | Op::Working { .. } => Vec::new(),
         Op::Recursive { anchor, step, .. } => vec![anchor, step],
+        Op::With { shared, body, .. } => vec![shared, body],
         Op::Filter { input, .. }
         | Op::Project { input, .. }
         | Op::Aggregate { input, .. }

@@ -331,6 +331,8 @@ pub enum Op {
         /// A row is dropped if an earlier one agrees with it in so many leading columns.
         distinct: Option<usize>,
     },
+    /// See [`crate::logical::Logical::With`].
+    With { shared: Box<PlanNode>, body: Box<PlanNode>, working: usize },
     /// The rows that came last in a recursion.
     Working {
         working: usize,

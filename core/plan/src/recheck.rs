@@ -162,6 +162,7 @@ impl Walk<'_> {
             | Logical::Series { .. }
             | Logical::Aggregate { .. }
             | Logical::Recursive { .. }
+            | Logical::With { .. }
             | Logical::Working { .. }
             | Logical::Distinct { .. } => return None,
         }

@@ -347,6 +347,7 @@ impl<'a> Printer<'a> {
             }
             Op::SystemViewScan { source, .. } => source.to_string(),
             Op::Window { .. } => "WindowAgg".to_owned(),
+            Op::With { .. } => "With".to_owned(),
             Op::Recursive { .. } => "Recursive Union".to_owned(),
             Op::Working { working, .. } => match self.parts.get(working) {
                 Some(part) => format!("CTE Scan on {}", part.name),
@@ -593,6 +594,7 @@ impl<'a> Printer<'a> {
             Op::SystemViewScan { source, columns } => {
                 columns.iter().map(|&ordinal| source.column_name(ordinal).to_owned()).collect()
             }
+            Op::With { .. } => input(1),
             Op::Recursive { .. } => input(0),
             Op::Window { calls, .. } => {
                 let mut names = input(0);

@@ -63,6 +63,7 @@ fn table(
                 declared: Default::default(),
                 origin: Default::default(),
                 limits_keys: false,
+                first_tree: None,
                 is_sparse: false,
             })
             .collect(),

@@ -467,6 +467,8 @@ impl Check {
 #[derive(Clone, Debug)]
 pub struct Index {
     pub tree: TreeId,
+    /// The tree that it was created with, if REINDEX, TRUNCATE or a rewrite has given it another.
+    pub first_tree: Option<TreeId>,
     pub name: String,
     /// Its columns in order.
     pub columns: Vec<IndexColumn>,

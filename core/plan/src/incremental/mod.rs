@@ -354,7 +354,9 @@ fn check_core(node: &Logical) -> Result<()> {
             "nested grouping or sorting"
         }
         Logical::Window { .. } => "a window function or DISTINCT ON",
-        Logical::Recursive { .. } | Logical::Working { .. } => "a recursive or materialized WITH query",
+        Logical::Recursive { .. } | Logical::With { .. } | Logical::Working { .. } => {
+            "a recursive or materialized WITH query"
+        }
         Logical::LockRows { .. } => "FOR UPDATE",
         Logical::Limit { .. } => "LIMIT or OFFSET",
     }))

@@ -145,6 +145,12 @@ impl Planner {
                 };
                 Emitted { node: node(op, self.fields(columns), path), layout: columns.clone() }
             }
+            PathOp::With { shared, body, columns, working } => {
+                let [shared, body] =
+                    [shared, body].map(|(input, output)| Box::new(self.exactly(input, output)));
+                let op = Op::With { shared, body, working: *working };
+                Emitted { node: node(op, self.fields(columns), path), layout: columns.clone() }
+            }
             PathOp::Working { working, columns } => {
                 let working = *working;
                 self.emit_some(columns, required, path, |columns| Op::Working { working, columns })

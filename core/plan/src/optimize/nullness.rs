@@ -29,6 +29,7 @@ impl Planner {
             | Logical::LockRows { .. }
             | Logical::Working { .. }
             | Logical::Recursive { .. }
+            | Logical::With { .. }
             | Logical::Aggregate { .. }
             | Logical::Append { .. } => false,
         }

@@ -62,7 +62,7 @@ impl Marker {
                 (passed_on, Some(Consumer::Holds))
             }
             // Their second input runs many times, and briefly.
-            Op::Apply { .. } | Op::Recursive { .. } => (passed_on, None),
+            Op::Apply { .. } | Op::Recursive { .. } | Op::With { .. } => (passed_on, None),
             _ => (passed_on, Some(passed_on)),
         };
         let consumers = std::iter::successors(Some(first), |_| others);

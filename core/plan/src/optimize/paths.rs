@@ -88,6 +88,12 @@ pub(super) enum PathOp {
         working: usize,
         distinct: Option<usize>,
     },
+    With {
+        shared: (Rc<Path>, Vec<ColumnId>),
+        body: (Rc<Path>, Vec<ColumnId>),
+        columns: Vec<ColumnId>,
+        working: usize,
+    },
     Working {
         working: usize,
         columns: Vec<ColumnId>,
@@ -263,6 +269,9 @@ impl Planner {
             Logical::Recursive { anchor, step, columns, working, distinct } => {
                 vec![self.recursive_path(anchor, step, columns, *working, *distinct, used)]
             }
+            Logical::With { shared, body, columns, working } => {
+                vec![self.with_path([shared, body], columns, *working, used)]
+            }
             Logical::Working { working, columns } => {
                 let op = PathOp::Working { working: *working, columns: columns.clone() };
                 vec![Rc::new(Path { op, rows: WORKING_ROWS, ..self.values_path(columns, &[]) })]
@@ -343,6 +352,32 @@ impl Planner {
         }
         let right = Box::new(Logical::Distinct { input: Box::new(right.clone()), columns });
         Some(Logical::Join { left: Box::new(left.clone()), right, kind: JoinKind::Inner, on: on.to_vec() })
+    }
+
+    fn with_path(
+        &self,
+        inputs: [&(Logical, Vec<ColumnId>); 2],
+        columns: &[ColumnId],
+        working: usize,
+        used: &ColumnSet,
+    ) -> Rc<Path> {
+        let [(shared, shared_output), (body, body_output)] = inputs.map(|(input, output)| {
+            (cheapest(&self.paths(input, &Wanted::default(), used), None), output.clone())
+        });
+        Rc::new(Path {
+            rows: body.rows,
+            width: self.width(columns),
+            startup: shared.startup + body.startup,
+            total: shared.total + body.total,
+            order: Vec::new(),
+            constant: Vec::new(),
+            op: PathOp::With {
+                shared: (shared, shared_output),
+                body: (body, body_output),
+                columns: columns.to_vec(),
+                working,
+            },
+        })
     }
 
     fn recursive_path(

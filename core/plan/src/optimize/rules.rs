@@ -84,6 +84,11 @@ pub(super) fn push_down(node: Logical, predicates: Vec<Expr>) -> Logical {
             let input = Box::new(push_down(*input, down));
             filter(Logical::Window { input, partition, order, calls, row_limit }, above)
         }
+        Logical::With { shared, body, columns, working } => {
+            let [shared, body] =
+                [*shared, *body].map(|(input, output)| Box::new((push_down(input, Vec::new()), output)));
+            filter(Logical::With { shared, body, columns, working }, predicates)
+        }
         Logical::Recursive { anchor, step, columns, working, distinct } => {
             let plain = |it: (Logical, Vec<ColumnId>)| Box::new((push_down(it.0, Vec::new()), it.1));
             let (anchor, step) = (plain(*anchor), plain(*step));
@@ -529,7 +534,7 @@ pub(super) fn own_used_columns(node: &Logical, used: &mut ColumnSet) {
             partition.iter().for_each(|id| used.insert(*id));
             order.iter().for_each(|key| used.insert(key.column));
         }
-        Logical::Recursive { anchor, step, .. } => {
+        Logical::Recursive { anchor, step, .. } | Logical::With { shared: anchor, body: step, .. } => {
             anchor.1.iter().chain(&step.1).for_each(|id| used.insert(*id));
         }
         _ => {}

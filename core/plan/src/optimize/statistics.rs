@@ -481,7 +481,8 @@ impl<'a> Tables<'a> {
             | Logical::Series { .. }
             | Logical::VirtualScan { .. }
             | Logical::Working { .. }
-            | Logical::Recursive { .. } => {}
+            | Logical::Recursive { .. }
+            | Logical::With { .. } => {}
             Logical::Filter { input, .. }
             | Logical::Extend { input, .. }
             | Logical::Aggregate { input, .. }

@@ -100,6 +100,7 @@ impl Path {
             PathOp::Equi(EquiJoin { left, right, .. })
             | PathOp::Loop { left, right, .. }
             | PathOp::Apply { left, right, .. } => vec![left, right],
+            PathOp::With { shared: (shared, _), body: (body, _), .. } => vec![shared, body],
             PathOp::Recursive { anchor, step, .. } => vec![&anchor.0, &step.0],
             PathOp::Append { inputs, .. } => inputs.iter().map(|it| &*it.0).collect(),
         }

@@ -66,6 +66,7 @@ fn walk(node: &mut PlanNode, read: Vec<bool>) {
             walk(right, reading(right_read, &*right_keys));
         }
         // What else there is reads all of its input.
+        Op::With { shared, body, .. } => [shared, body].into_iter().for_each(|input| mark(input)),
         Op::Recursive { anchor, step, .. } => [anchor, step].into_iter().for_each(|input| mark(input)),
         Op::LockRows { input, .. } | Op::Distinct { input } | Op::IndexJoin { outer: input, .. } => {
             mark(input)

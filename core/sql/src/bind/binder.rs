@@ -217,7 +217,7 @@ impl<'a> Binder<'a> {
     pub(super) fn column_of(&mut self, expr: &Expr) -> ColumnId {
         let column = self.column(expr.ty());
         self.record_row_order(column, expr);
-        self.record_row_names(column, expr);
+        self.record_row_names(column, std::slice::from_ref(expr));
         let LogicalType { domain, collation, .. } = self.logical_type(expr);
         let info = &mut self.shared.statement.columns[column];
         (info.domain, info.collation) = (domain, collation);

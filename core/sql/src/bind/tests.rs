@@ -63,6 +63,7 @@ pub(crate) fn catalog() -> Catalog {
         declared: Default::default(),
         origin: Default::default(),
         limits_keys: false,
+        first_tree: None,
         is_sparse: false,
     });
     t.checks.push(Check {

@@ -219,6 +219,8 @@ impl Change {
     /// Puts a changed definition in the place of the table's own.
     pub(super) fn put_altered(&mut self, mut table: Table) -> Result<()> {
         table.schema_version += 1;
+        // The old definition leaves the catalog next, since the name may have changed.
+        self.keep_index_ids(&mut table);
         let before = self.catalog.table_by_id(table.id.0).map(|old| old.name.clone());
         if let Some(before) = before {
             self.catalog.remove_table(&before);

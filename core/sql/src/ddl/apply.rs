@@ -224,6 +224,7 @@ impl Change {
         if self.catalog.format < CatalogFormat::V10 {
             table.indexes.iter_mut().for_each(|index| index.origin = codec::implied_origin(index));
         }
+        self.keep_index_ids(&mut table);
         // PostgreSQL refuses these, so a dump with them would not load. Our own options apply to the partitions.
         if table.is_partitioned() && !table.is_hypertable() {
             table.declared.options.retain(|name| name.is_for(ParameterScope::Table));

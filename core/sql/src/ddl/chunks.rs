@@ -128,6 +128,7 @@ impl Change {
             chunk.indexes.push(orrery_types::catalog::Index {
                 name,
                 tree: TreeId(self.next_id()?),
+                first_tree: None,
                 origin: orrery_types::catalog::IndexOrigin::User,
                 ..index.clone()
             });

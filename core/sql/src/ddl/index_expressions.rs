@@ -7,10 +7,30 @@ use super::rewrite::{Fill, has_values, keep_all};
 use super::{STATISTICS, codec};
 use crate::bind::Alter;
 use orrery_base::{Result, SqlState, TreeId};
-use orrery_types::catalog::{Column, Entries, Index, Table};
+use orrery_types::catalog::{CatalogFormat, Column, Entries, Index, Table};
 use std::sync::Arc;
 
 impl Change {
+    /// An index that has a new tree under its old name was built anew, and keeps its id. Rows may hold that as a `regclass`.
+    pub(super) fn keep_index_ids(&self, table: &mut Table) {
+        let Some(before) =
+            self.catalog.table_by_id(table.id.0).filter(|_| self.catalog.format >= CatalogFormat::V10)
+        else {
+            return;
+        };
+        let trees = Vec::from_iter(table.indexes.iter().map(|index| index.tree));
+        for index in &mut table.indexes {
+            let is_same =
+                |old: &&Index| old.tree == index.tree || old.name == index.name && !trees.contains(&old.tree);
+            index.first_tree = before
+                .indexes
+                .iter()
+                .find(is_same)
+                .map(|old| TreeId(old.id()))
+                .filter(|&first| first != index.tree);
+        }
+    }
+
     /// Adds an index whose expressions are stored in the rows. `new` is the table with their columns.
     pub(super) async fn add_stored_index(
         &mut self,

@@ -412,6 +412,7 @@ impl NewIndex {
             timing,
             is_constraint,
             origin,
+            first_tree: None,
             limits_keys: format < CatalogFormat::V4,
             // The predicate has a hidden column too.
             is_sparse: predicate.is_some() && (!unique || hidden.len() > 1 && format >= CatalogFormat::V10),

@@ -82,7 +82,7 @@ fn place(catalog: &Catalog, on: &Commented) -> Option<(i64, i64, i64)> {
         }
         CommentedPart::Index(name) => {
             let table = catalog.table_by_id(*object)?;
-            let index = table.indexes.iter().find(|it| it.name == *name).map(|it| it.tree.0);
+            let index = table.indexes.iter().find(|it| it.name == *name).map(|it| it.id());
             let index = index
                 .or_else(|| table.placeholder_indexes.iter().find(|it| it.name == *name).map(|it| it.id));
             (index.map_or_else(|| oids::primary_key(table), oids::of), CLASS, 0)

@@ -166,7 +166,7 @@ fn add_index_parts(catalog: &Catalog, table: &Table, all: &mut BTreeMap<i64, Str
         all.insert(oids::primary_key(table) * PARTS + place as i64 + 1, name);
     }
     for index in &table.indexes {
-        let number = oids::of(index.tree.0) * PARTS;
+        let number = oids::of(index.id()) * PARTS;
         let keys = key_columns(index).iter().map(|it| key_text(catalog, table, it, Style::Pretty));
         let included = index.include.iter().map(|&it| quoted(&table.columns[it].name));
         for (place, text) in keys.chain(included).enumerate() {
@@ -314,7 +314,7 @@ pub fn index_texts(catalog: &Catalog, table: &Table, style: Style) -> Vec<(i64, 
         if let Some(predicate) = &index.predicate {
             shown.push_str(&format!(" WHERE {}", print::expression(catalog, predicate, style)));
         }
-        all.push((oids::of(index.tree.0), index.name.clone(), shown));
+        all.push((oids::of(index.id()), index.name.clone(), shown));
     }
     for placeholder in &table.placeholder_indexes {
         let mut shown = text(&placeholder.name, false, &with_qualified_classes(catalog, &placeholder.text));
@@ -406,7 +406,7 @@ pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a
     }
     for index in table.indexes.iter().filter(|it| it.is_constraint) {
         let columns: Vec<usize> = key_columns(index).iter().map(|it| it.ordinal).collect();
-        let number = oids::of(index.tree.0);
+        let number = oids::of(index.id());
         all.push(Constraint {
             number,
             name: index.name.clone(),
@@ -516,7 +516,7 @@ fn referenced_index(catalog: &Catalog, key: &ForeignKey) -> i64 {
     let is_it = |index: &&Index| {
         index.unique && same(&key_columns(index).iter().map(|it| it.ordinal).collect::<Vec<_>>())
     };
-    target.indexes.iter().find(is_it).map_or(0, |index| oids::of(index.tree.0))
+    target.indexes.iter().find(is_it).map_or(0, |index| oids::of(index.id()))
 }
 
 fn foreign_key_text(catalog: &Catalog, table: &Table, key: &ForeignKey) -> String {

@@ -141,7 +141,7 @@ fn address(catalog: &Catalog, node: &Node) -> Option<Address> {
         },
         Node::Index(_, name) => {
             let mut indexes = catalog.table_by_id(id)?.indexes.iter();
-            (CLASS, oids::of(indexes.find(|it| it.name == *name && !it.is_constraint)?.tree.0))
+            (CLASS, oids::of(indexes.find(|it| it.name == *name && !it.is_constraint)?.id()))
         }
         Node::Trigger(_, name) => (
             super::triggers::CLASS,

@@ -200,7 +200,7 @@ pub fn relations(catalog: &Catalog) -> BTreeMap<i64, &str> {
             all.insert(primary_key(table), name);
         }
         for index in &table.indexes {
-            all.insert(of(index.tree.0), &index.name);
+            all.insert(of(index.id()), &index.name);
         }
         for placeholder in &table.placeholder_indexes {
             all.insert(of(placeholder.id), &placeholder.name);

@@ -55,7 +55,7 @@ pub(super) fn partitioned_indexes(catalog: &Catalog, table: &Table) -> Vec<Parti
     let index = |(place, index): (usize, &Index)| {
         let is_above = |parent: &Table, it: &&Index| table.index_like(parent, it) == Some(place);
         let above = parent.and_then(|parent| parent.indexes.iter().find(|it| is_above(parent, it)));
-        PartitionedIndex { number: oids::of(index.tree.0), parent: above.map(|it| oids::of(it.tree.0)) }
+        PartitionedIndex { number: oids::of(index.id()), parent: above.map(|it| oids::of(it.id())) }
     };
     key.into_iter().chain(table.indexes.iter().enumerate().map(index)).collect()
 }

@@ -454,13 +454,7 @@ fn index_classes(catalog: &Catalog, table: &Table) -> Vec<Vec<Datum>> {
     for it in &table.indexes {
         let column_count = definitions::key_columns(it).len() + it.include.len();
         let method = oids::method(&it.kind);
-        rows.push(index(
-            oids::of(it.tree.0),
-            &it.name,
-            column_count,
-            method,
-            it.declared.options.reloptions(),
-        ));
+        rows.push(index(oids::of(it.id()), &it.name, column_count, method, it.declared.options.reloptions()));
     }
     for placeholder in placeholder_indexes::of(table) {
         rows.push(index(
@@ -563,7 +557,7 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
         for index in &table.indexes {
             let keys = definitions::key_columns(index).iter().map(|it| it.ordinal);
             let ordinals: Vec<usize> = keys.chain(index.include.iter().copied()).collect();
-            of_index(oids::of(index.tree.0), &ordinals, &mut rows);
+            of_index(oids::of(index.id()), &ordinals, &mut rows);
         }
         for placeholder in placeholder_indexes::of(table) {
             for (place, (ordinal, _)) in placeholder.parts.iter().enumerate() {
@@ -667,7 +661,7 @@ fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
             add(oids::primary_key(table), None, &keys);
         }
         for index in &table.indexes {
-            add(oids::of(index.tree.0), Some(index), definitions::key_columns(index));
+            add(oids::of(index.id()), Some(index), definitions::key_columns(index));
         }
         rows.extend(placeholder_indexes::of(table).map(|placeholder| placeholder.index_row(catalog, table)));
     }

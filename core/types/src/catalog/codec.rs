@@ -24,7 +24,8 @@
 //! index       u32 tree, str name, list (u32 ordinal, bits descending and other NULLs), kind, bits is constraint, NULLS NOT
 //!             DISTINCT, DEFERRABLE, INITIALLY DEFERRED, and of NULLS NOT DISTINCT: entries are sound (not there: see
 //!             [`crate::catalog::Entries`]), rows repeat; USING hash; sparse
-//! kind        u8: 0 B-tree, 1 unique B-tree, 2 GIN, 3 exclusion constraint + str method + list str operators; before it may stand u8 6, bool automatic
+//! kind        u8: 0 B-tree, 1 unique B-tree, 2 GIN, 3 exclusion constraint + str method + list str operators; before it may stand
+//!             u8 7, u32 first tree, and then u8 6, bool automatic
 //! check       str name, str expression
 //! column more bits hidden, of a domain and virtual, u32 domain if so, opt str generated, datum of rows from before the column
 //! index more  opt str predicate, list u32 included columns
@@ -97,6 +98,8 @@ const VERSION_5: u8 = 5;
 const VERSION_6: u8 = 6;
 /// Comes before the kind of an index whose name implies another origin.
 const STATES_ORIGIN: u8 = 6;
+/// Comes before that, in an index that has been built anew.
+const STATES_FIRST_TREE: u8 = 7;
 /// The tag of `regclass` and the like.
 const NAMED_OID: u8 = 32;
 /// Ends the stored text of a placeholder index that has failed.
@@ -202,6 +205,7 @@ fn encode_index(out: &mut Writer, index: &Index) {
         is_sparse,
         origin,
         limits_keys: _,
+        first_tree,
         declared: _,
     } = index;
     out.u32(tree.0);
@@ -210,6 +214,10 @@ fn encode_index(out: &mut Writer, index: &Index) {
         out.u32(column.ordinal as u32);
         out.bits(&[column.descending, column.other_nulls]);
     });
+    if let Some(TreeId(first_tree)) = first_tree {
+        out.0.push(STATES_FIRST_TREE);
+        out.u32(*first_tree);
+    }
     if *origin != implied_origin(index) {
         out.0.push(STATES_ORIGIN);
         out.bool(index.is_automatic());
@@ -326,6 +334,11 @@ fn decode_index(input: &mut Reader<'_>) -> Result<Index> {
         Ok(IndexColumn { ordinal, descending, other_nulls })
     })?;
     let mut tag = input.u8()?;
+    let mut first_tree = None;
+    if tag == STATES_FIRST_TREE {
+        first_tree = Some(TreeId(input.u32()?));
+        tag = input.u8()?;
+    }
     let mut origin = None;
     if tag == STATES_ORIGIN {
         origin = Some(if input.bool()? { IndexOrigin::Tuning } else { IndexOrigin::User });
@@ -362,6 +375,7 @@ fn decode_index(input: &mut Reader<'_>) -> Result<Index> {
         is_sparse,
         origin: IndexOrigin::User,
         limits_keys: false,
+        first_tree,
         declared: Default::default(),
     };
     Ok(Index { origin: origin.unwrap_or_else(|| implied_origin(&index)), ..index })

@@ -115,6 +115,11 @@ pub fn collate_clause(collation: Option<&str>) -> String {
 }
 
 impl Index {
+    /// Its OID is made of this, so it stays when the index is built anew.
+    pub fn id(&self) -> u32 {
+        self.first_tree.unwrap_or(self.tree).0
+    }
+
     /// What its definition says after the key in this place: collation, operator class and order.
     pub fn key_words(&self, place: usize) -> String {
         let key = self.declared.keys.get(place);

@@ -78,7 +78,7 @@ fn relation_numbers(environment: &StatementEnvironment) -> BTreeMap<TreeId, i64>
     let mut numbers = BTreeMap::new();
     for table in environment.catalog.tables.values() {
         for index in &table.indexes {
-            numbers.insert(index.tree, oids::of(index.tree.0));
+            numbers.insert(index.tree, oids::of(index.id()));
         }
         numbers.insert(table.tree, oids::of(table.id.0));
         numbers.insert(table.id, oids::of(table.id.0));
@@ -132,7 +132,7 @@ pub(crate) fn indexes(environment: &StatementEnvironment) -> ViewRows {
             .indexes
             .iter()
             .filter(|it| !is_hidden(catalog, it))
-            .map(|index| row(oids::of(index.tree.0), &index.name, scans(index)));
+            .map(|index| row(oids::of(index.id()), &index.name, scans(index)));
         key.into_iter().chain(others).collect::<ViewRows>()
     };
     known_tables(environment).filter(|table| !table.is_partitioned()).flat_map(of_table).collect()

@@ -376,7 +376,7 @@ fn sizes(environment: &StatementEnvironment) -> ViewRows {
         let mut indexes = 0;
         for index in &table.indexes {
             let own = bytes(index.tree);
-            rows.push(row(oids::of(index.tree.0), own, 0));
+            rows.push(row(oids::of(index.id()), own, 0));
             indexes += own;
         }
         if table.primary_key_name.is_some() {

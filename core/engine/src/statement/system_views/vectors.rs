@@ -48,11 +48,8 @@ pub(super) fn builds(environment: &StatementEnvironment) -> ViewRows {
     let mut rows = Vec::new();
     for (tree, build) in environment.db.vectors.builds() {
         let Some(table) = known_tables(environment).find(|it| it.id == build.table) else { continue };
-        let command = if table.indexes.iter().any(|it| it.tree == tree) {
-            "REINDEX CONCURRENTLY"
-        } else {
-            "CREATE INDEX"
-        };
+        let index = table.indexes.iter().find(|index| index.tree == tree);
+        let command = if index.is_some() { "REINDEX CONCURRENTLY" } else { "CREATE INDEX" };
         let (total, done) = (build.total_count.max(build.done_count), build.done_count);
         let mut row = vec![
             process(build.session),
@@ -61,7 +58,7 @@ pub(super) fn builds(environment: &StatementEnvironment) -> ViewRows {
         ];
         row.extend([
             Datum::Int8(oids::of(table.id.0)),
-            Datum::Int8(oids::of(tree.0)),
+            Datum::Int8(oids::of(index.map_or(tree.0, |index| index.id()))),
             text(command),
             text(build.phase),
         ]);

@@ -152,6 +152,7 @@ impl Trace {
                 [below.concat(), self.add_read(catalog, table, columns)].concat()
             }
             Op::Project { exprs, .. } | Op::Aggregate { groups: exprs, .. } => traced(exprs, 0),
+            Op::With { .. } => Vec::new(),
             Op::Append { .. } | Op::Recursive { .. } if below.iter().any(|it| *it != below[0]) => Vec::new(),
             _ => below.concat(),
         };

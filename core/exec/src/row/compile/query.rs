@@ -117,6 +117,7 @@ impl Compiler<'_> {
             | Op::GenerateSeries { .. }
             | Op::Window { .. }
             | Op::Recursive { .. }
+            | Op::With { .. }
             | Op::Working { .. } => return None,
         })
     }

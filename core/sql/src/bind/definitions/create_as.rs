@@ -7,6 +7,7 @@ use crate::ddl::{Ddl, NewTable};
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_parse::Parsed;
 use orrery_parse::ast::{self, CreateTableAs, InsertSource, Name};
+use orrery_plan::logical::Logical;
 use orrery_types::catalog::{Column, Table};
 use orrery_types::{SqlType, names};
 use std::sync::Arc;
@@ -71,6 +72,12 @@ impl DdlBinder<'_, '_> {
             let mut column = Column::new(column, ty);
             // Nobody writes to a materialized view, and a domain must not fail its refresh.
             let domain = self.binder.shared.statement.columns[bound.output[ordinal]].domain;
+            // `lag` and `lead` always give some NULLs, and under a domain that refuses them the table's export would not load.
+            let refuses_null = |id: u32| {
+                !self.catalog.is_array_of_domain(ty, id)
+                    && self.catalog.domains(id).iter().any(|domain| domain.not_null)
+            };
+            let domain = domain.filter(|&id| !(refuses_null(id) && has_window(&bound.root)));
             if let Some(domain) = domain.filter(|_| materialized.is_none()) {
                 let is_array = self.catalog.is_array_of_domain(ty, domain);
                 let base = self.catalog.domains(domain).pop().filter(|_| !is_array).map(|own| own.base);
@@ -122,4 +129,8 @@ impl DdlBinder<'_, '_> {
             _ => Err(Error::internal("a resolved query is none")),
         }
     }
+}
+
+fn has_window(node: &Logical) -> bool {
+    matches!(node, Logical::Window { .. }) || node.inputs().into_iter().any(has_window)
 }

@@ -192,6 +192,7 @@ impl Binder<'_> {
         }
         let id = self.column(call.ty);
         self.inherit_collation(id, call.args.first());
+        self.record_row_names(id, &call.args[..call.args.len().min(1)]);
         self.level.aggregates.push((id, call));
         self.column_expr(id)
     }

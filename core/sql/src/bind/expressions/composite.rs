@@ -34,6 +34,8 @@ pub(crate) struct RowColumns {
     pub(crate) shapes: Vec<(ColumnId, Shape)>,
     /// By which labels the enums in them are ordered: see [`Binder::ranked`].
     pub(crate) orders: Vec<(ColumnId, Datum)>,
+    /// Where the anonymous rows in them have objects' names: see [`Binder::with_names`].
+    pub(crate) names: Vec<(ColumnId, Datum)>,
     /// Of a table's row, the columns that it is made of.
     pub(crate) parts: Vec<(ColumnId, Vec<ColumnId>)>,
 }
@@ -316,12 +318,12 @@ impl Binder<'_> {
         Ok(root)
     }
 
-    /// Keeps the fields of an anonymous row that becomes a column, if its text has names of objects.
-    pub(crate) fn record_row_names(&mut self, column: ColumnId, value: &Expr) {
-        if value.ty() == SqlType::Record(0)
-            && let Some(shape) = self.shape_of(value)
-            && shape.iter().any(|(_, ty)| self.catalog.names_objects(*ty))
-        {
+    /// Tells of a column what is known of the anonymous rows in another with the same values.
+    pub(crate) fn inherit_row_facts(&mut self, column: ColumnId, source: ColumnId) {
+        let value = self.column_expr(source);
+        self.record_row_order(column, &value);
+        self.record_row_names(column, std::slice::from_ref(&value));
+        if let Some(shape) = self.shape_of(&value).filter(|_| value.ty() == SqlType::Record(0)) {
             self.shared.rows.shapes.push((column, shape));
         }
     }
@@ -458,6 +460,15 @@ impl Binder<'_> {
         let (mut names, mut values) = (Vec::new(), Vec::new());
         let domains = field_domains(self.catalog, id);
         for (place, (value, (name, ty))) in given.into_iter().zip(shape).enumerate() {
+            // ROW has made a text of each literal without a type, and only an explicit cast would convert a text.
+            let value = match value {
+                Expr::Literal { value, ty: SqlType::Text }
+                    if from == SqlType::Record(0) && context != CastContext::Explicit =>
+                {
+                    Expr::Literal { value, ty: SqlType::Unknown }
+                }
+                other => other,
+            };
             let mut value = self.coerce(value, ty, context, at)?;
             if let Some(domain) = domains.get(place).cloned().flatten() {
                 value = self.checked(value, &domain, at)?;
@@ -555,12 +566,9 @@ impl Binder<'_> {
             return None;
         }
         let keeps_types = self.reading.keeps_types;
-        let has_names = |fields: Shape| fields.iter().any(|(_, ty)| self.catalog.names_objects(*ty));
         match ty.element().unwrap_or(ty) {
             SqlType::VOID => Some(SqlType::Text),
-            SqlType::Record(_)
-                if self.catalog.names_objects(ty) || self.shape_of(value).is_some_and(has_names) =>
-            {
+            SqlType::Record(_) if self.catalog.names_objects(ty) || self.has_names(value) => {
                 Some(SqlType::Text)
             }
             // The row of a function's OUT parameters has no type in the catalog.
@@ -697,6 +705,7 @@ fn insert(node: &mut Logical, parts: &[ColumnId], made: (ColumnId, Expr)) {
             | Logical::Aggregate { .. }
             | Logical::Append { .. }
             | Logical::Recursive { .. }
+            | Logical::With { .. }
             | Logical::LockRows { .. }
     );
     if !is_closed && let Some(input) = node.inputs_mut().into_iter().find(|input| has_all(input)) {

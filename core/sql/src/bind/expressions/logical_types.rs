@@ -144,7 +144,9 @@ impl Binder<'_> {
             .iter()
             .map(|&id| columns[id].collation.clone())
             .fold(Collation::Default, Collation::merged);
-        self.typed_column(LogicalType { ty: columns[sources[0]].ty, domain, collation })
+        let column = self.typed_column(LogicalType { ty: columns[sources[0]].ty, domain, collation });
+        self.record_row_names(column, &Vec::from_iter(sources.iter().map(|&id| self.column_expr(id))));
+        column
     }
 
     pub(crate) fn column_types(&self, ids: &[ColumnId]) -> Vec<LogicalType> {

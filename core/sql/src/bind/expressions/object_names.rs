@@ -6,6 +6,8 @@ use crate::bind::system::{known_objects, name_lookup};
 use crate::system::{self, dictionary, lookups};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_expr::functions::{arrays, records};
+use orrery_plan::logical::ColumnId;
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use orrery_types::text::{self, FormatSettings};
@@ -18,12 +20,53 @@ const ROW_COUNT_MAX: usize = 256;
 type Converter = fn(&Catalog, Reg) -> Result<Datum>;
 
 impl Binder<'_> {
+    /// See [`lookups::CONVERT`]. The type of an anonymous row says nothing, so the plan follows from how the row is made.
+    fn names_plan(&self, value: &Expr) -> Result<Datum> {
+        if !holds_anonymous_rows(value.ty()) {
+            return plan_of(self.catalog, value.ty(), names, &mut 0);
+        }
+        match value {
+            Expr::Call { function, args, .. } if std::ptr::eq(*function, &records::ROW) => {
+                let fields = args[1..].iter().map(|field| Ok((String::new(), self.names_plan(field)?)));
+                Ok(plan_of_row(fields.collect::<Result<_>>()?))
+            }
+            Expr::Call { function, args, .. } if std::ptr::eq(*function, &arrays::CONSTRUCTOR) => {
+                self.common_names_plan(args)
+            }
+            Expr::Column { id, .. }
+                if let Some((_, plan)) = self.shared.rows.names.iter().find(|(column, _)| column == id) =>
+            {
+                Ok(plan.clone())
+            }
+            _ => plan_of_fields(self.catalog, self.shape_of(value).unwrap_or_default(), names, &mut 0),
+        }
+    }
+
+    /// Anonymous rows of different kinds may stand side by side, and then no plan fits all.
+    fn common_names_plan(&self, values: &[Expr]) -> Result<Datum> {
+        let mut plans = values.iter().map(|value| self.names_plan(value)).collect::<Result<Vec<_>>>()?;
+        plans.dedup();
+        Ok(plans.pop().filter(|_| plans.is_empty()).unwrap_or(Datum::Null))
+    }
+
+    /// An error counts, so that showing the value reports it.
+    pub(super) fn has_names(&self, value: &Expr) -> bool {
+        !self.names_plan(value).is_ok_and(|plan| plan.is_null())
+    }
+
+    /// For a column that has these values, or arrays of them.
+    pub(crate) fn record_row_names(&mut self, column: ColumnId, values: &[Expr]) {
+        if holds_anonymous_rows(self.column_expr(column).ty())
+            && let Ok(plan) = self.common_names_plan(values)
+            && !plan.is_null()
+        {
+            self.shared.rows.names.push((column, plan));
+        }
+    }
+
     /// A row, or an array of rows, with names in place of its objects' numbers. `None`: it has no such field.
     pub(super) fn with_names(&self, rows: &Expr) -> Result<Option<Expr>> {
-        let plan = match self.shape_of(rows) {
-            Some(shape) => plan_of_fields(self.catalog, shape, names, &mut 0)?,
-            None => plan_of(self.catalog, rows.ty(), names, &mut 0)?,
-        };
+        let plan = self.names_plan(rows)?;
         Ok((!plan.is_null()).then(|| {
             self.record_catalog_read();
             converted(rows.clone(), plan, rows.ty().base())
@@ -106,7 +149,15 @@ fn plan_of_fields(
         .into_iter()
         .map(|(name, ty)| Ok((name, plan_of(catalog, ty, converter, row_count)?)))
         .collect::<Result<Vec<_>>>()?;
-    Ok(if plans.iter().all(|(_, plan)| plan.is_null()) { Datum::Null } else { row_of(plans) })
+    Ok(plan_of_row(plans))
+}
+
+fn plan_of_row(fields: Vec<(String, Datum)>) -> Datum {
+    if fields.iter().all(|(_, plan)| plan.is_null()) { Datum::Null } else { row_of(fields) }
+}
+
+fn holds_anonymous_rows(ty: SqlType) -> bool {
+    ty.element().unwrap_or(ty) == SqlType::Record(0)
 }
 
 fn constant(expr: Expr) -> Result<Datum> {

@@ -1,16 +1,16 @@
 //! The uses of a WITH query. It is put in place of each use, where that cannot be noticed. A volatile one that is used twice runs
 //! once: as a part of the statement if it stands in the statement's own WITH, and otherwise as a subquery. One that depends
-//! on an outer row is gathered into an array for each such row.
+//! on an outer row runs once for each such row.
 
 use super::from::{is_volatile, rename_fields};
-use super::set_returning::SetPart;
 use crate::bind::binder::Binder;
 use crate::bind::state::{Cte, Level};
 use orrery_base::{Error, Result, SqlState};
-use orrery_expr::{AggregateCall, Expr, Stage};
+use orrery_expr::{Expr, functions};
 use orrery_parse::ast::{self, CommonTable, Name};
 use orrery_plan::JoinKind;
 use orrery_plan::logical::{ColumnId, FIRST_SUBQUERY_ROWS, Logical, Query};
+use orrery_types::SqlType;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -25,19 +25,20 @@ pub(crate) struct CteName {
 /// The rows of a WITH query that runs once.
 #[derive(Clone)]
 pub(crate) struct SharedRows {
-    source: RowSource,
+    working: usize,
+    /// Set if it runs once for each outer row.
+    run: Option<RunNumber>,
     fields: Vec<orrery_plan::Field>,
-    types: Vec<orrery_types::LogicalType>,
+    /// The columns of the query itself.
+    output: Vec<ColumnId>,
 }
 
+/// A column of the scope at this depth that differs for each outer row. A subquery that reads the rows depends on it, so that its
+/// answer is not used again for other rows.
 #[derive(Clone, Copy)]
-enum RowSource {
-    Subquery(usize),
-    /// A column of the scope at this depth has them as an array.
-    Gathered {
-        depth: usize,
-        column: ColumnId,
-    },
+struct RunNumber {
+    depth: usize,
+    column: ColumnId,
 }
 
 impl Binder<'_> {
@@ -46,16 +47,17 @@ impl Binder<'_> {
         self.shared.limits.governor.spend(self.ctes.len())?;
         let cte = self.ctes[position].clone();
         let Cte { definition, visible, outer_count, rows } = &*cte;
-        if let Some(rows) = rows {
-            return match rows.source {
-                RowSource::Subquery(subquery) => {
-                    Ok(self.working_rows(FIRST_SUBQUERY_ROWS + subquery, rows.fields.clone(), &rows.types))
-                }
-                RowSource::Gathered { depth, column } => {
-                    let array = self.capture(depth, column, self.column_expr(column).ty(), &definition.name);
-                    self.unnested(array, rows, at)
-                }
-            };
+        if let Some(SharedRows { working, run, fields, output }) = rows {
+            if let Some(RunNumber { depth, column }) = *run {
+                self.capture(depth, column, SqlType::Int8, &definition.name);
+            }
+            let query = self.working_rows(*working, fields.clone(), &self.column_types(output));
+            query
+                .output
+                .iter()
+                .zip(output)
+                .for_each(|(&column, &source)| self.inherit_row_facts(column, source));
+            return Ok(query);
         }
         if let Some(query) = self.rows_of_part(definition)? {
             return Ok(query);
@@ -108,7 +110,7 @@ impl Binder<'_> {
             return Err(used_twice(definition));
         }
         if self.is_correlated(definition) {
-            // Only the WITH of a query is gathered, and not that of a recursive UNION. Released programs may use one whose volatile part is a subquery or a SQL function.
+            // Only the WITH of a query is shared in that way, and not that of a recursive UNION. Released programs may use one whose volatile part is a subquery or a SQL function.
             return if is_volatile_itself && !uses.functions.calls_any() {
                 Err(used_twice(definition))
             } else {
@@ -161,86 +163,59 @@ impl Binder<'_> {
             }
             _ => error,
         })?;
-        let types = self.column_types(&query.output);
+        let output = query.output.clone();
         let fields = query.fields.clone();
-        Rc::make_mut(&mut self.ctes[position]).rows =
-            Some(SharedRows { source: RowSource::Subquery(self.subquery(query)), fields, types });
+        Rc::make_mut(&mut self.ctes[position]).rows = Some(SharedRows {
+            working: FIRST_SUBQUERY_ROWS + self.subquery(query),
+            run: None,
+            fields,
+            output,
+        });
         Ok(())
     }
 
-    /// Binds the body of a query. Each of its WITH queries from `first` on that must run once for an outer row becomes the left side of a
-    /// lateral join, whose one row has all its rows.
-    pub(super) fn body_with_gathered_rows(&mut self, query: &ast::Query, first: usize) -> Result<Query> {
+    /// Binds the body of a query, below a [`Logical::With`] for each WITH query from `first` on that must run once for an outer row.
+    pub(super) fn body_with_shared_rows(&mut self, query: &ast::Query, first: usize) -> Result<Query> {
         let Some(position) =
             (first..self.ctes.len()).find(|&position| self.is_correlated(&self.ctes[position].definition))
         else {
             return self.query_body(query);
         };
-        let at = self.ctes[position].definition.name.at;
-        let rows = self.cte_query(position, at)?;
-        let types = self.column_types(&rows.output);
-        let (gathered, column) = self.gathered(rows.root, &rows.output, at)?;
-        let source = RowSource::Gathered { depth: self.outer.len(), column };
-        Rc::make_mut(&mut self.ctes[position]).rows = Some(SharedRows { source, fields: rows.fields, types });
-        // The scope between has no names, so the body reaches the array only through the WITH query.
+        let Query { root: shared, output, fields } =
+            self.cte_query(position, self.ctes[position].definition.name.at)?;
+        self.shared.with.recursion_count += 1;
+        let working = self.shared.with.recursion_count;
+        let run = RunNumber { depth: self.outer.len(), column: self.column(SqlType::Int8) };
+        Rc::make_mut(&mut self.ctes[position]).rows =
+            Some(SharedRows { working, run: Some(run), fields, output: output.clone() });
+        // The scope of the run's number has no names, so it hides nothing from the body.
         let (_, bound) = self.inside(Rc::default(), Level::default(), |binder| {
-            binder.body_with_gathered_rows(query, position + 1)
+            binder.body_with_shared_rows(query, position + 1)
         });
         let (body, captures) = bound?;
-        let args = captures.into_iter().map(|(parameter, value, _)| (parameter, value)).collect();
+        let columns = Vec::from_iter(body.output.iter().map(|&source| {
+            let column = self.common_column(&[source]);
+            self.inherit_row_facts(column, source);
+            column
+        }));
+        let number =
+            Expr::Call { function: &functions::EACH_ROW, args: Vec::new(), ty: SqlType::Int8, position: 0 };
         let root = Logical::Apply {
-            left: Box::new(gathered),
-            right: Box::new(body.root),
+            left: Box::new(Logical::Extend {
+                input: Box::new(Logical::one_row()),
+                exprs: vec![(run.column, number)],
+            }),
+            right: Box::new(Logical::With {
+                shared: Box::new((shared, output)),
+                body: Box::new((body.root, body.output)),
+                columns: columns.clone(),
+                working,
+            }),
             kind: JoinKind::Inner,
             on: Vec::new(),
-            args,
+            args: captures.into_iter().map(|(parameter, value, _)| (parameter, value)).collect(),
         };
-        Ok(Query { root, ..body })
-    }
-
-    /// One row, and its column, with an array of all rows of `input`.
-    fn gathered(&mut self, input: Logical, columns: &[ColumnId], at: u32) -> Result<(Logical, ColumnId)> {
-        let values = columns.iter().map(|&id| self.column_expr(id)).collect();
-        let row = self.make_row(vec![String::new(); columns.len()], values, 0, at)?;
-        let (function, args, ty) = self.aggregate("array_agg", vec![(row, at)], at)?;
-        let call = AggregateCall {
-            function,
-            args,
-            order_by: Vec::new(),
-            distinct: false,
-            filter: None,
-            ty,
-            position: at,
-            stage: Stage::Whole,
-        };
-        let column = self.column(ty);
-        Ok((
-            Logical::Aggregate {
-                input: Box::new(input),
-                groups: Vec::new(),
-                aggregates: vec![(column, call)],
-            },
-            column,
-        ))
-    }
-
-    /// The inverse of [`Binder::gathered`].
-    fn unnested(&mut self, array: Expr, rows: &SharedRows, at: u32) -> Result<Query> {
-        let part = self.set_function("unnest", vec![(array, at)], at)?.pop();
-        let SetPart { function, args, ty, .. } =
-            part.ok_or_else(|| Error::internal("unnest gives no column"))?;
-        let column = self.column(ty);
-        let shape = Vec::from_iter(rows.types.iter().map(|field| (String::new(), field.ty)));
-        let mut exprs = Vec::new();
-        for (place, field) in rows.types.iter().enumerate() {
-            exprs.push((
-                self.typed_column(field.clone()),
-                self.field_at(self.column_expr(column), &shape, place, at)?,
-            ));
-        }
-        let output = exprs.iter().map(|(id, _)| *id).collect();
-        let input = Box::new(Logical::Series { function, args, column, position: at });
-        Ok(Query { root: Logical::Extend { input, exprs }, output, fields: rows.fields.clone() })
+        Ok(Query { root, output: columns, fields: body.fields })
     }
 
     fn is_correlated(&self, definition: &CommonTable) -> bool {

@@ -24,7 +24,7 @@ impl Binder<'_> {
     pub(crate) fn query(&mut self, query: &ast::Query) -> Result<Query> {
         self.enter_level(0)?;
         let bound = self.with(&query.with, |binder| {
-            binder.body_with_gathered_rows(query, binder.ctes.len() - query.with.len())
+            binder.body_with_shared_rows(query, binder.ctes.len() - query.with.len())
         });
         self.leave_level();
         bound

@@ -48,6 +48,7 @@ fn table() -> Table {
             declared: Default::default(),
             origin: Default::default(),
             limits_keys: false,
+            first_tree: None,
             is_sparse: false,
         }],
         checks: vec![Check {
