@@ -28,6 +28,7 @@ const FORMAT_6: &str = "released-8a1ca72.tar.gz";
 const FORMAT_7: &str = "released-22689f2.tar.gz";
 const FORMAT_8: &str = "released-ceca49d.tar.gz";
 const FORMAT_10: &str = "released-6028f4c.tar.gz";
+const FORMAT_10_REINDEXED: &str = "released-b1e78e1.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -55,6 +56,7 @@ fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
         "tiered" => FORMAT_7,
         "changes" => FORMAT_8,
         "typed" => FORMAT_10,
+        "reindexed" => FORMAT_10_REINDEXED,
         _ => FORMAT_0,
     };
     unpack(archive, name, home.path());
@@ -260,6 +262,8 @@ fn resolved_definitions_and_what_was_declared() {
 fn names_of_objects_in_rows_and_signatures() {
     opens_whole("typed");
     old_export_is_equal("typed");
+    opens_whole("reindexed");
+    old_export_is_equal("reindexed");
 }
 
 #[test]

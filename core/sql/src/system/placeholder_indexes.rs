@@ -14,7 +14,8 @@ use orrery_types::names::quoted;
 pub(super) struct ParsedPlaceholder<'a> {
     pub(super) number: i64,
     /// Its stored name.
-    pub(super) name: &'a str,stored: &'a PlaceholderIndex,
+    pub(super) name: &'a str,
+    stored: &'a PlaceholderIndex,
     pub(super) index: PlaceholderDefinition,
     /// Its keys, then what it includes: the ordinal where it is a column, and its text.
     pub(super) parts: Vec<(Option<usize>, String)>,
@@ -34,7 +35,13 @@ fn read<'a>(table: &Table, placeholder: &'a PlaceholderIndex) -> ParsedPlacehold
         PlaceholderKey::Expr(text) => (None, text.clone()),
     });
     let parts = keys.chain(index.include.iter().map(|name| column(&name.text))).collect();
-    ParsedPlaceholder { number: oids::of(placeholder.id), name: &placeholder.name, stored: placeholder, index, parts }
+    ParsedPlaceholder {
+        number: oids::of(placeholder.id),
+        name: &placeholder.name,
+        stored: placeholder,
+        index,
+        parts,
+    }
 }
 
 impl ParsedPlaceholder<'_> {

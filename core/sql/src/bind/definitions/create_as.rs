@@ -8,6 +8,7 @@ use orrery_base::{Error, Result, SqlState, limits};
 use orrery_parse::Parsed;
 use orrery_parse::ast::{self, CreateTableAs, InsertSource, Name};
 use orrery_plan::logical::Logical;
+use orrery_types::catalog::Catalog;
 use orrery_types::catalog::{Column, Table};
 use orrery_types::{SqlType, names};
 use std::sync::Arc;
@@ -72,12 +73,7 @@ impl DdlBinder<'_, '_> {
             let mut column = Column::new(column, ty);
             // Nobody writes to a materialized view, and a domain must not fail its refresh.
             let domain = self.binder.shared.statement.columns[bound.output[ordinal]].domain;
-            // `lag` and `lead` always give some NULLs, and under a domain that refuses them the table's export would not load.
-            let refuses_null = |id: u32| {
-                !self.catalog.is_array_of_domain(ty, id)
-                    && self.catalog.domains(id).iter().any(|domain| domain.not_null)
-            };
-            let domain = domain.filter(|&id| !(refuses_null(id) && has_window(&bound.root)));
+            let domain = domain.filter(|&id| keeps_domain(self.catalog, &bound.root, ty, id));
             if let Some(domain) = domain.filter(|_| materialized.is_none()) {
                 let is_array = self.catalog.is_array_of_domain(ty, domain);
                 let base = self.catalog.domains(domain).pop().filter(|_| !is_array).map(|own| own.base);
@@ -129,6 +125,13 @@ impl DdlBinder<'_, '_> {
             _ => Err(Error::internal("a resolved query is none")),
         }
     }
+}
+
+/// `lag` and `lead` always give some NULLs, and under a domain that refuses them the table's export would not load.
+fn keeps_domain(catalog: &Catalog, query: &Logical, ty: SqlType, id: u32) -> bool {
+    let refuses_null =
+        !catalog.is_array_of_domain(ty, id) && catalog.domains(id).iter().any(|domain| domain.not_null);
+    !(refuses_null && has_window(query))
 }
 
 fn has_window(node: &Logical) -> bool {
