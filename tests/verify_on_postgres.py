@@ -27,7 +27,7 @@ from postgres_oracle.scratch import add_server_arguments, postgres_for
 
 SLT = Path(__file__).resolve().parent / "slt"
 # A whole run checks at least this many records, less those that its server lacks a requirement for.
-CHECKED_COUNT_MIN = 12772
+CHECKED_COUNT_MIN = 12777
 
 
 @dataclass(frozen=True)

@@ -351,6 +351,9 @@ impl Binder<'_> {
         let from = expr.ty();
         if from == SqlType::Unknown || from.element().unwrap_or(from).base() == SqlType::Text {
             let names = self.coerce(expr, text_array(), CastContext::Explicit, at)?;
+            if let (SqlType::Unknown, Expr::Literal { value: Datum::Array(names), .. }) = (from, &names) {
+                self.record_named_objects(names, kind, at);
+            }
             self.record_catalog_read();
             return super::expressions::composite::read_text(self.catalog, names, ty, at);
         }

@@ -85,7 +85,9 @@ impl Encoder {
             return Ok(None);
         }
         if self.object_names.iter().all(|(known, _)| *known != ty) {
-            self.object_names.push((ty, ObjectNames::of(&self.catalog, ty)?));
+            // A subscriber reads the names with an empty search path, so each needs its schema.
+            let catalog = Catalog { path: Some([].into()), ..Catalog::clone(&self.catalog) };
+            self.object_names.push((ty, ObjectNames::of(&catalog, ty)?));
         }
         Ok(self.object_names.iter().find(|(known, _)| *known == ty).and_then(|(_, names)| names.as_ref()))
     }

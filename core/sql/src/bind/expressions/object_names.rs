@@ -2,13 +2,16 @@
 
 use super::composite::{Shape, row_of, shape_by_id};
 use crate::bind::binder::Binder;
+use crate::bind::stored::named_object;
+use crate::bind::stored::record::Meaning;
 use crate::bind::system::{known_objects, name_lookup};
 use crate::system::{self, dictionary, lookups};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{arrays, records};
 use orrery_plan::logical::ColumnId;
-use orrery_types::catalog::Catalog;
+use orrery_types::array::ArrayValue;
+use orrery_types::catalog::{Catalog, Ref};
 use orrery_types::datum::Datum;
 use orrery_types::text::{self, FormatSettings};
 use orrery_types::{Reg, SqlType};
@@ -47,6 +50,31 @@ impl Binder<'_> {
         let mut plans = values.iter().map(|value| self.names_plan(value)).collect::<Result<Vec<_>>>()?;
         plans.dedup();
         Ok(plans.pop().filter(|_| plans.is_empty()).unwrap_or(Datum::Null))
+    }
+
+    /// Lets a stored definition keep the objects that a constant array names, whatever they are called later or on another search path.
+    pub(in crate::bind) fn record_named_objects(&self, names: &ArrayValue, kind: Reg, at: u32) {
+        self.record(at, |recorder| {
+            let mut has_reference = false;
+            let elements = Vec::from_iter(names.items.iter().map(|item| {
+                let Datum::Text(name) = item else { return None };
+                let id = match self.names().reg_literal(name, kind, at) {
+                    Ok(Expr::Literal { value: Datum::Int8(number), .. }) => {
+                        named_object(self.catalog, kind, number)
+                    }
+                    // An unknown name is reported when the array is read.
+                    _ => None,
+                };
+                has_reference |= id.is_some();
+                Some(id.map_or_else(|| name.to_string(), |id| Ref::Object(id).name()))
+            }));
+            // ARRAY[…] has one dimension, which begins at 1.
+            if has_reference
+                && names.dimensions == ArrayValue::of(SqlType::Text, names.items.clone()).dimensions
+            {
+                recorder.meanings.insert(at, Meaning::Objects(kind, elements));
+            }
+        });
     }
 
     /// An error counts, so that showing the value reports it.

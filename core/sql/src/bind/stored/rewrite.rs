@@ -250,6 +250,15 @@ impl Rewriter<'_> {
 
     fn constant(&mut self, expr: &mut Expr) {
         let (ExprKind::String(text) | ExprKind::Regclass(text)) = &mut expr.kind else { return };
+        if let Some(Meaning::Objects(kind, elements)) = self.recorder.meanings.get(&expr.at) {
+            // One text cannot hold several references, so it becomes ARRAY[…].
+            let element = |text: &Option<String>| {
+                let input = Box::new(node(text.clone().map_or(ExprKind::Null, ExprKind::String)));
+                node(ExprKind::Cast { input, ty: SqlType::Reg(*kind) })
+            };
+            *expr = node(ExprKind::Array(elements.iter().map(element).collect()));
+            return;
+        }
         if let Some(Meaning::Object(id)) = self.recorder.meanings.get(&expr.at) {
             *text = Ref::Object(*id).name();
         }
