@@ -3,56 +3,87 @@
 use super::Batch;
 use super::memory::Reservation;
 use super::query::{BoxOperator, Place, batch_bytes};
+use super::spill::{SpillFile, data_types};
+use orrery_base::limits::BATCH_ROW_COUNT;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result};
+use std::ops::Range;
 use std::sync::Mutex;
 
 pub struct CommonTable {
     /// The number by which its readers name it.
     pub working: usize,
-    state: Mutex<State>,
+    /// `None` while a reader uses it.
+    state: Mutex<Option<State>>,
 }
 
 struct State {
-    /// `None` while a reader runs it, and after its end.
+    /// `None` after its end.
     source: Option<BoxOperator>,
-    has_ended: bool,
-    batches: Vec<Batch>,
+    /// The first batches, as many as the statement's budget allows.
+    in_memory: Vec<Batch>,
+    /// Where the later ones are in `file`.
+    spilled: Vec<Range<u64>>,
+    file: Option<SpillFile>,
     reservation: Reservation,
+    place: Place,
 }
 
 impl CommonTable {
     pub fn new(working: usize, source: BoxOperator, place: &Place) -> Self {
         let state = State {
             source: Some(source),
-            has_ended: false,
-            batches: Vec::new(),
+            in_memory: Vec::new(),
+            spilled: Vec::new(),
+            file: None,
             reservation: place.reserve(),
+            place: place.clone(),
         };
-        CommonTable { working, state: Mutex::new(state) }
+        CommonTable { working, state: Mutex::new(Some(state)) }
     }
 
-    /// A reader asks for the batches in order. Errors: those of the query; 53200.
+    /// Errors: those of the query, and of temporary files.
     pub async fn batch(&self, cx: &Cx, index: usize) -> Result<Option<Batch>> {
-        let mut source = {
-            let mut state = lock(&self.state);
-            if state.has_ended || index < state.batches.len() {
-                return Ok(state.batches.get(index).cloned());
+        // The optimizer keeps the readers on one thread.
+        let mut state = lock(&self.state)
+            .take()
+            .ok_or_else(|| Error::internal("two readers run a WITH query at once"))?;
+        let batch = state.batch(cx, index).await;
+        *lock(&self.state) = Some(state);
+        batch
+    }
+}
+
+impl State {
+    async fn batch(&mut self, cx: &Cx, index: usize) -> Result<Option<Batch>> {
+        while index >= self.in_memory.len() + self.spilled.len() {
+            let Some(source) = &mut self.source else { return Ok(None) };
+            match source.next(cx).await? {
+                Some(batch) => self.keep(cx, batch).await?,
+                None => self.source = None,
             }
-            // The optimizer keeps the readers on one thread.
-            state.source.take().ok_or_else(|| Error::internal("two readers run a WITH query at once"))?
-        };
-        let next = source.next(cx).await?;
-        let mut state = lock(&self.state);
-        match &next {
-            Some(batch) => {
-                let held_bytes = state.reservation.bytes() + batch_bytes(batch);
-                state.reservation.hold(held_bytes)?;
-                state.batches.push(batch.clone());
-                state.source = Some(source);
-            }
-            None => state.has_ended = true,
         }
-        Ok(next)
+        match (&self.file, index.checked_sub(self.in_memory.len())) {
+            (Some(file), Some(later)) => file.batch_at(cx, self.spilled[later].clone()).await.map(Some),
+            _ => Ok(Some(self.in_memory[index].clone())),
+        }
+    }
+
+    async fn keep(&mut self, cx: &Cx, batch: Batch) -> Result<()> {
+        let Some(file) = &mut self.file else {
+            if self.reservation.set(self.reservation.bytes() + batch_bytes(&batch)) {
+                self.file = Some(SpillFile::new(&self.place, data_types(&batch), cx));
+            }
+            self.in_memory.push(batch);
+            return Ok(());
+        };
+        for first_row in (0..batch.row_count).step_by(BATCH_ROW_COUNT) {
+            let row_count = BATCH_ROW_COUNT.min(batch.row_count - first_row);
+            let columns = batch.columns.iter().map(|column| column.slice(first_row, row_count)).collect();
+            let start = file.data_bytes();
+            file.write(cx, &Batch { columns, row_count }).await?;
+            self.spilled.push(start..file.data_bytes());
+        }
+        Ok(())
     }
 }

@@ -7,8 +7,10 @@ use orrery_base::task::BoxFuture;
 use orrery_base::{Cx, Error, Result};
 use orrery_expr::functions::{AdvisoryCall, SequenceRange, Signal};
 use orrery_plan::SystemViewKind;
+use orrery_types::SqlType;
 use orrery_types::catalog::Sequence;
 use orrery_types::datum::Datum;
+use orrery_types::text::FormatSettings;
 use std::sync::Arc;
 
 /// Sequences, whose values belong to no transaction.
@@ -64,6 +66,11 @@ pub trait Signals: Send + Sync {
 
 /// What the database tells of itself while it runs.
 pub trait SystemViews: Send + Sync {
+    /// The text of a value that is not NULL, with the names of the objects in it. `None` if they are not at hand.
+    fn text_with_names(&self, _value: &Datum, _ty: SqlType, _format: FormatSettings) -> Option<String> {
+        None
+    }
+
     /// Whether `session_replication_role` is `replica`. Errors: 42501 if it is, for a user who may not skip foreign keys.
     fn is_replica(&self) -> Result<bool> {
         Ok(false)

@@ -61,6 +61,7 @@ mod system_view_scan;
 mod testing;
 #[cfg(test)]
 mod tests;
+mod value_output;
 mod values;
 mod versions;
 mod virtual_columns;
@@ -92,6 +93,7 @@ pub use query::{Operator, Query, Shared};
 pub use scan::get;
 pub use scan::row_format;
 use std::sync::Arc;
+use value_output::ValueOutput;
 pub use versions::VersionId;
 pub use virtual_columns::VirtualColumns;
 

@@ -129,6 +129,24 @@ impl SpillFile {
         Ok(())
     }
 
+    /// Reads a batch of at most [`BATCH_ROW_COUNT`] rows while the file may still grow. `bytes` goes from [`SpillFile::data_bytes`] before
+    /// it was written to that after. Errors: XX001.
+    pub async fn batch_at(&self, cx: &Cx, bytes: std::ops::Range<u64>) -> Result<Batch> {
+        let len = (bytes.end - bytes.start) as usize;
+        // A block is flushed whole or not at all.
+        let mut block = match bytes.start.checked_sub(self.written_bytes) {
+            Some(offset) => AlignedBuf::from(&self.pending[offset as usize..][..len]),
+            None => cx.read(FileId::Temp(self.file), bytes.start, len).await?,
+        };
+        if let Some(sealer) = &self.sealer {
+            sealer
+                .open(&bytes.start.to_le_bytes(), block.get_mut(4..len).ok_or_else(damaged)?)
+                .ok_or_else(damaged)?;
+        }
+        cx.charge(len).await?;
+        take_block(&mut &block[..], &self.types)
+    }
+
     /// Ends the writing.
     pub async fn into_reader(mut self, cx: &Cx) -> Result<SpillReader> {
         self.rewind(cx).await?;

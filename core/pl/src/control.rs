@@ -8,6 +8,7 @@ use crate::variables::{RowType, fields_of};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::FetchStep;
 use orrery_parse::plpgsql::{Handlers, Label, LoopSource, Op, Reference, SqlId};
+use orrery_types::LogicalType;
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
 use orrery_types::datum::Datum;
@@ -93,7 +94,7 @@ impl<'a> Call<'a> {
             _ => return None,
         };
         let own = &mut *self.own;
-        let (scalar, ty) = own.cache.fragments[id]
+        let (scalar, LogicalType { ty, .. }) = own.cache.fragments[id]
             .as_ref()
             .filter(|it| it.is_valid(&own.slots, Some(target)))?
             .scalar
@@ -198,7 +199,7 @@ impl<'a> Call<'a> {
             LoopSource::Query(source) => Progress::Query(Box::new(self.begin_query_loop(source).await?)),
             LoopSource::Cursor(cursor) => Progress::Cursor(self.cursor_name(*cursor)?),
             LoopSource::Array(array, slice) => match self.evaluate(*array, SqlType::Unknown.into()).await? {
-                (Datum::Array(array), ty) => slices(Arc::unwrap_or_clone(array), ty, *slice)?,
+                (Datum::Array(array), ty) => slices(Arc::unwrap_or_clone(array), ty.ty, *slice)?,
                 (Datum::Null, _) => {
                     return Err(Error::new(
                         SqlState::NULL_VALUE_NOT_ALLOWED,
@@ -208,7 +209,7 @@ impl<'a> Call<'a> {
                 (_, ty) => {
                     return Err(Error::new(
                         SqlState::DATATYPE_MISMATCH,
-                        format!("FOREACH expression must yield an array, not type {}", ty.base_name()),
+                        format!("FOREACH expression must yield an array, not type {}", ty.ty.base_name()),
                     ));
                 }
             },

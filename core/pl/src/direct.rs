@@ -86,9 +86,10 @@ impl Call<'_> {
 
     /// Converting the name of an object, or a row of another type, may take a query.
     fn is_scalar(&mut self, id: SqlId, target: crate::Type) -> bool {
-        match self.take_fragment(id, Some(target)).ok().and_then(|it| it.scalar) {
-            None | Some((_, SqlType::Reg(_) | SqlType::Record(0))) => false,
-            Some((_, ty @ SqlType::Record(_))) => {
+        match self.take_fragment(id, Some(target)).ok().and_then(|it| it.scalar).map(|(_, result)| result.ty)
+        {
+            None | Some(SqlType::Reg(_) | SqlType::Record(0)) => false,
+            Some(ty @ SqlType::Record(_)) => {
                 ty == target.ty || ty == self.own.routine.result && target.ty == SqlType::Unknown
             }
             Some(_) => true,

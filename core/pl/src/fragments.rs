@@ -10,7 +10,7 @@ use orrery_parse::plpgsql::{Reference, SqlId, VariableId, Variables, VisibleVari
 use orrery_parse::{Called, Parsed, Target};
 use orrery_types::catalog::Language;
 use orrery_types::datum::Datum;
-use orrery_types::{Collation, LogicalType, SqlType, text};
+use orrery_types::{Collation, LogicalType, SqlType};
 use std::sync::Arc;
 
 pub(crate) struct Fragment {
@@ -22,7 +22,7 @@ pub(crate) struct Fragment {
     /// Of an expression: the type that it is converted to.
     target: Option<Type>,
     /// The expression and its type, if it needs no query.
-    pub(crate) scalar: Option<(Scalar, SqlType)>,
+    pub(crate) scalar: Option<(Scalar, LogicalType)>,
 }
 
 impl Fragment {
@@ -81,20 +81,11 @@ impl Call<'_> {
     }
 
     fn visible(&self, path: &[String], reference: &Reference) -> (VisibleVariable, (Place, LogicalType)) {
-        let (slot, whole) =
-            (&self.own.slots[reference.variable], Place { variable: reference.variable, field: None });
-        let mut visible = VisibleVariable { path: path.to_vec(), fields: None, error: None };
-        match self.place(reference) {
-            Ok((place, _)) if place != whole => {
-                return (visible, (place, place.logical_type(&self.own.slots)));
-            }
-            Ok(_) => {
-                visible.fields =
-                    slot.row.as_ref().map(|row| row.0.iter().map(|it| (it.0.to_string(), it.1.ty)).collect())
-            }
-            Err(error) => visible.error = Some(error),
-        }
-        (visible, (whole, whole.logical_type(&self.own.slots)))
+        let (place, error) = match self.place(reference) {
+            Ok((place, _)) => (place, None),
+            Err(error) => (Place { variable: reference.variable, field: None }, Some(error)),
+        };
+        (VisibleVariable { path: path.to_vec(), error }, (place, place.logical_type(&self.own.slots)))
     }
 
     fn bind(
@@ -113,7 +104,7 @@ impl Call<'_> {
         };
         let expr = target
             .and_then(|_| self.own.resolver.expression(self.host.catalog(), &statement, self.host.format()));
-        let scalar = expr.map(|expr| (Scalar::new(&expr, &places), expr.ty()));
+        let scalar = expr.map(|(expr, ty)| (Scalar::new(&expr, &places), ty));
         Box::new(Fragment { statement, places, assumed: Vec::new(), target, scalar })
     }
 
@@ -128,10 +119,12 @@ impl Call<'_> {
 
     /// The value of an expression, and its type. That is `target`, unless `target` is unknown or a row type: rows are converted when
     /// their fields are known.
-    pub(crate) async fn evaluate(&mut self, id: SqlId, target: Type) -> Result<(Datum, SqlType)> {
+    pub(crate) async fn evaluate(&mut self, id: SqlId, target: Type) -> Result<(Datum, LogicalType)> {
         let mut fragment = self.take_fragment(id, Some(target))?;
         let value = match &fragment.scalar {
-            Some((scalar, ty)) => scalar.evaluate(&self.own.slots, self.host).map(|value| (value, *ty)),
+            Some((scalar, ty)) => {
+                scalar.evaluate(&self.own.slots, self.host).map(|value| (value, ty.clone()))
+            }
             None => {
                 let values = fragment.values(&self.own.slots);
                 Box::pin(self.only_value(&mut fragment.statement, values)).await
@@ -147,25 +140,24 @@ impl Call<'_> {
 
     /// A value as its type's output function writes it.
     pub(crate) async fn text(&mut self, id: SqlId) -> Result<Option<String>> {
-        let (mut value, mut ty) = self.evaluate(id, SqlType::Unknown.into()).await?;
-        if self.host.catalog().names_objects(ty) {
-            (value, ty) = (self.convert(value, ty, SqlType::Text.into()).await?, SqlType::Text);
-        }
-        Ok((!value.is_null()).then(|| text::format(&value, ty, self.host.format())))
+        let (value, ty) = self.evaluate(id, SqlType::Unknown.into()).await?;
+        (!value.is_null())
+            .then(|| self.own.resolver.output_text(self.host.catalog(), &value, ty, self.host.format()))
+            .transpose()
     }
 
     async fn only_value(
         &mut self,
         statement: &mut Statement,
         values: Vec<Datum>,
-    ) -> Result<(Datum, SqlType)> {
+    ) -> Result<(Datum, LogicalType)> {
         let from = self.location();
         let output = self.host.execute(statement, values, from).await?;
         if output.row_count > 1 {
             return Err(Error::new(SqlState::CARDINALITY_VIOLATION, "query returned more than one row"));
         }
         let mut rows = Rows::of(output)?;
-        let ty = rows.row_type.0.first().map_or(SqlType::Text, |it| it.1.ty);
+        let ty = rows.row_type.0.first().map_or(SqlType::Text.into(), |(_, ty)| ty.clone());
         Ok((rows.next().await?.and_then(|mut row| row.pop()).unwrap_or(Datum::Null), ty))
     }
 

@@ -21,7 +21,20 @@ pub trait Resolver: Sync {
     /// The fields of a composite type, a table or a view.
     fn fields(&self, catalog: &Catalog, id: u32) -> Option<Vec<(String, LogicalType)>>;
     /// Binds `SELECT expression`. `None`: it must run as a query, which also reports its errors.
-    fn expression(&self, catalog: &Catalog, statement: &Statement, format: FormatSettings) -> Option<Expr>;
+    fn expression(
+        &self,
+        catalog: &Catalog,
+        statement: &Statement,
+        format: FormatSettings,
+    ) -> Option<(Expr, LogicalType)>;
+    /// A value that is not NULL, as its type's output function writes it.
+    fn output_text(
+        &self,
+        catalog: &Catalog,
+        value: &Datum,
+        ty: LogicalType,
+        format: FormatSettings,
+    ) -> Result<String>;
     /// For each output parameter of the procedure that a CALL means: its name, and the position of its argument.
     fn call_outputs(&self, catalog: &Catalog, statement: &Statement) -> Result<Vec<(String, Option<usize>)>>;
 }

@@ -59,7 +59,7 @@ impl Call<'_> {
     pub(crate) async fn result(&mut self, expression: Option<SqlId>) -> Result<Datum> {
         let Some(id) = expression else { return self.implicit_result() };
         let (value, ty) = self.evaluate(id, self.result_target()).await?;
-        self.as_result(value, ty).await
+        self.as_result(value, ty.ty).await
     }
 
     async fn as_result(&mut self, value: Datum, ty: SqlType) -> Result<Datum> {

@@ -104,7 +104,7 @@ impl Call<'_> {
         for id in using {
             let (value, ty) = self.evaluate(*id, SqlType::Unknown.into()).await?;
             values.push(value);
-            types.push(ty.base_of_value());
+            types.push(ty.ty.base_of_value());
         }
         let parsed = orrery_parse::statements_under(
             &text,

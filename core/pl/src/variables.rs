@@ -5,7 +5,7 @@ use orrery_base::{BoxFuture, Error, Result, SqlState};
 use orrery_parse::plpgsql::{Reference, SqlId, VariableId};
 use orrery_types::datum::Datum;
 use orrery_types::record::{Field, RecordValue};
-use orrery_types::{Collation, LogicalType, SqlType};
+use orrery_types::{Collation, LogicalType, RowFields, SqlType};
 use std::sync::Arc;
 
 /// How deep a `record` may hold rows within rows. A loop could build a value that overflows the stack of whatever walks it.
@@ -38,7 +38,7 @@ impl Type {
     }
 }
 
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 pub(crate) struct RowType(pub(crate) Vec<(Arc<str>, LogicalType)>);
 
 impl RowType {
@@ -87,7 +87,14 @@ impl Place {
         match self.field.and_then(|field| slot.row.as_ref()?.0.get(field)) {
             Some((_, field)) => LogicalType { ty: field.ty.base_of_value(), ..field.clone() },
             None => {
-                LogicalType { ty: slot.ty, domain: slot.declared.domain, collation: slot.collation.clone() }
+                let fields =
+                    slot.row.as_ref().map_or(RowFields::Unknown, |row| RowFields::new(row.0.iter().cloned()));
+                LogicalType {
+                    ty: slot.ty,
+                    domain: slot.declared.domain,
+                    collation: slot.collation.clone(),
+                    fields,
+                }
             }
         }
     }
@@ -111,6 +118,12 @@ impl Slot {
     }
 
     fn set_field(&mut self, field: usize, value: Datum) {
+        // A field of type `record` takes any row, so what was known of the one before is void.
+        if let Some(row) = &mut self.row
+            && row.0[field].1.fields != RowFields::Unknown
+        {
+            Arc::make_mut(row).0[field].1.fields = RowFields::Unknown;
+        }
         if let Some(row) = &self.row
             && !matches!(&self.value, Datum::Record(record) if field < record.fields.len())
         {
@@ -243,13 +256,25 @@ impl Call<'_> {
     }
 
     /// Assigns a value of any type.
-    pub(crate) async fn assign(&mut self, target: &Reference, mut value: Datum, ty: SqlType) -> Result<()> {
+    pub(crate) async fn assign(
+        &mut self,
+        target: &Reference,
+        mut value: Datum,
+        ty: impl Into<LogicalType>,
+    ) -> Result<()> {
+        let LogicalType { ty, fields, .. } = ty.into();
         let (place, declared) = self.place(target)?;
         if !declared.takes(ty) {
             value = self.convert(value, ty, declared).await?;
         }
         if place.field.is_none() && self.own.slots[place.variable].is_dynamic() {
-            let row = self.row_type_of(&value, ty);
+            let row = match fields
+                .known()
+                .filter(|list| list.is_uniform && ty == SqlType::Record(0) && !value.is_null())
+            {
+                Some(list) => Some(Arc::new(RowType(list.fields.clone()))),
+                None => self.row_type_of(&value, ty),
+            };
             let slot = &mut self.own.slots[place.variable];
             slot.ty = if row.is_some() || declared.ty == SqlType::Unknown {
                 ty.base_of_value()

@@ -8,7 +8,7 @@ use orrery_base::kv::{RowLock, Wait};
 use orrery_expr::functions::sets::SetFunction;
 use orrery_expr::{AggregateCall, Expr, WindowCall};
 use orrery_types::catalog::{Bound, Table};
-use orrery_types::{Collation, LogicalType, SqlType};
+use orrery_types::{Collation, LogicalType, RowFields, SqlType};
 use std::sync::Arc;
 
 /// A column of the statement: an index into [`Statement::columns`]. [`Expr::Column`] holds it.
@@ -25,17 +25,23 @@ pub struct ColumnInfo {
     pub origin: Option<(usize, usize)>,
     pub domain: Option<u32>,
     pub collation: Collation,
+    pub fields: RowFields,
 }
 
 impl ColumnInfo {
     /// One that is no table's.
     pub fn computed(ty: impl Into<LogicalType>) -> ColumnInfo {
-        let LogicalType { ty, domain, collation } = ty.into();
-        ColumnInfo { ty, origin: None, domain, collation }
+        let LogicalType { ty, domain, collation, fields } = ty.into();
+        ColumnInfo { ty, origin: None, domain, collation, fields }
     }
 
     pub fn logical_type(&self) -> LogicalType {
-        LogicalType { ty: self.ty, domain: self.domain, collation: self.collation.clone() }
+        LogicalType {
+            ty: self.ty,
+            domain: self.domain,
+            collation: self.collation.clone(),
+            fields: self.fields.clone(),
+        }
     }
 }
 

@@ -26,6 +26,7 @@ pub mod numeric;
 pub mod parsing_size;
 pub mod record;
 pub mod regex;
+mod row_fields;
 pub mod scopes;
 pub mod shared_map;
 pub mod text;
@@ -39,6 +40,7 @@ use crate::vector::VectorKind;
 use arrow_schema::{DataType, TimeUnit};
 pub use logical_type::{Collation, LogicalType};
 use orrery_base::Result;
+pub use row_fields::{FieldList, RowFields};
 use std::fmt;
 use std::num::NonZeroU32;
 

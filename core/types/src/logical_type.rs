@@ -1,7 +1,7 @@
 //! All that SQL knows of a value's type. The executor and the store see only the [`SqlType`] in it.
 
-use crate::SqlType;
 use crate::catalog::{Column, ValueType};
+use crate::{RowFields, SqlType};
 use std::sync::Arc;
 
 /// The type of a column, an expression, a variable or a parameter.
@@ -11,6 +11,7 @@ pub struct LogicalType {
     /// The id of the domain over `ty`, or over its elements.
     pub domain: Option<u32>,
     pub collation: Collation,
+    pub fields: RowFields,
 }
 
 /// What orders a text and folds its case.
@@ -41,7 +42,7 @@ impl Collation {
 
 impl From<SqlType> for LogicalType {
     fn from(ty: SqlType) -> LogicalType {
-        LogicalType { ty, domain: None, collation: Collation::Default }
+        LogicalType { ty, domain: None, collation: Collation::Default, fields: RowFields::Unknown }
     }
 }
 
@@ -52,6 +53,7 @@ impl Column {
             ty: self.assigned(),
             domain: self.domain,
             collation: Collation::named(self.declared.collation.as_deref()),
+            fields: RowFields::Unknown,
         }
     }
 }

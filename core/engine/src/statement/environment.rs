@@ -9,6 +9,8 @@ use crate::state::described::Described;
 use crate::state::mailbox::Mailbox;
 use crate::state::notifications::Channels;
 use crate::state::settings::Settings;
+use orrery_types::SqlType;
+use orrery_types::text::FormatSettings;
 
 use crate::state::statement_log::StatementRun;
 use crate::state::temp_files::TempFiles;
@@ -183,6 +185,11 @@ impl AdvisoryLocks for StatementEnvironment {
 }
 
 impl SystemViews for StatementEnvironment {
+    fn text_with_names(&self, value: &Datum, ty: SqlType, format: FormatSettings) -> Option<String> {
+        // The text is for another error, which matters more than a type with too many names.
+        orrery_sql::bind::output_text(&self.catalog, value, ty.into(), format).ok()
+    }
+
     fn is_replica(&self) -> Result<bool> {
         // SET checks this too, but a setting may also come with the login, or outlast its user's rights.
         if self.settings.is_replica && !self.catalog.access.is_superuser(self.catalog.viewer.session) {

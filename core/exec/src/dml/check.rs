@@ -1,7 +1,7 @@
 //! NOT NULL, CHECK, and the messages of violated constraints.
 
 use super::target::Target;
-use crate::Shared;
+use crate::{Shared, ValueOutput};
 use arrow_array::{Array, ArrayRef, BooleanArray};
 use orrery_base::{Cx, Error, Result, SqlState, Subject};
 use orrery_expr::Expr;
@@ -11,7 +11,6 @@ use orrery_plan::{Rule, Written};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
-use orrery_types::text::{self, FormatSettings};
 
 /// The CHECK constraints evaluated over a batch.
 pub(super) struct Checks<'a> {
@@ -71,7 +70,7 @@ impl<'a> Checks<'a> {
                     column.name, target.table.name
                 );
                 return Err(Error::new(SqlState::NOT_NULL_VIOLATION, message)
-                    .with_detail(failing(row, target.table))
+                    .with_detail(failing(target.context, row, target.table))
                     .about(Subject::Table, &target.table.name)
                     .about(Subject::Column, &column.name));
             }
@@ -79,7 +78,7 @@ impl<'a> Checks<'a> {
         for (rule, outcome) in &self.outcomes {
             let outcome = outcome.as_any().downcast_ref::<BooleanArray>();
             if outcome.is_some_and(|outcome| outcome.is_valid(at) && !outcome.value(at)) {
-                return Err(broken(rule, target.table, row));
+                return Err(broken(target.context, rule, target.table, row));
             }
         }
         Ok(())
@@ -87,7 +86,7 @@ impl<'a> Checks<'a> {
 }
 
 /// 44000, 23502 or 23514 for a row that breaks a rule.
-fn broken(rule: &Rule, table: &Table, row: &[Datum]) -> Error {
+fn broken(output: &dyn ValueOutput, rule: &Rule, table: &Table, row: &[Datum]) -> Error {
     let relation = &table.name;
     let (state, message) = match rule {
         Rule::View(view) => (
@@ -109,7 +108,7 @@ fn broken(rule: &Rule, table: &Table, row: &[Datum]) -> Error {
         }
         Rule::Domain { domain, constraint } => return violated_domain(domain, constraint.as_deref()),
     };
-    let error = Error::new(state, message).with_detail(failing(row, table));
+    let error = Error::new(state, message).with_detail(failing(output, row, table));
     match rule {
         Rule::Check(name) => of_constraint(error, table, name),
         _ => error,
@@ -136,40 +135,43 @@ pub fn violated_domain(domain: &str, constraint: Option<&str>) -> Error {
 /// Longest text of a value in a message, as PostgreSQL cuts them.
 const SHOWN_CHARS_MAX: usize = 64;
 
-fn shown(value: &Datum, ty: SqlType) -> String {
-    if value.is_null() {
-        return "null".to_owned();
-    }
-    let text = text::format(value, ty, FormatSettings::default());
+fn shown(output: &dyn ValueOutput, value: &Datum, ty: SqlType) -> String {
+    let text = output.text(value, ty);
     match text.char_indices().nth(SHOWN_CHARS_MAX) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None => text,
     }
 }
 
-fn failing(row: &[Datum], table: &Table) -> String {
-    let values: Vec<_> = table.visible().map(|(at, column)| shown(&row[at], column.ty)).collect();
+fn failing(output: &dyn ValueOutput, row: &[Datum], table: &Table) -> String {
+    let values: Vec<_> = table.visible().map(|(at, column)| shown(output, &row[at], column.ty)).collect();
     format!("Failing row contains ({}).", values.join(", "))
 }
 
 /// The columns of a key and their values: `(a, b)=(1, null)`.
 pub(crate) fn shown_key<'r>(
+    output: &dyn ValueOutput,
     table: &Table,
     ordinals: &[usize],
     values: impl IntoIterator<Item = &'r Datum>,
 ) -> String {
     let names: Vec<&str> = ordinals.iter().map(|&at| table.columns[at].name.as_str()).collect();
-    let shown = ordinals.iter().zip(values).map(|(&at, value)| match value {
-        Datum::Null => "null".to_owned(),
-        value => text::format(value, table.columns[at].ty, FormatSettings::default()),
-    });
+    let shown = ordinals.iter().zip(values).map(|(&at, value)| output.text(value, table.columns[at].ty));
     format!("({})=({})", names.join(", "), shown.collect::<Vec<_>>().join(", "))
 }
 
 /// 23505 with the columns and values of the key.
-pub(super) fn duplicate(table: &Table, constraint: &str, ordinals: &[usize], row: &[Datum]) -> Error {
+pub(super) fn duplicate(
+    output: &dyn ValueOutput,
+    table: &Table,
+    constraint: &str,
+    ordinals: &[usize],
+    row: &[Datum],
+) -> Error {
     let message = format!("duplicate key value violates unique constraint \"{constraint}\"");
-    let detail =
-        format!("Key {} already exists.", shown_key(table, ordinals, ordinals.iter().map(|&at| &row[at])));
+    let detail = format!(
+        "Key {} already exists.",
+        shown_key(output, table, ordinals, ordinals.iter().map(|&at| &row[at]))
+    );
     of_constraint(Error::new(SqlState::UNIQUE_VIOLATION, message).with_detail(detail), table, constraint)
 }

@@ -315,7 +315,7 @@ pub(super) async fn must_be_free(
     };
     let target = Target::new(context, child);
     match Referrers::new(&target, &key.columns, &wanted, RowLock::KeyShare).next(cx).await? {
-        Some(_) => Err(still_referenced(parent, child, key, old)),
+        Some(_) => Err(still_referenced(context, parent, child, key, old)),
         None => Ok(()),
     }
 }
@@ -417,7 +417,7 @@ pub(super) async fn must_refer(
     if is_there {
         return Ok(());
     }
-    let shown = shown_key(table, &key.columns, values);
+    let shown = shown_key(context, table, &key.columns, values);
     Err(violated(format!("Key {shown} is not present in table \"{}\".", target.name)))
 }
 
@@ -486,7 +486,7 @@ pub(super) async fn must_be_one(
         return Ok(());
     }
     let message = format!("duplicate key value violates unique constraint \"{}\"", index.name);
-    let detail = format!("Key {} already exists.", shown_key(table, &ordinals, values));
+    let detail = format!("Key {} already exists.", shown_key(&context.format, table, &ordinals, values));
     Err(of_constraint(
         Error::new(SqlState::UNIQUE_VIOLATION, message).with_detail(detail),
         table,
@@ -638,12 +638,18 @@ pub async fn check_foreign_key(
     Ok(())
 }
 
-fn still_referenced(parent: &Table, child: &Table, key: &ForeignKey, old: &[Datum]) -> Error {
+fn still_referenced(
+    context: &ExecContext,
+    parent: &Table,
+    child: &Table,
+    key: &ForeignKey,
+    old: &[Datum],
+) -> Error {
     let message = format!(
         "update or delete on table \"{}\" violates foreign key constraint \"{}\" on table \"{}\"",
         parent.name, key.name, child.name
     );
-    let shown = shown_key(parent, &key.target_columns, old);
+    let shown = shown_key(context, parent, &key.target_columns, old);
     let detail = format!("Key {shown} is still referenced from table \"{}\".", child.name);
     of_constraint(
         Error::new(SqlState::FOREIGN_KEY_VIOLATION, message)

@@ -87,7 +87,7 @@ impl Target<'_> {
             Newest::Row(_, is_invisible) => {
                 self.context.txn.is_going_to_write(self.table.tree, key)?;
                 let name = self.table.primary_key_name.as_deref().unwrap_or(&self.table.name);
-                let error = duplicate(self.table, name, &self.table.primary_key, row);
+                let error = duplicate(&self.context.format, self.table, name, &self.table.primary_key, row);
                 Ok(Some(Conflict { error, is_invisible }))
             }
         }
@@ -125,7 +125,7 @@ impl Target<'_> {
                 let index = &self.table.indexes[entry.place];
                 let key = &index.columns[..index.key_column_count()];
                 let ordinals: Vec<_> = key.iter().map(|column| column.ordinal).collect();
-                let error = duplicate(self.table, &index.name, &ordinals, row);
+                let error = duplicate(&self.context.format, self.table, &index.name, &ordinals, row);
                 Ok(Some(Conflict { error, is_invisible }))
             }
             Newest::Row(..) => Ok(None),

@@ -9,6 +9,7 @@ use orrery_expr::functions::EvalContext;
 use orrery_expr::{Expr, eval};
 use orrery_types::catalog::{Catalog, Entries, ForeignKey, Index, Table};
 use orrery_types::datum::Datum;
+use orrery_types::text::FormatSettings;
 use orrery_types::{encode, names};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -173,6 +174,11 @@ fn shown_row(table: &Table, row: &[Datum]) -> String {
         true => table.visible().map(|(ordinal, _)| ordinal).collect(),
         false => table.primary_key.clone(),
     };
-    let shown = shown_key(table, &ordinals, ordinals.iter().map(|&ordinal| &row[ordinal]));
+    let shown = shown_key(
+        &FormatSettings::default(),
+        table,
+        &ordinals,
+        ordinals.iter().map(|&ordinal| &row[ordinal]),
+    );
     names::cut(&shown, EXAMPLE_BYTES_MAX).to_owned()
 }

@@ -7,7 +7,6 @@ use crate::Parsed;
 use crate::ast::{FetchStep, PartStep, TypeName};
 use orrery_base::error::Subject;
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::SqlType;
 use orrery_types::notice::Severity;
 
 /// An index into [`Program::variables`].
@@ -288,8 +287,6 @@ pub struct Variables {
 #[derive(Clone, Debug)]
 pub struct VisibleVariable {
     pub path: Vec<String>,
-    /// The fields that a `record` has at present.
-    pub fields: Option<Vec<(String, SqlType)>>,
     /// Why it cannot be used, if no column has its name either.
     pub error: Option<Error>,
 }

@@ -24,11 +24,11 @@ use orrery_expr::{Expr, eval};
 use orrery_parse::ast::Name;
 use orrery_plan::RELATION_COUNT_MAX;
 use orrery_plan::logical::{ColumnId, ColumnInfo, Query};
+use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
 use orrery_types::parsing_size::parsing_bytes;
 use orrery_types::text::{self, FormatSettings};
-use orrery_types::{LogicalType, SqlType};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -215,13 +215,9 @@ impl<'a> Binder<'a> {
 
     /// A new column for the values of an expression.
     pub(super) fn column_of(&mut self, expr: &Expr) -> ColumnId {
-        let column = self.column(expr.ty());
-        self.record_row_order(column, expr);
-        self.record_row_names(column, std::slice::from_ref(expr));
-        let LogicalType { domain, collation, .. } = self.logical_type(expr);
-        let info = &mut self.shared.statement.columns[column];
-        (info.domain, info.collation) = (domain, collation);
-        column
+        let column = ColumnInfo::computed(self.logical_type(expr));
+        self.shared.statement.columns.push(column);
+        self.shared.statement.columns.len() - 1
     }
 
     pub(super) fn column_expr(&self, id: ColumnId) -> Expr {

@@ -58,7 +58,7 @@ pub(crate) use definitions::partitions::{check_bound, check_keys};
 pub(crate) use definitions::views::view_columns;
 pub use definitions::views::view_error;
 pub use effects::{calls_effect, may_write};
-pub use expressions::object_names::ObjectNames;
+pub use expressions::object_names::{ObjectNames, output_text};
 pub use expressions::params::ParamUse;
 use orrery_base::kv::TableLock;
 use orrery_expr::Expr;

@@ -155,6 +155,29 @@ impl NameResolver<'_> {
         Ok(Meant { ty: found.ty, domain: found.domain.and_then(|id| self.catalog.types.get(&id).cloned()) })
     }
 
+    /// Whether a statement means a function that an extension has built in. Those cannot be changed, and every role may call them.
+    pub(crate) fn means_extension_function(&mut self, function: &ast::FunctionName) -> bool {
+        let argument_count =
+            function.args.as_ref().map(|args| args.iter().filter(|arg| arg.mode.is_input()).count());
+        matches!(function.kind, RoutineKind::Function | RoutineKind::Routine)
+            && self
+                .function_to_change(function)
+                .is_err_and(|error| error.code() == SqlState::UNDEFINED_FUNCTION)
+            && crate::system::is_extension_function(
+                self.catalog,
+                names::last(&function.name.text),
+                argument_count,
+            )
+    }
+
+    /// [`Self::function_to_change`] for ALTER and REVOKE. Errors: 0A000 for a function of an extension.
+    pub(crate) fn function_to_alter(&mut self, function: &ast::FunctionName) -> Result<Arc<Function>> {
+        if self.means_extension_function(function) {
+            return Err(Error::unsupported("changing a function of an extension").at(function.name.at));
+        }
+        self.function_to_change(function)
+    }
+
     /// The function that ALTER or DROP names. Errors: 42883, 42725.
     pub(crate) fn function_to_change(&mut self, function: &ast::FunctionName) -> Result<Arc<Function>> {
         let ast::FunctionName { name, args, kind } = function;

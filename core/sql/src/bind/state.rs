@@ -25,7 +25,8 @@ pub(super) struct Shared {
     /// Set while a definition is resolved.
     pub(super) recorder: Option<Rc<RefCell<super::stored::record::Recorder>>>,
     pub(super) literals: Literals,
-    pub(super) rows: crate::bind::expressions::composite::RowColumns,
+    /// For a column with the rows of a table, the columns that it is made of.
+    pub(super) row_parts: Vec<(ColumnId, Vec<ColumnId>)>,
     pub(super) keys: KeyRequests,
     pub(super) rights: crate::bind::access::ColumnRights,
     /// What a served session tells its client. The parts of WITH add to it, too.

@@ -189,6 +189,15 @@ pub(super) fn of_system(catalog: &Catalog) -> impl Iterator<Item = SystemFunctio
     called.chain(of_types())
 }
 
+/// Whether a created extension has a function of this name, with so many arguments if that is given.
+pub(crate) fn is_extension_function(catalog: &Catalog, name: &str, argument_count: Option<usize>) -> bool {
+    of_system(catalog).any(|function| {
+        function.extension.is_some()
+            && function.name == name
+            && argument_count.is_none_or(|count| count == function.args.len())
+    })
+}
+
 /// What `typinput` and the like name: the functions that read and write the values of types. Drivers look for some by name.
 fn of_types() -> impl Iterator<Item = SystemFunction> {
     const PARTS: [(&str, SqlType); 4] =

@@ -304,7 +304,17 @@ fn column_row(
         _ => None,
     };
     let number = |value: Option<i64>| value.map_or(Datum::Null, int4);
-    let (data_type, udt_schema, udt_name) = type_words(catalog, ty);
+    let (data_type, mut udt_schema, mut udt_name) = type_words(catalog, ty);
+    let mut refuses_null = false;
+    if let Some(domain) = column.domain.and_then(|id| catalog.types.get(&id)) {
+        if catalog.is_array_of_domain(ty, domain.id) {
+            udt_schema = catalog.schema_name(&domain.name).to_owned();
+            udt_name = format!("_{}", names::last(&domain.name));
+        } else {
+            refuses_null =
+                matches!(&domain.kind, orrery_types::catalog::UserTypeKind::Domain(own) if own.not_null);
+        }
+    }
     let shown = |it| print::expression(catalog, it, Style::Catalog);
     let default = column.default.as_ref().map(shown);
     let identity = column.identity;
@@ -316,7 +326,7 @@ fn column_row(
         text(&column.name),
         int4(position as i64),
         opt_text(default),
-        yes_no(!column.not_null),
+        yes_no(!column.not_null && !refuses_null),
         text(data_type),
         number(limit.or(bit_count)),
         number(octets),

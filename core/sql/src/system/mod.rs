@@ -44,6 +44,7 @@ pub use access::AUTHID;
 pub use definitions::{
     COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, exclusion_text, lookup, primary_key_columns,
 };
+pub(crate) use functions::is_extension_function;
 pub use lookups::PRETTY_EXPRESSION;
 pub use named::{key, known_names, named};
 pub use orrery_plan::{SystemView, SystemViewKind};

@@ -15,6 +15,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::{Index, IndexKind, Table};
 use orrery_types::codec::RowLayout;
 use orrery_types::datum::Datum;
+use orrery_types::text::FormatSettings;
 use orrery_types::{SqlType, encode, names};
 use std::ops::Bound;
 
@@ -227,7 +228,8 @@ async fn settled_conflict(
 
 fn violation(at: IndexAccess<'_>, values: &[Datum], other: &[Datum], checked: Checked<'_>) -> Error {
     let ordinals: Vec<usize> = at.index.columns.iter().take(other.len()).map(|it| it.ordinal).collect();
-    let [own, other] = [values, other].map(|it| crate::dml::shown_key(at.table, &ordinals, it));
+    let [own, other] =
+        [values, other].map(|it| crate::dml::shown_key(&FormatSettings::default(), at.table, &ordinals, it));
     let (what, existing) = if checked == Checked::Built {
         ("could not create", "")
     } else {

@@ -17,6 +17,15 @@ impl Edit<'_> {
         granting: &Granting,
     ) -> Result<()> {
         let grantees = self.checked_grantees(granting)?;
+        let objects = match objects {
+            // Dumps grant the functions of extensions, which every role may call already.
+            Objects::Functions(functions) if !granting.is_revoke => {
+                let mut others = functions.clone();
+                others.retain(|function| !self.context().binder().names().means_extension_function(function));
+                &Objects::Functions(others)
+            }
+            _ => objects,
+        };
         for object in self.objects(objects)? {
             for (column, wanted) in self.wanted(&object, names)? {
                 let (grantor, held) = self.grantor(&object, column, wanted)?;

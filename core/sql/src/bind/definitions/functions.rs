@@ -208,7 +208,7 @@ impl DdlBinder<'_, '_> {
 
     /// Errors: 42883, 42725, 3F000, 42723.
     pub(crate) fn alter_function(&mut self, alter: &ast::AlterFunction) -> Result<Ddl> {
-        let found = self.names.function_to_change(&alter.function)?;
+        let found = self.names.function_to_alter(&alter.function)?;
         let mut function = (*found).clone();
         let mut security = ast::FunctionSecurity::default();
         match &alter.change {

@@ -191,8 +191,7 @@ impl Binder<'_> {
             return self.column_expr(*id);
         }
         let id = self.column(call.ty);
-        self.inherit_collation(id, call.args.first());
-        self.record_row_names(id, &call.args[..call.args.len().min(1)]);
+        self.inherit_type(id, call.args.first());
         self.level.aggregates.push((id, call));
         self.column_expr(id)
     }
@@ -233,7 +232,7 @@ impl Binder<'_> {
             Some(id) => id,
             None => {
                 let id = self.column(ty);
-                self.inherit_collation(id, call.args.first());
+                self.inherit_type(id, call.args.first());
                 self.outer[depth].level.aggregates.push((id, call));
                 id
             }

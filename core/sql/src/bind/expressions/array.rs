@@ -302,7 +302,7 @@ impl ExprBinder<'_, '_> {
         };
         // The operator is found for an element; what casts it needs, the array gets.
         let stand_in = self.binder.column(element);
-        self.binder.inherit_collation(stand_in, [&array]);
+        self.binder.inherit_type(stand_in, [&array]);
         let sides = vec![(input.clone(), at_input), (Expr::Column { id: stand_in, ty: element }, at_array)];
         let test = self.binder.operator(op, sides, at)?;
         if test.ty() != SqlType::Bool {

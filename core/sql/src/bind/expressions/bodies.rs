@@ -153,9 +153,6 @@ impl Binder<'_> {
             {
                 self.inherit_collation(id, &call.args);
             }
-            if let Some(shape) = self.shape_of(arg) {
-                self.shared.rows.shapes.push((id, shape));
-            }
             frame.parameters.push((id, ty));
             if let Some(name) = &parameter.name {
                 let column = SourceColumn::Parameter(frame.parameters.len() as u32 - 1);
@@ -261,7 +258,12 @@ impl Binder<'_> {
             let own = &self.shared.statement.columns[*id];
             if own.domain != domain || own.collation != collation {
                 let value = self.column_expr(*id);
-                *id = self.typed_column(LogicalType { ty: *ty, domain, collation });
+                *id = self.typed_column(LogicalType {
+                    ty: *ty,
+                    domain,
+                    collation,
+                    fields: self.fields_of(&value),
+                });
                 exprs.push((*id, value));
             }
         }
@@ -335,6 +337,7 @@ impl Binder<'_> {
         let runs_anew = is_volatile(&root) || call.args.iter().any(Expr::is_volatile);
         let output = self.column(ty);
         self.inherit_collation(output, &call.args);
+        self.inherit_fields(output, [&value]);
         let mut root = Logical::Extend { input: Box::new(root), exprs: vec![(output, value)] };
         if !gives_one_row(&root) {
             let one = Expr::Literal { value: Datum::Int8(1), ty: SqlType::Int8 };

@@ -20,25 +20,12 @@ use orrery_types::catalog::{Catalog, Ref, UserType, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::record::{Field, RecordValue};
 use orrery_types::text::FormatSettings;
-use orrery_types::{Reg, SqlType};
+use orrery_types::{Reg, RowFields, SqlType};
 use std::rc::Rc;
 use std::sync::Arc;
 
 /// The fields of a row value: names and types.
 pub(crate) type Shape = Vec<(String, SqlType)>;
-
-/// What is known of columns that hold row values.
-#[derive(Default)]
-pub(crate) struct RowColumns {
-    /// Their fields.
-    pub(crate) shapes: Vec<(ColumnId, Shape)>,
-    /// By which labels the enums in them are ordered: see [`Binder::ranked`].
-    pub(crate) orders: Vec<(ColumnId, Datum)>,
-    /// Where the anonymous rows in them have objects' names: see [`Binder::with_names`].
-    pub(crate) names: Vec<(ColumnId, Datum)>,
-    /// Of a table's row, the columns that it is made of.
-    pub(crate) parts: Vec<(ColumnId, Vec<ColumnId>)>,
-}
 
 /// A table's name used as a value: the column of its rows, to be put where the table's columns come from (after an outer join a
 /// made-up row is NULL, not a row of NULLs).
@@ -277,8 +264,9 @@ impl Binder<'_> {
         if !self.level.in_aggregate {
             self.level.references.push((column, name.clone()));
         }
-        self.shared.rows.shapes.push((column, shape.clone()));
-        self.shared.rows.parts.push((column, parts.clone()));
+        let names = shape.iter().map(|(name, _)| name.as_str());
+        self.shared.statement.columns[column].fields = RowFields::new(names.zip(self.column_types(&parts)));
+        self.shared.row_parts.push((column, parts.clone()));
         let subquery = self.shared.subqueries.iter().rfind(|it| parts.iter().all(|part| it.contains(part)));
         let beside = subquery.unwrap_or(&parts).clone();
         self.whole_rows.push(WholeRow { column, parts, beside, shape, value: None });
@@ -316,55 +304,6 @@ impl Binder<'_> {
             insert(&mut root, &row.beside, (row.column, value));
         }
         Ok(root)
-    }
-
-    /// Tells of a column what is known of the anonymous rows in another with the same values.
-    pub(crate) fn inherit_row_facts(&mut self, column: ColumnId, source: ColumnId) {
-        let value = self.column_expr(source);
-        self.record_row_order(column, &value);
-        self.record_row_names(column, std::slice::from_ref(&value));
-        if let Some(shape) = self.shape_of(&value).filter(|_| value.ty() == SqlType::Record(0)) {
-            self.shared.rows.shapes.push((column, shape));
-        }
-    }
-
-    /// What is known of a row value's fields.
-    pub(crate) fn shape_of(&self, expr: &Expr) -> Option<Shape> {
-        match expr {
-            Expr::Literal { value: Datum::Record(record), ty } if !matches!(ty, SqlType::Record(1..)) => {
-                return Some(record.fields.iter().map(|it| (it.name.to_string(), it.ty)).collect());
-            }
-            Expr::Call { function, args, .. } if std::ptr::eq(*function, &records::ROW) => {
-                let Some(Expr::Literal { value: Datum::Array(names), .. }) = args.first() else {
-                    return None;
-                };
-                let name = |name: &Datum| match name {
-                    Datum::Text(name) => name.to_string(),
-                    _ => String::new(),
-                };
-                return Some(names.items.iter().map(name).zip(args[1..].iter().map(Expr::ty)).collect());
-            }
-            Expr::Column { id, .. } => {
-                if let Some(known) = self.shared.rows.shapes.iter().find(|it| it.0 == *id) {
-                    return Some(known.1.clone());
-                }
-            }
-            _ if let Some((callee, _)) = expr.as_routine_call() => return callee.routine.fields.clone(),
-            Expr::Param { index, .. } if let Some(fields) = self.variable_fields(*index) => {
-                return Some(fields);
-            }
-            Expr::Param { index, .. } => {
-                let mut captures = self.outer.iter().flat_map(|it| &it.captures);
-                if let Some((_, value @ Expr::Column { .. }, _)) = captures.find(|it| it.0 == *index) {
-                    return self.shape_of(value);
-                }
-            }
-            _ => {}
-        }
-        match expr.ty() {
-            SqlType::Record(id) => shape_by_id(self.catalog, id),
-            _ => None,
-        }
     }
 
     pub(crate) fn field_at(&mut self, row: Expr, shape: &Shape, place: usize, at: u32) -> Result<Expr> {

@@ -9,13 +9,12 @@ use crate::bind::expressions::composite::{Shape, read_text, shape_by_id};
 use crate::bind::expressions::expr::Located;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
-use orrery_expr::functions::{self, CastContext, enums, records};
-use orrery_plan::logical::ColumnId;
+use orrery_expr::functions::{self, CastContext, enums};
 use orrery_types::array::ArrayValue;
 use orrery_types::catalog::{Catalog, UserType, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::record::{Field, RecordValue};
-use orrery_types::{Element, Reg, SqlType};
+use orrery_types::{Element, Reg, RowFields, SqlType};
 
 /// The order of a row, from those of its fields.
 fn order_of_row(fields: Vec<Datum>) -> Datum {
@@ -85,32 +84,9 @@ impl Binder<'_> {
 
     /// What the order of a value goes by, as [`enums::RANK`] has it. NULL: by the value itself.
     fn order_of(&self, expr: &Expr) -> Result<Datum> {
-        match (expr, expr.ty()) {
-            (Expr::Call { function, .. }, _) if std::ptr::eq(*function, &enums::RANK) => Ok(Datum::Null),
-            (Expr::Call { function, args, .. }, _) if std::ptr::eq(*function, &records::ROW) => {
-                let fields = args[1..].iter().map(|field| self.order_of(field)).collect::<Result<_>>()?;
-                Ok(order_of_row(fields))
-            }
-            (Expr::Column { id, .. }, SqlType::Record(_)) => {
-                match self.shared.rows.orders.iter().find(|it| it.0 == *id) {
-                    Some((_, order)) => Ok(order.clone()),
-                    None => match self.shape_of(expr) {
-                        Some(shape) => order_of_fields(self.catalog, &shape),
-                        None => order_of_type(self.catalog, expr.ty()),
-                    },
-                }
-            }
-            (_, ty) => order_of_type(self.catalog, ty),
-        }
-    }
-
-    /// Keeps the order of a row value that becomes a column, where its type does not tell it.
-    pub(crate) fn record_row_order(&mut self, column: ColumnId, value: &Expr) {
-        if value.ty() == SqlType::Record(0)
-            && let Ok(order) = self.order_of(value)
-            && (!order.is_null() || has_enums(self.catalog))
-        {
-            self.shared.rows.orders.push((column, order));
+        match expr {
+            Expr::Call { function, .. } if std::ptr::eq(*function, &enums::RANK) => Ok(Datum::Null),
+            _ => order_of_type(self.catalog, expr.ty(), &self.fields_of(expr)),
         }
     }
 
@@ -258,13 +234,17 @@ pub(crate) fn labels(catalog: &Catalog, id: u32) -> Result<(Expr, &str)> {
     }
 }
 
-fn order_of_type(catalog: &Catalog, ty: SqlType) -> Result<Datum> {
+fn order_of_type(catalog: &Catalog, ty: SqlType, fields: &RowFields) -> Result<Datum> {
     Ok(match ty.element().unwrap_or(ty) {
         SqlType::Enum(id) => match labels(catalog, id)?.0 {
             Expr::Literal { value, .. } => value,
             _ => return Err(Error::internal("labels that are no literal")),
         },
         ty @ SqlType::TextBacked(own) if own.is_keyed() => Datum::Int8(ty.code()),
+        SqlType::Record(_) if let Some(list) = fields.known() => {
+            let orders = list.fields.iter().map(|(_, field)| order_of_type(catalog, field.ty, &field.fields));
+            order_of_row(orders.collect::<Result<_>>()?)
+        }
         SqlType::Record(id) => match shape_by_id(catalog, id) {
             Some(shape) => order_of_fields(catalog, &shape)?,
             None if has_enums(catalog) => enums::UNKNOWN_ROW,
@@ -275,7 +255,10 @@ fn order_of_type(catalog: &Catalog, ty: SqlType) -> Result<Datum> {
 }
 
 fn order_of_fields(catalog: &Catalog, shape: &Shape) -> Result<Datum> {
-    let fields = shape.iter().map(|field| order_of_type(catalog, field.1)).collect::<Result<_>>()?;
+    let fields = shape
+        .iter()
+        .map(|(_, ty)| order_of_type(catalog, *ty, &RowFields::Unknown))
+        .collect::<Result<_>>()?;
     Ok(order_of_row(fields))
 }
 

@@ -119,7 +119,7 @@ impl ExprBinder<'_, '_> {
                 let arg = (self.expr(input)?, location(input));
                 self.binder.written_operator(op, lookup, vec![arg], at)
             }
-            ExprKind::Binary { .. } => self.operator_chain(expr),
+            ExprKind::Binary { .. } => return self.operator_chain(expr),
             ExprKind::And(parts) => self.logic(parts, "AND", true),
             ExprKind::Or(parts) => self.logic(parts, "OR", false),
             ExprKind::Not(input) => {
@@ -222,19 +222,20 @@ impl ExprBinder<'_, '_> {
     }
 
     /// `a + b + c`: a tree that leans to the left, bound in a loop, since it may be higher than the stack allows calls.
-    fn operator_chain(&mut self, mut first: &ast::Expr) -> Result<Expr> {
+    fn operator_chain(&mut self, mut first: &ast::Expr) -> Result<Typed> {
         let mut links = Vec::new();
-        let mut value = loop {
-            let ExprKind::Binary { op, lookup, left, right } = &first.kind else { break self.expr(first)? };
+        let Typed { expr: mut value, mut domain } = loop {
+            let ExprKind::Binary { op, lookup, left, right } = &first.kind else { break self.typed(first)? };
             if let (Some(left), Some(right)) = (parts(left), parts(right)) {
-                break self.row_comparison(op, left, right, first.at)?;
+                break self.row_comparison(op, left, right, first.at)?.into();
             }
             links.push((op, lookup, right, first.at));
             first = left;
         };
         let mut begin = location(first);
         for (place, (op, lookup, right, at)) in links.into_iter().rev().enumerate() {
-            let mut other = self.expr(right)?;
+            let Typed { expr: mut other, domain: other_domain } = self.typed(right)?;
+            let operands = [(value.ty(), domain), (other.ty(), other_domain)];
             if place == 0 && matches!(other.ty(), SqlType::Reg(Reg::Type | Reg::Oid)) {
                 value = self.binder.type_as_number(first, value)?;
             } else if matches!(value.ty(), SqlType::Reg(Reg::Type | Reg::Oid)) {
@@ -253,11 +254,16 @@ impl ExprBinder<'_, '_> {
                 }
                 _ => self.binder.written_operator(op, lookup, sides, at)?,
             };
+            domain = if op == "||" && value.ty().element().is_some() {
+                super::logical_types::concatenated_domain(self.binder.catalog, operands)
+            } else {
+                None
+            };
             // In a numbered tree an operator stands before its operands.
             begin = begin.min(at);
             self.binder.record_type(at, || value.ty());
         }
-        Ok(value)
+        Ok(Typed { expr: value, domain })
     }
 
     fn null_test(&mut self, input: &ast::Expr) -> Result<Expr> {

@@ -65,7 +65,9 @@ impl Binder<'_> {
             return self.coerce(value, ty, CastContext::Explicit, 0);
         }
         let shape = matches!(value.ty(), SqlType::Record(_)).then(|| self.shape_of(&value)).flatten();
-        let Some(shape) = shape.filter(|all| all.iter().any(|it| text_type(it.1).is_some())) else {
+        let Some(shape) = shape
+            .filter(|all| all.iter().any(|(_, ty)| text_type(*ty).is_some() && ty.named_objects().is_none()))
+        else {
             return Ok(self.with_names(&value)?.unwrap_or(value));
         };
         self.shared.limits.check_copies(&value, shape.len() + 1, 0)?;

@@ -11,7 +11,7 @@ use orrery_parse::ast;
 use orrery_plan::logical::{ColumnId, ColumnInfo};
 use orrery_types::catalog::{Catalog, UserTypeKind};
 use orrery_types::datum::Datum;
-use orrery_types::{Collation, LogicalType, SqlType};
+use orrery_types::{Collation, LogicalType, RowFields, SqlType};
 
 /// An expression with its domain. A cast to a domain or away from one may compute nothing, so the expression alone cannot tell.
 pub(crate) struct Typed {
@@ -52,12 +52,16 @@ impl Arguments {
         })?;
         let is_polymorphic =
             |parameter: &SqlType| matches!(*parameter, SqlType::Unknown | SqlType::ANY_ARRAY);
+        // A literal without a type takes that of the others.
         let domains = self
             .domains
             .iter()
+            .zip(&self.values)
             .zip(overload.args)
-            .filter(|(_, parameter)| is_polymorphic(parameter))
-            .map(|(domain, _)| *domain);
+            .filter(|((_, (value, _)), parameter)| {
+                is_polymorphic(parameter) && value.ty() != SqlType::Unknown
+            })
+            .map(|((domain, _), _)| *domain);
         element_domain(catalog, SqlType::ANY_ARRAY, common_domain(domains))
     }
 }
@@ -65,6 +69,12 @@ impl Arguments {
 /// `domain`, if `ty` is an array of it. A domain over an array passes neither into arrays nor to its elements.
 pub(crate) fn element_domain(catalog: &Catalog, ty: SqlType, domain: Option<u32>) -> Option<u32> {
     domain.filter(|&id| catalog.is_array_of_domain(ty, id))
+}
+
+/// The domain of the elements, should `||` make an array of these operands.
+pub(crate) fn concatenated_domain(catalog: &Catalog, operands: [(SqlType, Option<u32>); 2]) -> Option<u32> {
+    let typed = operands.into_iter().filter(|(ty, _)| *ty != SqlType::Unknown);
+    element_domain(catalog, SqlType::ANY_ARRAY, common_domain(typed.map(|(_, domain)| domain)))
 }
 
 /// A built-in aggregate of one argument that gives an array has gathered or chosen that argument's values.
@@ -144,9 +154,9 @@ impl Binder<'_> {
             .iter()
             .map(|&id| columns[id].collation.clone())
             .fold(Collation::Default, Collation::merged);
-        let column = self.typed_column(LogicalType { ty: columns[sources[0]].ty, domain, collation });
-        self.record_row_names(column, &Vec::from_iter(sources.iter().map(|&id| self.column_expr(id))));
-        column
+        let fields =
+            sources.iter().map(|&id| columns[id].fields.clone()).fold(RowFields::Absent, RowFields::merged);
+        self.typed_column(LogicalType { ty: columns[sources[0]].ty, domain, collation, fields })
     }
 
     pub(crate) fn column_types(&self, ids: &[ColumnId]) -> Vec<LogicalType> {
@@ -157,7 +167,12 @@ impl Binder<'_> {
     pub(crate) fn logical_type(&self, expr: &Expr) -> LogicalType {
         match self.referred_type(expr) {
             Some(referred) => LogicalType { ty: expr.ty(), ..referred },
-            None => LogicalType { collation: self.collation_of([expr]), ..expr.ty().into() },
+            None => LogicalType {
+                ty: expr.ty(),
+                domain: None,
+                collation: self.collation_of([expr]),
+                fields: self.fields_of(expr),
+            },
         }
     }
 
@@ -182,7 +197,15 @@ impl Binder<'_> {
             }
             Expr::Call { function, args, .. } if std::ptr::eq(*function, &records::FIELD) => {
                 let [row, Expr::Literal { value: Datum::Int4(place), .. }] = &args[..] else { return None };
-                return field_type(self.catalog, row.ty(), *place as usize);
+                // It is always some type, so that no caller walks a chain of fields a second time.
+                let place = *place as usize;
+                let anonymous =
+                    || self.fields_of(row).known()?.fields.get(place).map(|(_, field)| field.clone());
+                return Some(
+                    field_type(self.catalog, row.ty(), place)
+                        .or_else(anonymous)
+                        .unwrap_or_else(|| expr.ty().into()),
+                );
             }
             _ => return None,
         };

@@ -23,6 +23,7 @@ pub(crate) mod plain_calls;
 pub(crate) mod resolve;
 pub(crate) mod rewritten;
 pub(crate) mod row;
+pub(super) mod row_fields;
 pub(crate) mod sequences;
 pub(crate) mod session;
 pub(crate) mod sizes;

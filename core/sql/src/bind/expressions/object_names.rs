@@ -8,13 +8,11 @@ use crate::bind::system::{known_objects, name_lookup};
 use crate::system::{self, dictionary, lookups};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
-use orrery_expr::functions::{arrays, records};
-use orrery_plan::logical::ColumnId;
 use orrery_types::array::ArrayValue;
 use orrery_types::catalog::{Catalog, Ref};
 use orrery_types::datum::Datum;
 use orrery_types::text::{self, FormatSettings};
-use orrery_types::{Reg, SqlType};
+use orrery_types::{LogicalType, Reg, RowFields, SqlType};
 
 /// The rows in a type that have such a field, at any depth. A row type counts each time that it is used.
 const ROW_COUNT_MAX: usize = 256;
@@ -23,33 +21,8 @@ const ROW_COUNT_MAX: usize = 256;
 type Converter = fn(&Catalog, Reg) -> Result<Datum>;
 
 impl Binder<'_> {
-    /// See [`lookups::CONVERT`]. The type of an anonymous row says nothing, so the plan follows from how the row is made.
     fn names_plan(&self, value: &Expr) -> Result<Datum> {
-        if !holds_anonymous_rows(value.ty()) {
-            return plan_of(self.catalog, value.ty(), names, &mut 0);
-        }
-        match value {
-            Expr::Call { function, args, .. } if std::ptr::eq(*function, &records::ROW) => {
-                let fields = args[1..].iter().map(|field| Ok((String::new(), self.names_plan(field)?)));
-                Ok(plan_of_row(fields.collect::<Result<_>>()?))
-            }
-            Expr::Call { function, args, .. } if std::ptr::eq(*function, &arrays::CONSTRUCTOR) => {
-                self.common_names_plan(args)
-            }
-            Expr::Column { id, .. }
-                if let Some((_, plan)) = self.shared.rows.names.iter().find(|(column, _)| column == id) =>
-            {
-                Ok(plan.clone())
-            }
-            _ => plan_of_fields(self.catalog, self.shape_of(value).unwrap_or_default(), names, &mut 0),
-        }
-    }
-
-    /// Anonymous rows of different kinds may stand side by side, and then no plan fits all.
-    fn common_names_plan(&self, values: &[Expr]) -> Result<Datum> {
-        let mut plans = values.iter().map(|value| self.names_plan(value)).collect::<Result<Vec<_>>>()?;
-        plans.dedup();
-        Ok(plans.pop().filter(|_| plans.is_empty()).unwrap_or(Datum::Null))
+        plan_of(self.catalog, value.ty(), &self.fields_of(value), names, &mut 0)
     }
 
     /// Lets a stored definition keep the objects that a constant array names, whatever they are called later or on another search path.
@@ -68,11 +41,10 @@ impl Binder<'_> {
                 has_reference |= id.is_some();
                 Some(id.map_or_else(|| name.to_string(), |id| Ref::Object(id).name()))
             }));
-            // ARRAY[…] has one dimension, which begins at 1.
-            if has_reference
-                && names.dimensions == ArrayValue::of(SqlType::Text, names.items.clone()).dimensions
-            {
-                recorder.meanings.insert(at, Meaning::Objects(kind, elements));
+            // The dimensions of ARRAY[…] begin at 1.
+            if has_reference && names.dimensions.iter().all(|dimension| dimension.lower == 1) {
+                let lengths = names.dimensions.iter().map(|dimension| dimension.length as usize).collect();
+                recorder.meanings.insert(at, Meaning::Objects { kind, elements, lengths });
             }
         });
     }
@@ -80,16 +52,6 @@ impl Binder<'_> {
     /// An error counts, so that showing the value reports it.
     pub(super) fn has_names(&self, value: &Expr) -> bool {
         !self.names_plan(value).is_ok_and(|plan| plan.is_null())
-    }
-
-    /// For a column that has these values, or arrays of them.
-    pub(crate) fn record_row_names(&mut self, column: ColumnId, values: &[Expr]) {
-        if holds_anonymous_rows(self.column_expr(column).ty())
-            && let Ok(plan) = self.common_names_plan(values)
-            && !plan.is_null()
-        {
-            self.shared.rows.names.push((column, plan));
-        }
     }
 
     /// A row, or an array of rows, with names in place of its objects' numbers. `None`: it has no such field.
@@ -114,8 +76,9 @@ pub struct ObjectNames {
 
 impl ObjectNames {
     /// `None` if the type holds no `regclass` or the like. Errors: 54000.
-    pub fn of(catalog: &Catalog, ty: SqlType) -> Result<Option<ObjectNames>> {
-        let plan = plan_of(catalog, ty, names, &mut 0)?;
+    pub fn of(catalog: &Catalog, ty: impl Into<LogicalType>) -> Result<Option<ObjectNames>> {
+        let LogicalType { ty, fields, .. } = ty.into();
+        let plan = plan_of(catalog, ty, &fields, names, &mut 0)?;
         Ok((!plan.is_null()).then(|| ObjectNames { plan, ty: lookups::converted_type(ty) }))
     }
 
@@ -125,13 +88,25 @@ impl ObjectNames {
     }
 }
 
+/// A value that is not NULL, as its type's output function writes it. Errors: 54000.
+pub fn output_text(
+    catalog: &Catalog,
+    value: &Datum,
+    ty: LogicalType,
+    settings: FormatSettings,
+) -> Result<String> {
+    let plain = ty.ty;
+    ObjectNames::of(catalog, ty)?
+        .map_or_else(|| Ok(text::format(value, plain, settings)), |names| names.format(value, settings))
+}
+
 /// Looks up the names in a value that was read from its text.
 pub(super) fn with_numbers(catalog: &Catalog, value: Expr, ty: SqlType) -> Result<Expr> {
     let numbers: Converter = |catalog, kind| {
         let arguments = number_arguments(catalog, kind, false)?.into_iter();
         Ok(row_of(arguments.map(|argument| Ok((String::new(), constant(argument)?))).collect::<Result<_>>()?))
     };
-    let plan = plan_of(catalog, ty, numbers, &mut 0)?;
+    let plan = plan_of(catalog, ty, &RowFields::Unknown, numbers, &mut 0)?;
     Ok(if plan.is_null() { value } else { converted(value, plan, ty) })
 }
 
@@ -152,9 +127,21 @@ fn converted(value: Expr, plan: Datum, ty: SqlType) -> Expr {
 }
 
 /// See [`lookups::CONVERT`].
-fn plan_of(catalog: &Catalog, ty: SqlType, converter: Converter, row_count: &mut usize) -> Result<Datum> {
+fn plan_of(
+    catalog: &Catalog,
+    ty: SqlType,
+    fields: &RowFields,
+    converter: Converter,
+    row_count: &mut usize,
+) -> Result<Datum> {
     match (ty.named_objects(), ty.element().unwrap_or(ty)) {
         (Some(kind), _) => converter(catalog, kind),
+        (None, SqlType::Record(_)) if let Some(list) = fields.known() => {
+            let plans = list.fields.iter().map(|(_, field)| {
+                Ok((String::new(), plan_of(catalog, field.ty, &field.fields, converter, row_count)?))
+            });
+            Ok(plan_of_row(plans.collect::<Result<_>>()?))
+        }
         (None, SqlType::Record(id)) if catalog.names_objects(ty) => {
             *row_count += 1;
             if *row_count > ROW_COUNT_MAX {
@@ -175,17 +162,13 @@ fn plan_of_fields(
 ) -> Result<Datum> {
     let plans = shape
         .into_iter()
-        .map(|(name, ty)| Ok((name, plan_of(catalog, ty, converter, row_count)?)))
+        .map(|(name, ty)| Ok((name, plan_of(catalog, ty, &RowFields::Unknown, converter, row_count)?)))
         .collect::<Result<Vec<_>>>()?;
     Ok(plan_of_row(plans))
 }
 
 fn plan_of_row(fields: Vec<(String, Datum)>) -> Datum {
     if fields.iter().all(|(_, plan)| plan.is_null()) { Datum::Null } else { row_of(fields) }
-}
-
-fn holds_anonymous_rows(ty: SqlType) -> bool {
-    ty.element().unwrap_or(ty) == SqlType::Record(0)
 }
 
 fn constant(expr: Expr) -> Result<Datum> {

@@ -171,6 +171,7 @@ impl ExprBinder<'_, '_> {
         }
         let id = self.binder.column(ty);
         self.binder.inherit_collation(id, call.args.first());
+        self.binder.inherit_fields(id, &call.args);
         match place {
             Some(place) => self.binder.level.windows[place].calls.push((id, call)),
             None => self.binder.level.windows.push(Bound { partition, order, calls: vec![(id, call)] }),

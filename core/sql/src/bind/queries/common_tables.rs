@@ -51,13 +51,7 @@ impl Binder<'_> {
             if let Some(RunNumber { depth, column }) = *run {
                 self.capture(depth, column, SqlType::Int8, &definition.name);
             }
-            let query = self.working_rows(*working, fields.clone(), &self.column_types(output));
-            query
-                .output
-                .iter()
-                .zip(output)
-                .for_each(|(&column, &source)| self.inherit_row_facts(column, source));
-            return Ok(query);
+            return Ok(self.working_rows(*working, fields.clone(), &self.column_types(output)));
         }
         if let Some(query) = self.rows_of_part(definition)? {
             return Ok(query);
@@ -193,11 +187,7 @@ impl Binder<'_> {
             binder.body_with_shared_rows(query, position + 1)
         });
         let (body, captures) = bound?;
-        let columns = Vec::from_iter(body.output.iter().map(|&source| {
-            let column = self.common_column(&[source]);
-            self.inherit_row_facts(column, source);
-            column
-        }));
+        let columns = Vec::from_iter(body.output.iter().map(|&source| self.common_column(&[source])));
         let number =
             Expr::Call { function: &functions::EACH_ROW, args: Vec::new(), ty: SqlType::Int8, position: 0 };
         let root = Logical::Apply {

@@ -437,7 +437,7 @@ impl FromBinder<'_, '_> {
                 let b =
                     self.binder.coerce(self.binder.column_expr(b.id), ty, CastContext::Implicit, name.at)?;
                 (column.id, column.ty) = (self.binder.column(ty), ty);
-                self.binder.inherit_collation(column.id, [&a, &b]);
+                self.binder.inherit_type(column.id, [&a, &b]);
                 casts.push((column.id, Expr::Coalesce { args: vec![a, b], ty }));
             } else if column.ty != ty {
                 let cast = self.binder.coerce(
@@ -447,7 +447,7 @@ impl FromBinder<'_, '_> {
                     name.at,
                 )?;
                 (column.id, column.ty) = (self.binder.column(ty), ty);
-                self.binder.inherit_collation(column.id, [&cast]);
+                self.binder.inherit_type(column.id, [&cast]);
                 casts.push((column.id, cast));
             }
             if column.id != kept.id {

@@ -81,7 +81,7 @@ impl Binder<'_> {
         let (mut series, mut columns) = (Vec::with_capacity(parts.len()), Vec::with_capacity(parts.len()));
         for SetPart { function, label, args, ty } in parts {
             let column = self.column(ty);
-            self.inherit_collation(column, &args);
+            self.inherit_type(column, &args);
             self.shared.statement.columns[column].domain = domains.get(columns.len()).copied().flatten();
             series.push(Logical::Series { function, args, column, position: name.at });
             let label = alias.filter(|_| !is_named).map_or(label, |alias| alias.name.text.as_str());

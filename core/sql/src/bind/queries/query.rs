@@ -312,7 +312,7 @@ impl Binder<'_> {
             let ty = common_type_of(self.catalog, "VALUES", &cells)?;
             let domain = common_domain(bound.iter().map(|row| row.domains[index]));
             columns.push(self.typed_column(LogicalType { domain, ..ty.into() }));
-            self.inherit_collation(columns[index], cells.iter().map(|it| &it.0));
+            self.inherit_type(columns[index], cells.iter().map(|it| &it.0));
             fields.push(Field { name: format!("column{}", index + 1), ty });
         }
         let mut cast = Vec::with_capacity(bound.len());
@@ -364,15 +364,10 @@ impl Binder<'_> {
         for side in &mut sides {
             self.cast_output(side, &types, CastContext::Implicit, at)?;
         }
-        let first = sides[0].output.clone();
-        let query = match kind {
-            SetKind::Union => self.union(all, sides, fields),
-            _ => self.by_marker(kind, all, sides, fields, at)?,
-        };
-        for (from, column) in first.into_iter().zip(&query.output) {
-            self.record_row_order(*column, &self.column_expr(from));
+        match kind {
+            SetKind::Union => Ok(self.union(all, sides, fields)),
+            _ => self.by_marker(kind, all, sides, fields, at),
         }
-        Ok(query)
     }
 
     /// New columns for the rows of two queries whose columns have the same types.
@@ -560,7 +555,7 @@ impl Binder<'_> {
                 _ => self.coerce(self.column_expr(id), *ty, context, at)?,
             };
             let new = self.column(*ty);
-            self.inherit_collation(new, [&cast]);
+            self.inherit_type(new, [&cast]);
             exprs.push((new, cast));
             query.output[index] = new;
             query.fields[index].ty = *ty;

@@ -104,11 +104,11 @@ impl Binder<'_> {
         for (field, name) in fields.iter_mut().zip(&definition.columns) {
             field.name.clone_from(&name.text);
         }
-        // The rows of later steps need not be of the domains of the first.
+        // The rows of later steps need not have the domains or the anonymous rows of the first.
         let types = self
             .column_types(&anchor.output)
             .into_iter()
-            .map(|ty| LogicalType { domain: None, ..ty })
+            .map(|ty| LogicalType { domain: None, fields: orrery_types::RowFields::Unknown, ..ty })
             .collect();
         self.shared.with.recursions.last_mut().expect("it was just pushed").fields = Some((fields, types));
         let mut step = self.set_operand(right)?;

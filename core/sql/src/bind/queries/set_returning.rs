@@ -4,6 +4,7 @@ use crate::bind::binder::Binder;
 use crate::bind::expressions::bodies::{Body, Call};
 use crate::bind::expressions::expr::{ExprBinder, Located};
 use crate::bind::expressions::logical_types::Typed;
+use crate::bind::expressions::row_fields::fields_of_shape;
 use crate::bind::queries::group::Grouping;
 use crate::bind::state::Level;
 use orrery_base::{Cause, Error, Result, SqlState};
@@ -115,9 +116,7 @@ impl Binder<'_> {
         let (ty, at) = (call.result, call.at);
         let column = self.column(ty);
         self.inherit_collation(column, &call.args);
-        if let Some(fields) = &call.fields {
-            self.shared.rows.shapes.push((column, fields.clone()));
-        }
+        self.shared.statement.columns[column].fields = fields_of_shape(call.fields.as_ref());
         self.level.series.push(SetReturningCall {
             column,
             function: None,
@@ -137,9 +136,6 @@ impl Binder<'_> {
         let has_ended = Expr::IsNull(Box::new(values[0].clone()));
         let row = self.make_row(names, values, 0, at)?;
         let (id, ty) = (self.column_of(&row), row.ty());
-        if let Some(shape) = self.shape_of(&row) {
-            self.shared.rows.shapes.push((id, shape));
-        }
         let branches = vec![(has_ended, Expr::Literal { value: Datum::Null, ty })];
         if let Some(last) = self.level.series.last_mut() {
             last.row = Some((id, Expr::Case { branches, otherwise: Box::new(row), ty }));
@@ -399,7 +395,7 @@ impl ExprBinder<'_, '_> {
                 return Ok(Expr::Column { id, ty });
             }
             let column = self.binder.column(ty);
-            self.binder.inherit_collation(column, &args);
+            self.binder.inherit_type(column, &args);
             self.binder.level.series.push(SetReturningCall {
                 column,
                 function,

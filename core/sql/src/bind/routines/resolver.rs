@@ -10,6 +10,7 @@ use orrery_parse::ast::{self, Query, Select, SelectItem, SetExpr, TypeName};
 use orrery_pl::{Resolver, Statement, Type};
 use orrery_types::LogicalType;
 use orrery_types::catalog::{Catalog, FunctionParameter};
+use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
 use std::rc::Rc;
 
@@ -28,7 +29,12 @@ impl Resolver for RoutineResolver {
         row_fields(catalog, id)
     }
 
-    fn expression(&self, catalog: &Catalog, statement: &Statement, format: FormatSettings) -> Option<Expr> {
+    fn expression(
+        &self,
+        catalog: &Catalog,
+        statement: &Statement,
+        format: FormatSettings,
+    ) -> Option<(Expr, LogicalType)> {
         let (called, tree) = (statement.parsed.of.as_ref()?, only_item(&statement.parsed.statement)?);
         let mut context = context(catalog, statement);
         context.reading.format = format;
@@ -39,7 +45,18 @@ impl Resolver for RoutineResolver {
         let is_direct = matches!(called.evaluation, Evaluation::Direct(_));
         let needs_query = value.any(&mut |it| matches!(it, Expr::Subquery { .. }))
             || !is_direct && (value.has_correlated() || value.size().0 > NODE_COUNT_MAX);
-        (!needs_query).then_some(value)
+        let ty = binder.logical_type(&value);
+        (!needs_query).then_some((value, ty))
+    }
+
+    fn output_text(
+        &self,
+        catalog: &Catalog,
+        value: &Datum,
+        ty: LogicalType,
+        format: FormatSettings,
+    ) -> Result<String> {
+        crate::bind::output_text(catalog, value, ty, format)
     }
 
     fn call_outputs(&self, catalog: &Catalog, statement: &Statement) -> Result<Vec<(String, Option<usize>)>> {

@@ -1,7 +1,7 @@
 //! What a statement sees of the routine that it stands in: parameters, variables and transition tables.
 
 use crate::bind::binder::Binder;
-use crate::bind::expressions::composite::{Shape, field_use};
+use crate::bind::expressions::composite::field_use;
 use crate::bind::expressions::logical_types::row_fields;
 use crate::bind::stored::record::Meaning;
 use crate::bind::writes::DmlBinder;
@@ -68,11 +68,6 @@ impl Binder<'_> {
         }
     }
 
-    /// The fields of the row variable that a parameter stands for.
-    pub(crate) fn variable_fields(&self, index: usize) -> Option<Shape> {
-        self.shared.called.as_ref()?.variables.as_ref()?.all.get(index)?.fields.clone()
-    }
-
     /// A parameter of the function whose statement this is. `None`: there is none of this name.
     pub(crate) fn named_parameter(&mut self, table: Option<&Name>, name: &Name) -> Result<Option<Expr>> {
         let Some(called) = self.shared.called.clone() else { return Ok(None) };
@@ -135,7 +130,7 @@ impl Binder<'_> {
             ));
         };
         let value = self.assigned(self.column_expr(column), target)?;
-        (query.output[0], query.fields[0].ty) = (self.column(value.ty()), value.ty());
+        (query.output[0], query.fields[0].ty) = (self.column_of(&value), value.ty());
         let input = Box::new(std::mem::replace(&mut query.root, Logical::one_row()));
         query.root = Logical::Extend { input, exprs: vec![(query.output[0], value)] };
         Ok(())

@@ -53,7 +53,11 @@ pub(crate) enum Meaning {
     /// A user's function, or the object that a constant names.
     Object(u32),
     /// A constant array of `regclass` or the like: its elements, with references in place of the names that have one.
-    Objects(orrery_types::Reg, Vec<Option<String>>),
+    Objects {
+        kind: orrery_types::Reg,
+        elements: Vec<Option<String>>,
+        lengths: Vec<usize>,
+    },
     /// A user's operator.
     Operator(u32),
     /// A WITH query or a relation of the system: its name stays.

@@ -250,13 +250,17 @@ impl Rewriter<'_> {
 
     fn constant(&mut self, expr: &mut Expr) {
         let (ExprKind::String(text) | ExprKind::Regclass(text)) = &mut expr.kind else { return };
-        if let Some(Meaning::Objects(kind, elements)) = self.recorder.meanings.get(&expr.at) {
+        if let Some(Meaning::Objects { kind, elements, lengths }) = self.recorder.meanings.get(&expr.at) {
             // One text cannot hold several references, so it becomes ARRAY[…].
             let element = |text: &Option<String>| {
                 let input = Box::new(node(text.clone().map_or(ExprKind::Null, ExprKind::String)));
                 node(ExprKind::Cast { input, ty: SqlType::Reg(*kind) })
             };
-            *expr = node(ExprKind::Array(elements.iter().map(element).collect()));
+            let mut items = Vec::from_iter(elements.iter().map(element));
+            for &length in lengths[1..].iter().rev() {
+                items = items.chunks(length).map(|inner| node(ExprKind::Array(inner.to_vec()))).collect();
+            }
+            *expr = node(ExprKind::Array(items));
             return;
         }
         if let Some(Meaning::Object(id)) = self.recorder.meanings.get(&expr.at) {
