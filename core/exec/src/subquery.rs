@@ -47,9 +47,11 @@ pub fn demands(plan: &Plan) -> Vec<(Demand, bool)> {
             });
         });
     }
+    let mut common_tables = Vec::new();
+    plan.subqueries.iter().chain([&plan.root]).for_each(|node| add_common_tables(node, &mut common_tables));
     for (index, (node, demand)) in plan.subqueries.iter().zip(&mut demands).enumerate() {
         let is_second = plan.batched.iter().any(|batched| batched.plan == index);
-        if is_second || is_correlated(node, plan.param_types.len()) {
+        if is_second || is_correlated(node, plan.param_types.len()) || reads_any(node, &common_tables) {
             *demand = (Demand::Nothing, false);
         } else if demand.0 == Demand::Nothing {
             *demand = (Demand::All, false);
@@ -63,6 +65,26 @@ fn each_expr_waiting(node: &PlanNode, f: &mut dyn FnMut(&Expr, bool)) {
     let waits = matches!(node.op, Op::Project { .. } | Op::Values { .. } | Op::Aggregate { .. });
     own_exprs(node, &mut |expr| f(expr, waits));
     inputs(node).into_iter().for_each(|input| each_expr_waiting(input, f));
+}
+
+fn add_common_tables(node: &PlanNode, numbers: &mut Vec<usize>) {
+    if let Op::With { working, .. } = node.op {
+        numbers.push(working);
+    }
+    inputs(node).into_iter().for_each(|input| add_common_tables(input, numbers));
+}
+
+/// Whether a tree reads one of these shared WITH queries from outside. Their rows differ for each outer row.
+fn reads_any(node: &PlanNode, common_tables: &[usize]) -> bool {
+    let outside = match node.op {
+        _ if common_tables.is_empty() => return false,
+        Op::Working { working, .. } => return common_tables.contains(&working),
+        Op::With { working, .. } => {
+            &Vec::from_iter(common_tables.iter().copied().filter(|other| *other != working))
+        }
+        _ => common_tables,
+    };
+    inputs(node).into_iter().any(|input| reads_any(input, outside))
 }
 
 /// Whether a tree reads parameters beyond the statement's own that it does not set itself: those stand for columns of rows

@@ -36,7 +36,7 @@ pub(crate) enum Progress {
     Range { next: i64, last: i64, step: i64 },
     Query(Box<QueryLoop>),
     Cursor(String),
-    Values(std::vec::IntoIter<Datum>, SqlType),
+    Values(std::vec::IntoIter<Datum>, LogicalType),
 }
 
 pub(crate) enum Flow {
@@ -199,7 +199,7 @@ impl<'a> Call<'a> {
             LoopSource::Query(source) => Progress::Query(Box::new(self.begin_query_loop(source).await?)),
             LoopSource::Cursor(cursor) => Progress::Cursor(self.cursor_name(*cursor)?),
             LoopSource::Array(array, slice) => match self.evaluate(*array, SqlType::Unknown.into()).await? {
-                (Datum::Array(array), ty) => slices(Arc::unwrap_or_clone(array), ty.ty, *slice)?,
+                (Datum::Array(array), ty) => slices(Arc::unwrap_or_clone(array), ty, *slice)?,
                 (Datum::Null, _) => {
                     return Err(Error::new(
                         SqlState::NULL_VALUE_NOT_ALLOWED,
@@ -238,7 +238,7 @@ impl<'a> Call<'a> {
     async fn next(&mut self, targets: &[Reference]) -> Result<bool> {
         let (row, row_type) = match self.stack.last_mut() {
             Some(Control::Loop(Progress::Values(values, ty), has_run)) => {
-                let (Some(value), ty) = (values.next(), *ty) else { return Ok(false) };
+                let (Some(value), ty) = (values.next(), ty.clone()) else { return Ok(false) };
                 *has_run = true;
                 return self.assign_element(targets, value, ty).await.map(|()| true);
             }
@@ -265,8 +265,8 @@ impl<'a> Call<'a> {
         Ok(has_row)
     }
 
-    async fn assign_element(&mut self, targets: &[Reference], value: Datum, ty: SqlType) -> Result<()> {
-        let is_slice = ty.element().is_some();
+    async fn assign_element(&mut self, targets: &[Reference], value: Datum, ty: LogicalType) -> Result<()> {
+        let is_slice = ty.ty.element().is_some();
         if is_slice != self.declared_type(&targets[0])?.ty.element().is_some() {
             let message = if is_slice {
                 "FOREACH ... SLICE loop variable must be of an array type"
@@ -278,8 +278,9 @@ impl<'a> Call<'a> {
         if let [target] = targets {
             return self.assign(target, value, ty).await;
         }
-        let row =
-            self.row_type_of(&value, ty).or_else(|| value.is_null().then(|| Arc::new(RowType(Vec::new()))));
+        let row = self
+            .row_type_of(&value, ty.ty)
+            .or_else(|| value.is_null().then(|| Arc::new(RowType(Vec::new()))));
         let row = row.ok_or_else(|| {
             Error::new(SqlState::DATATYPE_MISMATCH, "cannot assign non-composite value to a row variable")
         })?;
@@ -293,10 +294,13 @@ fn jump_if(condition: &Datum, when: bool, to: Label) -> Flow {
 }
 
 /// The elements of an array, or its slices of so many dimensions.
-fn slices(array: ArrayValue, ty: SqlType, dimension_count: usize) -> Result<Progress> {
+fn slices(array: ArrayValue, ty: LogicalType, dimension_count: usize) -> Result<Progress> {
     let ArrayValue { element, dimensions, items } = array;
     if dimension_count == 0 {
-        return Ok(Progress::Values(items.into_iter(), ty.element().unwrap_or(element)));
+        return Ok(Progress::Values(
+            items.into_iter(),
+            LogicalType { ty: ty.ty.element().unwrap_or(element), ..ty },
+        ));
     }
     let Some(inner) = dimensions.len().checked_sub(dimension_count).map(|skipped| &dimensions[skipped..])
     else {

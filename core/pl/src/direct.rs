@@ -86,7 +86,11 @@ impl Call<'_> {
 
     /// Converting the name of an object, or a row of another type, may take a query.
     fn is_scalar(&mut self, id: SqlId, target: crate::Type) -> bool {
-        match self.take_fragment(id, Some(target)).ok().and_then(|it| it.scalar).map(|(_, result)| result.ty)
+        match self
+            .take_fragment(id, Some(target))
+            .ok()
+            .and_then(|fragment| fragment.scalar)
+            .map(|(_, result)| result.ty)
         {
             None | Some(SqlType::Reg(_) | SqlType::Record(0)) => false,
             Some(ty @ SqlType::Record(_)) => {

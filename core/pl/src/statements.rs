@@ -7,6 +7,7 @@ use crate::{Output, RowSource, Statement};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::plpgsql::{self, Into, Reference, Source, SqlId, VariableId};
 use orrery_parse::{Parsed, ast};
+use orrery_types::LogicalType;
 use orrery_types::catalog::Language;
 use orrery_types::columns::{Batch, datum_at};
 use orrery_types::datum::Datum;
@@ -104,15 +105,19 @@ impl Call<'_> {
         for id in using {
             let (value, ty) = self.evaluate(*id, SqlType::Unknown.into()).await?;
             values.push(value);
-            types.push(ty.ty.base_of_value());
+            types.push(LogicalType { fields: ty.fields, ..ty.ty.base_of_value().into() });
         }
         let parsed = orrery_parse::statements_under(
             &text,
             &self.host.context().governor.with_value_limit(usize::MAX),
         )?;
-        let called = Arc::new(self.called());
+        let called = Arc::new(orrery_parse::Called { parameter_types: types.clone(), ..self.called() });
         let statement = |parsed: Parsed| Statement {
-            param_types: if plpgsql::takes_variables(&parsed.statement) { types.clone() } else { Vec::new() },
+            param_types: if plpgsql::takes_variables(&parsed.statement) {
+                types.iter().map(|parameter| parameter.ty).collect()
+            } else {
+                Vec::new()
+            },
             parsed: Arc::new(Parsed { of: Some(called.clone()), param_count: 0, ..parsed }),
             prepared: None,
         };

@@ -165,7 +165,7 @@ pub enum Logical {
         columns: Vec<ColumnId>,
         working: usize,
     },
-    /// The rows that the last step of a recursion gave.
+    /// Rows that are at hand under a number: those of the last step of a recursion, or of a shared WITH query.
     Working { working: usize, columns: Vec<ColumnId> },
     /// Sorts.
     Sort { input: Box<Logical>, keys: Vec<LogicalKey> },

@@ -333,7 +333,7 @@ pub enum Op {
     },
     /// See [`crate::logical::Logical::With`].
     With { shared: Box<PlanNode>, body: Box<PlanNode>, working: usize },
-    /// The rows that came last in a recursion.
+    /// See [`crate::logical::Logical::Working`].
     Working {
         working: usize,
         /// Which of its columns.

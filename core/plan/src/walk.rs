@@ -25,7 +25,7 @@ macro_rules! parts {
                 Logical::Join { left, right, .. } | Logical::Apply { left, right, .. } => vec![left, right],
                 Logical::Append { inputs, .. } => inputs.$iter().map(|it| &$($mut)? it.0).collect(),
                 Logical::Recursive { anchor, step, .. } => vec![&$($mut)? anchor.0, &$($mut)? step.0],
-            Logical::With { shared, body, .. } => vec![&$($mut)? shared.0, &$($mut)? body.0],
+                Logical::With { shared, body, .. } => vec![&$($mut)? shared.0, &$($mut)? body.0],
             }
         }
 
@@ -36,7 +36,7 @@ macro_rules! parts {
                 | Logical::Sort { .. }
                 | Logical::Distinct { .. }
                 | Logical::Recursive { .. }
-            | Logical::With { .. }
+                | Logical::With { .. }
                 | Logical::Working { .. }
                 | Logical::VirtualScan { .. }
                 | Logical::Append { .. } => Vec::new(),

@@ -67,7 +67,7 @@ pub(crate) async fn clean(db: &DatabaseState, cx: &Cx, catalog: &Catalog, oid: i
     let found = catalog.tables.values().find_map(|table| {
         let place = table
             .searchable_indexes()
-            .find(|it| orrery_sql::system::oids::of(table.indexes[*it].tree.0) == oid)?;
+            .find(|place| orrery_sql::system::oids::of(table.indexes[*place].id()) == oid)?;
         Some((table, &table.indexes[place]))
     });
     let (table, index) = found.ok_or_else(|| {

@@ -327,6 +327,11 @@ impl<'a> Binder<'a> {
             return Ok(expr);
         }
         let foldable = match &expr {
+            Expr::Call { function, args, .. }
+                if std::ptr::eq(*function, &orrery_expr::functions::records::ROW) =>
+            {
+                args.iter().all(|field| self.row_value_tells(field.ty()))
+            }
             Expr::Call { function, .. } => function.volatility == Volatility::Immutable,
             Expr::Cast { input, ty, .. } => is_stable_cast(input.ty(), *ty),
             _ => false,

@@ -189,7 +189,7 @@ impl<'c> Edit<'c> {
             Objects::Text(kind, name) => vec![self.context().binder().names().text_object(*kind, name)?.id],
             Objects::Functions(names) => names
                 .iter()
-                .map(|it| Ok(self.context().binder().names().function_to_alter(it)?.id))
+                .map(|name| Ok(self.context().binder().names().function_to_alter(name)?.id))
                 .collect::<Result<_>>()?,
             Objects::InSchemas { kind, procedure, schemas } => {
                 let schemas =

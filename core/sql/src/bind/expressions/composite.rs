@@ -207,16 +207,16 @@ impl Binder<'_> {
         let ty = SqlType::Text.array().ok_or_else(|| Error::internal("text has an array type"))?;
         let value = Datum::Array(ArrayValue::of(SqlType::Text, names).into());
         let mut args = vec![Expr::Literal { value, ty }];
-        // A value does not say which enum or kind of object its fields are of: where one is among them, the call stays.
-        let is_plain = !values.iter().any(|it| {
-            is_enum(it.ty())
-                || self.catalog.names_objects(it.ty())
-                || matches!(it.ty().element().unwrap_or(it.ty()), SqlType::TextBacked(_))
-                || matches!(it, Expr::Call { .. })
-        });
         args.extend(values);
         let row = Expr::Call { function: &records::ROW, args, ty: SqlType::Record(id), position: at };
-        if is_plain { self.fold(row) } else { Ok(row) }
+        self.fold(row)
+    }
+
+    /// Whether a row value says this type of a field. It does not say which enum or kind of object that is.
+    pub(in crate::bind) fn row_value_tells(&self, ty: SqlType) -> bool {
+        !(is_enum(ty)
+            || self.catalog.names_objects(ty)
+            || matches!(ty.element().unwrap_or(ty), SqlType::TextBacked(_)))
     }
 
     fn own_row(&mut self, scope: &Scope, name: &Name) -> Result<Expr> {

@@ -235,7 +235,7 @@ impl ExprBinder<'_, '_> {
         let mut begin = location(first);
         for (place, (op, lookup, right, at)) in links.into_iter().rev().enumerate() {
             let Typed { expr: mut other, domain: other_domain } = self.typed(right)?;
-            let operands = [(value.ty(), domain), (other.ty(), other_domain)];
+
             if place == 0 && matches!(other.ty(), SqlType::Reg(Reg::Type | Reg::Oid)) {
                 value = self.binder.type_as_number(first, value)?;
             } else if matches!(value.ty(), SqlType::Reg(Reg::Type | Reg::Oid)) {
@@ -254,11 +254,11 @@ impl ExprBinder<'_, '_> {
                 }
                 _ => self.binder.written_operator(op, lookup, sides, at)?,
             };
-            domain = if op == "||" && value.ty().element().is_some() {
-                super::logical_types::concatenated_domain(self.binder.catalog, operands)
-            } else {
-                None
-            };
+            domain = domain.filter(|&id| {
+                op == "||"
+                    && other_domain == Some(id)
+                    && self.binder.catalog.is_array_of_domain(value.ty(), id)
+            });
             // In a numbered tree an operator stands before its operands.
             begin = begin.min(at);
             self.binder.record_type(at, || value.ty());

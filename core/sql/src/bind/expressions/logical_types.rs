@@ -52,16 +52,13 @@ impl Arguments {
         })?;
         let is_polymorphic =
             |parameter: &SqlType| matches!(*parameter, SqlType::Unknown | SqlType::ANY_ARRAY);
-        // A literal without a type takes that of the others.
+        // A literal is not checked against the domain, so beside one the array has none.
         let domains = self
             .domains
             .iter()
-            .zip(&self.values)
             .zip(overload.args)
-            .filter(|((_, (value, _)), parameter)| {
-                is_polymorphic(parameter) && value.ty() != SqlType::Unknown
-            })
-            .map(|((domain, _), _)| *domain);
+            .filter(|(_, parameter)| is_polymorphic(parameter))
+            .map(|(domain, _)| *domain);
         element_domain(catalog, SqlType::ANY_ARRAY, common_domain(domains))
     }
 }
@@ -69,12 +66,6 @@ impl Arguments {
 /// `domain`, if `ty` is an array of it. A domain over an array passes neither into arrays nor to its elements.
 pub(crate) fn element_domain(catalog: &Catalog, ty: SqlType, domain: Option<u32>) -> Option<u32> {
     domain.filter(|&id| catalog.is_array_of_domain(ty, id))
-}
-
-/// The domain of the elements, should `||` make an array of these operands.
-pub(crate) fn concatenated_domain(catalog: &Catalog, operands: [(SqlType, Option<u32>); 2]) -> Option<u32> {
-    let typed = operands.into_iter().filter(|(ty, _)| *ty != SqlType::Unknown);
-    element_domain(catalog, SqlType::ANY_ARRAY, common_domain(typed.map(|(_, domain)| domain)))
 }
 
 /// A built-in aggregate of one argument that gives an array has gathered or chosen that argument's values.

@@ -214,7 +214,7 @@ impl Grouping {
 
     /// Whether the column is of a table whose whole primary key is grouped, or holds rows of nothing but such columns.
     fn depends_on_key(&self, binder: &Binder<'_>, id: ColumnId) -> bool {
-        match binder.shared.row_parts.iter().find(|it| it.0 == id) {
+        match binder.shared.row_parts.iter().find(|(row, _)| *row == id) {
             Some((_, parts)) => parts.iter().all(|part| self.is_keyed(binder, *part)),
             None => self.is_keyed(binder, id),
         }

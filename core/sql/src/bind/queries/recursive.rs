@@ -9,6 +9,7 @@ use orrery_parse::ast::{self, Name, SetExpr, SetKind};
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_types::CastContext;
 use orrery_types::LogicalType;
+use orrery_types::RowFields;
 
 fn refuse(message: String, at: u32) -> Error {
     Error::new(SqlState::INVALID_RECURSION, message).at(at)
@@ -104,14 +105,7 @@ impl Binder<'_> {
         for (field, name) in fields.iter_mut().zip(&definition.columns) {
             field.name.clone_from(&name.text);
         }
-        // The rows of later steps need not have the domains or the anonymous rows of the first.
-        let types = self
-            .column_types(&anchor.output)
-            .into_iter()
-            .map(|ty| LogicalType { domain: None, fields: orrery_types::RowFields::Unknown, ..ty })
-            .collect();
-        self.shared.with.recursions.last_mut().expect("it was just pushed").fields = Some((fields, types));
-        let mut step = self.set_operand(right)?;
+        let mut step = self.step_after(&anchor, fields, right)?;
         if self.shared.with.recursions.last().is_none_or(|it| it.used_at.is_none()) {
             return Ok(None);
         }
@@ -135,6 +129,34 @@ impl Binder<'_> {
         }
         self.cast_output(&mut step, &types, CastContext::Implicit, at)?;
         Ok(Some((anchor, step)))
+    }
+
+    /// Binds the recursive term. It first assumes that the anonymous rows of all steps have the fields of the first.
+    fn step_after(
+        &mut self,
+        anchor: &Query,
+        fields: Vec<orrery_plan::Field>,
+        term: &SetExpr,
+    ) -> Result<Query> {
+        // The rows of later steps need not be of the domains of the first.
+        let mut types = Vec::from_iter(
+            self.column_types(&anchor.output).into_iter().map(|ty| LogicalType { domain: None, ..ty }),
+        );
+        loop {
+            let subquery_count = self.shared.statement.subqueries.len();
+            let parameters = self.shared.parameters.saved_parameters();
+            let recursion = self.shared.with.recursions.last_mut().expect("it was just pushed");
+            recursion.fields = Some((fields.clone(), types.clone()));
+            recursion.used_at = None;
+            let step = self.set_operand(term)?;
+            let mut pairs = types.iter().zip(self.column_types(&step.output));
+            if pairs.all(|(assumed, given)| given.fields.merged(assumed.fields.clone()) == assumed.fields) {
+                return Ok(step);
+            }
+            types.iter_mut().for_each(|ty| ty.fields = RowFields::Unknown);
+            self.shared.statement.subqueries.truncate(subquery_count);
+            self.shared.parameters.restore_parameters(parameters);
+        }
     }
 
     fn union_of(&mut self, anchor: Query, step: Query, working: usize, distinct: bool) -> Query {
