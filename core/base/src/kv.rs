@@ -467,9 +467,8 @@ pub trait Transaction: Send + Sync {
         Ok(false)
     }
 
-    /// Whether it has an `Exclusive` lock on the table or a stronger one, or would escalate to one while it locks so many rows.
-    fn would_lock_table(&self, table: TreeId, row_count: u64) -> bool {
-        let _ = (table, row_count);
+    /// Whether it has an `Exclusive` lock on the table, or a stronger one.
+    fn excludes_writers_of(&self, _table: TreeId) -> bool {
         false
     }
 
@@ -483,9 +482,8 @@ pub trait Transaction: Send + Sync {
     /// Drops the whole tree at commit. The caller holds an `AccessExclusive` lock on its table.
     fn drop_tree(&self, tree: TreeId) -> Result<()>;
 
-    /// Whether the write set should leave memory ([`Transaction::spill_writes`]), or row locks should become one table lock
-    /// ([`Transaction::escalate_locks`]).
-    fn needs_spill_or_escalation(&self) -> bool {
+    /// Whether the write set or the row locks should leave memory ([`Transaction::spill_writes`]).
+    fn needs_spill(&self) -> bool {
         false
     }
 
@@ -500,14 +498,7 @@ pub trait Transaction: Send + Sync {
         false
     }
 
-    /// If the transaction has very many row locks and an `Exclusive` lock on this table can be had at once, takes that: from then on, until
-    /// it is rolled back to before, row locks in these trees, which are the table's, are as good as held. Whoever locks rows of the table holds a table lock that this one keeps out.
-    fn escalate_locks(&self, table: TreeId, trees: &[TreeId]) -> Result<()> {
-        let _ = (table, trees);
-        Ok(())
-    }
-
-    /// Writes the write set out if it has grown large. To be called now and then by whoever writes much, between writes. Errors:
+    /// Writes the write set and the row locks out if they have grown large. To be called now and then by whoever writes much, between writes. Errors:
     /// 53100, the disk's; the writes stay where they are, and more may follow until the budget is used up.
     fn spill_writes<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         let _ = cx;
@@ -523,7 +514,7 @@ pub trait Transaction: Send + Sync {
     /// Undoes the writes made since, and keeps the locks: before a statement starts again.
     fn undo_writes_to(&self, savepoint: Savepoint);
 
-    /// Takes a row lock without waiting; `false` when that would take a wait. A key is locked whether it exists or not.
+    /// Takes a row lock without waiting; `false` when that would take a wait, or a read from the disk. A key is locked whether it exists or not.
     fn try_lock(&self, tree: TreeId, key: &[u8], mode: RowLock) -> Result<bool>;
 
     /// Takes a row lock. `Ok(false)` only under [`Wait::Skip`]. The lock is kept until the transaction ends or is rolled

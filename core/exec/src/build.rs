@@ -59,7 +59,7 @@ pub async fn build_index(
     while more {
         let mut run = CopiedRows::default();
         more = scan.next_batch(cx, &mut run).await?;
-        context.spill_writes(cx, table).await?;
+        context.spill_writes(cx).await?;
         let mut decoded = run.0.iter().map(|it| rows.decode(&layout, &it.1)).collect::<Result<Vec<_>>>()?;
         computed.fill(&mut decoded, &context.governor)?;
         for ((key, value), row) in run.0.into_iter().zip(decoded) {

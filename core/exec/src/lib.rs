@@ -82,10 +82,9 @@ pub use memory::MemoryQuota;
 pub use metrics::{NodeMetrics, RunMetrics};
 use orrery_base::kv::Transaction;
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Error, Result, TreeId};
+use orrery_base::{Cx, Error, Result};
 pub use orrery_expr::eval::subquery::{SubqueryResult, SubqueryResults};
 use orrery_expr::functions::{EvalContext, SequencePool, SessionSequences};
-use orrery_types::catalog::Table;
 pub use orrery_types::columns::Batch;
 use orrery_types::datum::Datum;
 pub use params::{cast_param_columns, cast_params, check_exact, constant_in, values_in};
@@ -131,16 +130,9 @@ pub struct ExecContext {
 }
 
 impl ExecContext {
-    /// To be called now and then by whoever writes much to a table: lets the transaction's writes leave memory, and makes very many row locks
-    /// one of the table, if nobody minds (I7). Errors: 53100, the disk's. Suspends.
-    pub async fn spill_writes(&self, cx: &Cx, table: &Table) -> Result<()> {
-        if !self.txn.needs_spill_or_escalation() {
-            return Ok(());
-        }
-        let trees: Vec<TreeId> =
-            std::iter::once(table.tree).chain(table.indexes.iter().map(|index| index.tree)).collect();
-        self.txn.escalate_locks(table.id, &trees)?;
-        self.txn.spill_writes(cx).await
+    /// To be called now and then by whoever writes or locks many rows: lets those leave memory (I7). Errors: 53100, the disk's. Suspends.
+    pub async fn spill_writes(&self, cx: &Cx) -> Result<()> {
+        if self.txn.needs_spill() { self.txn.spill_writes(cx).await } else { Ok(()) }
     }
 
     /// Counts what the operators do. Clones made afterwards count into the same place.

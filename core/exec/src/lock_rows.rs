@@ -58,6 +58,7 @@ impl LockRows {
             let columns = batch.columns.iter().map(|column| column.slice(row, 1)).collect();
             self.batch = Some((batch, row + 1));
             cx.charge(256).await?;
+            self.place.shared.context.spill_writes(cx).await?;
             if let Some(mut locked) = self.row(cx, Batch { columns, row_count: 1 }).await? {
                 locked.columns.truncate(self.width);
                 return Ok(Some(locked));

@@ -310,6 +310,6 @@ impl Partial {
         }
         let done = self.rest.len() - left.len();
         self.rest.drain(..done);
-        if self.txn.needs_spill_or_escalation() { self.txn.spill_writes(cx).await } else { Ok(()) }
+        if self.txn.needs_spill() { self.txn.spill_writes(cx).await } else { Ok(()) }
     }
 }

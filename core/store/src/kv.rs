@@ -161,7 +161,7 @@ impl<K: Key, V: Value> Map<K, V> {
         self.lock_newest(cx, txn, &key, &mut |_| {}).await?;
         let mut bytes = Vec::new();
         value.encode(&mut bytes);
-        if txn.needs_spill_or_escalation() {
+        if txn.needs_spill() {
             txn.spill_writes(cx).await?;
         }
         txn.put(self.tree, &key, &bytes)?;
@@ -173,7 +173,7 @@ impl<K: Key, V: Value> Map<K, V> {
         let key = encoded(key);
         let existed = self.lock_newest(cx, txn, &key, &mut |_| {}).await?;
         if existed {
-            if txn.needs_spill_or_escalation() {
+            if txn.needs_spill() {
                 txn.spill_writes(cx).await?;
             }
             txn.delete(self.tree, &key)?;

@@ -25,6 +25,7 @@ pub const QUICK: &[InjectedBug] = &[
     InjectedBug::MissTombstoneInMerge,
     InjectedBug::ForgetCommittedReads,
     InjectedBug::FreePageEarly,
+    InjectedBug::CompactionForgetsLocks,
     InjectedBug::CheckpointWithoutLogSync,
     InjectedBug::SuperblockBeforePages,
     InjectedBug::SkipDeadlockCheck,

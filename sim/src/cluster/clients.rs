@@ -189,7 +189,7 @@ impl Client {
                 0 => txn.delete(tree, &key)?,
                 _ => txn.put(tree, &key, &vec![count as u8; self.rng.below(len_max) as usize])?,
             }
-            if txn.needs_spill_or_escalation() {
+            if txn.needs_spill() {
                 txn.spill_writes(&self.cx).await?;
             }
         }

@@ -418,9 +418,7 @@ impl Client {
         }
         let Some(puts) = decide(value.is_some()) else { return Ok(()) };
         let spill_per_mille = mix.spill_per_mille;
-        if self.txn.needs_spill_or_escalation()
-            && (spill_per_mille >= 1000 || self.rng.chance(spill_per_mille, 1000))
-        {
+        if self.txn.needs_spill() && (spill_per_mille >= 1000 || self.rng.chance(spill_per_mille, 1000)) {
             self.txn.spill_writes(&self.cx).await?;
         }
         self.write_count += 1;

@@ -25,6 +25,7 @@ mod index_methods;
 mod input;
 mod jobs;
 mod join_order;
+mod large_transactions;
 mod loads;
 mod locks;
 mod mixed;

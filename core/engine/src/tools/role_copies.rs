@@ -9,6 +9,7 @@ use crate::state::transaction;
 use crate::statement::bind;
 use crate::statement::run::Running;
 use orrery_base::SqlState;
+use orrery_base::kv::Wait;
 use orrery_base::kv::{self, Isolation, ReadMode, RowLock, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{Cx, Result};
@@ -81,7 +82,7 @@ async fn copy(db: &Arc<DatabaseState>, cx: &Cx, first_mark: Option<Vec<u8>>) -> 
     }
     let session = SessionHandle::new(db.clone(), INTERNAL_SESSION_ID);
     let (mut state, mut scope, catalog) = bind::read_catalog(&session, cx).await?;
-    if !scope.txn.try_lock(STATE, STATE_KEY, RowLock::Update)? {
+    if !scope.txn.lock(cx, STATE, STATE_KEY, RowLock::Update, Wait::Skip).await? {
         return Ok(false);
     }
     if let Some(mark) = first_mark {

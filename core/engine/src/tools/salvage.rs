@@ -114,7 +114,7 @@ impl Database {
                     SalvagedChange::DropTree(tree) => txn.drop_tree(*tree)?,
                     SalvagedChange::DeleteRange(range) => txn.delete_range(range.clone())?,
                 }
-                if txn.needs_spill_or_escalation() {
+                if txn.needs_spill() {
                     txn.spill_writes(&cx).await?;
                 }
             }

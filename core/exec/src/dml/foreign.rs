@@ -478,6 +478,7 @@ pub(super) async fn must_be_one(
     for (column, value) in index.columns.iter().zip(values) {
         encode::push_key(&mut key, value, table.columns[column.ordinal].ty, column.descending)?;
     }
+    context.spill_writes(cx).await?;
     if !context.txn.try_lock(index.tree, &key, RowLock::Update)? {
         context.txn.lock(cx, index.tree, &key, RowLock::Update, Wait::Block).await?;
     }
@@ -504,6 +505,7 @@ async fn find(
     lock: Option<RowLock>,
 ) -> Result<bool> {
     let (tree, key) = place_of_key(table, columns, values)?;
+    context.spill_writes(cx).await?;
     if let Some(lock) = lock
         && !context.txn.try_lock(tree, &key, lock)?
     {

@@ -119,7 +119,7 @@ pub(super) async fn insert_batch(
     writer: &mut RowWriter<'_>,
     mut upsert: Option<&mut Upsert<'_>>,
 ) -> Result<Inserted> {
-    target.context.spill_writes(cx, target.table).await?;
+    target.context.spill_writes(cx).await?;
     if let Some(spill) = target.context.txn.spill_appended_rows(cx) {
         spill.await?;
     }
@@ -153,6 +153,8 @@ pub(super) async fn insert_batch(
         }
         let row_id = ids.is_some();
         if let Some(upsert) = &mut upsert {
+            // The rows that it updates may be far longer than those of the batch.
+            target.context.spill_writes(cx).await?;
             let proposed = (key.as_slice(), row, row_id);
             let outcome = upsert.put(cx, target, proposed, writer, &mut scratch).await?;
             let is_new = matches!(outcome, Outcome::New(_));

@@ -156,13 +156,12 @@ impl RangeDeleter<'_> {
         Ok(txn.try_delete_ranges(table.id, &ranges)?.then_some((row_count, ranges.len())))
     }
 
-    /// A transaction block keeps the table lock for as long as its client likes. So it takes none that row locks would not have become.
+    /// A transaction block keeps the table lock for as long as its client likes. So it takes one only for very many rows.
     fn is_worthwhile(&self, table: &Table, row_count: u64) -> bool {
         let context = &self.runtime.context;
         let is_in_block = context.deferred.is_some();
         self.is_eager && row_count > 0
-            || row_count >= ROW_COUNT_MIN
-                && (!is_in_block || context.txn.would_lock_table(table.id, row_count))
+            || row_count >= ROW_COUNT_MIN && (!is_in_block || context.txn.excludes_writers_of(table.id))
     }
 
     /// Whether nothing needs to see each deleted row.

@@ -48,6 +48,7 @@ impl<'a> Referrers<'a> {
             let Some(key) = self.keys.get(self.visited_count) else { return Ok(None) };
             self.visited_count += 1;
             cx.charge(256).await?;
+            target.context.spill_writes(cx).await?;
             target.lock(cx, table.tree, key, lock).await?;
             // A row that got another key during the wait still refers to these values, and only a new search finds it.
             let Newest::Row(bytes, is_newer) = target.newest(cx, table.tree, key, ReadMode::Current).await?

@@ -303,7 +303,7 @@ impl<'a> Tables<'a> {
                 target.expected_lock(cx, writer.runtime, assignments, &self.inputs(batch)).await?
             }
         };
-        self.context.spill_writes(cx, target.table).await?;
+        self.context.spill_writes(cx).await?;
         // A member may have columns that the source does not give.
         let decoded = match self.members {
             None => super::rows_of(&batch.columns[..self.key_column()], &target.types, batch.row_count)?,

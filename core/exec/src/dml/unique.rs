@@ -63,7 +63,7 @@ impl Target<'_> {
         match &entry.locked_row {
             Some(row_key) => {
                 // Such an entry may take many writes, or many locks.
-                self.context.spill_writes(cx, self.table).await?;
+                self.context.spill_writes(cx).await?;
                 self.lock(cx, entry.tree, row_key, RowLock::Update).await
             }
             None if entry.is_unique => self.lock(cx, entry.tree, &entry.key, RowLock::Update).await,

@@ -57,9 +57,8 @@ impl Transaction for Overlay {
         log_change(write: &mut dyn FnMut(&mut Vec<u8>)) -> Result<()>;
         is_going_to_write(tree: TreeId, key: &[u8]) -> Result<()>;
         drop_tree(tree: TreeId) -> Result<()>;
-        needs_spill_or_escalation() -> bool;
+        needs_spill() -> bool;
         has_many_locks() -> bool;
-        escalate_locks(table: TreeId, trees: &[TreeId]) -> Result<()>;
         spill_writes<'a>(cx: &'a Cx) -> BoxFuture<'a, Result<()>>;
         savepoint() -> Savepoint;
         rollback_to(savepoint: Savepoint);

@@ -181,7 +181,7 @@ impl<'a> IndexAccess<'a> {
 
     /// Lets a large write set leave memory.
     pub async fn spill(self) -> Result<()> {
-        if !self.txn.needs_spill_or_escalation() {
+        if !self.txn.needs_spill() {
             return Ok(());
         }
         self.txn.spill_writes(self.cx).await

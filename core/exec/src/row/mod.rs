@@ -110,7 +110,7 @@ impl RowPlan {
             return RowOutcome::Fallback;
         }
         // Only the batch executor can wait for a write set to spill.
-        if self.takes_locks && context.txn.needs_spill_or_escalation() {
+        if self.takes_locks && context.txn.needs_spill() {
             return RowOutcome::Fallback;
         }
         let start = self.takes_locks.then(|| context.txn.savepoint());

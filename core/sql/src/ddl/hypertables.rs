@@ -342,7 +342,7 @@ impl Change {
         let (layout, types, mut bytes) = (encode::layout(old), encode::types(old), Vec::new());
         let (mut source, mut chunks) = (Rows::open(cx, ctx, old).await?, own::Chunks::default());
         while let Some((keys, rows)) = source.next(cx).await? {
-            ctx.spill_writes(cx, old).await?;
+            ctx.spill_writes(cx).await?;
             for (key, row) in keys.iter().zip(&rows) {
                 let time = time_of(&row[time]).ok_or_else(|| Error::internal("a row without a time"))?;
                 let tree = match chunks.at(time) {

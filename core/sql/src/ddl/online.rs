@@ -215,8 +215,8 @@ pub async fn is_unfinished(cx: &Cx, txn: &dyn Transaction, tree: TreeId) -> Resu
 pub async fn drop_abandoned(cx: &Cx, txn: &dyn Transaction) -> Result<()> {
     for (key, _) in kv::rows_of(cx, txn, STATE, KeyRange::prefix(&[UNFINISHED]), ReadMode::Current).await? {
         let Ok(tree) = key[1..].try_into().map(u32::from_be_bytes).map(TreeId) else { continue };
-        if txn.try_lock(tree, &[], RowLock::Update)?
-            && txn.try_lock(STATE, &key, RowLock::Update)?
+        if txn.lock(cx, tree, &[], RowLock::Update, Wait::Skip).await?
+            && txn.lock(cx, STATE, &key, RowLock::Update, Wait::Skip).await?
             && is_unfinished(cx, txn, tree).await?
         {
             txn.drop_tree(tree)?;

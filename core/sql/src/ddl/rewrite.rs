@@ -99,7 +99,7 @@ pub(super) async fn rewrite(
         for (fill, &ty) in fills.iter_mut().zip(&types) {
             fill_column(cx, &runtime, fill, ty, (&rows, &input), &mut made).await?;
         }
-        context.spill_writes(cx, new).await?;
+        context.spill_writes(cx).await?;
         for (old_key, row) in keys.iter().zip(&made) {
             row_count += 1;
             cx.charge(256).await?;

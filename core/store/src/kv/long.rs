@@ -133,7 +133,7 @@ impl LongMap {
 
     async fn drop_parts(&self, cx: &Cx, txn: &Txn, key: &[u8], parts: std::ops::Range<u32>) -> Result<()> {
         for number in parts {
-            if txn.needs_spill_or_escalation() {
+            if txn.needs_spill() {
                 txn.spill_writes(cx).await?;
             }
             txn.delete(self.parts, &part_key(key, number))?;
@@ -204,7 +204,7 @@ impl LongWriter {
             (1..=self.map.part_bytes).contains(&self.buffer.len()),
             "a part is neither empty nor too long"
         );
-        if self.txn.needs_spill_or_escalation() {
+        if self.txn.needs_spill() {
             self.txn.spill_writes(cx).await?;
         }
         self.txn.put(self.map.parts, &part_key(&self.key, self.part_count), &self.buffer)?;
@@ -223,7 +223,7 @@ impl LongWriter {
             let stub = Stub { byte_count: self.byte_count, part_bytes, key: self.key.clone() };
             self.txn.put(self.map.values, &self.key, &stub.encode())?;
         } else {
-            if self.txn.needs_spill_or_escalation() {
+            if self.txn.needs_spill() {
                 self.txn.spill_writes(cx).await?;
             }
             self.txn.put(self.map.values, &self.key, &self.buffer)?;

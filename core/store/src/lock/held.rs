@@ -1,11 +1,12 @@
 //! The locks of one transaction in the order of acquisition, each with the write sequence number at that
 //! time. ROLLBACK TO releases a suffix of them, and the end of the transaction releases all.
 
+use super::compacted::CompactedLocks;
 use super::moves::OwnMoves;
 use super::private::{HeldRow, PrivateRows};
 use super::session::{HeldAdvisory, SessionLocks};
 use super::{LockId, LockTable, Modes, SHARD_COUNT};
-use crate::sync::Arc;
+use crate::sync::{Arc, lock};
 use orrery_base::kv::{AdvisoryKey, AdvisoryMode};
 use orrery_base::{TreeId, TxnId, buggify};
 
@@ -28,9 +29,7 @@ pub struct HeldLocks {
     private: Option<Arc<PrivateRows>>,
     tables: Vec<HeldTable>,
     advisory: Option<Box<HeldAdvisory>>,
-    /// Lock escalation: the trees whose rows need no locks, and since when, because a table lock keeps all
-    /// others out.
-    covered: Vec<(TreeId, u32)>,
+    compacted: Option<Arc<CompactedLocks>>,
     /// What those who wait for its row locks must learn if it commits.
     pub(crate) moves: Option<Box<OwnMoves>>,
     /// Ends when all locks are released.
@@ -38,19 +37,42 @@ pub struct HeldLocks {
 }
 
 impl HeldLocks {
-    /// Whether row locks of this tree are held already, all of them.
+    pub fn compacted(&self) -> Option<&Arc<CompactedLocks>> {
+        self.compacted.as_ref()
+    }
+
+    /// Replaces the compacted locks by the same in another form, unless they have changed since they were `old`.
+    pub fn replace_compacted(&mut self, table: &LockTable, old: &Arc<CompactedLocks>, new: CompactedLocks) {
+        if let Some(own) = self.compacted.as_mut().filter(|own| Arc::ptr_eq(own, old)) {
+            *own = Arc::new(new);
+            table.publish_compacted(own.owner, Some(own));
+        }
+    }
+
+    /// Whether it is time for [`HeldLocks::compact`] with so many row locks.
     #[inline]
-    pub fn covers(&self, tree: TreeId) -> bool {
-        self.covered.iter().any(|(covered, _)| *covered == tree)
+    pub fn needs_compaction(&self, table: &LockTable, row_count: usize) -> bool {
+        table.is_compaction_due(row_count)
+            || row_count > 0 && buggify!(table.hooks, "lock: few rows are compacted")
     }
 
-    /// The table lock just taken covers these trees.
-    pub fn cover(&mut self, trees: &[TreeId], sequence: u32) {
-        debug_assert!(!self.tables.is_empty(), "a table lock replaces the row locks");
-        self.covered.extend(trees.iter().map(|tree| (*tree, sequence)));
+    /// Takes the row locks out of the shared table, and goes on holding them.
+    #[cold]
+    pub fn compact(&mut self, table: &LockTable, txn: TxnId) {
+        let mut rows = self.private.as_ref().map(|private| private.to_vec()).unwrap_or_default();
+        rows.extend(&self.rows);
+        self.compacted = Some(table.compact(txn, self.compacted.as_deref(), &rows));
+        if let Some(private) = self.private.take() {
+            self.rows.splice(..0, table.end_private(&private));
+        }
+        // A lock with a queue stays as well, or each of its waiters would be woken in vain.
+        let awaited = lock(&table.contended).awaited();
+        for row in self.rows.extract_if(.., |row| !awaited.contains(&LockId::Row(row.hash))) {
+            table.reduce(LockId::Row(row.hash), txn, 0);
+        }
     }
 
-    /// How many row locks there are, about.
+    /// About how many row locks there are that are not compacted.
     pub fn row_count(&self) -> usize {
         self.rows.len() + self.private.as_ref().map_or(0, |private| private.len())
     }
@@ -83,6 +105,7 @@ impl HeldLocks {
                 self.tables.push(HeldTable { table, sequence, before, modes: before | (1 << mode) });
             }
             LockId::Advisory(_) => debug_assert!(false, "a session holds it: see record_advisory"),
+            LockId::Gate(_) => debug_assert!(false, "nobody keeps another's gate"),
         }
     }
 
@@ -104,6 +127,7 @@ impl HeldLocks {
 
     /// Gives back what was taken at `sequence` or later.
     pub fn rollback_to(&mut self, sequence: u32, table: &LockTable, txn: TxnId) {
+        self.compacted = self.compacted.take().and_then(|old| table.release_compacted(old, sequence));
         while let Some(row) = self.rows.pop_if(|it| it.sequence >= sequence) {
             table.reduce(LockId::Row(row.hash), txn, row.before);
         }
@@ -113,13 +137,13 @@ impl HeldLocks {
         while let Some(held) = self.tables.pop_if(|it| it.sequence >= sequence) {
             table.reduce(LockId::Table(held.table), txn, held.before);
         }
-        self.covered.retain(|(_, since)| *since < sequence);
+
         if let Some(advisory) = &mut self.advisory {
             advisory.release_from(sequence);
         }
     }
 
-    /// Its row and table locks, with their modes.
+    /// Its table locks and the row locks that are not compacted, with their modes.
     pub fn all(&self) -> Vec<(LockId, u8)> {
         let tables = self
             .tables
@@ -138,13 +162,16 @@ impl HeldLocks {
 
     /// Releases all.
     pub fn release_all(&mut self, table: &LockTable, txn: TxnId) {
+        if let Some(compacted) = self.compacted.take() {
+            table.release_compacted(compacted, 0);
+        }
         for row in self.rows.drain(..) {
             table.reduce(LockId::Row(row.hash), txn, 0);
         }
         if let Some(private) = self.private.take() {
-            table.release_private(&private);
+            table.end_private(&private).iter().for_each(|row| table.reduce(LockId::Row(row.hash), txn, 0));
         }
-        self.covered.clear();
+
         self.moves = None;
         self.transition = None;
         for held in self.tables.drain(..) {

@@ -4,10 +4,11 @@
 //! The lock table knows a row only by its hash. It learns the table and key when a transaction waits for the
 //! row.
 
+use super::compacted::GATE_WAITER;
 use super::queue::Fat;
 use super::{FAT, LockId, LockTable, Modes, SHARD_COUNT, Thin};
 use crate::sync::lock;
-use orrery_base::kv::AdvisoryKey;
+use orrery_base::kv::{AdvisoryKey, RowLock};
 use orrery_base::time::Micros;
 use orrery_base::{TreeId, TxnId};
 
@@ -64,6 +65,10 @@ fn named(id: LockId, mode: u8) -> LockMode {
         LockId::Table(table) => LockMode::Table(table, mode),
         LockId::Row(hash) => LockMode::Row(hash, mode),
         LockId::Advisory(key) => LockMode::Advisory(key, mode),
+        // A gate stands for rows, in two modes that conflict as its own do.
+        LockId::Gate(number) => {
+            LockMode::Row(number, if mode == GATE_WAITER { RowLock::KeyShare } else { RowLock::Update } as u8)
+        }
     }
 }
 
@@ -117,6 +122,9 @@ impl LockTable {
     /// Bytes that row locks take, and may take, about.
     pub fn memory(&self) -> (u64, u64) {
         let bytes = |count: usize| (count * 24) as u64;
-        (bytes(self.row_count()), bytes(self.shard_row_count_max * SHARD_COUNT))
+        (
+            bytes(self.row_count()) + self.compacted_bytes() as u64,
+            bytes(self.shard_row_count_max * SHARD_COUNT),
+        )
     }
 }

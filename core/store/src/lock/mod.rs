@@ -11,18 +11,20 @@
 //! aborts a victim with 40P01: the transaction with the shortest `deadlock_timeout`, or the youngest of
 //! those.
 //!
-//! While a single transaction has row locks it keeps them to itself ([`private`]).
+//! While a single transaction has row locks it keeps them to itself ([`private`]). One that has very many [compacts](compacted) them.
 //!
 //! Advisory locks ([`session`]) belong to sessions, which hold them beyond their transactions; in the wait-for graph a session is
 //! the transaction in which it waits.
 //!
 //! Waiting is by `Waker` alone. Which locks a transaction holds is its own list ([`held`]).
 
+pub mod compacted;
 pub mod held;
 pub mod list;
 pub mod moves;
 mod private;
 mod queue;
+pub mod run;
 pub mod session;
 
 use crate::mem::key_hash;
@@ -47,6 +49,8 @@ pub enum LockId {
     Table(TreeId),
     /// What only its users know the meaning of.
     Advisory(AdvisoryKey),
+    /// What those wait for whom a transaction's compacted locks exclude.
+    Gate(u64),
 }
 
 /// A set of modes, one bit each.
@@ -76,7 +80,7 @@ impl LockId {
         match self {
             LockId::Row(_) => ROW_CONFLICTS[usize::from(mode)],
             LockId::Table(_) => TABLE_CONFLICTS[usize::from(mode)],
-            LockId::Advisory(_) => ADVISORY_CONFLICTS[usize::from(mode)],
+            LockId::Advisory(_) | LockId::Gate(_) => ADVISORY_CONFLICTS[usize::from(mode)],
         }
     }
 
@@ -89,7 +93,7 @@ impl LockId {
         match self {
             LockId::Row(_) => 4,
             LockId::Table(_) => 8,
-            LockId::Advisory(_) => 2,
+            LockId::Advisory(_) | LockId::Gate(_) => 2,
         }
     }
 
@@ -148,6 +152,10 @@ struct Thin {
 
 const FAT: TxnId = TxnId(u64::MAX);
 const SHARD_COUNT: usize = 64;
+/// A compaction cannot suspend, and sorts so many locks in some milliseconds.
+const UNCOMPACTED_ROW_COUNT_MAX: usize = 1 << 17;
+/// Nor can the merging of runs.
+const COMPACTED_BYTES_MAX: usize = 64 << 20;
 
 /// The key is a hash already.
 #[derive(Default)]
@@ -173,6 +181,7 @@ pub struct LockTable {
     shard_row_count_max: usize,
     contended: Mutex<Contended>,
     privacy: Privacy,
+    compactions: compacted::Compactions,
     hooks: Arc<SimHooks>,
 }
 
@@ -186,6 +195,7 @@ impl LockTable {
             shard_row_count_max,
             contended: Mutex::default(),
             privacy: Privacy::default(),
+            compactions: Default::default(),
             hooks,
         }
     }
@@ -199,6 +209,18 @@ impl LockTable {
     #[inline]
     pub fn many_rows(&self) -> usize {
         self.shard_row_count_max * SHARD_COUNT / 4
+    }
+
+    /// With so many row locks a transaction compacts them. While the shared table is half full, all but the smallest do.
+    #[inline]
+    fn is_compaction_due(&self, row_count: usize) -> bool {
+        let many = (self.many_rows() / 4).min(UNCOMPACTED_ROW_COUNT_MAX);
+        row_count >= many / 16 && (row_count >= many || self.privacy.entry_count() >= 2 * self.many_rows())
+    }
+
+    /// A transaction's compacted locks leave memory from this size on, and their filters may take as much.
+    pub fn compacted_bytes_max(&self) -> usize {
+        (self.many_rows() * size_of::<run::LockEntry>()).min(COMPACTED_BYTES_MAX)
     }
 
     /// Takes a lock if that needs no wait. Errors: 53200 when the lock table is full.
@@ -279,7 +301,7 @@ impl LockTable {
         }
         let mut shard = match id {
             LockId::Row(hash) => Some((hash, lock(self.shard(hash)))),
-            LockId::Table(_) | LockId::Advisory(_) => None,
+            LockId::Table(_) | LockId::Advisory(_) | LockId::Gate(_) => None,
         };
         let mut contended = lock(&self.contended);
         if let Some((hash, shard)) = &mut shard {

@@ -55,6 +55,11 @@ impl Drop for Request<'_> {
 }
 
 impl Privacy {
+    /// About how many entries the shared table has.
+    pub(super) fn entry_count(&self) -> usize {
+        self.users.load(Ordering::Relaxed)
+    }
+
     /// An entry was added to the shared table.
     pub(super) fn added(&self) {
         self.users.fetch_add(1, Ordering::SeqCst);
@@ -201,8 +206,8 @@ impl LockTable {
         self.privacy.owner.store(0, Ordering::SeqCst);
     }
 
-    /// Releases all locks of a list.
-    pub(super) fn release_private(&self, list: &Arc<PrivateRows>) {
+    /// Ends a list, and returns those of its locks that are in the shared table.
+    pub(super) fn end_private(&self, list: &Arc<PrivateRows>) -> Vec<HeldRow> {
         let mut slot = lock(&self.privacy.slot);
         let mut rows = lock(&list.0);
         if !rows.is_published {
@@ -214,13 +219,8 @@ impl LockTable {
             rows.rows = Vec::new();
             *slot = None;
             self.privacy.owner.store(0, Ordering::SeqCst);
-            return;
         }
-        drop(slot);
-        let (txn, rows) = (rows.txn, std::mem::take(&mut rows.rows));
-        for row in rows {
-            self.reduce(LockId::Row(row.hash), txn, 0);
-        }
+        std::mem::take(&mut rows.rows)
     }
 }
 

@@ -228,6 +228,11 @@ impl Contended {
         );
     }
 
+    /// The locks that somebody waits for.
+    pub(super) fn awaited(&self) -> BTreeSet<LockId> {
+        self.waiting.values().flatten().map(|(id, _)| *id).collect()
+    }
+
     /// How many transactions wait.
     pub(super) fn waiting_count(&self) -> usize {
         self.waiting.len()

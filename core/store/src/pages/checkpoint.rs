@@ -7,7 +7,7 @@
 //!   clean one, which needs no log, goes by the same sync into the second copy of the newest generation too, if the first is
 //!   known whole: so a database is closed with one sync less, and three copies of four are of its end.
 //! - CKPT3: what the new version no longer reaches is handed out again when the older generation is past it too, and no
-//!   live [`TreeVersion`] is older (I4).
+//!   live [`TreeVersion`] reaches it (I4).
 
 use super::free_space::{CHUNK_UNIT_COUNT, Extent};
 use super::history::{self, HISTORY_LIST, History, HistoryPlan, Replaced};
@@ -596,16 +596,7 @@ async fn write_superblock(
 
 fn publish(store: &PageStore, cx: &Cx, durable: Durable, writer: PageWriter<'_>) {
     let written = writer.bytes_written / store.unit_bytes as u64;
-    let freed = writer.settle();
-    let mut state = lock(&store.state);
-    let busy = state.free.busy().set_count();
-    state.demand.end_checkpoint(busy, written);
     let Durable { superblock, twin, roots, free_space_extents, live, history } = durable;
-    assert!(superblock.sequence > state.current.sequence, "tree versions are published in order");
-    assert_ne!(
-        superblock.generation, state.newest.generation,
-        "a checkpoint spares the newest generation (CKPT2)"
-    );
     let version = Arc::new(TreeVersion {
         sequence: superblock.sequence,
         state: superblock.state.clone(),
@@ -614,6 +605,15 @@ fn publish(store: &PageStore, cx: &Cx, durable: Durable, writer: PageWriter<'_>)
         free_space_extents,
         history,
     });
+    let freed = writer.settle(&version);
+    let mut state = lock(&store.state);
+    let busy = state.free.busy().set_count();
+    state.demand.end_checkpoint(busy, written);
+    assert!(superblock.sequence > state.current.sequence, "tree versions are published in order");
+    assert_ne!(
+        superblock.generation, state.newest.generation,
+        "a checkpoint spares the newest generation (CKPT2)"
+    );
     state.free.publish(superblock.sequence, live, freed);
     state.versions.push(Arc::downgrade(&version));
     state.current = version;
@@ -629,9 +629,13 @@ fn publish(store: &PageStore, cx: &Cx, durable: Durable, writer: PageWriter<'_>)
 pub(super) fn release(store: &PageStore, state: &mut State, cx: &Cx) {
     let State { versions, current, free, newest, older, .. } = state;
     versions.retain(|version| version.strong_count() > 0);
-    let oldest_held =
-        versions.iter().filter_map(|version| version.upgrade()).map(|version| version.sequence).min();
-    let oldest_held = oldest_held.unwrap_or(current.sequence);
+    let mut held = Vec::from_iter(
+        versions.iter().filter_map(|version| version.upgrade()).map(|version| version.sequence),
+    );
+    let oldest_held = held.iter().copied().min().unwrap_or(current.sequence);
+    if injected_bug!(cx.hooks(), OnlyOldestVersionHoldsPages) {
+        held = vec![oldest_held];
+    }
     let older_sequence = match older {
         Some(_) if injected_bug!(cx.hooks(), FreePageEarly) => newest.sequence,
         Some(older) => older.sequence,
@@ -642,7 +646,7 @@ pub(super) fn release(store: &PageStore, state: &mut State, cx: &Cx) {
         probe!(cx.hooks(), "pages: a held version keeps pages from being freed");
     }
     assert!(oldest_held <= current.sequence, "the current version pins its pages (I4)");
-    for extent in free.release(oldest_held.min(older_sequence)) {
+    for extent in free.release(older_sequence, &held) {
         (0..extent.count).for_each(|unit| store.pool.remove(extent.start + unit));
     }
 }

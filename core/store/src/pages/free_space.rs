@@ -12,6 +12,7 @@
 
 use super::superblock::{PLACE_BYTES, PLACES};
 use orrery_base::{Error, Result};
+use std::ops::Range;
 
 /// Units that one chunk of the bitmap covers.
 pub const CHUNK_UNIT_COUNT: u64 = 1 << 19;
@@ -262,12 +263,24 @@ struct Deferred {
     extents: Vec<Extent>,
 }
 
+/// What an earlier tree version reaches. A page's pointer cannot tell, since an adopted leaf has a timestamp for its version.
+#[derive(Clone, Debug)]
+struct EarlierVersion {
+    /// Those of the superblocks that name it.
+    sequences: Range<u64>,
+    reached: Bitmap,
+}
+
 /// The allocator of one data file.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone))]
 pub struct FreeSpace {
     /// Reached by the newest tree version (FREE2).
     live: Bitmap,
+    /// The sequence of that version, or a lower number.
+    live_since: u64,
+    /// Those that are held, or that a superblock names.
+    earlier: Vec<EarlierVersion>,
     /// Not to be handed out (FREE1).
     busy: Bitmap,
     deferred: Vec<Deferred>,
@@ -294,6 +307,13 @@ impl FreeSpace {
         }
         FreeSpace {
             live,
+            live_since: older.map_or(0, |(sequence, _)| sequence),
+            earlier: Vec::from_iter(
+                older.map(|(sequence, older)| EarlierVersion {
+                    sequences: 0..sequence,
+                    reached: older.clone(),
+                }),
+            ),
             busy,
             deferred,
             orphans: Vec::new(),
@@ -443,7 +463,8 @@ impl FreeSpace {
             difference(&live, &self.busy).is_empty(),
             "reachable units are never handed out (FREE1)"
         );
-        self.live = live;
+        let sequences = std::mem::replace(&mut self.live_since, sequence)..sequence;
+        self.earlier.push(EarlierVersion { sequences, reached: std::mem::replace(&mut self.live, live) });
         freed.append(&mut self.orphans);
         self.deferred.push(Deferred { sequence, extents: freed });
     }
@@ -472,12 +493,24 @@ impl FreeSpace {
         Ok(live)
     }
 
-    /// Frees what stopped being reachable with version `sequence_max` or before. Answers it.
-    pub fn release(&mut self, sequence_max: u64) -> Vec<Extent> {
-        let (ready, waiting) =
-            std::mem::take(&mut self.deferred).into_iter().partition(|it| it.sequence <= sequence_max);
-        self.deferred = waiting;
-        let extents: Vec<Extent> = Vec::into_iter(ready).flat_map(|it: Deferred| it.extents).collect();
+    /// Frees what stopped being reachable with version `sequence_max` or before, unless one of the versions `held` reaches it. Answers it.
+    pub fn release(&mut self, sequence_max: u64, held: &[u64]) -> Vec<Extent> {
+        self.earlier.retain(|EarlierVersion { sequences, .. }| {
+            sequences.end > sequence_max || held.iter().any(|sequence| sequences.contains(sequence))
+        });
+        let mut extents = Vec::new();
+        for deferred in self.deferred.iter_mut().take_while(|deferred| deferred.sequence <= sequence_max) {
+            // If any held version reaches such a page, the newest one from before its replacement does.
+            let newest_held = self.earlier.iter().rfind(|version| version.sequences.end <= deferred.sequence);
+            let is_unreached = |extent: &mut Extent| {
+                newest_held.is_none_or(|version| {
+                    !(extent.start..extent.start + extent.count).any(|unit| version.reached.is_set(unit))
+                })
+            };
+            extents.extend(deferred.extents.extract_if(.., is_unreached));
+            deferred.extents.shrink_to_fit();
+        }
+        self.deferred.retain(|deferred| !deferred.extents.is_empty());
         for extent in &extents {
             debug_assert!(
                 extent.count == 0 || !self.live.is_set(extent.start),
@@ -665,9 +698,14 @@ mod tests {
         let freed = vec![Extent { start: 3, count: 2 }];
         let live = free.live_after(&[taken], &freed).unwrap();
         free.publish(7, live, freed.clone());
-        assert!(free.release(6).is_empty());
+        assert!(free.release(6, &[]).is_empty());
         assert!(free.busy().is_set(3) && !free.live.is_set(3));
-        assert_eq!(free.release(7), freed);
+        // A snapshot from before keeps what it reaches, but not what was written and replaced since.
+        let live = free.live_after(&[], &[taken]).unwrap();
+        free.publish(9, live, vec![taken]);
+        assert!(free.release(9, &[5, 8]).is_empty());
+        assert_eq!(free.release(9, &[5, 9]), [taken]);
+        assert_eq!(free.release(9, &[9]), freed);
         assert!(!free.busy().is_set(3));
         assert_eq!(free.take(100, Need::All), None);
     }

@@ -4,8 +4,8 @@
 //!
 //! - SPILL1: their units are taken in the bitmap of busy units (FREE1) and in no other, from before the first write until
 //!   [`SpilledUnits`] is dropped, after whose last holder nobody can read them any more.
-//! - SPILL2: a checkpoint may take leaves as they are ([`LoneTree`]). Once it is published, their units are the database's, which frees
-//!   them when nobody holds a tree version from before; whoever reads the spilled trees holds one.
+//! - SPILL2: a checkpoint may take leaves as they are ([`LoneTree`]). Once it is published, their units are the database's. The spilled
+//!   trees hold that tree version, so the leaves stay for as long as anybody can read them there.
 //!
 //! What they hold is the caller's business: here a value is bytes.
 
@@ -38,6 +38,8 @@ pub struct SpilledUnits {
 #[derive(Default)]
 struct Adopted {
     extents: Vec<Extent>,
+    /// The versions that first reached them.
+    versions: Vec<Arc<TreeVersion>>,
     /// A superblock that may be on the disk reaches some, though its checkpoint failed.
     is_in_doubt: bool,
 }
@@ -77,8 +79,10 @@ impl SpilledUnits {
     }
 
     /// A published version of the database reaches these now (SPILL2).
-    pub(super) fn hand_over(&self, extents: Vec<Extent>) {
-        lock(&self.adopted).extents.extend(extents);
+    pub(super) fn hand_over(&self, extents: Vec<Extent>, version: &Arc<TreeVersion>) {
+        let mut adopted = lock(&self.adopted);
+        adopted.extents.extend(extents);
+        adopted.versions.push(version.clone());
     }
 
     /// See [`Adopted::is_in_doubt`].
@@ -89,7 +93,7 @@ impl SpilledUnits {
 
 impl Drop for SpilledUnits {
     fn drop(&mut self) {
-        let Adopted { mut extents, is_in_doubt } = std::mem::take(&mut *lock(&self.adopted));
+        let Adopted { mut extents, is_in_doubt, versions: _ } = std::mem::take(&mut *lock(&self.adopted));
         extents.sort();
         self.extents.sort();
         let own = free_space::without(&self.extents, &extents);

@@ -5,12 +5,12 @@
 //!   attempt returns all of them after its last write has completed. An attempt that is *dropped* with writes
 //!   in flight never returns them, because a late write may still arrive; the next open finds them free.
 
-use super::PageStore;
 use super::free_space::{Extent, Need};
 use super::leaf::packed;
 use super::page::{self, HEADER_BYTES, Header, PageKind};
 use super::size::Tail;
 use super::spill::SpilledUnits;
+use super::{PageStore, TreeVersion};
 use orrery_base::disk::{DiskErrorKind, DiskOp, DiskReply, FileId};
 use orrery_base::task::{IoReply, lock};
 use orrery_base::{AlignedBuf, Cx, Error, PageNo, PagePtr, Result, TreeId, buggify, injected_bug, probe};
@@ -446,13 +446,13 @@ impl<'s> PageWriter<'s> {
     }
 
     /// The attempt is durable and published: answers what it freed.
-    pub fn settle(mut self) -> Vec<Extent> {
+    pub fn settle(mut self, published: &Arc<TreeVersion>) -> Vec<Extent> {
         assert!(
             self.in_flight.is_empty(),
             "a version is published only after all its pages are written (CKPT1)"
         );
         self.is_settled = true;
-        self.adopted.drain(..).for_each(|(units, extents)| units.hand_over(extents));
+        self.adopted.drain(..).for_each(|(units, extents)| units.hand_over(extents, published));
         self.freed.append(&mut self.superseded);
         std::mem::take(&mut self.freed)
     }

@@ -153,7 +153,7 @@ impl Txn {
         self.put(ERASURES_TREE, &key_of(RECORD, number), &rows.erasure.to_bytes())?;
         for (hash, until) in &rows.until {
             self.put(ERASURES_TREE, &[&key_of(ROW, number)[..], hash].concat(), &until.to_bytes())?;
-            if self.needs_spill_or_escalation() {
+            if self.needs_spill() {
                 self.spill_writes(cx).await?;
             }
         }

@@ -27,7 +27,7 @@ impl HomeLock {
                 Some(HomeLock::Table { table: table.0, mode })
             }
             LockId::Row(hash) => Some(HomeLock::Row { hash, mode }),
-            LockId::Table(_) | LockId::Advisory(_) => None,
+            LockId::Table(_) | LockId::Advisory(_) | LockId::Gate(_) => None,
         }
     }
 }
@@ -57,8 +57,17 @@ impl Lease {
         if !id.is_shared(mode) {
             return Err(needs_leader());
         }
+        // It cannot read the disk here, so it waits for whoever may have stored a conflicting lock.
+        let (searched_at, rivals) = self.store.locks.search_compacted(id, self.owner, mode);
+        if !rivals.is_empty() {
+            return Ok(Some(rivals.iter().map(|rival| rival.owner).collect()));
+        }
         match self.store.locks.attempt(id, self.owner, mode)? {
             Attempt::Conflict => return Ok(Some(self.store.locks.blockers(id, mode))),
+            Attempt::Granted(before) if self.store.locks.is_outdated(id, searched_at) => {
+                self.store.locks.reduce(id, self.owner, before);
+                return self.try_lock(lock);
+            }
             Attempt::Granted(before) => self.held.record(id, mode, before, 0),
             Attempt::Held => {}
         }

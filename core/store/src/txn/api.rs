@@ -2,6 +2,7 @@
 
 use super::Txn;
 use crate::commit::Access;
+use crate::lock::compacted::{CompactedLocks, GATE_WAITER, SearchedAt};
 use crate::lock::moves::KeyEvent;
 use crate::lock::session::SessionLocks;
 use crate::lock::{
@@ -189,12 +190,11 @@ impl Transaction for Txn {
             && self.lock_and_delete_ranges(table, ranges)?)
     }
 
-    fn would_lock_table(&self, table: TreeId, row_count: u64) -> bool {
+    fn excludes_writers_of(&self, table: TreeId) -> bool {
         let held = lock(&self.held);
-        held.row_count() as u64 + row_count >= self.store.locks.many_rows() as u64
-            || [TableLock::Exclusive, TableLock::AccessExclusive]
-                .into_iter()
-                .any(|it| held.has_table_mode(table, table_mode(it)))
+        [TableLock::Exclusive, TableLock::AccessExclusive]
+            .into_iter()
+            .any(|it| held.has_table_mode(table, table_mode(it)))
     }
 
     fn drop_tree(&self, tree: TreeId) -> Result<()> {
@@ -210,32 +210,13 @@ impl Transaction for Txn {
     }
 
     #[inline]
-    fn needs_spill_or_escalation(&self) -> bool {
-        self.has_writes.load(Ordering::Relaxed) && self.is_under_pressure()
+    fn needs_spill(&self) -> bool {
+        self.is_under_pressure()
     }
 
     fn has_many_locks(&self) -> bool {
-        lock(&self.held).row_count() >= self.store.locks.many_rows() / 16
-    }
-
-    fn escalate_locks(&self, table: TreeId, trees: &[TreeId]) -> Result<()> {
-        if !self.has_many_row_locks() {
-            return Ok(());
-        }
-        self.record_escalation_tried();
-        let is_covered = {
-            let held = lock(&self.held);
-            trees.iter().all(|tree| held.covers(*tree))
-        };
-        if !is_covered && self.try_lock_table(table, TableLock::Exclusive)? {
-            probe!(self.store.hooks, "lock: a table instead of rows");
-            let mut held = lock(&self.held);
-            if self.is_open() {
-                held.cover(trees, self.mark.load(Ordering::Relaxed));
-                self.has_escalated.store(true, Ordering::Relaxed);
-            }
-        }
-        Ok(())
+        let held = lock(&self.held);
+        held.compacted().is_some() || held.row_count() >= self.store.locks.many_rows() / 16
     }
 
     fn spill_writes<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
@@ -246,6 +227,11 @@ impl Transaction for Txn {
                 self.spill(cx).await?;
             }
             self.record_written_anew();
+            if self.pressure.has_locks_to_store.swap(false, Ordering::Relaxed)
+                && !self.store.options.read_only
+            {
+                Box::pin(self.store_locks(cx)).await?;
+            }
             Ok(())
         })
     }
@@ -281,9 +267,7 @@ impl Transaction for Txn {
         }
         // With its lock gone others write to the table, and must not fail for a change that was undone.
         lock(&self.schema).redefined.retain(|it| it.1 < mark_of(savepoint));
-        let mut held = lock(&self.held);
-        held.rollback_to(mark_of(savepoint), &self.store.locks, self.id);
-        self.record_row_locks_anew(&held);
+        lock(&self.held).rollback_to(mark_of(savepoint), &self.store.locks, self.id);
     }
 
     fn undo_writes_to(&self, savepoint: Savepoint) {
@@ -306,9 +290,6 @@ impl Transaction for Txn {
     }
 
     fn try_lock(&self, tree: TreeId, key: &[u8], mode: RowLock) -> Result<bool> {
-        if self.covers(tree)? {
-            return Ok(true);
-        }
         if let Some(tree) = self.store.sharded_tree(tree) {
             return self.route(tree).map(|(part, access)| part.try_lock(&access, key, mode));
         }
@@ -324,9 +305,6 @@ impl Transaction for Txn {
         wait: Wait,
     ) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
-            if self.covers(tree)? {
-                return Ok(true);
-            }
             if let Some(tree) = self.store.sharded_tree(tree) {
                 let ((part, access), _waiting) = (self.route(tree)?, self.wait_in_shard());
                 return lock_outcome(part.lock(cx, access, vec![key.to_vec()], mode, wait).await?, wait);
@@ -462,17 +440,13 @@ impl Txn {
         );
     }
 
-    /// Whether row locks of a tree need not be taken. Errors: 25000.
-    #[inline]
-    fn covers(&self, tree: TreeId) -> Result<bool> {
-        if !self.has_escalated.load(Ordering::Relaxed) {
-            return Ok(false);
-        }
-        self.check_open()?;
-        Ok(lock(&self.held).covers(tree))
+    fn attempt(&self, id: LockId, mode: u8) -> Result<bool> {
+        let (searched_at, rivals) = self.store.locks.search_compacted(id, self.id, mode);
+        Ok(rivals.is_empty() && self.attempt_in_table(id, mode, searched_at)?)
     }
 
-    fn attempt(&self, id: LockId, mode: u8) -> Result<bool> {
+    #[inline]
+    fn attempt_in_table(&self, id: LockId, mode: u8, searched_at: SearchedAt) -> Result<bool> {
         self.check_open()?;
         if self.uses_leases()
             && let Some(is_held) = self.has_leased(id, mode)
@@ -480,36 +454,38 @@ impl Txn {
             return Ok(is_held);
         }
         if let LockId::Row(hash) = id {
-            let held = lock(&self.held);
+            let mut held = lock(&self.held);
             let mark = self.mark.load(Ordering::Relaxed);
+            // While its list is private, nobody else has had a lock to compact (PRIV1).
             if self.is_open()
                 && let Some(row_count) = held.take_private(hash, mode, mark, &self.store.locks)
             {
-                self.record_row_locks(row_count);
+                self.consider_compaction(&mut held, row_count);
                 return Ok(true);
             }
         }
         Ok(match self.store.locks.attempt(id, self.id, mode)? {
             Attempt::Held => true,
-            Attempt::Granted(before) => {
-                self.record_lock(id, mode, before);
-                true
-            }
+            Attempt::Granted(before) => self.record_lock(id, mode, before, searched_at),
             Attempt::Conflict => false,
         })
     }
 
     /// Records a granted lock. A lock granted to a transaction that has ended meanwhile is given back at once.
+    /// `false` if it must be asked for again (COMPACT2).
     #[inline]
-    fn record_lock(&self, id: LockId, mode: u8, before: Modes) {
+    fn record_lock(&self, id: LockId, mode: u8, before: Modes, searched_at: SearchedAt) -> bool {
         let mut held = lock(&self.held);
-        if self.is_open() {
+        let counts = !self.store.locks.must_give_back(id, self.id, mode, searched_at);
+        if counts && self.is_open() {
             held.record(id, mode, before, self.mark.load(Ordering::Relaxed));
             held.consider_privacy(&self.store.locks, self.id);
-            self.record_row_locks(held.row_count());
+            let row_count = held.row_count();
+            self.consider_compaction(&mut held, row_count);
         } else {
             self.store.locks.reduce(id, self.id, before);
         }
+        counts
     }
 
     async fn acquire(
@@ -520,26 +496,37 @@ impl Txn {
         mode: u8,
         wait: Wait,
     ) -> Result<bool> {
-        if self.attempt(id, mode)? {
-            return Ok(true);
-        } else if self.uses_leases() {
-            return Box::pin(self.lease(cx, id, mode, wait)).await;
-        }
-        match wait {
-            Wait::Nowait => return Err(not_available()),
-            Wait::Skip => return Ok(false),
-            Wait::Block => {}
-        }
-        let slot = match self.store.locks.enqueue(id, self.requester(cx, self.id, row), mode)? {
-            Ok(attempt) => {
-                if let Attempt::Granted(before) = attempt {
-                    self.record_lock(id, mode, before);
+        let table = &self.store.locks;
+        loop {
+            let (searched_at, rivals) = table.search_compacted(id, self.id, mode);
+            let gate = closed_gate(cx, rivals, id, mode).await?;
+            if gate.is_none() {
+                if self.attempt_in_table(id, mode, searched_at)? {
+                    return Ok(true);
+                } else if self.uses_leases() {
+                    return Box::pin(self.lease(cx, id, mode, wait)).await;
+                } else if table.is_outdated(id, searched_at) {
+                    continue;
                 }
+            }
+            match wait {
+                Wait::Nowait => return Err(not_available()),
+                Wait::Skip => return Ok(false),
+                Wait::Block => {}
+            }
+            let (awaited, awaited_mode, hold) = match gate {
+                Some(gate) => (gate, GATE_WAITER, Hold::Nobody),
+                None => (id, mode, Hold::Txn(mode, searched_at)),
+            };
+            match table.enqueue(awaited, self.requester(cx, self.id, row), awaited_mode)? {
+                Ok(Attempt::Granted(before)) => self.hold(hold, awaited, before),
+                Ok(_) => {}
+                Err(slot) => _ = self.wait(cx, LockWait::new(self, awaited, hold, slot)).await?,
+            }
+            if gate.is_none() && !table.is_outdated(id, searched_at) {
                 return Ok(true);
             }
-            Err(slot) => slot,
-        };
-        self.wait(cx, LockWait::new(self, id, Hold::Txn(mode), slot)).await
+        }
     }
 
     fn requester(&self, cx: &Cx, owner: TxnId, row: Option<(TreeId, &[u8])>) -> Requester {
@@ -602,7 +589,8 @@ impl Txn {
     /// Records a lock that was granted.
     fn hold(&self, hold: Hold<'_>, id: LockId, before: Modes) {
         match hold {
-            Hold::Txn(mode) => self.record_lock(id, mode, before),
+            Hold::Txn(mode, searched_at) => _ = self.record_lock(id, mode, before, searched_at),
+            Hold::Nobody => self.store.locks.reduce(id, self.id, before),
             Hold::Session(session, key, mode, scope) => {
                 session.granted(key, mode, scope);
                 self.record_advisory(session, key, mode, scope);
@@ -647,6 +635,23 @@ impl Txn {
     }
 }
 
+/// The gate of the first of these transactions whose locks exclude the request.
+async fn closed_gate(
+    cx: &Cx,
+    rivals: Vec<Arc<CompactedLocks>>,
+    id: LockId,
+    mode: u8,
+) -> Result<Option<LockId>> {
+    let LockId::Row(hash) = id else { return Ok(None) };
+    for rival in rivals {
+        if rival.excludes(cx, hash, mode).await? {
+            probe!(cx.hooks(), "lock: a compacted lock excludes somebody");
+            return Ok(Some(rival.gate));
+        }
+    }
+    Ok(None)
+}
+
 /// Leaves the queue when dropped; a lock granted by then is recorded as held, but not one for the session that nobody was told of.
 struct LockWait<'a> {
     txn: &'a Txn,
@@ -671,7 +676,9 @@ impl<'a> LockWait<'a> {
 #[derive(Clone, Copy)]
 enum Hold<'a> {
     /// The transaction, in this mode.
-    Txn(u8),
+    Txn(u8, SearchedAt),
+    /// A gate is given back as soon as it is granted.
+    Nobody,
     /// The session.
     Session(&'a Arc<SessionLocks>, AdvisoryKey, AdvisoryMode, AdvisoryScope),
 }

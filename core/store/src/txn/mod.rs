@@ -15,6 +15,7 @@ mod range_delete;
 pub mod read;
 pub mod scan;
 mod sources;
+mod stored_locks;
 pub mod time_travel;
 pub(crate) mod timeline;
 pub mod two_phase;
@@ -83,8 +84,6 @@ pub struct Txn {
     /// What a SERIALIZABLE one has read in its newest version, under locks.
     read_under_locks: Mutex<Option<AccessSet>>,
     pressure: pressure::MemoryPressure,
-    /// A table lock covers rows, or did.
-    pub(crate) has_escalated: AtomicBool,
     is_background: AtomicBool,
     is_dormant: AtomicBool,
     pub(crate) has_erased: AtomicBool,
@@ -105,7 +104,7 @@ pub struct Txn {
     pub(crate) is_time_travel: bool,
     /// The unfinished lookups of a time-travel transaction.
     pub(crate) lookups: Mutex<time_travel::HistoryLookups>,
-    /// The view in which a read of the newest version met a page that must be loaded: its spilled write sets may not be freed
+    /// The view in which a read of the newest version met a page that must be loaded: its tree version and spilled write sets may not be freed
     /// before that has come. Such reads are made one after the other.
     pub(crate) awaited: Mutex<Option<Arc<View>>>,
 }
@@ -163,7 +162,7 @@ impl Txn {
             held: Mutex::default(),
             read_under_locks: Mutex::default(),
             pressure: pressure::MemoryPressure::default(),
-            has_escalated: AtomicBool::new(false),
+
             is_background: AtomicBool::new(false),
             is_dormant: AtomicBool::new(false),
             has_erased: AtomicBool::new(false),

@@ -1,12 +1,9 @@
-//! Decides when a transaction should spill its write set or escalate its row locks to a table lock (lock
-//! escalation). The counters are updated where memory grows, so the check that each write makes takes no
-//! lock.
+//! Decides when a transaction should spill its write set or its row locks. The counters are updated where memory grows, so the check
+//! that each write makes takes no lock.
 
 use super::Txn;
-use crate::lock::held::HeldLocks;
-use orrery_base::buggify;
 use orrery_base::task::lock;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// Rows that were appended in key order leave memory from this size on.
 const APPENDED_BYTES_MIN: usize = 16 << 20;
@@ -19,17 +16,16 @@ pub(crate) struct MemoryPressure {
     written_bytes: AtomicUsize,
     /// The size at which the write set was last found to be no sorted load.
     unsorted_bytes: AtomicUsize,
-    row_lock_count: AtomicUsize,
-    /// How many row locks there were when it was last tried to make them one of their table.
-    tried_row_lock_count: AtomicUsize,
+    pub(super) has_locks_to_store: AtomicBool,
 }
 
 impl Txn {
-    /// Whether the write set should spill, or the row locks should escalate.
+    /// Whether the write set or the compacted row locks should leave memory.
     #[inline]
     pub(super) fn is_under_pressure(&self) -> bool {
         let written_bytes = self.pressure.written_bytes.load(Ordering::Relaxed);
-        written_bytes >= self.store.spill_bytes_min() || self.has_many_row_locks()
+        written_bytes >= self.store.spill_bytes_min()
+            || self.pressure.has_locks_to_store.load(Ordering::Relaxed)
     }
 
     /// Whether a sorted load has enough rows in memory for its next piece.
@@ -48,16 +44,6 @@ impl Txn {
         is_sorted
     }
 
-    /// Whether the row locks could fill the lock table, and have grown by an eighth since escalation was last
-    /// tried.
-    #[inline]
-    pub(super) fn has_many_row_locks(&self) -> bool {
-        let count = self.pressure.row_lock_count.load(Ordering::Relaxed);
-        let tried = self.pressure.tried_row_lock_count.load(Ordering::Relaxed);
-        (count >= self.store.locks.many_rows() && count >= tried + tried / 8)
-            || (count > 0 && buggify!(self.store.hooks, "lock: a table for few rows"))
-    }
-
     /// The write set has so many bytes now.
     #[inline]
     pub(super) fn record_written(&self, bytes: usize) {
@@ -67,23 +53,5 @@ impl Txn {
     /// As [`Txn::record_written`], after something else than a write.
     pub(super) fn record_written_anew(&self) {
         self.record_written(lock(&self.writes).byte_count());
-    }
-
-    /// There are so many row locks now.
-    #[inline]
-    pub(super) fn record_row_locks(&self, count: usize) {
-        self.pressure.row_lock_count.store(count, Ordering::Relaxed);
-    }
-
-    /// Locks were given back: what was tried may be tried again.
-    pub(super) fn record_row_locks_anew(&self, held: &HeldLocks) {
-        self.record_row_locks(held.row_count());
-        self.pressure.tried_row_lock_count.store(0, Ordering::Relaxed);
-    }
-
-    /// Records that lock escalation was tried.
-    pub(super) fn record_escalation_tried(&self) {
-        let count = self.pressure.row_lock_count.load(Ordering::Relaxed);
-        self.pressure.tried_row_lock_count.store(count, Ordering::Relaxed);
     }
 }

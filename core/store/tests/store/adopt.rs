@@ -61,14 +61,14 @@ async fn load(cx: &Cx, store: &Arc<Store>, state: &mut Rows, place: u64, rng: &m
         let value = vec![number as u8; if long { 10_000 } else { rng.below(60) as usize }];
         txn.put(TREE, &key_of(place, number), &value).unwrap();
         state.insert(key_of(place, number), value);
-        if txn.needs_spill_or_escalation() {
+        if txn.needs_spill() {
             txn.spill_writes(cx).await.unwrap();
         }
         if is_undone && number == count / 2 {
             let savepoint = txn.savepoint();
             for number in number + 1..number + 200 {
                 txn.put(TREE, &key_of(place, number), b"undone").unwrap();
-                if txn.needs_spill_or_escalation() {
+                if txn.needs_spill() {
                     txn.spill_writes(cx).await.unwrap();
                 }
             }
@@ -193,7 +193,7 @@ fn a_sorted_load_writes_its_leaves_once() {
         let txn = begin(&store);
         for number in 0..20_000_u64 {
             txn.put(TREE, &number.to_be_bytes(), &[7; 100]).unwrap();
-            if txn.needs_spill_or_escalation() {
+            if txn.needs_spill() {
                 txn.spill_writes(&cx).await.unwrap();
             }
         }

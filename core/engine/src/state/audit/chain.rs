@@ -208,7 +208,7 @@ impl Writer {
             }
             self.txn.delete(BLOCKS, &number.to_be_bytes())?;
             head.first_block = number + 1;
-            if self.txn.needs_spill_or_escalation() {
+            if self.txn.needs_spill() {
                 break;
             }
         }

@@ -226,7 +226,7 @@ impl<'a> Storage<'a> {
     }
 
     async fn pace(&self) -> Result<()> {
-        if self.txn.needs_spill_or_escalation() {
+        if self.txn.needs_spill() {
             self.txn.spill_writes(self.cx).await?;
         }
         self.cx.charge(256).await

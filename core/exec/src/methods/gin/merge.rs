@@ -4,6 +4,7 @@ use super::block::{self, BlockWriter};
 use super::{BLOCK, PENDING, PRESENT, key_of, split_key};
 use crate::methods::{IndexAccess, RowKey};
 use orrery_base::Result;
+use orrery_base::kv::Wait;
 use orrery_base::kv::{self, KeyRange, ReadMode, RowLock};
 use std::ops::Bound;
 
@@ -33,7 +34,7 @@ pub async fn pending_bytes(at: IndexAccess<'_>) -> Result<usize> {
 ///
 /// The caller holds a ROW SHARE lock on the table.
 pub async fn merge_pending(at: IndexAccess<'_>, after: Option<Vec<u8>>) -> Result<Option<Vec<u8>>> {
-    if !at.txn.try_lock(at.tree(), &[], RowLock::Update)? {
+    if !at.txn.lock(at.cx, at.tree(), &[], RowLock::Update, Wait::Skip).await? {
         return Ok(None);
     }
     let range = KeyRange { start: Bound::Excluded(after.unwrap_or(vec![PENDING])), end: Bound::Unbounded };
@@ -48,7 +49,7 @@ pub async fn merge_pending(at: IndexAccess<'_>, after: Option<Vec<u8>>) -> Resul
         let (term, row) = split_key(key)?;
         at.cx.charge(128).await?;
         // It may have changed before it was locked.
-        if at.txn.try_lock(at.tree(), row, RowLock::Update)?
+        if at.txn.lock(at.cx, at.tree(), row, RowLock::Update, Wait::Skip).await?
             && let Some(value) = kv::value_of(at.cx, at.txn, at.tree(), key, ReadMode::Current).await?
         {
             changes.push(Change { key, term, row: RowKey::new(row), is_present: value == PRESENT });

@@ -107,13 +107,14 @@ impl Txn {
             is_serializable: self.is_serializable(),
         };
         let (writer, locks) = (self.store.begin_phase()?, lock(&self.held).all());
+        let compacted = lock(&self.held).compacted().cloned();
         self.move_changes_to_parts()?;
         self.park(&txn)?;
         writer.carry(name, None);
         self.store.conflicts.prepare(self.id)?;
         while lock(&self.writes).has_spilled() && self.spill(cx).await? {}
         let writes = Arc::new(std::mem::take(&mut *lock(&self.writes)).seal(false));
-        record::write(cx, &writer, &txn, &locks, &writes).await?;
+        record::write(cx, &writer, &txn, locks, compacted, &writes).await?;
         writer.commit(cx).await.map(drop)
     }
 
@@ -218,7 +219,13 @@ impl Store {
                     Item::DeleteRange(range) => writes.add(Access::Range(range.tree, &range.keys())),
                     Item::Lock(..) if injected_bug!(self.hooks, PreparedForgetsLocks) => {}
                     Item::Lock(id, mode) => match self.locks.attempt(id, txn.id, mode)? {
-                        Attempt::Granted(before) => locks.record(id, mode, before, 0),
+                        Attempt::Granted(before) => {
+                            locks.record(id, mode, before, 0);
+                            // They stay in memory, since the file must open on a full disk too.
+                            if locks.needs_compaction(&self.locks, locks.row_count()) {
+                                locks.compact(&self.locks, txn.id);
+                            }
+                        }
                         Attempt::Held => {}
                         Attempt::Conflict => {
                             return Err(Error::corrupt("two prepared transactions hold one lock"));

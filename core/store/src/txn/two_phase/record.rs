@@ -2,6 +2,7 @@
 
 use super::{PREPARED_TREE, PreparedTxn};
 use crate::lock::LockId;
+use crate::lock::compacted::{CompactedLocks, RunPosition};
 use crate::mem::merge::MergedRun;
 use crate::mem::sealed::SealedWrites;
 use crate::mem::view::Layer;
@@ -35,6 +36,7 @@ impl<'a> Item<'a> {
                 into.extend([1, mode].into_iter().chain(table.0.to_le_bytes()))
             }
             Item::Lock(LockId::Advisory(_), _) => unreachable!("advisory locks belong to sessions"),
+            Item::Lock(LockId::Gate(_), _) => unreachable!("recovery makes gates anew"),
             Item::Write(tree, key, value) => {
                 encode_write(into, 2 + u8::from(value.is_some()), tree, key, value)
             }
@@ -87,21 +89,27 @@ pub(super) async fn write(
     cx: &Cx,
     writer: &Txn,
     txn: &PreparedTxn,
-    locks: &[(LockId, u8)],
+    locks: Vec<(LockId, u8)>,
+    compacted: Option<Arc<CompactedLocks>>,
     writes: &Arc<SealedWrites>,
 ) -> Result<()> {
     if !writes.dropped().is_empty() {
         return Err(Error::unsupported("PREPARE TRANSACTION after a schema change"));
     }
-    let (mut locks, mut run) = (locks.iter(), MergedRun::new(Layer::of_commit(writes, Timestamp::ZERO)));
+    let (mut locks, mut run) = (locks.into_iter(), MergedRun::new(Layer::of_commit(writes, Timestamp::ZERO)));
+    let mut position = RunPosition::default();
     let mut ranges = writes.deleted_ranges().iter();
     let (mut part, mut part_count) = (Vec::new(), 0);
     loop {
         if run.needs_io() {
             run.load(&writer.store.pages, cx).await?;
         }
-        if let Some(&(id, mode)) = locks.next() {
+        if let Some((id, mode)) = locks.next() {
             Item::Lock(id, mode).encode(&mut part);
+        } else if let Some(compacted) = &compacted
+            && let Some(more) = compacted.next_locks(cx, &mut position).await?
+        {
+            locks = more.into_iter();
         } else if let Some(range) = ranges.next() {
             Item::DeleteRange(range.clone()).encode(&mut part);
         } else if let Some(RunEntry { tree, key, value, .. }) = run.entry() {
@@ -177,7 +185,7 @@ async fn value(cx: &Cx, txn: &Txn, key: &[u8]) -> Result<Vec<u8>> {
 }
 
 async fn pace(cx: &Cx, txn: &Txn) -> Result<()> {
-    if txn.needs_spill_or_escalation() {
+    if txn.needs_spill() {
         txn.spill_writes(cx).await?;
     }
     cx.charge(PART_BYTES).await
