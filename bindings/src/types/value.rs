@@ -164,7 +164,7 @@ impl Value {
             Value::Interval(it) => Datum::Interval(*it),
             Value::Uuid(it) => Datum::Uuid(*it),
             Value::Time(it) => Datum::Time(*it),
-            Value::Jsonb(it) => Datum::Jsonb(it.clone()),
+            Value::Jsonb(it) => Datum::Jsonb(normal_jsonb(it)),
             Value::Array(it) => Datum::Array(it.to_engine()),
             Value::Record(it) => Datum::Record(it.to_engine()),
         }
@@ -470,4 +470,9 @@ impl RecordValue {
         };
         Arc::new(record::RecordValue { fields: self.fields.iter().map(field).collect() })
     }
+}
+
+/// Operators and keys rely on the normal form. A text that is no JSON stays as it is, since this conversion cannot fail.
+fn normal_jsonb(text: &Arc<str>) -> Arc<str> {
+    orrery_types::json::normalize(text).map_or_else(|_| text.clone(), Arc::from)
 }

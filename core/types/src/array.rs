@@ -10,8 +10,10 @@
 //! | for each element, the last dimension varying fastest | `00` for NULL, or `01` and its value: of fixed width as in a row, otherwise a length as u32 and bytes |
 //!
 //! Invariant ARR1: the product of the lengths is the number of elements, and no length is 0.
-//!
-//! What it deliberately does not do: elements are not reached without decoding those before them.
+
+mod view;
+
+pub use view::ArrayView;
 
 use crate::SqlType;
 use crate::blanks::{TrimBlanks, is_blank};
@@ -19,7 +21,7 @@ use crate::datum::Datum;
 use crate::encode;
 use crate::record::{push_type, take_type};
 use crate::text::{self, FormatSettings};
-use crate::value_bytes::{read_datum, write_datum};
+use crate::value_bytes::write_datum;
 use orrery_base::{Error, Result, SqlState};
 use std::cmp::Ordering;
 
@@ -88,25 +90,12 @@ impl ArrayValue {
 
     /// The inverse of [`ArrayValue::encode`]. Errors: XX001.
     pub fn decode(bytes: &[u8]) -> Result<ArrayValue> {
-        Self::decoded(bytes).ok_or_else(damaged)
-    }
-
-    fn decoded(bytes: &[u8]) -> Option<ArrayValue> {
-        let (count, mut rest) = bytes.split_first()?;
-        let element = take_type(&mut rest, false)?;
-        let mut dimensions = Vec::with_capacity(usize::from(*count).min(DIMENSION_COUNT_MAX));
-        let mut total = usize::from(*count > 0);
-        for _ in 0..*count {
-            let (length, after) = rest.split_first_chunk::<4>()?;
-            let (lower, after) = after.split_first_chunk::<4>()?;
-            let dimension =
-                Dimension { length: u32::from_le_bytes(*length), lower: i32::from_le_bytes(*lower) };
-            total = total.checked_mul(dimension.length as usize).filter(|total| *total <= after.len())?;
-            dimensions.push(dimension);
-            rest = after;
-        }
-        let items = (0..total).map(|_| read_datum(&mut rest, element)).collect::<Option<Vec<_>>>()?;
-        rest.is_empty().then_some(ArrayValue { element, dimensions, items })
+        let view = ArrayView::new(bytes)?;
+        Ok(ArrayValue {
+            element: view.element,
+            dimensions: view.dimensions().collect(),
+            items: view.all_items()?,
+        })
     }
 
     /// Bytes that order arrays as PostgreSQL does: by their elements, then their number, then the dimensions.

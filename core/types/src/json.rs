@@ -3,6 +3,7 @@
 //!
 //! Invariant JSB1: two `jsonb` values are equal exactly if their [`key`]s are; the keys' order is PostgreSQL's.
 
+pub mod in_place;
 mod streaming;
 
 pub(crate) use streaming::open_member_count_max;
@@ -13,7 +14,7 @@ use crate::numeric::Numeric;
 use orrery_base::{Error, Result, SqlState};
 
 /// How deep arrays and objects may stand in one another.
-const DEPTH_MAX: usize = 1000;
+pub const DEPTH_MAX: usize = 1000;
 
 /// A value, and where its text is.
 #[derive(Clone, Debug, PartialEq)]

@@ -20,6 +20,8 @@ pub const ITEM_BYTES: usize = size_of::<Datum>() + 32;
 const NARROW_BYTES_MAX: usize = 1 << 10;
 /// Smaller arguments and results are not looked at.
 const CHECKED_BYTES_MIN: usize = 16 << 10;
+/// The tree of a longer document may take more memory than the system has to give.
+const UNCOUNTED_BYTES_MAX: usize = 1 << 20;
 
 /// Reserves space for more bytes in a text that becomes one value. Errors: 53200, 54000.
 pub fn reserve(text: &mut String, more: usize, governor: &Governor) -> Result<()> {
@@ -99,6 +101,13 @@ pub(super) fn check_argument(
                 .check_value(orrery_types::array::element_count(bytes).saturating_mul(size_of::<Datum>()));
         }
         (SqlType::Array(_), _) => orrery_types::array::element_count(bytes),
+        // A normal form has fewer nodes than bytes, and counting them takes longer than most operators.
+        (SqlType::Jsonb, _)
+            if governor.check_growing(bytes.len().saturating_mul(ITEM_BYTES)).is_ok()
+                && bytes.len() <= UNCOUNTED_BYTES_MAX =>
+        {
+            return Ok(());
+        }
         _ if is_json(ty) || is_json(read_as) => orrery_types::json::node_count(bytes),
         _ if ty != read_as && expands_numbers(read_as) => orrery_types::json::quoted_node_count(bytes),
         (_, SqlType::Array(_)) => 2 * bytes.iter().filter(|byte| **byte == b',').count(),

@@ -1,5 +1,6 @@
 //! Functions and operators of arrays: over single values, each array decoded once a row (a constant one once a batch).
 
+use super::array_parts::{cardinality, compare, element, of_dimension};
 use super::{ResultType, Scalar, TypedCall, TypedEval, Value, Volatility};
 use crate::eval::sizes::{self, ITEM_BYTES};
 use orrery_base::{Error, Governor, Result, SqlState};
@@ -98,29 +99,6 @@ fn constructor(call: &TypedCall<'_>) -> Result<Value> {
     call.rows(false, |values| build(element, values.to_vec(), nested).map(datum))
 }
 
-/// Where the element with these subscripts is.
-fn offset(array: &ArrayValue, subscripts: &[Datum]) -> Result<Option<usize>> {
-    if subscripts.len() != array.dimensions.len() {
-        return Ok(None);
-    }
-    let mut at = 0usize;
-    for (subscript, dimension) in subscripts.iter().zip(&array.dimensions) {
-        let place = i64::from(int4_of(subscript)?) - i64::from(dimension.lower);
-        match usize::try_from(place) {
-            Ok(place) if place < dimension.length as usize => at = at * dimension.length as usize + place,
-            _ => return Ok(None),
-        }
-    }
-    Ok(Some(at))
-}
-
-fn element(call: &TypedCall<'_>) -> Result<Value> {
-    call.rows(true, |values| {
-        let array = array_of(&values[0])?;
-        Ok(offset(array, &values[1..])?.map_or(Datum::Null, |at| array.items[at].clone()))
-    })
-}
-
 /// The part of an array between bounds, one pair for each of the first dimensions; the others whole.
 fn slice(array: &ArrayValue, bounds: &[(Option<i32>, Option<i32>)]) -> ArrayValue {
     let none = || ArrayValue::of(array.element, Vec::new());
@@ -183,16 +161,11 @@ pub static SLICE: Scalar = special("[:]", slices);
 
 // ---- Parts and pieces.
 
-/// The dimension of a number, counted from 1.
-fn dimension(array: &ArrayValue, number: i32) -> Option<&Dimension> {
-    usize::try_from(number).ok().and_then(|number| array.dimensions.get(number.checked_sub(1)?))
-}
-
 fn maybe_int4(value: Option<i32>) -> Datum {
     value.map_or(Datum::Null, Datum::Int4)
 }
 
-fn item_key(item: &Datum, element: SqlType) -> Result<Vec<u8>> {
+pub(super) fn item_key(item: &Datum, element: SqlType) -> Result<Vec<u8>> {
     let mut key = Vec::new();
     orrery_types::encode::push_key(&mut key, item, element, false)?;
     Ok(key)
@@ -301,29 +274,6 @@ fn replace(array: &ArrayValue, from: &Datum, to: Option<&Datum>) -> Result<Datum
         changed.dimensions.clear();
     }
     Ok(datum(changed))
-}
-
-/// Whether all elements of `inner` are elements of `outer`; NULL is an element of nothing.
-fn contains(outer: &ArrayValue, inner: &ArrayValue) -> Result<bool> {
-    let mut keys = outer.items.iter().map(|it| item_key(it, outer.element)).collect::<Result<Vec<_>>>()?;
-    keys.sort();
-    for item in &inner.items {
-        if item.is_null() || keys.binary_search(&item_key(item, inner.element)?).is_err() {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
-fn overlaps(left: &ArrayValue, right: &ArrayValue) -> Result<bool> {
-    let mut keys = left.items.iter().map(|it| item_key(it, left.element)).collect::<Result<Vec<_>>>()?;
-    keys.sort();
-    for item in right.items.iter().filter(|item| !item.is_null()) {
-        if keys.binary_search(&item_key(item, right.element)?).is_ok() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 fn to_string(call: &TypedCall<'_>) -> Result<Value> {
@@ -520,26 +470,21 @@ pub(super) static ENTRIES: &[Scalar] = &[
     typed!("array_cat", &[ARRAY, ARRAY], FIRST, strict false, |values| concatenate(&values[0], &values[1])),
     whole("array_append", &[ARRAY, ANY], FIRST, appended),
     whole("array_prepend", &[ANY, ARRAY], SECOND, prepended),
-    typed!("array_length", &[ARRAY, SqlType::Int4], INT4, strict true, |values| {
-        let array = array_of(&values[0])?;
-        Ok(maybe_int4(dimension(array, int4_of(&values[1])?).map(|it| it.length as i32)))
+    Scalar::of_types("array_length", &[ARRAY, SqlType::Int4], INT4, |call| {
+        of_dimension(call, |dimension| dimension.length as i32)
     }),
-    typed!("array_lower", &[ARRAY, SqlType::Int4], INT4, strict true, |values| {
-        let array = array_of(&values[0])?;
-        Ok(maybe_int4(dimension(array, int4_of(&values[1])?).map(|it| it.lower)))
+    Scalar::of_types("array_lower", &[ARRAY, SqlType::Int4], INT4, |call| {
+        of_dimension(call, |dimension| dimension.lower)
     }),
-    typed!("array_upper", &[ARRAY, SqlType::Int4], INT4, strict true, |values| {
-        let array = array_of(&values[0])?;
-        Ok(maybe_int4(dimension(array, int4_of(&values[1])?).map(Dimension::upper)))
+    Scalar::of_types("array_upper", &[ARRAY, SqlType::Int4], INT4, |call| {
+        of_dimension(call, Dimension::upper)
     }),
     typed!("array_ndims", &[ARRAY], INT4, strict true, |values| {
         let count = array_of(&values[0])?.dimensions.len() as i32;
         Ok(maybe_int4(Some(count).filter(|count| *count > 0)))
     }),
     typed!("array_dims", &[ARRAY], TEXT, strict true, |values| Ok(dims(array_of(&values[0])?))),
-    typed!("cardinality", &[ARRAY], INT4, strict true, |values| {
-        Ok(Datum::Int4(array_of(&values[0])?.items.len() as i32))
-    }),
+    Scalar::of_types("cardinality", &[ARRAY], INT4, cardinality),
     typed!("trim_array", &[ARRAY, SqlType::Int4], FIRST, strict true, |values| {
         trim_array(array_of(&values[0])?, int4_of(&values[1])?)
     }),
@@ -586,15 +531,9 @@ pub(super) static ENTRIES: &[Scalar] = &[
         Datum::Array(array) => replace(array, &values[1], Some(&values[2])),
         _ => Ok(Datum::Null),
     }),
-    typed!("@>", &[ARRAY, ARRAY], BOOL, strict true, |values| {
-        contains(array_of(&values[0])?, array_of(&values[1])?).map(Datum::Bool)
-    }),
-    typed!("<@", &[ARRAY, ARRAY], BOOL, strict true, |values| {
-        contains(array_of(&values[1])?, array_of(&values[0])?).map(Datum::Bool)
-    }),
-    typed!("&&", &[ARRAY, ARRAY], BOOL, strict true, |values| {
-        overlaps(array_of(&values[0])?, array_of(&values[1])?).map(Datum::Bool)
-    }),
+    Scalar::of_types("@>", &[ARRAY, ARRAY], BOOL, |call| compare(call, |left, right| left.contains(right))),
+    Scalar::of_types("<@", &[ARRAY, ARRAY], BOOL, |call| compare(call, |left, right| right.contains(left))),
+    Scalar::of_types("&&", &[ARRAY, ARRAY], BOOL, |call| compare(call, |left, right| left.overlaps(right))),
     Scalar {
         volatility: Volatility::Stable,
         ..whole("array_to_string", &[ARRAY, SqlType::Text], TEXT, to_string)

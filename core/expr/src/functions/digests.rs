@@ -81,9 +81,13 @@ macro_rules! digest {
 }
 
 fn hex(bytes: &[u8], out: &mut String) {
-    for byte in bytes {
-        out.push_str(&format!("{byte:02x}"));
-    }
+    const DIGITS: &[u8; 16] = b"0123456789abcdef";
+    out.extend(
+        bytes
+            .iter()
+            .flat_map(|byte| [byte >> 4, byte & 15])
+            .map(|half| char::from(DIGITS[usize::from(half)])),
+    );
 }
 
 pub(super) static ENTRIES: &[Scalar] = &[

@@ -4,14 +4,14 @@
 use super::arrays::{array_of, int4_of, text_of};
 use super::json_build::{array_to_json, build_array, build_object, object_of_texts, to_json};
 use super::{Scalar, TypedCall, Value, Volatility, typed_entry as entry};
-use orrery_base::{Error, Governor, Result, SqlState};
+use orrery_base::{Error, Result, SqlState};
 use orrery_types::blanks::TrimBlanks;
 use orrery_types::datum::Datum;
 use orrery_types::json::{self, Node, Value as Json};
 use orrery_types::{Element, SqlType};
 use std::collections::BTreeSet;
 
-const TEXT_ARRAY: SqlType = match Element::new(SqlType::Text) {
+pub(super) const TEXT_ARRAY: SqlType = match Element::new(SqlType::Text) {
     Some(element) => SqlType::Array(element),
     None => SqlType::ANY_ARRAY,
 };
@@ -65,16 +65,11 @@ fn member(values: &[Datum], plain: bool) -> Result<Datum> {
 
 fn element(values: &[Datum], plain: bool) -> Result<Datum> {
     let node = json::parse(source(&values[0])?)?;
-    let index = int4_of(&values[1])?;
-    // PostgreSQL keeps a jsonb that is one value as an array of one, and `->` shows it.
-    let is_value =
-        matches!(values[0], Datum::Jsonb(_)) && !matches!(node.value, Json::Array(_) | Json::Object(_));
-    let found = if is_value && matches!(index, 0 | -1) { Some(&node) } else { node.element(index.into()) };
-    part(&values[0], found, plain)
+    part(&values[0], node.element(int4_of(&values[1])?.into()), plain)
 }
 
 /// The texts of a path; `None` when one is NULL.
-fn path_of(value: &Datum) -> Result<Option<Vec<&str>>> {
+pub(super) fn path_of(value: &Datum) -> Result<Option<Vec<&str>>> {
     let array = array_of(value)?;
     if array.items.iter().any(Datum::is_null) {
         return Ok(None);
@@ -110,83 +105,8 @@ pub(super) fn extract_path(call: &TypedCall<'_>, plain: bool) -> Result<Value> {
     })
 }
 
-// ---- Comparisons.
-
-fn equal(a: &Node, b: &Node) -> bool {
-    match (&a.value, &b.value) {
-        (Json::Number(a), Json::Number(b)) => {
-            a == b
-                || matches!((a.parse::<orrery_types::numeric::Numeric>(), b.parse()), (Ok(a), Ok(b)) if a == b)
-        }
-        (Json::Array(a), Json::Array(b)) => a.len() == b.len() && a.iter().zip(b).all(|(a, b)| equal(a, b)),
-        (Json::Object(a), Json::Object(b)) => {
-            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.0 == b.0 && equal(&a.1, &b.1))
-        }
-        (a, b) => a == b,
-    }
-}
-
 fn is_container(node: &Node) -> bool {
     matches!(node.value, Json::Array(_) | Json::Object(_))
-}
-
-/// `outer @> inner`. Each part of one is compared with each of the other, so it counts its work. Errors: 57014.
-fn contains(outer: &Node, inner: &Node, governor: &Governor) -> Result<bool> {
-    governor.spend(8)?;
-    match (&outer.value, &inner.value) {
-        (Json::Object(known), Json::Object(members)) => {
-            for (key, wanted) in members {
-                governor.spend(known.len())?;
-                if !outer.member(key).map_or(Ok(false), |found| contains(found, wanted, governor))? {
-                    return Ok(false);
-                }
-            }
-            Ok(true)
-        }
-        (Json::Array(items), Json::Array(wanted)) => {
-            for wanted in wanted {
-                let mut answers = items.iter().map(|item| contains(item, wanted, governor));
-                if answers.find(|it| !matches!(it, Ok(false))).transpose()?.is_none() {
-                    return Ok(false);
-                }
-            }
-            Ok(true)
-        }
-        _ => Ok(!is_container(outer) && !is_container(inner) && equal(outer, inner)),
-    }
-}
-
-/// `@>`, or `<@` if `outer` is 1.
-fn containment(call: &TypedCall<'_>, outer: usize) -> Result<Value> {
-    call.rows(true, |values| {
-        let (outer, inner) =
-            (json::parse(source(&values[outer])?)?, json::parse(source(&values[1 - outer])?)?);
-        Ok(Datum::Bool(match &outer.value {
-            // Only at the top does an array contain a scalar.
-            Json::Array(items) if !is_container(&inner) => items.iter().any(|item| equal(item, &inner)),
-            _ => contains(&outer, &inner, call.context.governor)?,
-        }))
-    })
-}
-
-/// What `?` finds: the keys of an object, the strings of an array, or a string itself.
-fn keys_of(node: &Node) -> Vec<&str> {
-    fn string(node: &Node) -> Option<&str> {
-        if let Json::String(text) = &node.value { Some(text) } else { None }
-    }
-    match &node.value {
-        Json::Object(members) => members.iter().map(|it| it.0.as_str()).collect(),
-        Json::Array(items) => items.iter().filter_map(string).collect(),
-        _ => string(node).into_iter().collect(),
-    }
-}
-
-fn has_keys(values: &[Datum], all: bool) -> Result<Datum> {
-    let node = json::parse(source(&values[0])?)?;
-    let keys = BTreeSet::from_iter(keys_of(&node));
-    let wanted = array_of(&values[1])?.items.iter().filter(|key| !key.is_null()).map(text_of);
-    let mut answers = wanted.collect::<Result<Vec<_>>>()?.into_iter().map(|key| keys.contains(key));
-    Ok(Datum::Bool(if all { answers.all(|it| it) } else { answers.any(|it| it) }))
 }
 
 // ---- Changes.
@@ -332,6 +252,17 @@ fn changed(values: &[Datum], change: Change) -> Result<Datum> {
             format!("path element at position {} is null", position + 1),
         )
     })?;
+    let document = source(&values[0])?;
+    // A value that is there is replaced in the text, which stays a normal form if it gets no deeper than one may be.
+    if let (Change::Set { .. }, [_, ..], Some(new)) = (change, &path[..], values.get(2))
+        && path.len() + source(new)?.matches(['[', '{']).count() <= json::DEPTH_MAX
+        && let Some(old) = super::jsonb_parts::follow(document, path.iter().copied())
+    {
+        let start = old.offset_in(document);
+        return Ok(Datum::Jsonb(
+            [&document[..start], source(new)?, &document[start + old.text().len()..]].concat().into(),
+        ));
+    }
     let mut node = json::parse(source(&values[0])?)?;
     if !is_container(&node) {
         let verb = if change == Change::Delete { "delete" } else { "set" };
@@ -448,18 +379,7 @@ macro_rules! plain {
 
 /// What there is of json and of jsonb alike.
 macro_rules! both {
-    ($ty:expr, $binary:literal, $typeof:literal, $length:literal, $strip:literal, $path:literal, $path_text:literal,
-     $build_array:literal, $build_object:literal, $to:literal, $object:literal) => { [
-        plain!("->", [$ty, SqlType::Text] => $ty, |values| member(values, false)),
-        plain!("->", [$ty, SqlType::Int4] => $ty, |values| element(values, false)),
-        plain!("->>", [$ty, SqlType::Text] => SqlType::Text, |values| member(values, true)),
-        plain!("->>", [$ty, SqlType::Int4] => SqlType::Text, |values| element(values, true)),
-        plain!("#>", [$ty, TEXT_ARRAY] => $ty, |values| at_path(values, false)),
-        plain!("#>>", [$ty, TEXT_ARRAY] => SqlType::Text, |values| at_path(values, true)),
-        plain!($typeof, [$ty] => SqlType::Text, |values| {
-            Ok(Datum::Text(json::outline(source(&values[0])?)?.type_name().into()))
-        }),
-        plain!($length, [$ty] => SqlType::Int4, array_length),
+    ($ty:expr, $binary:literal, $strip:literal, $build_array:literal, $build_object:literal, $to:literal, $object:literal) => { [
         plain!($strip, [$ty] => $ty, |values| {
             let mut node = json::parse(source(&values[0])?)?;
             strip_nulls(&mut node);
@@ -467,11 +387,6 @@ macro_rules! both {
             if $binary { json::write(&mut text, &node) } else { write_tight(&mut text, &node) }
             Ok(alike(&values[0], &text))
         }),
-        Scalar { variadic: true, ..entry($path, &[$ty, SqlType::Text], $ty, true, |call| extract_path(call, false)) },
-        Scalar {
-            variadic: true,
-            ..entry($path_text, &[$ty, SqlType::Text], SqlType::Text, true, |call| extract_path(call, true))
-        },
         Scalar {
             variadic: true,
             volatility: Volatility::Stable,
@@ -493,28 +408,20 @@ macro_rules! both {
     ] };
 }
 
-pub(super) static JSON: [Scalar; 18] = both!(
+pub(super) static JSON: [Scalar; 8] = both!(
     SqlType::Json,
     false,
-    "json_typeof",
-    "json_array_length",
     "json_strip_nulls",
-    "json_extract_path",
-    "json_extract_path_text",
     "json_build_array",
     "json_build_object",
     "to_json",
     "json_object"
 );
 
-pub(super) static JSONB: [Scalar; 18] = both!(
+pub(super) static JSONB: [Scalar; 8] = both!(
     SqlType::Jsonb,
     true,
-    "jsonb_typeof",
-    "jsonb_array_length",
     "jsonb_strip_nulls",
-    "jsonb_extract_path",
-    "jsonb_extract_path_text",
     "jsonb_build_array",
     "jsonb_build_object",
     "to_jsonb",
@@ -524,13 +431,26 @@ pub(super) static JSONB: [Scalar; 18] = both!(
 use SqlType::{Bool, Int4, Jsonb, Text};
 
 pub(super) static ENTRIES: &[Scalar] = &[
-    entry("@>", &[Jsonb, Jsonb], Bool, true, |call| containment(call, 0)),
-    entry("<@", &[Jsonb, Jsonb], Bool, true, |call| containment(call, 1)),
-    plain!("?", [Jsonb, Text] => Bool, |values| {
-        Ok(Datum::Bool(keys_of(&json::parse(source(&values[0])?)?).contains(&text_of(&values[1])?)))
+    plain!("->", [SqlType::Json, Text] => SqlType::Json, |values| member(values, false)),
+    plain!("->", [SqlType::Json, Int4] => SqlType::Json, |values| element(values, false)),
+    plain!("->>", [SqlType::Json, Text] => Text, |values| member(values, true)),
+    plain!("->>", [SqlType::Json, Int4] => Text, |values| element(values, true)),
+    plain!("#>", [SqlType::Json, TEXT_ARRAY] => SqlType::Json, |values| at_path(values, false)),
+    plain!("#>>", [SqlType::Json, TEXT_ARRAY] => Text, |values| at_path(values, true)),
+    plain!("json_typeof", [SqlType::Json] => Text, |values| {
+        Ok(Datum::Text(json::outline(source(&values[0])?)?.type_name().into()))
     }),
-    plain!("?|", [Jsonb, TEXT_ARRAY] => Bool, |values| has_keys(values, false)),
-    plain!("?&", [Jsonb, TEXT_ARRAY] => Bool, |values| has_keys(values, true)),
+    plain!("json_array_length", [SqlType::Json] => Int4, array_length),
+    Scalar {
+        variadic: true,
+        ..entry("json_extract_path", &[SqlType::Json, Text], SqlType::Json, true, |call| {
+            extract_path(call, false)
+        })
+    },
+    Scalar {
+        variadic: true,
+        ..entry("json_extract_path_text", &[SqlType::Json, Text], Text, true, |call| extract_path(call, true))
+    },
     plain!("||", [Jsonb, Jsonb] => Jsonb, concatenate),
     plain!("-", [Jsonb, Text] => Jsonb, |values| delete_keys(&values[0], &[text_of(&values[1])?])),
     plain!("-", [Jsonb, Int4] => Jsonb, |values| delete_element(&values[0], int4_of(&values[1])?)),

@@ -12,6 +12,7 @@ pub mod aggregates;
 mod arithmetic;
 mod armor;
 pub mod array_assign;
+mod array_parts;
 pub mod arrays;
 mod bytes;
 pub mod cast;
@@ -32,10 +33,12 @@ pub mod extras;
 pub mod extremes;
 mod format;
 mod hashes;
+mod in_place;
 pub mod json_assign;
 mod json_build;
 mod json_records;
 mod json_sets;
+pub mod jsonb_parts;
 mod jsonpath;
 mod jsons;
 pub mod kernel;
@@ -449,6 +452,8 @@ static SCALARS: LazyLock<Index<Scalar>> = LazyLock::new(|| {
         &jsons::JSON,
         &jsons::JSONB,
         jsons::ENTRIES,
+        &jsonb_parts::STEPS,
+        jsonb_parts::ENTRIES,
     ]);
     all.extend(arithmetic::ENTRIES);
     all.extend(math::ENTRIES);

@@ -18,6 +18,7 @@ mod eager_aggregation;
 mod emit;
 mod file_filters;
 mod fingerprint;
+mod gathered;
 mod grouping;
 mod guide;
 mod hidden;
@@ -154,6 +155,7 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
     let mut batched = Vec::new();
     if methods.decorrelate {
         batched = unnest::statement(&mut columns, &mut subqueries, &mut query, costs, &mut parameters);
+        gathered::lift(&mut query.root, &mut subqueries);
     }
     let hidden = hidden::Hidden::new(hidden);
     let mut planner = Planner {

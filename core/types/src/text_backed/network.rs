@@ -1,7 +1,7 @@
 //! Network addresses: `inet` and `cidr` with their prefixes, `macaddr`.
 
 use crate::blanks::TrimBlanks;
-use core::net::Ipv6Addr;
+use core::net::{Ipv4Addr, Ipv6Addr};
 use orrery_base::{Error, Result, SqlState};
 use std::fmt::Write as _;
 
@@ -49,6 +49,10 @@ impl Address {
 
     /// Reads a text; `cidr`: a network, whose last parts may be left out. Errors: 22P02.
     pub fn parse(text: &str, is_network: bool) -> Result<Address> {
+        // Most stored values are one host, and the standard library reads that without allocating.
+        if let Ok(host) = text.strip_suffix("/32").unwrap_or(text).parse::<Ipv4Addr>() {
+            return Ok(Address { is_six: false, bits: host.to_bits().into(), prefix: 32 });
+        }
         let name = if is_network { "cidr" } else { "inet" };
         let invalid = || {
             let message = format!("invalid input syntax for type {name}: \"{text}\"");

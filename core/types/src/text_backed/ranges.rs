@@ -1,6 +1,10 @@
 //! Ranges and multiranges: `[1,10)`, `{[1,3),[5,7)}`. Those of whole numbers and dates have one form: they begin with a value that is
 //! in them and end before one that is not.
 
+mod normal_form;
+
+pub use normal_form::stored;
+
 use super::Span;
 use crate::blanks::{TrimBlanks, is_blank};
 use crate::datum::Datum;

@@ -3,6 +3,7 @@
 use super::{plain, text};
 use crate::functions::Scalar;
 use crate::functions::arrays::{int4_of, text_of};
+use crate::functions::{TypedCall, Value, typed_entry};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType::{self, Bool, Int4, Int8, Text};
 use orrery_types::datum::Datum;
@@ -21,8 +22,8 @@ fn inet(address: Address) -> Result<Datum> {
     Ok(text(address.text(false)))
 }
 
-fn both(values: &[Datum], f: fn(&Address, &Address) -> bool) -> Result<Datum> {
-    Ok(Datum::Bool(f(&address(&values[0])?, &address(&values[1])?)))
+fn both(call: &TypedCall<'_>, test: fn(&Address, &Address) -> bool) -> Result<Value> {
+    call.test_pairs(|arg, row| Address::parse(call.text_at(arg, row), false), test)
 }
 
 fn bitwise(values: &[Datum], op: &str, f: fn(u128, u128) -> u128) -> Result<Datum> {
@@ -116,13 +117,19 @@ pub(in crate::functions) static ENTRIES: &[Scalar] = &[
     }),
     plain!("set_masklen", [INET, Int4] => INET, |values| with_length(values, false)),
     plain!("set_masklen", [CIDR, Int4] => CIDR, |values| with_length(values, true)),
-    plain!("inet_same_family", [INET, INET] => Bool, |values| both(values, |a, b| a.is_six == b.is_six)),
+    typed_entry("inet_same_family", &[INET, INET], Bool, true, |call| {
+        both(call, |a, b| a.is_six == b.is_six)
+    }),
     plain!("inet_merge", [INET, INET] => CIDR, merged),
-    plain!("<<", [INET, INET] => Bool, |values| both(values, |a, b| a.prefix > b.prefix && b.covers(a))),
-    plain!("<<=", [INET, INET] => Bool, |values| both(values, |a, b| b.covers(a))),
-    plain!(">>", [INET, INET] => Bool, |values| both(values, |a, b| b.prefix > a.prefix && a.covers(b))),
-    plain!(">>=", [INET, INET] => Bool, |values| both(values, Address::covers)),
-    plain!("&&", [INET, INET] => Bool, |values| both(values, |a, b| a.covers(b) || b.covers(a))),
+    typed_entry("<<", &[INET, INET], Bool, true, |call| {
+        both(call, |a, b| a.prefix > b.prefix && b.covers(a))
+    }),
+    typed_entry("<<=", &[INET, INET], Bool, true, |call| both(call, |a, b| b.covers(a))),
+    typed_entry(">>", &[INET, INET], Bool, true, |call| {
+        both(call, |a, b| b.prefix > a.prefix && a.covers(b))
+    }),
+    typed_entry(">>=", &[INET, INET], Bool, true, |call| both(call, Address::covers)),
+    typed_entry("&&", &[INET, INET], Bool, true, |call| both(call, |a, b| a.covers(b) || b.covers(a))),
     plain!("~", [INET] => INET, |values| {
         let address = address(&values[0])?;
         inet(address.with(!address.bits & (address.with_prefix(0).hostmask())))

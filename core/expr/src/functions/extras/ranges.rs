@@ -30,19 +30,20 @@ pub enum Gives {
 fn covered(value: &Datum, ty: SqlType) -> Result<Vec<Range>> {
     let plain = FormatSettings::default();
     match ty {
-        SqlType::TextBacked(TextBacked::Range(span)) => {
-            Ok(vec![ranges::parse(text_of(value)?, span, plain)?])
-        }
+        SqlType::TextBacked(TextBacked::Range(span)) => Ok(vec![ranges::stored(text_of(value)?, span)?]),
         SqlType::TextBacked(TextBacked::Multirange(span)) => ranges::parse_many(text_of(value)?, span, plain),
         _ => Ok(vec![ranges::single(value.clone())]),
     }
 }
 
 fn tested(call: &TypedCall<'_>, test: fn(&[Range], &[Range]) -> bool) -> Result<Value> {
-    call.rows(true, |values| {
-        let (a, b) = (covered(&values[0], call.types[0])?, covered(&values[1], call.types[1])?);
-        Ok(Datum::Bool(test(&a, &b)))
-    })
+    let read = |arg: usize, row| match call.types[arg] {
+        SqlType::TextBacked(TextBacked::Range(span)) => {
+            Ok(vec![ranges::stored(call.text_at(arg, row), span)?])
+        }
+        ty => covered(&call.datum_at(arg, row)?, ty),
+    };
+    call.test_pairs(read, |left, right| test(left, right))
 }
 
 /// The last of `a` and the first of `b`, if both have some.
