@@ -12,6 +12,13 @@ pub fn checksum(bytes: &[u8]) -> u32 {
     crc32fast::hash(bytes)
 }
 
+/// The CRC-32 of two runs of bytes, one after the other, from the checksum of each and the length of the second.
+pub fn checksum_of_both(first: u32, second: u32, second_len: usize) -> u32 {
+    let mut hasher = crc32fast::Hasher::new_with_initial(first);
+    hasher.combine(&crc32fast::Hasher::new_with_initial_len(second, second_len as u64));
+    hasher.finalize()
+}
+
 /// Continues a CRC-32: the checksum of what `previous` covers followed by `bytes`.
 pub fn checksum_chain(previous: u32, bytes: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new_with_initial(previous);

@@ -175,6 +175,12 @@ pub trait RowSink: Send {
         0
     }
 
+    /// The fields that it reads of a block which begins with `directory`, the same for a whole scan. `None` for all. The others may
+    /// have any values in [`RowSink::columns`].
+    fn wanted_fields(&self, _directory: &[u8]) -> Option<&[usize]> {
+        None
+    }
+
     /// Whether its scan counts towards giving the table column leaves. That of maintenance does not.
     fn is_query(&self) -> bool {
         true

@@ -166,6 +166,7 @@ injected_bugs! {
     FallBackToOldSuperblock = "open the older superblock when the newer one's log does not connect",
     ResurrectCutBatch = "replay a batch that comes after the first bad one",
     MissTombstoneInMerge = "drop a tombstone in the checkpoint merge instead of removing the row",
+    ChunkStaysEmpty = "a scan that reads single columns of a leaf does not unpack them",
     ColumnsIgnoreDeletes = "a scan of a column leaf overlooks the deletions that are newer than it",
     RangeDeleteIgnoresNewer = "write a range tombstone over rows that were committed after the snapshot",
     RangeDeleteSparesEdges = "apply a range tombstone only to the leaves that it covers whole",

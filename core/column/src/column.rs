@@ -102,7 +102,7 @@ impl<'a> Column<'a> {
     /// A bit for each row, set unless it is NULL; `None` if no row is. A NULL has some other row's code.
     #[inline]
     pub fn validity(&self) -> Option<&'a [u8]> {
-        let at = u32_at(self.entry, 12);
+        let at = self.valid_at();
         (at > 0).then(|| &self.block[at..])
     }
 
@@ -234,6 +234,28 @@ impl<'a> Column<'a> {
         }
     }
 
+    #[inline]
+    pub(crate) fn valid_at(&self) -> usize {
+        u32_at(self.entry, 12)
+    }
+
+    /// Where the bytes of its strings are, if it has strings.
+    pub(crate) fn string_bytes(&self) -> std::ops::Range<usize> {
+        let start = self.base() as usize;
+        start..start + self.offset(self.code_max() as usize + 1)
+    }
+
+    /// Its entry after its data has moved from one offset to another.
+    pub(crate) fn moved(&self, from: usize, to: usize) -> [u8; ENTRY_BYTES] {
+        let mut entry = *self.entry;
+        for at in [12, 16, 20].into_iter().chain(self.has_strings().then_some(24)) {
+            // An offset that is not used is 0, and stays so.
+            let offset = u32_at(&entry, at).checked_sub(from).map_or(0, |distance| distance.wrapping_add(to));
+            entry[at..at + 4].copy_from_slice(&(offset as u32).to_le_bytes());
+        }
+        entry
+    }
+
     /// BLOCK4.
     pub(crate) fn verify(&self, row_count: usize) -> Option<()> {
         let field = *Field::ALL.get(usize::from(self.entry[0]))?;
@@ -268,7 +290,7 @@ impl<'a> Column<'a> {
             }
             _ => false,
         };
-        let valid_at = u32_at(self.entry, 12);
+        let valid_at = self.valid_at();
         (has_codes && has_values && (valid_at == 0 || holds(valid_at, row_count.div_ceil(8)))).then_some(())
     }
 }

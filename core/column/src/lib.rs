@@ -11,6 +11,7 @@
 //! - BLOCK5: a block has no value that none of its rows has, so erasing a row leaves nothing of it behind.
 
 mod block;
+mod chunks;
 mod column;
 mod decode;
 mod encode;
@@ -22,6 +23,7 @@ mod packing;
 mod tests;
 
 pub use block::{Block, ROW_COUNT_MAX};
+pub use chunks::{Chunk, Outline, Projection, chunk};
 pub use column::Column;
 pub use decode::{Integer, Rows};
 pub use encode::{Row, encode};

@@ -252,6 +252,68 @@ fn unpacked(packed: &[u8]) -> Option<Vec<u8>> {
     unpack(packed, &mut block).map(|()| block)
 }
 
+fn projected(chunked: &[u8], fields: &[usize]) -> Option<Vec<u8>> {
+    let outline = Outline::new(chunked)?;
+    let mut projection = Projection::new(&outline);
+    for chunk in outline.chunks_of(fields) {
+        let mut data = vec![0; chunk.unpacked_len()];
+        chunk.unpack(chunked.get(chunk.stored.clone())?, &mut data)?;
+        projection.add(&chunk, &data);
+    }
+    Some(projection.finish()).filter(|block| Block::verify(block).is_ok())
+}
+
+fn unchunked(chunked: &[u8]) -> Option<Vec<u8>> {
+    let mut block = vec![0; unpacked_len(chunked)?];
+    Outline::new(chunked)?.unpack(chunked, &mut block).map(|()| block)
+}
+
+#[test]
+fn each_column_of_a_chunked_block_comes_back_by_itself() {
+    let key_and_field = |block: Block<'_>, row, field| {
+        let [mut key, mut value] = [Vec::new(), Vec::new()];
+        block.key_into(row, &mut key);
+        block.value_into(row, &mut value);
+        (key, block.column(field).is_null(row), block.format().bytes(&value, field).to_vec())
+    };
+    for seed in 1..150 {
+        let bytes = case(seed).block;
+        let whole = Block::new(&bytes);
+        let chunked = chunk(whole);
+        assert!(unchunked(&chunked).as_ref() == Some(&bytes), "seed {seed}");
+        for field in 0..whole.field_count() {
+            let part = projected(&chunked, &[field]).unwrap();
+            for row in (0..whole.row_count()).rev().step_by(7) {
+                assert_eq!(
+                    key_and_field(Block::new(&part), row, field),
+                    key_and_field(whole, row, field),
+                    "seed {seed}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn damage_to_a_chunk_is_noticed_and_none_causes_a_panic() {
+    for seed in 1..40 {
+        let bytes = case(seed).block;
+        let fields = Vec::from_iter(0..Block::new(&bytes).field_count());
+        let mut chunked = chunk(Block::new(&bytes));
+        let chunks = Outline::new(&chunked).unwrap().chunks_of(&fields);
+        for at in 0..chunked.len().min(1200) {
+            chunked[at] ^= 1 << (seed % 8);
+            unchunked(&chunked);
+            let is_noticed = projected(&chunked, &fields).is_none();
+            assert!(
+                is_noticed || !chunks.iter().any(|chunk| chunk.stored.contains(&at)),
+                "seed {seed}, byte {at}"
+            );
+            chunked[at] ^= 1 << (seed % 8);
+        }
+    }
+}
+
 #[test]
 fn a_packed_block_comes_back_and_damage_causes_no_panic() {
     for seed in 1..300 {

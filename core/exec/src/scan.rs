@@ -376,6 +376,11 @@ impl RowSink for DecodingSink<'_> {
         Ok(if batches.ready.is_empty() { Flow::More } else { Flow::Full })
     }
 
+    fn wanted_fields(&self, directory: &[u8]) -> Option<&[usize]> {
+        let decoder = &self.batches.decoder;
+        columns::fits(&decoder.layout, orrery_column::Block::new(directory)).then_some(&decoder.columns)
+    }
+
     fn wanted_column_rows(&self) -> usize {
         self.batches.columns.as_ref().map_or(self.batches.first_row_count, |it| it.wanted_rows)
     }

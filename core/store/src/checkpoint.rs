@@ -89,7 +89,10 @@ impl Store {
         let may_split = || {
             !is_sealed && !self.is_poisoned() && !self.replica.get().is_some_and(Replica::has_unlogged_layers)
         };
-        let is_split = may_split() && buggify!(self.hooks, "checkpoint: in parts though there is room");
+        // Parts keep no history, which would take the very space that deletes are to free.
+        let is_for_delete = reason == CheckpointReason::DiskForDelete;
+        let is_split = may_split()
+            && (is_for_delete || buggify!(self.hooks, "checkpoint: in parts though there is room"));
         let mut result = match is_split {
             true => Err(Error::new(SqlState::DISK_FULL, "not tried")),
             false => self.merge_with_metadata(cx, &layers, last.unwrap_or_else(|| state.clone())).await,
@@ -104,11 +107,13 @@ impl Store {
         match result {
             Ok(report) => {
                 self.counters.checkpoints.add(1);
+                self.pacing.record_checkpoint(cx.now().saturating_sub(begun));
                 self.starved_not_before.store(0, Ordering::Relaxed);
                 if buggify!(self.hooks, "checkpoint: the pool is emptied") {
                     self.pages.empty_pool();
                 }
-                let removed = self.after_superblock(&state, reason == CheckpointReason::Disk);
+                let removed =
+                    self.after_superblock(&state, is_for_delete || reason == CheckpointReason::Disk);
                 // A file that could not be cut is only longer than it need be.
                 self.jobs.record("file shrinking", self.shrink(cx).await, cx.now());
                 self.measure_data();
@@ -283,7 +288,11 @@ impl Store {
         let Some(log) = &mut sequencer.log else { return Vec::new() };
         assert!(free_before <= log.end.batch_no, "no superblock points past the end of the log");
         let free_before = self.commit_log().recyclable_before(self, log, free_before, is_disk_full);
-        log.space.free_before(free_before, log.synced_through)
+        let mut removed = log.space.free_before(free_before, log.synced_through);
+        if is_disk_full {
+            removed.extend(log.space.trim_idle(0));
+        }
+        removed
     }
 
     pub(crate) fn poison_if_pages_are(&self, error: &Error) {

@@ -110,6 +110,9 @@ impl Store {
             let _guard = self.growing.enter().await;
             self.refuse_if_closed()?;
             let mut grown = self.grow_alone(cx, growth).await;
+            if is_full(&grown) && self.remove_idle_segments(cx).await? {
+                grown = self.grow_alone(cx, growth).await;
+            }
             if is_full(&grown) && self.may_take_kept(growth) {
                 return Ok(true);
             }
@@ -129,6 +132,14 @@ impl Store {
             self.declare_log(cx).await?;
             Ok(false)
         })
+    }
+
+    /// Segments that wait to be used again only save writes, so they are the first to make room. Whether there were any.
+    async fn remove_idle_segments(&self, cx: &Cx) -> Result<bool> {
+        let files = lock(&self.sequencer).log.as_mut().map_or(Vec::new(), |log| log.space.trim_idle(0));
+        let has_any = !files.is_empty();
+        crate::recovery::remove_segments(cx, files).await?;
+        Ok(has_any)
     }
 
     /// Rule 3.
@@ -243,11 +254,11 @@ impl Store {
     ) -> Result<Segment> {
         assert!(!self.options.read_only, "a read-only store creates no log");
         assert!(segment.len >= growth.bytes, "a batch never spans segments");
-        let (file, fill) = (FileId::Log(segment.file), !growth.is_bulk);
-        let len_min = {
+        let file = FileId::Log(segment.file);
+        let (len_min, fill) = {
             let sequencer = lock(&self.sequencer);
             let log = sequencer.log.as_ref().expect("the log stays");
-            log.space.len_for(growth.bytes)
+            (log.space.len_for(growth.bytes), !growth.is_bulk && log.space.needs_zeros())
         };
         let error = match cx.disk(DiskOp::Allocate { file, len: segment.len, fill }).await {
             Ok(_) => return Ok(segment),
@@ -294,7 +305,8 @@ impl Store {
             return Ok(false);
         }
         if has_writes {
-            let folded = self.checkpoint_alone(cx, CheckpointReason::Disk).await;
+            let reason = if is_urgent { CheckpointReason::DiskForDelete } else { CheckpointReason::Disk };
+            let folded = self.checkpoint_alone(cx, reason).await;
             if !is_full(&folded) {
                 folded?;
             }

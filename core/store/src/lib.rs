@@ -28,6 +28,7 @@ mod mem;
 mod merge_debt;
 mod observe;
 mod options;
+mod pacing;
 pub mod pages;
 mod quota;
 mod range_tombstone;

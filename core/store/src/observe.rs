@@ -27,10 +27,14 @@ pub enum CheckpointReason {
     Log,
     /// Scans kept merging the memtable into column leaves.
     Scans,
+    /// Reads by key kept fetching column leaves, which are converted after it.
+    Reads,
     /// Writers waited for space in memory.
     Backpressure,
     /// The disk was full.
     Disk,
+    /// The disk was too full even for a delete.
+    DiskForDelete,
     /// The database was closed.
     Close,
     /// The simulator triggered it early.
@@ -46,8 +50,9 @@ impl CheckpointReason {
             CheckpointReason::Layer => "layer",
             CheckpointReason::Log => "log",
             CheckpointReason::Scans => "scans",
+            CheckpointReason::Reads => "reads",
             CheckpointReason::Backpressure => "room",
-            CheckpointReason::Disk => "disk",
+            CheckpointReason::Disk | CheckpointReason::DiskForDelete => "disk",
             CheckpointReason::Close => "close",
             CheckpointReason::Early => "early",
         }

@@ -97,6 +97,7 @@ pub struct Store {
     pub(crate) starved_not_before: AtomicU64,
     pub(crate) housekeeping_waker: Mutex<Option<Waker>>,
     pub(crate) has_sync_timer: AtomicBool,
+    pub(crate) pacing: crate::pacing::Pacing,
     pub(crate) merge_debt: crate::merge_debt::MergeDebt,
     pub(crate) is_closed: AtomicBool,
     pub(crate) counters: Counters,
@@ -260,6 +261,7 @@ impl Store {
             starved_not_before: AtomicU64::new(0),
             housekeeping_waker: Mutex::default(),
             has_sync_timer: AtomicBool::new(false),
+            pacing: Default::default(),
             merge_debt: Default::default(),
             is_closed: AtomicBool::new(false),
             counters: Counters::default(),
@@ -352,6 +354,8 @@ impl Store {
             Some(CheckpointReason::Log)
         } else if has_writes && self.merge_debt.is_due() {
             Some(CheckpointReason::Scans)
+        } else if self.pages.is_conversion_due() {
+            Some(CheckpointReason::Reads)
         } else {
             is_early.then_some(CheckpointReason::Early)
         }

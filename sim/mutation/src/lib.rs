@@ -72,6 +72,7 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
         ("CursorReads", Workload::Bookings),
         ("Vector", Workload::Vectors),
         ("Columns", Workload::Columns),
+        ("ChunkStaysEmpty", Workload::Columns),
         ("RangeDelete", Workload::Columns),
         ("Tier", Workload::Columns),
         ("Morsels", Workload::Columns),

@@ -84,6 +84,7 @@ impl LayoutSource for TableLayouts {
                 all.entry(table.tree).or_insert_with(|| TreeLayout {
                     layout: layout_of(catalog, table).unwrap_or(state.default),
                     format: orrery_exec::row_format(table),
+                    may_chunk: !self.needs_newest_format || catalog.format >= CatalogFormat::V10,
                 });
             }
         }

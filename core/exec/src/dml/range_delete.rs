@@ -156,7 +156,7 @@ impl RangeDeleter<'_> {
         Ok(txn.try_delete_ranges(table.id, &ranges)?.then_some((row_count, ranges.len())))
     }
 
-    /// A transaction block keeps the table lock for as long as its client likes. So it takes one only for very many rows.
+    /// A transaction block keeps the table lock for as long as its client likes. So it takes none that it does not have.
     fn is_worthwhile(&self, table: &Table, row_count: u64) -> bool {
         let context = &self.runtime.context;
         let is_in_block = context.deferred.is_some();

@@ -17,6 +17,7 @@ use orrery_expr::functions::EvalContext;
 use orrery_expr::{Expr, eval};
 use orrery_plan::ROW_KEY;
 use orrery_types::catalog::Table;
+use orrery_types::codec::RowLayout;
 use orrery_types::columns::{ColumnBuilder, array_of};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, kernels};
@@ -119,14 +120,7 @@ impl ColumnScan {
         row_count: usize,
         context: &EvalContext<'_>,
     ) -> LeafPlan {
-        let (layout, block) = (&self.rows.layout, source.block);
-        let fits = layout.is_or_extends(block.row_head())
-            && usize::from(u16::from_le_bytes([block.row_head()[2], block.row_head()[3]]))
-                == block.field_count()
-            && block
-                .columns()
-                .enumerate()
-                .all(|(at, it)| it.field() == decode::field_of(layout.place(at).ty));
+        let fits = fits(&self.rows.layout, source.block);
         let (mut tests, mut residual) = (Vec::new(), Vec::new());
         if fits {
             for (id, set) in &self.rows.sets {
@@ -335,4 +329,15 @@ impl ColumnScan {
         }
         self.rows.finish()
     }
+}
+
+/// Whether the block's fields are the table's columns. It looks only at the directory.
+pub(super) fn fits(layout: &RowLayout, block: Block<'_>) -> bool {
+    let head @ [_, _, low, high] = block.row_head();
+    layout.is_or_extends(head)
+        && usize::from(u16::from_le_bytes([low, high])) == block.field_count()
+        && block
+            .columns()
+            .enumerate()
+            .all(|(at, column)| column.field() == decode::field_of(layout.place(at).ty))
 }

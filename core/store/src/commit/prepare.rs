@@ -12,7 +12,6 @@ use crate::mem::Footprint;
 use crate::mem::merge::MergedRun;
 use crate::mem::sealed::SealedWrites;
 use crate::mem::view::Layer;
-use crate::observe::CheckpointReason;
 use crate::pages::{LoneTree, RunCursor, RunEntry};
 use crate::store::Store;
 use orrery_base::hash::checksum_chain;
@@ -467,17 +466,5 @@ impl Store {
             sequencer.written.push_back(WrittenBatch { items, end });
         }
         Ok(Sequenced::Done)
-    }
-
-    /// Backpressure: waits for a checkpoint while the memtables are far over their budget (I7). Errors: those
-    /// of the checkpoint.
-    pub(crate) async fn wait_for_memory(self: &Arc<Self>, cx: &Cx) -> Result<()> {
-        lock(&self.sequencer).check_poison()?;
-        let is_over = |store: &Store| store.views.current().0.byte_count() > 4 * store.memtable_budget();
-        while is_over(self) && !injected_bug!(self.hooks, WritersNeverWait) {
-            probe!(self.hooks, "commit: waits for a checkpoint to free memory");
-            self.checkpoint_for(cx, CheckpointReason::Backpressure).await?;
-        }
-        Ok(())
     }
 }

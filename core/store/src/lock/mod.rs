@@ -154,7 +154,7 @@ const FAT: TxnId = TxnId(u64::MAX);
 const SHARD_COUNT: usize = 64;
 /// A compaction cannot suspend, and sorts so many locks in some milliseconds.
 const UNCOMPACTED_ROW_COUNT_MAX: usize = 1 << 17;
-/// Nor can the merging of runs.
+/// Runs in memory are merged without suspending, so they stay this small.
 const COMPACTED_BYTES_MAX: usize = 64 << 20;
 
 /// The key is a hash already.

@@ -55,24 +55,28 @@ pub struct LogSpace {
     len_max: u64,
     /// Bytes that were logged between two checkpoints, the newest first.
     recent: [u64; RECENT_COUNT],
+    /// How many such intervals have ended, as far as it matters.
+    interval_count: usize,
     /// Kept free for those who make space (I6).
     kept: u64,
     /// Bytes that may be planned before somebody makes sure again that a checkpoint could fold them (I6).
     admitted: u64,
-    /// Whether the last item planned was a part of a large write.
-    is_bulk: bool,
+    /// Of the last item that was planned.
+    last_item_bytes: u64,
     /// Segments with a lower number are not used again, but wiped and removed.
     retired_below: u64,
     /// Those of them that nothing needs any more.
     retired: Vec<Segment>,
 }
 
-/// Idle segments beyond this many are removed.
-const IDLE_SEGMENT_COUNT_MAX: usize = 2;
+/// Idle segments beyond this many are kept only if the log of the next checkpoint is likely to need them.
+const SPARE_SEGMENT_COUNT: usize = 2;
 /// Checkpoints whose log counts for how long segments need to be.
 const RECENT_COUNT: usize = 4;
 /// An item this long is a part of a large write.
 const BULK_BYTES_MIN: u64 = 512 << 10;
+/// See [`LogSpace::needs_zeros`].
+const UNFILLED_BYTES_MIN: u64 = 64 << 10;
 /// Bytes kept free for those who make space on a full disk; less where segments are small.
 const KEPT_BYTES_MAX: u64 = 64 << 10;
 
@@ -97,7 +101,8 @@ impl LogSpace {
             recent: [len_max; RECENT_COUNT],
             kept: (first_len / 4).min(KEPT_BYTES_MAX),
             admitted: 0,
-            is_bulk: false,
+            last_item_bytes: 0,
+            interval_count: 0,
             retired_below: 0,
             retired: Vec::new(),
         }
@@ -163,7 +168,7 @@ impl LogSpace {
             self.admitted -= bytes;
         }
         (self.plan_segment, self.plan_offset) = end;
-        self.is_bulk = bytes >= BULK_BYTES_MIN;
+        self.last_item_bytes = bytes;
         true
     }
 
@@ -332,7 +337,9 @@ impl LogSpace {
     /// Whether the next segment should be made ready ahead of its use. Not during a large write, whose segments are made when they
     /// are needed, without zeros: one made ahead would be written twice.
     pub fn wants_ready(&self) -> bool {
-        !self.is_bulk && self.ready.is_empty() && self.current.is_some_and(|it| self.offset * 2 > it.len)
+        self.last_item_bytes < BULK_BYTES_MIN
+            && self.ready.is_empty()
+            && self.current.is_some_and(|it| self.offset * 2 > it.len)
     }
 
     /// Frees the segments that are wholly before batch `batch_no`. Gives the files to remove.
@@ -345,15 +352,42 @@ impl LogSpace {
             assert_ne!(Some(freed), self.current, "the segment that is being written is never recycled");
             if freed.file < self.retired_below { self.retired.push(freed) } else { self.idle.push(freed) }
         }
+        let expected_bytes = self.expected_bytes();
         let needed = self.needed_len();
-        let (mut removed, kept): (Vec<Segment>, Vec<Segment>) =
+        let (removed, kept): (Vec<Segment>, Vec<Segment>) =
             std::mem::take(&mut self.idle).into_iter().partition(|it| it.len > needed);
         self.idle = kept;
-        let excess = self.idle.len().saturating_sub(IDLE_SEGMENT_COUNT_MAX);
+        removed.into_iter().map(|segment| segment.file).chain(self.trim_idle(expected_bytes)).collect()
+    }
+
+    /// How much log the next checkpoint is likely to fold. A single burst says nothing of that, so the second largest interval counts.
+    fn expected_bytes(&mut self) -> u64 {
+        self.interval_count = (self.interval_count + 1).min(RECENT_COUNT + 1);
+        let mut intervals = self.recent;
+        // The count of the first interval does not begin at zero.
+        intervals[self.interval_count - 1..].fill(0);
+        intervals.sort_unstable();
+        intervals[RECENT_COUNT - 2]
+    }
+
+    /// Whether a new segment is worth filling with zeros. That spares each sync a write of the file system's own, which matters only beside
+    /// small commits.
+    pub fn needs_zeros(&self) -> bool {
+        self.last_item_bytes < UNFILLED_BYTES_MIN
+    }
+
+    /// Keeps the spare segments, and idle ones for so much log. Gives the files to remove.
+    pub fn trim_idle(&mut self, expected_bytes: u64) -> Vec<u64> {
         // The smallest go first: large segments cost most to make.
         self.idle.sort_by_key(|it| (it.len, it.file));
-        removed.extend(self.idle.drain(..excess));
-        removed.into_iter().map(|it| it.file).collect()
+        let mut kept_bytes = 0;
+        let is_needed = |segment: &&Segment| {
+            kept_bytes += segment.len;
+            kept_bytes <= expected_bytes
+        };
+        let kept_count = self.idle.iter().rev().take_while(is_needed).count() + SPARE_SEGMENT_COUNT;
+        let excess = self.idle.len().saturating_sub(kept_count);
+        self.idle.drain(..excess).map(|segment| segment.file).collect()
     }
 
     /// A checkpoint is over: how long a segment may be to be kept for the next ones, which are no longer than that either.
@@ -480,6 +514,22 @@ mod tests {
             while let Some(first) = queue.pop_front() {
                 space.place(first, batch_no);
                 space.advance(first);
+            }
+        }
+    }
+
+    #[test]
+    fn steady_writes_need_no_new_segments() {
+        let mut space = LogSpace::new(0, 0, 1024, 1024);
+        for batch in 1..=80 {
+            if let Err(segment) = space.grow(1024, false) {
+                assert!(batch <= 40, "batch {batch} needs a new segment");
+                space.grown(segment, false);
+            }
+            space.place(1024, batch);
+            space.advance(1024);
+            if batch % 8 == 0 {
+                space.free_before(batch - 7, batch);
             }
         }
     }

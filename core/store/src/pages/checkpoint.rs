@@ -21,6 +21,7 @@ use super::{
     StoreState, TreeVersion,
 };
 use crate::checkpoint_metadata::MetadataRun;
+use crate::pages::leaf::packed::Packing;
 use orrery_base::disk::FileId;
 use orrery_base::task::lock;
 use orrery_base::{
@@ -197,7 +198,7 @@ impl Attempt<'_, '_> {
             meta,
             free_space: Some(free_space),
             has_columns,
-            has_packed_leaves: has_columns && (newest.has_packed_leaves || writer.has_packed_leaves),
+            packing: if has_columns { newest.packing.max(writer.packing) } else { Packing::None },
             file_unit_count: state.free.file_unit_count(),
             state: self.state.clone(),
             ..newest.clone()

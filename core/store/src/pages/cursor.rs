@@ -11,7 +11,7 @@ use super::tree::TreeVersion;
 use super::{CursorStep, PageStore};
 use orrery_base::kv::KeyRange;
 use orrery_base::prefetch::Ahead;
-use orrery_base::{PagePtr, Result, Timestamp, TreeId};
+use orrery_base::{AlignedBuf, PagePtr, Result, Timestamp, TreeId};
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
@@ -157,6 +157,8 @@ pub struct TreeCursor {
     whole_until: usize,
     /// Leaves after the first that were not in memory, since the last restart.
     miss_count: u32,
+    /// A column leaf of which only the fields that the scan reads were loaded.
+    projected: Option<(PagePtr, Arc<AlignedBuf>)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -187,6 +189,7 @@ impl TreeCursor {
             following: [None; 2],
             whole_until: 0,
             miss_count: 0,
+            projected: None,
         }
     }
 
@@ -265,7 +268,14 @@ impl TreeCursor {
                 Position::Seek => self.seek(&store.pool, pin)?,
                 Position::Climb => self.climb(&store.pool, pin)?,
                 Position::At(ptr, is_first, done) => {
-                    let Some(page) = store.pool.lookup(pin, &ptr) else { break ptr };
+                    let projected = || {
+                        let (_, leaf) = self
+                            .projected
+                            .as_ref()
+                            .filter(|(of, _)| *of == ptr && takes_columns && !self.is_reverse)?;
+                        Some(pin.keep_shared(leaf))
+                    };
+                    let Some(page) = store.pool.lookup(pin, &ptr).or_else(projected) else { break ptr };
                     let leaf = Leaf::at(&ptr, page)?;
                     let rows = self.rows_in_range(&leaf, is_first, done);
                     self.at_hand = (is_first, done);
@@ -328,6 +338,16 @@ impl TreeCursor {
             unit_count <= count + 1 && store.pool.lookup(pin, child).is_none()
         });
         children
+    }
+
+    /// The units of its tree's column leaves, if the page is its next leaf.
+    pub(super) fn column_units_if_next(&self, page: &PagePtr) -> Option<u32> {
+        let is_next = matches!(self.place, Position::At(next, ..) if next == *page);
+        self.version.root(self.tree).filter(|_| is_next).map(|root| root.column_unit_count)
+    }
+
+    pub(super) fn set_projected(&mut self, of: PagePtr, leaf: AlignedBuf) {
+        self.projected = Some((of, Arc::new(leaf)));
     }
 
     /// If the page is the next leaf, and not the first: counts it, and returns how many were counted before.

@@ -2,7 +2,7 @@
 //!
 //! Encoding a row costs about as much as [`SCANS_PER_REWRITE`] scans of it save. So under [`Layout::Auto`] scans earn *credit*, which pays for
 //! rewriting column leaves that change, and a table's row leaves are converted once scans have wasted on them what that costs.
-//! Likewise its column leaves become row leaves once reads by key have fetched them from the disk that much more often than scans have read them.
+//! Likewise its column leaves become row leaves once reads by key have wasted more on them than scans have saved.
 //!
 //! - LAYOUT1: the layout changes no answer, and is not logged. Each node of a cluster chooses its own.
 
@@ -21,6 +21,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 pub(crate) const SCANS_PER_REWRITE: u64 = 16;
+/// Column leaves become row leaves once reads by key have fetched them so many times over.
+const FETCHES_PER_CONVERSION: u64 = 2;
+/// A scan of row leaves costs about as much as fetching their column leaves so often.
+const FETCHES_PER_SCAN: u64 = 8;
 /// A table gets column leaves by itself from so many rows on, or from so many bytes of them.
 pub(super) const AUTO_ROW_COUNT_MIN: usize = 32 << 10;
 pub(super) const AUTO_BYTES_MIN: usize = 4 << 20;
@@ -61,6 +65,8 @@ impl Layout {
 pub struct TreeLayout {
     pub layout: Layout,
     pub format: RowFormat,
+    /// Whether its column leaves may be of format 11.
+    pub may_chunk: bool,
 }
 
 pub type TreeLayouts = Arc<BTreeMap<TreeId, TreeLayout>>;
@@ -78,6 +84,8 @@ pub(super) struct Layouts {
     unfinished: Mutex<Option<(Stale, RewriteCursor)>>,
     /// No leaf changes its kind, which might take more space.
     is_disk_full: AtomicBool,
+    /// Reads by key call for a conversion, which does not wait for a checkpoint.
+    is_conversion_due: AtomicBool,
     decisions: Mutex<VecDeque<LayoutDecision>>,
 }
 
@@ -105,16 +113,23 @@ impl Usage {
         self.scanned_as_rows / SCANS_PER_REWRITE >= root.entry_count
     }
 
+    /// What is left of the misses after what scans have saved.
+    fn net_misses(&self, root: &TreeRoot) -> u64 {
+        let saved =
+            self.scanned_as_columns.saturating_mul(FETCHES_PER_SCAN * u64::from(root.column_unit_count));
+        self.missed_unit_count.saturating_sub(saved / root.entry_count.max(1))
+    }
+
     fn weigh_misses(&mut self, root: &TreeRoot, decide: Decide<'_>) {
         let unit_count = u64::from(root.column_unit_count);
-        let scanned = std::mem::take(&mut self.scanned_as_columns).saturating_mul(unit_count);
-        self.missed_unit_count = self.missed_unit_count.saturating_sub(scanned / root.entry_count.max(1));
+        self.missed_unit_count = self.net_misses(root);
+        self.scanned_as_columns = 0;
         if unit_count == 0 {
             self.missed_unit_count = 0;
             self.prefers_rows &= !self.is_scanned(root);
         } else if decide(
             LayoutCause::Misses,
-            ("missed_units", self.missed_unit_count, SCANS_PER_REWRITE * unit_count),
+            ("missed_units", self.missed_unit_count, FETCHES_PER_CONVERSION * unit_count),
         ) {
             *self = Usage { prefers_rows: true, ..Usage::default() };
         }
@@ -190,11 +205,23 @@ impl PageStore {
     /// A read of a few rows has needed so many units from the disk, in pages of more than one.
     #[cold]
     pub(crate) fn count_miss(&self, tree: TreeId, unit_count: u64) {
-        if tree >= TreeId::FIRST_USER {
-            let mut all = lock(&self.layouts.usage);
-            let usage = all.entry(tree).or_default();
-            usage.missed_unit_count = usage.missed_unit_count.saturating_add(unit_count);
+        let version = self.current();
+        let Some(root) = version.root(tree).filter(|root| root.column_unit_count > 0) else { return };
+        let mut all = lock(&self.layouts.usage);
+        let usage = all.entry(tree).or_default();
+        let is_enough = |usage: &Usage| {
+            usage.net_misses(root) >= FETCHES_PER_CONVERSION * u64::from(root.column_unit_count)
+        };
+        // It asks only once, since the table's owner may insist on columns.
+        let was_enough = is_enough(usage);
+        usage.missed_unit_count = usage.missed_unit_count.saturating_add(unit_count);
+        if is_enough(usage) && !was_enough {
+            self.layouts.is_conversion_due.store(true, Ordering::Relaxed);
         }
+    }
+
+    pub(crate) fn is_conversion_due(&self) -> bool {
+        self.layouts.is_conversion_due.load(Ordering::Relaxed)
     }
 
     /// Whether scans have paid for encoding so many rows anew. If so, they are charged.
@@ -227,6 +254,7 @@ impl PageStore {
 
     /// The conversion that was left unfinished, or else one of the trees that need it now.
     pub(crate) fn next_conversion(&self, cx: &Cx) -> Option<(Stale, RewriteCursor)> {
+        self.layouts.is_conversion_due.store(false, Ordering::Relaxed);
         if let Some(unfinished) = lock(&self.layouts.unfinished).take() {
             return Some(unfinished);
         }
@@ -272,6 +300,9 @@ impl PageStore {
     }
 
     pub(crate) fn postpone_conversion(&self, conversion: (Stale, RewriteCursor)) {
+        let (stale, _) = &conversion;
+        let serves_reads = stale.layouts.values().any(|wanted| wanted.layout == Layout::Row);
+        self.layouts.is_conversion_due.fetch_or(serves_reads, Ordering::Relaxed);
         *lock(&self.layouts.unfinished) = Some(conversion);
     }
 }

@@ -31,6 +31,7 @@ mod open;
 mod page;
 mod pool;
 mod prefetch;
+mod projection;
 mod purge;
 mod read_ahead;
 mod rewrite;

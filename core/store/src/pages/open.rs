@@ -14,6 +14,7 @@ use super::superblock::{self, Chosen, PLACES, Superblock};
 use super::{PageStore, PageStoreOptions, State, StoreState};
 use super::{inner::InnerView, leaf::LeafView};
 use crate::cipher::{Cipher, Encryption};
+use crate::pages::leaf::packed::Packing;
 use orrery_base::disk::{DiskErrorKind, DiskOp, DiskReply, FileId};
 use orrery_base::task::lock;
 use orrery_base::{AlignedBuf, Cx, Error, PagePtr, Result, SqlState, TreeId, probe};
@@ -63,7 +64,7 @@ pub async fn create(cx: &Cx, options: PageStoreOptions, state: StoreState) -> Re
         object_epoch: 0,
         has_columns: false,
         has_objects: false,
-        has_packed_leaves: false,
+        packing: Packing::None,
         keys: None,
     }
     .signed(keyring.as_ref());

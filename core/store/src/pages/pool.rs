@@ -24,9 +24,9 @@ use super::epoch::{Epochs, Slot};
 use super::frame::{Frame, Frames};
 use super::objects::is_remote_page;
 use super::{PoolStats, Tier};
-use orrery_base::PagePtr;
 use orrery_base::prefetch::{MemoryHint, prefetch_line};
 use orrery_base::task::lock;
+use orrery_base::{AlignedBuf, PagePtr};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ptr::null_mut;
@@ -50,7 +50,7 @@ pub const SMALL_QUEUE_PER_MILLE: u64 = 100;
 /// The pool of one data file.
 pub struct Pool {
     chunks: [OnceLock<Box<[AtomicPtr<u8>]>>; CHUNK_COUNT],
-    /// The part of the table for pages in object storage, whose numbers are sparse. Their lookups take its lock.
+    /// The part of the table for pages in object storage and for parts of column leaves, whose numbers are sparse. Their lookups take its lock.
     remote: Mutex<BTreeMap<u64, Frame>>,
     epochs: Epochs,
     queues: Mutex<Queues>,
@@ -93,6 +93,7 @@ pub struct Reader {
 pub struct Pin<'r> {
     reader: &'r Reader,
     kept: Kept,
+    shared: OnceCell<Arc<AlignedBuf>>,
 }
 
 /// A list that grows through a shared reference.
@@ -103,6 +104,13 @@ struct Kept {
 }
 
 impl Pin<'_> {
+    /// Keeps a page from outside the pool for as long as those in it.
+    pub(super) fn keep_shared(&self, page: &Arc<AlignedBuf>) -> &[u8] {
+        let kept = self.shared.get_or_init(|| page.clone());
+        assert!(Arc::ptr_eq(kept, page), "a scan loads another leaf only between two pins");
+        kept
+    }
+
     /// Keeps rows that were put together from columns for as long as those that are read in place.
     #[inline]
     pub(super) fn keep(&self, bytes: Vec<u8>) -> &[u8] {
@@ -135,7 +143,7 @@ impl Reader {
     #[inline]
     pub fn pin(&self) -> Pin<'_> {
         self.pool.epochs.pin(&self.slot);
-        Pin { reader: self, kept: Kept::default() }
+        Pin { reader: self, kept: Kept::default(), shared: OnceCell::new() }
     }
 }
 
@@ -150,6 +158,11 @@ impl Drop for Pin<'_> {
     fn drop(&mut self) {
         self.reader.pool.epochs.unpin(&self.reader.slot);
     }
+}
+
+/// Whether it is no place in the data file.
+fn is_sparse(page_no: u64) -> bool {
+    is_remote_page(page_no) || super::projection::is_part(page_no)
 }
 
 /// Chunk and place in it of a page number; a damaged pointer's may be any number, and has no chunk then.
@@ -233,7 +246,7 @@ impl Pool {
     }
 
     /// A copy of the page's bytes in `into`, if it is in memory. Leaves the page's standing as it is.
-    pub fn copy_into(&self, ptr: &PagePtr, into: &mut orrery_base::AlignedBuf) -> bool {
+    pub fn copy_into(&self, ptr: &PagePtr, into: &mut AlignedBuf) -> bool {
         let queues = lock(&self.queues);
         let Some(frame) = self.linked(ptr.page_no.0) else { return false };
         // SAFETY: frames are taken out of the table and freed only under the mutex, which is held.
@@ -403,7 +416,7 @@ impl Pool {
 
     /// Changes an entry of the table. Under the mutex.
     fn swap(&self, page_no: u64, new: Option<Frame>) -> Option<Frame> {
-        if is_remote_page(page_no) {
+        if is_sparse(page_no) {
             let mut remote = lock(&self.remote);
             return match new {
                 Some(frame) => remote.insert(page_no, frame),

@@ -4,6 +4,7 @@ use super::inner::InnerView;
 use super::leaf::{Leaf, packed};
 use super::{LoneTree, PageStore, page};
 use crate::log::format::Operation;
+use crate::pages::leaf::packed::Packing;
 use orrery_base::{AlignedBuf, Cx, PagePtr, Result, TreeId};
 
 impl LoneTree {
@@ -46,10 +47,12 @@ impl PageStore {
     ) -> Result<()> {
         let page = self.read_stored_page(cx, ptr).await?;
         let tree = TreeId(page::tree_id(&page));
-        if packed::is_packed(&page) {
+        if packed::packing(&page) == Packing::Whole {
             each(Operation::PutBlock { tree, packed: page::payload(&page) });
             return Ok(());
         }
+        // Followers and archives read the log, so it has the form that all releases know.
+        let page = packed::unpacked(&page, ptr)?.unwrap_or(page);
         match Leaf::at(ptr, &page)? {
             Leaf::Columns(leaf) => {
                 each(Operation::PutBlock { tree, packed: &orrery_column::pack(leaf.block) })

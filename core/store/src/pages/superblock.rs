@@ -21,7 +21,7 @@
 //! | 44 | generation: 0 or 1 |
 //! | 45 | 1 after a clean close |
 //! | 46 | from version 6 on, 1 if the file is encrypted |
-//! | 47 | in version 7, flags: 1 column leaves, 2 objects, 4 packed column leaves |
+//! | 47 | from version 7 on, flags: 1 column leaves, 2 objects, 4 packed column leaves |
 //! | 48–71 | pointer to the meta tree's root; zero bytes: no tree |
 //! | 72–95 | pointer to the free-space root; zero bytes: all is free |
 //! | 96–103 | the last erasure that is complete in this file |
@@ -45,6 +45,7 @@
 use super::key_block::KeyBlock;
 use super::page::{self, u32_at, u64_at};
 use super::{LogPosition, StoreState};
+use crate::pages::leaf::packed::Packing;
 use orrery_base::Cx;
 use orrery_base::disk::FileId;
 use orrery_base::hash::checksum;
@@ -65,6 +66,8 @@ const ENCRYPTED_FORMAT_VERSION: u32 = 5;
 const COLUMNS_FORMAT_VERSION: u32 = 6;
 /// While the file uses something newer. It is version 6 with flags in byte 47.
 const FLAGS_FORMAT_VERSION: u32 = 7;
+/// While a column leaf may be chunked. It is like version 7.
+const CHUNKS_FORMAT_VERSION: u32 = 11;
 const HAS_COLUMNS: u8 = 1;
 const HAS_OBJECTS: u8 = 2;
 const HAS_PACKED_LEAVES: u8 = 4;
@@ -100,8 +103,8 @@ pub struct Superblock {
     pub erased_through: u64,
     /// Whether it reaches a column leaf.
     pub has_columns: bool,
-    /// Whether one of them may be packed.
-    pub has_packed_leaves: bool,
+    /// The newest form that one of them may have.
+    pub packing: Packing,
     /// Whether object storage may have objects of this file.
     pub has_objects: bool,
     /// Grows before and after each upload.
@@ -169,10 +172,12 @@ impl Superblock {
             put(188, &checksum(&key_block).to_le_bytes());
         }
         let flags = (u8::from(self.has_columns) * HAS_COLUMNS)
-            | (u8::from(self.has_packed_leaves) * HAS_PACKED_LEAVES)
+            | (u8::from(self.packing != Packing::None) * HAS_PACKED_LEAVES)
             | (u8::from(self.has_objects) * HAS_OBJECTS);
         if flags > HAS_COLUMNS {
-            put(8, &FLAGS_FORMAT_VERSION.to_le_bytes());
+            let version =
+                if self.packing == Packing::Chunks { CHUNKS_FORMAT_VERSION } else { FLAGS_FORMAT_VERSION };
+            put(8, &version.to_le_bytes());
             put(46, &[u8::from(self.keys.is_some()), flags]);
         } else if self.has_columns {
             put(8, &COLUMNS_FORMAT_VERSION.to_le_bytes());
@@ -207,6 +212,7 @@ impl Superblock {
             ENCRYPTED_FORMAT_VERSION,
             COLUMNS_FORMAT_VERSION,
             FLAGS_FORMAT_VERSION,
+            CHUNKS_FORMAT_VERSION,
         ]
         .contains(&version)
         {
@@ -263,7 +269,7 @@ impl Superblock {
         let version = u32_at(bytes, 8);
         let flags = match version {
             COLUMNS_FORMAT_VERSION => HAS_COLUMNS,
-            FLAGS_FORMAT_VERSION => bytes[47],
+            FLAGS_FORMAT_VERSION | CHUNKS_FORMAT_VERSION => bytes[47],
             _ => 0,
         };
         let is_node = version == NODE_FORMAT_VERSION
@@ -293,7 +299,11 @@ impl Superblock {
             erased_through: u64_at(bytes, 96),
             has_columns: flags & HAS_COLUMNS != 0,
             has_objects: flags & HAS_OBJECTS != 0,
-            has_packed_leaves: flags & HAS_PACKED_LEAVES != 0,
+            packing: match version {
+                CHUNKS_FORMAT_VERSION => Packing::Chunks,
+                _ if flags & HAS_PACKED_LEAVES != 0 => Packing::Whole,
+                _ => Packing::None,
+            },
             keys: None,
         }
     }
@@ -302,7 +312,8 @@ impl Superblock {
 fn is_encrypted(copy: &[u8]) -> bool {
     let version = (copy.len() > 46).then(|| u32_at(copy, 8));
     version == Some(ENCRYPTED_FORMAT_VERSION)
-        || matches!(version, Some(COLUMNS_FORMAT_VERSION | FLAGS_FORMAT_VERSION)) && copy[46] == 1
+        || matches!(version, Some(COLUMNS_FORMAT_VERSION | FLAGS_FORMAT_VERSION | CHUNKS_FORMAT_VERSION))
+            && copy[46] == 1
 }
 
 /// Reads the copy at a place, with its key block if it claims one. Errors: disk errors.
@@ -424,7 +435,7 @@ mod tests {
             object_epoch: 0,
             has_columns: false,
             has_objects: false,
-            has_packed_leaves: false,
+            packing: Packing::None,
             keys: None,
             unit_bytes: 8192,
             database_id: *b"0123456789abcdef",

@@ -11,6 +11,7 @@ use super::page::{self, HEADER_BYTES, Header, PageKind};
 use super::size::Tail;
 use super::spill::SpilledUnits;
 use super::{PageStore, TreeVersion};
+use crate::pages::leaf::packed::Packing;
 use orrery_base::disk::{DiskErrorKind, DiskOp, DiskReply, FileId};
 use orrery_base::task::{IoReply, lock};
 use orrery_base::{AlignedBuf, Cx, Error, PageNo, PagePtr, Result, TreeId, buggify, injected_bug, probe};
@@ -81,8 +82,8 @@ pub struct PageWriter<'s> {
     pub is_pooled: bool,
     /// A spill keeps its column leaves out of the pool, so that a load does not displace what others read.
     pub is_spill: bool,
-    /// Whether it has written or adopted one.
-    pub has_packed_leaves: bool,
+    /// The newest of the leaves that it has written or adopted.
+    pub packing: Packing,
     pub layouts: super::layout::TreeLayouts,
     is_settled: bool,
     sealer: Option<Sealer>,
@@ -107,7 +108,7 @@ impl<'s> PageWriter<'s> {
             damage: None,
             is_pooled: true,
             is_spill: false,
-            has_packed_leaves: false,
+            packing: Packing::None,
             layouts: store.tree_layouts(),
             is_settled: false,
             sealer: store.cipher().map(|it| it.sealer()),
@@ -334,7 +335,7 @@ impl<'s> PageWriter<'s> {
         header: Header,
         [payload, after]: [&[u8]; 2],
     ) -> Result<PagePtr> {
-        self.write_payload(extent, header, [payload, after], false).await
+        self.write_payload(extent, header, [payload, after], Packing::None).await
     }
 
     /// The same for a page that may be a packed column leaf.
@@ -343,7 +344,7 @@ impl<'s> PageWriter<'s> {
         extent: Extent,
         header: Header,
         [payload, after]: [&[u8]; 2],
-        is_packed: bool,
+        packing: Packing,
     ) -> Result<PagePtr> {
         let unit = self.store.unit_bytes;
         assert!(
@@ -356,10 +357,8 @@ impl<'s> PageWriter<'s> {
         bytes.extend_from_slice(after);
         bytes.resize(extent.count as usize * unit);
         header.encode(&mut bytes);
-        if is_packed {
-            packed::mark(&mut bytes);
-            self.has_packed_leaves = true;
-        }
+        packed::mark(&mut bytes, packing);
+        self.packing = self.packing.max(packing);
         self.write_page_at(extent, bytes).await
     }
 

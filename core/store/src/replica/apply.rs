@@ -194,7 +194,7 @@ impl Store {
                 && header.timestamp > self.views.published()
             {
                 if keeps_budget {
-                    self.wait_for_memory(cx).await?;
+                    self.wait_for_memory(cx, 0).await?;
                 }
                 foreign = Some(self.rebuild(cx, replica, header, inline).await?);
             }

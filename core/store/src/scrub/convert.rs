@@ -12,6 +12,13 @@ impl Store {
         self.options.layout
     }
 
+    /// To be called after a read by key has missed the pool.
+    pub(crate) fn consider_conversion(&self) {
+        if self.pages.is_conversion_due() && !self.checkpointing.is_taken() {
+            self.wake_housekeeping();
+        }
+    }
+
     /// The caller holds `checkpointing`. A full disk or damage ends a conversion, and is no error. Errors: as [`Store::checkpoint`].
     pub(crate) async fn convert_leaves(&self, cx: &Cx, is_requested: bool) -> Result<()> {
         let mut next = self.pages.next_conversion(cx);

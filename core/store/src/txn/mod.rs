@@ -371,7 +371,9 @@ impl Txn {
         probe!(self.store.hooks, "commit: asked for");
         let _commit = self.time(crate::Phase::Commit);
         self.flush_changes();
-        self.store.wait_for_memory(cx).await?;
+        // On a full disk this commit may wait for a checkpoint, which must be able to free the pages that it replaces.
+        let unpinned = self.unpin_pages();
+        self.store.wait_for_memory(cx, self.written_bytes() as u64).await?;
         // A commit is in memory or in pieces, never in both.
         while lock(&self.writes).has_spilled() && self.spill(cx).await? {}
         let writes = std::mem::take(&mut *lock(&self.writes));
@@ -421,9 +423,17 @@ impl Txn {
         let hand_over = || std::mem::take(&mut *lock(&self.held));
         let slot = self.store.sequence(cx, prepared, hand_over).await?;
         // The point of no return: what is left to end here is the snapshot.
-        drop((turn, ending));
+        drop((turn, unpinned, ending));
         let _replication = self.store.replica.get().and_then(|_| self.time(crate::Phase::Replication));
         self.store.wait_for_commit(cx, slot).await
+    }
+
+    /// Lets go of the tree versions that it has read. Its snapshot counts as open until the answer is dropped.
+    fn unpin_pages(&self) -> Option<OpenSnapshot<'_>> {
+        lock(&self.awaited).take();
+        self.reading_mut()
+            .take()
+            .map(|reading| OpenSnapshot { store: &self.store, timestamp: reading.timestamp })
     }
 
     /// Writes out what the write set has in memory. `false`: there is nothing, or nowhere to put it. Errors: 53100, 58030, disk errors; the writes stay
@@ -564,6 +574,17 @@ impl Txn {
             self.store.conflicts.end(self.id, self.store.views.published());
         }
         lock(&self.held).release_all(&self.store.locks, self.id);
+    }
+}
+
+struct OpenSnapshot<'a> {
+    store: &'a Store,
+    timestamp: Timestamp,
+}
+
+impl Drop for OpenSnapshot<'_> {
+    fn drop(&mut self) {
+        self.store.views.release(self.timestamp);
     }
 }
 

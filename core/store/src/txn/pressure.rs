@@ -44,6 +44,10 @@ impl Txn {
         is_sorted
     }
 
+    pub(super) fn written_bytes(&self) -> usize {
+        self.pressure.written_bytes.load(Ordering::Relaxed)
+    }
+
     /// The write set has so many bytes now.
     #[inline]
     pub(super) fn record_written(&self, bytes: usize) {

@@ -211,9 +211,7 @@ impl Scan for StoreScan {
                     Step::Full => return Ok(true),
                     Step::Leaf => {}
                     Step::Gap(last_key) => self.pass_gap(last_key),
-                    Step::Load(page) => {
-                        self.store.pages.load_for_scan(cx, self.cursor.as_mut(), page).await?
-                    }
+                    Step::Load(page) => self.load(cx, page, sink).await?,
                     Step::End => self.is_done = true,
                 }
                 cx.charge(self.progress.byte_count).await?;
@@ -260,8 +258,9 @@ impl Drop for StoreScan {
                 self.store.count_merged(self.patches.tree(), change_count, as_columns);
             }
             self.store.pages.count_scan(self.patches.tree(), as_rows + as_columns, as_rows);
-        } else if missed_unit_count > 0 {
+        } else if missed_unit_count > 0 && as_rows + as_columns < COUNTED_ROW_COUNT_MIN {
             self.store.pages.count_miss(self.patches.tree(), missed_unit_count);
+            self.store.consider_conversion();
         }
         self.store.views.release(self.timestamp);
         if let Some(reader) = self.reader.take() {
@@ -271,6 +270,16 @@ impl Drop for StoreScan {
 }
 
 impl StoreScan {
+    async fn load(&mut self, cx: &Cx, page: PagePtr, sink: &mut dyn RowSink) -> Result<()> {
+        let pages = &self.store.pages;
+        if let Some(cursor) = self.cursor.as_mut().filter(|_| self.scanned.takes_columns)
+            && Box::pin(pages.load_fields(cx, cursor, page, sink)).await?
+        {
+            return Ok(());
+        }
+        pages.load_for_scan(cx, self.cursor.as_mut(), page).await
+    }
+
     /// Deals with one leaf, or with what follows the last one.
     fn step(&mut self, sink: &mut dyn RowSink) -> Result<Step> {
         // The reader is taken out so that the pin does not borrow all of `self`.

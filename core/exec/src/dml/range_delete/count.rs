@@ -76,6 +76,10 @@ impl RowSink for RowCounter<'_> {
         Ok(self.add(run.rows.len() + added - run.changes.iter().filter(|it| it.replaces).count()))
     }
 
+    fn wanted_fields(&self, _directory: &[u8]) -> Option<&[usize]> {
+        Some(&[])
+    }
+
     fn wanted_column_rows(&self) -> usize {
         if self.condition.is_some() { 0 } else { orrery_column::ROW_COUNT_MAX }
     }

@@ -103,7 +103,7 @@ pub fn column_units(page: &[u8]) -> u32 {
 /// version under which it was written, and other numbers for timestamps. The pointer to it has the commit's timestamp for a version,
 /// and the checksum of the page with that in all these places.
 pub fn date(page: &mut [u8], timestamp: Timestamp) {
-    debug_assert!(Leaf::new(page).is_some(), "only leaves have timestamps");
+    debug_assert!(page::is_at_level(page, 0), "only leaves have timestamps");
     page[16..24].copy_from_slice(&timestamp.0.to_le_bytes());
     page[32..40].copy_from_slice(&timestamp.0.to_le_bytes());
     match column_units(page) {

@@ -74,7 +74,7 @@ impl TreeMerge<'_, '_> {
             // The new pointer needs the checksum of the stored form (PACKED1).
             _ => page = self.writer.store().read_stored_page(self.writer.cx(), &child.ptr).await?,
         }
-        self.writer.has_packed_leaves |= packed::is_packed(&page);
+        self.writer.packing = self.writer.packing.max(packed::packing(&page));
         let rows = (leaf::column_units(&page) == 0).then(|| Leaf::at(&child.ptr, &page)).transpose()?;
         if let Some(leaf) = rows.filter(|_| lone.root.overflow_unit_count > 0) {
             for (_, ptr, _) in leaf.long_values() {

@@ -237,6 +237,8 @@ impl TreeMerge<'_, '_> {
             codec: self.writer.store().codec.clone(),
             rewrite_count: self.plan.rewrite_count,
             row_count_min,
+            may_chunk: self.writer.layouts.get(&self.tree).is_some_and(|layout| layout.may_chunk)
+                && !buggify!(self.writer.cx().hooks(), "pages: a column leaf has an older form"),
             always_packs: buggify!(self.writer.cx().hooks(), "pages: a small column leaf is packed"),
         };
         let leaves = encoder.encode_all(self.writer.cx(), &mut self.levels[0], &ranges).await?;
@@ -255,7 +257,7 @@ impl TreeMerge<'_, '_> {
 
     /// The same for one leaf, which begins with the first pending row.
     async fn try_column_leaf(&mut self, leaf: EncodedLeaf) -> Result<bool> {
-        let EncodedLeaf { header, payload, is_packed, block_bytes } = leaf;
+        let EncodedLeaf { header, payload, packing, block_bytes } = leaf;
         let count = header.entry_count;
         self.writer.cx().charge(64 * count).await?;
         if block_bytes > LEAF_BYTES_MAX && count > 1 {
@@ -275,7 +277,7 @@ impl TreeMerge<'_, '_> {
             }
             Err(error) => return Err(error),
         };
-        let ptr = self.writer.write_payload(extent, header, [&payload, &[]], is_packed).await?;
+        let ptr = self.writer.write_payload(extent, header, [&payload, &[]], packing).await?;
         probe!(self.writer.cx().hooks(), "merge: a column leaf is written");
         let lower = self.levels[0].lower_bound();
         self.levels[0].consume(count);

@@ -3,6 +3,7 @@
 use crate::pages::assemble::Assembler;
 use crate::pages::codec::PageCodec;
 use crate::pages::leaf::column;
+use crate::pages::leaf::packed::Packing;
 use crate::pages::page::Header;
 use orrery_base::task::SubTaskBody;
 use orrery_base::{Cx, Result, TreeId};
@@ -23,6 +24,7 @@ pub(super) struct LeafEncoder {
     pub rewrite_count: usize,
     /// Fewer rows make no leaf.
     pub row_count_min: usize,
+    pub may_chunk: bool,
     /// For the simulator, whose leaves are too small to gain by it.
     pub always_packs: bool,
 }
@@ -30,7 +32,7 @@ pub(super) struct LeafEncoder {
 pub(super) struct EncodedLeaf {
     pub header: Header,
     pub payload: Vec<u8>,
-    pub is_packed: bool,
+    pub packing: Packing,
     pub block_bytes: usize,
 }
 
@@ -66,15 +68,23 @@ impl LeafEncoder {
             return None;
         }
         let block = orrery_column::encode(&format, &rows);
-        let (block_bytes, packed) = (block.len(), self.pack(&block));
-        let (is_packed, payload) = (packed.is_some(), packed.unwrap_or(block));
+        let block_bytes = block.len();
+        let (packing, payload) = self.pack(&block).unwrap_or((Packing::None, block));
         let header = column::header(self.tree.0, &rows, &payload, self.rewrite_count);
-        Some(EncodedLeaf { header, payload, is_packed, block_bytes })
+        Some(EncodedLeaf { header, payload, packing, block_bytes })
     }
 
-    fn pack(&self, block: &[u8]) -> Option<Vec<u8>> {
-        let packed = (block.len() <= LEAF_BYTES_MAX).then(|| orrery_column::pack(Block::new(block)))?;
+    fn pack(&self, block: &[u8]) -> Option<(Packing, Vec<u8>)> {
+        if block.len() > LEAF_BYTES_MAX {
+            return None;
+        }
+        // A leaf of one unit is read whole anyway.
+        if self.may_chunk && (self.always_packs || self.codec.units_for(block.len()) > 1) {
+            return Some((Packing::Chunks, orrery_column::chunk(Block::new(block))));
+        }
+        let packed = orrery_column::pack(Block::new(block));
         let [before, after] = [block.len(), packed.len()].map(|it| self.codec.units_for(it));
-        (self.always_packs || after + before.div_ceil(SAVED_SHARE_MIN) <= before).then_some(packed)
+        (self.always_packs || after + before.div_ceil(SAVED_SHARE_MIN) <= before)
+            .then_some((Packing::Whole, packed))
     }
 }

@@ -1,7 +1,6 @@
 //! The pool's exceptions to S3-FIFO: pages of [`Tier::Memory`] are pinned, and those of [`Tier::Uncached`] pass through a small ring.
 
-use super::{Pool, Queues, RECENT_COUNT};
-use crate::pages::objects::is_remote_page;
+use super::{Pool, Queues, RECENT_COUNT, is_sparse};
 use crate::pages::page::{self, PageKind};
 use crate::pages::tier::{Residency, Tier, TreeTiers};
 use orrery_base::task::lock;
@@ -79,8 +78,8 @@ impl Pool {
         let (tier, bytes) = (queues.tiers.of(page), page.len() as u64);
         let has_room = queues.tiers.pinned_bytes + bytes <= self.budget() / PINNED_SHARE;
         match tier {
-            // A remote page is never freed, so it would stay for ever.
-            Tier::Memory if has_room && !is_remote_page(id.0) && !queues.tiers.pinned.contains_key(&id) => {
+            // A remote page or a part of a leaf is never freed, so it would stay for ever.
+            Tier::Memory if has_room && !is_sparse(id.0) && !queues.tiers.pinned.contains_key(&id) => {
                 queues.tiers.pinned.insert(id, bytes);
                 queues.tiers.pinned_bytes += bytes;
                 self.promote(queues, id, 0);
