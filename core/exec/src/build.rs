@@ -1,5 +1,7 @@
 //! Fills a new secondary index from its table's rows.
 
+mod sorted;
+
 use super::{ExecContext, scan};
 use crate::VirtualColumns;
 use crate::methods::{BuildSource, IndexAccess, exclusion, method_of};
@@ -52,6 +54,9 @@ pub async fn build_index(
     let (at, method) = (IndexAccess { cx, txn: &*context.txn, table, index }, method_of(index));
     if let Some(build) = method.build(at, BuildSource::new(context, computed)) {
         return build.await;
+    }
+    if sorted::is_worthwhile(at) {
+        return Box::pin(sorted::build(at, context, computed)).await;
     }
     let mut scan = context.txn.scan(table.tree, KeyRange::all(), ReadMode::Current, false)?;
     let mut loader = method.loader(context.work_memory_bytes);

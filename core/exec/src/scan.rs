@@ -5,6 +5,7 @@ mod columns;
 mod decode;
 mod morsels;
 mod predicates;
+pub(crate) mod unordered;
 
 use super::filter::select;
 use super::parallel::Split;

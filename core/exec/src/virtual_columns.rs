@@ -11,7 +11,7 @@ use orrery_types::columns::{array_of, datum_at, nulls_of};
 use orrery_types::datum::Datum;
 
 /// A table's virtual columns with their expressions, which depend on no setting.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct VirtualColumns {
     columns: Vec<(usize, Option<Expr>)>,
     types: Vec<SqlType>,
