@@ -1,8 +1,8 @@
-//! The system's allocator, with counts of the bytes that each thread and the whole process hold. They stay 0 in a program that does not
+//! An allocator with counts of the bytes that each thread and the whole process hold. They stay 0 in a program that does not
 //! install it, and until [`start_counting`]. So only their differences mean anything.
 #![allow(unsafe_code, reason = "the trait of allocators is unsafe")]
 
-use std::alloc::{GlobalAlloc, Layout, System};
+use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, AtomicIsize, Ordering};
 
@@ -19,7 +19,9 @@ thread_local! {
 }
 
 /// For `#[global_allocator]`.
-pub struct CountingAllocator;
+pub struct CountingAllocator<A> {
+    pub inner: A,
+}
 
 /// Counting takes about 1.5 % of a short statement's instructions, so it begins only when somebody needs it.
 pub fn start_counting() {
@@ -55,7 +57,7 @@ fn report() {
 /// Calls `change`, after whose success the thread holds `bytes` more.
 #[inline(always)]
 fn counted<T>(bytes: isize, change: impl FnOnce() -> T, has_succeeded: impl FnOnce(&T) -> bool) -> T {
-    // Kept apart, so that without counting the system's allocator is reached by a jump.
+    // Kept apart, so that without counting the inner allocator is reached by a jump.
     #[inline(never)]
     fn with_count<T>(bytes: isize, change: impl FnOnce() -> T, has_succeeded: impl FnOnce(&T) -> bool) -> T {
         let answer = change();
@@ -67,19 +69,19 @@ fn counted<T>(bytes: isize, change: impl FnOnce() -> T, has_succeeded: impl FnOn
     if IS_COUNTING.load(Ordering::Relaxed) { with_count(bytes, change, has_succeeded) } else { change() }
 }
 
-// SAFETY: each method hands its arguments to the system's allocator and returns its answer. Counting neither allocates nor panics.
-unsafe impl GlobalAlloc for CountingAllocator {
+// SAFETY: each method hands its arguments to the inner allocator and returns its answer. Counting neither allocates nor panics.
+unsafe impl<A: GlobalAlloc> GlobalAlloc for CountingAllocator<A> {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller keeps the same contract.
-        let allocate = move || unsafe { System.alloc(layout) };
+        let allocate = move || unsafe { self.inner.alloc(layout) };
         counted(layout.size().cast_signed(), allocate, |memory| !memory.is_null())
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller keeps the same contract.
-        let allocate = move || unsafe { System.alloc_zeroed(layout) };
+        let allocate = move || unsafe { self.inner.alloc_zeroed(layout) };
         counted(layout.size().cast_signed(), allocate, |memory| !memory.is_null())
     }
 
@@ -87,14 +89,14 @@ unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn realloc(&self, memory: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         let growth = new_size.cast_signed() - layout.size().cast_signed();
         // SAFETY: the caller keeps the same contract.
-        let resize = move || unsafe { System.realloc(memory, layout, new_size) };
+        let resize = move || unsafe { self.inner.realloc(memory, layout, new_size) };
         counted(growth, resize, |memory| !memory.is_null())
     }
 
     #[inline]
     unsafe fn dealloc(&self, memory: *mut u8, layout: Layout) {
         // SAFETY: the caller keeps the same contract.
-        let free = move || unsafe { System.dealloc(memory, layout) };
+        let free = move || unsafe { self.inner.dealloc(memory, layout) };
         counted(-layout.size().cast_signed(), free, |()| true)
     }
 }

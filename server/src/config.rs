@@ -284,6 +284,11 @@ impl Config {
         keys.into_iter().flatten().collect()
     }
 
+    /// The option `memory`, or its default. Errors: those of the options.
+    pub fn memory_bytes(&self) -> Result<u64> {
+        Ok(self.database_options()?.memory_bytes)
+    }
+
     /// Errors: 22023.
     pub(crate) fn database_options(&self) -> Result<orrerydb::Options> {
         Ok(self.parsed_options()?.0)

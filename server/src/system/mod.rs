@@ -24,6 +24,7 @@ use orrerydb::{Key, KeySource};
 use ring::rand::{SecureRandom, SystemRandom};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sockets::{Tcp, Unix};
+use std::cell::Cell;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -36,6 +37,7 @@ const DEFAULT_PORT: u16 = 5432;
 const STACK_BYTES: usize = 8 << 20;
 /// Threads that may block beside those of active sessions: housekeeping, logins.
 const SPARE_THREAD_COUNT: usize = 512;
+const HANDOVERS_PER_YIELD: u32 = 4;
 /// Descriptors that connections leave to the files of databases.
 const SPARE_DESCRIPTOR_COUNT: u64 = 768;
 
@@ -261,7 +263,18 @@ impl Platform for Tokio {
     }
 
     fn block(&self, work: &mut dyn FnMut()) {
-        tokio::task::block_in_place(work);
+        thread_local! {
+            static HANDOVER_COUNT: Cell<u32> = const { Cell::new(0) };
+        }
+        HANDOVER_COUNT.set((HANDOVER_COUNT.get() + 1) % HANDOVERS_PER_YIELD);
+        tokio::task::block_in_place(|| {
+            // Each call wakes a thread to take the worker over, or starts one if those that it woke before have not run yet. On busy cores
+            // short calls would start hundreds.
+            if HANDOVER_COUNT.get() == 0 {
+                std::thread::yield_now();
+            }
+            work();
+        });
     }
 
     fn fill_random(&self, bytes: &mut [u8]) {
