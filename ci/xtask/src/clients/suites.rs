@@ -73,6 +73,9 @@ pub const CHANGES: Suite = Suite {
 pub const SHARDS: Suite =
     Suite { tools: &[POSTGRES, Debian(&["iproute2", "libfaketime", "nftables"])], selection: &["shards"] };
 
+/// Half an hour of traffic on a table that is far larger than the server's memory.
+pub const SOAK: Suite = Suite { tools: &[POSTGRES], selection: &["--timeout=3600", "--capture=no", "soak"] };
+
 /// Continuous backup under faults and against SeaweedFS, and `server/deploy` against Kubernetes and Compose.
 pub const OPERATIONS: Suite = Suite {
     tools: &[

@@ -46,6 +46,7 @@ pub const SLICES: &[Step] = &[
     Step::new("corpora", || given(&[Need::Shared("corpora/postgres")], corpora)),
     Step::new("changes", || suites::CHANGES.run(Checked)),
     Step::new("shards", || suites::SHARDS.run(Checked)),
+    Step::new("soak", || suites::SOAK.run(Checked)),
     Step::new("upgrade", released::upgrade),
     Step::new("differential", differential),
     Step::new("postgres", compare_with_postgres),
