@@ -29,6 +29,7 @@ const FORMAT_7: &str = "released-22689f2.tar.gz";
 const FORMAT_8: &str = "released-ceca49d.tar.gz";
 const FORMAT_10: &str = "released-6028f4c.tar.gz";
 const FORMAT_10_REINDEXED: &str = "released-b1e78e1.tar.gz";
+const FORMAT_11: &str = "released-1f05188.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -57,6 +58,7 @@ fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
         "changes" => FORMAT_8,
         "typed" => FORMAT_10,
         "reindexed" => FORMAT_10_REINDEXED,
+        "chunked" => FORMAT_11,
         _ => FORMAT_0,
     };
     unpack(archive, name, home.path());
@@ -264,6 +266,11 @@ fn names_of_objects_in_rows_and_signatures() {
     old_export_is_equal("typed");
     opens_whole("reindexed");
     old_export_is_equal("reindexed");
+}
+
+#[test]
+fn chunked_column_leaves() {
+    opens_whole("chunked");
 }
 
 #[test]
