@@ -111,7 +111,9 @@ def run_period(site, number, acknowledged):
             site.process.wait()
     acknowledged.update({client: len(future.result()) for client, future in enumerate(clients)})
     latencies = [latency for future in clients for latency in future.result()]
-    return Period(peak_kib / 1024, disk_bytes(site) / 1e6, io_bytes / len(latencies) / 1e3, 1e3 * statistics.quantiles(latencies, n=100)[-1])
+    return Period(
+        peak_kib / 1024, disk_bytes(site) / 1e6, io_bytes / len(latencies) / 1e3, 1e3 * statistics.quantiles(latencies, n=100)[-1]
+    )
 
 
 def verify(connection, acknowledged):
