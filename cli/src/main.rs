@@ -26,8 +26,6 @@ mod migrate;
 mod model;
 mod output;
 mod replay;
-#[cfg(target_os = "linux")]
-mod resident_memory;
 #[cfg(unix)]
 mod restore;
 #[cfg(unix)]
@@ -41,8 +39,8 @@ mod variables;
 mod watch;
 mod workload;
 
-use mimalloc::MiMalloc;
 use orrery_drivers::counting_allocator::CountingAllocator;
+use std::alloc::System;
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::process::ExitCode;
 
@@ -59,7 +57,7 @@ const SIM_USAGE_STATUS: u8 = 4;
 
 /// The server's backstop for memory limits reads its counts.
 #[global_allocator]
-static ALLOCATOR: CountingAllocator<MiMalloc> = CountingAllocator { inner: MiMalloc };
+static ALLOCATOR: CountingAllocator<System> = CountingAllocator { inner: System };
 
 fn main() -> ExitCode {
     let (arguments, scripts) = match args::parse(std::env::args_os()) {
