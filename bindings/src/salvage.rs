@@ -125,6 +125,7 @@ fn told(
 ) -> SalvageReport {
     let mut report = SalvageReport { commit_count, ..SalvageReport::default() };
     let name_of = |tree: TreeId| {
+        let tree = tree.owner().unwrap_or(tree);
         let table = tables.iter().find(|it| it.trees.contains(&tree));
         match table {
             Some(table) if table.trees[0] == tree => format!("table {}", table.table),
@@ -173,7 +174,7 @@ fn told(
     }
     let is_known =
         |tree: &TreeId| tables.iter().any(|it| it.trees.contains(tree)) || *tree < TreeId::FIRST_USER;
-    for (_, read) in file.trees.iter().filter(|(tree, _)| !is_known(tree)) {
+    for (_, read) in file.trees.iter().filter(|(tree, _)| !is_known(&tree.owner().unwrap_or(**tree))) {
         report.other_row_count += read.row_count;
         report.has_losses |= read.lost_count > 0;
     }

@@ -8,6 +8,7 @@
 //! snapshot read sees the transaction's own writes of *earlier* statements only, so a statement never sees its own
 //! effects (PostgreSQL's command ids); a `Current` read sees all of them.
 
+use crate::long_values::{ColumnSet, RowWrite, VariableFields};
 use crate::prefetch::Ahead;
 use crate::{BoxFuture, Cx, Error, PagePtr, Result, Timestamp, TreeId, TxnId};
 use std::ops::{Bound, Range};
@@ -179,6 +180,22 @@ pub trait RowSink: Send {
     /// have any values in [`RowSink::columns`].
     fn wanted_fields(&self, _directory: &[u8]) -> Option<&[usize]> {
         None
+    }
+
+    /// The columns of a table that it reads, the same for a whole scan. Long values of the others may come as NULL.
+    fn wanted_columns(&self) -> ColumnSet {
+        ColumnSet::ALL
+    }
+
+    /// Sees rows before their long values are fetched, with NULL for these in the `missing` columns. Returns the places of the rows
+    /// that it still wants, in order, or `None` for all.
+    fn screen(&mut self, _rows: &[RowRef<'_>], _missing: ColumnSet) -> Option<Vec<usize>> {
+        None
+    }
+
+    /// Whether it has no use for the next row, of which it has thus learned only the length. It may be asked again after `false`.
+    fn passes_over(&mut self, _row_bytes: usize) -> bool {
+        false
     }
 
     /// Whether its scan counts towards giving the table column leaves. That of maintenance does not.
@@ -398,6 +415,18 @@ pub trait Transaction: Send + Sync {
     /// Reads one key. `found` is called at most once, with the value in place; it must not call back into the store.
     fn get(&self, tree: TreeId, key: &[u8], mode: ReadMode, found: &mut dyn FnMut(&[u8])) -> Result<Lookup>;
 
+    /// [`Transaction::get`] for a table's row. Long values of columns that are not `wanted` may come as NULL.
+    fn get_columns(
+        &self,
+        tree: TreeId,
+        key: &[u8],
+        mode: ReadMode,
+        _wanted: ColumnSet,
+        found: &mut dyn FnMut(&[u8]),
+    ) -> Result<Lookup> {
+        self.get(tree, key, mode, found)
+    }
+
     /// Says which keys are looked for next, at most [`PREFETCH_KEY_COUNT_MAX`]: one after the other they would wait for memory, together
     /// they wait once. A hint; it changes nothing but speed.
     fn prefetch_keys(&self, tree: TreeId, keys: &[&[u8]]) {
@@ -450,6 +479,12 @@ pub trait Transaction: Send + Sync {
 
     /// Deletes in the private write set. A key that does not exist is no error.
     fn delete(&self, tree: TreeId, key: &[u8]) -> Result<()>;
+
+    /// Changes a table's row together with its long values, which [`Transaction::put`] and [`Transaction::delete`] know nothing of.
+    /// If it returns a page, it has done nothing: await [`Transaction::load`] and call again. Errors: those of `put`.
+    fn try_write_row(&self, tree: TreeId, key: &[u8], write: &RowWrite<'_>) -> Result<Option<PagePtr>> {
+        write.row().map_or_else(|| self.delete(tree, key), |row| self.put(tree, key, row)).map(|()| None)
+    }
 
     /// Records that a locked row was written under another key, or with `None` to another tree. Savepoints undo it like a write.
     fn record_move(&self, _tree: TreeId, _from: &[u8], _to: Option<&[u8]>) {}
@@ -548,6 +583,34 @@ pub trait Transaction: Send + Sync {
     ) -> BoxFuture<'a, Result<bool>>;
 }
 
+/// [`Transaction::try_write_row`] under a vacant key.
+#[inline]
+pub fn insert_row(
+    txn: &dyn Transaction,
+    tree: TreeId,
+    key: &[u8],
+    row: &[u8],
+    fields: VariableFields<'_>,
+) -> Result<()> {
+    let missing = txn.try_write_row(tree, key, &RowWrite::Insert { row, fields })?;
+    assert!(missing.is_none(), "an insert reads nothing");
+    Ok(())
+}
+
+/// [`Transaction::try_write_row`] that waits for pages.
+pub async fn write_row(
+    cx: &Cx,
+    txn: &dyn Transaction,
+    tree: TreeId,
+    key: &[u8],
+    write: RowWrite<'_>,
+) -> Result<()> {
+    while let Some(page) = txn.try_write_row(tree, key, &write)? {
+        txn.load(cx, page).await?;
+    }
+    Ok(())
+}
+
 /// [`Transaction::get`] that waits for pages: never [`Lookup::Missing`].
 pub async fn lookup(
     cx: &Cx,
@@ -557,8 +620,21 @@ pub async fn lookup(
     mode: ReadMode,
     found: &mut (dyn FnMut(&[u8]) + Send),
 ) -> Result<Lookup> {
+    lookup_columns(cx, txn, tree, key, mode, ColumnSet::ALL, found).await
+}
+
+/// [`Transaction::get_columns`] that waits for pages.
+pub async fn lookup_columns(
+    cx: &Cx,
+    txn: &dyn Transaction,
+    tree: TreeId,
+    key: &[u8],
+    mode: ReadMode,
+    wanted: ColumnSet,
+    found: &mut (dyn FnMut(&[u8]) + Send),
+) -> Result<Lookup> {
     loop {
-        match txn.get(tree, key, mode, found)? {
+        match txn.get_columns(tree, key, mode, wanted, found)? {
             Lookup::Missing(page) => txn.load(cx, page).await?,
             answer => return Ok(answer),
         }

@@ -16,6 +16,7 @@ pub mod ids;
 pub mod jobs;
 pub mod kv;
 pub mod limits;
+pub mod long_values;
 pub mod prefetch;
 pub mod resources;
 pub mod rng;

@@ -173,6 +173,8 @@ injected_bugs! {
     MorselsOutOfOrder = "gather the rows of a parallel scan in another order than that of its morsels",
     ForgetCommittedReads = "forget what a SERIALIZABLE transaction read as soon as it has committed",
     SkipRecheckAfterLock = "skip the newest-version check when the lock was granted without waiting",
+    LongValueOutlivesRow = "leave the parts of a long value behind when its row is deleted",
+    ErasureTakesSharedValue = "erase a long value that a later version of its row shares",
     MovedRowIsLost = "take a row that got another key during a lock wait for deleted",
     CursorReadsLaterSnapshot = "resume a cursor in the snapshot of the statement that fetches",
     SnapshotReadUniqueCheck = "check uniqueness on the snapshot instead of the newest version",

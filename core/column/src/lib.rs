@@ -18,6 +18,7 @@ mod encode;
 mod filter;
 mod format;
 mod keys;
+pub mod long_values;
 mod packing;
 #[cfg(test)]
 mod tests;

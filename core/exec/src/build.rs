@@ -6,6 +6,7 @@ use super::{ExecContext, scan};
 use crate::VirtualColumns;
 use crate::methods::{BuildSource, IndexAccess, exclusion, method_of};
 use orrery_base::kv::{Flow, Isolation, KeyRange, Lookup, ReadMode, RowRef, RowSink};
+use orrery_base::long_values::ColumnSet;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_types::catalog::{Index, Table};
 use orrery_types::datum::Datum;
@@ -30,6 +31,28 @@ impl RowSink for CopiedRows {
         }
         let is_long = rows.iter().map(|it| it.value.len()).sum::<usize>() > RUN_BYTES;
         Ok(if is_long || self.0.len() >= RUN_ROW_COUNT { Flow::Full } else { Flow::More })
+    }
+}
+
+/// [`CopiedRows`] of which only some columns are read.
+pub(crate) struct CopiedColumns {
+    pub(crate) copied: CopiedRows,
+    wanted: ColumnSet,
+}
+
+impl CopiedColumns {
+    pub(crate) fn new(wanted: ColumnSet) -> Self {
+        CopiedColumns { copied: CopiedRows::default(), wanted }
+    }
+}
+
+impl RowSink for CopiedColumns {
+    fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
+        self.copied.rows(rows)
+    }
+
+    fn wanted_columns(&self) -> ColumnSet {
+        self.wanted
     }
 }
 
@@ -59,15 +82,17 @@ pub async fn build_index(
         return Box::pin(sorted::build(at, context, computed)).await;
     }
     let mut scan = context.txn.scan(table.tree, KeyRange::all(), ReadMode::Current, false)?;
+    let wanted = index.columns.iter().map(|column| column.ordinal).chain(computed.inputs()).collect();
     let mut loader = method.loader(context.work_memory_bytes);
     let mut more = true;
     while more {
-        let mut run = CopiedRows::default();
+        let mut run = CopiedColumns::new(wanted);
         more = scan.next_batch(cx, &mut run).await?;
         context.spill_writes(cx).await?;
-        let mut decoded = run.0.iter().map(|it| rows.decode(&layout, &it.1)).collect::<Result<Vec<_>>>()?;
+        let mut decoded =
+            run.copied.0.iter().map(|it| rows.decode(&layout, &it.1)).collect::<Result<Vec<_>>>()?;
         computed.fill(&mut decoded, &context.governor)?;
-        for ((key, value), row) in run.0.into_iter().zip(decoded) {
+        for ((key, value), row) in run.copied.0.into_iter().zip(decoded) {
             cx.charge(value.len() + 128).await?;
             match &mut loader {
                 Some(loader) => loader.add(at, &row, &key).await?,
@@ -86,7 +111,7 @@ async fn add_row(at: IndexAccess<'_>, context: &ExecContext, row: &[Datum], key:
     let (IndexAccess { cx, table, index, .. }, entry) = (at, at.entry(row, key)?);
     let is_taken = if entry.is_unique {
         matches!(
-            scan::get(cx, context, index.tree, &entry.bytes, ReadMode::Current, &mut |_| {}).await?,
+            scan::find_key(cx, context, index.tree, &entry.bytes, ReadMode::Current).await?,
             Lookup::Found { .. }
         )
     } else {
@@ -118,11 +143,11 @@ pub async fn refuse_newer_rows(cx: &Cx, context: &ExecContext, table: &Table) ->
         let mut scan = context.txn.scan(table.tree, KeyRange::all(), mode, false)?;
         let mut more = true;
         while more {
-            let mut run = CopiedRows::default();
+            let mut run = CopiedColumns::new(ColumnSet::NONE);
             more = scan.next_batch(cx, &mut run).await?;
-            for (key, _) in run.0 {
+            for (key, _) in run.copied.0 {
                 cx.charge(128).await?;
-                let newest = scan::get(cx, context, table.tree, &key, ReadMode::Current, &mut |_| {}).await?;
+                let newest = scan::find_key(cx, context, table.tree, &key, ReadMode::Current).await?;
                 if !matches!(newest, Lookup::Found { newer: false }) {
                     let message = "could not serialize access due to concurrent update";
                     return Err(Error::new(SqlState::SERIALIZATION_FAILURE, message));

@@ -5,11 +5,13 @@ use super::metrics::Counters;
 use super::parallel::{Split, split_under};
 use super::query::{Operator, Place, Shared};
 use super::row_widths::RowWidths;
-use super::scan::{Ranges, RowDecoder, column_type, get};
+use super::scan::{Ranges, RowDecoder, column_type, find_key};
 use super::{Batch, ExecContext};
 use arrow_array::{ArrayRef, BooleanArray, UInt32Array};
+use orrery_base::kv::lookup_columns;
 use orrery_base::kv::{Flow, KeyRange, Lookup, PREFETCH_KEY_COUNT_MAX, ReadMode, RowRef, RowSink, Scan};
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
+use orrery_base::long_values::ColumnSet;
 use orrery_base::prefetch::Ahead;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, TreeId};
 use orrery_expr::Expr;
@@ -85,10 +87,15 @@ impl Arena {
 struct EntrySink<'a> {
     keys: Option<&'a mut Arena>,
     values: &'a mut Arena,
+    columns: ColumnSet,
     limit: usize,
 }
 
 impl RowSink for EntrySink<'_> {
+    fn wanted_columns(&self) -> ColumnSet {
+        self.columns
+    }
+
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         for row in rows {
             if let Some(keys) = &mut self.keys {
@@ -117,6 +124,10 @@ impl RowSink for EntrySink<'_> {
 struct First(bool);
 
 impl RowSink for First {
+    fn wanted_columns(&self) -> ColumnSet {
+        ColumnSet::NONE
+    }
+
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         self.0 |= !rows.is_empty();
         Ok(if self.0 { Flow::Full } else { Flow::More })
@@ -173,6 +184,7 @@ impl RowKeys {
 pub(crate) async fn fetch(
     cx: &Cx,
     (context, table): (&ExecContext, &Table),
+    wanted: ColumnSet,
     RowKeys { keys, fetched_count }: &mut RowKeys,
     rows: &mut Arena,
     count_max: usize,
@@ -186,9 +198,16 @@ pub(crate) async fn fetch(
         if index % PREFETCH_KEY_COUNT_MAX == 0 {
             prefetch_keys(&*context.txn, table.tree, (index..keys.len()).map(|index| keys.get(index)));
         }
-        let found =
-            get(cx, context, table.tree, keys.get(index), ReadMode::Snapshot, &mut |row| rows.push(row))
-                .await?;
+        let found = lookup_columns(
+            cx,
+            &*context.txn,
+            table.tree,
+            keys.get(index),
+            ReadMode::Snapshot,
+            wanted,
+            &mut |row| rows.push(row),
+        )
+        .await?;
         if !matches!(found, Lookup::Found { .. }) {
             let message = format!("an index entry of table \"{}\" has no row", table.name);
             return Err(Error::new(SqlState::INDEX_CORRUPTED, message));
@@ -317,8 +336,12 @@ impl Operator for IndexScan {
                     let (mut keys, is_covered) = (Arena::default(), self.is_covered());
                     self.row_keys.clear();
                     let keys_wanted = is_covered.then_some(&mut keys);
-                    let mut entries =
-                        EntrySink { keys: keys_wanted, values: &mut self.row_keys.keys, limit: self.run };
+                    let mut entries = EntrySink {
+                        keys: keys_wanted,
+                        values: &mut self.row_keys.keys,
+                        columns: ColumnSet::ALL,
+                        limit: self.run,
+                    };
                     self.run = (self.run * 4).min(BATCH_ROW_COUNT);
                     // A list of keys has many short ranges.
                     while !self.done && !entries.values.is_full(entries.limit) {
@@ -335,8 +358,15 @@ impl Operator for IndexScan {
                     }
                 }
                 let mut rows = Arena::default();
-                let fetched =
-                    fetch(cx, (context, &self.table), &mut self.row_keys, &mut rows, usize::MAX).await?;
+                let fetched = fetch(
+                    cx,
+                    (context, &self.table),
+                    self.decoder.wanted_columns(),
+                    &mut self.row_keys,
+                    &mut rows,
+                    usize::MAX,
+                )
+                .await?;
                 let key_of = |row, key: &mut Vec<u8>| {
                     key.extend_from_slice(self.row_keys.keys.get(fetched.start + row))
                 };
@@ -356,6 +386,7 @@ pub struct IndexJoin {
     outer: Box<dyn Operator>,
     table: Arc<Table>,
     columns: Vec<usize>,
+    wanted: ColumnSet,
     index: Option<usize>,
     keys: Vec<Expr>,
     kind: JoinKind,
@@ -430,6 +461,7 @@ impl IndexJoin {
         };
         let (shared, ready, entries) = (shared.clone(), VecDeque::new(), RowKeys::default());
         IndexJoin {
+            wanted: columns.iter().copied().collect(),
             has_long_keys: may_have_long_keys(&table, tree),
             shared,
             outer,
@@ -489,7 +521,16 @@ impl IndexJoin {
             let wants_keys = self.columns.contains(&ROW_KEY);
             if self.is_row_key() {
                 let mut take = |row: &[u8]| rows.push(row);
-                let answer = get(cx, context, self.tree, prefix, ReadMode::Snapshot, &mut take).await?;
+                let answer = lookup_columns(
+                    cx,
+                    &*context.txn,
+                    self.tree,
+                    prefix,
+                    ReadMode::Snapshot,
+                    self.wanted,
+                    &mut take,
+                )
+                .await?;
                 if wants_keys && matches!(answer, Lookup::Found { .. }) {
                     keys.push(prefix);
                 }
@@ -500,18 +541,27 @@ impl IndexJoin {
                 };
                 let has_more = if self.index.is_none() {
                     let keys = wants_keys.then_some(keys);
-                    let mut sink =
-                        EntrySink { keys, values: rows, limit: BATCH_ROW_COUNT.min(before + count_max) };
+                    let mut sink = EntrySink {
+                        keys,
+                        values: rows,
+                        columns: self.wanted,
+                        limit: BATCH_ROW_COUNT.min(before + count_max),
+                    };
                     scan.next_batch(cx, &mut sink).await?
                 } else {
                     if self.entries.are_fetched() {
                         self.entries.clear();
-                        let mut sink =
-                            EntrySink { keys: None, values: &mut self.entries.keys, limit: BATCH_ROW_COUNT };
+                        let mut sink = EntrySink {
+                            keys: None,
+                            values: &mut self.entries.keys,
+                            columns: ColumnSet::ALL,
+                            limit: BATCH_ROW_COUNT,
+                        };
                         pending.has_more_entries = scan.next_batch(cx, &mut sink).await?;
                     }
                     let fetched =
-                        fetch(cx, (context, &self.table), &mut self.entries, rows, count_max).await?;
+                        fetch(cx, (context, &self.table), self.wanted, &mut self.entries, rows, count_max)
+                            .await?;
                     if wants_keys {
                         fetched.for_each(|entry| keys.push(self.entries.keys.get(entry)));
                     }
@@ -545,7 +595,7 @@ impl IndexJoin {
         let context = &self.shared.context;
         cx.charge(128).await?;
         if self.is_row_key() {
-            let found = get(cx, context, self.tree, prefix, ReadMode::Snapshot, &mut |_| {}).await?;
+            let found = find_key(cx, context, self.tree, prefix, ReadMode::Snapshot).await?;
             return Ok(matches!(found, Lookup::Found { .. }));
         }
         let mut scan = scan_prefix(context, (self.tree, self.has_long_keys), prefix, self.idle.take())?;

@@ -89,7 +89,7 @@ pub use orrery_types::columns::Batch;
 use orrery_types::datum::Datum;
 pub use params::{cast_param_columns, cast_params, check_exact, constant_in, values_in};
 pub use query::{Operator, Query, Shared};
-pub use scan::get;
+pub use scan::find_key;
 pub use scan::row_format;
 use std::sync::Arc;
 use value_output::ValueOutput;

@@ -17,6 +17,8 @@ pub struct Sample {
     /// Number of the row in key order, and its bytes.
     pub rows: Vec<(u64, Vec<u8>)>,
     held_bytes: usize,
+    /// The place of the next row, if it was drawn before the row was fetched.
+    next_place: Option<usize>,
     /// Of all rows that were seen.
     pub row_count: u64,
     pub byte_count: u64,
@@ -29,6 +31,7 @@ impl Sample {
             capacity: SAMPLE_ROW_COUNT,
             rows: Vec::new(),
             held_bytes: 0,
+            next_place: None,
             row_count: 0,
             byte_count: 0,
         }
@@ -44,7 +47,7 @@ impl Sample {
             self.rows.push(Default::default());
             self.rows.len() - 1
         } else {
-            self.rng.below(self.row_count) as usize
+            self.next_place.take().unwrap_or_else(|| self.rng.below(self.row_count) as usize)
         };
         let Some(slot) = self.rows.get_mut(place) else { return };
         self.held_bytes -= slot.1.len();
@@ -81,6 +84,16 @@ impl RowSink for Sample {
             }
         }
         Ok(Flow::More)
+    }
+
+    fn passes_over(&mut self, row_bytes: usize) -> bool {
+        let is_unwanted = self.rows.len() == self.capacity
+            && *self.next_place.get_or_insert_with(|| self.rng.below(self.row_count + 1) as usize)
+                >= self.capacity;
+        if is_unwanted {
+            self.offer(row_bytes, |_| {});
+        }
+        is_unwanted
     }
 
     fn wanted_column_rows(&self) -> usize {

@@ -5,6 +5,7 @@ mod columns;
 mod decode;
 mod morsels;
 mod predicates;
+mod screen;
 pub(crate) mod unordered;
 
 use super::filter::select;
@@ -17,6 +18,7 @@ use arrow_array::{BooleanArray, NullArray};
 use columns::ColumnScan;
 use orrery_base::kv::{ColumnRun, Flow, KeyRange, ReadMode, RowRef, RowSink, SINK_ROW_COUNT_MAX, Scan};
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
+use orrery_base::long_values::ColumnSet;
 use orrery_base::prefetch::Ahead;
 use orrery_base::{BoxFuture, Cx, Result, TreeId};
 use orrery_expr::Expr;
@@ -131,6 +133,10 @@ impl RowDecoder {
 
     fn new_builders(&self, capacity: usize) -> Vec<ColumnBuilder> {
         self.types.iter().map(|&ty| ColumnBuilder::new(ty, capacity)).collect()
+    }
+
+    pub fn wanted_columns(&self) -> ColumnSet {
+        self.columns.iter().copied().collect()
     }
 
     /// Rows so far.
@@ -382,6 +388,16 @@ impl RowSink for DecodingSink<'_> {
         columns::fits(&decoder.layout, orrery_column::Block::new(directory)).then_some(&decoder.columns)
     }
 
+    fn wanted_columns(&self) -> ColumnSet {
+        self.batches.decoder.wanted_columns()
+    }
+
+    fn screen(&mut self, rows: &[RowRef<'_>], missing: ColumnSet) -> Option<Vec<usize>> {
+        let passed = self.batches.screen(rows, missing, &self.context)?;
+        self.row_count += rows.len() - passed.len();
+        Some(passed)
+    }
+
     fn wanted_column_rows(&self) -> usize {
         self.batches.columns.as_ref().map_or(self.batches.first_row_count, |it| it.wanted_rows)
     }
@@ -584,14 +600,13 @@ impl Operator for TableScan {
     }
 }
 
-/// Reads one row by key, waiting for its page. `found` gets the value; the answer is whether there was one.
-pub async fn get(
+/// Looks for a key, waiting for its page. No long value is read.
+pub async fn find_key(
     cx: &Cx,
     context: &ExecContext,
     tree: TreeId,
     key: &[u8],
     mode: ReadMode,
-    found: &mut (dyn FnMut(&[u8]) + Send),
 ) -> Result<orrery_base::kv::Lookup> {
-    orrery_base::kv::lookup(cx, &*context.txn, tree, key, mode, found).await
+    orrery_base::kv::lookup_columns(cx, &*context.txn, tree, key, mode, ColumnSet::NONE, &mut |_| {}).await
 }

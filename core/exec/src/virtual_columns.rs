@@ -31,6 +31,15 @@ impl VirtualColumns {
         }
     }
 
+    /// The columns that they are computed from.
+    pub(crate) fn inputs(&self) -> Vec<usize> {
+        let mut ordinals = Vec::new();
+        for expr in self.columns.iter().filter_map(|(_, expr)| expr.as_ref()) {
+            expr.each_column(&mut |id| ordinals.push(id));
+        }
+        ordinals
+    }
+
     /// Puts their values into decoded rows. Errors: what the expressions raise.
     pub fn fill(&self, rows: &mut [Vec<Datum>], governor: &Governor) -> Result<()> {
         for (ordinal, expr) in &self.columns {

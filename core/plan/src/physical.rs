@@ -9,6 +9,7 @@ use crate::recheck::RowRecheck;
 use crate::virtual_table::VirtualTable;
 use crate::{Estimates, PartitionedChange, Reasons, Relations};
 use orrery_base::TreeId;
+use orrery_base::long_values::ColumnSet;
 use orrery_expr::functions::sets::SetFunction;
 use orrery_expr::{AggregateCall, Expr, WindowCall};
 use orrery_types::LogicalType;
@@ -596,9 +597,26 @@ impl Arbiters {
     }
 }
 
+/// The columns that an UPDATE or DELETE neither reads nor changes, and that may have long values. Its source gives NULL for them.
+/// Their short values are taken from the locked row, and their long ones stay where they are.
+#[derive(Clone, Debug)]
+pub struct CarriedColumns {
+    pub ordinals: Vec<usize>,
+    /// It has all other columns.
+    pub read: ColumnSet,
+}
+
+impl CarriedColumns {
+    pub fn none() -> &'static CarriedColumns {
+        static NONE: CarriedColumns = CarriedColumns { ordinals: Vec::new(), read: ColumnSet::ALL };
+        &NONE
+    }
+}
+
 /// UPDATE: `source` gives all table columns in order, then [`ROW_KEY`], then what UPDATE … FROM computed, then what `row_recheck` pins.
 #[derive(Clone, Debug)]
 pub struct Update {
+    pub carried: CarriedColumns,
     pub table: Arc<Table>,
     /// The rows to change.
     pub source: Arc<Plan>,
@@ -623,6 +641,7 @@ pub struct Update {
 /// DELETE: `source` as in `Update`.
 #[derive(Clone, Debug)]
 pub struct Delete {
+    pub carried: CarriedColumns,
     /// From which.
     pub table: Arc<Table>,
     /// The rows to delete.

@@ -24,6 +24,7 @@ mod full_disk;
 pub mod kv;
 mod lock;
 mod log;
+mod long_values;
 mod mem;
 mod merge_debt;
 mod observe;

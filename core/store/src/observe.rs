@@ -186,7 +186,10 @@ impl Store {
 
     /// What a tree's root says of it, as of the last checkpoint. No I/O.
     pub fn tree_stats(&self, tree: TreeId) -> TreeStats {
-        self.pages.tree_stats(&self.pages.current(), tree)
+        let version = self.pages.current();
+        let page_bytes =
+            tree.with_long_values().map(|tree| self.pages.tree_stats(&version, tree).page_bytes).sum();
+        TreeStats { page_bytes, ..self.pages.tree_stats(&version, tree) }
     }
 
     /// What a tree is made of, as of the last checkpoint; reads all its pages but long values'. Errors: XX001, disk errors, 57014.

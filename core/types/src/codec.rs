@@ -13,6 +13,7 @@
 //! A layout describes rows of one column count. Does not do: ADD COLUMN's defaults (the reader of a row with fewer columns than
 //! its table has now asks the layout of those).
 
+use orrery_base::long_values::VariableFields;
 use orrery_base::{Error, Result};
 
 /// How a column is stored in a row.
@@ -60,6 +61,7 @@ pub struct RowLayout {
     columns: Vec<ColumnPlace>,
     fixed_end: usize,
     variable_count: usize,
+    variable_ordinals: Vec<u16>,
     /// How every row begins: schema version and column count.
     beginning: [u8; 4],
     /// A row of NULLs: what every row is begun from.
@@ -92,7 +94,12 @@ impl RowLayout {
         for column in 0..types.len() {
             nulls[NULL_BITS_AT + column / 8] |= 1 << (column % 8);
         }
-        RowLayout { columns, fixed_end, variable_count, beginning: [a, b, c, d], nulls }
+        let variable_ordinals = (0..=u16::MAX)
+            .zip(types)
+            .filter(|(_, ty)| ty.width().is_none())
+            .map(|(ordinal, _)| ordinal)
+            .collect();
+        RowLayout { columns, fixed_end, variable_count, variable_ordinals, beginning: [a, b, c, d], nulls }
     }
 
     /// How many columns.
@@ -115,6 +122,11 @@ impl RowLayout {
     /// Where the variable columns' ends begin.
     pub fn ends_offset(&self) -> usize {
         self.fixed_end
+    }
+
+    #[inline]
+    pub fn variable_fields(&self) -> VariableFields<'_> {
+        VariableFields { ends_at: self.fixed_end, ordinals: &self.variable_ordinals }
     }
 
     /// Where the variable bytes begin.

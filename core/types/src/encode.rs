@@ -75,6 +75,9 @@ impl OldRows {
 
     /// The row as it would be written now. Errors: XX001 when it never was a row of the table.
     pub fn upgrade(&self, layout: &RowLayout, row: &[u8]) -> Result<Vec<u8>> {
+        if row.starts_with(&orrery_base::long_values::HEAD_MARKER) {
+            return Err(Error::corrupt("a long value of a row is missing or damaged"));
+        }
         let misfit =
             || Error::corrupt(format!("a row of {} bytes does not fit its table's columns", row.len()));
         let count = row.get(2..4).map(|bytes| usize::from(u16::from_le_bytes([bytes[0], bytes[1]])));

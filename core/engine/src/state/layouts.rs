@@ -66,6 +66,13 @@ impl TableLayouts {
 }
 
 impl LayoutSource for TableLayouts {
+    fn allows_long_values(&self) -> bool {
+        // Older programs refuse this catalog. The transaction that creates the first table of a single node gives it that version.
+        self.schema.last_known().is_some_and(|catalog| {
+            catalog.format >= CatalogFormat::V10 || !self.needs_newest_format && catalog.tables.is_empty()
+        })
+    }
+
     fn layouts(&self) -> TreeLayouts {
         let committed = self.schema.last_known();
         let state = &mut *lock(&self.state);

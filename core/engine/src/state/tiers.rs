@@ -25,9 +25,9 @@ fn own_tier(table: &Table) -> Option<Tier> {
     table.declared.options.text(Parameter::Tier).and_then(Tier::named)
 }
 
-/// Indexes have the tier of their table.
+/// Long values and indexes have the tier of their table.
 pub(crate) fn trees_of(table: &Table) -> impl Iterator<Item = TreeId> {
-    std::iter::once(table.tree).chain(table.indexes.iter().map(|it| it.tree))
+    table.tree.with_long_values().chain(table.indexes.iter().map(|it| it.tree))
 }
 
 pub(crate) fn apply(db: &DatabaseState, catalog: &Catalog) {

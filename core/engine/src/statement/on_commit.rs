@@ -4,6 +4,7 @@ use crate::state::session::{SessionHandle, StateGuard};
 use crate::statement::bind;
 use crate::statement::run::{self, Running};
 use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink, Transaction};
+use orrery_base::long_values::ColumnSet;
 use orrery_base::{Cx, Result, TreeId};
 use orrery_parse::ast::OnCommit;
 use orrery_sql::ddl::Ddl;
@@ -70,6 +71,10 @@ pub(crate) async fn apply_in_block(session: &SessionHandle, cx: &Cx, state: &mut
 struct HasRows(bool);
 
 impl RowSink for HasRows {
+    fn wanted_columns(&self) -> ColumnSet {
+        ColumnSet::NONE
+    }
+
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         self.0 |= !rows.is_empty();
         Ok(Flow::Full)

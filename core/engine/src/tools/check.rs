@@ -55,7 +55,7 @@ pub(crate) async fn tables(
     }
     let unreadable = store.pages().check_objects(cx).await?;
     let known_count = report.len();
-    all(cx, &*txn, &catalog, &unreadable, report).await?;
+    all(cx, &txn, &catalog, &unreadable, report).await?;
     // In damaged tables, a missing row is no news.
     if sought == Sought::BrokenConstraints && report.len() == known_count {
         for table in catalog.tables.values() {
@@ -99,7 +99,7 @@ fn invalid_definitions(catalog: &Catalog, table: &Table) -> impl Iterator<Item =
 
 async fn all(
     cx: &Cx,
-    txn: &dyn Transaction,
+    txn: &orrery_store::Txn,
     catalog: &Catalog,
     unreadable: &BTreeMap<orrery_base::TreeId, String>,
     report: &mut Vec<CheckFinding>,
@@ -115,7 +115,13 @@ async fn all(
         let due = vec![Tally::default(); table.indexes.len()];
         let computed = orrery_sql::ddl::virtual_columns(catalog, table)?;
         let mut look = TableCheck { cx, computed, txn, table, due, wrong_count: 0, report };
-        if let Err(error) = look.rows().await {
+        let checked = match look.rows().await {
+            Ok(()) => refuse_orphaned_parts(cx, txn, table)
+                .await
+                .or_else(|error| damage(error, &format!("table {}", table.name), look.report)),
+            failed => failed,
+        };
+        if let Err(error) = checked {
             damage(error, &format!("table {}", table.name), look.report)?;
             continue;
         }
@@ -137,6 +143,14 @@ async fn all(
         }
     }
     Ok(())
+}
+
+/// Errors: XX001, the disk's.
+async fn refuse_orphaned_parts(cx: &Cx, txn: &orrery_store::Txn, table: &Table) -> Result<()> {
+    txn.find_orphaned_parts(cx, table.tree, &mut |_, key| {
+        Err(Error::corrupt(format!("no row has the long value at {}", hex(key))))
+    })
+    .await
 }
 
 async fn constraints(

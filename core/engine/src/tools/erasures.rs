@@ -5,6 +5,7 @@ use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::statement::run::Running;
 use crate::statement::{bind, erase};
 use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink, Transaction};
+use orrery_base::long_values::RowWrite;
 use orrery_base::task::Task;
 use orrery_base::{Cx, Result, Timestamp, TreeId};
 use orrery_plan::WriteEffects;
@@ -52,7 +53,7 @@ async fn delete_erased(
         let mut scan = txn.scan(table.tree, KeyRange::all(), ReadMode::Snapshot, false)?;
         while scan.next_batch(cx, &mut matches).await? {}
         for key in &matches.keys {
-            txn.delete(table.tree, key)?;
+            orrery_base::kv::write_row(&cx, &*txn, table.tree, key, RowWrite::Delete).await?;
             txn.spill_writes(cx).await?;
         }
         row_count += matches.keys.len() as u64;

@@ -164,6 +164,10 @@ impl Database {
                     },
                 };
                 repair.run().await?;
+                // A row that was lost or left out leaves its long values behind.
+                let txn = begin(&db.store)?;
+                txn.find_orphaned_parts(&cx, table.tree, &mut |tree, key| txn.delete(tree, key)).await?;
+                txn.commit(&cx).await?;
                 tables.push(repair.made);
             }
             Ok(tables)

@@ -177,7 +177,7 @@ async fn replace_row(
             target.vacate(old.tree, &old.key);
         }
     }
-    target.put_row(key, new_row, scratch)
+    target.update_row(cx, key, new_row, scratch).await
 }
 
 /// The key changes: the row goes and comes anew.
@@ -193,7 +193,8 @@ async fn move_row(
     }
     let entries = target.stored_entries(row, key)?;
     target.delete_entries(cx, &entries, key).await?;
-    target.delete_key(key)?;
+    assert!(target.carried.ordinals.is_empty(), "long values cannot follow their row to another key");
+    target.delete_key(cx, key).await?;
     target.vacate(target.table.tree, key);
     entries.iter().filter(|it| it.is_unique).for_each(|entry| target.vacate(entry.tree, &entry.key));
     put_new_row(cx, target, new_key, new_row, false, None, scratch).await?;

@@ -63,8 +63,8 @@ impl<'a> Checks<'a> {
 
     /// Errors: 23502, then 23514, for row `at` of the batch. A predicate that is NULL passes.
     pub(super) fn row(&self, target: &Target<'_>, at: usize, row: &[Datum]) -> Result<()> {
-        for (column, value) in target.table.columns.iter().zip(row) {
-            if column.not_null && value.is_null() {
+        for (ordinal, (column, value)) in target.table.columns.iter().zip(row).enumerate() {
+            if column.not_null && value.is_null() && target.carried.read.contains(ordinal) {
                 let message = format!(
                     "null value in column \"{}\" of relation \"{}\" violates not-null constraint",
                     column.name, target.table.name

@@ -511,7 +511,7 @@ async fn find(
     {
         context.txn.lock(cx, tree, &key, lock, Wait::Block).await?;
     }
-    let found = crate::get(cx, context, tree, &key, ReadMode::Current, &mut |_| {}).await?;
+    let found = crate::find_key(cx, context, tree, &key, ReadMode::Current).await?;
     Ok(matches!(found, Lookup::Found { .. }))
 }
 

@@ -247,7 +247,13 @@ async fn insert_plain(
         if is_sound && (ids.is_some() || is_free(cx, target, &key)?) {
             cx.charge(64).await?;
             columns.row(&target.layout, row, &mut bytes);
-            target.context.txn.put(target.table.tree, &key, &bytes)?;
+            orrery_base::kv::insert_row(
+                &*target.context.txn,
+                target.table.tree,
+                &key,
+                &bytes,
+                target.layout.variable_fields(),
+            )?;
         } else {
             cx.charge(256).await?;
             let value = |(column, &ty): (&ArrayRef, &SqlType)| datum_at(&**column, ty, row);
@@ -296,7 +302,7 @@ pub(super) async fn put_new_row(
             }
         }
     }
-    target.put_row(key, row, scratch)?;
+    target.insert_row(key, row, scratch)?;
     target.put_entries(cx, &entries, key)?;
     Ok(None)
 }

@@ -11,6 +11,7 @@ use arrow_array::{Array, ArrayRef, UInt32Array};
 use orrery_base::kv::RowLock;
 use orrery_base::{Cx, Error, Result};
 use orrery_expr::Expr;
+use orrery_plan::CarriedColumns;
 use orrery_plan::Relations;
 use orrery_plan::triggers::BoundTrigger;
 use orrery_plan::{Arbiters, ConflictUpdate, Insert, MergeAction, PartitionedChange, Returning, Statement};
@@ -38,6 +39,7 @@ pub(super) struct TableChange<'a> {
     pub(super) assignments: &'a [(usize, Expr)],
     pub(super) actions: &'a [MergeAction],
     pub(super) returning: Option<&'a Returning>,
+    pub(super) carried: &'a CarriedColumns,
 }
 
 impl<'a> TableChange<'a> {
@@ -51,6 +53,7 @@ impl<'a> TableChange<'a> {
 
             actions: &[],
             returning: None,
+            carried: CarriedColumns::none(),
         }
     }
 
@@ -71,10 +74,17 @@ impl<'a> TableChange<'a> {
         Some(match statement {
             Statement::Insert(it) => (TableChange::of_insert(it), &it.source),
             Statement::Update(it) => (
-                TableChange { rules: (&it.generated, &it.checks), assignments: &it.assignments, ..plain },
+                TableChange {
+                    rules: (&it.generated, &it.checks),
+                    assignments: &it.assignments,
+                    carried: &it.carried,
+                    ..plain
+                },
                 &it.source,
             ),
-            Statement::Delete(it) => (TableChange { rules: (&it.generated, &[]), ..plain }, &it.source),
+            Statement::Delete(it) => {
+                (TableChange { rules: (&it.generated, &[]), carried: &it.carried, ..plain }, &it.source)
+            }
             Statement::Merge(it) => (
                 TableChange { rules: (&it.generated, &it.checks), actions: &it.actions, ..plain },
                 &it.source,
@@ -197,7 +207,10 @@ impl<'a> Tables<'a> {
 
     pub(super) fn target(&self, place: usize) -> &Target<'a> {
         self.targets[place].get_or_init(|| {
-            Target::for_writing(self.context, self.change(place).table, self.change(place).rules.0)
+            let change = self.change(place);
+            let mut target = Target::for_writing(self.context, change.table, change.rules.0);
+            target.carried = change.carried;
+            target
         })
     }
 
@@ -304,10 +317,12 @@ impl<'a> Tables<'a> {
             }
         };
         self.context.spill_writes(cx).await?;
-        // A member may have columns that the source does not give.
+        // The source gives neither carried columns nor those that only a member has.
         let decoded = match self.members {
-            None => super::rows_of(&batch.columns[..self.key_column()], &target.types, batch.row_count)?,
-            Some(_) => Vec::new(),
+            None if target.carried.ordinals.is_empty() => {
+                super::rows_of(&batch.columns[..self.key_column()], &target.types, batch.row_count)?
+            }
+            _ => Vec::new(),
         };
         lock_rows(cx, target, rechecker, batch, self.key_column(), decoded, lock).await
     }

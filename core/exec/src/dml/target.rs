@@ -6,9 +6,11 @@ use crate::ExecContext;
 use crate::VirtualColumns;
 use orrery_base::kv;
 use orrery_base::kv::{Isolation, Lookup, ReadMode, RowLock, Wait};
+use orrery_base::long_values::{ColumnSet, RowWrite};
 use orrery_base::task::lock;
 use orrery_base::{Cx, Result, TreeId};
 use orrery_expr::Expr;
+use orrery_plan::CarriedColumns;
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use orrery_types::changes::Record;
@@ -28,6 +30,7 @@ pub(crate) struct Target<'a> {
     pub(crate) types: Vec<SqlType>,
     old: OldRows,
     pub(super) computed: VirtualColumns,
+    pub(super) carried: &'a CarriedColumns,
     /// Keys, by tree, that rows of this statement moved away from, where it has no others beside it.
     vacated: Keys,
     /// The statement has given a row another key.
@@ -61,6 +64,7 @@ impl<'a> Target<'a> {
             types: encode::types(table),
             old: OldRows::of(table),
             computed: VirtualColumns::new(table, generated),
+            carried: CarriedColumns::none(),
             vacated: Keys::default(),
             has_moved_rows: AtomicBool::new(false),
         }
@@ -78,7 +82,8 @@ impl<'a> Target<'a> {
     pub(crate) async fn newest(&self, cx: &Cx, tree: TreeId, key: &[u8], mode: ReadMode) -> Result<Newest> {
         let mut value = Vec::new();
         let mut found = |bytes: &[u8]| value.extend_from_slice(bytes);
-        match kv::lookup(cx, &*self.context.txn, tree, key, mode, &mut found).await? {
+        let wanted = if tree == self.table.tree { self.carried.read } else { ColumnSet::ALL };
+        match kv::lookup_columns(cx, &*self.context.txn, tree, key, mode, wanted, &mut found).await? {
             Lookup::Found { newer } => Ok(Newest::Row(value, newer)),
             _ => Ok(Newest::Gone),
         }
@@ -186,16 +191,16 @@ impl<'a> Target<'a> {
             self.vacate(self.table.tree, key);
             entries.iter().filter(|it| it.is_unique).for_each(|entry| self.vacate(entry.tree, &entry.key));
         }
-        self.delete_key(key)
+        self.delete_key(cx, key).await
     }
 
     /// Removes a locked row whose index entries are gone.
-    pub(super) fn delete_key(&self, key: &[u8]) -> Result<()> {
+    pub(super) async fn delete_key(&self, cx: &Cx, key: &[u8]) -> Result<()> {
         self.touch(key, &[]);
-        self.context.txn.delete(self.table.tree, key)
+        kv::write_row(cx, &*self.context.txn, self.table.tree, key, RowWrite::Delete).await
     }
 
-    /// Adds a change to the change log, if the table is captured. `new` is what [`Target::put_row`] has encoded, or empty.
+    /// Adds a change to the change log, if the table is captured. `new` is what [`Target::insert_row`] or [`Target::update_row`] has encoded, or empty.
     pub(super) fn capture(&self, key: &[u8], old: Option<&[Datum]>, new: &[u8]) -> Result<()> {
         if !self.table.declared.is_captured {
             return Ok(());
@@ -208,11 +213,37 @@ impl<'a> Target<'a> {
         Record::of_row(self.table, key, &bytes, new).log(&*self.context.txn)
     }
 
-    /// Writes a row under its key, and leaves its bytes in `scratch`.
-    pub(super) fn put_row(&self, key: &[u8], row: &[Datum], scratch: &mut Vec<u8>) -> Result<()> {
+    /// Writes a row under a vacant key, and leaves its bytes in `scratch`.
+    pub(super) fn insert_row(&self, key: &[u8], row: &[Datum], scratch: &mut Vec<u8>) -> Result<()> {
         encode::row(&self.layout, &self.types, row, scratch)?;
         self.touch(key, scratch);
-        self.context.txn.put(self.table.tree, key, scratch)
+        kv::insert_row(&*self.context.txn, self.table.tree, key, scratch, self.layout.variable_fields())
+    }
+
+    /// The same in place of a locked row.
+    pub(super) async fn update_row(
+        &self,
+        cx: &Cx,
+        key: &[u8],
+        row: &[Datum],
+        scratch: &mut Vec<u8>,
+    ) -> Result<()> {
+        encode::row(&self.layout, &self.types, row, scratch)?;
+        self.touch(key, scratch);
+        let write =
+            RowWrite::Update { row: scratch, fields: self.layout.variable_fields(), read: self.carried.read };
+        kv::write_row(cx, &*self.context.txn, self.table.tree, key, write).await
+    }
+
+    /// Gives the new version of a locked row the long values that it carries.
+    pub(super) async fn fill_carried(&self, cx: &Cx, key: &[u8], row: &mut [Datum]) -> Result<()> {
+        if let Some(bytes) =
+            kv::value_of(cx, &*self.context.txn, self.table.tree, key, ReadMode::Current).await?
+        {
+            let stored = self.decode(&bytes)?;
+            self.carried.ordinals.iter().for_each(|&ordinal| row[ordinal] = stored[ordinal].clone());
+        }
+        Ok(())
     }
 }
 

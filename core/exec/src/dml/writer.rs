@@ -168,7 +168,11 @@ impl<'a> RowWriter<'a> {
             for &(ordinal, _) in rules.0 {
                 new[ordinal] = datum_at(&*columns[ordinal], target.types[ordinal], at)?;
             }
-            checks.row(target, at, new)?;
+            if checks.row(target, at, new).is_err() {
+                // The error shows the whole row.
+                Box::pin(target.fill_carried(cx, &found.keys[at], new)).await?;
+                checks.row(target, at, new)?;
+            }
             target.check_unchanged(cx, &found.keys[at], &found.rows[at]).await?;
             new_keys.push(
                 put_changed_row(cx, target, (&found.keys[at], &found.rows[at]), new, &mut scratch).await?,

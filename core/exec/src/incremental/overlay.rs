@@ -5,6 +5,7 @@ use orrery_base::kv::{
     Isolation, KeyRange, Lookup, Period, ReadMode, RowLock, Savepoint, Scan, TableLock, Transaction,
     Versions, Wait,
 };
+use orrery_base::long_values::{ColumnSet, RowWrite};
 use orrery_base::{BoxFuture, Cx, PagePtr, Result, Timestamp, TreeId, TxnId};
 use std::sync::Arc;
 
@@ -34,6 +35,7 @@ macro_rules! to_base {
 impl Transaction for Overlay {
     by_tree! {
         get(key: &[u8], mode: ReadMode, found: &mut dyn FnMut(&[u8])) -> Result<Lookup>;
+        get_columns(key: &[u8], mode: ReadMode, wanted: ColumnSet, found: &mut dyn FnMut(&[u8])) -> Result<Lookup>;
         scan(range: KeyRange, mode: ReadMode, reverse: bool) -> Result<Box<dyn Scan>>;
         scan_prefix(prefix: &[u8], used: Option<Box<dyn Scan>>) -> Result<Box<dyn Scan>>;
         split(range: &KeyRange, parts: usize) -> Vec<KeyRange>;
@@ -52,6 +54,7 @@ impl Transaction for Overlay {
         versions(tree: TreeId, range: KeyRange, period: Period) -> Result<Box<dyn Versions>>;
         put(tree: TreeId, key: &[u8], value: &[u8]) -> Result<()>;
         delete(tree: TreeId, key: &[u8]) -> Result<()>;
+        try_write_row(tree: TreeId, key: &[u8], write: &RowWrite<'_>) -> Result<Option<PagePtr>>;
         record_move(tree: TreeId, from: &[u8], to: Option<&[u8]>);
         row_fate(tree: TreeId, key: &[u8], step: u64) -> RowFate;
         log_change(write: &mut dyn FnMut(&mut Vec<u8>)) -> Result<()>;

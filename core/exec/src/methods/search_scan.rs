@@ -151,9 +151,15 @@ impl Operator for Fetch {
                 }
             }
             let mut rows = Arena::default();
-            let fetched =
-                fetch(cx, (&self.place.shared.context, &self.table), &mut self.run, &mut rows, usize::MAX)
-                    .await?;
+            let fetched = fetch(
+                cx,
+                (&self.place.shared.context, &self.table),
+                decoder.wanted_columns(),
+                &mut self.run,
+                &mut rows,
+                usize::MAX,
+            )
+            .await?;
             if fetched.is_empty() {
                 return Ok(None);
             }

@@ -134,10 +134,18 @@ impl IndexRounds {
         let mut found = Vec::with_capacity(keys.len());
         self.rows.clear();
         for (number, key) in keys.iter().enumerate() {
-            kv::lookup(cx, txn, tree, key, ReadMode::Snapshot, &mut |row| {
-                self.rows.push(row);
-                found.push(number);
-            })
+            kv::lookup_columns(
+                cx,
+                txn,
+                tree,
+                key,
+                ReadMode::Snapshot,
+                self.vectors.wanted_columns(),
+                &mut |row| {
+                    self.rows.push(row);
+                    found.push(number);
+                },
+            )
             .await?;
         }
         spec.place.scanned(keys.len());

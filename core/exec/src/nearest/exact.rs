@@ -4,6 +4,7 @@ use super::row_vectors::RowVectors;
 use super::{Neighbour, Spec};
 use crate::methods::RowKey;
 use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink};
+use orrery_base::long_values::ColumnSet;
 use orrery_base::task::SubTaskBody;
 use orrery_base::{Cx, Result};
 use orrery_expr::functions::EvalContext;
@@ -87,6 +88,10 @@ struct Sink<'a> {
 }
 
 impl RowSink for Sink<'_> {
+    fn wanted_columns(&self) -> ColumnSet {
+        self.vectors.wanted_columns()
+    }
+
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         let key = |row: usize| RowKey::new(&[rows[row].key_prefix, rows[row].key_suffix].concat());
         self.vectors

@@ -5,6 +5,7 @@ use crate::methods::vector::vector_of;
 use crate::scan::RowDecoder;
 use orrery_base::Result;
 use orrery_base::kv::RowRef;
+use orrery_base::long_values::ColumnSet;
 use orrery_base::prefetch::Ahead;
 use orrery_expr::functions::EvalContext;
 use orrery_expr::{Expr, eval};
@@ -31,6 +32,11 @@ impl RowVectors {
             column: is_column.then(|| (encode::layout(table), ordinals[0])),
             key: (key, RowDecoder::new(table, ordinals, None)),
         }
+    }
+
+    pub(super) fn wanted_columns(&self) -> ColumnSet {
+        let (_, of_key) = &self.key;
+        self.filter.iter().map(RowDecoder::wanted_columns).fold(of_key.wanted_columns(), ColumnSet::union)
     }
 
     /// Visits each row that passes, by its number. The filter goes first: it may be a policy, or protect the key from an error.

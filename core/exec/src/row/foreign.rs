@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use orrery_base::TreeId;
 use orrery_base::kv::{KeyRange, ReadMode, RowLock, ScanStep};
+use orrery_base::long_values::ColumnSet;
 use orrery_plan::Relations;
 use orrery_types::catalog::Table;
 
@@ -111,7 +112,7 @@ impl ForeignKeys {
             return require(!key.match_full || key.columns.len() == 1);
         }
         frame.lock(probe.tree, RowLock::KeyShare)?;
-        require(frame.read(probe.tree, ReadMode::Current)?.is_some())
+        require(frame.has_key(probe.tree, ReadMode::Current)?)
     }
 }
 
@@ -157,7 +158,7 @@ impl Probe {
         )?;
         let before = frame.scratch.entries.len();
         loop {
-            let step = frame.step(&mut *scan, 1, false)?;
+            let step = frame.step(&mut *scan, 1, false, ColumnSet::NONE)?;
             // A missing page may belong to a version of the tree that only this scan keeps alive.
             require(frame.scratch.entries.len() == before && !matches!(step, ScanStep::Missing(_)))?;
             if step == ScanStep::End {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use orrery_base::kv::{Lookup, ReadMode, RowLock, Savepoint, Transaction, Wait};
+use orrery_base::long_values::ColumnSet;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, PagePtr, Result, SimHooks, TreeId, injected_bug};
 use orrery_expr::functions::{Randomness, SessionSequences};
@@ -206,13 +207,23 @@ impl<'a> Frame<'a> {
         self.scratch.arena.push(&self.scratch.key)
     }
 
+    #[inline]
+    pub(super) fn has_key(&mut self, tree: TreeId, mode: ReadMode) -> Step<bool> {
+        Ok(self.read(tree, mode, ColumnSet::NONE)?.is_some())
+    }
+
     /// Reads the current key's value, and whether it was committed after the snapshot.
     #[inline]
-    pub(super) fn read(&mut self, tree: TreeId, mode: ReadMode) -> Step<Option<(Span, bool)>> {
+    pub(super) fn read(
+        &mut self,
+        tree: TreeId,
+        mode: ReadMode,
+        wanted: ColumnSet,
+    ) -> Step<Option<(Span, bool)>> {
         let (RowScratch { key, arena, .. }, bytes_max, mut value) =
             (&mut *self.scratch, self.budget.bytes, None);
         let mut take = |bytes: &[u8]| value = (bytes.len() <= bytes_max).then(|| arena.push(bytes));
-        match self.context.txn.get(tree, key, mode, &mut take)? {
+        match self.context.txn.get_columns(tree, key, mode, wanted, &mut take)? {
             Lookup::Found { newer } => Ok(Some((value.ok_or(Stop::OverBudget)?, newer))),
             Lookup::Absent { .. } => Ok(None),
             Lookup::Missing(page) => Err(self.miss(page)),

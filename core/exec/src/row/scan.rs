@@ -1,6 +1,7 @@
 //! Reads a table by its primary key or an index: by lookups where the bounds name whole unique keys, and by range scans otherwise.
 
 use orrery_base::kv::{Flow, KeyRange, PREFETCH_KEY_COUNT_MAX, ReadMode, RowRef, RowSink, ScanStep};
+use orrery_base::long_values::ColumnSet;
 use orrery_base::{Result, TreeId};
 use orrery_plan::{KeyBounds, KeyMatch};
 use orrery_types::datum::Datum;
@@ -104,7 +105,9 @@ impl Scan {
     #[inline]
     fn look_up<'a>(&self, frame: &mut Frame<'a>, sink: Sink<'_, 'a>) -> Step<bool> {
         frame.spend(LOOKUP_WORK)?;
-        let Some((value, _)) = frame.read(self.tree, ReadMode::Snapshot)? else { return Ok(true) };
+        let Some((value, _)) = frame.read(self.tree, ReadMode::Snapshot, self.wanted_columns())? else {
+            return Ok(true);
+        };
         let key = if self.wants_keys() { frame.keep_key() } else { Span::default() };
         self.push(key, value, frame, sink)
     }
@@ -117,7 +120,7 @@ impl Scan {
         let mut scan = frame.context.txn.scan(self.tree, range, ReadMode::Snapshot, self.reverse)?;
         let (base, mut wanted) = (frame.scratch.entries.len(), self.read_ahead);
         loop {
-            let step = frame.step(&mut *scan, wanted, self.wants_keys())?;
+            let step = frame.step(&mut *scan, wanted, self.wants_keys(), self.wanted_columns())?;
             if let Source::Index = self.source {
                 prefetch(
                     frame,
@@ -138,6 +141,11 @@ impl Scan {
         }
     }
 
+    /// Of the values in its tree.
+    fn wanted_columns(&self) -> ColumnSet {
+        if matches!(self.source, Source::Table) { self.codec.read } else { ColumnSet::ALL }
+    }
+
     fn wants_keys(&self) -> bool {
         match &self.source {
             Source::Table => self.row_key.is_some(),
@@ -154,7 +162,15 @@ impl Scan {
             Source::Index => {
                 frame.spend(LOOKUP_WORK)?;
                 frame.set_key(value);
-                (value, Some(frame.read(self.codec.table.tree, ReadMode::Snapshot)?.ok_or(Stop::Fallback)?.0))
+                (
+                    value,
+                    Some(
+                        frame
+                            .read(self.codec.table.tree, ReadMode::Snapshot, self.codec.read)?
+                            .ok_or(Stop::Fallback)?
+                            .0,
+                    ),
+                )
             }
             Source::Entries(slots) => self.decode_entry(key, slots, frame).map(|()| (value, None))?,
         };
@@ -189,12 +205,14 @@ impl Frame<'_> {
         scan: &mut dyn orrery_base::kv::Scan,
         wanted: usize,
         copies_keys: bool,
+        columns: ColumnSet,
     ) -> Step<ScanStep> {
         let before = self.scratch.entries.len();
         let mut copier = Copier {
             scratch: self.scratch,
             wanted,
             copies_keys,
+            columns,
             bytes_max: self.budget.bytes,
             is_too_large: false,
         };
@@ -215,11 +233,16 @@ struct Copier<'a> {
     scratch: &'a mut RowScratch,
     wanted: usize,
     copies_keys: bool,
+    columns: ColumnSet,
     bytes_max: usize,
     is_too_large: bool,
 }
 
 impl RowSink for Copier<'_> {
+    fn wanted_columns(&self) -> ColumnSet {
+        self.columns
+    }
+
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         let RowScratch { arena, entries, .. } = self.scratch;
         for row in rows {

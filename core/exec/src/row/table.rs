@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use orrery_base::long_values::ColumnSet;
 use orrery_types::catalog::{Index, Table};
 use orrery_types::codec::{RowLayout, RowView, RowWriter};
 use orrery_types::encode::{self, OldRows};
@@ -11,12 +12,14 @@ use super::frame::{Frame, RowScratch, Slot, Step, Stop};
 
 pub(super) struct RowCodec {
     pub(super) table: Arc<Table>,
-    layout: RowLayout,
+    pub(super) layout: RowLayout,
+    /// Long values of other columns are not fetched.
+    pub(super) read: ColumnSet,
 }
 
 impl RowCodec {
-    pub(super) fn new(table: &Arc<Table>) -> Self {
-        RowCodec { table: table.clone(), layout: encode::layout(table) }
+    pub(super) fn new(table: &Arc<Table>, read: ColumnSet) -> Self {
+        RowCodec { table: table.clone(), layout: encode::layout(table), read }
     }
 
     /// Loads the columns with these ordinals.
@@ -61,7 +64,7 @@ impl RowCodec {
         let mut writer = RowWriter::new(&self.layout, bytes);
         for (ordinal, slot) in row[..self.layout.column_count()].iter().enumerate() {
             match (registers[slot.register], self.layout.place(ordinal).ty.width()) {
-                (Cell::Null, _) if !self.table.columns[ordinal].not_null => {}
+                (Cell::Null, _) if !self.table.columns[ordinal].not_null || !self.read.contains(ordinal) => {}
                 (Cell::Word(word), Some(8)) => writer.fixed(ordinal, &word.to_le_bytes()),
                 (Cell::Word(word), Some(width)) => writer.fixed(ordinal, &word.to_le_bytes()[..width]),
                 (Cell::Bytes(span), Some(_)) => writer.fixed(ordinal, arena.get(span)),

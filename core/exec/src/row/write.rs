@@ -2,6 +2,7 @@
 
 use orrery_base::kv::RowFate;
 use orrery_base::kv::{Isolation, ReadMode, RowLock, Wait};
+use orrery_base::long_values::{ColumnSet, RowWrite};
 use orrery_base::{TreeId, injected_bug};
 use orrery_plan::Arbiters;
 use orrery_types::catalog::{Index, Table};
@@ -52,6 +53,8 @@ pub(super) struct Change {
 pub(super) struct Target {
     pub(super) key: Slot,
     pub(super) row: Vec<Slot>,
+    /// The columns of `row` that the source does not give.
+    pub(super) carried: Vec<usize>,
     pub(super) lock: RowLock,
     /// What a newer version must satisfy, if it can be judged by itself.
     pub(super) recheck: Option<RowExpr>,
@@ -95,7 +98,8 @@ impl Write {
         let Cell::Bytes(key) = frame.get(target.key) else { return Err(Stop::Fallback) };
         frame.set_key(key);
         frame.lock_or_wait(self.codec.table.tree, target.lock)?;
-        let (row, is_newer) = frame.read(self.codec.table.tree, ReadMode::Current)?.ok_or(Stop::Fallback)?;
+        let (row, is_newer) =
+            frame.read(self.codec.table.tree, ReadMode::Current, self.codec.read)?.ok_or(Stop::Fallback)?;
         if is_newer && !injected_bug!(frame.context.hooks, SkipRecheckAfterLock) {
             require(is_read_committed(frame) && target.recheck.is_some())?;
             // The newer version may be another row that has taken the key.
@@ -105,6 +109,12 @@ impl Write {
             if !frame.passes(&target.recheck)? {
                 return Ok(None);
             }
+        } else if !target.carried.is_empty() {
+            self.codec.decode(
+                row,
+                target.carried.iter().map(|&ordinal| (ordinal, target.row[ordinal])),
+                frame,
+            )?;
         }
         Ok(Some((key, row)))
     }
@@ -176,13 +186,13 @@ impl Write {
         let table = &self.codec.table;
         if arbiters.has_primary()
             && !table.primary_key.is_empty()
-            && frame.read(table.tree, ReadMode::Current)?.is_some()
+            && frame.has_key(table.tree, ReadMode::Current)?
         {
             return Ok(Some((table.tree, key)));
         }
         for index in table.indexes.iter().filter(|it| it.unique && arbiters.has_index(it.tree)) {
             if entry_key(index, row, key, frame)?
-                && let Some((holder, _)) = frame.read(index.tree, ReadMode::Current)?
+                && let Some((holder, _)) = frame.read(index.tree, ReadMode::Current, ColumnSet::ALL)?
             {
                 return Ok(Some((index.tree, holder)));
             }
@@ -202,11 +212,12 @@ impl Write {
         require(frame.context.txn.try_lock(table.tree, arena.get(holder), update.lock)?)?;
         if tree != table.tree {
             // The entry may have changed before the row was locked (UPS1).
-            let (now, _) = frame.read(tree, ReadMode::Current)?.ok_or(Stop::Fallback)?;
+            let (now, _) = frame.read(tree, ReadMode::Current, ColumnSet::ALL)?.ok_or(Stop::Fallback)?;
             require(frame.scratch.arena.get(now) == frame.scratch.arena.get(holder))?;
             frame.set_key(holder);
         }
-        let (row, is_newer) = frame.read(table.tree, ReadMode::Current)?.ok_or(Stop::Fallback)?;
+        let (row, is_newer) =
+            frame.read(table.tree, ReadMode::Current, ColumnSet::ALL)?.ok_or(Stop::Fallback)?;
         require(!is_newer || is_read_committed(frame))?;
         self.codec.decode(row, update.change.old.iter().flatten().copied().enumerate(), frame)?;
         if !frame.passes(&update.filter)? {
@@ -248,9 +259,14 @@ impl Write {
     #[inline]
     fn write(&self, change: &Change, (key, old): (Span, Span), frame: &mut Frame<'_>) -> Step {
         let (table, RowScratch { arena, row, .. }) = (&self.codec.table, &*frame.scratch);
-        match change.new {
-            Some(_) => frame.context.txn.put(table.tree, arena.get(key), row)?,
-            None => frame.context.txn.delete(table.tree, arena.get(key))?,
+        let fields = self.codec.layout.variable_fields();
+        let write = match (&change.old, &change.new) {
+            (None, _) => RowWrite::Insert { row, fields },
+            (Some(_), Some(_)) => RowWrite::Update { row, fields, read: self.codec.read },
+            (Some(_), None) => RowWrite::Delete,
+        };
+        if let Some(page) = frame.context.txn.try_write_row(table.tree, arena.get(key), &write)? {
+            return Err(frame.miss(page));
         }
         if change.is_captured {
             let new = if change.new.is_some() { &row[..] } else { &[] };
@@ -315,8 +331,8 @@ fn claim(tree: TreeId, frame: &mut Frame<'_>) -> Step {
     } else {
         ReadMode::Current
     };
-    require(frame.read(tree, newest)?.is_none())?;
-    require(is_read_committed(frame) || frame.read(tree, ReadMode::Snapshot)?.is_none())
+    require(!frame.has_key(tree, newest)?)?;
+    require(is_read_committed(frame) || !frame.has_key(tree, ReadMode::Snapshot)?)
 }
 
 /// DO NOTHING: checks that nobody is removing the current key, and keeps no lock on it.
@@ -324,7 +340,7 @@ fn confirm_conflict(tree: TreeId, frame: &mut Frame<'_>) -> Step {
     require(is_read_committed(frame))?;
     let before = frame.context.txn.savepoint();
     frame.lock(tree, RowLock::KeyShare)?;
-    require(frame.read(tree, ReadMode::Current)?.is_some())?;
+    require(frame.has_key(tree, ReadMode::Current)?)?;
     frame.context.txn.rollback_to(before);
     Ok(())
 }

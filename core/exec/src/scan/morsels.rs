@@ -1,6 +1,6 @@
 //! Cuts a table scan into morsels: scans of ranges that end where leaves do.
 
-use super::{Batches, Ranges, RowDecoder, TableScan, get};
+use super::{Batches, Ranges, RowDecoder, TableScan, find_key};
 use crate::query::BoxOperator;
 use orrery_base::kv::{KeyRange, ReadMode};
 use orrery_base::limits::BATCH_ROW_COUNT;
@@ -37,7 +37,7 @@ impl TableScan {
         let (mut ranges, mut known_count) = (context.txn.split(tree, whole, count), 0);
         while known_count < ranges.len() && ranges.len() < count && count > MORSEL_COUNT_MIN {
             for range in &ranges {
-                get(cx, context, tree, start_of(range), ReadMode::Snapshot, &mut |_| {}).await?;
+                find_key(cx, context, tree, start_of(range), ReadMode::Snapshot).await?;
             }
             (known_count, ranges) = (ranges.len(), context.txn.split(tree, whole, count));
         }

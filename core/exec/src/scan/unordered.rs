@@ -6,6 +6,7 @@ use crate::Batch;
 use crate::query::Shared;
 use orrery_base::kv::{ColumnRun, Flow, RowRef, RowSink, Scan};
 use orrery_base::limits::BATCH_ROW_COUNT;
+use orrery_base::long_values::ColumnSet;
 use orrery_base::{Cx, Result};
 use orrery_column::Block;
 use orrery_types::catalog::Table;
@@ -51,6 +52,10 @@ impl UnorderedScan {
 }
 
 impl RowSink for Sink {
+    fn wanted_columns(&self) -> ColumnSet {
+        self.of_rows.wanted_columns()
+    }
+
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         self.of_rows.push(rows, &|row, key| rows[row].key_into(key), &self.runtime.eval())?;
         Ok(self.of_rows.flow())

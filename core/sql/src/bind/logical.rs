@@ -24,6 +24,8 @@ pub(super) struct LogicalPlan {
     /// The parts of WITH that run once, as statements of their own.
     changes: Vec<LogicalChange>,
     reads_ctid: bool,
+    /// It is a change in another statement's WITH.
+    is_part: bool,
 }
 
 /// What a statement does with the rows of its query.
@@ -77,6 +79,7 @@ impl LogicalPlan {
             statement: std::mem::take(&mut binder.shared.statement),
             param_types: std::mem::take(&mut binder.shared.parameters.types),
             changes: std::mem::take(&mut binder.shared.with.changes),
+            is_part: binder.shared.with.is_part,
             reads_ctid: !binder.shared.keys.ctids.is_empty(),
         })
     }
@@ -161,6 +164,13 @@ impl LogicalPlan {
         governor: &Arc<orrery_base::Governor>,
     ) -> Result<plan::Statement> {
         let row_recheck = self.add_rechecks();
+        let carried = match &mut self.action {
+            Action::Update(change) | Action::Delete(change) if self.changes.is_empty() && !self.is_part => {
+                change.carry_columns(&mut self.statement, self.relations.as_deref(), row_recheck.as_deref())
+            }
+            _ => None,
+        };
+        let carried = carried.unwrap_or_else(|| plan::CarriedColumns::none().clone());
         let LogicalPlan { action, relations, statement, param_types, changes, .. } = self;
         let mut planned = Vec::with_capacity(changes.len());
         for LogicalChange { name, working, plan } in changes {
@@ -192,6 +202,7 @@ impl LogicalPlan {
                 members: it.members,
             }),
             Action::Update(it) => plan::Statement::Update(plan::Update {
+                carried,
                 table: it.table,
                 source: optimize::plan(input, it.source)?,
                 recheck: it.recheck.map(plan::Recheck),
@@ -204,6 +215,7 @@ impl LogicalPlan {
                 members: it.members,
             }),
             Action::Delete(it) => plan::Statement::Delete(plan::Delete {
+                carried,
                 generated: it.generated,
                 table: it.table,
                 source: optimize::plan(input, it.source)?,

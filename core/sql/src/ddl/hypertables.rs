@@ -354,7 +354,7 @@ impl Change {
                     }
                 };
                 encode::row(&layout, &types, row, &mut bytes)?;
-                ctx.txn.put(tree, key, &bytes)?;
+                orrery_base::kv::insert_row(&*ctx.txn, tree, key, &bytes, layout.variable_fields())?;
             }
         }
         for chunk in chunks.0.iter() {

@@ -112,7 +112,7 @@ pub(super) async fn rewrite(
                 encode::row_id_key(row_count as i64, &mut key);
             }
             encode::row(&layout, &types, row, &mut bytes)?;
-            context.txn.put(new.tree, &key, &bytes)?;
+            orrery_base::kv::insert_row(&*context.txn, new.tree, &key, &bytes, layout.variable_fields())?;
         }
     }
     for index in &new.indexes {
@@ -133,7 +133,7 @@ async fn new_key(
         return Err(has_nulls(table, null));
     }
     encode::primary_key(table, row, key)?;
-    let taken = orrery_exec::get(cx, context, table.tree, key, ReadMode::Current, &mut |_| {}).await?;
+    let taken = orrery_exec::find_key(cx, context, table.tree, key, ReadMode::Current).await?;
     if matches!(taken, Lookup::Found { .. }) {
         let name = table.primary_key_name.as_deref().unwrap_or(&table.name);
         return Err(duplicated(table, name, &table.primary_key, row, context.format));

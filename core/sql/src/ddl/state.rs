@@ -56,7 +56,7 @@ impl IdAllocator {
             .0
             .update(Ordering::Relaxed, Ordering::Relaxed, |next| next.max(least).saturating_add(1))
             .max(least);
-        if id == u32::MAX {
+        if id >= orrery_base::long_values::LONG_VALUE_TREES.start {
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "no object id is left"));
         }
         Ok(id)

@@ -165,7 +165,8 @@ pub struct Memtable {
 
 #[inline]
 fn tree_bit(tree: TreeId) -> u64 {
-    1 << (tree.0 % 64)
+    // Each scan asks for its table's long values, and most databases have none.
+    if tree.owner().is_some() { 1 << 63 } else { 1 << (tree.0 % 63) }
 }
 
 impl Memtable {
@@ -421,6 +422,9 @@ impl Memtable {
 
     /// About how many rows of the tree are new here. For estimates only.
     pub fn entry_count(&self, tree: TreeId) -> u64 {
+        if !self.may_have(tree) {
+            return 0;
+        }
         self.read().get(&tree).map_or(0, |table| table.entries.len() as u64)
     }
 }

@@ -74,6 +74,11 @@ pub type TreeLayouts = Arc<BTreeMap<TreeId, TreeLayout>>;
 /// Knows the tables. It is asked by each checkpoint and spill. A tree that it leaves out keeps the kinds of leaves that it has.
 pub trait LayoutSource: Send + Sync {
     fn layouts(&self) -> TreeLayouts;
+
+    /// Whether every program that may open the file or get its log can read long values out of line.
+    fn allows_long_values(&self) -> bool {
+        true
+    }
 }
 
 #[derive(Default)]
@@ -234,6 +239,10 @@ impl PageStore {
         }
         usage.credit -= cost;
         true
+    }
+
+    pub(crate) fn allows_long_values(&self) -> bool {
+        self.layouts.source.get().is_none_or(|source| source.allows_long_values())
     }
 
     pub(crate) fn set_disk_full(&self, is_full: bool) {

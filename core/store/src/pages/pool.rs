@@ -41,8 +41,8 @@ const LIMBO_COUNT: usize = 32;
 const FREQUENCY_MAX: u8 = 3;
 /// After so many looks a page of the main queue that nobody uses meanwhile is thrown out.
 const LOOKS_MAX: usize = FREQUENCY_MAX as usize + 1;
-/// Pages loaded last that no eviction takes: a tree's height, a leaf and a value beside it.
-const RECENT_COUNT: usize = 8;
+/// Pages loaded last that no eviction takes: the ways down to a row and to a part of its long values.
+const RECENT_COUNT: usize = 12;
 
 /// The small queue's share of the budget, unless it is tuned.
 pub const SMALL_QUEUE_PER_MILLE: u64 = 100;

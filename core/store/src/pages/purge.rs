@@ -9,6 +9,8 @@ use super::merge::{self, TreeRoot};
 use super::rewrite::{Rewrite, STEP_BYTES};
 use super::writer::PageWriter;
 use super::{CursorStep, PageStore, TreeGet, TreeVersion};
+use crate::long_values::PartKey;
+use orrery_base::injected_bug;
 use orrery_base::kv::KeyRange;
 use orrery_base::{Cx, Error, PagePtr, Result, Timestamp, TreeId, buggify};
 use std::collections::BTreeMap;
@@ -140,23 +142,31 @@ impl PageStore {
                 .split_first_chunk::<KEY_PREFIX_BYTES>()
                 .ok_or_else(|| Error::corrupt("a key of the history is cut"))?;
             let tree = TreeId(u32::from_be_bytes(*tree));
+            // A part of a long value goes by the rules for its row.
+            let part = tree.owner().and_then(|_| PartKey::decode(row_key));
+            let table = tree.owner().unwrap_or(tree);
+            let mut since = rules.kept_since(table);
             // Nobody can read what a tree had before it was dropped, and an erased row may be among it.
-            let dropped_at = version.history.dropped_at.get(&tree).copied().filter(|at| *at > run.after);
+            let dropped_at = version.history.dropped_at.get(&table).copied().filter(|at| *at > run.after);
             next = Some([&key[..], &[0]].concat());
-            let mut until = match (rules.rule(tree, run), dropped_at) {
+            let mut until = match (rules.rule(table, run), dropped_at) {
                 (TreeRule::Keep, None) => {
                     return Ok(tree.0.checked_add(1).map(|it| it.to_be_bytes().to_vec()));
                 }
                 (TreeRule::Keep, Some(dropped_at)) => dropped_at,
                 (TreeRule::Filter, _) => {
-                    rules.erased_until(tree, row_key).max(dropped_at.unwrap_or_default())
+                    let mut erased_until = rules.erased_until(table, part.map_or(row_key, |part| part.row));
+                    // The first version that stays may share a value that is older than itself.
+                    if part.is_some() && !injected_bug!(cx.hooks(), ErasureTakesSharedValue) {
+                        since = since.max(std::mem::take(&mut erased_until));
+                    }
+                    erased_until.max(dropped_at.unwrap_or_default())
                 }
                 (TreeRule::Drop, _) => {
                     rewrite.forget_before(tree, run.to);
                     Timestamp::MAX
                 }
             };
-            let since = rules.kept_since(tree);
             if until == Timestamp::ZERO && since <= run.after {
                 continue;
             }

@@ -352,8 +352,7 @@ impl PendingErasures {
         self.all
             .iter()
             .flat_map(|it| it.0.erasure.tables.union(&it.0.erasure.indexes))
-            .copied()
-            .map(TreeId)
+            .flat_map(|tree| TreeId(*tree).with_long_values())
             .collect()
     }
 

@@ -9,6 +9,7 @@ use crate::lock::{
     Attempt, LockId, Modes, Requester, WaitOutcome, WaitSlot, deadlock, not_available, row_mode, table_mode,
     timed_out,
 };
+use crate::long_values::versions::JoinedVersions;
 use crate::mem::write_set::OwnWrite;
 use crate::sharded::lease::lock_outcome;
 use orrery_base::kv::{
@@ -16,6 +17,7 @@ use orrery_base::kv::{
     RowLock, Savepoint, Scan, TableLock, Transaction, Versions, Wait,
 };
 use orrery_base::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use orrery_base::long_values::{ColumnSet, RowWrite};
 use orrery_base::task::lock;
 use orrery_base::{
     BoxFuture, Cx, Error, PagePtr, Result, SqlState, Timestamp, TreeId, TxnId, injected_bug, probe,
@@ -57,7 +59,22 @@ impl Transaction for Txn {
     }
 
     fn get(&self, tree: TreeId, key: &[u8], mode: ReadMode, found: &mut dyn FnMut(&[u8])) -> Result<Lookup> {
-        self.read_key(tree, key, mode, found)
+        self.get_columns(tree, key, mode, ColumnSet::ALL, found)
+    }
+
+    fn get_columns(
+        &self,
+        tree: TreeId,
+        key: &[u8],
+        mode: ReadMode,
+        wanted: ColumnSet,
+        found: &mut dyn FnMut(&[u8]),
+    ) -> Result<Lookup> {
+        self.read_key(tree, key, mode, wanted, found)
+    }
+
+    fn try_write_row(&self, tree: TreeId, key: &[u8], write: &RowWrite<'_>) -> Result<Option<PagePtr>> {
+        self.write_row(tree, key, write)
     }
 
     fn prefetch_keys(&self, tree: TreeId, keys: &[&[u8]]) {
@@ -92,7 +109,7 @@ impl Transaction for Txn {
             self.record_read(mode, Access::Range(tree, &range))?;
             return self.route(sharded).map(|(part, access)| part.scan(&access, range, mode, reverse));
         }
-        self.scan_here(tree, range, mode, reverse)
+        self.scan_joined(tree, range, mode, reverse)
     }
 
     fn versions_since(&self, tree: TreeId) -> Result<Timestamp> {
@@ -103,7 +120,7 @@ impl Transaction for Txn {
         if let Some(tree) = self.store.sharded_tree(tree) {
             return self.sharded_versions(tree, range, period);
         }
-        Ok(Box::new(self.scan_versions(tree, range, period)?))
+        Ok(Box::new(JoinedVersions::new(self, tree, period, self.scan_versions(tree, range, period)?)?))
     }
 
     fn scan_prefix(&self, tree: TreeId, prefix: &[u8], used: Option<Box<dyn Scan>>) -> Result<Box<dyn Scan>> {
@@ -147,14 +164,13 @@ impl Transaction for Txn {
             return bytes;
         }
         let view = self.reading().as_ref().map(|it| it.view.clone());
-        view.map_or(0, |view| self.store.pages.tree_stats(&view.tree, tree).page_bytes)
+        view.map_or(0, |view| {
+            tree.with_long_values().map(|tree| self.store.pages.tree_stats(&view.tree, tree).page_bytes).sum()
+        })
     }
 
     fn put(&self, tree: TreeId, key: &[u8], value: &[u8]) -> Result<()> {
-        if value.len() > VALUE_BYTES_MAX {
-            let detail = format!("it has {} bytes; the limit is {VALUE_BYTES_MAX}", value.len());
-            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "value is too long").with_detail(detail));
-        }
+        check_value_len(value.len())?;
         self.write(tree, key, Some(value))
     }
 
@@ -205,6 +221,9 @@ impl Transaction for Txn {
             self.write(crate::sharded::SHARDED_TREES, &tree.0.to_be_bytes(), None)?;
         }
         self.store.conflicts.drop_tree(self.id, tree);
+        if let Some(long_values) = tree.long_values().filter(|_| self.may_have_long_values(tree)) {
+            lock(&self.writes).drop_tree(long_values, self.mark.load(Ordering::Relaxed));
+        }
         lock(&self.writes).drop_tree(tree, self.mark.load(Ordering::Relaxed));
         self.has_writes.store(true, Ordering::Release);
         Ok(())
@@ -332,12 +351,23 @@ impl Transaction for Txn {
     }
 }
 
+/// Errors: 54000.
+#[inline]
+pub(crate) fn check_value_len(len: usize) -> Result<()> {
+    if len > VALUE_BYTES_MAX {
+        let detail = format!("it has {len} bytes; the limit is {VALUE_BYTES_MAX}");
+        return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "value is too long").with_detail(detail));
+    }
+    Ok(())
+}
+
 fn mark_of(savepoint: Savepoint) -> u32 {
     u32::try_from(savepoint.0).expect("savepoints come from the 32-bit mark")
 }
 
 impl Txn {
     /// Scans what this store has of a tree, even of one that is sharded. The shards keep the rows of a dropped tree for a while.
+    /// Rows come as they are stored, so a copy needs the tree of their long values too.
     pub fn scan_here(
         &self,
         tree: TreeId,

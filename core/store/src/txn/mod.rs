@@ -104,6 +104,9 @@ pub struct Txn {
     pub(crate) is_time_travel: bool,
     /// The unfinished lookups of a time-travel transaction.
     pub(crate) lookups: Mutex<time_travel::HistoryLookups>,
+    pub(crate) joins: Mutex<crate::long_values::UnfinishedJoins>,
+    /// The trees into which it has written a row with long values.
+    pub(crate) tables_with_long_values: OnceLock<Mutex<BTreeSet<TreeId>>>,
     /// The view in which a read of the newest version met a page that must be loaded: its tree version and spilled write sets may not be freed
     /// before that has come. Such reads are made one after the other.
     pub(crate) awaited: Mutex<Option<Arc<View>>>,
@@ -176,6 +179,8 @@ impl Txn {
             schema: Mutex::default(),
             is_time_travel,
             lookups: Mutex::default(),
+            joins: Mutex::default(),
+            tables_with_long_values: OnceLock::new(),
             awaited: Mutex::default(),
         })
     }

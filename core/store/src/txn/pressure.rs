@@ -50,7 +50,7 @@ impl Txn {
 
     /// The write set has so many bytes now.
     #[inline]
-    pub(super) fn record_written(&self, bytes: usize) {
+    pub(crate) fn record_written(&self, bytes: usize) {
         self.pressure.written_bytes.store(bytes, Ordering::Relaxed);
     }
 

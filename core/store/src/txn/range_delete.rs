@@ -42,7 +42,9 @@ impl Txn {
     ) -> Result<bool> {
         self.check_writable()?;
         let ranges = Vec::from_iter(ranges.iter().filter_map(|(tree, range)| DeletedRange::of(*tree, range)));
-        if !self.may_write_ranges(&ranges) {
+        // Only its row tells which parts a long value has.
+        if !self.may_write_ranges(&ranges) || ranges.iter().any(|range| self.may_have_long_values(range.tree))
+        {
             return Ok(false);
         }
         let before_lock = self.next_mark();

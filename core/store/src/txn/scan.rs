@@ -8,6 +8,7 @@ mod columns;
 
 use super::Txn;
 use super::gap::Progress;
+use super::read::ReadPoint;
 use crate::commit::Access;
 use crate::mem::merge::{Patches, Sources};
 use crate::mem::view::{View, range_tombstones};
@@ -270,6 +271,25 @@ impl Drop for StoreScan {
 }
 
 impl StoreScan {
+    pub(crate) fn view(&self) -> &View {
+        &self.view
+    }
+
+    pub(crate) fn read_point(&self) -> ReadPoint {
+        ReadPoint {
+            view: self.view.clone(),
+            at: self.timestamp,
+            snapshot: self.timestamp,
+            own: self.own.clone(),
+        }
+    }
+
+    pub(crate) fn ignore_writes_from(&mut self, mark: u32) {
+        if let Some((_, limit)) = &mut self.own {
+            *limit = mark;
+        }
+    }
+
     async fn load(&mut self, cx: &Cx, page: PagePtr, sink: &mut dyn RowSink) -> Result<()> {
         let pages = &self.store.pages;
         if let Some(cursor) = self.cursor.as_mut().filter(|_| self.scanned.takes_columns)

@@ -6,6 +6,7 @@
 //! [`super::scan`].
 
 use super::Txn;
+use super::read::KeyReader;
 use super::sources::{PageSources, Wanted, history_key};
 use crate::mem::merge::{Patches, Sources};
 use crate::mem::view::{View, range_tombstones};
@@ -18,6 +19,7 @@ use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Cx, Error, PagePtr, Result, SqlState, Timestamp, TreeId, probe};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::Mutex;
 
 impl Store {
     /// Begins a read-only transaction that sees what was committed up to `at`. Errors: 22023 for a future
@@ -98,6 +100,12 @@ impl HistoryLookups {
         self.begun.entry(name).or_insert(lookup);
     }
 
+    /// Keeps what a lookup has found while its row waits for a long value, whose pages may displace those of the runs.
+    pub(crate) fn keep_answer(&mut self, tree: TreeId, key: &[u8], value: &[u8]) {
+        let newest = Some((Timestamp::MAX, Some(value.to_vec())));
+        self.wait((tree, key.to_vec()), HistoryLookup { source_count: usize::MAX, newest });
+    }
+
     /// A lookup has its answer, from whatever source.
     pub(crate) fn done(&mut self, tree: TreeId, key: &[u8]) {
         if !self.begun.is_empty() {
@@ -118,22 +126,22 @@ pub(crate) struct HistoryLookup {
     newest: Option<(Timestamp, Option<Vec<u8>>)>,
 }
 
-impl Txn {
+impl KeyReader<'_> {
     /// What the tree and the runs know of a key, where the layers know nothing.
     pub(crate) fn read_history(
         &self,
+        lookups: &Mutex<HistoryLookups>,
         view: &View,
         at: Timestamp,
         tree: TreeId,
         key: &[u8],
         found: &mut dyn FnMut(&[u8]),
     ) -> Result<Lookup> {
-        debug_assert!(self.is_time_travel, "only time travel reads the history");
         let name = (tree, key.to_vec());
-        let begun = lock(&self.lookups).begun.remove(&name);
+        let begun = lock(lookups).begun.remove(&name);
         let mut lookup = begun.unwrap_or_default();
-        if let Some(page) = self.look_up_history(view, at, (tree, key), &mut lookup)? {
-            lock(&self.lookups).wait(name, lookup);
+        if let Some(page) = self.look_up_history(lookups, view, at, (tree, key), &mut lookup)? {
+            lock(lookups).wait(name, lookup);
             return Ok(Lookup::Missing(page));
         }
         Ok(match lookup.newest {
@@ -149,16 +157,16 @@ impl Txn {
     /// the pool cannot hold the pages of all runs together.
     fn look_up_history(
         &self,
+        lookups: &Mutex<HistoryLookups>,
         view: &View,
         at: Timestamp,
         (tree, key): (TreeId, &[u8]),
         lookup: &mut HistoryLookup,
     ) -> Result<Option<PagePtr>> {
         let dropped = dropped_before(view, tree, at)?;
-        let reader = self.reader.as_ref().expect("an open transaction has its reader");
-        let pin = reader.pin();
+        let pin = self.reader.pin();
         let pages = &self.store.pages;
-        let lookups = lock(&self.lookups);
+        let lookups = lock(lookups);
         if lookup.source_count == 0 {
             match pages.get_with(&view.tree, &pin, (tree, key), &lookups.long)? {
                 TreeGet::Found { value, timestamp } if timestamp <= at => {
@@ -186,7 +194,9 @@ impl Txn {
         }
         Ok(None)
     }
+}
 
+impl Txn {
     /// Starts a time-travel scan.
     pub(crate) fn scan_history(
         &self,

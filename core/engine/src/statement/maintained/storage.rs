@@ -2,6 +2,7 @@
 
 use orrery_base::codec::Stored;
 use orrery_base::kv::{self, KeyRange, ReadMode, Transaction};
+use orrery_base::long_values::{ColumnSet, RowWrite};
 use orrery_base::{Cx, Result, TreeId, stored};
 use orrery_exec::incremental::{Group, damaged};
 use orrery_exec::methods::IndexAccess;
@@ -221,7 +222,10 @@ impl<'a> Storage<'a> {
             }
         }
         self.written_count += 1;
-        if new.is_some() { txn.put(table.tree, &key, &bytes) } else { txn.delete(table.tree, &key) }?;
+        let update =
+            RowWrite::Update { row: &bytes, fields: self.layout.variable_fields(), read: ColumnSet::ALL };
+        kv::write_row(cx, txn, table.tree, &key, if new.is_some() { update } else { RowWrite::Delete })
+            .await?;
         self.pace().await
     }
 

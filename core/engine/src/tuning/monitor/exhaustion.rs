@@ -11,6 +11,7 @@ use crate::state::settings::tuning::MonitorPart;
 use crate::tuning::Tuner;
 use crate::tuning::own_indexes::span;
 use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Transaction};
+use orrery_base::long_values::ColumnSet;
 use orrery_base::resources::Capacity;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Duty, Error, Result, SqlState, stored};
@@ -338,6 +339,10 @@ async fn highest_key(
 struct FirstKey(Option<Vec<u8>>);
 
 impl RowSink for FirstKey {
+    fn wanted_columns(&self) -> ColumnSet {
+        ColumnSet::NONE
+    }
+
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         if let Some(row) = rows.first().filter(|_| self.0.is_none()) {
             row.key_into(self.0.insert(Vec::new()));

@@ -3,6 +3,7 @@
 use crate::Shared;
 use crate::scan::RowDecoder;
 use orrery_base::kv::{ColumnRun, Flow, KeyRange, ReadMode, RowRef, RowSink};
+use orrery_base::long_values::ColumnSet;
 use orrery_base::prefetch::Ahead;
 use orrery_base::{Cx, Result, TreeId};
 use orrery_expr::{Expr, eval};
@@ -57,6 +58,10 @@ impl<'a> RowCounter<'a> {
 }
 
 impl RowSink for RowCounter<'_> {
+    fn wanted_columns(&self) -> ColumnSet {
+        self.condition.as_ref().map_or(ColumnSet::NONE, |(_, decoder)| decoder.wanted_columns())
+    }
+
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         if let Some((filter, decoder)) = &mut self.condition {
             let context = self.runtime.eval();

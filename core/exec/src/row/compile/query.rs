@@ -184,7 +184,7 @@ impl Compiler<'_> {
         });
         let is_plain = |(part, &(ty, _)): (&KeyMatch<RowExpr>, _)| matches!(part, KeyMatch::Value(it) if have_same_form(it.ty, ty) || is_integer(it.ty) && is_integer(ty));
         let scan = Scan {
-            codec: RowCodec::new(table),
+            codec: RowCodec::new(table, ordinals.iter().copied().collect()),
             tree: index.map_or(table.tree, |it| it.tree),
             source,
             is_one_prefix: !bounds.equal.is_empty()

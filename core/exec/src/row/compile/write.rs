@@ -1,5 +1,7 @@
 //! Compiles INSERT, UPDATE, DELETE and row locks. The registers that they return are what RETURNING reads.
 
+use orrery_base::long_values::ColumnSet;
+use orrery_plan::CarriedColumns;
 use orrery_plan::WriteEffects;
 use orrery_plan::logical::RowMark;
 use std::sync::Arc;
@@ -54,7 +56,7 @@ impl Compiler<'_> {
     pub(super) fn insert(&mut self, insert: &Insert) -> Option<Compiled> {
         let Insert { table, generated, checks, relations, .. } = insert;
         let rules = Rules { table, generated, checks, relations };
-        let (input, row, _) = self.source(table)?;
+        let (input, row, _) = self.source(table, CarriedColumns::none())?;
         let change = self.change(rules, None, Some(row), &[], &[])?;
         let (mut returned, mut update) = (change.new.clone()?, None);
         if let Some(planned) = &insert.conflict_update {
@@ -74,12 +76,12 @@ impl Compiler<'_> {
             });
         }
         let conflict = insert.skip.clone().map(|arbiters| Box::new(OnConflict { arbiters, update }));
-        Some((write(input, table, Action::Insert(change, conflict)), returned))
+        Some((write(input, table, ColumnSet::ALL, Action::Insert(change, conflict)), returned))
     }
 
     pub(super) fn update(&mut self, update: &Update) -> Option<Compiled> {
-        let Update { table, generated, checks, relations, assignments, recheck, .. } = update;
-        let (input, row, rest) = self.source(table)?;
+        let Update { table, generated, checks, relations, assignments, recheck, carried, .. } = update;
+        let (input, row, rest) = self.source(table, carried)?;
         let (key, beside) = rest.split_first()?;
         let rules = Rules { table, generated, checks, relations };
         let change = self.change(
@@ -92,18 +94,19 @@ impl Compiler<'_> {
         let returned = [change.new.as_deref()?, beside].concat();
         let target = Target {
             key: *key,
+            carried: carried.ordinals.clone(),
             lock: RowLock::NoKeyUpdate,
             recheck: self.recheck(recheck.as_ref(), &row),
             row,
         };
-        Some((write(input, table, Action::Change(target, change)), returned))
+        Some((write(input, table, carried.read, Action::Change(target, change)), returned))
     }
 
     pub(super) fn delete(
         &mut self,
-        Delete { table, generated, relations, recheck, .. }: &Delete,
+        Delete { table, generated, relations, recheck, carried, .. }: &Delete,
     ) -> Option<Compiled> {
-        let (input, row, rest) = self.source(table)?;
+        let (input, row, rest) = self.source(table, carried)?;
         let (key, beside) = rest.split_first()?;
         let change = self.change(
             Rules { table, generated, checks: &[], relations },
@@ -113,9 +116,14 @@ impl Compiler<'_> {
             &[],
         )?;
         let returned = [&row[..], beside].concat();
-        let target =
-            Target { key: *key, lock: RowLock::Update, recheck: self.recheck(recheck.as_ref(), &row), row };
-        Some((write(input, table, Action::Change(target, change)), returned))
+        let target = Target {
+            key: *key,
+            carried: carried.ordinals.clone(),
+            lock: RowLock::Update,
+            recheck: self.recheck(recheck.as_ref(), &row),
+            row,
+        };
+        Some((write(input, table, carried.read, Action::Change(target, change)), returned))
     }
 
     pub(super) fn lock_rows(&mut self, (input, below): Compiled, op: &Op) -> Option<Compiled> {
@@ -134,19 +142,30 @@ impl Compiler<'_> {
         let recheck = (*is_simple && *lock != RowLock::KeyShare).then(|| Recheck(recheck.clone()));
         let target = Target {
             key: *below.last()?,
+            carried: Vec::new(),
             row,
             lock: *lock,
             recheck: self.recheck(recheck.as_ref(), &output),
         };
-        Some((write(input, table, Action::Lock(target, *wait)), output))
+        let keys = table
+            .indexes
+            .iter()
+            .filter(|index| crate::lock_rows::is_key(table, index))
+            .flat_map(|index| &index.columns);
+        let read = keys.map(|column| column.ordinal).chain(columns.iter().copied()).collect();
+        Some((write(input, table, read, Action::Lock(target, *wait)), output))
     }
 
     /// The statement's source, the registers of the table's columns in it, and those that follow.
-    fn source(&mut self, table: &Table) -> Option<(RowOp, Vec<Slot>, Vec<Slot>)> {
+    fn source(&mut self, table: &Table, carried: &CarriedColumns) -> Option<(RowOp, Vec<Slot>, Vec<Slot>)> {
         let (input, mut row) =
             self.node(&self.plan.root, None).filter(|it| it.1.len() >= table.columns.len())?;
         let rest = row.split_off(table.columns.len());
-        let (input, row) = self.convert((input, row), encode::types(table).into_iter());
+        let (input, mut row) = self.convert((input, row), encode::types(table).into_iter());
+        // The NULLs that stand for these may share a register.
+        for &ordinal in &carried.ordinals {
+            row[ordinal] = self.slot(row[ordinal].ty);
+        }
         Some((input, row, rest))
     }
 
@@ -265,6 +284,6 @@ impl Compiler<'_> {
     }
 }
 
-fn write(input: RowOp, table: &Arc<Table>, action: Action) -> RowOp {
-    RowOp::Write(Box::new(input), Box::new(Write { codec: RowCodec::new(table), action }))
+fn write(input: RowOp, table: &Arc<Table>, read: ColumnSet, action: Action) -> RowOp {
+    RowOp::Write(Box::new(input), Box::new(Write { codec: RowCodec::new(table, read), action }))
 }

@@ -1,6 +1,7 @@
 //! Statements that change rows: INSERT, UPDATE, DELETE, MERGE, COPY.
 
 pub(crate) mod assignments;
+mod carried;
 pub(crate) mod changes;
 pub(crate) mod conflict;
 pub(crate) mod copy;
