@@ -175,6 +175,7 @@ injected_bugs! {
     SkipRecheckAfterLock = "skip the newest-version check when the lock was granted without waiting",
     LongValueOutlivesRow = "leave the parts of a long value behind when its row is deleted",
     ErasureTakesSharedValue = "erase a long value that a later version of its row shares",
+    FlushForgetsVersions = "flush only the newest version of each key of a memtable",
     MovedRowIsLost = "take a row that got another key during a lock wait for deleted",
     CursorReadsLaterSnapshot = "resume a cursor in the snapshot of the statement that fetches",
     SnapshotReadUniqueCheck = "check uniqueness on the snapshot instead of the newest version",

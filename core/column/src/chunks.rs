@@ -171,7 +171,7 @@ impl<'a> Outline<'a> {
     }
 }
 
-/// Makes a block of some chunks. Its other columns have one value without a meaning.
+/// Makes a block of some chunks. Its other columns have one value: the least one if the directory has their zone map.
 pub struct Projection<'a> {
     original: Block<'a>,
     block: Vec<u8>,
@@ -192,6 +192,7 @@ impl<'a> Projection<'a> {
                 codes: codes::PLAIN,
                 mapping,
                 step: column.field().width() as u64,
+                base: column.zone_map().map_or(0, |zone| *zone.start()),
                 ..Entry::default()
             };
             projection.set_entry(entry, constant.bytes(column.field(), column.place()));

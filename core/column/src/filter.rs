@@ -6,6 +6,12 @@ use orrery_base::simd::simd;
 use std::ops::RangeInclusive;
 
 impl Column<'_> {
+    /// The least and the greatest integer, if the directory alone tells them.
+    pub fn zone_map(&self) -> Option<RangeInclusive<i64>> {
+        (self.mapping() == crate::column::mapping::LINEAR)
+            .then(|| self.integer_of(0)..=self.integer_of(self.code_max()))
+    }
+
     /// The codes of the integers in this range (BLOCK3); `None` if the zone map says that there is none.
     pub fn codes_between(&self, integers: RangeInclusive<i128>) -> Option<RangeInclusive<u64>> {
         // The last code of `0..=code_max` for which `holds` is true, given that it is for 0.

@@ -385,7 +385,13 @@ impl RowSink for DecodingSink<'_> {
 
     fn wanted_fields(&self, directory: &[u8]) -> Option<&[usize]> {
         let decoder = &self.batches.decoder;
-        columns::fits(&decoder.layout, orrery_column::Block::new(directory)).then_some(&decoder.columns)
+        let directory = Some(orrery_column::Block::new(directory))
+            .filter(|block| columns::fits(&decoder.layout, *block))?;
+        Some(if self.batches.columns.as_ref().is_some_and(|scan| scan.rules_out(directory)) {
+            &[]
+        } else {
+            &decoder.columns
+        })
     }
 
     fn wanted_columns(&self) -> ColumnSet {

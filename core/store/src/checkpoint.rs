@@ -65,6 +65,17 @@ impl Store {
         })
     }
 
+    async fn checkpoint_or_flush(self: &Arc<Self>, cx: &Cx, reason: CheckpointReason) -> Result<()> {
+        if matches!(reason, CheckpointReason::Memtable | CheckpointReason::Layer | CheckpointReason::Early) {
+            let _guard = self.checkpointing.enter().await;
+            self.refuse_if_closed()?;
+            if Box::pin(self.flusher().flush_if_cheaper(cx)).await? {
+                return Ok(());
+            }
+        }
+        self.checkpoint_for(cx, reason).await.map(drop)
+    }
+
     /// Runs a checkpoint. The caller holds `checkpointing`.
     pub(crate) async fn checkpoint_alone(
         self: &Arc<Self>,
@@ -107,6 +118,7 @@ impl Store {
         match result {
             Ok(report) => {
                 self.counters.checkpoints.add(1);
+                self.flushing.record_checkpoint(reason, &layers, &report);
                 self.pacing.record_checkpoint(cx.now().saturating_sub(begun));
                 self.starved_not_before.store(0, Ordering::Relaxed);
                 if buggify!(self.hooks, "checkpoint: the pool is emptied") {
@@ -555,7 +567,7 @@ impl Store {
                     BackgroundTask::Checkpoint(reason) => {
                         if self
                             .jobs
-                            .record("checkpoint", self.checkpoint_for(cx, reason).await, cx.now())
+                            .record("checkpoint", self.checkpoint_or_flush(cx, reason).await, cx.now())
                             .is_none()
                         {
                             self.retry_not_before.store(cx.now() + RETRY_MICROS, Ordering::Relaxed);

@@ -20,6 +20,7 @@ mod checkpoint;
 mod checkpoint_metadata;
 mod cipher;
 mod commit;
+mod flush;
 mod full_disk;
 pub mod kv;
 mod lock;

@@ -64,7 +64,7 @@ impl Store {
             // The checkpoint that runs now may free enough.
             let _guard = self.checkpointing.enter().await;
             self.refuse_if_closed()?;
-            if used_bytes() > limit() {
+            if used_bytes() > limit() && !Box::pin(self.flusher().flush_if_cheaper(cx)).await? {
                 Box::pin(self.checkpoint_alone(cx, CheckpointReason::Backpressure)).await?;
             }
         }

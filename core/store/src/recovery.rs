@@ -225,6 +225,11 @@ impl Replay for LogReplay<'_> {
                     other => return Err(at(Error::unsupported(format!("a log frame of kind {other:?}")))),
                 }
             }
+            if !self.store.options.read_only && self.store.flusher().is_replay_over_budget() {
+                // The run goes to pages that nothing on the disk uses.
+                self.store.settle_superblocks(self.cx).await?;
+                self.store.flusher().flush_replayed(self.cx).await?;
+            }
             match self.store.options.read_only {
                 true => Ok(()),
                 false => self.doubtful.add(self.cx, batch).await,

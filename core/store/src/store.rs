@@ -98,6 +98,7 @@ pub struct Store {
     pub(crate) housekeeping_waker: Mutex<Option<Waker>>,
     pub(crate) has_sync_timer: AtomicBool,
     pub(crate) pacing: crate::pacing::Pacing,
+    pub(crate) flushing: crate::flush::Flushing,
     pub(crate) merge_debt: crate::merge_debt::MergeDebt,
     pub(crate) is_closed: AtomicBool,
     pub(crate) counters: Counters,
@@ -271,6 +272,7 @@ impl Store {
             checkpoint_metadata: Default::default(),
             replica: Default::default(),
             history_from: AtomicU64::new(0),
+            flushing: Default::default(),
             budgets: Budgets::new(&options),
             quota: Default::default(),
             tiering: crate::tiering::Tiering::new(pages.has_objects()),
@@ -335,24 +337,30 @@ impl Store {
         self.due_checkpoint().is_some()
     }
 
-    /// What a checkpoint is due for, if one is.
-    pub(crate) fn due_checkpoint(&self) -> Option<CheckpointReason> {
-        let (view, published) = self.views.current();
+    pub(crate) fn is_log_full(&self, is_flushing: bool) -> bool {
         // What is retained for followers or an archive, no checkpoint frees.
         let kept_before = self.commit_log().retained_before(self);
         let unkept = |log: &LogState| log.space.used_bytes() - log.space.bytes_before(kept_before);
         let log_bytes = lock(&self.sequencer).log.as_ref().map_or(0, unkept);
+        let factor =
+            if is_flushing && self.options.log_budget_bytes == 0 { crate::flush::LOG_FACTOR } else { 1 };
+        log_bytes >= self.log_budget().saturating_mul(factor)
+    }
+
+    /// What a checkpoint is due for, if one is.
+    pub(crate) fn due_checkpoint(&self) -> Option<CheckpointReason> {
+        let (view, published) = self.views.current();
         let is_ahead = || self.replica.get().is_some() && published > view.tree.state().commit_timestamp;
         let has_writes = !view.active().is_empty() || view.layers.len() > 1 || is_ahead();
         let is_early = has_writes && orrery_base::buggify!(self.hooks, "checkpoint: start early");
         let is_full = view.active().byte_count() >= self.memtable_budget();
         if is_full && !orrery_base::injected_bug!(self.hooks, WritersNeverWait) {
             Some(CheckpointReason::Memtable)
-        } else if view.layers.len() > 1 {
+        } else if view.unflushed_layer_count() > 1 {
             Some(CheckpointReason::Layer)
-        } else if has_writes && log_bytes >= self.log_budget() {
+        } else if has_writes && self.is_log_full(view.layers.len() > 1 || self.flushing.has_merged_runs()) {
             Some(CheckpointReason::Log)
-        } else if has_writes && self.merge_debt.is_due() {
+        } else if has_writes && self.merge_debt.is_due() || self.flusher().is_merge_due(&view) {
             Some(CheckpointReason::Scans)
         } else if self.pages.is_conversion_due() {
             Some(CheckpointReason::Reads)
@@ -477,6 +485,11 @@ impl Store {
             is_kept: self.keeps_history(),
             to,
             expire_before,
+            run_bytes_max: if orrery_base::buggify!(self.hooks, "history: a checkpoint writes several runs") {
+                4096
+            } else {
+                (self.options.memory_bytes / 32).clamp(4 << 20, 256 << 20)
+            },
             bytes_max,
             hides_expiry,
             ..HistoryPlan::default()

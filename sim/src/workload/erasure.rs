@@ -22,7 +22,7 @@ pub async fn prepare(cx: &Cx, db: &Database) -> Result<()> {
     let session = db.session();
     for statement in [
         "CREATE SEQUENCE ids START 100000",
-        "CREATE TABLE people (name text PRIMARY KEY, id int NOT NULL, mail text UNIQUE, notes text)",
+        "CREATE TABLE people (name text PRIMARY KEY, id int NOT NULL, mail text UNIQUE, notes text, copies int DEFAULT 0)",
         "CREATE TABLE visits (name text REFERENCES people ON DELETE CASCADE, place text)",
         "CREATE INDEX ON visits (place)",
         "CREATE TABLE erased (id int PRIMARY KEY, erasure bigint NOT NULL)",
@@ -49,12 +49,18 @@ async fn one_person(cx: &Cx, shared: &Shared, session: &Session, rng: &mut Rng) 
     let (name, is_erased) =
         (format!("{}{MARKER}{id}", char::from(b'a' + rng.below(10) as u8)), rng.chance(1, 2));
     let mut statements = vec![format!("INSERT INTO people VALUES ('{name}', {id}, '{name}@0', '')")];
-    statements.extend((1..rng.range(1..5)).map(|step| {
-        format!(
-            "UPDATE people SET mail = name || '@{step}', notes = repeat(name, {}) WHERE name = '{name}'",
-            rng.pick(&[1, 100, 1000])
-        )
+    let step_count = rng.range(0..6);
+    statements.extend((1..=step_count).map(|step| {
+        // Without new notes, the next version shares the long value.
+        let copies = rng.pick(&[None, None, Some(1), Some(100), Some(1000), Some(1001)]);
+        let notes = copies.map_or_else(String::new, |copies| {
+            format!(", notes = repeat(name, {copies}), copies = {copies}")
+        });
+        format!("UPDATE people SET mail = name || '@{step}'{notes} WHERE name = '{name}'")
     }));
+    if step_count > 1 && !is_erased {
+        statements.push(format!("ERASE FROM people WHERE mail = '{name}@{}'", rng.range(1..step_count)));
+    }
     statements.push(match rng.chance(1, 3) {
         true => format!("DELETE FROM people WHERE id = {id}"),
         false => format!("INSERT INTO visits VALUES ('{name}', '{name} was here')"),
@@ -73,12 +79,11 @@ async fn one_person(cx: &Cx, shared: &Shared, session: &Session, rng: &mut Rng) 
         lock(&shared.findings).op_count += 1;
         query(cx, session, &statement).await?;
     }
-    let versions = format!("SELECT count(*) FROM people FOR SYSTEM_TIME ALL WHERE id = {id}");
-    match is_erased
-        && shared.db.store().keeps_history()
-        && number(&query(cx, session, &versions).await?[0][0]) > 0
-    {
-        true => Err(Error::internal(format!("the history has person {id}, who was erased"))),
+    let wrong = if is_erased { "true" } else { "notes IS DISTINCT FROM repeat(name, copies)" };
+    let versions = format!("SELECT count(*) FROM people FOR SYSTEM_TIME ALL WHERE id = {id} AND {wrong}");
+    match shared.db.store().keeps_history() && number(&query(cx, session, &versions).await?[0][0]) > 0 {
+        true if is_erased => Err(Error::internal(format!("the history has person {id}, who was erased"))),
+        true => Err(Error::internal(format!("a version of person {id} has the notes of another"))),
         false => Ok(()),
     }
 }

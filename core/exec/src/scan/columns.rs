@@ -83,6 +83,19 @@ impl ColumnScan {
         }
     }
 
+    /// Whether the zone maps in a fitting block's directory rule out all its rows. It then needs no column: the least value, which
+    /// stands for one that was not read, fails the same test.
+    pub fn rules_out(&self, directory: Block<'_>) -> bool {
+        let of_joins = self.rows.sets.iter().map(|(id, set)| (*id, set.range()));
+        self.conjuncts.iter().filter_map(Conjunct::range).chain(of_joins).any(|(id, wanted)| {
+            let ordinal = Some(self.rows.columns[id]).filter(|ordinal| *ordinal < directory.field_count());
+            let zone = ordinal.and_then(|ordinal| directory.column(ordinal).zone_map());
+            zone.is_some_and(|zone| {
+                i128::from(*zone.end()) < *wanted.start() || i128::from(*zone.start()) > *wanted.end()
+            })
+        })
+    }
+
     /// The rows of a run that pass.
     pub fn read(&mut self, run: &ColumnRun<'_>, context: &EvalContext<'_>) -> Result<Batch> {
         let block = Block::new(run.block);

@@ -136,6 +136,11 @@ fn range_of(expr: &Expr, context: &EvalContext<'_>) -> Option<RangeInclusive<i12
 }
 
 impl Conjunct {
+    /// The output column and the integers that pass, if it is such a comparison.
+    pub fn range(&self) -> Option<(usize, RangeInclusive<i128>)> {
+        if let Shape::Between(id, range) = &self.shape { Some((*id, range.clone())) } else { None }
+    }
+
     /// Adds its tests for a block of which so many rows are read. `None`: it must be evaluated over the rows.
     pub fn add_tests(
         &mut self,

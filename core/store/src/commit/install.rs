@@ -110,7 +110,7 @@ impl Store {
         }
         let has_pieces = !commit.writes.pieces().0.is_empty();
         let has_ranges = !commit.writes.deleted_ranges().is_empty();
-        if has_pieces || has_ranges || (commit.is_adopted && view.layers.len() < LAYER_COUNT_MAX) {
+        if has_pieces || has_ranges || (commit.is_adopted && view.unflushed_layer_count() < LAYER_COUNT_MAX) {
             self.adopt(commit.writes.clone(), commit.timestamp);
         } else {
             let oldest = self.oldest_readable();

@@ -367,6 +367,10 @@ impl Memtable {
         }
     }
 
+    pub fn has_drops(&self) -> bool {
+        self.has_drops.load(Ordering::Acquire)
+    }
+
     /// When the tree was dropped here, as seen at `at`.
     #[inline]
     pub fn dropped(&self, tree: TreeId, at: Timestamp) -> Option<Timestamp> {

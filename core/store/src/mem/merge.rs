@@ -59,6 +59,8 @@ pub struct Patches {
     inputs: Vec<MergeInput>,
     /// Versions from inputs that newer ones of the window hide, in order.
     hidden: Vec<Patch>,
+    /// Whether [`Patches::replaced`] will be asked.
+    wants_older: bool,
     /// A long value read for an input.
     long: Option<LongValue>,
     /// The range tombstones of the sources, newest first.
@@ -90,9 +92,15 @@ impl Patches {
             is_last: false,
             inputs: Vec::new(),
             hidden: Vec::new(),
+            wants_older: false,
             long: None,
             tombstones: Vec::new(),
         }
+    }
+
+    #[must_use]
+    pub fn with_older_versions(self) -> Self {
+        Patches { wants_older: true, ..self }
     }
 
     /// Begins again with the keys that begin with `prefix`.
@@ -133,19 +141,17 @@ impl Patches {
         (index + 1 < self.items.len()).then_some(index + 1)
     }
 
-    /// The first and the last key of the window when it is used up and more may come; `None`: not yet, or pieces or range tombstones are read.
+    /// The first and the last key of the window when it is used up and more may come; `None`: not yet, or range tombstones are read.
     pub fn used_up(&self) -> Option<(&[u8], &[u8])> {
-        let is_used_up = self.wants_refill()
-            && !self.items.is_empty()
-            && self.inputs.is_empty()
-            && self.tombstones.is_empty();
+        let is_used_up = self.wants_refill() && !self.items.is_empty() && self.tombstones.is_empty();
         is_used_up.then(|| (self.key(0), self.key(self.items.len() - 1)))
     }
 
     /// Goes on after `key`, in scan direction, when the window is used up.
     pub fn continue_after(&mut self, key: &[u8]) {
         debug_assert!(self.wants_refill(), "a gap is skipped only at the end of a window");
-        debug_assert!(self.inputs.is_empty(), "no gap is skipped while spilled pieces are read");
+        // The next window opens them again, after the gap.
+        self.inputs.clear();
         self.items.clear();
         (self.next, self.chunk_count) = (0, self.first_chunk_count);
         let from = Bound::Excluded(key.to_vec());
@@ -282,13 +288,17 @@ impl Patches {
                 self.record(&mut window, done);
             }
             for piece in pieces.iter().rev() {
-                let visible = Visible { limit, undone, timestamp: Timestamp::MAX };
+                let visible = Visible::Writes { limit, undone, timestamp: Timestamp::MAX };
                 self.gather_input(&mut window, piece, visible)?;
             }
         }
         for layer in sources.layers {
+            if let Some(run) = layer.flushed() {
+                self.gather_input(&mut window, &run.piece, Visible::Commits)?;
+                continue;
+            }
             if let Some((piece, undone, timestamp)) = layer.piece() {
-                let visible = Visible { limit: u32::MAX, undone, timestamp };
+                let visible = Visible::Writes { limit: u32::MAX, undone, timestamp };
                 self.gather_input(&mut window, piece, visible)?;
                 continue;
             }
@@ -360,7 +370,7 @@ impl Patches {
         let rank = window.rank;
         window.rank += 1;
         let Some(index) = self.inputs.iter().position(|input| input.is_of(piece)) else { return Ok(()) };
-        let Patches { bytes, items, inputs, reverse, .. } = self;
+        let Patches { bytes, items, inputs, reverse, at, wants_older, .. } = self;
         let input = &inputs[index];
         let (first, byte_limit) = (items.len(), bytes.len() + CHUNK_BYTES_MAX);
         // What is beyond the horizon would only be copied to be forgotten, for each window again.
@@ -376,9 +386,23 @@ impl Patches {
             }
             let (key, versions) = input.row(taken);
             taken += 1;
-            if let Some(value) = visible_version(versions, visible.limit, visible.undone)? {
-                let version = Version { timestamp: visible.timestamp, value, has_older: false };
-                items.push(copied(bytes, rank, key, version));
+            match visible {
+                Visible::Writes { limit, undone, timestamp } => {
+                    let value = visible_version(versions, limit, undone)?;
+                    items.extend(value.map(|value| {
+                        copied(bytes, rank, key, Version { timestamp, value, has_older: false })
+                    }));
+                }
+                Visible::Commits => {
+                    let seen = crate::pages::versions(versions)
+                        .filter(|version| !matches!(version, Ok((timestamp, _)) if *timestamp > *at));
+                    for (age, version) in seen.enumerate().take(if *wants_older { usize::MAX } else { 1 }) {
+                        let (timestamp, value) = version?;
+                        items.push(copied(bytes, rank, key, Version { timestamp, value, has_older: false }));
+                        // An older version is hidden by the merge, like that of another source.
+                        window.filled_count += usize::from(age > 0);
+                    }
+                }
             }
         }
         window.filled_count += usize::from(items.len() > first);
@@ -456,6 +480,7 @@ impl Patches {
 
     /// Hands the versions that entry `index` replaced in the layers that the window was read from to `each`, newest first.
     pub fn replaced(&self, index: usize, layers: &[Arc<Layer>], each: &mut dyn FnMut(Version<'_>)) {
+        debug_assert!(self.wants_older, "the window has all versions of flushed runs");
         // Of one commit's writes the last one counts.
         let mut last = self.version(index).timestamp;
         let mut give_once = |version: Version<'_>| {
@@ -473,8 +498,8 @@ impl Patches {
             give_once(version);
         };
         for (rank, layer) in layers.iter().enumerate() {
-            match layer.piece() {
-                Some(_) => self.hidden_version(index, rank).into_iter().for_each(&mut give),
+            match layer.on_disk() {
+                Some(_) => self.hidden_versions(index, rank).for_each(&mut give),
                 None => layer.versions(self.tree, self.key(index), self.at, &mut give),
             }
         }
@@ -482,11 +507,11 @@ impl Patches {
     }
 
     /// What the source of this rank has for the key of entry `index`, when a newer source hides it.
-    fn hidden_version(&self, index: usize, rank: usize) -> Option<Version<'_>> {
+    fn hidden_versions(&self, index: usize, rank: usize) -> impl Iterator<Item = Version<'_>> {
         let wanted = &self.items[index];
         let first = self.hidden.partition_point(|it| self.order(it, wanted) == Ordering::Less);
         let same = self.hidden[first..].iter().take_while(|it| self.order(it, wanted) == Ordering::Equal);
-        same.into_iter().find(|it| it.rank == rank).map(|it| self.version_of(it))
+        same.filter(move |patch| patch.rank == rank).map(|patch| self.version_of(patch))
     }
 }
 
@@ -514,23 +539,24 @@ struct Window {
 
 /// Which versions of a piece count, and as of when.
 #[derive(Clone, Copy)]
-struct Visible<'a> {
-    limit: u32,
-    undone: &'a Undone,
-    timestamp: Timestamp,
+enum Visible<'a> {
+    /// Of one transaction.
+    Writes { limit: u32, undone: &'a Undone, timestamp: Timestamp },
+    /// Of a flushed run.
+    Commits,
 }
 
 impl<'a> Sources<'a> {
     fn has_pieces(&self) -> bool {
         self.own.is_some_and(|(writes, _)| !writes.pieces().0.is_empty())
-            || self.layers.iter().any(|layer| layer.piece().is_some())
+            || self.layers.iter().any(|layer| layer.on_disk().is_some())
     }
 
     /// The pieces with rows of a tree that count at `at`, newest first.
     fn pieces(self, tree: TreeId, at: Timestamp) -> impl Iterator<Item = &'a Arc<SpilledPiece>> {
         let own = self.own.map_or(&[][..], |(writes, _)| writes.pieces().0);
         let layers = self.layers.iter().filter_map(move |layer| {
-            let (piece, _, timestamp) = layer.piece()?;
+            let Some((piece, _, timestamp)) = layer.piece() else { return layer.on_disk() };
             (timestamp <= at && layer.dropped(tree, at).is_none()).then_some(piece)
         });
         own.iter().rev().chain(layers).filter(move |piece| piece.version().has_rows(tree))

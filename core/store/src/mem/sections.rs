@@ -51,7 +51,7 @@ pub fn sections(tree: TreeId, layers: &[Arc<Layer>]) -> VecDeque<Section> {
 
 /// Where a spilled layer has keys of the tree.
 fn span_of(tree: TreeId, layer: &Layer) -> Option<&Span> {
-    let (piece, ..) = layer.piece()?;
+    let piece = layer.on_disk()?;
     piece.span(tree).filter(|_| layer.dropped(tree, Timestamp::MAX).is_none())
 }
 
@@ -69,9 +69,9 @@ fn lone_trees(tree: TreeId, layers: &[Arc<Layer>]) -> Vec<(usize, &Span, LoneTre
         reach = reach.max(Some(&span.greatest));
         let bounds = (Bound::Included(span.least.as_slice()), Bound::Included(span.greatest.as_slice()));
         let is_empty = |layer: &Arc<Layer>| {
-            layer.piece().is_some() || layer.gather(tree, bounds, false, Timestamp::MAX, &mut |_, _| false)
+            layer.on_disk().is_some() || layer.gather(tree, bounds, false, Timestamp::MAX, &mut |_, _| false)
         };
-        let (piece, undone, timestamp) = layers[index].piece().expect("it has a span");
+        let Some((piece, undone, timestamp)) = layers[index].piece() else { continue };
         let is_deleted = tombstones.iter().any(|it| it.timestamp > timestamp && it.range.overlaps(bounds));
         if is_apart && !is_deleted && layers.iter().all(is_empty) {
             let tree = piece.lone_tree(tree, undone, timestamp);

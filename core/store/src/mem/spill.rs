@@ -7,6 +7,7 @@
 //! limit and it was not undone. Of a tree whose keys were all put once, the rows are *plain*: value and number stand where a
 //! committed row has its value and timestamp, so a checkpoint can take the leaves as they are.
 
+pub mod flushed;
 pub mod tiers;
 
 use super::filter::Filter;
@@ -21,6 +22,7 @@ use orrery_base::{Cx, PagePtr, Result, Timestamp, TreeId, probe};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Pages of a piece that are read together.
 const READ_AHEAD_COUNT: usize = 16;
@@ -108,6 +110,8 @@ pub struct SpilledPiece {
     /// How often its writes were merged ([`tiers`]).
     tier: u32,
     key_count: usize,
+    /// What scans have read of it.
+    scanned_leaf_count: AtomicU64,
     /// Bytes of a key's versions, at most.
     value_bytes_max: u64,
 }
@@ -149,7 +153,17 @@ impl SpilledPiece {
         );
         let marks = frozen.marks();
         let (key_count, value_bytes_max) = (frozen.key_count(), run.value_bytes_max);
-        Ok(SpilledPiece { trees, filter, spans, marks, footprint, tier: 0, key_count, value_bytes_max })
+        Ok(SpilledPiece {
+            trees,
+            filter,
+            spans,
+            marks,
+            footprint,
+            tier: 0,
+            key_count,
+            scanned_leaf_count: AtomicU64::new(0),
+            value_bytes_max,
+        })
     }
 
     /// How its trees are read.
@@ -372,6 +386,7 @@ impl MergeInput {
         if self.rows.is_empty() {
             self.bytes.clear();
         }
+        self.piece.scanned_leaf_count.fetch_add(1, Ordering::Relaxed);
         let leaf = match self.cursor.next(pages, pin)? {
             CursorStep::Missing(page) => return Ok(Some(page)),
             CursorStep::End => {

@@ -7,6 +7,7 @@
 
 use super::memtable::Memtable;
 use super::sealed::SealedWrites;
+use super::spill::flushed::FlushedRun;
 use super::spill::{SpilledPiece, Undone};
 use super::{Footprint, KeyBounds, Version};
 use crate::pages::TreeVersion;
@@ -28,6 +29,8 @@ pub enum Layer {
         /// When it was committed.
         timestamp: Timestamp,
     },
+    /// Many commits that have left memory, and wait for a checkpoint.
+    Flushed(Box<FlushedRun>),
     /// A piece of a commit that was too large for memory. It is read through [`Layer::piece`].
     Spilled {
         /// The whole commit.
@@ -48,7 +51,31 @@ impl Layer {
                 let (pieces, undone) = writes.pieces();
                 Some((&pieces[*index], undone, *timestamp))
             }
-            Layer::Memtable(_) | Layer::Run { .. } => None,
+            Layer::Memtable(_) | Layer::Run { .. } | Layer::Flushed(_) => None,
+        }
+    }
+
+    #[inline]
+    pub fn flushed(&self) -> Option<&FlushedRun> {
+        if let Layer::Flushed(run) = self { Some(run) } else { None }
+    }
+
+    /// Its pages, unless it is in memory.
+    #[inline]
+    pub fn on_disk(&self) -> Option<&Arc<SpilledPiece>> {
+        self.piece().map(|(piece, ..)| piece).or_else(|| self.flushed().map(|run| &run.piece))
+    }
+
+    /// A flushed run has neither dropped trees nor range tombstones.
+    pub fn can_be_flushed(&self) -> bool {
+        match self {
+            Layer::Memtable(table) => !table.has_drops(),
+            Layer::Run { writes, .. } => {
+                writes.dropped().is_empty()
+                    && writes.deleted_ranges().is_empty()
+                    && writes.pieces().0.is_empty()
+            }
+            Layer::Spilled { .. } | Layer::Flushed(_) => false,
         }
     }
 
@@ -81,7 +108,7 @@ impl Layer {
                     .get(tree, key)
                     .map(|value| found(Version { timestamp: *timestamp, value, has_older: false }))
             }
-            Layer::Spilled { .. } => unreachable!("pieces are read from pages"),
+            Layer::Spilled { .. } | Layer::Flushed(_) => unreachable!("pieces are read from pages"),
         }
     }
 
@@ -90,6 +117,7 @@ impl Layer {
     pub fn dropped(&self, tree: TreeId, at: Timestamp) -> Option<Timestamp> {
         match self {
             Layer::Memtable(table) => table.dropped(tree, at),
+            Layer::Flushed(_) => None,
             Layer::Run { writes, timestamp } | Layer::Spilled { writes, timestamp, .. } => {
                 (*timestamp <= at && writes.dropped().binary_search(&tree).is_ok()).then_some(*timestamp)
             }
@@ -126,7 +154,7 @@ impl Layer {
         let (writes, timestamp) = match self {
             Layer::Memtable(table) => return table.gather(tree, bounds, reverse, at, each),
             Layer::Run { writes, timestamp } => (writes, *timestamp),
-            Layer::Spilled { .. } => unreachable!("pieces are read from pages"),
+            Layer::Spilled { .. } | Layer::Flushed(_) => unreachable!("pieces are read from pages"),
         };
         let Some(sealed) = writes.trees().get(&tree).filter(|_| timestamp <= at) else { return true };
         let (low, high) = sealed.span(bounds);
@@ -146,7 +174,7 @@ impl Layer {
                     each(Version { timestamp: *timestamp, value, has_older: false });
                 }
             }
-            Layer::Spilled { .. } => unreachable!("pieces are read from pages"),
+            Layer::Spilled { .. } | Layer::Flushed(_) => unreachable!("pieces are read from pages"),
         }
     }
 
@@ -154,6 +182,7 @@ impl Layer {
     pub fn byte_count(&self) -> u64 {
         match self {
             Layer::Memtable(table) => table.byte_count(),
+            Layer::Flushed(run) => run.byte_count(),
             Layer::Run { writes, .. } => writes.byte_count() as u64,
             Layer::Spilled { .. } => self.piece().map_or(0, |(piece, ..)| piece.byte_count() as u64),
         }
@@ -163,6 +192,7 @@ impl Layer {
     pub fn footprint(&self) -> Footprint {
         match self {
             Layer::Memtable(table) => table.footprint(),
+            Layer::Flushed(run) => run.piece.footprint,
             Layer::Run { writes, .. } => writes.footprint(),
             Layer::Spilled { .. } => {
                 self.piece().map_or_else(Footprint::default, |(piece, ..)| piece.footprint)
@@ -174,6 +204,7 @@ impl Layer {
     pub fn trees(&self) -> Vec<TreeId> {
         match self {
             Layer::Memtable(table) => table.trees(),
+            Layer::Flushed(run) => run.piece.version().trees().collect(),
             Layer::Run { writes, .. } => {
                 let mut trees: Vec<TreeId> = writes.trees().keys().copied().collect();
                 trees.extend_from_slice(writes.dropped());
@@ -197,6 +228,7 @@ impl Layer {
     pub fn entry_count(&self, tree: TreeId) -> u64 {
         match self {
             Layer::Memtable(table) => table.entry_count(tree),
+            Layer::Flushed(run) => run.piece.version().row_count(tree),
             Layer::Run { writes, .. } => writes.trees().get(&tree).map_or(0, |it| it.len() as u64),
             Layer::Spilled { .. } => self.piece().map_or(0, |(piece, ..)| piece.version().row_count(tree)),
         }
@@ -227,7 +259,7 @@ impl View {
     pub fn active(&self) -> &Memtable {
         match &*self.layers[0] {
             Layer::Memtable(table) => table,
-            Layer::Run { .. } | Layer::Spilled { .. } => {
+            Layer::Run { .. } | Layer::Spilled { .. } | Layer::Flushed(_) => {
                 unreachable!("the first layer is the active memtable")
             }
         }
@@ -246,6 +278,14 @@ impl View {
         let mut all = Footprint::default();
         self.layers.iter().for_each(|layer| all += layer.footprint());
         all
+    }
+
+    pub fn flushed_runs(&self) -> impl Iterator<Item = &FlushedRun> {
+        self.layers.iter().filter_map(|layer| layer.flushed())
+    }
+
+    pub fn unflushed_layer_count(&self) -> usize {
+        self.layers.len() - self.flushed_runs().count()
     }
 
     /// Bytes of all layers.

@@ -148,7 +148,7 @@ impl Attempt<'_, '_> {
     ) -> Result<Durable> {
         let (store, cx) = (writer.store(), writer.cx());
         assert!(writer.version > self.base.sequence, "a page number and version are used together once");
-        let mut replaced = self.history.is_kept.then(|| Replaced::new(self.history.bytes_max));
+        let mut replaced = self.history.is_kept.then(|| Replaced::new(self.history, &self.base.history));
         let mut changes = self.merge_trees(writer, run, dropped_trees, replaced.as_mut()).await?;
         self.keep_remains(writer, &mut changes).await?;
         self.move_tree(writer, &mut changes).await?;
@@ -355,7 +355,20 @@ impl Attempt<'_, '_> {
         if everything_goes {
             gone.extend(new.runs.iter().map(|run| run.tree));
             new = History { since: Some(plan.to), ..History::default() };
-        } else if let Some(replaced) = replaced.filter(|replaced| !replaced.is_empty()) {
+        }
+        // Even if they are of no use now, their pages can be freed only by the next checkpoint.
+        for &history::WrittenRun { tree, bytes, root } in
+            replaced.iter().flat_map(|replaced| &replaced.written)
+        {
+            new.runs.push(history::HistoryRun {
+                tree,
+                after: self.base.state.commit_timestamp,
+                to: plan.to,
+                bytes,
+            });
+            changes.insert(tree, root);
+        }
+        if let Some(replaced) = replaced.filter(|replaced| !replaced.is_empty()) {
             gone.extend(self.write_run(writer, &replaced, &mut new, changes).await?);
         }
         let unit_bytes = writer.store().unit_bytes as u64;
@@ -398,7 +411,8 @@ impl Attempt<'_, '_> {
         changes: &mut BTreeMap<TreeId, Option<TreeRoot>>,
     ) -> Result<Vec<TreeId>> {
         let (store, cx) = (writer.store(), writer.cx());
-        let small = new.take_small(replaced.byte_count());
+        let small =
+            if replaced.written.is_empty() { new.take_small(replaced.byte_count()) } else { Vec::new() };
         let mut older = Vec::with_capacity(small.len());
         for run in &small {
             let root = self.base.root(run.tree);

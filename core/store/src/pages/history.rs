@@ -1,7 +1,8 @@
 //! The history: replaced MVCC row versions, which are kept on disk for time travel.
 //!
 //! Each checkpoint that replaces something writes a *history run*: a tree of its own in the range [`HISTORY_FIRST`], made
-//! durable with the trees. Runs are listed in the tree [`HISTORY_LIST`] and, decoded, in the [`TreeVersion`].
+//! durable with the trees. A large checkpoint writes several, for disjoint keys, which count as one below.
+//! Runs are listed in the tree [`HISTORY_LIST`] and, decoded, in the [`TreeVersion`].
 //!
 //! - HIST1: a version that was replaced or deleted by a commit in a run's interval (`after`, `to`] is in that run; so is the
 //!   tombstone, where the newest version at the run's end is one. Hence of a key at `t` the newest version at or before `t` in
@@ -24,7 +25,9 @@ use super::inner::InnerView;
 use super::leaf::{LeafValue, LeafView};
 use super::merge::TreeRoot;
 use super::page::{self, PageKind};
+use super::writer::PageWriter;
 use super::{PageStore, RunCursor, RunEntry};
+use orrery_base::task::BoxFuture;
 use orrery_base::{Cx, Error, PagePtr, Result, Timestamp, TreeId};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -39,6 +42,8 @@ pub const TOMBSTONE: u32 = u32::MAX;
 pub const VERSION_HEAD_BYTES: usize = 12;
 /// Bytes of the tree's id in front of a run's key.
 pub const KEY_PREFIX_BYTES: usize = 4;
+/// What a replaced key takes in memory until its run is written, beside its bytes.
+const KEY_OVERHEAD_BYTES: usize = 128;
 /// A run up to this size is merged into the next one whatever that one's is.
 const SMALL_RUN_BYTES: u64 = 64 << 10;
 /// A merged run's size at most: the merge happens in memory.
@@ -90,6 +95,8 @@ pub struct HistoryPlan {
     pub expire_before: Timestamp,
     /// Bytes of pages of all runs, at most; beyond, the oldest expire.
     pub bytes_max: u64,
+    /// Replaced versions wait in memory up to so many bytes, and then become a run. 0: there is no limit.
+    pub run_bytes_max: u64,
     /// An injected bug: nobody is told what expired.
     pub hides_expiry: bool,
 }
@@ -184,7 +191,7 @@ impl History {
         let mut total: u64 = self.runs.iter().map(|run| run_bytes(run.tree)).sum();
         let mut expired = Vec::new();
         while let Some(first) = self.runs.first().copied().filter(|run| run.to < plan.to) {
-            if first.to >= plan.expire_before && total <= plan.bytes_max {
+            if first.to >= plan.expire_before && total <= plan.bytes_max && Some(first.to) > self.since {
                 break;
             }
             total -= run_bytes(first.tree);
@@ -243,6 +250,12 @@ impl RunCursor for Rows<'_> {
     }
 }
 
+pub(super) struct WrittenRun {
+    pub(super) tree: TreeId,
+    pub(super) bytes: u64,
+    pub(super) root: Option<TreeRoot>,
+}
+
 /// The versions that a checkpoint replaces, as it meets them: by (tree, key), newest first.
 #[derive(Default)]
 pub struct Replaced {
@@ -251,12 +264,47 @@ pub struct Replaced {
     keys: Vec<(usize, usize)>,
     bytes_max: u64,
     is_over: bool,
+    run_bytes_max: u64,
+    /// The runs that it has become so far.
+    pub(super) written: Vec<WrittenRun>,
+    written_bytes: u64,
+    /// The history before the checkpoint and those runs, from which the next one gets its tree.
+    taken: History,
 }
 
 impl Replaced {
-    /// Keeps up to so many bytes: beyond, all would expire at once.
-    pub fn new(bytes_max: u64) -> Self {
-        Replaced { bytes_max, ..Replaced::default() }
+    /// Keeps up to the plan's bytes: beyond, all would expire at once.
+    pub fn new(plan: &HistoryPlan, base: &History) -> Self {
+        let taken = History { runs: base.runs.clone(), ..History::default() };
+        Replaced {
+            bytes_max: plan.bytes_max,
+            run_bytes_max: plan.run_bytes_max,
+            taken,
+            ..Replaced::default()
+        }
+    }
+
+    #[inline]
+    pub(super) fn is_run_full(&self) -> bool {
+        self.run_bytes_max > 0
+            && self.byte_count() + (KEY_OVERHEAD_BYTES * self.keys.len()) as u64 >= self.run_bytes_max
+    }
+
+    /// Writes what is in memory as a run. Errors: 53100, the disk's.
+    pub(super) fn write_run<'a>(&'a mut self, writer: &'a mut PageWriter<'_>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let bytes = self.byte_count();
+            let tree = self.taken.add(&History::default(), Timestamp::ZERO, Timestamp::ZERO, bytes);
+            // It is read only by time travel.
+            let was_pooled = std::mem::replace(&mut writer.is_pooled, false);
+            let merged = super::merge::merge_tree(writer, &mut self.over(&[], tree), tree, None, None).await;
+            writer.is_pooled = was_pooled;
+            self.written.push(WrittenRun { tree, bytes, root: merged?.root });
+            self.written_bytes += bytes;
+            self.bytes.clear();
+            self.keys.clear();
+            Ok(())
+        })
     }
 
     /// Begins a key.
@@ -278,7 +326,7 @@ impl Replaced {
         let &(from, versions_at) = self.keys.last().expect("a key was begun");
         let has_value =
             versions(&self.bytes[versions_at..]).any(|version| version.is_ok_and(|(_, it)| it.is_some()));
-        self.is_over |= self.bytes.len() as u64 > self.bytes_max;
+        self.is_over |= self.written_bytes + self.byte_count() > self.bytes_max;
         if !has_value || self.is_over {
             self.bytes.truncate(from);
             self.keys.pop();

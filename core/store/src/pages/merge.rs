@@ -496,6 +496,9 @@ impl TreeMerge<'_, '_> {
             replaced.push(leaf.timestamp(row), Some(value));
         }
         replaced.end();
+        if replaced.is_run_full() {
+            replaced.write_run(self.writer).await?;
+        }
         Ok(())
     }
 

@@ -241,9 +241,7 @@ impl Transaction for Txn {
 
     fn spill_writes<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            if lock(&self.writes).byte_count() >= self.store.spill_bytes_min()
-                && !self.store.options.read_only
-            {
+            if self.is_due_to_spill(lock(&self.writes).byte_count()) && !self.store.options.read_only {
                 self.spill(cx).await?;
             }
             self.record_written_anew();

@@ -10,6 +10,9 @@ const APPENDED_BYTES_MIN: usize = 16 << 20;
 /// It grows by this much with each piece, since scans look at every piece.
 const APPENDED_BYTES_PER_PIECE: usize = 128 << 10;
 
+/// A smaller write set does not spill for the sake of others.
+const CROWDED_BYTES_MIN: usize = 1 << 20;
+
 /// What a transaction holds, about.
 #[derive(Default)]
 pub(crate) struct MemoryPressure {
@@ -24,8 +27,16 @@ impl Txn {
     #[inline]
     pub(super) fn is_under_pressure(&self) -> bool {
         let written_bytes = self.pressure.written_bytes.load(Ordering::Relaxed);
-        written_bytes >= self.store.spill_bytes_min()
-            || self.pressure.has_locks_to_store.load(Ordering::Relaxed)
+        self.is_due_to_spill(written_bytes) || self.pressure.has_locks_to_store.load(Ordering::Relaxed)
+    }
+
+    /// Beside other large write sets a smaller one spills too, so that all together keep to the budget of one.
+    #[inline]
+    pub(super) fn is_due_to_spill(&self, written_bytes: usize) -> bool {
+        let budget = self.store.spill_bytes_min();
+        written_bytes >= budget
+            || written_bytes >= CROWDED_BYTES_MIN.max(budget / 16)
+                && self.store.gauges.write_sets.used() >= budget as u64
     }
 
     /// Whether a sorted load has enough rows in memory for its next piece.

@@ -103,6 +103,9 @@ fn may_have_changed(view: &View, snapshot: &Reading, range: &DeletedRange) -> bo
     let (tree, bounds, since) = (range.tree, range.bounds(), snapshot.timestamp);
     let has_newer_rows = |layer: &Layer| match layer.piece() {
         Some((piece, _, at)) => at > since && piece.span(tree).is_some_and(|it| it.reaches(&range.keys())),
+        None if let Some(run) = layer.flushed() => {
+            run.newest > since && run.piece.span(tree).is_some_and(|span| span.reaches(&range.keys()))
+        }
         None => !layer.gather(tree, bounds, false, Timestamp::MAX, &mut |_, it| it.timestamp <= since),
     };
     // Pages keep no trace of a deletion, so any checkpoint of the tree counts.

@@ -7,11 +7,13 @@ use super::time_travel::HistoryLookups;
 use crate::Store;
 use crate::commit::Access;
 use crate::mem::key_hash;
+use crate::mem::spill::flushed::FlushedRun;
 use crate::mem::spill::{PieceGet, SpilledPiece, Undone};
 use crate::mem::view::{Layer, View};
 use crate::mem::write_set::{OwnWrite, WriteSet};
 use crate::pages::Reader;
 use crate::pages::TreeGet;
+use crate::pages::version_at;
 use orrery_base::kv::{Lookup, ReadMode};
 use orrery_base::long_values::ColumnSet;
 use orrery_base::task::lock;
@@ -242,6 +244,36 @@ impl KeyReader<'_> {
         })
     }
 
+    #[inline(never)]
+    fn read_flushed(
+        &self,
+        run: &FlushedRun,
+        at: Timestamp,
+        snapshot: Timestamp,
+        tree: TreeId,
+        key: &[u8],
+        found: &mut dyn FnMut(&[u8]),
+    ) -> Result<Option<Lookup>> {
+        let pin = self.reader.pin();
+        let mut time_travel = self.history.map(lock);
+        let long = time_travel.as_ref().map_or(&[][..], |lookups| &lookups.long);
+        Ok(match self.store.pages.get_with(run.piece.version(), &pin, (tree, key), long)? {
+            TreeGet::Absent => None,
+            TreeGet::Missing(page) => {
+                if let Some(lookups) = &mut time_travel {
+                    lookups.wait((tree, key.to_vec()), HistoryLookup::default());
+                }
+                Some(Lookup::Missing(page))
+            }
+            TreeGet::Found { value: versions, .. } => {
+                version_at(versions, at)?.map(|(timestamp, value)| match value.map(found) {
+                    Some(()) => Lookup::Found { newer: timestamp > snapshot },
+                    None => Lookup::Absent { newer: timestamp > snapshot },
+                })
+            }
+        })
+    }
+
     fn read_view(
         &self,
         view: &View,
@@ -257,6 +289,14 @@ impl KeyReader<'_> {
                 continue;
             }
             let hash = *hash.get_or_insert_with(|| key_hash(tree, key));
+            if let Some(run) = layer.flushed() {
+                if run.piece.may_contain(tree, key, hash)
+                    && let Some(lookup) = self.read_flushed(run, at, snapshot, tree, key, found)?
+                {
+                    return Ok(lookup);
+                }
+                continue;
+            }
             if let Some((piece, undone, timestamp)) = layer.piece() {
                 if timestamp > at {
                     continue;

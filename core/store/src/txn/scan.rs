@@ -263,6 +263,12 @@ impl Drop for StoreScan {
             self.store.pages.count_miss(self.patches.tree(), missed_unit_count);
             self.store.consider_conversion();
         }
+        if self.depth > 1
+            && self.store.flusher().is_merge_due(&self.view)
+            && !self.store.checkpointing.is_taken()
+        {
+            self.store.wake_housekeeping();
+        }
         self.store.views.release(self.timestamp);
         if let Some(reader) = self.reader.take() {
             self.store.give_reader(reader);

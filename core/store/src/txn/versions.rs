@@ -64,7 +64,7 @@ impl Txn {
             period,
             depth,
             view,
-            patches: Patches::new(tree, range, false, at).under(tombstones),
+            patches: Patches::new(tree, range, false, at).with_older_versions().under(tombstones),
             sources,
             out: Vec::new(),
             out_bytes: 0,

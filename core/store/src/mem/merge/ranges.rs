@@ -30,7 +30,7 @@ impl Patches {
                 (item.timestamp, item.value_len) = (deleted_at, TOMBSTONE);
             }
         }
-        hidden.sort_by(|a, b| self.order(a, b));
+        hidden.sort_by(|a, b| self.order(a, b).then(b.timestamp.cmp(&a.timestamp)));
         self.hidden = hidden;
     }
 }

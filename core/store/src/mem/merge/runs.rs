@@ -88,7 +88,7 @@ impl MergedRun {
             }
             let tree = self.next_tree.checked_sub(1).map(|index| self.trees[index]);
             if let (Some(section), Some(tree)) = (self.sections.pop_front(), tree) {
-                let patches = Patches::new(tree, section.range, false, Timestamp::MAX);
+                let patches = Patches::new(tree, section.range, false, Timestamp::MAX).with_older_versions();
                 self.patches = Some(patches.under(self.range_tombstones(tree)));
                 (self.read_from, self.lone) = (section.layers, section.lone);
                 continue;

@@ -72,6 +72,9 @@ impl TreeMerge<'_, '_> {
             replaced.push(deleted_at, None);
             replaced.push(written_at, Some(value));
             replaced.end();
+            if replaced.is_run_full() {
+                replaced.write_run(self.writer).await?;
+            }
         }
         self.drop_row(leaf, row);
         Ok(true)
