@@ -2,6 +2,7 @@
 //!
 //! Exit status: 0 done, 1 an error (shown on standard error), 2 a command line that makes no sense. `sim` has its own.
 
+mod allocator;
 mod args;
 mod audit;
 #[cfg(unix)]
@@ -26,6 +27,8 @@ mod migrate;
 mod model;
 mod output;
 mod replay;
+#[cfg(target_os = "linux")]
+mod resident_memory;
 #[cfg(unix)]
 mod restore;
 #[cfg(unix)]
@@ -40,7 +43,6 @@ mod watch;
 mod workload;
 
 use orrery_drivers::counting_allocator::CountingAllocator;
-use std::alloc::System;
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::process::ExitCode;
 
@@ -57,7 +59,7 @@ const SIM_USAGE_STATUS: u8 = 4;
 
 /// The server's backstop for memory limits reads its counts.
 #[global_allocator]
-static ALLOCATOR: CountingAllocator<System> = CountingAllocator { inner: System };
+static ALLOCATOR: CountingAllocator<allocator::BySize> = CountingAllocator { inner: allocator::BySize };
 
 fn main() -> ExitCode {
     let (arguments, scripts) = match args::parse(std::env::args_os()) {

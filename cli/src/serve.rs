@@ -93,6 +93,9 @@ pub struct ServeArguments {
 pub fn run(arguments: ServeArguments) -> Result<()> {
     let config = configured(arguments.clone())?;
     let is_configured = orrerydb::KeySource::split(&config.options)?.0.is_some() && !keys::is_given();
+    #[cfg(target_os = "linux")]
+    crate::resident_memory::keep_within(config.memory_bytes()?)
+        .map_err(|error| Error::new(SqlState::SYSTEM_ERROR, format!("could not start a thread: {error}")))?;
     let key = config.data.filter(|_| !is_configured).map(keys::key_for).transpose()?.flatten();
     orrery_server::system::run_from(&|| configured(arguments.clone()), key.cloned())
 }

@@ -150,7 +150,9 @@ impl Reservation {
         if let Some(gauge) = self.memory.0.gauge.as_ref().filter(|_| bytes != self.bytes) {
             gauge.change(self.bytes as u64, bytes as u64);
         }
-        let mut is_crowded = false;
+        // The statements of a database share a quarter of its memory, unless one has asked for more.
+        let shared_bytes = (self.memory.0.limit_bytes / 4).max(self.memory.0.budget_bytes);
+        let mut is_crowded = self.memory.0.gauge.as_ref().is_some_and(|all| all.used() > shared_bytes as u64);
         for quota in self.memory.0.quota.iter().flat_map(|it| it.levels()) {
             quota.held.change(self.bytes as u64, bytes as u64);
             is_crowded |= quota.held.used() > quota.limit_bytes / 2;

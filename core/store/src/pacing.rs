@@ -12,7 +12,7 @@ use std::task::Poll;
 
 /// In budgets of a memtable: from where on writers are slowed, and where they stop.
 const SLOWED_FROM: u64 = 2;
-const STOPPED_FROM: u64 = 4;
+const STOPPED_FROM: u64 = 3;
 /// Timers are no finer, so shorter delays add up until they come to this.
 const DELAY_MIN: Micros = 1000;
 const DELAY_MAX: Micros = 100_000;
