@@ -472,7 +472,7 @@ impl Run {
                 // The background task finishes the rotation.
                 if shared.store.keyring().is_some_and(|it| !it.has_older_keys())
                     && rng.chance(1, 4)
-                    && let Err(error) = shared.store.change_keys(&cx, &KeyChange::Rotate).await
+                    && let Err(error) = shared.store.scrubber().change_keys(&cx, &KeyChange::Rotate).await
                 {
                     kv::record_error(&shared, "key rotation", &error);
                 }

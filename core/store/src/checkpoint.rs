@@ -46,12 +46,12 @@ enum BackgroundTask {
 impl Store {
     /// Merges everything committed so far into the trees. One at a time; another waits its turn. Errors: 53100 (dropped
     /// whole, the memtable stays), 58030 when the store is or becomes poisoned, disk errors. Suspends on the disk.
-    pub fn checkpoint<'a>(self: &'a Arc<Self>, cx: &'a Cx) -> BoxFuture<'a, Result<CheckpointReport>> {
+    pub fn checkpoint<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<CheckpointReport>> {
         self.checkpoint_for(cx, CheckpointReason::Requested)
     }
 
     pub(crate) fn checkpoint_for<'a>(
-        self: &'a Arc<Self>,
+        &'a self,
         cx: &'a Cx,
         reason: CheckpointReason,
     ) -> BoxFuture<'a, Result<CheckpointReport>> {
@@ -60,12 +60,12 @@ impl Store {
             // The log that its superblock would name is going away.
             self.refuse_if_closed()?;
             let report = self.checkpoint_alone(cx, reason).await?;
-            Box::pin(self.convert_leaves(cx, reason == CheckpointReason::Requested)).await?;
+            Box::pin(self.scrubber().convert_leaves(cx, reason == CheckpointReason::Requested)).await?;
             Ok(report)
         })
     }
 
-    async fn checkpoint_or_flush(self: &Arc<Self>, cx: &Cx, reason: CheckpointReason) -> Result<()> {
+    async fn checkpoint_or_flush(&self, cx: &Cx, reason: CheckpointReason) -> Result<()> {
         if matches!(reason, CheckpointReason::Memtable | CheckpointReason::Layer | CheckpointReason::Early) {
             let _guard = self.checkpointing.enter().await;
             self.refuse_if_closed()?;
@@ -78,7 +78,7 @@ impl Store {
 
     /// Runs a checkpoint. The caller holds `checkpointing`.
     pub(crate) async fn checkpoint_alone(
-        self: &Arc<Self>,
+        &self,
         cx: &Cx,
         reason: CheckpointReason,
     ) -> Result<CheckpointReport> {
@@ -143,7 +143,7 @@ impl Store {
     }
 
     /// A checkpoint after which neither generation needs anything of the log so far. Errors: as [`Store::checkpoint`].
-    pub(crate) async fn checkpoint_both(self: &Arc<Self>, cx: &Cx, reason: CheckpointReason) -> Result<()> {
+    pub(crate) async fn checkpoint_both(&self, cx: &Cx, reason: CheckpointReason) -> Result<()> {
         let _guard = self.checkpointing.enter().await;
         self.checkpoint_alone(cx, reason).await?;
         self.write_both_generations(cx, false).await
@@ -151,7 +151,7 @@ impl Store {
 
     /// One round of VACUUM FULL: cuts the unused end off the data file, and moves the last pages into its holes, for the next round to cut.
     /// Returns the file's length in units. Errors: as [`Store::checkpoint`].
-    pub async fn vacuum(self: &Arc<Self>, cx: &Cx) -> Result<u64> {
+    pub async fn vacuum(&self, cx: &Cx) -> Result<u64> {
         let _guard = self.checkpointing.enter().await;
         self.refuse_if_closed()?;
         self.pages.forget_demand();
@@ -253,7 +253,7 @@ impl Store {
         };
         plan.unkept_trees.extend(crate::CHANGE_TREES);
         for tree in run.trees_with_ranges() {
-            if Box::pin(self.needs_no_history(cx, tree)).await? {
+            if Box::pin(self.scrubber().needs_no_history(cx, tree)).await? {
                 plan.unkept_trees.push(tree);
             }
         }
@@ -352,7 +352,7 @@ impl Store {
     /// plain database is one file, about as long as what is in it; on a full disk, or for an archive that lags, the log stays. (Folding costs what the next opening would
     /// take to replay the log.) Of a database in memory what is not small is forgotten: who wants its file asks for a checkpoint
     /// before. Errors: as [`Store::checkpoint`]; the database is then as after a crash, with nothing lost.
-    pub fn close<'a>(self: &'a Arc<Self>, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+    pub fn close<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             self.is_closed.store(true, Ordering::Release);
             self.tree_watches.close();
@@ -402,14 +402,14 @@ impl Store {
     }
 
     /// A node keeps its log: what is not applied there may be committed.
-    async fn close_node(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
-        self.halt(replica, Error::new(SqlState::CANNOT_CONNECT_NOW, "the database is closed"));
+    async fn close_node(&self, cx: &Cx, replica: &Replica) -> Result<()> {
+        self.replicator().halt(replica, Error::new(SqlState::CANNOT_CONNECT_NOW, "the database is closed"));
         self.drain(cx).await?;
         self.close_with_log(cx).await
     }
 
     /// The last checkpoint of a store whose log is still needed.
-    async fn close_with_log(self: &Arc<Self>, cx: &Cx) -> Result<()> {
+    async fn close_with_log(&self, cx: &Cx) -> Result<()> {
         let _guard = self.checkpointing.enter().await;
         match self.checkpoint_alone(cx, CheckpointReason::Requested).await {
             Err(error) if error.code() != SqlState::DISK_FULL || self.pages.is_poisoned() => Err(error),
@@ -419,7 +419,7 @@ impl Store {
 
     /// A load leaves holes where its pieces and the log's folding lay: the last pages of the file move into them. What cannot be moved
     /// stays; the file is whole either way. Errors: disk errors.
-    async fn compact(self: &Arc<Self>, cx: &Cx) -> Result<()> {
+    async fn compact(&self, cx: &Cx) -> Result<()> {
         if !self.pages.expect_no_more() {
             return Ok(());
         }
@@ -464,7 +464,7 @@ impl Store {
     /// Waits until no commit can get a timestamp up to `at` any more, and those that have one are published (I2).
     pub(crate) async fn close_time(&self, cx: &Cx, at: Timestamp) -> Result<()> {
         if let Some(replica) = self.replica.get() {
-            return Box::pin(self.close_time_in_group(cx, replica, at)).await;
+            return Box::pin(self.replicator().close_time_in_group(cx, replica, at)).await;
         }
         loop {
             let end = {
@@ -528,9 +528,9 @@ impl Store {
     /// The store's own long-running task: the driver polls it beside the others. Checkpoints when one is due, syncs at
     /// the interval, makes the next log segment ready, and finishes batches whose owners are gone. Ends when the store
     /// is closed. A failure goes to [`Store::jobs`], and whoever needs its effect meets the same failure.
-    pub fn housekeeping<'a>(self: &'a Arc<Self>, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+    pub fn housekeeping<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         let mut tasks = self.run_background_tasks(cx);
-        let mut search = Box::pin(self.search_for_former_members(cx));
+        let mut search = Box::pin(self.scrubber().search_for_former_members(cx));
         Box::pin(std::future::poll_fn(move |context| {
             let end = tasks.as_mut().poll(context);
             let _never_ready = search.as_mut().poll(context);
@@ -538,7 +538,7 @@ impl Store {
         }))
     }
 
-    fn run_background_tasks<'a>(self: &'a Arc<Self>, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+    fn run_background_tasks<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             // When the interval's sync is due: other background tasks in between must not put it off.
             let mut sync_due = None;
@@ -547,7 +547,7 @@ impl Store {
                     *lock(&self.housekeeping_waker) = Some(context.waker().clone());
                     self.drive_if_orphaned(cx, context.waker());
                     let may_scrub =
-                        || !self.options.read_only && self.is_scrub_due(cx) && !self.is_poisoned();
+                        || !self.options.read_only && self.scrubber().is_scrub_due(cx) && !self.is_poisoned();
                     self.next_background_task(cx, &mut sync_due)
                         .or_else(|| may_scrub().then_some(BackgroundTask::Scrub))
                         .map_or(Poll::Pending, Poll::Ready)
@@ -562,7 +562,7 @@ impl Store {
                         return Ok(());
                     }
                     BackgroundTask::Scrub => {
-                        self.jobs.record("scrub", self.scrub_step(cx).await, cx.now());
+                        self.jobs.record("scrub", self.scrubber().scrub_step(cx).await, cx.now());
                     }
                     BackgroundTask::Checkpoint(reason) => {
                         if self

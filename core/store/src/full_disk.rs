@@ -101,11 +101,7 @@ fn is_full<T>(result: &Result<T>) -> bool {
 impl Store {
     /// Makes sure that the log has space for an item, and the data file for its checkpoint, before anything is sequenced;
     /// on a full disk it folds first what is there. `true`: the item may take what is kept. Errors: 53100, 57P03, disk errors.
-    pub(crate) fn grow_log<'a>(
-        self: &'a Arc<Self>,
-        cx: &'a Cx,
-        growth: Growth,
-    ) -> BoxFuture<'a, Result<bool>> {
+    pub(crate) fn grow_log<'a>(&'a self, cx: &'a Cx, growth: Growth) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             let _guard = self.growing.enter().await;
             self.refuse_if_closed()?;
@@ -128,7 +124,7 @@ impl Store {
                     probe!(self.hooks, "log: space was freed on a full disk");
                 }
             }
-            grown.inspect_err(|error| self.transfer_on_full_disk(error))?;
+            grown.inspect_err(|error| self.replicator().transfer_on_full_disk(error))?;
             self.declare_log(cx).await?;
             Ok(false)
         })
@@ -283,7 +279,7 @@ impl Store {
 
     /// Folds what is there and frees all log and pages that only the older generation needs. `false`: there is nothing to
     /// gain. Where the disk is too full even for that, it may have gained a part. Errors: disk errors.
-    async fn make_space(self: &Arc<Self>, cx: &Cx, is_urgent: bool) -> Result<bool> {
+    async fn make_space(&self, cx: &Cx, is_urgent: bool) -> Result<bool> {
         if !is_urgent && cx.now() < not_before(&self.starved_not_before, cx.now()) {
             return Ok(false);
         }

@@ -63,10 +63,10 @@ pub use replica::{
     NodeNumber, NodeOptions, Observer, Placement,
 };
 pub use salvage::{LogSalvage, SalvagedChange, salvage_log};
-pub use scrub::ScrubState;
 pub use scrub::erasure::{DeleteLog, ERASURES_TREE, ErasedRows, Erasure};
+pub use scrub::{ScrubState, Scrubber};
 pub use store::Store;
-pub use tiering::TierProblems;
+pub use tiering::{TierMover, TierProblems};
 pub use txn::Txn;
 pub use txn::nested::{PausedStatement, SuspendedStatement};
 pub use txn::observer::KeyObserver;

@@ -6,7 +6,6 @@ use crate::store::Store;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Result, injected_bug, probe};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::Poll;
 
@@ -43,7 +42,7 @@ impl Pacing {
 
 impl Store {
     /// Before a commit of so many bytes, or 0 for one that must not be slowed. Errors: as [`Store::checkpoint`].
-    pub(crate) async fn wait_for_memory(self: &Arc<Self>, cx: &Cx, bytes: u64) -> Result<()> {
+    pub(crate) async fn wait_for_memory(&self, cx: &Cx, bytes: u64) -> Result<()> {
         lock(&self.sequencer).check_poison()?;
         let used_bytes = || self.views.current().0.byte_count();
         if used_bytes() <= SLOWED_FROM * self.memtable_budget() || injected_bug!(self.hooks, WritersNeverWait)

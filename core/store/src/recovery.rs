@@ -90,7 +90,7 @@ impl Store {
         }
         store.continue_after(end);
         if let Some(found) = group {
-            store.resume_group(cx, found).await?;
+            store.replicator().resume_group(cx, found).await?;
         }
         Ok(store)
     }

@@ -69,6 +69,7 @@ impl Generations {
 
 /// See the file's head.
 pub struct Store {
+    shared: std::sync::Weak<Store>,
     pub(crate) options: StoreOptions,
     pub(crate) hooks: Arc<SimHooks>,
     pub(crate) pages: Arc<PageStore>,
@@ -135,8 +136,8 @@ impl Store {
                 true => Store::open_read_only(cx, options).await?,
                 false => Store::open_alone(cx, options).await?,
             };
-            store.enter_group(cx).await?;
-            store.resume_scrub(cx).await;
+            store.replicator().enter_group(cx).await?;
+            store.scrubber().resume_scrub(cx).await;
             Ok(store)
         })
     }
@@ -239,7 +240,8 @@ impl Store {
             pages.set_pool_budget(u64::MAX);
         }
         let row_count_max = (options.memory_bytes / 8 / 24).max(1 << 16) as usize;
-        Arc::new(Store {
+        Arc::new_cyclic(|shared| Store {
+            shared: shared.clone(),
             views: Views::new(View { layers, tree: pages.current() }, published),
             locks: LockTable::new(row_count_max, hooks.clone()),
             conflicts: Conflicts::new((options.memory_bytes / 16) as usize, hooks.clone()),
@@ -377,6 +379,11 @@ impl Store {
         LogOwner { database: database_hash(&self.pages.superblock_info().database_id), cipher: self.cipher() }
     }
 
+    /// A handle for what outlives a call, such as a transaction.
+    pub(crate) fn shared(&self) -> Arc<Store> {
+        self.shared.upgrade().expect("a store is borrowed from a handle")
+    }
+
     /// The page store: for tools that walk it.
     pub fn pages(&self) -> &Arc<PageStore> {
         &self.pages
@@ -479,7 +486,7 @@ impl Store {
     /// What a checkpoint up to `to` does with replaced versions.
     pub(crate) fn history_plan(&self, now: Micros, to: Timestamp) -> HistoryPlan {
         let bytes_max = self.history_budget();
-        let expire_before = Timestamp::from_micros(now.saturating_sub(self.longest_retention()));
+        let expire_before = Timestamp::from_micros(now.saturating_sub(self.scrubber().longest_retention()));
         let hides_expiry = orrery_base::injected_bug!(self.hooks, HistoryHidesExpiry);
         HistoryPlan {
             is_kept: self.keeps_history(),

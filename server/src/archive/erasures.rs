@@ -33,8 +33,9 @@ impl Uploader {
             .filter(|it| it.log == log)
             .map(|it| it.through)
             .fold(self.through, u64::max);
-        let erasures =
-            source.run(move |cx, store| async move { store.erasures_after(&cx, after).await }).await?;
+        let erasures = source
+            .run(move |cx, store| async move { store.scrubber().erasures_after(&cx, after).await })
+            .await?;
         let Some(last) = erasures.last().map(|it| it.erasure.clone()) else { return Ok(()) };
         let generations = {
             let draft = lock(&writer.draft);

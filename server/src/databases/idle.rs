@@ -75,7 +75,7 @@ impl Databases {
         {
             let stats = database.engine.stats();
             if stats.snapshot_count > 0
-                || database.engine.store().scrub_state() != orrery_store::ScrubState::Done
+                || database.engine.store().scrubber().scrub_state() != orrery_store::ScrubState::Done
                 || before.get(&database.name).is_some_and(|it| *it != stats.commit_count)
             {
                 database.touch();
@@ -142,7 +142,7 @@ impl Databases {
     pub(super) async fn release(&self, database: &Database) -> bool {
         database.name != MAINTENANCE
             && database.is_writable()
-            && database.engine.store().scrub_state() == orrery_store::ScrubState::Done
+            && database.engine.store().scrubber().scrub_state() == orrery_store::ScrubState::Done
             && database.engine.store().prepared_transactions().is_empty()
             && self.roles.release(database).await.unwrap_or(false)
     }

@@ -118,7 +118,11 @@ impl Cluster {
         let last = statuses.iter().map(|it| it.last_index).max();
         statuses.iter().all(|it| Some(it.applied_index) == last && !it.is_repairing)
             && self.machines.iter().all(|it| !it.sim.has_task("client"))
-            && self.machines.iter().filter_map(|it| it.store()).all(|it| it.scrub_state() == ScrubState::Done)
+            && self
+                .machines
+                .iter()
+                .filter_map(|it| it.store())
+                .all(|store| store.scrubber().scrub_state() == ScrubState::Done)
     }
 
     /// `None` where a damaged node has to be repaired first, or to begin anew.
@@ -234,7 +238,7 @@ impl Cluster {
                     self.spawn(victim, "checkpoint", |cx| async move {
                         drop(store.checkpoint(&cx).await);
                         if store.keyring().is_some() {
-                            drop(store.change_keys(&cx, &KeyChange::Rotate).await);
+                            drop(store.scrubber().change_keys(&cx, &KeyChange::Rotate).await);
                         }
                     });
                 }

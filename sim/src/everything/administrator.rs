@@ -67,7 +67,7 @@ async fn step(actor: &mut Actor, session: &Session) -> Result<()> {
             "ALTER TABLE {table} UNSHARD; ALTER TABLE {table} SHARD BY HASH (id); ALTER TABLE {table} SPLIT INTO 2"
         ),
         Some(Encryption) if actor.db.store().keyring().is_some_and(|keyring| !keyring.has_older_keys()) => {
-            return actor.db.store().change_keys(&actor.cx, &KeyChange::Rotate).await;
+            return actor.db.store().scrubber().change_keys(&actor.cx, &KeyChange::Rotate).await;
         }
         _ => (*rng.pick(&UPKEEP)).to_owned(),
     };

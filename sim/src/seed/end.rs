@@ -75,7 +75,7 @@ impl Run {
         let (store, into) = (shared.store.clone(), found.clone());
         let task = Task::new(self.hooks.clone(), |cx| async move {
             // A scrub holds the units that it wipes.
-            let answer = store.scrub(&cx).await.and(check::leaks::unit_count(&cx, &store).await);
+            let answer = store.scrubber().scrub(&cx).await.and(check::leaks::unit_count(&cx, &store).await);
             *lock(&into) = answer;
         });
         let id = self.sim.spawn("leaks", task);

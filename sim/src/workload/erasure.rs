@@ -93,7 +93,7 @@ pub async fn operator(cx: Cx, shared: Shared, mut rng: Rng) {
     loop {
         kv::pause(&cx, rng.range(1..5 * PAUSE_MICROS_MAX)).await;
         let outcome = match store.keyring().is_some_and(|it| !it.has_older_keys()) && rng.chance(1, 2) {
-            true => store.change_keys(&cx, &KeyChange::Rotate).await,
+            true => store.scrubber().change_keys(&cx, &KeyChange::Rotate).await,
             false => {
                 query(&cx, &session, rng.pick::<&str>(&["CHECKPOINT", "ANALYZE people", "ANALYZE visits"]))
                     .await
@@ -106,10 +106,10 @@ pub async fn operator(cx: Cx, shared: Shared, mut rng: Rng) {
 
 /// The people whose erasure is done, after all erasures were finished if `finishes`.
 pub async fn erased_people(cx: &Cx, db: &Database, finishes: bool) -> Result<BTreeSet<u64>> {
-    if finishes && db.store().scrub(cx).await? != ScrubState::Done {
+    if finishes && db.store().scrubber().scrub(cx).await? != ScrubState::Done {
         return Err(Error::internal(format!(
             "an idle database cannot finish its scrub: {:?}",
-            db.store().scrub_state()
+            db.store().scrubber().scrub_state()
         )));
     }
     let done = format!(

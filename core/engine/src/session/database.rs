@@ -193,7 +193,7 @@ impl Database {
             }
             // A program that runs briefly would never finish an erasure otherwise.
             if db.store.member().is_none() && !db.is_served() {
-                db.best_effort(&cx, "scrub", Box::pin(db.store.scrub(&cx)).await);
+                db.best_effort(&cx, "scrub", Box::pin(db.store.scrubber().scrub(&cx)).await);
             }
             db.store.close(&cx).await.and(released).and(audited)
         })

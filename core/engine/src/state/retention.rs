@@ -18,13 +18,13 @@ pub(crate) fn apply(db: &DatabaseState, catalog: &Catalog) {
             );
         }
     }
-    db.store.set_tree_retention(by_tree);
+    db.store.scrubber().set_tree_retention(by_tree);
 }
 
 /// Removes the versions that have expired. What fails is tried again after the next checkpoint.
 pub(crate) async fn expire(db: &DatabaseState, cx: &Cx) -> Result<()> {
     apply(db, &*newest(db, cx).await?);
-    Box::pin(db.store.expire_history(cx)).await.map(drop)
+    Box::pin(db.store.scrubber().expire_history(cx)).await.map(drop)
 }
 
 fn retention_of(table: &Table) -> Option<Micros> {

@@ -36,7 +36,7 @@ pub(crate) fn apply(db: &DatabaseState, catalog: &Catalog) {
     let tables = catalog.tables.values().map(|it| (it, tier_of(catalog, it)));
     let tables = tables.filter(|it| it.1 != Tier::Cached && (it.1 != Tier::Object || may_offload));
     let trees = tables.flat_map(|(table, tier)| trees_of(table).map(move |tree| (tree, tier)));
-    db.store.set_tiers(Arc::new(trees.collect()));
+    db.store.tier_mover().set_tiers(Arc::new(trees.collect()));
 }
 
 /// The notice for a schema change that asks for object storage where there is none. It is no error, so that a dump can be restored anywhere.
@@ -44,7 +44,7 @@ pub(crate) fn notice(db: &DatabaseState, before: &Catalog, after: &Catalog) -> O
     let count = |catalog: &Catalog| {
         catalog.tables.values().filter(|table| own_tier(table) == Some(Tier::Object)).count()
     };
-    (!db.store.has_object_store() && count(after) > count(before))
+    (!db.store.tier_mover().has_object_store() && count(after) > count(before))
         .then(|| "no object storage is configured, so the table stays in the data file".to_owned())
 }
 
@@ -53,8 +53,8 @@ pub(crate) async fn run_round(db: &DatabaseState, cx: &Cx, is_requested: bool) -
     if let Ok(catalog) = newest(db, cx).await {
         apply(db, &catalog);
     }
-    db.store.apply_tiers(cx, is_requested).await?;
-    Ok(db.store.tier_problems().into_values().next())
+    db.store.tier_mover().apply_tiers(cx, is_requested).await?;
+    Ok(db.store.tier_mover().tier_problems().into_values().next())
 }
 
 /// It must not be dropped while `is_busy`: a superblock may be half written.
@@ -86,10 +86,10 @@ impl Job for MoveTiers<'_> {
                 self.applied = Arc::downgrade(&catalog);
                 apply(db, &catalog);
             }
-            if !db.store.uses_tiers() {
+            if !db.store.tier_mover().uses_tiers() {
                 return Poll::Pending;
             }
-            if self.seen != Some((db.store.tier_change_count(), db.store.checkpoint_count()))
+            if self.seen != Some((db.store.tier_mover().tier_change_count(), db.store.checkpoint_count()))
                 || cx.now().abs_diff(self.ended_at) >= TICK_MICROS
             {
                 return Poll::Ready(());
@@ -103,7 +103,7 @@ impl Job for MoveTiers<'_> {
     }
 
     async fn run(&mut self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
-        let change_count = db.store.tier_change_count();
+        let change_count = db.store.tier_mover().tier_change_count();
         self.is_busy.store(true, Ordering::Relaxed);
         let problem = run_round(db, cx, false).await;
         self.is_busy.store(false, Ordering::Relaxed);

@@ -270,7 +270,7 @@ pub(crate) async fn commit(
         db.statements.keys.clear();
         db.results.sweep(cx.now());
         // The commit stands whatever happens here. The background task does the rest, and `orrery.erasures` shows it.
-        db.best_effort(cx, "scrub", Box::pin(db.store.scrub(cx)).await);
+        db.best_effort(cx, "scrub", Box::pin(db.store.scrubber().scrub(cx)).await);
     }
     outcome
 }

@@ -26,7 +26,7 @@ impl Database {
     pub fn erase_again(&self, erasures: Vec<ErasedRows>, restored: Timestamp) -> Task<Result<u64>> {
         SessionHandle::new(self.0.clone(), INTERNAL_SESSION_ID).task(move |session, cx| async move {
             let row_count = delete_erased(&session, &cx, erasures, restored).await?;
-            session.db.store.scrub(&cx).await.map(|_| row_count)
+            session.db.store.scrubber().scrub(&cx).await.map(|_| row_count)
         })
     }
 }

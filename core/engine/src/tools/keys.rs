@@ -15,10 +15,10 @@ impl Database {
             let shards = store.shards().ok();
             match &shards {
                 Some(shards) => shards.change_keys(&cx, &change).await?,
-                None => store.change_keys(&cx, &change).await?,
+                None => store.scrubber().change_keys(&cx, &change).await?,
             }
             if matches!(change, KeyChange::Rotate)
-                && let ScrubState::Waiting(reason) = store.scrub(&cx).await?
+                && let ScrubState::Waiting(reason) = store.scrubber().scrub(&cx).await?
             {
                 return Ok(Some(reason));
             }

@@ -46,7 +46,7 @@ impl Leader {
         if descriptor.span != *span || descriptor.has_foreign_rows {
             return Ok(Reply::Refused {});
         }
-        let (mut permit, everywhere) = (self.permit(None).await?, self.store.erased_through().1);
+        let (mut permit, everywhere) = (self.permit(None).await?, self.store.scrubber().erased_through().1);
         let batch = permit.batch()?;
         if let Some(known) =
             batch.txn.erasures(cx, everywhere.saturating_sub(1)).await?.iter().find(|it| it.name == name)

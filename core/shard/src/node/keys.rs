@@ -23,10 +23,10 @@ impl Node {
             let (outcome, change) = (Arc::new(Monitor::new(None)), change.clone());
             let awaited = outcome.clone();
             self.router.spawn(volume, |cx| async move {
-                let changed = store.change_keys(&cx, &change).await;
+                let changed = store.scrubber().change_keys(&cx, &change).await;
                 if matches!(change, KeyChange::Rotate) {
                     // The store's background task does what is left.
-                    drop(store.scrub(&cx).await);
+                    drop(store.scrubber().scrub(&cx).await);
                 }
                 outcome.notify(|it| *it = Some(changed));
             });
@@ -35,6 +35,6 @@ impl Node {
                 .await
                 .or_else(|it| if it.code() == SqlState::UNDEFINED_OBJECT { Ok(()) } else { Err(it) })?;
         }
-        home.change_keys(cx, change).await
+        home.scrubber().change_keys(cx, change).await
     }
 }

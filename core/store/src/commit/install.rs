@@ -103,7 +103,7 @@ impl Store {
             "no snapshot sees a commit before it is installed (I2)"
         );
         self.watches.record(&commit.writes, commit.timestamp);
-        self.notice_erasure(commit);
+        self.scrubber().notice_erasure(commit);
         self.change_order.notice(&commit.writes);
         if let Some(entry) = &commit.change_entry {
             view.active().install(entry, commit.timestamp, self.oldest_readable(), &self.hooks);

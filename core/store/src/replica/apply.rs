@@ -4,6 +4,7 @@
 //! rebuilt from its log frames, a large one chunk by chunk as they are applied, so that its commit entry does
 //! not hold up the entries and reads after it.
 
+use super::Replicator;
 use super::group::{Addresses, Applied};
 use super::record::{Record, load, payload_of};
 use super::{Replica, State, Topic};
@@ -11,13 +12,11 @@ use crate::commit::queue::Commit;
 use crate::log::format::{ChunkHeader, CommitHeader, FrameKind};
 use crate::log::rebuild::{Chunks, Rebuilt};
 use crate::mem::view::Layer;
-use crate::store::Store;
 use orrery_base::codec::{Bytes, Stored};
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, TreeId, TxnId, probe};
 use orrery_raft::Entry;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Waker;
 
@@ -134,9 +133,9 @@ impl State {
     }
 }
 
-impl Store {
+impl Replicator<'_> {
     /// The background task that applies entries. Runs until the node halts.
-    pub(super) async fn apply_entries(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+    pub(super) async fn apply_entries(self, cx: &Cx, replica: &Replica) -> Result<()> {
         loop {
             let entries = replica.until(Topic::Apply, State::take_committed).await?;
             let mut done_count = 0;
@@ -144,12 +143,12 @@ impl Store {
                 self.wait_to_retry(replica, Topic::Apply, error).await?;
             }
             self.end_applying(replica, &entries);
-            self.nudge_housekeeping();
+            self.store.nudge_housekeeping();
         }
     }
 
     /// During recovery, applies the entries that are known to be committed. Errors: XX001, disk errors.
-    pub(super) async fn apply_recovered(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+    pub(super) async fn apply_recovered(self, cx: &Cx, replica: &Replica) -> Result<()> {
         replica.with(|_| ());
         while let Some(entries) = replica.with(State::take_committed) {
             self.apply_from(cx, replica, &entries, &mut 0, false).await?;
@@ -160,7 +159,7 @@ impl Store {
 
     /// Waits before failed work is retried, and marks the node as stuck meanwhile. Returns the error if it is
     /// fatal.
-    pub(super) async fn wait_to_retry(&self, replica: &Replica, topic: Topic, error: Error) -> Result<()> {
+    pub(super) async fn wait_to_retry(self, replica: &Replica, topic: Topic, error: Error) -> Result<()> {
         if self.is_fatal(replica, &error) {
             return Err(error);
         }
@@ -173,7 +172,7 @@ impl Store {
     }
 
     async fn apply_from(
-        self: &Arc<Self>,
+        self,
         cx: &Cx,
         replica: &Replica,
         entries: &[Entry<Record>],
@@ -182,7 +181,7 @@ impl Store {
     ) -> Result<()> {
         let entries = &entries[*done_count..];
         for (entry, bytes) in
-            entries.iter().zip(load(cx, self.cipher(), entries.iter().map(|it| &it.payload)).await?)
+            entries.iter().zip(load(cx, self.store.cipher(), entries.iter().map(|it| &it.payload)).await?)
         {
             let content = Content::of(entry, &bytes)?;
             // A committed proposal stays in the queue until it is applied or the node halts, even if
@@ -191,10 +190,10 @@ impl Store {
             let mut foreign = None;
             if let Content::Commit(header, inline) = &content
                 && !is_own
-                && header.timestamp > self.views.published()
+                && header.timestamp > self.store.views.published()
             {
                 if keeps_budget {
-                    self.wait_for_memory(cx, 0).await?;
+                    self.store.wait_for_memory(cx, 0).await?;
                 }
                 foreign = Some(self.rebuild(cx, replica, header, inline).await?);
             }
@@ -217,20 +216,20 @@ impl Store {
     }
 
     async fn rebuild(
-        &self,
+        self,
         cx: &Cx,
         replica: &Replica,
         header: &CommitHeader,
         inline: &[u8],
     ) -> Result<Commit> {
         let (chunks, _) = self.rebuild_chunks(cx, replica, header.txn).await?;
-        self.next_txn_id.fetch_max(header.txn.0.saturating_add(1), Ordering::Relaxed);
+        self.store.next_txn_id.fetch_max(header.txn.0.saturating_add(1), Ordering::Relaxed);
         Ok(Rebuilt::of_commit(header, inline, Some(chunks))?.into_commit(header.timestamp))
     }
 
     /// Takes a transaction's write set, and adds the applied chunks that it lacks. After an error the next call
     /// starts over from the log.
-    async fn rebuild_chunks(&self, cx: &Cx, replica: &Replica, txn: TxnId) -> Result<(Chunks, usize)> {
+    async fn rebuild_chunks(self, cx: &Cx, replica: &Replica, txn: TxnId) -> Result<(Chunks, usize)> {
         let take = |unsealed: &mut Unsealed| {
             let (chunks, done_count) = std::mem::take(&mut unsealed.rebuilt);
             (chunks, unsealed.records[done_count..].to_vec(), unsealed.records.len())
@@ -238,12 +237,12 @@ impl Store {
         let (mut chunks, records, count) =
             lock(&replica.state).machine.chunks.get_mut(&txn).map(take).unwrap_or_default();
         for record in &records {
-            let bytes = load(cx, self.cipher(), std::iter::once(record)).await?.remove(0);
+            let bytes = load(cx, self.store.cipher(), std::iter::once(record)).await?.remove(0);
             let (header, part) = ChunkHeader::decode(payload_of(&bytes))?;
             chunks.add(header.chunk_no, part)?;
             cx.charge(part.len()).await?;
-            if chunks.rebuilt.is_large(self) {
-                chunks.rebuilt.spill(self, cx).await?;
+            if chunks.rebuilt.is_large(self.store) {
+                chunks.rebuilt.spill(self.store, cx).await?;
             }
         }
         Ok((chunks, count))
@@ -252,30 +251,30 @@ impl Store {
     /// Installs one entry, and answers its proposer if that is on this node. Errors: the reason why the node
     /// has halted.
     fn apply_one(
-        &self,
+        self,
         replica: &Replica,
         entry: &Entry<Record>,
         content: Content<'_>,
         foreign: Option<Commit>,
     ) -> Result<()> {
-        let installing = lock(&self.install);
+        let installing = lock(&self.store.install);
         let own = replica.with(|state| {
             state.halted.clone().map_or(Ok(()), Err)?;
             Ok::<_, Error>(state.proposed.pop_front_if(|it| it.id == entry.id))
         })?;
         assert!(own.is_none() || foreign.is_none(), "a commit is installed once");
-        self.install_and_publish(own.as_ref().and_then(|it| it.item.commit.as_ref()));
+        self.store.install_and_publish(own.as_ref().and_then(|it| it.item.commit.as_ref()));
         foreign.iter().for_each(|commit| self.install_foreign(replica, commit));
         replica.with(|state| state.record_applied(entry, content));
         drop(installing);
-        own.and_then(|it| self.complete(it.item)).into_iter().for_each(Waker::wake);
+        own.and_then(|it| self.store.complete(it.item)).into_iter().for_each(Waker::wake);
         Ok(())
     }
 
     /// Installs and publishes a commit of another node. The caller holds the install lock.
-    pub(super) fn install_foreign(&self, replica: &Replica, commit: &Commit) {
-        probe!(self.hooks, "replica: another's commit is installed");
-        let mut install = || _ = self.install_and_publish([commit]);
+    pub(super) fn install_foreign(self, replica: &Replica, commit: &Commit) {
+        probe!(self.store.hooks, "replica: another's commit is installed");
+        let mut install = || _ = self.store.install_and_publish([commit]);
         match replica.observer.get() {
             Some(observer) => {
                 let layers = Layer::of_commit(&commit.writes, commit.timestamp);
@@ -284,22 +283,22 @@ impl Store {
             }
             None => install(),
         }
-        let mut sequencer = lock(&self.sequencer);
+        let mut sequencer = lock(&self.store.sequencer);
         sequencer.last_timestamp = sequencer.last_timestamp.max(commit.timestamp);
-        self.counters.commits.add(1);
+        self.store.counters.commits.add(1);
     }
 
-    fn end_applying(&self, replica: &Replica, entries: &[Entry<Record>]) {
+    fn end_applying(self, replica: &Replica, entries: &[Entry<Record>]) {
         replica.with(|state| {
             assert!(state.machine.is_busy, "entries were taken to be applied");
             state.node.record_applied(entries);
             state.machine.is_busy = false;
             let term = state.term();
             if state.halted.is_none() && self.has_taken_over(state) {
-                probe!(self.hooks, "replica: a node begins to lead");
+                probe!(self.store.hooks, "replica: a node begins to lead");
                 replica.observer.get().inspect(|it| it.begin_leading());
                 state.leader_term = Some(term);
-                replica.first_writer.store(self.next_txn_id.load(Ordering::SeqCst), Ordering::SeqCst);
+                replica.first_writer.store(self.store.next_txn_id.load(Ordering::SeqCst), Ordering::SeqCst);
             }
             state.wake(Topic::Clients);
             if state.receiving.waits_for_applying {

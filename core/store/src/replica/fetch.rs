@@ -3,19 +3,18 @@
 //! The node requests one chunk after another. The peer reads all chunks from one MVCC snapshot, and serves
 //! one node at a time.
 
+use super::Replicator;
 use super::message::{PeerMessage, RepairRequest, RepairResponse};
 use super::rows::AllRows;
 use super::{Replica, State, Topic};
 use crate::log::format::{Operation, operations};
 use crate::pages::LostPage;
-use crate::store::Store;
 use orrery_base::codec::Bytes;
 use orrery_base::kv::KeyRange;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, SqlState, Timestamp, TreeId, buggify, probe, stored};
 use orrery_raft::NodeId;
 use std::ops::Bound;
-use std::sync::Arc;
 
 /// The maximum number of ranges in a request. That many fit into a message even with the longest keys.
 pub(super) const RANGE_COUNT_MAX: usize = 512;
@@ -166,9 +165,9 @@ impl Replica {
     }
 }
 
-impl Store {
+impl Replicator<'_> {
     /// The background task that serves peers' repair requests. Runs until the node halts.
-    pub(super) async fn serve_repairs(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+    pub(super) async fn serve_repairs(self, cx: &Cx, replica: &Replica) -> Result<()> {
         let mut current = None;
         loop {
             let end = lock(&replica.state).ticks + TIMEOUT_TICKS;
@@ -197,7 +196,7 @@ impl Store {
 
     /// Errors: 72000, 0A000 if the store keeps no history, XX001, disk errors.
     async fn serve_repair(
-        self: &Arc<Self>,
+        self,
         cx: &Cx,
         current: &mut Option<ServedFetch>,
         from: NodeId,
@@ -206,13 +205,17 @@ impl Store {
         let (to, since) = ((from, request.fetch), Timestamp(request.since));
         if current.as_ref().is_none_or(|it| it.to != to)
             && request.number == 0
-            && self.views.published() >= since
+            && self.store.views.published() >= since
         {
-            let txn = if request.is_exact { self.begin_at(cx, since).await? } else { self.begin_reading()? };
+            let txn = if request.is_exact {
+                self.store.shared().begin_at(cx, since).await?
+            } else {
+                self.store.begin_reading()?
+            };
             let rows = AllRows::within(txn, request.ranges.iter().map(Range::keys).collect())?;
             *current = Some(ServedFetch { to, rows, chunk_count: 0, last: RepairResponse::Refused });
             if !request.is_exact {
-                probe!(self.hooks, "replica: a repair gets the newest rows");
+                probe!(self.store.hooks, "replica: a repair gets the newest rows");
             }
         }
         let Some(fetch) = current.as_mut().filter(|it| it.to == to) else {
@@ -220,7 +223,7 @@ impl Store {
         };
         if request.number == fetch.chunk_count {
             let chunk_bytes =
-                if buggify!(self.hooks, "replica: small pieces") { 700 } else { RESPONSE_BYTES_MAX };
+                if buggify!(self.store.hooks, "replica: small pieces") { 700 } else { RESPONSE_BYTES_MAX };
             let end = RepairResponse::End { timestamp: fetch.rows.timestamp().0 };
             fetch.last = fetch
                 .rows

@@ -1,6 +1,7 @@
 //! The interface between a cluster node and its driver. The driver carries messages in both directions, calls
 //! [`Member::tick`] at a steady rate, and polls the node's background tasks.
 
+use super::Replicator;
 use super::group::{NodeNumber, number_of};
 use super::message::{Envelope, PeerMessage};
 use super::open::invalid_state;
@@ -37,9 +38,11 @@ impl Store {
     pub fn member(self: &Arc<Self>) -> Option<Member> {
         self.replica.get().map(|_| Member(self.clone()))
     }
+}
 
+impl Replicator<'_> {
     /// Stops the node for good. Every task that waits for it gets `why`.
-    pub(crate) fn halt(&self, replica: &Replica, why: Error) {
+    pub(crate) fn halt(self, replica: &Replica, why: Error) {
         replica.with(|state| {
             state.halted.get_or_insert(why);
             state.step_down(0);
@@ -81,7 +84,7 @@ impl Member {
         if let Some(error) =
             lock(&self.0.sequencer).poisoned.clone().filter(|_| lock(&replica.state).halted.is_none())
         {
-            return self.0.halt(replica, error);
+            return self.0.replicator().halt(replica, error);
         }
         let store = &self.0;
         let has_space =
@@ -106,7 +109,7 @@ impl Member {
             state.ask_again_if_due();
             state.propose_aborts();
             // A transfer that failed may have kept it from proposing its fence.
-            store.has_taken_over(state);
+            store.replicator().has_taken_over(state);
             // On a disk that has been full, probes must not use up the log's reserve for deletions (I6).
             let may_probe = has_space || state.full_disk_transfer_at.is_none() || store.growing.is_taken();
             state.probe_disk(is_busy && may_probe);
@@ -141,12 +144,12 @@ impl Member {
             Ok(())
         });
         if let Some((at, now)) = close_time
-            && !self.0.commit_nothing_at(self.replica(), Timestamp(at), now)
+            && !self.0.replicator().commit_nothing_at(self.replica(), Timestamp(at), now)
         {
             self.change(|state| state.send(from, 0, PeerMessage::TimeRefused { at }));
         }
         if let Some(Err(error)) = handled {
-            self.0.halt(self.replica(), error);
+            self.0.replicator().halt(self.replica(), error);
         }
     }
 
@@ -319,22 +322,22 @@ impl Member {
     /// node has halted.
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> Option<T> {
         let answer = self.replica().with(|state| state.halted.is_none().then(|| change(state)));
-        self.0.fail_in_doubt(self.replica());
+        self.0.replicator().fail_in_doubt(self.replica());
         answer
     }
 
     async fn work(&self, cx: &Cx, background_task: &str) -> Error {
         let (store, replica) = (&self.0, self.replica());
         let ended = match background_task {
-            "write" => store.write_entries(cx, replica).await,
-            "apply" => store.apply_entries(cx, replica).await,
-            "load" => store.send_from_log(cx, replica).await,
-            "snapshot" => store.send_snapshots(cx, replica).await,
-            "repair" => store.repair_pages(cx, replica).await,
-            "serve repairs" => store.serve_repairs(cx, replica).await,
-            _ => store.receive_snapshots(cx, replica).await,
+            "write" => store.replicator().write_entries(cx, replica).await,
+            "apply" => store.replicator().apply_entries(cx, replica).await,
+            "load" => store.replicator().send_from_log(cx, replica).await,
+            "snapshot" => store.replicator().send_snapshots(cx, replica).await,
+            "repair" => store.replicator().repair_pages(cx, replica).await,
+            "serve repairs" => store.replicator().serve_repairs(cx, replica).await,
+            _ => store.replicator().receive_snapshots(cx, replica).await,
         };
-        store.halt(
+        store.replicator().halt(
             replica,
             ended.err().unwrap_or_else(|| Error::internal("a background task of the node has ended")),
         );

@@ -54,6 +54,7 @@ pub(crate) use propose::not_leader;
 pub(crate) use rows::AllRows;
 pub use status::{ClusterStatus, MemberStatus};
 
+use crate::Store;
 use crate::commit::queue::Item;
 use message::PeerMessage;
 use orrery_base::task::lock;
@@ -142,6 +143,18 @@ enum Topic {
     ServeRepair,
     Send,
     Clients,
+}
+
+/// What a store does as a cluster's node. Its state is the store's [`Replica`].
+#[derive(Clone, Copy)]
+pub(crate) struct Replicator<'a> {
+    store: &'a Store,
+}
+
+impl Store {
+    pub(crate) fn replicator(&self) -> Replicator<'_> {
+        Replicator { store: self }
+    }
 }
 
 impl Replica {

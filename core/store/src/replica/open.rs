@@ -1,6 +1,7 @@
 //! Turns a database file into a cluster node, recovers a node's Raft state from its log, and turns a node
 //! back into a plain file.
 
+use super::Replicator;
 use super::group::{ADDRESS_BYTES_MAX, Applied, GroupState, NodeNumber, new_id, number_of};
 use super::health::Health;
 use super::log_hash::LogHash;
@@ -18,8 +19,8 @@ use orrery_base::rng::Rng;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, SqlState, Timestamp, injected_bug, probe};
 use orrery_raft::{Change, Config, Entry, EntryId, HardState, Membership, Node, Recovered, Snapshot};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 /// A store's role in a cluster (*preview*).
 #[derive(Clone, Debug, Default)]
@@ -160,65 +161,67 @@ impl Store {
     pub fn stored_group(&self) -> Option<u64> {
         GroupState::read(self.pages.newest_state().group.as_deref()?).ok().map(|it| it.cluster)
     }
+}
 
+impl Replicator<'_> {
     /// Restarts the node after recovery has read its log. Errors: XX001, disk errors.
-    pub(crate) async fn resume_group(self: &Arc<Self>, cx: &Cx, mut found: RecoveredLog) -> Result<()> {
-        assert!(self.replica.get().is_none(), "a store is recovered once");
+    pub(crate) async fn resume_group(self, cx: &Cx, mut found: RecoveredLog) -> Result<()> {
+        assert!(self.store.replica.get().is_none(), "a store is recovered once");
         let last = found.kept.applied.index() + found.entries.len() as u64;
         if found.kept.hard_state.commit > last {
             return Err(Error::corrupt(format!(
                 "the log ends at entry {last}, and later ones were committed"
             )));
         }
-        let Cluster::Node(options) = &self.options.cluster else {
+        let Cluster::Node(options) = &self.store.options.cluster else {
             // Apply the whole log: entries that this node acknowledged may be committed without its
             // knowledge.
             found.kept.hard_state.commit = last;
             self.apply_recovered(cx, &self.new_replica(NodeOptions::default(), found)).await?;
-            return if self.options.read_only {
+            return if self.store.options.read_only {
                 Ok(())
             } else {
-                self.checkpoint_both(cx, CheckpointReason::Requested).await
+                self.store.checkpoint_both(cx, CheckpointReason::Requested).await
             };
         };
-        if injected_bug!(self.hooks, ReplicaRecoveryAppliesAll) {
+        if injected_bug!(self.store.hooks, ReplicaRecoveryAppliesAll) {
             found.kept.hard_state.commit = last;
         }
         let replica = self.new_replica(options.clone(), found);
-        let replica = self.replica.get_or_init(|| replica);
+        let replica = self.store.replica.get_or_init(|| replica);
         self.apply_recovered(cx, replica).await?;
         // A snapshot, or the conversion into a node, may have reached only one of the two superblocks.
-        self.write_both_generations(cx, false).await
+        self.store.write_both_generations(cx, false).await
     }
 
     /// Converts a plain store into a node if its options ask for that. Errors: 55000 if it has rows and is
     /// not the first node; disk errors.
-    pub(crate) async fn enter_group(self: &Arc<Self>, cx: &Cx) -> Result<()> {
-        let Cluster::Node(options) = &self.options.cluster else { return Ok(()) };
-        if self.has_prepared_records(cx).await? {
+    pub(crate) async fn enter_group(self, cx: &Cx) -> Result<()> {
+        let Cluster::Node(options) = &self.store.options.cluster else { return Ok(()) };
+        if self.store.shared().has_prepared_records(cx).await? {
             return Err(invalid_state(
                 "finish the prepared transactions before the database joins a cluster".to_owned(),
             ));
         }
         if options.number == 0
             || options.address.len() > ADDRESS_BYTES_MAX
-            || self.options.in_memory
-            || self.options.read_only
+            || self.store.options.in_memory
+            || self.store.options.read_only
         {
             let message = format!(
                 "a node has a number from 1, an address of at most {ADDRESS_BYTES_MAX} bytes, and a file that it may write"
             );
             return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
         }
-        if self.replica.get().is_some() {
+        if self.store.replica.get().is_some() {
             return Ok(());
         }
-        if !options.is_first && self.views.published() > Timestamp::ZERO {
+        if !options.is_first && self.store.views.published() > Timestamp::ZERO {
             return Err(invalid_state("the database has data of its own, and is no node of a cluster".to_owned())
                 .with_hint("Make it the first node of a cluster, or put it away: a node that joins begins without a file."));
         }
-        probe!(self.hooks, "replica: a file becomes a node");
-        let mut rng = Rng::fork(self.options.seed, "node");
+        probe!(self.store.hooks, "replica: a file becomes a node");
+        let mut rng = Rng::fork(self.store.options.seed, "node");
         let mut kept = GroupState { id: new_id(options.number, rng.next_u64()), ..GroupState::default() };
         kept.cluster = options.group.unwrap_or(0);
         if options.is_first {
@@ -232,28 +235,29 @@ impl Store {
             kept.hard_state = HardState { term: 1, vote: None, commit: 1 };
         }
         // A node's superblock must never claim that there is no log.
-        self.grow_log(cx, Growth::of(0)).await?;
-        self.replica
-            .get_or_init(|| self.new_replica(options.clone(), RecoveredLog::new(kept, &self.options)));
-        self.checkpoint_both(cx, CheckpointReason::Requested).await
+        self.store.grow_log(cx, Growth::of(0)).await?;
+        self.store
+            .replica
+            .get_or_init(|| self.new_replica(options.clone(), RecoveredLog::new(kept, &self.store.options)));
+        self.store.checkpoint_both(cx, CheckpointReason::Requested).await
     }
 
-    pub(super) fn new_replica(&self, options: NodeOptions, found: RecoveredLog) -> Replica {
+    pub(super) fn new_replica(self, options: NodeOptions, found: RecoveredLog) -> Replica {
         let RecoveredLog {
             kept: GroupState { cluster, id, hard_state, applied, history_from },
             entries,
             mut log,
             ..
         } = found;
-        self.history_from.store(history_from, Ordering::Relaxed);
-        (log.places.end, log.hard_state) = (lock(&self.sequencer).installed, hard_state);
-        let mut rng = Rng::fork(self.options.seed, "replica");
+        self.store.history_from.store(history_from, Ordering::Relaxed);
+        (log.places.end, log.hard_state) = (lock(&self.store.sequencer).installed, hard_state);
+        let mut rng = Rng::fork(self.store.options.seed, "replica");
         let recovered = Recovered { hard_state, snapshot: applied.snapshot.clone(), entries };
         let mut config = Config::default();
         config.election_ticks = options.election_ticks.unwrap_or(config.election_ticks);
         let mut health = Health::default();
         health.election_ticks = config.election_ticks.into();
-        let node = Node::new(id, config, recovered, self.hooks.clone(), Rng::new(rng.next_u64()));
+        let node = Node::new(id, config, recovered, self.store.hooks.clone(), Rng::new(rng.next_u64()));
         let mut state = State {
             // A node that has applied entries and is not a learner either votes or was removed.
             has_voted: applied.index() > 0 && !node.membership().learners.contains(&id),

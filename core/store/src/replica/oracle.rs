@@ -7,10 +7,10 @@
 //!   *fence*, beyond that before it serves.
 //! - TIME3: a transaction that holds locks of one leader commits before the next one's fence, or not at all.
 
+use super::Replicator;
 use super::record::Record;
 use super::{Member, Replica, State, Topic, not_leader};
 use crate::log::format::{CommitHeader, EncodedFrame, frames};
-use crate::store::Store;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Result, Timestamp, TxnId, injected_bug, stored};
@@ -34,28 +34,29 @@ impl Member {
     pub async fn close_time(&self, cx: &Cx, least: Timestamp) -> Result<ClosedTime> {
         let (store, replica) = (&self.0, self.replica());
         let turn = store.change_order.turn.enter().await;
-        let (closed, term) = store.reserve_time(replica, cx.now(), least).ok_or_else(not_leader)?;
+        let (closed, term) =
+            store.replicator().reserve_time(replica, cx.now(), least).ok_or_else(not_leader)?;
         drop(turn);
         let is_applied = |state: &mut State| match state.leader_term == Some(term) {
             true => (state.machine.applied.index() >= closed.index).then_some(Ok(())),
             false => Some(Err(not_leader())),
         };
         replica.until(Topic::Clients, is_applied).await??;
-        store.publish_time(closed.time);
+        store.replicator().publish_time(closed.time);
         Ok(closed)
     }
 
     /// Publishes a time that the leader has closed. Errors: as [`Member::catch_up`].
     pub async fn follow_time(&self, cx: &Cx, closed: ClosedTime) -> Result<()> {
         self.replica().wait_with_timeout(cx, |it| it.machine.applied.index() >= closed.index).await?;
-        self.0.publish_time(closed.time);
+        self.0.replicator().publish_time(closed.time);
         Ok(())
     }
 
     /// [`Member::follow_time`], unless that would wait.
     pub fn offer_time(&self, closed: ClosedTime) {
         if lock(&self.replica().state).machine.applied.index() >= closed.index {
-            self.0.publish_time(closed.time);
+            self.0.replicator().publish_time(closed.time);
         }
     }
 
@@ -65,7 +66,7 @@ impl Member {
 
     /// A time before the fence of the next leader, if this node leads after the call (TIME3).
     pub fn commit_deadline(&self) -> Timestamp {
-        self.0.reserve_end()
+        self.0.replicator().reserve_end()
     }
 
     /// The term in which this node leads, if it does.
@@ -74,9 +75,9 @@ impl Member {
     }
 }
 
-impl Store {
-    fn reserve_time(&self, replica: &Replica, now: Micros, least: Timestamp) -> Option<(ClosedTime, u64)> {
-        let mut sequencer = lock(&self.sequencer);
+impl Replicator<'_> {
+    fn reserve_time(self, replica: &Replica, now: Micros, least: Timestamp) -> Option<(ClosedTime, u64)> {
+        let mut sequencer = lock(&self.store.sequencer);
         replica.with(|state| {
             let term = state.leader_term.filter(|_| state.node.takes_proposals())?;
             let last = sequencer.last_timestamp.max(least);
@@ -92,44 +93,44 @@ impl Store {
         })
     }
 
-    fn publish_time(&self, time: Timestamp) {
-        let installing = lock(&self.install);
-        if time > self.views.published() {
-            let wakers = self.tree_watches.record_sharded(time);
-            let mut sequencer = lock(&self.sequencer);
+    fn publish_time(self, time: Timestamp) {
+        let installing = lock(&self.store.install);
+        if time > self.store.views.published() {
+            let wakers = self.store.tree_watches.record_sharded(time);
+            let mut sequencer = lock(&self.store.sequencer);
             sequencer.last_timestamp = sequencer.last_timestamp.max(time);
-            self.views.publish(time);
+            self.store.views.publish(time);
             drop((sequencer, installing));
             wakers.into_iter().for_each(std::task::Waker::wake);
         }
     }
 
-    fn last_commit(&self) -> Timestamp {
-        Timestamp(self.sharding.last_commit.load(Ordering::Acquire))
+    fn last_commit(self) -> Timestamp {
+        Timestamp(self.store.sharding.last_commit.load(Ordering::Acquire))
     }
 
-    fn reserve_end(&self) -> Timestamp {
+    fn reserve_end(self) -> Timestamp {
         Timestamp::from_micros(self.last_commit().micros() + RESERVE_MICROS)
     }
 
     /// TIME3
-    pub(crate) fn commit_deadline(&self, txn: TxnId) -> Result<Timestamp> {
+    pub(crate) fn commit_deadline(self, txn: TxnId) -> Result<Timestamp> {
         let deadline = self.reserve_end();
-        self.replica.get().filter(|it| it.lets_write(txn)).map(|_| deadline).ok_or_else(not_leader)
+        self.store.replica.get().filter(|it| it.lets_write(txn)).map(|_| deadline).ok_or_else(not_leader)
     }
 
     /// Whether this node is elected and has applied all that it must before it serves. It proposes the fence when that is due (TIME2).
-    pub(super) fn has_taken_over(&self, state: &mut State) -> bool {
+    pub(super) fn has_taken_over(self, state: &mut State) -> bool {
         let (term, applied) = (state.term(), state.machine.applied.snapshot.last);
         if state.node.role() != Role::Leader || applied.term != term || state.leader_term == Some(term) {
             return false;
         }
-        if !self.is_sharded() || injected_bug!(self.hooks, ShardOracleSkipsFence) {
+        if !self.store.is_sharded() || injected_bug!(self.store.hooks, ShardOracleSkipsFence) {
             return true;
         }
         if state.fence.term != term && state.node.takes_proposals() {
             state.propose_empty_commit(Timestamp::from_micros(
-                self.views.published().micros() + RESERVE_MICROS + 1,
+                self.store.views.published().micros() + RESERVE_MICROS + 1,
             ));
             state.fence = state.node.last_entry();
         }

@@ -1,12 +1,12 @@
 //! The leader's side of a commit: its log frames become Raft entries, and the client waits until this node
 //! has applied them.
 
+use super::Replicator;
 use super::record::Record;
 use super::{Proposal, Replica, State};
 use crate::commit::commit_log::Appender;
 use crate::commit::queue::{Item, LogState, Sequencer};
 use crate::log::format::{EncodedFrame, FrameKind, frames};
-use crate::store::Store;
 use orrery_base::task::lock;
 use orrery_base::{Error, Result, SqlState, TxnId, probe};
 use std::collections::BTreeSet;
@@ -86,10 +86,10 @@ impl Appender for Proposer<'_> {
     }
 }
 
-impl Store {
+impl Replicator<'_> {
     /// Transfers leadership after a disk-full error, because another node may have free space.
-    pub(crate) fn transfer_on_full_disk(&self, error: &Error) {
-        if let Some(replica) = self.replica.get().filter(|_| error.code() == SqlState::DISK_FULL) {
+    pub(crate) fn transfer_on_full_disk(self, error: &Error) {
+        if let Some(replica) = self.store.replica.get().filter(|_| error.code() == SqlState::DISK_FULL) {
             replica.with(State::transfer_for_space);
         }
     }
@@ -129,20 +129,20 @@ impl State {
     }
 }
 
-impl Store {
+impl Replicator<'_> {
     /// Fails the proposals whose outcome is unknown: commits with 08007, chunks with 40001. The caller holds
     /// no lock.
-    pub(super) fn fail_in_doubt(&self, replica: &Replica) {
+    pub(super) fn fail_in_doubt(self, replica: &Replica) {
         let in_doubt = std::mem::take(&mut lock(&replica.state).in_doubt);
         let (commits, chunks): (Vec<Item>, Vec<Item>) =
             in_doubt.into_iter().partition(|it| it.commit.is_some());
         if !commits.is_empty() {
-            probe!(self.hooks, "replica: a commit's outcome is unknown");
+            probe!(self.store.hooks, "replica: a commit's outcome is unknown");
             let message = "the outcome of the transaction is unknown: this node has ceased to lead while it was being committed";
-            self.refuse(commits, &Error::new(SqlState::TRANSACTION_RESOLUTION_UNKNOWN, message));
+            self.store.refuse(commits, &Error::new(SqlState::TRANSACTION_RESOLUTION_UNKNOWN, message));
         }
         if !chunks.is_empty() {
-            self.refuse(chunks, &not_leader());
+            self.store.refuse(chunks, &not_leader());
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Linearizable reads on any node by read index (§6.4), and closed timestamps for time travel: a wait until
 //! no more commits can get a timestamp at or before a given one.
 
+use super::Replicator;
 use super::message::PeerMessage;
 use super::{Replica, State, Topic};
-use crate::store::Store;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, SqlState, Timestamp};
 use orrery_raft::{Index, Read};
@@ -126,11 +126,11 @@ impl Replica {
     }
 }
 
-impl Store {
+impl Replicator<'_> {
     /// Waits until a commit at or after `at` is applied. That closes `at`, because timestamps increase along
     /// the log under every leader. Errors: as [`Replica::catch_up`].
-    pub(crate) async fn close_time_in_group(&self, cx: &Cx, replica: &Replica, at: Timestamp) -> Result<()> {
-        while self.views.published() < at {
+    pub(crate) async fn close_time_in_group(self, cx: &Cx, replica: &Replica, at: Timestamp) -> Result<()> {
+        while self.store.views.published() < at {
             if !self.commit_nothing_at(replica, at, cx.now())
                 || lock(&replica.state).health.refused_time == at.0
             {
@@ -148,7 +148,7 @@ impl Store {
                     state.send(leader, 0, PeerMessage::CloseTime { at: at.0 });
                 }
                 // If this node has become the leader in the meantime, it must propose the commit itself.
-                self.views.published() >= at
+                self.store.views.published() >= at
                     || state.health.refused_time == at.0
                     || state.leader_term.is_some() && state.node.takes_proposals() && state.closed < at
             };
@@ -159,8 +159,8 @@ impl Store {
 
     /// On a leader, proposes an empty commit at or after `at`, unless one is already proposed. Returns `false` if
     /// `at` is in the future.
-    pub(super) fn commit_nothing_at(&self, replica: &Replica, at: Timestamp, now: u64) -> bool {
-        let mut sequencer = lock(&self.sequencer);
+    pub(super) fn commit_nothing_at(self, replica: &Replica, at: Timestamp, now: u64) -> bool {
+        let mut sequencer = lock(&self.store.sequencer);
         replica.with(|state| {
             if state.leader_term.is_none()
                 || !state.node.takes_proposals()
@@ -171,7 +171,7 @@ impl Store {
             }
             if at > sequencer.last_timestamp
                 && at.micros() > state.checked_time(now).saturating_add(AHEAD_MICROS_MAX)
-                && !orrery_base::injected_bug!(self.hooks, ReplicaTrustsAnyClock)
+                && !orrery_base::injected_bug!(self.store.hooks, ReplicaTrustsAnyClock)
             {
                 return false;
             }

@@ -4,6 +4,7 @@
 //! log, and a checkpoint makes it durable atomically. Until then the node keeps its old state, votes and
 //! entries, and readers are never blocked.
 
+use super::Replicator;
 use super::apply::Machine;
 use super::group::Applied;
 use super::message::{PeerMessage, SnapshotChunk};
@@ -175,9 +176,9 @@ impl Difference {
     }
 }
 
-impl Store {
+impl Replicator<'_> {
     /// The background task that receives snapshots. Runs until the node halts.
-    pub(super) async fn receive_snapshots(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+    pub(super) async fn receive_snapshots(self, cx: &Cx, replica: &Replica) -> Result<()> {
         let mut difference = None;
         loop {
             let end = lock(&replica.state).ticks + TIMEOUT_TICKS;
@@ -195,13 +196,13 @@ impl Store {
             match taken {
                 Ok(rest) => difference = rest,
                 Err(error) if self.is_fatal(replica, &error) => return Err(error),
-                Err(_) => probe!(self.hooks, "replica: a snapshot is dropped half way"),
+                Err(_) => probe!(self.store.hooks, "replica: a snapshot is dropped half way"),
             }
         }
     }
 
     async fn process_chunk(
-        self: &Arc<Self>,
+        self,
         cx: &Cx,
         replica: &Replica,
         chunk: SnapshotChunk,
@@ -216,16 +217,16 @@ impl Store {
         match (chunk, difference) {
             (SnapshotChunk::Begin { trees }, _) => {
                 self.until_fully_applied(replica, |_| ()).await?;
-                Difference::begin(self, &trees).map(Some)
+                Difference::begin(&self.store.shared(), &trees).map(Some)
             }
             (SnapshotChunk::Rows { bytes }, Some(mut difference)) => {
-                difference.add(self, cx, &bytes.0).await?;
+                difference.add(self.store, cx, &bytes.0).await?;
                 Ok(Some(difference))
             }
             (SnapshotChunk::End { timestamp, applied }, Some(mut difference))
                 if difference.rest.is_empty() =>
             {
-                difference.delete_before(self, cx, None).await?;
+                difference.delete_before(self.store, cx, None).await?;
                 let Difference { own, changes, .. } = difference;
                 let base = own.timestamp();
                 drop(own);
@@ -238,7 +239,7 @@ impl Store {
 
     /// Passes the snapshot to Raft, unless the rows have changed since they were compared with it. Waits
     /// until it is durable or refused.
-    async fn offer(&self, replica: &Replica, staged: (Commit, Applied), base: Timestamp) -> Result<()> {
+    async fn offer(self, replica: &Replica, staged: (Commit, Applied), base: Timestamp) -> Result<()> {
         let mut has_diverged = false;
         let offer = |state: &mut State| {
             let Some(Incoming { sender: Sender { id, term, .. }, .. }) = state.receiving.current else {
@@ -250,10 +251,10 @@ impl Store {
                 // Rows cannot go back in time. A leader that has applied an entry of its own term has every commit
                 // that this node could have, and any other sends a newer snapshot next time.
                 // It may not have passed the closed times yet (TIME2).
-                let is_before_fence = self.is_sharded()
+                let is_before_fence = self.store.is_sharded()
                     && base.micros() <= staged.0.timestamp.micros() + super::oracle::RESERVE_MICROS;
                 has_diverged = snapshot.last.term == term && term == state.term() && !is_before_fence;
-            } else if self.views.published() == base {
+            } else if self.store.views.published() == base {
                 let (last, before) = (snapshot.last, state.node.applied().last);
                 // What the node has applied afterwards tells whether it took the snapshot.
                 let _ = state.node.step(Message {
@@ -278,7 +279,7 @@ impl Store {
             .await
     }
 
-    async fn until_fully_applied(&self, replica: &Replica, then: impl FnOnce(&mut State)) -> Result<()> {
+    async fn until_fully_applied(self, replica: &Replica, then: impl FnOnce(&mut State)) -> Result<()> {
         let mut then = Some(then);
         let look = |state: &mut State| {
             state.receiving.waits_for_applying = !state.is_fully_applied();
@@ -289,11 +290,11 @@ impl Store {
 
     /// Installs the snapshot that Raft has accepted, and checkpoints it into both superblocks, because the
     /// log does not connect to the older one any more.
-    pub(super) async fn install_snapshot(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+    pub(super) async fn install_snapshot(self, cx: &Cx, replica: &Replica) -> Result<()> {
         {
             // Wait for a running checkpoint, which belongs to the state before the snapshot.
-            let _guard = self.checkpointing.enter().await;
-            let _installing = lock(&self.install);
+            let _guard = self.store.checkpointing.enter().await;
+            let _installing = lock(&self.store.install);
             let (commit, applied) = replica.with(|state| {
                 assert!(
                     state.committed.is_empty() && !state.machine.is_busy,
@@ -303,8 +304,8 @@ impl Store {
                 state.receiving.staged.take().expect("Raft accepts only what was staged")
             });
             // This node may already have the snapshot's rows (REPL3).
-            if commit.timestamp > self.views.published() {
-                self.history_from.store(commit.timestamp.0, Ordering::SeqCst);
+            if commit.timestamp > self.store.views.published() {
+                self.store.history_from.store(commit.timestamp.0, Ordering::SeqCst);
                 self.install_foreign(replica, &commit);
             }
             replica.with(|state| {
@@ -312,10 +313,10 @@ impl Store {
                 state.log.places.clear();
             });
         }
-        while let Err(error) = self.checkpoint_both(cx, CheckpointReason::Layer).await {
+        while let Err(error) = self.store.checkpoint_both(cx, CheckpointReason::Layer).await {
             self.wait_to_retry(replica, Topic::Write, error).await?;
         }
-        probe!(self.hooks, "replica: a snapshot was installed");
+        probe!(self.store.hooks, "replica: a snapshot was installed");
         replica.with(|state| {
             state.receiving.is_unlogged = false;
             state.record_event(format!("installed a snapshot of entry {}", state.machine.applied.index()));

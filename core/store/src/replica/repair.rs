@@ -9,16 +9,15 @@
 //! - REPAIR2: a node that cannot be repaired halts with XX001 if two other nodes vote, because it can then be
 //!   replaced. A node whose peers are unreachable waits for them.
 
+use super::Replicator;
 use super::fetch::{FetchedRows, RANGE_COUNT_MAX, Range};
 use super::group::group_state_for_part;
 use super::{Replica, State, Topic};
 use crate::log::format::{Operation, first_operation};
 use crate::observe::CheckpointReason;
 use crate::pages::{CheckpointExtras, Damage, HistoryPlan, RunCursor, RunEntry, StoreState};
-use crate::store::Store;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Duty, Error, Result, SqlState, Timestamp, injected_bug, probe};
-use std::sync::Arc;
 
 /// Damage that remains or returns after this many attempts counts as permanent.
 const ATTEMPT_COUNT_MAX: usize = 3;
@@ -50,23 +49,23 @@ impl State {
     }
 }
 
-impl Store {
+impl Replicator<'_> {
     /// Whether it is pointless to retry work that failed with this error.
-    pub(super) fn is_fatal(&self, replica: &Replica, error: &Error) -> bool {
-        self.is_poisoned() || error.duty() == Duty::Corrupt && !self.is_repairing(&lock(&replica.state))
+    pub(super) fn is_fatal(self, replica: &Replica, error: &Error) -> bool {
+        self.store.is_poisoned() || error.duty() == Duty::Corrupt && !self.is_repairing(&lock(&replica.state))
     }
 
     /// Whether a repair is in progress or about to start.
-    pub(super) fn is_repairing(&self, state: &State) -> bool {
+    pub(super) fn is_repairing(self, state: &State) -> bool {
         match state.repairing.phase {
-            RepairPhase::Idle => self.pages.is_suspect(),
+            RepairPhase::Idle => self.store.pages.is_suspect(),
             RepairPhase::InProgress => true,
-            RepairPhase::Failed => self.pages.is_suspect() && state.can_be_replaced(),
+            RepairPhase::Failed => self.store.pages.is_suspect() && state.can_be_replaced(),
         }
     }
 
     /// The background task that repairs pages. Runs until the node halts.
-    pub(super) async fn repair_pages(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+    pub(super) async fn repair_pages(self, cx: &Cx, replica: &Replica) -> Result<()> {
         loop {
             let begin = |state: &mut State| {
                 self.is_repairing(state).then(|| {
@@ -96,44 +95,45 @@ impl Store {
     }
 
     /// Errors: XX001 if the damage is permanent; disk errors and 57P03 if a retry may succeed.
-    async fn repair(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+    async fn repair(self, cx: &Cx, replica: &Replica) -> Result<()> {
         let mut attempt_count = 0;
         while let Some(damage) = self.find_damage(cx).await? {
             if attempt_count == ATTEMPT_COUNT_MAX {
                 return Err(damage);
             }
             attempt_count += 1;
-            let _guard = self.checkpointing.enter().await;
-            self.refuse_if_closed()?;
+            let _guard = self.store.checkpointing.enter().await;
+            self.store.refuse_if_closed()?;
             self.replace_lost_pages(cx, replica).await.map_err(|error| match error.duty() {
                 Duty::Corrupt => Error::corrupt(format!("{}, and {}", damage.message(), error.message())),
                 _ => error,
             })?;
             // The older superblock still points to the damaged pages.
-            self.write_both_generations(cx, false).await?;
+            self.store.write_both_generations(cx, false).await?;
         }
         Ok(())
     }
 
     /// Checks only checksums and structure, because an error in the rows themselves is the same on every
     /// node.
-    async fn find_damage(self: &Arc<Self>, cx: &Cx) -> Result<Option<Error>> {
-        self.pages.set_suspect(false);
+    async fn find_damage(self, cx: &Cx) -> Result<Option<Error>> {
+        self.store.pages.set_suspect(false);
         // A checkpoint reads the pages that large commits have spilled, and rewrites the superblocks and the
         // free-space map.
-        match self.checkpoint_for(cx, CheckpointReason::Requested).await {
+        match self.store.checkpoint_for(cx, CheckpointReason::Requested).await {
             Err(error) if error.duty() == Duty::Corrupt => return Ok(Some(error)),
             Err(error) if error.code() != SqlState::DISK_FULL => return Err(error),
             _ => {}
         }
         let mut first = None;
-        self.check(cx, &mut |finding| _ = first.get_or_insert(finding)).await?;
+        self.store.check(cx, &mut |finding| _ = first.get_or_insert(finding)).await?;
         Ok(first.map(|it| Error::corrupt(it.to_string())))
     }
 
-    async fn replace_lost_pages(&self, cx: &Cx, replica: &Replica) -> Result<()> {
-        assert!(self.checkpointing.is_taken(), "no checkpoint runs between the survey and the repair");
-        let damage = self.pages.survey(cx, self.checkpoint_metadata.get().map(|it| it.tree())).await?;
+    async fn replace_lost_pages(self, cx: &Cx, replica: &Replica) -> Result<()> {
+        assert!(self.store.checkpointing.is_taken(), "no checkpoint runs between the survey and the repair");
+        let damage =
+            self.store.pages.survey(cx, self.store.checkpoint_metadata.get().map(|it| it.tree())).await?;
         if damage.page_count == 0 {
             return Ok(());
         }
@@ -143,25 +143,27 @@ impl Store {
         if replica.has_unlogged_layers() {
             return Err(Error::corrupt("a snapshot waits to be written"));
         }
-        let since = match injected_bug!(self.hooks, ReplicaRepairsWithOldRows) {
-            true => self.history_since(),
-            false => self.views.published(),
+        let since = match injected_bug!(self.store.hooks, ReplicaRepairsWithOldRows) {
+            true => self.store.history_since(),
+            false => self.store.views.published(),
         };
         let fetched = replica.fetch_rows(damage.lost.iter().map(Range::of).collect(), since).await?;
         let end = lock(&replica.state).ticks + TIMEOUT_TICKS;
-        let has_reached = || self.views.published() >= fetched.timestamp;
+        let has_reached = || self.store.views.published() >= fetched.timestamp;
         replica.until(Topic::Repair, |state| (has_reached() || state.ticks >= end).then_some(())).await?;
         if has_reached() {
-            self.merge_fetched(cx, &damage, &fetched).await.inspect_err(|it| self.poison_if_pages_are(it))?;
-            probe!(self.hooks, "replica: damaged pages are replaced");
+            self.merge_fetched(cx, &damage, &fetched)
+                .await
+                .inspect_err(|it| self.store.poison_if_pages_are(it))?;
+            probe!(self.store.hooks, "replica: damaged pages are replaced");
             lock(&replica.state).repairing.page_count += damage.page_count;
         }
         Ok(())
     }
 
     /// Writes the fetched rows into the trees.
-    async fn merge_fetched(&self, cx: &Cx, damage: &Damage, fetched: &FetchedRows) -> Result<()> {
-        let (old, (_, new)) = (self.pages.newest_state(), self.freeze_for_checkpoint());
+    async fn merge_fetched(self, cx: &Cx, damage: &Damage, fetched: &FetchedRows) -> Result<()> {
+        let (old, (_, new)) = (self.store.pages.newest_state(), self.store.freeze_for_checkpoint());
         assert!(
             fetched.timestamp <= new.commit_timestamp,
             "the node has applied the fetched rows' timestamp (REPAIR1)"
@@ -178,8 +180,8 @@ impl Store {
         };
         let mut run = FetchedRun { rest: &fetched.operations, timestamp: fetched.timestamp };
         // The log needs no fsync first, because everything that is applied is already durable (REPL1).
-        self.pages.checkpoint(cx, &mut run, extras, state, Box::pin(async { Ok(()) })).await?;
-        self.show_merged(&[]);
+        self.store.pages.checkpoint(cx, &mut run, extras, state, Box::pin(async { Ok(()) })).await?;
+        self.store.show_merged(&[]);
         Ok(())
     }
 }

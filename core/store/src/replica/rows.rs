@@ -56,8 +56,8 @@ impl RowSink for Ahead {
 
 impl Store {
     /// Errors: 57P03 when the store is closed.
-    pub(crate) fn begin_reading(self: &Arc<Self>) -> Result<Arc<Txn>> {
-        self.begin(TxnOptions { isolation: Isolation::RepeatableRead, read_only: true })
+    pub(crate) fn begin_reading(&self) -> Result<Arc<Txn>> {
+        self.shared().begin(TxnOptions { isolation: Isolation::RepeatableRead, read_only: true })
     }
 }
 

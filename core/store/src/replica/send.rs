@@ -5,19 +5,18 @@
 //! same pages. The rows come from an MVCC snapshot, so the transfer blocks nothing. One follower is served at
 //! a time.
 
+use super::Replicator;
 use super::group::number_of;
 use super::message::{PeerMessage, SnapshotChunk};
 use super::record::{Record, load};
 use super::rows::AllRows;
 use super::{Replica, State, Topic};
-use crate::store::Store;
 use orrery_base::limits::CHUNK_BYTES_MAX;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Result, SqlState, buggify, probe};
 use orrery_raft::Payload;
 use orrery_raft::{Body, Entry, Flow, Index, Message, NodeId, Role, Term};
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 /// Ticks without an acknowledgement after which a chunk is sent again.
 const RESEND_TICKS: u64 = 10;
@@ -150,16 +149,16 @@ impl SnapshotTransfer<'_> {
     }
 }
 
-impl Store {
+impl Replicator<'_> {
     /// The background task that reads entries from disk for lagging followers. Runs until the node halts.
-    pub(super) async fn send_from_log(&self, cx: &Cx, replica: &Replica) -> Result<()> {
+    pub(super) async fn send_from_log(self, cx: &Cx, replica: &Replica) -> Result<()> {
         loop {
             let message = replica.until(Topic::Load, |state| state.sending.loads.front().cloned()).await?;
             let Body::Append { entries, .. } = &message.body else {
                 unreachable!("only appends have entries")
             };
             let last = entries.last().map_or(0, |it| it.id.index);
-            let loaded = load(cx, self.cipher(), entries.iter().map(|it| &it.payload)).await;
+            let loaded = load(cx, self.store.cipher(), entries.iter().map(|it| &it.payload)).await;
             replica.with(|state| {
                 state.sending.loads.pop_front();
                 match loaded.map(Vec::into_iter) {
@@ -173,7 +172,7 @@ impl Store {
                     Err(error)
                         if matches!(error.code(), SqlState::DATA_CORRUPTED | SqlState::UNDEFINED_FILE) =>
                     {
-                        probe!(self.hooks, "replica: entries for a follower are gone");
+                        probe!(self.store.hooks, "replica: entries for a follower are gone");
                         state.node.compact(last.min(state.machine.resumable().index()));
                     }
                     // Raft treats the append as lost and sends it again.
@@ -184,7 +183,7 @@ impl Store {
     }
 
     /// The background task that sends snapshots. Runs until the node halts.
-    pub(super) async fn send_snapshots(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+    pub(super) async fn send_snapshots(self, cx: &Cx, replica: &Replica) -> Result<()> {
         loop {
             let (to, term) = replica
                 .until(Topic::SendSnapshot, |state| Some((state.sending.wanted.pop_front()?, state.term())))
@@ -206,10 +205,10 @@ impl Store {
     }
 
     /// Errors: XX001, disk errors, and the reason why the node has halted.
-    async fn send_snapshot(self: &Arc<Self>, cx: &Cx, mut transfer: SnapshotTransfer<'_>) -> Result<()> {
+    async fn send_snapshot(self, cx: &Cx, mut transfer: SnapshotTransfer<'_>) -> Result<()> {
         let (mut rows, applied) = {
-            let _installing = lock(&self.install);
-            let rows = AllRows::of(self)?;
+            let _installing = lock(&self.store.install);
+            let rows = AllRows::of(&self.store.shared())?;
             let mut state = lock(&transfer.replica.state);
             let applied = state.machine.resumable().clone();
             let sending = &mut state.sending;
@@ -230,7 +229,8 @@ impl Store {
             number_of(transfer.to)
         );
         lock(&transfer.replica.state).record_event(event);
-        let bytes_max = if buggify!(self.hooks, "replica: small pieces") { 700 } else { CHUNK_BYTES_MAX };
+        let bytes_max =
+            if buggify!(self.store.hooks, "replica: small pieces") { 700 } else { CHUNK_BYTES_MAX };
         let mut chunk_bytes = CHUNK_BYTES_MIN;
         while let Some(bytes) = rows.next_bytes(cx, chunk_bytes.min(bytes_max)).await? {
             if !transfer.send(SnapshotChunk::Rows { bytes }).await? {
@@ -245,7 +245,7 @@ impl Store {
         let timestamp = rows.timestamp().0;
         drop(rows);
         if transfer.send(SnapshotChunk::EndWithHash { timestamp, hash: applied.hash, applied }).await? {
-            probe!(self.hooks, "replica: a snapshot was sent");
+            probe!(self.store.hooks, "replica: a snapshot was sent");
         }
         Ok(())
     }

@@ -101,7 +101,7 @@ impl Member {
             is_stuck: state.log.is_stuck || state.is_stalled(),
             is_stalled: state.is_stalled(),
             has_diverged: state.health.has_diverged,
-            is_repairing: self.0.is_repairing(&state),
+            is_repairing: self.0.replicator().is_repairing(&state),
             repaired_page_count: state.repairing.page_count,
             is_changing: node.is_changing() || state.log.unwritten_change.is_some(),
             members: listed,

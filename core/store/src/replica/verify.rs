@@ -97,7 +97,8 @@ mod tests {
             ..GroupState::default()
         };
         let found = RecoveredLog::new(kept, &store.options);
-        let replica = store.replica.get_or_init(|| store.new_replica(NodeOptions::default(), found));
+        let replica =
+            store.replica.get_or_init(|| store.replicator().new_replica(NodeOptions::default(), found));
         let member = store.member().unwrap();
         member.verify();
         corrupt(&mut lock(&replica.state));

@@ -4,6 +4,7 @@
 //! are sent afterwards. This file also tracks where each entry is stored and how much of the log must be
 //! retained.
 
+use super::Replicator;
 use super::group::GroupState;
 use super::record::{Cache, LogOffset, Record, payload_of};
 use super::{Replica, State, Topic};
@@ -16,7 +17,6 @@ use orrery_base::task::lock;
 use orrery_base::{Cx, Result, SqlState, injected_bug, probe};
 use orrery_raft::{Entry, Flow, HardState, Index, Payload, Role, Write};
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// A batch takes no more entries once it has this size.
@@ -305,9 +305,9 @@ impl Replica {
     }
 }
 
-impl Store {
+impl Replicator<'_> {
     /// The background task that writes the log. Runs until the node halts.
-    pub(super) async fn write_entries(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+    pub(super) async fn write_entries(self, cx: &Cx, replica: &Replica) -> Result<()> {
         loop {
             let (batch, hard_state) = replica.until(Topic::Write, State::take_batch).await?;
             if batch.done.iter().any(|it| it.snapshot.is_some()) {
@@ -315,9 +315,11 @@ impl Store {
             }
             if batch.is_forced || !batch.entries.is_empty() || batch.done.iter().any(|it| it.must_sync) {
                 while let Err(error) = self.write_batch(cx, replica, &batch.entries, hard_state).await {
-                    probe!(self.hooks, "replica: the log cannot be written for now");
+                    probe!(self.store.hooks, "replica: the log cannot be written for now");
                     self.wait_to_retry(replica, Topic::Write, error.clone()).await?;
-                    if error.code() == SqlState::DISK_FULL && injected_bug!(self.hooks, ReplicaStaysFull) {
+                    if error.code() == SqlState::DISK_FULL
+                        && injected_bug!(self.store.hooks, ReplicaStaysFull)
+                    {
                         replica.until(Topic::Write, |_| None::<()>).await?;
                     }
                 }
@@ -332,7 +334,7 @@ impl Store {
     }
 
     async fn write_batch(
-        self: &Arc<Self>,
+        self,
         cx: &Cx,
         replica: &Replica,
         entries: &[Entry<Record>],
@@ -348,19 +350,19 @@ impl Store {
             offsets.push(frame.push(kind, (id.index, id.term), &[&head, payload_of(&bytes)]));
         }
         frame.push(FrameKind::HardState, (0, 0), &[&hard_state.to_bytes()]);
-        let (log_bytes, entry_bytes) = (frame.log_bytes(self.cipher()), bytes_of(entries));
+        let (log_bytes, entry_bytes) = (frame.log_bytes(self.store.cipher()), bytes_of(entries));
         let frees_space =
             log_bytes <= 2 * EMERGENCY_BYTES_MAX && entries.iter().all(|it| adds_nothing(&it.payload));
-        let needs_sync = !injected_bug!(self.hooks, ReplicaAnswersUnsynced);
-        let slot = self.queue_frames(cx, frame, needs_sync, frees_space).await?;
+        let needs_sync = !injected_bug!(self.store.hooks, ReplicaAnswersUnsynced);
+        let slot = self.store.shared().queue_frames(cx, frame, needs_sync, frees_space).await?;
         replica.with(|state| state.log.unplanned_bytes -= entry_bytes);
-        if let Err(error) = self.wait_for(cx, slot).await {
+        if let Err(error) = self.store.wait_for(cx, slot).await {
             replica.with(|state| state.log.unplanned_bytes += entry_bytes);
             return Err(error);
         }
         // This task is the log's only writer, so the log ends with this batch.
-        let end = lock(&self.sequencer).installed;
-        let cache_bytes_max = self.options.entry_cache_bytes();
+        let end = lock(&self.store.sequencer).installed;
+        let cache_bytes_max = self.store.options.entry_cache_bytes();
         replica.with(|state| {
             let Log { places, cache, .. } = &mut state.log;
             assert_eq!(end.batch_no, places.end.batch_no + 1, "no other task writes to a node's log");

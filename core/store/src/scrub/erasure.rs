@@ -13,10 +13,11 @@
 //!   node drops what the leader did not have of the searched trees. In a table that a cascade reaches, the search also
 //!   leaves out the time in which its rows referred to rows that have left the history.
 
+use super::Scrubber;
+use crate::Txn;
 use crate::commit::queue::Commit;
 use crate::mem::view::{Layer, View};
 use crate::pages::{HistoryRun, PurgeRules, TreeGet, TreeRule};
-use crate::{Store, Txn};
 use orrery_base::codec::Stored;
 use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::system_trees::SystemTree;
@@ -161,7 +162,7 @@ impl Txn {
         Ok(number)
     }
 
-    /// Whether its commit may leave something to [`Store::scrub`].
+    /// Whether its commit may leave something to [`crate::Scrubber::scrub`].
     pub fn has_erased(&self) -> bool {
         self.has_erased.load(Ordering::Relaxed)
     }
@@ -244,16 +245,16 @@ pub(super) struct PendingErasures {
     through: Timestamp,
 }
 
-impl Store {
+impl Scrubber<'_> {
     /// The number of the last erasure that is complete here, and of the last that is complete on all members.
-    pub fn erased_through(&self) -> (u64, u64) {
-        let here = self.pages.erased_through();
-        (here, self.replica.get().map_or(here, |it| it.erased_everywhere().min(here)))
+    pub fn erased_through(self) -> (u64, u64) {
+        let here = self.store.pages.erased_through();
+        (here, self.store.replica.get().map_or(here, |it| it.erased_everywhere().min(here)))
     }
 
     /// The committed erasures after number `after`, with their rows. Errors: XX001, disk errors.
-    pub async fn erasures_after(self: &Arc<Self>, cx: &Cx, after: u64) -> Result<Vec<ErasedRows>> {
-        let (txn, mut all) = (self.begin_reading()?, Vec::new());
+    pub async fn erasures_after(self, cx: &Cx, after: u64) -> Result<Vec<ErasedRows>> {
+        let (txn, mut all) = (self.store.begin_reading()?, Vec::new());
         for erasure in txn.erasures(cx, after).await? {
             all.push(txn.erased_rows(cx, erasure).await?);
         }
@@ -261,7 +262,7 @@ impl Store {
     }
 
     /// Called for each commit before it is published.
-    pub(crate) fn notice_erasure(&self, commit: &Commit) {
+    pub(crate) fn notice_erasure(self, commit: &Commit) {
         let writes = &commit.writes;
         if !writes.trees().contains_key(&ERASURES_TREE)
             && !writes.pieces().0.iter().any(|it| it.version().has_rows(ERASURES_TREE))
@@ -270,42 +271,42 @@ impl Store {
         }
         let layers = Layer::of_commit(writes, commit.timestamp);
         let trees = layers.iter().flat_map(|it| it.trees()).filter(|it| *it >= TreeId::FIRST_USER);
-        lock(&self.scrub.erased.state).written.extend(trees.map(|tree| (tree, commit.timestamp)));
-        self.scrub.erased.newest.store(commit.timestamp.0, Ordering::Release);
+        lock(&self.store.scrub.erased.state).written.extend(trees.map(|tree| (tree, commit.timestamp)));
+        self.store.scrub.erased.newest.store(commit.timestamp.0, Ordering::Release);
         self.request_scrub();
     }
 
     /// Helps with the scrub until time travel is possible again. Errors: as [`Store::checkpoint`].
-    pub async fn purge_erased_history(self: &Arc<Self>, cx: &Cx) -> Result<()> {
-        while !self.scrub.erased.is_purged() && !self.options.read_only {
+    pub async fn purge_erased_history(self, cx: &Cx) -> Result<()> {
+        while !self.store.scrub.erased.is_purged() && !self.store.options.read_only {
             self.scrub_step(cx).await?;
         }
         Ok(())
     }
 
-    pub(super) async fn find_unfinished_erasures(self: &Arc<Self>, cx: &Cx) {
-        let version = self.pages.current();
+    pub(super) async fn find_unfinished_erasures(self, cx: &Cx) {
+        let version = self.store.pages.current();
         let unfinished = async {
-            let txn = self.begin_reading()?;
-            txn.erasures(cx, txn.erased_in_shards(cx).await?.min(self.pages.erased_through())).await
+            let txn = self.store.begin_reading()?;
+            txn.erasures(cx, txn.erased_in_shards(cx).await?.min(self.store.pages.erased_through())).await
         };
         if version.has_rows(ERASURES_TREE) && !unfinished.await.is_ok_and(|it| it.is_empty()) {
-            self.scrub.erased.newest.fetch_max(version.state().commit_timestamp.0, Ordering::AcqRel);
+            self.store.scrub.erased.newest.fetch_max(version.state().commit_timestamp.0, Ordering::AcqRel);
             self.request_scrub();
         }
     }
 
     /// The erasures that the last checkpoint has, and that are not complete.
-    pub(super) async fn pending_erasures(self: &Arc<Self>, cx: &Cx) -> Result<PendingErasures> {
-        let (version, reader) = (self.pages.current(), self.pages.reader());
+    pub(super) async fn pending_erasures(self, cx: &Cx) -> Result<PendingErasures> {
+        let (version, reader) = (self.store.pages.current(), self.store.pages.reader());
         let mut pending = PendingErasures {
             all: Vec::new(),
             searched_since: BTreeMap::new(),
             through: version.state().commit_timestamp,
         };
-        for rows in self.erasures_after(cx, self.pages.erased_through()).await? {
+        for rows in self.erasures_after(cx, self.store.pages.erased_through()).await? {
             let committed = loop {
-                let missing = match self.pages.get(
+                let missing = match self.store.pages.get(
                     &version,
                     &reader.pin(),
                     ERASURES_TREE,
@@ -315,7 +316,7 @@ impl Store {
                     TreeGet::Absent => return Ok(pending),
                     TreeGet::Missing(ptr) => ptr,
                 };
-                self.pages.load(cx, missing).await?;
+                self.store.pages.load(cx, missing).await?;
             };
             let history = version.history();
             for tree in rows.erasure.tables.iter().copied().map(TreeId) {
@@ -333,9 +334,9 @@ impl Store {
         Ok(pending)
     }
 
-    pub(super) fn history_is_purged(&self, erasures: &PendingErasures) {
-        let sequence = self.pages.current().sequence();
-        let mut state = lock(&self.scrub.erased.state);
+    pub(super) fn history_is_purged(self, erasures: &PendingErasures) {
+        let sequence = self.store.pages.current().sequence();
+        let mut state = lock(&self.store.scrub.erased.state);
         if erasures.horizon() > state.purged_through {
             state.purged_sequence = sequence;
         }

@@ -2,10 +2,9 @@
 //! live on as a plain database. The search runs beside the store's housekeeping, so a slow bucket holds up no checkpoint.
 
 use super::ScrubState;
-use crate::Store;
+use super::Scrubber;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Result};
-use std::sync::Arc;
 use std::task::Poll;
 
 #[derive(Default)]
@@ -15,24 +14,24 @@ pub(super) struct Search {
     answer: Option<ScrubState>,
 }
 
-impl Store {
+impl Scrubber<'_> {
     /// What the scrub waits for, if anything. While it waits, each call starts another search.
-    pub(super) fn wait_for_former_members(&self) -> Option<ScrubState> {
+    pub(super) fn wait_for_former_members(self) -> Option<ScrubState> {
         let answer = {
-            let mut search = lock(&self.scrub.former_members);
+            let mut search = lock(&self.store.scrub.former_members);
             if search.answer.take_if(|answer| *answer == ScrubState::Done).is_some() {
                 return None;
             }
             search.is_wanted = true;
             search.answer.clone()
         };
-        self.wake_housekeeping();
+        self.store.wake_housekeeping();
         answer.or(Some(ScrubState::Waiting("a listing of object storage".to_owned())))
     }
 
     /// It is polled with the housekeeping, and never returns.
-    pub(crate) async fn search_for_former_members(self: &Arc<Self>, cx: &Cx) {
-        let search = &self.scrub.former_members;
+    pub(crate) async fn search_for_former_members(self, cx: &Cx) {
+        let search = &self.store.scrub.former_members;
         loop {
             std::future::poll_fn(|_| if lock(search).is_wanted { Poll::Ready(()) } else { Poll::Pending })
                 .await;
@@ -44,9 +43,9 @@ impl Store {
         }
     }
 
-    async fn find_former_member(self: &Arc<Self>, cx: &Cx) -> Result<ScrubState> {
-        let folders = self.pages.objects().folders_of_cluster(cx, self.log_id()).await?;
-        let status = self.member().expect("only a node searches").status();
+    async fn find_former_member(self, cx: &Cx) -> Result<ScrubState> {
+        let folders = self.store.pages.objects().folders_of_cluster(cx, self.store.log_id()).await?;
+        let status = self.store.shared().member().expect("only a node searches").status();
         let is_former =
             |node| node == status.number || status.members.iter().all(|member| member.number != node);
         Ok(folders.into_iter().find(|(_, node)| is_former(*node)).map_or(

@@ -1,5 +1,6 @@
 //! Changes the keys of an open store.
 
+use super::Scrubber;
 use crate::Store;
 use crate::pages::Amendment;
 use orrery_base::task::lock;
@@ -17,25 +18,27 @@ impl Store {
     pub fn temp_sealer(&self) -> Option<Sealer> {
         self.options.encryption.as_ref().map(|it| Sealer::ephemeral(it.credentials.entropy.clone()))
     }
+}
 
-    /// Makes a change durable. After a rotation, [`Store::scrub`] encrypts the old pages again. Errors: 55000, and those of
+impl Scrubber<'_> {
+    /// Makes a change durable. After a rotation, [`crate::Scrubber::scrub`] encrypts the old pages again. Errors: 55000, and those of
     /// [`Keyring::changed`] and of the disk, after which the change may have happened.
-    pub async fn change_keys(&self, cx: &Cx, change: &KeyChange) -> Result<()> {
-        self.refuse_if_read_only()?;
-        let _guard = self.checkpointing.enter().await;
-        self.refuse_if_closed()?;
-        lock(&self.sequencer).check_poison()?;
-        let Some(keyring) = self.keyring() else {
+    pub async fn change_keys(self, cx: &Cx, change: &KeyChange) -> Result<()> {
+        self.store.refuse_if_read_only()?;
+        let _guard = self.store.checkpointing.enter().await;
+        self.store.refuse_if_closed()?;
+        lock(&self.store.sequencer).check_poison()?;
+        let Some(keyring) = self.store.keyring() else {
             return Err(Error::new(
                 SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 "the database is not encrypted",
             ));
         };
         let keyring = Some(Arc::new(keyring.changed(change)?));
-        self.pages.write_superblocks_again(cx).await?;
+        self.store.pages.write_superblocks_again(cx).await?;
         if matches!(change, KeyChange::Rotate) {
             self.request_scrub();
         }
-        self.amend(cx, Amendment { keyring, ..Amendment::default() }).await
+        self.store.amend(cx, Amendment { keyring, ..Amendment::default() }).await
     }
 }

@@ -1,7 +1,7 @@
 //! History retention by tree. Runs expire whole after the longest retention. Before that, they lose the trees that have a
 //! shorter one.
 
-use crate::Store;
+use super::Scrubber;
 use crate::pages::{CursorStep, HistoryRun, PurgeCursor, PurgeRules, TreeRule};
 use orrery_base::kv::KeyRange;
 use orrery_base::task::lock;
@@ -20,49 +20,52 @@ struct Expiry {
     now: Micros,
 }
 
-impl Store {
+impl Scrubber<'_> {
     /// Sets the retention of some trees, for as long as the store is open. All others get the store's own.
-    pub fn set_tree_retention(&self, by_tree: BTreeMap<TreeId, Micros>) {
-        *lock(&self.scrub.retention.0) = Arc::new(by_tree);
+    pub fn set_tree_retention(self, by_tree: BTreeMap<TreeId, Micros>) {
+        *lock(&self.store.scrub.retention.0) = Arc::new(by_tree);
     }
 
-    pub(crate) fn longest_retention(&self) -> Micros {
-        lock(&self.scrub.retention.0).values().copied().fold(self.options.history_micros, Micros::max)
+    pub(crate) fn longest_retention(self) -> Micros {
+        lock(&self.store.scrub.retention.0)
+            .values()
+            .copied()
+            .fold(self.store.options.history_micros, Micros::max)
     }
 
     /// Whether a checkpoint may drop a tree's rows without a trace: they would expire at once, and no run has an older version, which
     /// would look current without a tombstone after it. Errors: XX001, disk errors.
-    pub(crate) async fn needs_no_history(&self, cx: &Cx, tree: TreeId) -> Result<bool> {
-        if lock(&self.scrub.retention.0).get(&tree) != Some(&0) {
+    pub(crate) async fn needs_no_history(self, cx: &Cx, tree: TreeId) -> Result<bool> {
+        if lock(&self.store.scrub.retention.0).get(&tree) != Some(&0) {
             return Ok(false);
         }
-        let (version, reader) = (self.pages.current(), self.pages.reader());
+        let (version, reader) = (self.store.pages.current(), self.store.pages.reader());
         for run in &version.history().runs {
             let keys = KeyRange::prefix(&tree.0.to_be_bytes());
-            let mut cursor = self.pages.cursor(version.clone(), run.tree, keys, false);
+            let mut cursor = self.store.pages.cursor(version.clone(), run.tree, keys, false);
             loop {
-                let missing = match cursor.next(&self.pages, &reader.pin())? {
+                let missing = match cursor.next(&self.store.pages, &reader.pin())? {
                     CursorStep::Leaf(_) => return Ok(false),
                     CursorStep::End => break,
                     CursorStep::Missing(page) => page,
                 };
-                self.pages.load(cx, missing).await?;
+                self.store.pages.load(cx, missing).await?;
             }
         }
         Ok(true)
     }
 
     /// Removes the checkpointed versions that have outlived their tree's retention. Errors: as [`Store::checkpoint`].
-    pub async fn expire_history(&self, cx: &Cx) -> Result<()> {
-        let by_tree = lock(&self.scrub.retention.0).clone();
-        let mut next = (!by_tree.is_empty() && !self.options.read_only).then(PurgeCursor::default);
-        let expiry = Expiry { by_tree, default: self.options.history_micros, now: cx.now() };
+    pub async fn expire_history(self, cx: &Cx) -> Result<()> {
+        let by_tree = lock(&self.store.scrub.retention.0).clone();
+        let mut next = (!by_tree.is_empty() && !self.store.options.read_only).then(PurgeCursor::default);
+        let expiry = Expiry { by_tree, default: self.store.options.history_micros, now: cx.now() };
         while let Some(cursor) = next {
-            let _guard = self.checkpointing.enter().await;
-            self.refuse_if_closed()?;
-            lock(&self.sequencer).check_poison()?;
-            let (rewrite, rest) = self.pages.plan_purge(cx, &expiry, &cursor).await?;
-            self.rewrite(cx, rewrite).await?;
+            let _guard = self.store.checkpointing.enter().await;
+            self.store.refuse_if_closed()?;
+            lock(&self.store.sequencer).check_poison()?;
+            let (rewrite, rest) = self.store.pages.plan_purge(cx, &expiry, &cursor).await?;
+            self.store.rewrite(cx, rewrite).await?;
             next = rest;
         }
         Ok(())

@@ -71,7 +71,7 @@ pub trait Shards: Send + Sync {
     /// All rows at a published time, or their changes after an earlier one. The versions of a row come in their order.
     fn export(&self, after: Option<Timestamp>, through: Timestamp) -> Box<dyn ShardExport>;
 
-    /// [`Store::change_keys`] for this node's replicas, and then for the home. Errors: also 55006 while a replica is not open.
+    /// [`crate::Scrubber::change_keys`] for this node's replicas, and then for the home. Errors: also 55006 while a replica is not open.
     fn change_keys<'a>(&'a self, cx: &'a Cx, change: &'a KeyChange) -> BoxFuture<'a, Result<()>>;
 
     /// Whether a replica on this node still has data under an old key.

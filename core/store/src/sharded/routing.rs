@@ -31,7 +31,7 @@ impl HomeCommit {
 
     /// The latest commit time that its table locks protect (TIME3). Errors: 40001.
     pub fn deadline(&self) -> Result<Timestamp> {
-        self.0.store.commit_deadline(self.0.id)
+        self.0.store.replicator().commit_deadline(self.0.id)
     }
 
     /// Commits later than `after`, with a row in [`SHARD_VERDICTS`] that holds the time. Errors: 40001 if the row exists; those of a commit.

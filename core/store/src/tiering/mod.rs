@@ -16,8 +16,8 @@ use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{BoxFuture, Cx, PagePtr, Result, TreeId};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
 pub(crate) struct Tiering {
     round: AsyncMutex,
@@ -42,6 +42,18 @@ struct State {
 /// Why the last round did not bring a tree to its tier; under `None`, why it could not remove unused objects.
 pub type TierProblems = BTreeMap<Option<TreeId>, String>;
 
+/// Moves the trees of a store between their tiers.
+#[derive(Clone, Copy)]
+pub struct TierMover<'a> {
+    store: &'a Store,
+}
+
+impl Store {
+    pub fn tier_mover(&self) -> TierMover<'_> {
+        TierMover { store: self }
+    }
+}
+
 impl Tiering {
     pub fn new(has_objects: bool) -> Tiering {
         let state = State { stored: (!has_objects).then(BTreeSet::new), ..State::default() };
@@ -58,61 +70,63 @@ impl Tiering {
     }
 }
 
-impl Store {
-    /// The pool follows at once; [`Store::apply_tiers`] does the rest.
-    pub fn set_tiers(&self, tiers: TreeTiers) {
-        let mut state = lock(&self.tiering.state);
+impl<'a> TierMover<'a> {
+    /// The pool follows at once; [`crate::TierMover::apply_tiers`] does the rest.
+    pub fn set_tiers(self, tiers: TreeTiers) {
+        let mut state = lock(&self.store.tiering.state);
         let before = state.tiers.replace(tiers.clone()).unwrap_or_default();
         if before != tiers {
             state.change_count += 1;
             state.watched.retain(|tree, _| tiers.get(tree).is_some_and(|it| before.get(tree) == Some(it)));
             state.problems.clear();
-            self.pages.set_tiers(tiers);
+            self.store.pages.set_tiers(tiers);
             drop(state);
-            self.wake_housekeeping();
+            self.store.wake_housekeeping();
         }
     }
 
-    pub fn tier_change_count(&self) -> u64 {
-        lock(&self.tiering.state).change_count
+    pub fn tier_change_count(self) -> u64 {
+        lock(&self.store.tiering.state).change_count
     }
 
     /// Whether a round may have anything to do.
-    pub fn uses_tiers(&self) -> bool {
-        self.pages.has_objects() || lock(&self.tiering.state).tiers.as_ref().is_some_and(|it| !it.is_empty())
+    pub fn uses_tiers(self) -> bool {
+        self.store.pages.has_objects()
+            || lock(&self.store.tiering.state).tiers.as_ref().is_some_and(|it| !it.is_empty())
     }
 
-    pub fn has_object_store(&self) -> bool {
-        self.options.object_store.is_some()
+    pub fn has_object_store(self) -> bool {
+        self.store.options.object_store.is_some()
     }
 
-    pub fn tier_problems(&self) -> TierProblems {
-        lock(&self.tiering.state).problems.clone()
+    pub fn tier_problems(self) -> TierProblems {
+        lock(&self.store.tiering.state).problems.clone()
     }
 
     /// One round. Unless it `is_requested`, it leaves the trees in the file that are being written to. What fails is in
-    /// [`Store::tier_problems`]. Dropping it is like dropping a checkpoint. Errors: 57014, 57P03.
-    pub fn apply_tiers<'a>(self: &'a Arc<Self>, cx: &'a Cx, is_requested: bool) -> BoxFuture<'a, Result<()>> {
+    /// [`crate::TierMover::tier_problems`]. Dropping it is like dropping a checkpoint. Errors: 57014, 57P03.
+    pub fn apply_tiers(self, cx: &'a Cx, is_requested: bool) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let _round = self.tiering.round.enter().await;
-            let (tiers, mut problems) = (lock(&self.tiering.state).tiers.clone(), TierProblems::new());
+            let _round = self.store.tiering.round.enter().await;
+            let (tiers, mut problems) = (lock(&self.store.tiering.state).tiers.clone(), TierProblems::new());
             let Some(tiers) = tiers else { return Ok(()) };
-            if !self.options.read_only {
+            if !self.store.options.read_only {
                 self.move_trees(cx, &tiers, is_requested, &mut problems).await?;
                 if let Err(error) = self.clean_objects(cx).await {
                     problems.insert(None, error.message().to_owned());
                 }
             }
             for (&tree, _) in tiers.iter().filter(|it| *it.1 == Tier::Memory) {
-                let problem = match self.pages.pin_tree(cx, tree, &|| self.refuse_if_closed()).await {
-                    Ok(true) => continue,
-                    Ok(false) => "the pinned tables exceed half of the buffer pool".to_owned(),
-                    Err(error) => error.message().to_owned(),
-                };
+                let problem =
+                    match self.store.pages.pin_tree(cx, tree, &|| self.store.refuse_if_closed()).await {
+                        Ok(true) => continue,
+                        Ok(false) => "the pinned tables exceed half of the buffer pool".to_owned(),
+                        Err(error) => error.message().to_owned(),
+                    };
                 problems.insert(Some(tree), problem);
             }
             cx.check_cancel()?;
-            lock(&self.tiering.state).problems = problems;
+            lock(&self.store.tiering.state).problems = problems;
             Ok(())
         })
     }

@@ -88,7 +88,7 @@ impl Transaction for Txn {
     }
 
     fn load<'a>(&'a self, cx: &'a Cx, missing: PagePtr) -> BoxFuture<'a, Result<()>> {
-        self.store.consider_conversion();
+        self.store.scrubber().consider_conversion();
         Box::pin(async move {
             if missing.is_remote_read() {
                 return self.sharded_part()?.load(cx, missing).await;

@@ -397,7 +397,7 @@ impl Txn {
             Box::pin(self.store.check_quota(cx, &writes, limit_bytes)).await?;
         }
         if self.store.tiering.has_had_objects() {
-            Box::pin(self.store.recall_written(cx, &writes)).await?;
+            Box::pin(self.store.tier_mover().recall_written(cx, &writes)).await?;
         }
         let encoding = self.store.encode(cx, self.id, &writes).await?;
         let is_ordered = self.has_logged_changes() || self.store.sharding.has_map.load(Ordering::Relaxed);

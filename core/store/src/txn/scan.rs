@@ -261,7 +261,7 @@ impl Drop for StoreScan {
             self.store.pages.count_scan(self.patches.tree(), as_rows + as_columns, as_rows);
         } else if missed_unit_count > 0 && as_rows + as_columns < COUNTED_ROW_COUNT_MIN {
             self.store.pages.count_miss(self.patches.tree(), missed_unit_count);
-            self.store.consider_conversion();
+            self.store.scrubber().consider_conversion();
         }
         if self.depth > 1
             && self.store.flusher().is_merge_due(&self.view)

@@ -38,7 +38,7 @@ impl Store {
                 return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "this database keeps no history"));
             }
             self.close_time(cx, at).await?;
-            self.purge_erased_history(cx).await?;
+            self.scrubber().purge_erased_history(cx).await?;
             let txn = Txn::begin_time_travel(self.clone(), at);
             let since = txn.reading().as_ref().map_or(Timestamp::ZERO, |it| self.history_since_in(&it.view));
             match at >= since {

@@ -70,7 +70,7 @@ fn leaves_are_dropped_whole_unless_the_history_needs_their_rows() {
             sim.put(&store, 2000, b"changed").unwrap();
             sim.checkpoint(&store).unwrap();
         }
-        store.set_tree_retention((!is_kept).then_some((TREE, 0)).into_iter().collect());
+        store.scrubber().set_tree_retention((!is_kept).then_some((TREE, 0)).into_iter().collect());
         let before = store.published();
         let after = commit(&mut sim, delete_most(&store));
         let same = store.clone();

@@ -305,7 +305,7 @@ async fn find_versions(
     if !db.store.keeps_history() {
         return Ok(());
     }
-    db.store.purge_erased_history(cx).await?;
+    db.store.scrubber().purge_erased_history(cx).await?;
     let deletion = running.scope.calls.bound.clone();
     let ready = bind::prepare_to_run(db, cx, running.scope, query, &Params::Cast(params.to_vec())).await?;
     let statement = ready.statement().ok_or_else(|| Error::internal("a SELECT is a query"))?;

@@ -8,10 +8,10 @@ use orrery_types::datum::Datum;
 
 pub(super) async fn erasures(environment: &StatementEnvironment, cx: &Cx) -> Result<ViewRows> {
     let (store, catalog) = (&environment.db.store, &environment.catalog);
-    let (here, everywhere) = store.erased_through();
+    let (here, everywhere) = store.scrubber().erased_through();
     let complete = everywhere.min(environment.txn.erased_in_shards(cx).await?);
     let row = |it: Erasure| {
-        let waiting_for = match store.scrub_state() {
+        let waiting_for = match store.scrubber().scrub_state() {
             _ if it.number <= complete => None,
             _ if it.number <= everywhere => Some("the shards".to_owned()),
             _ if it.number <= here => Some("other members of the cluster".to_owned()),

@@ -8,7 +8,7 @@ use orrery_types::datum::Datum;
 pub(super) fn rows(environment: &StatementEnvironment) -> ViewRows {
     let (catalog, store) = (&environment.catalog, &environment.db.store);
     let (version, residency, problems) =
-        (store.pages().current(), store.pages().residency(), store.tier_problems());
+        (store.pages().current(), store.pages().residency(), store.tier_mover().tier_problems());
     let rows = layouts::visible_tables(catalog).map(|table| {
         let stored_bytes = |is_remote| -> u64 {
             let trees = trees_of(table).filter(|it| version.is_remote(*it) == is_remote);
