@@ -28,6 +28,10 @@ def read_bytes(site):
     return int(re.search(r"rchar: (\d+)", Path(f"/proc/{site.process.pid}/io").read_text())[1])
 
 
+def written_bytes(site):
+    return int(re.search(r"wchar: (\d+)", Path(f"/proc/{site.process.pid}/io").read_text())[1])
+
+
 def column_bytes(connection):
     return value(connection, "SELECT column_bytes FROM orrery.layouts WHERE relation = 't'")
 
@@ -59,3 +63,32 @@ def test_an_index_is_sorted_on_the_disk(site):
         assert value(connection, "SELECT id FROM t WHERE upper(body) = upper(md5('77') || md5('-77'))") == 77
         assert code(connection, "INSERT INTO t VALUES (0, 7)") == "23505"
         assert code(connection, "INSERT INTO t SELECT 0, NULL, body FROM t WHERE id = 59999") == "23505"
+
+
+def test_zone_maps_spare_reading_columns(site):
+    with site.local("postgres") as connection:
+        connection.execute("CREATE TABLE u AS SELECT * FROM t ORDER BY id")
+        connection.execute("CHECKPOINT")
+        before = read_bytes(site)
+        assert value(connection, "SELECT sum(length(body)) FROM u WHERE id BETWEEN 30001 AND 30010") == 640
+        assert read_bytes(site) - before < column_bytes(connection) / 3
+
+
+def test_long_values_are_read_and_written_only_when_used(site):
+    body = "(SELECT string_agg(body, '' ORDER BY id) FROM t WHERE id <= 1000)"
+    body_bytes = 200 * 64_000
+    site.sql(f"CREATE TABLE d AS SELECT id, 0 AS views, {body} AS body, repeat('a', 3000) AS summary FROM t WHERE id <= 200")
+    site.sql("ANALYZE", "CHECKPOINT")
+    with site.local("postgres") as connection:
+        before = read_bytes(site)
+        connection.execute("CREATE INDEX ON d (id); UPDATE d SET views = 1 WHERE id % 25 = 0; DELETE FROM d WHERE id > 195")
+        assert value(connection, "SELECT sum(length(summary)) FROM d") == 195 * 3000
+        assert value(connection, "SELECT sum(length(body)) FROM d WHERE views = 1") == 7 * 64_000
+        assert read_bytes(site) - before < body_bytes / 10
+        # An application that saves whole objects sends the same value again.
+        before = written_bytes(site)
+        for key in range(1, 196):
+            connection.execute("UPDATE d SET views = 2, body = body || '' WHERE id = %s", [key])
+        connection.execute("CHECKPOINT")
+        assert written_bytes(site) - before < body_bytes / 2
+        assert value(connection, f"SELECT count(*) FROM d WHERE views = 2 AND body = {body}") == 195

@@ -255,3 +255,47 @@ impl<'a> Head<'a> {
         Some(row)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIELDS: VariableFields<'static> = VariableFields { ends_at: 5, ordinals: &[0, 1] };
+
+    /// A row of a long text and a short one, its head, and the stored bytes of the long text.
+    fn split_row() -> (Vec<u8>, Vec<u8>, Vec<u8>) {
+        let row = [&[1, 0, 2, 0, 0, 0, 16, 0, 0, 2, 16, 0, 0][..], &[b'a'; 4096], b"bc"].concat();
+        let [value] = &LongValue::choose(&row, FIELDS, 0, 2048)[..] else {
+            panic!("only the long text leaves")
+        };
+        let (reference, stored) = value.stored();
+        (row.clone(), Head::encode(&row, FIELDS, &[reference]).expect("it fits"), stored.into_owned())
+    }
+
+    #[test]
+    fn golden_bytes() {
+        let (row, head, stored) = split_row();
+        let reference = [0, 0, 0, 0, 0, 16, 0, 0, stored.len() as u8, 0, 0, 0, 0x9e, 7, 0, 0];
+        let stub = [1, 0, 2, 0, 1, 0, 0, 0, 0, 2, 0, 0, 0, b'b', b'c'];
+        let fingerprint = hash64(0, &[b'a'; 4096]).to_le_bytes();
+        assert_eq!(
+            head,
+            [&[255, 255, 255, 255, 5, 0, 2, 0, 1, 0][..], &reference, &fingerprint, &stub].concat()
+        );
+        let head = Head::of(&head).expect("it is a head");
+        assert_eq!(head.join([1].into_iter().collect(), &[]), Some(stub.to_vec()));
+        assert_eq!(head.join(ColumnSet::ALL, &stored), Some(row));
+    }
+
+    #[test]
+    fn no_damaged_byte_makes_a_longer_row_than_its_head_says() {
+        let (_, head, stored) = split_row();
+        for (place, byte) in (0..head.len()).flat_map(|place| [0, 1, 127, 255].map(|byte| (place, byte))) {
+            let mut damaged = head.clone();
+            damaged[place] = byte;
+            for head in [&damaged[..], &damaged[..place]].into_iter().filter_map(Head::of) {
+                assert!(head.join(ColumnSet::ALL, &stored).is_none_or(|row| row.len() <= head.row_len()));
+            }
+        }
+    }
+}

@@ -135,8 +135,12 @@ impl RowDecoder {
         self.types.iter().map(|&ty| ColumnBuilder::new(ty, capacity)).collect()
     }
 
+    /// Those of its columns that can have long values.
     pub fn wanted_columns(&self) -> ColumnSet {
-        self.columns.iter().copied().collect()
+        let is_variable = |ordinal: &usize| {
+            *ordinal < self.layout.column_count() && self.layout.place(*ordinal).ty.width().is_none()
+        };
+        self.columns.iter().copied().filter(is_variable).collect()
     }
 
     /// Rows so far.

@@ -10,6 +10,7 @@ use orrery_base::rng::Rng;
 use orrery_base::{Cx, Result};
 use orrery_exec::ExecContext;
 use orrery_exec::reservoir::Sample;
+use orrery_types::SqlType;
 use orrery_types::catalog::Catalog;
 use orrery_types::catalog::{ColumnGroup, ColumnStatistics, Table, TableStatistics};
 use orrery_types::codec::{RowLayout, RowView};
@@ -127,7 +128,7 @@ fn column(table: &Table, layout: &RowLayout, ordinal: usize, sample: &Sample) ->
     }
     let mean_width_bytes = bytes as f64 / values.len() as f64;
     let places: Vec<usize> = values.iter().map(|value| value.1).collect();
-    values.sort_by(|a, b| a.0.order(&b.0).then(a.1.cmp(&b.1)));
+    let values = sorted(values, ty)?;
     let correlation = correlation(&values, &places);
     let present = values.len();
     let groups = groups(values);
@@ -149,11 +150,42 @@ fn column(table: &Table, layout: &RowLayout, ordinal: usize, sample: &Sample) ->
     })
 }
 
+/// Sorts values, which come with their places and in that order.
+fn sorted(mut values: Vec<(Datum, usize)>, ty: SqlType) -> Result<Vec<(Datum, usize)>> {
+    if ty != SqlType::Jsonb {
+        values.sort_by(|(one, _), (other, _)| one.order(other));
+        return Ok(values);
+    }
+    // Each comparison would parse two documents. A long one is only counted, so its text does for a key.
+    let mut keyed = Vec::with_capacity(values.len());
+    for (value, place) in values {
+        let mut key = Vec::new();
+        match long_document(&value) {
+            Some(text) => key.extend_from_slice(text.as_bytes()),
+            None => encode::push_key(&mut key, &value, ty, false)?,
+        }
+        keyed.push((key, (value, place)));
+    }
+    keyed.sort_by(|(one, _), (other, _)| one.cmp(other));
+    Ok(keyed.into_iter().map(|(_, placed)| placed).collect())
+}
+
+fn long_document(value: &Datum) -> Option<&str> {
+    match value {
+        Datum::Jsonb(text) if text.len() > VALUE_BYTES_MAX => Some(text),
+        _ => None,
+    }
+}
+
+fn are_equal(one: &Datum, other: &Datum) -> bool {
+    long_document(one) == long_document(other) && (long_document(one).is_some() || one.order(other).is_eq())
+}
+
 fn groups(sorted: Vec<(Datum, usize)>) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
     for (value, _) in sorted {
         match groups.last_mut() {
-            Some(last) if last.value.order(&value).is_eq() => last.count += 1,
+            Some(last) if are_equal(&last.value, &value) => last.count += 1,
             _ => groups.push(Group { value, count: 1 }),
         }
     }

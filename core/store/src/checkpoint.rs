@@ -168,6 +168,7 @@ impl Store {
     pub(crate) fn freeze_for_checkpoint(&self) -> (Vec<Arc<Layer>>, StoreState) {
         let _installing = lock(&self.install);
         let layers = self.freeze();
+        self.flushing.claim(&layers);
         self.merge_debt.clear();
         let published = self.views.published();
         let sequencer = lock(&self.sequencer);

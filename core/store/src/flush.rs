@@ -3,10 +3,11 @@
 //!
 //! - FLUSH1: no superblock reaches a flushed run and none is synced. The log stays until the checkpoint, and recovery replays it.
 //! - FLUSH2: a run has every version of the layers that it replaces, so no snapshot and no history can tell the difference.
+//! - FLUSH3: no run replaces a layer that a checkpoint has claimed.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex, Weak};
 
 use orrery_base::task::lock;
 use orrery_base::{Cx, Result, SqlState, buggify, probe};
@@ -14,12 +15,12 @@ use orrery_base::{Cx, Result, SqlState, buggify, probe};
 use crate::mem::spill::flushed::FlushedRun;
 use crate::mem::view::{Layer, View};
 use crate::replica::Replica;
-use crate::{CheckpointReason, CheckpointReport, Store};
+use crate::{AsyncMutex, CheckpointReason, CheckpointReport, Store};
 
 /// A read by key asks the filter of each run, and a scan reads each.
 const RUN_COUNT_MAX: usize = 24;
 /// A checkpoint is put off while it would write more than this for each byte that it merges.
-const AMPLIFICATION_MAX: u64 = 3;
+const AMPLIFICATION_MAX: u64 = 2;
 /// A smaller one is never put off.
 const CHECKPOINT_BYTES_MIN: u64 = 8 << 20;
 /// Beside flushed runs the log may grow to so many times its default budget.
@@ -33,9 +34,20 @@ pub(crate) struct Flushing {
     expected_bytes: AtomicU64,
     paused_count: AtomicU64,
     has_merged_runs: AtomicBool,
+    turn: AsyncMutex,
+    /// The layers of the last checkpoint that began. It is changed and read under the install lock.
+    claimed: Mutex<Vec<Weak<Layer>>>,
 }
 
 impl Flushing {
+    pub(crate) fn claim(&self, layers: &[Arc<Layer>]) {
+        *lock(&self.claimed) = layers.iter().map(Arc::downgrade).collect();
+    }
+
+    fn is_claimed(&self, layer: &Arc<Layer>) -> bool {
+        lock(&self.claimed).iter().any(|claimed| claimed.as_ptr() == Arc::as_ptr(layer))
+    }
+
     pub(crate) fn record_checkpoint(
         &self,
         reason: CheckpointReason,
@@ -43,7 +55,8 @@ impl Flushing {
         report: &CheckpointReport,
     ) {
         let merged_bytes: u64 = layers.iter().map(|layer| layer.footprint().bytes).sum();
-        let rewritten_bytes = if report.bytes_written >= 2 * merged_bytes { report.bytes_written } else { 0 };
+        let rewritten_bytes =
+            if report.bytes_written >= AMPLIFICATION_MAX * merged_bytes { report.bytes_written } else { 0 };
         self.expected_bytes.store(rewritten_bytes.max(self.expected_bytes.load(Relaxed) / 4 * 3), Relaxed);
         let paused_count = if reason == CheckpointReason::Scans {
             PAUSE_COUNT
@@ -72,11 +85,11 @@ impl Store {
 }
 
 impl Flusher<'_> {
-    /// Frees the memtables' memory if that is cheaper than a checkpoint, and says whether it did. The caller holds `checkpointing`.
+    /// Frees the memtables' memory if that is cheaper than a checkpoint, and says whether it did.
     /// Errors: the disk's.
     pub(crate) async fn flush_if_cheaper(self, cx: &Cx) -> Result<bool> {
         let store = self.store;
-        assert!(store.checkpointing.is_taken(), "nobody else takes layers out of the view");
+        let _turn = store.flushing.turn.enter().await;
         let view = store.views.current().0;
         let expected_bytes = store.flushing.expected_bytes.load(Relaxed);
         let is_cheaper = expected_bytes
@@ -87,16 +100,24 @@ impl Flusher<'_> {
             && filter_bytes < store.memtable_budget() / 2
             && !store.is_log_full(true);
         drop(view);
-        let is_allowed =
-            !store.is_poisoned() && !store.replica.get().is_some_and(Replica::has_unlogged_layers);
-        if !is_allowed
-            || !has_room
-            || !is_cheaper && !buggify!(store.hooks, "checkpoint: a flush in its place")
-        {
+        if !has_room || !is_cheaper && !buggify!(store.hooks, "checkpoint: a flush in its place") {
             return Ok(false);
         }
         // Anything that cannot be flushed calls for a checkpoint anyway.
         self.flush(cx, true).await
+    }
+
+    /// A checkpoint that merges many runs takes longer than the memtables last, so a writer flushes them meanwhile. Errors: the disk's.
+    pub(crate) async fn flush_beside_checkpoint(self, cx: &Cx) -> Result<()> {
+        let Some(_turn) = self.store.flushing.turn.try_enter() else { return Ok(()) };
+        let view = self.store.views.current().0;
+        let is_due = (1..2 * RUN_COUNT_MAX).contains(&view.flushed_runs().count())
+            && view.active().byte_count() >= self.store.memtable_budget() / 4 * 3;
+        drop(view);
+        if is_due && self.flush(cx, false).await? {
+            probe!(self.store.hooks, "memtable: flushed beside a checkpoint");
+        }
+        Ok(())
     }
 
     pub(crate) fn is_replay_over_budget(self) -> bool {
@@ -111,17 +132,25 @@ impl Flusher<'_> {
     /// Flushes the newest layers that are in memory and only put and delete keys. With `is_all`, only if there are no others.
     async fn flush(self, cx: &Cx, is_all: bool) -> Result<bool> {
         let store = self.store;
-        if store.options.in_memory || store.options.read_only {
+        let is_allowed =
+            !store.is_poisoned() && !store.replica.get().is_some_and(Replica::has_unlogged_layers);
+        if !is_allowed || store.options.in_memory || store.options.read_only {
             return Ok(false);
         }
-        let (mut layers, newest) = {
+        let (layers, older, newest) = {
             let _installing = lock(&store.install);
-            (store.freeze(), store.views.published())
+            let mut layers = store.freeze();
+            let count = layers
+                .iter()
+                .take_while(|layer| layer.can_be_flushed() && !store.flushing.is_claimed(layer))
+                .count();
+            let older = layers.split_off(count);
+            (layers, older, store.views.published())
         };
-        let older = layers.split_off(layers.iter().take_while(|layer| layer.can_be_flushed()).count());
         if layers.is_empty() || is_all && older.iter().any(|layer| layer.flushed().is_none()) {
             return Ok(false);
         }
+        drop(older);
         store.gauges.memtables.saw(store.views.current().0.byte_count());
         let written = async {
             store.reserve_for_spill(cx, FlushedRun::footprint_of(&layers)).await?;
@@ -136,12 +165,9 @@ impl Flusher<'_> {
         };
         probe!(store.hooks, "memtable: flushed to a sorted run");
         let _installing = lock(&store.install);
+        let first = store.views.current().0.layers.iter().position(|layer| Arc::ptr_eq(layer, &layers[0]));
+        let Some(first) = first.filter(|_| !store.flushing.is_claimed(&layers[0])) else { return Ok(false) };
         store.views.replace(|view| {
-            let first = view
-                .layers
-                .iter()
-                .position(|layer| Arc::ptr_eq(layer, &layers[0]))
-                .expect("no checkpoint has run");
             let mut view = view.clone();
             view.layers.splice(first..first + layers.len(), [run]);
             view

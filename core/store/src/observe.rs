@@ -195,7 +195,9 @@ impl Store {
     /// What a tree is made of, as of the last checkpoint; reads all its pages but long values'. Errors: XX001, disk errors, 57014.
     pub async fn tree_shape(&self, cx: &Cx, tree: TreeId) -> Result<TreeShape> {
         let version = self.pages.current();
-        self.pages.tree_shape(cx, &version, tree).await
+        let mut shape = self.pages.tree_shape(cx, &version, tree).await?;
+        shape.long_value_count += tree.long_values().map_or(0, |parts| version.row_count(parts));
+        Ok(shape)
     }
 
     /// Whether a page has failed its checksum since the store was opened or repaired.

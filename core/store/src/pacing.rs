@@ -51,6 +51,9 @@ impl Store {
         }
         let limit = || STOPPED_FROM * self.memtable_budget();
         if bytes > 0 && self.checkpointing.is_taken() {
+            Box::pin(self.flusher().flush_beside_checkpoint(cx)).await?;
+        }
+        if bytes > 0 && self.checkpointing.is_taken() && used_bytes() > SLOWED_FROM * self.memtable_budget() {
             let begun = cx.now();
             let resume_at = self.pacing.schedule(bytes, limit().saturating_sub(used_bytes()), begun);
             if resume_at >= begun + DELAY_MIN {

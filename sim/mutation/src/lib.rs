@@ -36,7 +36,7 @@ pub const QUICK: &[InjectedBug] = &[
     InjectedBug::NonceFromPageAndVersion,
     InjectedBug::HistoryForgetsDeletes,
     InjectedBug::HistoryForgetsChains,
-    InjectedBug::FlushForgetsVersions,
+    InjectedBug::ErasureTakesSharedValue,
     InjectedBug::LongValueOutlivesRow,
     InjectedBug::RaftLeaderCountsUnwritten,
     InjectedBug::RaftUnsortedQuorum,

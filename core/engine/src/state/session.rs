@@ -113,6 +113,8 @@ pub(crate) struct SessionState {
     /// See [`orrery_expr::functions::Running`].
     pub(crate) numbered_txn: Arc<AtomicU64>,
     pub(crate) routines: super::calls::IdleRoutines,
+    /// The calls of routines so far that may have written.
+    pub(crate) writing_call_count: u64,
     /// The owner of the running SECURITY DEFINER function.
     pub(crate) definer: Option<orrery_types::catalog::access::RoleId>,
     /// See [`SessionState::run_as`].

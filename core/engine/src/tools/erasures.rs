@@ -53,7 +53,7 @@ async fn delete_erased(
         let mut scan = txn.scan(table.tree, KeyRange::all(), ReadMode::Snapshot, false)?;
         while scan.next_batch(cx, &mut matches).await? {}
         for key in &matches.keys {
-            orrery_base::kv::write_row(&cx, &*txn, table.tree, key, RowWrite::Delete).await?;
+            orrery_base::kv::write_row(cx, &*txn, table.tree, key, RowWrite::Delete).await?;
             txn.spill_writes(cx).await?;
         }
         row_count += matches.keys.len() as u64;

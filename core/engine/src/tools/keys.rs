@@ -8,7 +8,7 @@ use orrery_store::ScrubState;
 
 impl Database {
     /// Changes the keys. A rotation encrypts the old pages again; if it cannot finish yet, it returns what it waits for, and
-    /// goes on in the background. Errors: those of [`orrery_store::Store::change_keys`].
+    /// goes on in the background. Errors: those of [`orrery_store::Scrubber::change_keys`].
     pub fn change_keys(&self, change: KeyChange) -> Task<Result<Option<String>>> {
         let store = self.0.store.clone();
         Task::new(self.0.hooks.clone(), move |cx| async move {

@@ -42,7 +42,9 @@ pub(super) async fn build(
     let mut ordinals = Vec::from_iter(index.columns.iter().map(|column| column.ordinal));
     let has_expressions = ordinals.iter().any(|ordinal| table.columns[*ordinal].is_virtual);
     if has_expressions {
-        ordinals = (0..table.columns.len()).collect();
+        ordinals.extend(computed.inputs());
+        ordinals.sort_unstable();
+        ordinals.dedup();
     }
     let scan = txn.scan(table.tree, KeyRange::all(), ReadMode::Current, false)?;
     let entries = Entries {

@@ -17,10 +17,12 @@ use super::triggers::QueuedTrigger;
 
 use super::target::Target;
 use crate::ExecContext;
+use crate::build::CopiedColumns;
 use crate::calls::ChunkRequest;
 use crate::entries::{EntryScan, may_have_long_keys};
 use crate::methods::{IndexAccess, exclusion};
-use orrery_base::kv::{Flow, KeyRange, Lookup, ReadMode, RowLock, RowRef, RowSink, Wait};
+use orrery_base::kv::{KeyRange, Lookup, ReadMode, RowLock, Wait};
+use orrery_base::long_values::ColumnSet;
 use orrery_base::{Cause, Cx, Error, Result, SqlState, TreeId};
 use orrery_expr::functions::cast::cast_datum;
 use orrery_expr::functions::text_backed_casts;
@@ -557,21 +559,6 @@ pub(crate) fn prefix_tree(table: &Table, columns: &[usize]) -> Option<KeyPath> {
     [primary].into_iter().chain(indexes).find(|it| it.1.get(..columns.len()).is_some_and(has_all))
 }
 
-/// Keys and values of a scan.
-#[derive(Default)]
-struct Pairs(Vec<(Vec<u8>, Vec<u8>)>);
-
-impl RowSink for Pairs {
-    fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
-        for row in rows {
-            let mut key = Vec::new();
-            row.key_into(&mut key);
-            self.0.push((key, row.value.to_vec()));
-        }
-        Ok(Flow::Full)
-    }
-}
-
 /// The keys of the rows that have these values in these columns, in their newest versions: through an index that begins with the
 /// columns, if there is one, else by looking at all rows.
 pub(super) async fn referring(
@@ -598,9 +585,13 @@ pub(super) async fn referring(
     };
     let (mut found, mut more) = (Vec::new(), true);
     while more {
-        let mut pairs = Pairs::default();
+        let mut pairs = CopiedColumns::new(if tree == table.tree {
+            columns.iter().copied().collect()
+        } else {
+            ColumnSet::ALL
+        });
         more = scan.next_batch(cx, &mut pairs).await?;
-        for (key, value) in pairs.0 {
+        for (key, value) in pairs.copied.0 {
             cx.charge(value.len() + 64).await?;
             match &path {
                 Some((tree, _)) if *tree != table.tree => found.push(value),
@@ -629,9 +620,9 @@ pub async fn check_foreign_key(
     let mut scan = context.txn.scan(table.tree, KeyRange::all(), ReadMode::Current, false)?;
     let mut more = true;
     while more {
-        let mut pairs = Pairs::default();
+        let mut pairs = CopiedColumns::new(key.columns.iter().copied().collect());
         more = scan.next_batch(cx, &mut pairs).await?;
-        for (_, value) in pairs.0 {
+        for (_, value) in pairs.copied.0 {
             cx.charge(value.len() + 64).await?;
             let row = rows.decode(&value)?;
             must_refer(cx, context, table, key, (&target, &parts), &pick(&row, &key.columns)).await?;

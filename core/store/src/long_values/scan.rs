@@ -201,6 +201,26 @@ impl Sorter<'_> {
 }
 
 impl RowSink for Sorter<'_> {
+    fn values(&mut self, values: &[&[u8]], ahead: Ahead) -> Result<Flow> {
+        let flow = match values.iter().any(|value| Head::of(value).is_some()) {
+            true => self.sink.values(
+                &Vec::from_iter(values.iter().map(|&value| Head::of(value).map_or(value, |head| head.stub))),
+                ahead,
+            )?,
+            false => self.sink.values(values, ahead)?,
+        };
+        Ok(self.record(flow))
+    }
+
+    /// A long value is found by its row's key.
+    fn wants_keys(&self) -> bool {
+        self.sink.wants_keys() || self.sink.wanted_columns() != ColumnSet::NONE
+    }
+
+    fn wanted_bytes(&self) -> usize {
+        self.sink.wanted_bytes()
+    }
+
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         let missing = self.missing(rows.iter().copied());
         if missing == ColumnSet::NONE && self.waiting.is_empty() {

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use orrery_base::kv::{Period, ReadMode, RowVersion, Versions};
+use orrery_base::kv::{ReadMode, RowVersion, Versions};
 use orrery_base::limits::BATCH_BYTES;
 use orrery_base::long_values::ColumnSet;
 use orrery_base::task::BoxFuture;
@@ -17,24 +17,16 @@ pub(crate) struct JoinedVersions {
     heads: VersionScan,
     waiting: VecDeque<RowVersion>,
     joiner: Joiner,
-    /// The history reaches back to this time, but perhaps not to when a version began.
-    earliest: Timestamp,
 }
 
 impl JoinedVersions {
-    pub(crate) fn new(
-        txn: &Txn,
-        table: TreeId,
-        period: Period,
-        heads: VersionScan,
-    ) -> Result<JoinedVersions> {
+    pub(crate) fn new(txn: &Txn, table: TreeId, heads: VersionScan) -> Result<JoinedVersions> {
         let point = ReadPoint { own: None, ..txn.read_point(ReadMode::Snapshot)? };
-        let earliest = period.from.min(point.at);
+
         Ok(JoinedVersions {
             heads,
             waiting: VecDeque::new(),
             joiner: Joiner::new(txn.store.clone(), table, point, true),
-            earliest,
         })
     }
 }
@@ -48,7 +40,9 @@ impl Versions for JoinedVersions {
             let mut batch = Vec::new();
             let mut byte_count = 0;
             while let Some(version) = self.waiting.front_mut().filter(|_| byte_count < BATCH_BYTES) {
-                self.joiner.point.at = version.since.max(self.earliest);
+                // The history may not reach back to the version's beginning, and a restore commits a head before its parts.
+                self.joiner.point.at =
+                    Timestamp(version.until.0.saturating_sub(1)).min(self.joiner.point.snapshot);
                 match self.joiner.join(&version.key, &version.value, ColumnSet::ALL)? {
                     Joined::Missing(page) => self.joiner.load(cx, page).await?,
                     Joined::Row(row) => {

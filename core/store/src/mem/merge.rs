@@ -227,6 +227,9 @@ impl Patches {
         while self.wants_refill() {
             self.follow_pieces(sources);
             if self.inputs.iter().any(MergeInput::needs_io) {
+                // A scan that saw the old window again would take it for one without rows, and record a gap.
+                self.items.clear();
+                self.next = 0;
                 return Ok(false);
             }
             self.read_window(sources)?;

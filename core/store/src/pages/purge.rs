@@ -163,7 +163,7 @@ impl PageStore {
                     erased_until.max(dropped_at.unwrap_or_default())
                 }
                 (TreeRule::Drop, _) => {
-                    rewrite.forget_before(tree, run.to);
+                    rewrite.forget_before(table, run.to);
                     Timestamp::MAX
                 }
             };

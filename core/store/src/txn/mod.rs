@@ -433,9 +433,14 @@ impl Txn {
         self.store.wait_for_commit(cx, slot).await
     }
 
+    fn forget_unfinished_reads(&self) {
+        lock(&self.awaited).take();
+        *lock(&self.joins) = Default::default();
+    }
+
     /// Lets go of the tree versions that it has read. Its snapshot counts as open until the answer is dropped.
     fn unpin_pages(&self) -> Option<OpenSnapshot<'_>> {
-        lock(&self.awaited).take();
+        self.forget_unfinished_reads();
         self.reading_mut()
             .take()
             .map(|reading| OpenSnapshot { store: &self.store, timestamp: reading.timestamp })
@@ -570,7 +575,7 @@ impl Txn {
         }
         if self.has_erased() {
             // It would keep the erased pages from being wiped.
-            lock(&self.awaited).take();
+            self.forget_unfinished_reads();
         }
         if let Some(reading) = self.reading_mut().take() {
             self.store.views.release(reading.timestamp);

@@ -12,6 +12,7 @@ use orrery_base::kv::{KeyRange, TableLock, Transaction};
 use orrery_base::limits::KEY_BYTES_MAX;
 use orrery_base::task::lock;
 use orrery_base::{Result, Timestamp, TreeId, injected_bug, probe};
+use std::ops::Bound;
 use std::sync::atomic::Ordering;
 
 /// Readers search tombstones one by one. So many may wait for a checkpoint in one tree, and so many may a transaction have.
@@ -41,10 +42,16 @@ impl Txn {
         ranges: &[(TreeId, KeyRange)],
     ) -> Result<bool> {
         self.check_writable()?;
+        let mut ranges = ranges.to_vec();
+        for (tree, range) in ranges.clone().into_iter().filter(|(tree, _)| self.may_have_long_values(*tree)) {
+            // A part's key extends its row's, and no row's key extends another. So only a bound just after a row's key would part them.
+            if matches!(range.start, Bound::Excluded(_)) || matches!(range.end, Bound::Included(_)) {
+                return Ok(false);
+            }
+            ranges.extend(tree.long_values().map(|parts| (parts, range)));
+        }
         let ranges = Vec::from_iter(ranges.iter().filter_map(|(tree, range)| DeletedRange::of(*tree, range)));
-        // Only its row tells which parts a long value has.
-        if !self.may_write_ranges(&ranges) || ranges.iter().any(|range| self.may_have_long_values(range.tree))
-        {
+        if !self.may_write_ranges(&ranges) {
             return Ok(false);
         }
         let before_lock = self.next_mark();

@@ -4,6 +4,7 @@ mod adopt;
 mod archive;
 mod checkpoint_metadata;
 mod closing;
+mod flushes;
 mod history;
 mod large_locks;
 mod long;

@@ -1,5 +1,5 @@
 //! `ERASE FROM`: a DELETE that also finds matching versions in the history, renews what was derived from the rows, and
-//! records an erasure. After the commit, the store removes the rest from the disk ([`orrery_store::Store::scrub`]).
+//! records an erasure. After the commit, the store removes the rest from the disk ([`orrery_store::Scrubber::scrub`]).
 
 mod cascades;
 pub(crate) mod change_log;

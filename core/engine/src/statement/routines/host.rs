@@ -50,7 +50,10 @@ struct SessionHost<'a> {
 
 pub(super) async fn run(mut running: Running<'_>, request: CallRequest) -> Outcome {
     // The statement log and self-tuning see the client's statement as a whole.
-    let (run, mut outside, mut may_have_written) = (running.state.run.take(), Outside::of(&running), false);
+    let run = running.state.run.take();
+    let mut outside = Outside::of(&running);
+    // A routine that cannot write may call one that does.
+    let writing_calls_before = running.state.writing_call_count;
     let result = async {
         let base = match running.scope.calls.catalog.clone() {
             Some(known) => known,
@@ -60,7 +63,7 @@ pub(super) async fn run(mut running: Running<'_>, request: CallRequest) -> Outco
         let as_owner = table_owner(&running, &request, &base)?.map(|owner| running.state.run_as(owner));
         let mut host = SessionHost::new(running.reborrow(), base);
         let result = host.call(request).await;
-        may_have_written = host.caller.is_some();
+        host.running.state.writing_call_count += u64::from(host.caller.is_some());
         drop(host);
         if let Some(as_owner) = as_owner {
             as_owner.end(running.state)?;
@@ -70,7 +73,10 @@ pub(super) async fn run(mut running: Running<'_>, request: CallRequest) -> Outco
     .await;
     running.state.run = run;
     let restored = outside.restore(&mut running);
-    (result.and_then(|result| restored.map(|()| result)), may_have_written)
+    (
+        result.and_then(|result| restored.map(|()| result)),
+        running.state.writing_call_count != writing_calls_before,
+    )
 }
 
 impl<'a> SessionHost<'a> {

@@ -32,7 +32,7 @@ impl BoundChange {
             || is_captured
             || has_triggers
             || self.members.is_some()
-            || self.calls_volatile_routine(statement)
+            || self.calls_routine(statement)
         {
             return None;
         }
@@ -74,9 +74,9 @@ impl BoundChange {
         values.chain(conditions).chain(self.returning.iter().flat_map(|returning| &returning.exprs))
     }
 
-    /// Such a routine may change the row too, which is found by comparing all columns.
-    fn calls_volatile_routine(&self, statement: &Statement) -> bool {
-        let mut is_call = |expr: &Expr| expr.is_volatile_routine();
+    /// Even a STABLE one may call another that changes the row, which is found by comparing all columns.
+    fn calls_routine(&self, statement: &Statement) -> bool {
+        let mut is_call = |expr: &Expr| matches!(expr, Expr::Callee(callee) if callee.suspends);
         self.own_exprs().any(|expr| expr.any(&mut is_call))
             || statement
                 .subqueries
