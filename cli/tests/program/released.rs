@@ -30,6 +30,7 @@ const FORMAT_8: &str = "released-ceca49d.tar.gz";
 const FORMAT_10: &str = "released-6028f4c.tar.gz";
 const FORMAT_10_REINDEXED: &str = "released-b1e78e1.tar.gz";
 const FORMAT_11: &str = "released-1f05188.tar.gz";
+const FORMAT_11_LONG: &str = "released-bc902d3.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -59,6 +60,7 @@ fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
         "typed" => FORMAT_10,
         "reindexed" => FORMAT_10_REINDEXED,
         "chunked" => FORMAT_11,
+        "long" => FORMAT_11_LONG,
         _ => FORMAT_0,
     };
     unpack(archive, name, home.path());
@@ -271,6 +273,11 @@ fn names_of_objects_in_rows_and_signatures() {
 #[test]
 fn chunked_column_leaves() {
     opens_whole("chunked");
+}
+
+#[test]
+fn long_values_out_of_line() {
+    opens_whole("long");
 }
 
 #[test]
