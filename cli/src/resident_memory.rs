@@ -12,7 +12,7 @@ use std::time::Duration;
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(320);
 const PURGED_KIB_MIN: std::ffi::c_long = 64;
-const RESERVED_KIB: std::ffi::c_long = 64 << 10;
+const RESERVED_KIB: std::ffi::c_long = 32 << 10;
 
 /// The allocator maps address space in steps of a gigabyte, which counts against `ulimit -d` and `-v`. Its first step comes before `main`.
 #[allow(unsafe_code, reason = "the loader calls what is in this section")]

@@ -73,7 +73,12 @@ pub(crate) fn parse(tokens: &[Token<'_>], cx: &Context<'_>) -> Result<Command> {
 
 /// A string constant for the engine.
 pub(crate) fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
+    // The text may fill a packet, so it is copied once, into just the space that it needs.
+    let mut quoted = String::with_capacity(text.len() + text.matches('\'').count() + 2);
+    for unquoted in text.split('\'') {
+        quoted.extend(["'", unquoted, "'"]);
+    }
+    quoted
 }
 
 pub(crate) fn bytea_literal(bytes: &[u8]) -> String {

@@ -106,6 +106,7 @@ pub(super) fn statement(tokens: &[Token<'_>], cx: &Context<'_>) -> Result<Transl
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "the statement is too long"));
         }
     }
+    writer.out.sql.shrink_to_fit();
     Ok(writer.out)
 }
 
@@ -157,7 +158,11 @@ impl Writer<'_> {
             match from_utf8(&bytes).map(literal) {
                 Ok(text) if bytes.contains(&b'\\') => self.constant(&text, ConstantKind::String, bytes),
                 Err(_) if self.is_stored() => self.bytea(bytes),
-                text => self.out.sql += &text?,
+                text => {
+                    let text = text?;
+                    drop(bytes);
+                    self.out.sql += &text;
+                }
             }
             return Ok(());
         }
