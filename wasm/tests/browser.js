@@ -227,10 +227,12 @@ async function fullDisk(page, url) {
     const { open } = await import("/orrerydb/index.js");
     window.full = await open("opfs:full.orrery", { memtable: 1 << 20 });
     await full.exec("create table t (id integer primary key, a text)");
+    // A text that repeats itself would be compressed, and never fill the disk.
+    const noise = (seed) => Array.from({ length: 600 }, (_, n) => (Math.imul(seed + n, 0x9e3779b1) >>> 0).toString(36)).join("");
     let told = 0;
     let code = null;
     while (code === null && told < 40_000) {
-      const rows = Array.from({ length: 50 }, (_, n) => [told + n, String(told + n).repeat(1000)]);
+      const rows = Array.from({ length: 50 }, (_, n) => [told + n, noise(told + n)]);
       try {
         await full.executeMany("insert into t values ($1, $2)", rows);
         told += 50;

@@ -1,4 +1,4 @@
-//! Finds the parts that no row refers to. Reading the rows checks the other half of LONG1.
+//! Finds the parts that no row refers to. Reading the rows checks the other half of LVAL1.
 
 use orrery_base::kv::{Flow, KeyRange, Lookup, ReadMode, RowRef, RowSink, Transaction};
 use orrery_base::long_values::ColumnSet;

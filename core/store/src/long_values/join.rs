@@ -22,7 +22,7 @@ const UNFINISHED_COUNT_MAX: usize = 256;
 pub(super) enum Gathered {
     All,
     Missing(PagePtr),
-    /// See LONG3.
+    /// See LVAL3.
     Lacking,
 }
 
@@ -208,7 +208,7 @@ impl Txn {
         let point = self.read_point(mode)?;
         let mut lookup = match mode {
             ReadMode::Snapshot => Lookup::Found { newer: false },
-            // Another version may have been committed since the head was read (LONG2).
+            // Another version may have been committed since the head was read (LVAL2).
             ReadMode::Current => {
                 reader.read_at(&point, table, key, &mut |value| value.clone_into(&mut head))?
             }

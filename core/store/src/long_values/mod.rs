@@ -7,9 +7,9 @@
 //! |---|---|
 //! | the row's key; the column's ordinal and the part's number (u16 each, big-endian) | the value's fingerprint (u64), and the part |
 //!
-//! - LONG1: in every snapshot the tree has exactly the parts that the heads refer to. The row's lock protects them.
-//! - LONG2: a head and its parts are read at one [`ReadPoint`](crate::txn::read::ReadPoint).
-//! - LONG3: what looks like a head but lacks its parts is handed on as it is. In an index it is an ordinary value, and in a table no
+//! - LVAL1: in every snapshot the tree has exactly the parts that the heads refer to. The row's lock protects them.
+//! - LVAL2: a head and its parts are read at one [`ReadPoint`](crate::txn::read::ReadPoint).
+//! - LVAL3: what looks like a head but lacks its parts is handed on as it is. In an index it is an ordinary value, and in a table no
 //!   layout fits it, so its reader reports XX001.
 
 mod check;

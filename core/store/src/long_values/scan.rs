@@ -37,7 +37,7 @@ impl Txn {
                 return Ok(scan);
             }
             if mode == ReadMode::Current {
-                // A later write could otherwise come between a head and its parts (LONG2).
+                // A later write could otherwise come between a head and its parts (LVAL2).
                 scan.ignore_writes_from(self.next_mark());
             }
             (scan.read_point(), scan)

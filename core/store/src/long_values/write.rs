@@ -1,4 +1,4 @@
-//! Writes a row as a head and parts, keeps the values that its last version had too, and deletes the others (LONG1).
+//! Writes a row as a head and parts, keeps the values that its last version had too, and deletes the others (LVAL1).
 
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;

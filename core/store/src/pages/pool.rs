@@ -631,6 +631,9 @@ mod tests {
         assert_eq!(old, page(5, 1), "what a pin reached stays readable");
     }
 
+    /// A little more than the pages loaded last, which stay under any budget.
+    const SMALL_BYTES: u64 = (RECENT_COUNT as u64 + 2) * 8192;
+
     #[test]
     fn a_scan_does_not_wash_out_what_is_used() {
         let pool = Arc::new(Pool::new(100 * 8192, None));
@@ -648,13 +651,13 @@ mod tests {
         assert!(kept >= 45, "only {kept} of 50 survived");
         let stats = pool.stats();
         assert!(stats.used_bytes <= 100 * 8192 && stats.page_count == stats.used_bytes / 8192);
-        pool.set_budget(10 * 8192);
-        assert!(pool.stats().used_bytes <= 10 * 8192);
+        pool.set_budget(SMALL_BYTES);
+        assert!(pool.stats().used_bytes <= SMALL_BYTES);
     }
 
     #[test]
     fn a_way_down_and_a_value_larger_than_the_budget_stay_together() {
-        let pool = Arc::new(Pool::new(10 * 8192, None));
+        let pool = Arc::new(Pool::new(SMALL_BYTES, None));
         let reader = Reader::new(&pool);
         for page_no in 10..40 {
             pool.insert(&ptr(page_no, 1), &page(page_no, 1), true);
@@ -673,7 +676,7 @@ mod tests {
         for page_no in 100..100 + RECENT_COUNT as u64 {
             pool.insert(&ptr(page_no, 1), &page(page_no, 1), true);
         }
-        assert!(pool.stats().used_bytes <= 10 * 8192);
+        assert!(pool.stats().used_bytes <= SMALL_BYTES);
     }
 
     /// A few bytes in the small queue, and in the main queue only what was loaded last: there is an end.
