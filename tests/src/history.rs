@@ -25,8 +25,9 @@ pub fn create(connection: &mut Connection) -> Result<()> {
 pub fn body(writer: i32, n: i32) -> String {
     let len = if n % 50 == 0 { 20_000 } else { 20 + (n as usize * 37) % 300 };
     // A text that repeats itself would be compressed, and fill none.
-let words = (0..len as u32 / 6).map(|place| format!("{:08x}", place.wrapping_mul(0x9e37_79b1) ^ n.cast_unsigned()));
-format!("{writer}:{n}:{}", String::from_iter(words))
+    let words = (0..len as u32 / 6)
+        .map(|place| format!("{:08x}", place.wrapping_mul(0x9e37_79b1) ^ n.cast_unsigned()));
+    format!("{writer}:{n}:{}", String::from_iter(words))
 }
 
 /// Runs transaction `n` and answers when it is acknowledged.

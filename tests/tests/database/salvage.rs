@@ -40,7 +40,7 @@ fn image(folder: &Path, is_closed: bool) -> Image {
     connection
         .run("create table t (id bigint primary key, a bigint, u bigint unique, b text); create index ta on t (a);
               create table counter (n bigint); insert into counter values (0);
-              insert into t select n, n % 50, n, case when n % 700 = 1 then repeat('long', 6000) else 'row ' || n end
+              insert into t select n, n % 50, n, case when n % 700 = 1 then (select string_agg(md5(k::text), '') from generate_series(1, 750) k) else 'row ' || n end
                   from generate_series(1, 4000) as s(n)")
         .unwrap();
     db.checkpoint().unwrap();
