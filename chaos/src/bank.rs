@@ -169,7 +169,8 @@ impl Bank {
         let mut statements = vec![
             format!("UPDATE accounts SET balance = balance - {amount} WHERE id = {payer}"),
             format!(
-                "INSERT INTO transfers VALUES ({id}, {payer}, {payee}, {amount}, repeat('x', {}))",
+                "INSERT INTO transfers VALUES ({id}, {payer}, {payee}, {amount},
+                 (SELECT coalesce(string_agg(md5(k::text), ''), '') FROM generate_series(1, {} / 32) k))",
                 self.note_bytes
             ),
             format!("UPDATE accounts SET balance = balance + {amount} WHERE id = {payee}"),
