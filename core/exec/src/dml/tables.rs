@@ -11,6 +11,7 @@ use arrow_array::{Array, ArrayRef, UInt32Array};
 use orrery_base::kv::RowLock;
 use orrery_base::{Cx, Error, Result};
 use orrery_expr::Expr;
+use orrery_expr::functions::Volatility;
 use orrery_plan::CarriedColumns;
 use orrery_plan::Relations;
 use orrery_plan::triggers::BoundTrigger;
@@ -103,8 +104,11 @@ impl<'a> TableChange<'a> {
                     Timing::InsteadOf => true,
                 }
         };
+        // A STABLE routine may call a volatile one, which sees the earlier rows.
+        let mut may_hide_effects = |expr: &Expr| matches!(expr, Expr::Callee(callee) if callee.suspends && callee.routine.function.volatility == Volatility::Stable);
         relations.is_some_and(|it| it.all_triggers().any(sees_order))
             || self.returning.iter().flat_map(|it| &it.exprs).any(|it| it.effect_count() > 0)
+            || self.computed().any(|expr| expr.any(&mut may_hide_effects))
             || self.computed().chain(self.rules.1.iter().map(|it| &it.1)).any(Expr::needs_single_rows)
     }
 
