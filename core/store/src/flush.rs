@@ -175,9 +175,9 @@ impl Flusher<'_> {
         Ok(true)
     }
 
-    /// Whether scans have read as many leaves of flushed runs as the checkpoint would write.
+    /// Whether scans have read as much of flushed runs as the checkpoint would write.
     pub(crate) fn is_merge_due(self, view: &View) -> bool {
-        let read_bytes = view.flushed_runs().map(FlushedRun::scanned_leaf_count).sum::<u64>()
+        let read_bytes = view.flushed_runs().map(FlushedRun::scanned_unit_count).sum::<u64>()
             * self.store.pages.page_unit_bytes() as u64;
         read_bytes >= CHECKPOINT_BYTES_MIN.max(self.store.flushing.expected_bytes.load(Relaxed))
     }

@@ -111,7 +111,7 @@ pub struct SpilledPiece {
     tier: u32,
     key_count: usize,
     /// What scans have read of it.
-    scanned_leaf_count: AtomicU64,
+    scanned_unit_count: AtomicU64,
     /// Bytes of a key's versions, at most.
     value_bytes_max: u64,
 }
@@ -161,7 +161,7 @@ impl SpilledPiece {
             footprint,
             tier: 0,
             key_count,
-            scanned_leaf_count: AtomicU64::new(0),
+            scanned_unit_count: AtomicU64::new(0),
             value_bytes_max,
         })
     }
@@ -386,7 +386,7 @@ impl MergeInput {
         if self.rows.is_empty() {
             self.bytes.clear();
         }
-        self.piece.scanned_leaf_count.fetch_add(1, Ordering::Relaxed);
+        self.piece.scanned_unit_count.fetch_add(1, Ordering::Relaxed);
         let leaf = match self.cursor.next(pages, pin)? {
             CursorStep::Missing(page) => return Ok(Some(page)),
             CursorStep::End => {
@@ -413,6 +413,8 @@ impl MergeInput {
                         self.bytes.truncate(at);
                         return Ok(self.rows.is_empty().then_some(page));
                     }
+                    // All versions of a row that changes often may be far longer than a leaf.
+                    self.piece.scanned_unit_count.fetch_add(page.unit_count.into(), Ordering::Relaxed);
                     value
                 }
             };

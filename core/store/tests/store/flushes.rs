@@ -26,14 +26,23 @@ fn row_count(sim: &mut Sim, store: &Arc<Store>) -> usize {
     })
 }
 
-#[test]
-fn memtables_are_flushed_until_a_checkpoint_pays() {
-    let options = StoreOptions { memtable_budget_bytes: 128 << 10, ..StoreOptions::default() };
-    let (mut sim, store) = started(options.clone());
+fn options() -> StoreOptions {
+    StoreOptions { memtable_budget_bytes: 128 << 10, ..StoreOptions::default() }
+}
+
+/// A store whose last checkpoint rewrote many leaves for few changes.
+fn flushing() -> (Sim, Arc<Store>) {
+    let (mut sim, store) = started(options());
     for numbers in [0..50_000, 50_000..53_000] {
         insert(&mut sim, &store, numbers);
         sim.checkpoint(&store).unwrap();
     }
+    (sim, store)
+}
+
+#[test]
+fn memtables_are_flushed_until_a_checkpoint_pays() {
+    let (mut sim, store) = flushing();
     let checkpoint_count = store.checkpoint_count();
     for first in (53_000..60_000).step_by(100) {
         insert(&mut sim, &store, first..first + 100);
@@ -43,9 +52,29 @@ fn memtables_are_flushed_until_a_checkpoint_pays() {
     assert_eq!(row_count(&mut sim, &store), 60_000);
 
     let mut sim = sim.crash(0);
-    let store = sim.open(options).unwrap();
+    let store = sim.open(options()).unwrap();
     assert!(store.stats().layer_count > 3, "recovery keeps to the budget too");
     sim.checkpoint(&store).unwrap();
     assert_eq!(row_count(&mut sim, &store), 60_000);
     sim.check(&store);
+}
+
+#[test]
+fn scans_over_many_versions_of_one_row_start_a_checkpoint() {
+    let (mut sim, store) = flushing();
+    let checkpoint_count = store.checkpoint_count();
+    for version in 0..1000 {
+        sim.put(&store, 0, &[version as u8; 1500]).unwrap();
+    }
+    assert_eq!(store.checkpoint_count(), checkpoint_count);
+    for _ in 0..100 {
+        let txn = store.begin(TxnOptions::default()).unwrap();
+        let rows = sim.run(move |cx| async move {
+            kv::rows_of(&cx, &*txn, TREE, KeyRange::prefix(&[0; 8]), ReadMode::Snapshot).await.unwrap()
+        });
+        assert_eq!(rows.len(), 1);
+        // Housekeeping runs while a commit waits for the disk.
+        sim.put(&store, 1, b"").unwrap();
+    }
+    assert_eq!(store.checkpoint_count(), checkpoint_count + 1);
 }

@@ -47,7 +47,7 @@ impl FlushedRun {
             spans: run.spans,
             footprint: FlushedRun::footprint_of(layers),
             key_count,
-            scanned_leaf_count: AtomicU64::new(0),
+            scanned_unit_count: AtomicU64::new(0),
             // Only a transaction's own pieces are rolled back or merged in tiers.
             marks: (0, 0),
             tier: 0,
@@ -67,8 +67,8 @@ impl FlushedRun {
         self.piece.byte_count() as u64
     }
 
-    pub fn scanned_leaf_count(&self) -> u64 {
-        self.piece.scanned_leaf_count.load(Relaxed)
+    pub fn scanned_unit_count(&self) -> u64 {
+        self.piece.scanned_unit_count.load(Relaxed)
     }
 }
 

@@ -92,7 +92,7 @@ impl SpilledPiece {
             footprint: SpilledPiece::footprint_of(pieces),
             tier: pieces.first().map_or(0, |it| it.tier) + 1,
             key_count: run.key_count,
-            scanned_leaf_count: 0.into(),
+            scanned_unit_count: 0.into(),
             value_bytes_max: run.value_bytes_max,
         })
     }
