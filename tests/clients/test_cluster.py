@@ -30,6 +30,7 @@ def cluster(unfounded: Cluster) -> Cluster:
     return unfounded
 
 
+@pytest.mark.slow
 def test_a_file_becomes_the_first_node_and_a_plain_file_again(unfounded: Cluster) -> None:
     cluster, file = unfounded, "data1/postgres.db"
     (cluster.home / "data1").mkdir()
@@ -123,6 +124,7 @@ def test_without_a_quorum_only_stale_reads_are_served(cluster: Cluster) -> None:
         assert stale.execute("SELECT count(*) FROM t AS OF SYSTEM TIME follower_read()").fetchone() == (1,)
 
 
+@pytest.mark.slow
 def test_nodes_are_restarted_in_turn_and_removed(cluster: Cluster) -> None:
     for node in NODES:
         cluster.stop(node)

@@ -91,6 +91,7 @@ def test_init_everywhere_and_on_a_wiped_node_makes_one_cluster(cluster):
     assert [cluster.value("TABLE t", node) for node in NODES] == [1, 1, 1]
 
 
+@pytest.mark.slow
 def test_databases_and_roles_reach_a_node_that_was_away(cluster):
     cluster.found()
     cluster.value("CREATE USER app CREATEDB; CREATE TABLE before AS SELECT 1; GRANT SELECT ON before TO app")
@@ -168,6 +169,7 @@ def test_the_key_changes_without_a_stop(cluster):
     assert (cluster.orrery(*remote, "key").returncode, cluster.leader()) == (0, 2)
 
 
+@pytest.mark.slow
 def test_a_clone_is_refused_and_a_needed_voter_is_kept(cluster):
     cluster.found()
     cluster.stop(3)

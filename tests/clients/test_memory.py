@@ -32,6 +32,7 @@ def test_a_loop_that_keeps_memory_is_refused(site, step):
         assert value(connection, "SELECT 1") == 1
 
 
+@pytest.mark.slow
 def test_a_large_document_is_read_without_its_tree(site):
     document = "[" + ",".join(["[0]"] * 3_000_000) + "]"
     with site.local("postgres") as connection:

@@ -100,7 +100,9 @@ def outcomes(url, layout, pairs, setting=""):
     return found
 
 
-@pytest.mark.parametrize(("layout", "executor"), [("plain", "row"), ("plain", "batch"), ("partitioned", "auto")])
+@pytest.mark.parametrize(
+    ("layout", "executor"), [("plain", "row"), ("plain", "batch"), pytest.param("partitioned", "auto", marks=pytest.mark.slow)]
+)
 def test_waiting_statements_give_postgresqls_rows(postgres, layout, executor):
     pairs = list(itertools.product(CHANGES, WAITERS))
     expected = outcomes(postgres.url("postgres"), layout, pairs)

@@ -65,7 +65,7 @@ def waiting_pairs(url, kind, setting=""):
     return found
 
 
-@pytest.mark.parametrize("kind", INDEXES)
+@pytest.mark.parametrize("kind", [pytest.param(kind, marks=() if kind in ("plain", "unique") else pytest.mark.slow) for kind in INDEXES])
 def test_the_same_statements_wait(postgres, kind):
     expected = waiting_pairs(postgres.url("postgres"), kind)
     # The one difference: a duplicate key waits for whoever may remove its row, and in PostgreSQL for whoever has written that.

@@ -199,6 +199,7 @@ def test_a_table_becomes_sharded_beside_a_writer(cluster):
         assert "rows of live are in shards" in str(writer.execute("EXPLAIN TABLE live").fetchall())
 
 
+@pytest.mark.slow
 def test_an_index_is_built_beside_a_steady_writer_on_a_follower(cluster):
     with cluster.connect(cluster.follower()) as writer, ThreadPoolExecutor() as pool:
         begin_on_follower(writer, MOVE.format(0, 3))
@@ -270,6 +271,7 @@ def test_leaving_the_cluster_gathers_the_shards(cluster):
     assert "301" in cluster.orrery("data2/postgres.db", "-c", MOVE.format(1, 1), "-c", TOTAL).stdout
 
 
+@pytest.mark.slow
 def test_no_row_is_lost_when_each_node_is_emptied_once_it_may_stop(tmp_path):
     with cluster_in(tmp_path, "--election-timeout", "1s") as cluster:
         cluster.found()

@@ -95,6 +95,10 @@ pub struct Program {
 /// Starts a cargo command with the cargo that runs us.
 pub fn cargo(arguments: &[&str]) -> Program {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
+    if is_in_background() {
+        // The compiler would take every core from the other lane, whose servers hold elections.
+        return program("nice").args(["-n", "19"]).args([cargo]).args(arguments);
+    }
     Program::new(cargo, "cargo").args(arguments)
 }
 

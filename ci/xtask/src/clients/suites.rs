@@ -10,8 +10,13 @@ const GO: Tool = Debian(&["golang-github-jackc-pgx-v4-dev", "golang-go"]);
 const NODE_CLIENTS: Tool = Npm { folder: "tests/clients/node", name: "node-clients" };
 
 /// PostgreSQL's drivers and tools, and all other tests that no suite below has.
-pub const DRIVERS: Suite =
-    Suite { tools: &[POSTGRES, JAVA, GO, NODE_CLIENTS, Chromium], selection: &["-m", "not own_suite"] };
+pub const DRIVERS: Suite = Suite {
+    tools: &[POSTGRES, JAVA, GO, NODE_CLIENTS, Chromium],
+    selection: &["-m", "not own_suite and not slow"],
+};
+
+/// The tests of the same files that load much data, or wait through many elections.
+pub const SLOW_DRIVERS: Suite = Suite { tools: DRIVERS.tools, selection: &["-m", "not own_suite and slow"] };
 
 /// Files that DuckDB, pyarrow and openpyxl write and read.
 pub const FILES: Suite =

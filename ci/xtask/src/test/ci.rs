@@ -1,16 +1,16 @@
 //! The CI tier, which `.ci/run` runs after the quick one: lints, WebAssembly, the bindings, real clients, corpora and more seeds.
 //!
-//! It has two lanes. The first often waits for a download, a browser or one large crate, and the second keeps the other core busy.
+//! It has two lanes. The first often waits for a download, a browser, a server or one large crate. The second keeps the other
+//! core busy, and compiles only with the processor time that the first leaves.
 
 use super::suite::{self, Need, given, ignored};
 use crate::clients::suites;
-use crate::command::{Failure, Outcome, cargo, program, target_folder};
+use crate::command::{Failure, Outcome, Program, cargo, program, target_folder};
 use crate::profile::Profile::Dev;
 use crate::step::Step;
 use crate::{bindings, cargo_deny, clients, lint, operator, tools, wasm};
 
-/// Steps that use one core come first, beside the other lane, and from `clippy` on those that use both.
-/// Steps whose real servers hold elections come last, when the other lane has ended.
+/// Steps that use one core come first, beside the programs of the other lane. Steps whose real servers hold elections come last.
 pub const STEPS: &[Step] = &[
     Step::new("deny", || cargo_deny::run(&[])),
     Step::new("lint", lint::run),
@@ -38,8 +38,7 @@ pub const STEPS: &[Step] = &[
     Step::new("python", bindings::python::run),
     Step::new("javascript", bindings::javascript::run_quickly),
     Step::new("gpu", gpu),
-    Step::new("clippy", clippy),
-    Step::new("more-tests", || suite::run(suite::CI_TIER.iter().copied())),
+    Step::new("more-tests", suite::run_slt_sample),
     Step::new("redis", || suites::REDIS.run(Dev)),
     Step::new("mysql-flight", || suites::MYSQL_FLIGHT.run(Dev)),
     Step::new("http-protocols", || suites::HTTP_PROTOCOLS.run(Dev)),
@@ -58,15 +57,20 @@ pub const BACKGROUND_STEPS: &[Step] = &[
     Step::new("limits", || Dev.program("orrery-limits")?.args(["--quick"]).run()),
     Step::new("turmoil", turmoil),
     Step::new("sqlite-corpus", sqlite_corpus),
+    Step::new("clippy", clippy),
     Step::new("operator-tests", operator::check),
 ];
 
 /// One pass over the whole workspace, so that every crate is checked with one set of features. Then the Rust API alone
 /// and without features, as a dependant may build it.
 fn clippy() -> Result<Outcome, Failure> {
-    let workspace = cargo(&["clippy", "--workspace", "--features", "orrerydb/full", "--examples"]);
-    workspace.args(suite::TARGETS).args(["--", "-D", "warnings"]).run()?;
-    cargo(&["clippy", "--locked", "-p", "orrerydb", "--no-default-features", "--", "-D", "warnings"]).run()
+    let check = |selection: Program| {
+        selection.args(["--", "-D", "warnings"]).env("CARGO_TARGET_DIR", target_folder().join("clippy")).run()
+    };
+    check(
+        cargo(&["clippy", "--workspace", "--features", "orrerydb/full", "--examples"]).args(suite::TARGETS),
+    )?;
+    check(cargo(&["clippy", "--locked", "-p", "orrerydb", "--no-default-features"]))
 }
 
 /// The shader against the CPU, then SQL with and without it. Debian's lavapipe stands in for a device.

@@ -4,7 +4,7 @@
 
 use super::ci::{chaos, chaos_in_namespaces};
 use super::coverage;
-use super::suite::{Need, given, ignored};
+use super::suite::{self, Need, given, ignored};
 use crate::clients::{self, suites};
 use crate::command::{Failure, Outcome, cargo, program, run_side_by_side, target_folder};
 use crate::profile::Profile::Checked;
@@ -12,6 +12,8 @@ use crate::step::Step;
 use crate::{bindings, operator, released, tools};
 
 pub const SLICES: &[Step] = &[
+    Step::new("slow-tests", suite::run_slow),
+    Step::new("slow-clients", || suites::SLOW_DRIVERS.run(Checked)),
     Step::new("sim-1", || simulate("", 0, 5000, "probes")),
     Step::new("sim-2", || simulate("", 5000, 5000, "probes")),
     Step::new("sim-3", || simulate("", 10_000, 5000, "probes")),

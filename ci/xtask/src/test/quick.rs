@@ -10,7 +10,7 @@ pub const STEPS: &[Step] = &[
     Step::new("format", || cargo(&["fmt", "--all", "--", "--check"]).run()),
     Step::new("tidy", tidy::run),
     Step::new("build", build),
-    Step::new("tests", || suite::run(suite::CI_TIER.iter().flat_map(|name| ["--skip", name]))),
+    Step::new("tests", suite::run_quick),
     Step::new("sim", simulate),
     Step::new("mutation", || Dev.program("orrery-mutation")?.args(["--quick"]).run()),
 ];

@@ -5,31 +5,55 @@
 
 use crate::command::{Failure, Outcome, Program, cargo, program, repository_root};
 use crate::tools;
+use std::ffi::OsStr;
 use std::path::PathBuf;
 
-/// Parts of the names of the tests that run in the CI tier and not in the quick one.
-pub const CI_TIER: &[&str] = &[
-    "suspend::",
-    "shuffle::",
-    "shorten::",
-    "by_row::",
-    "by_batch::",
-    "by_column::",
-    "uninlined::",
-    "reopened::",
+/// The quick tier runs the slt files in memory and on a file. These are the other ways in which they run.
+const SLT_GROUPS: &[&str] =
+    &["suspend", "shuffle", "shorten", "by_row", "by_batch", "by_column", "uninlined", "reopened"];
+
+/// The folders of `tests/slt` that the CI tier runs in all of those ways.
+const SLT_CI_TOPICS: &[&str] = &["aggregates", "constraints", "dml", "joins", "routines", "transactions"];
+
+/// Parts of the names of tests that repeat at length what quicker tests do.
+const SLOW_TESTS: &[&str] = &[
     "kept_seed::",
     "queries_as_views::",
     "salvage::each_page",
     "salvage::the_log",
     "killed_imports_are",
     "the_demo_of_tuning",
+    "a_full_disk_can_be_emptied",
+    "a_seed_works_crashes",
+    "answers_are_those_without_tuning",
 ];
 
 /// The targets of the one build. Examples are only linted.
 pub const TARGETS: [&str; 4] = ["--locked", "--lib", "--bins", "--tests"];
 
+/// Runs the tests of the quick tier.
+pub fn run_quick() -> Result<Outcome, Failure> {
+    run(not_quick().flat_map(|name| ["--skip".into(), name]))
+}
+
+/// Runs what the CI tier adds to them.
+pub fn run_slt_sample() -> Result<Outcome, Failure> {
+    run(SLT_GROUPS
+        .iter()
+        .flat_map(|group| SLT_CI_TOPICS.iter().map(move |topic| format!("{group}::{topic}/"))))
+}
+
+/// Runs every test that the quick tier leaves out, unless it is ignored.
+pub fn run_slow() -> Result<Outcome, Failure> {
+    run(not_quick())
+}
+
+fn not_quick() -> impl Iterator<Item = String> {
+    SLT_GROUPS.iter().map(|group| format!("{group}::")).chain(SLOW_TESTS.iter().map(ToString::to_string))
+}
+
 /// Runs the tests that these arguments of the test harness select.
-pub fn run<'a>(selection: impl IntoIterator<Item = &'a str>) -> Result<Outcome, Failure> {
+fn run(selection: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Result<Outcome, Failure> {
     runner().args(["--"]).args(selection).run()
 }
 
