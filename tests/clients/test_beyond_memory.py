@@ -1,7 +1,9 @@
 """What a server reads and writes for tables that do not fit its pool."""
 
 import re
+import time
 from pathlib import Path
+from random import Random
 
 import pytest
 from nodes import until
@@ -55,6 +57,7 @@ def test_reads_by_key_make_row_leaves_without_a_write(site):
         assert value(connection, "SELECT sum(n) FROM t") == SUM
 
 
+@pytest.mark.slow
 def test_an_index_is_sorted_on_the_disk(site):
     with site.local("postgres") as connection:
         connection.execute("SET work_mem = '256kB'")
@@ -65,6 +68,7 @@ def test_an_index_is_sorted_on_the_disk(site):
         assert code(connection, "INSERT INTO t SELECT 0, NULL, body FROM t WHERE id = 59999") == "23505"
 
 
+@pytest.mark.slow
 def test_zone_maps_spare_reading_columns(site):
     with site.local("postgres") as connection:
         connection.execute("CREATE TABLE u AS SELECT * FROM t ORDER BY id")
@@ -92,3 +96,49 @@ def test_long_values_are_read_and_written_only_when_used(site):
         connection.execute("CHECKPOINT")
         assert written_bytes(site) - before < body_bytes / 2
         assert value(connection, f"SELECT count(*) FROM d WHERE views = 2 AND body = {body}") == 195
+
+
+def load_noise(connection, table, row_count, width):
+    draw = Random(0)
+    with connection.cursor().copy(f"COPY {table} FROM STDIN (FORMAT binary)") as copy:
+        copy.set_types(["int4", "bytea"])
+        for key in range(row_count):
+            copy.write_row((key, draw.randbytes(width)))
+    connection.execute("CHECKPOINT")
+
+
+def test_the_versions_of_a_long_value_are_read_once(tmp_path):
+    bodies = [Random(version // 2).randbytes(15_000) for version in range(200)]
+    with site_in(tmp_path) as site, site.local("postgres") as connection:
+        connection.execute("CREATE TABLE d (version int, body bytea); INSERT INTO d VALUES (-1, '')")
+        for version in enumerate(bodies):
+            connection.execute("UPDATE d SET version = %s, body = %s", version)
+        connection.execute("CHECKPOINT")
+        before = read_bytes(site)
+        assert [body for (body,) in connection.execute("SELECT body FROM d FOR SYSTEM_TIME ALL ORDER BY version")] == [b"", *bodies]
+        assert read_bytes(site) - before < 2 * sum(map(len, bodies))
+
+
+@pytest.mark.slow
+def test_long_values_without_a_history_displace_no_other(tmp_path):
+    with site_in(tmp_path, "options = 'history_bytes=8MB'") as site, site.local("postgres") as connection:
+        connection.execute("CREATE TABLE kept AS SELECT 1 AS n; CREATE TABLE logs (id int PRIMARY KEY, body bytea) WITH (history = 0)")
+        load_noise(connection, "logs", 10_100, 2200)
+        moment = value(connection, "SELECT now()::text")
+        site.sql("UPDATE kept SET n = 2", "CHECKPOINT", "SELECT pg_sleep(2)", "DELETE FROM logs WHERE id < 10050", "CHECKPOINT")
+        assert value(connection, f"SELECT n FROM kept AS OF SYSTEM TIME '{moment}'") == 1
+        assert value(connection, "SELECT sum(length(body)) FROM logs FOR SYSTEM_TIME ALL") == 50 * 2200
+
+
+@pytest.mark.slow
+def test_a_history_ends_with_that_of_its_long_values(tmp_path):
+    with site_in(tmp_path, "options = 'memory=128MB memtable=32MB'") as site, site.local("postgres") as connection:
+        site.sql("CREATE TABLE d (id int PRIMARY KEY, body bytea) WITH (history = '3s')", "CREATE TABLE other (LIKE d)")
+        load_noise(connection, "d", 1100, 4000)
+        load_noise(connection, "other", 1000, 1000)
+        # The deleted parts need two runs of history, and the next checkpoint takes the smaller one into its own.
+        site.sql("DELETE FROM d WHERE id >= 50", "CHECKPOINT", "UPDATE other SET body = body || 'x'", "CHECKPOINT")
+        time.sleep(4)
+        site.sql("CREATE TABLE later (n int)", "CHECKPOINT")
+        until(lambda: value(connection, "SELECT count(body) FROM d FOR SYSTEM_TIME ALL") == 50)
+        assert connection.execute("ERASE FROM d WHERE id = 1").statusmessage.endswith(" 1")

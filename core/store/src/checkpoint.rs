@@ -254,7 +254,9 @@ impl Store {
         };
         plan.unkept_trees.extend(crate::CHANGE_TREES);
         for tree in run.trees_with_ranges() {
-            if Box::pin(self.scrubber().needs_no_history(cx, tree)).await? {
+            // A kept row needs its long values, whose tree comes after the table's.
+            let has_kept_owner = tree.owner().is_some_and(|table| !plan.unkept_trees.contains(&table));
+            if !has_kept_owner && Box::pin(self.scrubber().needs_no_history(cx, tree)).await? {
                 plan.unkept_trees.push(tree);
             }
         }

@@ -120,7 +120,7 @@ pub(super) struct Joiner {
     reader: Option<Reader>,
     history: Option<Mutex<HistoryLookups>>,
     table: TreeId,
-    pub(super) point: ReadPoint,
+    point: ReadPoint,
     pub(super) parts: Parts,
 }
 

@@ -36,7 +36,7 @@ impl Scrubber<'_> {
     /// Whether a checkpoint may drop a tree's rows without a trace: they would expire at once, and no run has an older version, which
     /// would look current without a tombstone after it. Errors: XX001, disk errors.
     pub(crate) async fn needs_no_history(self, cx: &Cx, tree: TreeId) -> Result<bool> {
-        if lock(&self.store.scrub.retention.0).get(&tree) != Some(&0) {
+        if lock(&self.store.scrub.retention.0).get(&tree.owner().unwrap_or(tree)) != Some(&0) {
             return Ok(false);
         }
         let (version, reader) = (self.store.pages.current(), self.store.pages.reader());

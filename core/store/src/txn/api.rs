@@ -120,7 +120,7 @@ impl Transaction for Txn {
         if let Some(tree) = self.store.sharded_tree(tree) {
             return self.sharded_versions(tree, range, period);
         }
-        Ok(Box::new(JoinedVersions::new(self, tree, self.scan_versions(tree, range, period)?)?))
+        Ok(Box::new(JoinedVersions::new(tree, self.scan_versions(tree, range, period)?)))
     }
 
     fn scan_prefix(&self, tree: TreeId, prefix: &[u8], used: Option<Box<dyn Scan>>) -> Result<Box<dyn Scan>> {

@@ -48,28 +48,8 @@ impl Txn {
         }
         let reading = self.reading();
         let reading = reading.as_ref().ok_or_else(super::not_open)?;
-        let (at, view) = (reading.timestamp, reading.view.clone());
-        self.store.scrub.erased.refuse_unpurged(&view, tree)?;
-        let (depth, sees_tree) = view.depth(tree, at);
-        let wanted = Wanted { at, after: last_drop(&view, tree, at)?, all: true };
-        let sources = match sees_tree {
-            true => PageSources::new(&self.store.pages, &view, (tree, &range, false), period.from, wanted),
-            false => PageSources::none(wanted),
-        };
-        let tombstones = range_tombstones(&view.layers[..depth], tree, at);
-        self.store.views.hold(at);
-        Ok(VersionScan {
-            store: self.store.clone(),
-            at,
-            period,
-            depth,
-            view,
-            patches: Patches::new(tree, range, false, at).with_older_versions().under(tombstones),
-            sources,
-            out: Vec::new(),
-            out_bytes: 0,
-            is_done: false,
-        })
+        self.store.scrub.erased.refuse_unpurged(&reading.view, tree)?;
+        VersionScan::new(self.store.clone(), reading.view.clone(), reading.timestamp, tree, range, period)
     }
 }
 
@@ -110,6 +90,45 @@ impl Drop for VersionScan {
 }
 
 impl VersionScan {
+    fn new(
+        store: Arc<Store>,
+        view: Arc<View>,
+        at: Timestamp,
+        tree: TreeId,
+        range: KeyRange,
+        period: Period,
+    ) -> Result<VersionScan> {
+        let (depth, sees_tree) = view.depth(tree, at);
+        let wanted = Wanted { at, after: last_drop(&view, tree, at)?, all: true };
+        let sources = match sees_tree {
+            true => PageSources::new(&store.pages, &view, (tree, &range, false), period.from, wanted),
+            false => PageSources::none(wanted),
+        };
+        let tombstones = range_tombstones(&view.layers[..depth], tree, at);
+        store.views.hold(at);
+        Ok(VersionScan {
+            store,
+            at,
+            period,
+            depth,
+            view,
+            patches: Patches::new(tree, range, false, at).with_older_versions().under(tombstones),
+            sources,
+            out: Vec::new(),
+            out_bytes: 0,
+            is_done: false,
+        })
+    }
+
+    /// Another scan in the same snapshot. The history of `tree` must reach as far back as that of this scan's.
+    pub(crate) fn beside(&self, tree: TreeId, range: KeyRange, period: Period) -> Result<VersionScan> {
+        VersionScan::new(self.store.clone(), self.view.clone(), self.at, tree, range, period)
+    }
+
+    pub(crate) fn snapshot(&self) -> Timestamp {
+        self.at
+    }
+
     fn is_full(&self) -> bool {
         self.out.len() >= SINK_ROW_COUNT_MAX || self.out_bytes >= BATCH_BYTES_MAX
     }
