@@ -37,7 +37,9 @@ impl Run {
                 bytes.windows(MARKER.len() + 6).enumerate().filter(|it| it.1[0] == MARKER.as_bytes()[0])
             {
                 let person = str::from_utf8(window).ok().and_then(|it| it.strip_prefix(MARKER)?.parse().ok());
-                if let Some(person) = person.filter(|it| is_forbidden(*it)) {
+                if let Some(person) = person.filter(|it| is_forbidden(*it))
+                    && !erasure::is_neighbours_fingerprint(person, &bytes[at + window.len() - 1..])
+                {
                     return Err(Stop::Wrong(format!("person {person} can be read in {file} at {at}")));
                 }
             }

@@ -5,6 +5,7 @@
 
 use super::kv;
 use super::tuning::{Shared, note, number, query};
+use orrery_base::hash::hash64;
 use orrery_base::rng::Rng;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, SqlState};
@@ -14,6 +15,10 @@ use orrery_store::ScrubState;
 use std::collections::BTreeSet;
 
 pub const MARKER: &str = "person";
+const INITIAL_COUNT: u64 = 10;
+const STEP_COUNT_MAX: u64 = 5;
+/// How often new notes repeat the name. Without new notes, the next version shares the long value.
+const COPIES: [Option<usize>; 6] = [None, None, Some(1), Some(100), Some(1000), Some(1001)];
 const PAUSE_MICROS_MAX: u64 = 100_000;
 const CONFLICTS: &[SqlState] =
     &[SqlState::SERIALIZATION_FAILURE, SqlState::DEADLOCK_DETECTED, SqlState::SNAPSHOT_TOO_OLD];
@@ -42,17 +47,33 @@ pub async fn user(cx: Cx, shared: Shared, mut rng: Rng) {
     }
 }
 
+/// No digit comes first: after a shortened separator, it would complete another person's number.
+fn name_of(initial: u64, person: u64) -> String {
+    format!("{}{MARKER}{person}", char::from(b'a' + initial as u8))
+}
+
+/// Whether `bytes` begin with the fingerprint of a value of someone whose number differs only in its last digit. In a leaf of long
+/// values, that follows the prefix which the keys share, and its first byte may look like the missing digit.
+pub fn is_neighbours_fingerprint(person: u64, bytes: &[u8]) -> bool {
+    let neighbours = (0..10).map(|digit| person / 10 * 10 + digit).filter(|other| *other != person);
+    let mut names =
+        neighbours.flat_map(|other| (0..INITIAL_COUNT).map(move |initial| name_of(initial, other)));
+    names.any(|name| {
+        let notes = COPIES.iter().flatten().map(|copies| name.repeat(*copies));
+        let mails = (0..=STEP_COUNT_MAX).map(|step| format!("{name}@{step}"));
+        notes.chain(mails).any(|value| bytes.starts_with(&hash64(0, value.as_bytes()).to_le_bytes()))
+    })
+}
+
 async fn one_person(cx: &Cx, shared: &Shared, session: &Session, rng: &mut Rng) -> Result<()> {
     kv::pause(cx, rng.range(1..PAUSE_MICROS_MAX)).await;
     let id = number(&query(cx, session, "SELECT nextval('ids')").await?[0][0]);
-    // No digit comes first: after a shortened separator, it would complete another person's number.
-    let (name, is_erased) =
-        (format!("{}{MARKER}{id}", char::from(b'a' + rng.below(10) as u8)), rng.chance(1, 2));
+    let name = name_of(rng.below(INITIAL_COUNT), id);
+    let is_erased = rng.chance(1, 2);
     let mut statements = vec![format!("INSERT INTO people VALUES ('{name}', {id}, '{name}@0', '')")];
-    let step_count = rng.range(0..6);
+    let step_count = rng.range(0..STEP_COUNT_MAX + 1);
     statements.extend((1..=step_count).map(|step| {
-        // Without new notes, the next version shares the long value.
-        let copies = rng.pick(&[None, None, Some(1), Some(100), Some(1000), Some(1001)]);
+        let copies = rng.pick(&COPIES);
         let notes = copies.map_or_else(String::new, |copies| {
             format!(", notes = repeat(name, {copies}), copies = {copies}")
         });
