@@ -16,6 +16,8 @@ use std::ops::Range;
 
 /// Units that one chunk of the bitmap covers.
 pub const CHUNK_UNIT_COUNT: u64 = 1 << 19;
+/// A file of middle size has so many scattered free units before they are used.
+const HOLE_COUNT: u64 = 8192;
 /// Words of one summary group.
 const GROUP_WORDS: usize = 64;
 
@@ -380,8 +382,7 @@ impl FreeSpace {
     /// Takes a run of 1 to `count` units, as long as can be had without waste; `None`: the file must grow.
     ///
     /// Looks for a run that holds all, then for one of at least an eighth, from where the last one ended; a single unit
-    /// only where more than a quarter of the file is free, so that checkpoints write long runs and the file still stays
-    /// bounded.
+    /// only where much of the file is free, so that checkpoints write long runs and the file still stays bounded.
     pub fn take(&mut self, count: u64, need: Need) -> Option<Extent> {
         assert!(count > 0, "a page has a unit");
         let found = self.take_below_ceiling(count, need);
@@ -397,11 +398,16 @@ impl FreeSpace {
         assert_eq!(self.busy.set(extent), 0, "only free units are handed out (FREE1): {extent:?}");
     }
 
+    /// A quarter of a small file, and a sixteenth of a large one. Random updates leave single free units, which growth only adds to.
+    fn tolerated_hole_count(&self) -> u64 {
+        HOLE_COUNT.clamp(self.file_unit_count / 16, self.file_unit_count.div_ceil(4))
+    }
+
     fn take_below_ceiling(&mut self, count: u64, need: Need) -> Option<Extent> {
-        let free = self.free_unit_count();
+        let may_grow = self.free_unit_count() < self.tolerated_hole_count();
         let wanted = if need == Need::All { vec![count] } else { vec![count, (count / 8).max(1), 1] };
         for minimum in wanted {
-            if need == Need::LongRun && minimum == 1 && count > 1 && free * 4 < self.busy.unit_count() {
+            if need == Need::LongRun && minimum == 1 && count > 1 && may_grow {
                 continue;
             }
             if minimum >= self.longer_than_all {
@@ -604,6 +610,17 @@ mod tests {
             let mut copy = Bitmap::new(9000);
             assert!(copy.load_chunk(0, &bitmap.chunk_bytes(0)));
             assert_eq!(copy, bitmap);
+        }
+    }
+
+    #[test]
+    fn a_large_file_fills_its_holes_sooner() {
+        for (unit_count, expected) in [(1000, None), (400_000, Some(Extent { start: 9, count: 1 }))] {
+            let mut live = Bitmap::new(unit_count);
+            for start in (0..unit_count).step_by(10) {
+                live.set(Extent { start, count: 9 });
+            }
+            assert_eq!(FreeSpace::new(live, None, unit_count).take(64, Need::LongRun), expected);
         }
     }
 
