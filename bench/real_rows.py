@@ -112,6 +112,7 @@ def wide(both: Comparison, scale: float) -> None:
     keys = random_keys(1000, count)
     both.row("1,000 reads of a small column", *transactions("SELECT title FROM d WHERE id = %s", keys, 100))
     both.row("1,000 updates of a small column", *transactions("UPDATE d SET views = views + 1 WHERE id = %s", keys, 10), Settle("d"))
+    both.query("the last field of each document", "SELECT max(body ->> 'field2000') FROM d")
     both.row("index on a small column", "CREATE INDEX ON d (owner)", Settle())
     item = """format('<li class="entry"><a href="/items/%s">Item %1$s</a></li>', k)"""
     page = f"(SELECT string_agg({item}, ' ') FROM generate_series(1, 300) k)"
@@ -129,6 +130,8 @@ def documents(both: Comparison, count: int) -> None:
     for name, numbers in ("first", range(10)), ("last", range(20, 30)):
         maxima = ", ".join(f"max(j ->> 'field{number}')" for number in numbers)
         both.query(f"jsonb: the {name} ten fields", f"SELECT {maxima} FROM docs")
+    both.query("jsonb: the last field", "SELECT max(j ->> 'field29') FROM docs")
+    both.query("jsonb: whole documents to the client", lambda engine: engine.connection.execute("SELECT j FROM docs").rowcount)
     both.query("jsonb: containment", """SELECT count(*) FROM docs WHERE j @> '{"user": {"city": "c3"}}'""")
     both.query("jsonb: set a field", "SELECT count(jsonb_set(j, '{user,id}', '5')) FROM docs")
     both.row("jsonb: build a GIN index", "CREATE INDEX ON docs USING gin (j jsonb_path_ops)")
