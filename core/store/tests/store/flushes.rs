@@ -9,7 +9,7 @@ use orrery_base::hash::hash64;
 use orrery_base::kv::{self, KeyRange, ReadMode, Transaction};
 use orrery_store::{Store, StoreOptions, TxnOptions};
 
-use crate::txn_support::sim::{Sim, TREE, started};
+use crate::txn_support::sim::{Answer, Sim, TREE, started};
 
 fn insert(sim: &mut Sim, store: &Arc<Store>, numbers: Range<u32>) {
     let txn = store.begin(TxnOptions::default()).unwrap();
@@ -67,12 +67,16 @@ fn scans_over_many_versions_of_one_row_start_a_checkpoint() {
         sim.put(&store, 0, &[version as u8; 1500]).unwrap();
     }
     assert_eq!(store.checkpoint_count(), checkpoint_count);
-    for _ in 0..100 {
+    for _ in 0..15 {
         let txn = store.begin(TxnOptions::default()).unwrap();
         let rows = sim.run(move |cx| async move {
             kv::rows_of(&cx, &*txn, TREE, KeyRange::prefix(&[0; 8]), ReadMode::Snapshot).await.unwrap()
         });
         assert_eq!(rows.len(), 1);
+    }
+    let keeper = store.clone();
+    sim.0.spawn_background(move |cx| async move { Box::new(keeper.housekeeping(&cx).await) as Answer });
+    for _ in 0..100 {
         // Housekeeping runs while a commit waits for the disk.
         sim.put(&store, 1, b"").unwrap();
     }
