@@ -5,8 +5,11 @@ use super::Batch;
 use super::memory::Reservation;
 use super::probe::{Matcher, Outer};
 use super::query::{BoxOperator, Operator, Place, batch_bytes, build};
+use crate::function_scan::Lateral;
 use crate::nearest::QueryBatch;
 use arrow_array::Array;
+use arrow_array::cast::AsArray;
+use arrow_array::types::Int32Type;
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_expr::Expr;
@@ -27,6 +30,8 @@ pub struct Apply {
     /// The inner side, and its first node's number in the metrics.
     right: (PlanNode, usize),
     args: Vec<(usize, Expr)>,
+    /// The same, if it can run for many rows at once.
+    lateral: Option<Lateral>,
     /// Left columns that are given as NULLs.
     unread: Vec<usize>,
     matcher: Matcher,
@@ -42,6 +47,8 @@ struct At {
     outer: Outer,
     tuples: Tuples,
     queries: Option<Arc<QueryBatch>>,
+    /// [`Apply::lateral`] at work for all rows.
+    lateral: Option<BoxOperator>,
     /// The next row to be looked at.
     row: usize,
     /// Pairs that did not fit in the batch before.
@@ -61,6 +68,7 @@ impl Apply {
     ) -> Self {
         let reservation = place.reserve();
         Apply {
+            lateral: Lateral::of(&right.0, &args, &place.shared),
             left,
             right,
             args,
@@ -86,12 +94,17 @@ impl Apply {
                     Tuples::evaluate(args.iter().copied(), &batch.columns, batch.row_count, context)
                 };
                 let tuples = self.place.shared.evaluate(cx, tuples).await?;
+                let whole = batch.clone();
                 for &column in &self.unread {
                     batch.columns[column] = nulls_of(self.matcher.left_types[column], batch.row_count)?;
                 }
                 let queries = self.query_batch(&tuples, batch.row_count)?;
                 let (outer, pending) = (Outer::new(batch), VecDeque::new());
-                self.at = Some(At { outer, tuples, queries, row: 0, pending, running: None });
+                let lateral = self.lateral.as_ref().map(|lateral| {
+                    let row_bytes = (0..whole.row_count).map(|row| outer.widths.get(row)).collect();
+                    lateral.open(whole, row_bytes, &self.place.shared, self.right.1)
+                });
+                self.at = Some(At { outer, tuples, queries, lateral, row: 0, pending, running: None });
             }
             let (left_rows, rights) = self.collect(cx).await?;
             let Some(at) = &mut self.at else { continue };
@@ -112,6 +125,12 @@ impl Apply {
 
     /// The next pairs, about a batch of them; none at the end of the left batch.
     async fn collect(&mut self, cx: &Cx) -> Result<(Vec<u32>, Vec<Batch>)> {
+        if let Some(lateral) = self.at.as_mut().and_then(|at| at.lateral.as_mut()) {
+            let Some(mut batch) = lateral.next(cx).await? else { return Ok(Default::default()) };
+            let left_rows = batch.columns.pop().expect("the last column has the numbers of the left rows");
+            let left_rows = left_rows.as_primitive::<Int32Type>().values().iter().map(|row| *row as u32);
+            return Ok((left_rows.collect(), vec![batch]));
+        }
         let (mut left_rows, mut rights) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         while left_rows.len() < BATCH_ROW_COUNT && bytes < BATCH_BYTES {

@@ -110,6 +110,19 @@ pub struct Place {
 }
 
 impl Place {
+    pub(crate) fn new(shared: &Arc<Shared>, number: usize) -> Place {
+        let counters = shared.context.metrics.as_ref().map(|metrics| metrics.node(number));
+        Place { shared: shared.clone(), counters, number }
+    }
+
+    /// The node's operator, with its rows counted if the statement has metrics.
+    pub(crate) fn measured(&self, operator: BoxOperator) -> BoxOperator {
+        match &self.counters {
+            Some(counters) => Box::new(Measured::new(operator, counters)),
+            None => operator,
+        }
+    }
+
     /// For evaluating expressions.
     pub fn eval(&self) -> EvalContext<'_> {
         self.shared.eval()
@@ -287,12 +300,8 @@ pub fn build(node: &PlanNode, shared: &Arc<Shared>, number: usize) -> Result<Box
 
 /// The same, for a consumer that reads its rows in this way.
 fn build_for(node: &PlanNode, shared: &Arc<Shared>, number: usize, reads: &Reads) -> Result<BoxOperator> {
-    let counters = shared.context.metrics.as_ref().map(|metrics| metrics.node(number));
-    let place = Place { shared: shared.clone(), counters, number };
-    let mut operator = build_bare(node, place.clone(), reads)?;
-    if let Some(counters) = &place.counters {
-        operator = Box::new(Measured::new(operator, counters));
-    }
+    let place = Place::new(shared, number);
+    let operator = place.measured(build_bare(node, place.clone(), reads)?);
     Ok(if node.parallelism == Parallelism::Gathered {
         Box::new(Gather::new(operator, &place))
     } else {
@@ -379,8 +388,8 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place, reads: &Rea
     let mut input = || inputs.next().ok_or_else(|| Error::internal("an operator without its input"));
     Ok(match &node.op {
         Op::Values { rows } => Box::new(values::Values::new(rows.clone(), types(node), place)),
-        Op::GenerateSeries { function, args, position } => {
-            Box::new(function_scan::Series::new(*function, args.clone(), *position, types(node), place)?)
+        Op::GenerateSeries { series } => {
+            Box::new(function_scan::FunctionScan::new(series.clone(), types(node), place))
         }
         Op::SystemViewScan { source, columns } => match source {
             VirtualTable::View(view) => {

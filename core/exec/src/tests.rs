@@ -408,7 +408,10 @@ fn int8(value: i64) -> Expr {
 }
 
 fn series(args: Vec<Expr>, ty: SqlType) -> PlanNode {
-    node(Op::GenerateSeries { function: None, args, position: 5 }, &[ty])
+    node(
+        Op::GenerateSeries { series: orrery_plan::SeriesCall { function: None, args, position: 5 }.into() },
+        &[ty],
+    )
 }
 
 fn limited(limit: Option<Expr>, offset: Option<Expr>) -> PlanNode {

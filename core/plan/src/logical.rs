@@ -4,8 +4,8 @@
 
 use crate::virtual_table::VirtualTable;
 use crate::{Field, JoinKind};
+use crate::{Series, SeriesCall};
 use orrery_base::kv::{RowLock, Wait};
-use orrery_expr::functions::sets::SetFunction;
 use orrery_expr::{AggregateCall, Expr, WindowCall};
 use orrery_types::catalog::{Bound, Table};
 use orrery_types::{Collation, LogicalType, RowFields, SqlType};
@@ -88,15 +88,7 @@ pub enum Logical {
         columns: Vec<ColumnId>,
     },
     /// A set-returning function.
-    Series {
-        /// Which; `None`: `generate_series`.
-        function: Option<&'static SetFunction>,
-        args: Vec<Expr>,
-        /// Its column.
-        column: ColumnId,
-        /// Where it stands.
-        position: u32,
-    },
+    Series { series: Series, columns: Vec<ColumnId> },
     /// The rows for which all of `predicates` are true.
     Filter { input: Box<Logical>, predicates: Vec<Expr> },
     /// Adds computed columns.
@@ -266,6 +258,10 @@ impl LockRows {
 }
 
 impl Logical {
+    pub fn series(call: SeriesCall, column: ColumnId) -> Logical {
+        Logical::Series { series: call.into(), columns: vec![column] }
+    }
+
     /// One row without columns.
     pub fn one_row() -> Logical {
         Logical::Values { columns: Vec::new(), rows: vec![Vec::new()] }
@@ -306,7 +302,7 @@ impl Logical {
             }
             Logical::Scan { columns, .. } => all.extend(columns.iter().map(|it| it.1)),
             Logical::LockRows { rows, .. } => all.extend(&rows.columns),
-            Logical::Series { column, .. } => all.push(*column),
+            Logical::Series { columns, .. } => all.extend(columns),
             Logical::Filter { input, .. } | Logical::Sort { input, .. } | Logical::Limit { input, .. } => {
                 input.columns_into(all);
             }

@@ -30,7 +30,7 @@ pub fn own_exprs(node: &PlanNode, f: &mut dyn FnMut(&Expr)) {
             bounds.each_expr(f);
             filter.iter().for_each(&mut *f);
         }
-        Op::GenerateSeries { args, .. } => args.iter().for_each(&mut *f),
+        Op::GenerateSeries { series } => series.args().for_each(&mut *f),
         Op::Filter { predicate, .. } => f(predicate),
         Op::Project { exprs, .. } => exprs.iter().for_each(&mut *f),
         Op::NestedLoopJoin { on, .. } => on.iter().for_each(&mut *f),

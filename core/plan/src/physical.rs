@@ -2,6 +2,7 @@
 //! executor runs and EXPLAIN prints.
 
 use crate::KeyBounds;
+use crate::Series;
 use crate::checks::Rule;
 use crate::nodes::splits_batches;
 use crate::optimize::ParameterGuard;
@@ -10,7 +11,6 @@ use crate::virtual_table::VirtualTable;
 use crate::{Estimates, PartitionedChange, Reasons, Relations};
 use orrery_base::TreeId;
 use orrery_base::long_values::ColumnSet;
-use orrery_expr::functions::sets::SetFunction;
 use orrery_expr::{AggregateCall, Expr, WindowCall};
 use orrery_types::LogicalType;
 use orrery_types::SqlType;
@@ -225,14 +225,7 @@ pub enum Op {
         columns: Vec<usize>,
     },
     /// A set-returning function; one output column.
-    GenerateSeries {
-        /// Which; `None`: `generate_series(start, stop[, step])`.
-        function: Option<&'static SetFunction>,
-        /// Its arguments, without columns.
-        args: Vec<Expr>,
-        /// Where it stands, for errors.
-        position: u32,
-    },
+    GenerateSeries { series: Series },
     /// Keeps the rows for which `predicate` is true.
     Filter { input: Box<PlanNode>, predicate: Expr },
     /// Computes columns.

@@ -41,7 +41,7 @@ macro_rules! parts {
                 | Logical::VirtualScan { .. }
                 | Logical::Append { .. } => Vec::new(),
                 Logical::Values { rows, .. } => rows.$iter().flatten().collect(),
-                Logical::Series { args, .. } => args.$iter().collect(),
+                Logical::Series { series, .. } => series.calls.$iter().flat_map(|call| call.args.$iter()).collect(),
                 Logical::Filter { predicates, .. } => predicates.$iter().collect(),
                 Logical::Extend { exprs, .. } => exprs.$iter().map(|it| &$($mut)? it.1).collect(),
                 Logical::Join { on, .. } => on.$iter().collect(),

@@ -18,6 +18,7 @@ use orrery_exec::RunMetrics;
 use orrery_exec::metrics::NodeMetrics;
 use orrery_expr::{Expr, Stage, SubqueryUse};
 use orrery_parse::ast::ExplainOptions;
+use orrery_plan::SeriesCall;
 use orrery_plan::external::FileScan;
 use orrery_plan::nodes::each_expr;
 use orrery_plan::nodes::node_count;
@@ -342,8 +343,8 @@ impl<'a> Printer<'a> {
                 let name = key_name(table, Some(*index));
                 format!("Index{only} Scan{backward} using {name} {}", self.on(table, shown.number))
             }
-            Op::GenerateSeries { function, .. } => {
-                format!("Function Scan on {}", function.map_or("generate_series", |it| it.signature.name))
+            Op::GenerateSeries { series } => {
+                format!("Function Scan on {}", series.calls[0].name())
             }
             Op::SystemViewScan { source, .. } => source.to_string(),
             Op::Window { .. } => "WindowAgg".to_owned(),
@@ -584,8 +585,9 @@ impl<'a> Printer<'a> {
             Op::TableScan { table, columns, .. } | Op::IndexScan { table, columns, .. } => {
                 self.table_names(table, columns, number)
             }
-            Op::GenerateSeries { function, .. } => {
-                vec![function.map_or("generate_series", |it| it.signature.name).to_owned()]
+            Op::GenerateSeries { series } => {
+                let names = series.calls.iter().map(SeriesCall::name);
+                names.chain(series.has_ordinality.then_some("ordinality")).map(str::to_owned).collect()
             }
             Op::Working { working, columns } if self.parts.contains_key(working) => {
                 parts::columns(self.parts[working], columns)

@@ -99,9 +99,9 @@ impl Planner {
                 let op = Op::Values { rows: rows.clone() };
                 Emitted { node: node(op, self.fields(columns), path), layout: columns.clone() }
             }
-            PathOp::Series { function, args, column, position } => {
-                let op = Op::GenerateSeries { function: *function, args: args.clone(), position: *position };
-                Emitted { node: node(op, self.fields(&[*column]), path), layout: vec![*column] }
+            PathOp::Series { series, columns } => {
+                let op = Op::GenerateSeries { series: series.clone() };
+                Emitted { node: node(op, self.fields(columns), path), layout: columns.clone() }
             }
             PathOp::VirtualScan { source, columns } => {
                 let source = source.clone();

@@ -48,6 +48,7 @@ mod unread;
 
 use crate::logical::{ColumnId, ColumnInfo, Logical, LogicalKey, Query, Statement};
 use crate::nodes::node_count;
+pub use unnest::substituted;
 
 use crate::nodes::splits_batches;
 use crate::{Demand, Outline, Plan, Reasons};

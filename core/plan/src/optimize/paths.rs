@@ -9,7 +9,7 @@ use super::{ColumnSet, Planner, Wanted};
 use crate::JoinKind;
 use crate::logical::{ColumnId, LockRows, Logical, LogicalKey};
 use crate::virtual_table::VirtualTable;
-use orrery_expr::functions::sets::SetFunction;
+use crate::{Series, SeriesCall};
 use orrery_expr::{AggregateCall, Expr, WindowCall};
 use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
@@ -42,10 +42,8 @@ pub(super) enum PathOp {
         rows: Vec<Vec<Expr>>,
     },
     Series {
-        function: Option<&'static SetFunction>,
-        args: Vec<Expr>,
-        column: ColumnId,
-        position: u32,
+        series: Series,
+        columns: Vec<ColumnId>,
     },
     VirtualScan {
         source: VirtualTable,
@@ -287,8 +285,8 @@ impl Planner {
                     ..self.values_path(columns, &[])
                 })]
             }
-            Logical::Series { function, args, column, position } => {
-                vec![Rc::new(series_path(self.costs, *function, args, *column, *position))]
+            Logical::Series { series, columns } => {
+                vec![Rc::new(series_path(self.costs, series, columns))]
             }
             Logical::Aggregate { input, groups, aggregates } => {
                 self.aggregate_paths(input, groups, aggregates, wanted, used)
@@ -568,20 +566,14 @@ impl Planner {
     }
 }
 
-fn series_path(
-    costs: &dyn CostModel,
-    function: Option<&'static SetFunction>,
-    args: &[Expr],
-    column: ColumnId,
-    position: u32,
-) -> Path {
+fn series_rows(SeriesCall { function, args, .. }: &SeriesCall) -> f64 {
     let whole = |expr: &Expr| match expr {
         Expr::Literal { value: Datum::Int4(value), .. } => Some(f64::from(*value)),
         Expr::Literal { value: Datum::Int8(value), .. } => Some(*value as f64),
         _ => None,
     };
     let step = args.get(2).map_or(Some(1.0), whole).filter(|step| *step != 0.0);
-    let rows = match (function, args) {
+    match (function, &args[..]) {
         // What an array or a text is taken apart into.
         (Some(_), _) => 10.0,
         (None, [first, last, ..]) => match (whole(first), whole(last), step) {
@@ -589,14 +581,18 @@ fn series_path(
             _ => 1000.0,
         },
         _ => 1000.0,
-    };
+    }
+}
+
+fn series_path(costs: &dyn CostModel, series: &Series, columns: &[ColumnId]) -> Path {
+    let rows = series.calls.iter().map(series_rows).fold(1.0, f64::max);
     Path {
         rows,
-        width: 8.0,
+        width: 8.0 * columns.len() as f64,
         startup: 0.0,
         total: costs.of(Step::Emit { rows }).total,
         order: Vec::new(),
         constant: Vec::new(),
-        op: PathOp::Series { function, args: args.to_vec(), column, position },
+        op: PathOp::Series { series: series.clone(), columns: columns.to_vec() },
     }
 }

@@ -458,7 +458,7 @@ pub(super) fn sees(expr: &Expr, args: &Args) -> bool {
 }
 
 /// Parameters replaced by what they stand for.
-pub(super) fn substituted(mut expr: Expr, args: &Args) -> Expr {
+pub fn substituted(mut expr: Expr, args: &Args) -> Expr {
     fn walk(expr: &mut Expr, args: &Args) {
         if let Expr::Param { index, .. } = expr {
             if let Some((_, value)) = args.iter().find(|arg| arg.0 == *index) {

@@ -68,7 +68,9 @@ fn is_repeatable(node: &PlanNode) -> bool {
         Op::SystemViewScan { .. } | Op::LockRows { .. } => false,
         // An approximate search depends on its settings and on the upkeep of its index.
         Op::TableScan { bounds, .. } | Op::IndexScan { bounds, .. } => bounds.nearest.is_none(),
-        Op::GenerateSeries { function, .. } => function.is_none_or(|it| is_pure(&it.signature)),
+        Op::GenerateSeries { series } => {
+            series.calls.iter().filter_map(|call| call.function).all(|function| is_pure(&function.signature))
+        }
         Op::Append { pruning: Some(pruning), .. } => !may_vary(&pruning.partition),
         _ => true,
     };

@@ -178,8 +178,8 @@ pub(crate) fn without_positions(node: &mut Logical) {
         }
         expr.children_mut(clear);
     }
-    if let Logical::Series { position, .. } = node {
-        *position = 0;
+    if let Logical::Series { series, .. } = node {
+        series.calls.iter_mut().for_each(|call| call.position = 0);
     }
     if let Logical::Aggregate { aggregates, .. } = node {
         aggregates.iter_mut().for_each(|it| it.1.position = 0);

@@ -10,6 +10,7 @@ use crate::bind::queries::set_returning::SetPart;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::{Expr, WindowFunction};
 use orrery_parse::ast::{self, Alias, FunctionCall, Name, TableExpr};
+use orrery_plan::SeriesCall;
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_types::{CastContext, SqlType};
 use std::rc::Rc;
@@ -83,7 +84,7 @@ impl Binder<'_> {
             let column = self.column(ty);
             self.inherit_type(column, &args);
             self.shared.statement.columns[column].domain = domains.get(columns.len()).copied().flatten();
-            series.push(Logical::Series { function, args, column, position: name.at });
+            series.push(Logical::series(SeriesCall { function, args, position: name.at }, column));
             let label = alias.filter(|_| !is_named).map_or(label, |alias| alias.name.text.as_str());
             columns.push((label, column, ty));
         }
@@ -170,6 +171,13 @@ impl Binder<'_> {
     /// A column with the numbers of the rows.
     pub(crate) fn number_rows(&mut self, root: &mut Logical) -> ColumnId {
         let number = self.column(SqlType::Int8);
+        if let Logical::Series { series, columns } = root
+            && series.is_extensible()
+        {
+            series.has_ordinality = true;
+            columns.push(number);
+            return number;
+        }
         let calls = vec![(number, crate::bind::queries::select::ranking(WindowFunction::RowNumber))];
         let input = Box::new(std::mem::replace(root, Logical::one_row()));
         *root = Logical::Window { input, partition: Vec::new(), order: Vec::new(), calls, row_limit: None };

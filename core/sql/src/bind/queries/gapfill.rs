@@ -16,6 +16,7 @@ use orrery_expr::functions::extensions::time_series::{
 use orrery_expr::functions::{CastContext, Scalar};
 use orrery_expr::{Expr, WindowCall, WindowFunction};
 use orrery_plan::JoinKind;
+use orrery_plan::SeriesCall;
 use orrery_plan::logical::{ColumnId, Logical, LogicalKey};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
@@ -333,8 +334,10 @@ impl Gapfill {
             params.push((index, Expr::Column { id, ty }));
             args.push(Expr::Param { index, ty });
         }
-        let times =
-            Logical::Series { function: Some(&FILLED_TIMES), args, column: id_of(&self.time), position: 0 };
+        let times = Logical::series(
+            SeriesCall { function: Some(&FILLED_TIMES), args, position: 0 },
+            id_of(&self.time),
+        );
         let (left, right) = (Box::new(extended(root, inputs)), Box::new(times));
         root = Logical::Apply { left, right, kind: JoinKind::Inner, on: Vec::new(), args: params };
         let aggregates =

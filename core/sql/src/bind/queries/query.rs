@@ -13,6 +13,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::{CastContext, aggregates};
 use orrery_expr::{AggregateCall, Expr, Stage, WindowFunction};
 use orrery_parse::ast::{self, ExprKind, OrderItem, SetExpr, SetKind};
+use orrery_plan::SeriesCall;
 use orrery_plan::logical::{ColumnId, Logical, LogicalKey, Query};
 use orrery_plan::{Field, JoinKind};
 use orrery_types::datum::Datum;
@@ -529,8 +530,10 @@ impl Binder<'_> {
         let one = Expr::Literal { value: Datum::Int8(1), ty: SqlType::Int8 };
         let series = Expr::Param { index: parameter, ty: SqlType::Int8 };
         let column = self.column(SqlType::Int8);
-        let right =
-            Box::new(Logical::Series { function: None, args: vec![one, series], column, position: at });
+        let right = Box::new(Logical::series(
+            SeriesCall { function: None, args: vec![one, series], position: at },
+            column,
+        ));
         let args = vec![(parameter, self.column_expr(id))];
         Ok(Logical::Apply { left, right, kind: JoinKind::Inner, on: Vec::new(), args })
     }

@@ -9,6 +9,7 @@ use crate::bind::queries::set_returning::SetPart;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind, Name};
+use orrery_plan::SeriesCall;
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_types::catalog::{Catalog, UserType};
 use orrery_types::datum::Datum;
@@ -76,7 +77,7 @@ impl Binder<'_> {
                     return Err(Error::internal("a function of records without a column"));
                 };
                 let column = self.column(ty);
-                let series = Logical::Series { function, args, column, position: name.at };
+                let series = Logical::series(SeriesCall { function, args, position: name.at }, column);
                 (series, self.column_expr(column))
             }
         };

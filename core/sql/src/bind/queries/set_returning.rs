@@ -14,6 +14,7 @@ use orrery_expr::functions::text_search::VECTOR;
 use orrery_expr::{Expr, WindowFunction};
 use orrery_parse::ast;
 use orrery_plan::JoinKind;
+use orrery_plan::SeriesCall;
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
@@ -274,7 +275,7 @@ impl Binder<'_> {
             }
             parts.push(match users {
                 Some(call) => self.users_rows(&call, &inner, column)?,
-                None => Logical::Series { function, args: inner, column, position: at },
+                None => Logical::series(SeriesCall { function, args: inner, position: at }, column),
             });
         }
         if parts.iter().any(super::from::is_volatile) {
@@ -338,7 +339,19 @@ impl Binder<'_> {
     }
 
     /// Several series side by side: the n-th values of all in one row, NULL where one has ended.
-    pub(crate) fn in_lockstep(&mut self, parts: Vec<Logical>) -> Result<Logical> {
+    pub(crate) fn in_lockstep(&mut self, mut parts: Vec<Logical>) -> Result<Logical> {
+        // Neighbouring calls of built-in functions become one scan.
+        parts.dedup_by(|next, kept| match (next, kept) {
+            (
+                Logical::Series { series: more, columns: more_columns },
+                Logical::Series { series, columns },
+            ) if series.is_extensible() && more.is_extensible() => {
+                series.calls.append(&mut more.calls);
+                columns.append(more_columns);
+                true
+            }
+            _ => false,
+        });
         if parts.len() == 1 {
             return parts.into_iter().next().ok_or_else(|| Error::internal("a list of one is empty"));
         }

@@ -12,6 +12,7 @@ use orrery_expr::{Expr, SubqueryUse};
 use orrery_parse::Evaluation;
 use orrery_pl::Direct;
 use orrery_plan::Field;
+use orrery_plan::SeriesCall;
 use orrery_plan::logical::{Logical, Query};
 use orrery_types::catalog::{Catalog, Function, Language, Volatility};
 use orrery_types::{CastContext, Collation, SqlType};
@@ -77,7 +78,7 @@ impl Binder<'_> {
             return Err(Error::unsupported("a set of records without a column definition list").at(call.at));
         }
         let (args, column) = (vec![self.routine_call(call, args)?], self.column(call.result));
-        let root = Logical::Series { function: Some(&routine::ROWS), args, column, position: 0 };
+        let root = Logical::series(SeriesCall { function: Some(&routine::ROWS), args, position: 0 }, column);
         let (root, columns) = self.fields_as_columns(
             root,
             (orrery_types::names::last(&call.function.name), column, call.result),
