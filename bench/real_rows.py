@@ -133,6 +133,13 @@ def documents(both: Comparison, count: int) -> None:
     both.query("jsonb: the last field", "SELECT max(j ->> 'field29') FROM docs")
     both.query("jsonb: whole documents to the client", lambda engine: engine.connection.execute("SELECT j FROM docs").rowcount)
     both.query("jsonb: containment", """SELECT count(*) FROM docs WHERE j @> '{"user": {"city": "c3"}}'""")
+    both.query("jsonb: a missing key", "SELECT count(*) FROM docs WHERE j ? 'nothing_there'")
+    both.query("jsonb: a path with a filter", "SELECT count(*) FROM docs WHERE j @? '$.user ? (@.id > 500)'")
+    both.query("jsonb: equality", """SELECT count(*) FROM docs WHERE j = '{"kind": "k3"}'""")
+    both.query("jsonb: the five least documents", "SELECT id FROM docs ORDER BY j LIMIT 5")
+    both.query("jsonb: members as rows", "SELECT count(*) FROM docs, jsonb_each_text(j)")
+    both.query("jsonb: fields as a record", "SELECT sum(price) FROM docs, jsonb_to_record(j) r (price int, kind text)")
+    both.query("jsonb: concatenate", """SELECT count(j || '{"seen": true}') FROM docs""")
     both.query("jsonb: set a field", "SELECT count(jsonb_set(j, '{user,id}', '5')) FROM docs")
     both.row("jsonb: build a GIN index", "CREATE INDEX ON docs USING gin (j jsonb_path_ops)")
     both.query("jsonb: search by GIN", """SELECT count(*) FROM docs WHERE j @> '{"kind": "k3", "user": {"city": "c3"}}'""")
@@ -147,9 +154,13 @@ def collections(both: Comparison, count: int) -> None:
         Settle("things"),
     )
     both.query("arrays: overlap", "SELECT count(*) FROM things WHERE tags && ARRAY[5, 77]")
+    both.query("arrays: ANY", "SELECT count(*) FROM things WHERE 5 = ANY (tags)")
+    both.query("arrays: elements as rows", "SELECT sum(tag) FROM things, unnest(tags) tag")
     gathered = f"(SELECT array_agg(id ORDER BY id) a FROM things WHERE id <= {count // 10}) q"
     both.query("arrays: subscripts of a long one", f"SELECT sum(a[i]) FROM {gathered}, generate_series(1, {count // 10}) i")
     both.query("ranges: overlap", "SELECT count(*) FROM things WHERE during && tstzrange(to_timestamp(60000), to_timestamp(90000))")
+    both.query("ranges: intersection", "SELECT count(during * tstzrange(to_timestamp(60000), NULL)) FROM things")
+    both.query("inet: comparison", "SELECT count(*) FROM things WHERE address > '10.100.0.0'")
     both.query("inet: within a network", "SELECT count(*) FROM things WHERE address << '10.7.0.0/16'")
 
 

@@ -78,7 +78,8 @@ impl ArrayValue {
 
     /// Its bytes.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = vec![self.dimensions.len() as u8];
+        let mut bytes = Vec::with_capacity(16 + 9 * self.items.len());
+        bytes.push(self.dimensions.len() as u8);
         push_type(&mut bytes, self.element);
         for dimension in &self.dimensions {
             bytes.extend_from_slice(&dimension.length.to_le_bytes());
@@ -100,7 +101,7 @@ impl ArrayValue {
 
     /// Bytes that order arrays as PostgreSQL does: by their elements, then their number, then the dimensions.
     pub fn key(&self) -> Vec<u8> {
-        let mut key = Vec::new();
+        let mut key = Vec::with_capacity(16 + 9 * self.items.len());
         for item in &self.items {
             // Elements have no modifier, so nothing can fail to fit.
             encode::push_key(&mut key, item, self.element, false).expect("an element of its type");

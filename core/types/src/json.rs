@@ -4,14 +4,15 @@
 //! Invariant JSB1: two `jsonb` values are equal exactly if their [`key`]s are; the keys' order is PostgreSQL's.
 
 pub mod in_place;
+mod scan;
 mod streaming;
 
 pub(crate) use streaming::open_member_count_max;
 
-use crate::key::KeyWriter;
 use crate::names::is_alphanumeric;
 use crate::numeric::Numeric;
 use orrery_base::{Error, Result, SqlState};
+use std::borrow::Cow;
 
 /// How deep arrays and objects may stand in one another.
 pub const DEPTH_MAX: usize = 1000;
@@ -128,6 +129,11 @@ pub fn normal_text(mut node: Node) -> Result<String> {
 /// Brings a value into the normal form.
 fn sort(node: &mut Node) -> Result<()> {
     match &mut node.value {
+        // A small natural number has no other spelling.
+        Value::Number(number)
+            if number.len() < 20
+                && !number.starts_with('0')
+                && number.bytes().all(|byte| byte.is_ascii_digit()) => {}
         Value::Number(number) => {
             let value: Numeric = number.parse()?;
             *number = value.to_string();
@@ -243,7 +249,9 @@ pub fn write_pretty(into: &mut String, node: &Node, indent: usize) {
 /// Appends a string in quotes.
 pub fn quote(into: &mut String, text: &str) {
     into.push('"');
-    for c in text.chars() {
+    let (literal, rest) = text.split_at(scan::literal_len(text.as_bytes()));
+    into.push_str(literal);
+    for c in rest.chars() {
         match c {
             '"' => into.push_str("\\\""),
             '\\' => into.push_str("\\\\"),
@@ -262,42 +270,14 @@ pub fn quote(into: &mut String, text: &str) {
 /// Bytes that order values of `jsonb` as PostgreSQL does: objects above arrays, then booleans, numbers, strings, null; objects
 /// and arrays by their number of members first. `text` is a normal form.
 pub fn key(text: &str) -> Vec<u8> {
-    let mut key = Vec::new();
-    match parse(text) {
+    let mut key = Vec::with_capacity(text.len() + 16);
+    let mut reader = Reader { text, at: 0, converts: true };
+    match reader.write_key(0, &mut key).and_then(|()| reader.end()) {
         // PostgreSQL keeps an empty array at the top below everything.
-        Ok(Node { value: Value::Array(items), .. }) if items.is_empty() => key.push(0),
-        Ok(node) => push_key(&mut key, &node),
+        Ok(()) if key == streaming::EMPTY_ARRAY_KEY => vec![0],
+        Ok(()) => key,
         // What is stored was read before.
-        Err(_) => key.extend_from_slice(text.as_bytes()),
-    }
-    key
-}
-
-fn push_key(key: &mut Vec<u8>, node: &Node) {
-    match &node.value {
-        Value::Null => key.push(1),
-        Value::String(text) => {
-            key.push(2);
-            KeyWriter::new(key).bytes(text.as_bytes(), false);
-        }
-        Value::Number(number) => {
-            key.push(3);
-            KeyWriter::new(key).numeric(&number.parse().unwrap_or(Numeric::NaN), false);
-        }
-        Value::Bool(value) => key.extend_from_slice(&[4, u8::from(*value)]),
-        Value::Array(items) => {
-            key.push(5);
-            key.extend_from_slice(&(items.len() as u32).to_be_bytes());
-            items.iter().for_each(|item| push_key(key, item));
-        }
-        Value::Object(members) => {
-            key.push(6);
-            key.extend_from_slice(&(members.len() as u32).to_be_bytes());
-            for (name, value) in members {
-                KeyWriter::new(key).bytes(name.as_bytes(), false);
-                push_key(key, value);
-            }
-        }
+        Err(_) => text.as_bytes().to_vec(),
     }
 }
 
@@ -358,7 +338,7 @@ struct Reader<'a> {
     converts: bool,
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
     fn whole(&mut self) -> Result<Node> {
         let node = self.node(0)?;
         self.end().map(|()| node)
@@ -417,7 +397,7 @@ impl Reader<'_> {
         let value = match self.peek() {
             Some(b'{') => self.object(depth)?,
             Some(b'[') => self.array(depth)?,
-            Some(b'"') => Value::String(self.string()?),
+            Some(b'"') => Value::String(self.string()?.into_owned()),
             Some(b'-' | b'0'..=b'9') => self.number()?,
             _ => {
                 let word = self.token();
@@ -437,7 +417,7 @@ impl Reader<'_> {
     fn object(&mut self, depth: usize) -> Result<Value> {
         let mut members = Vec::new();
         while let Some(key) = self.next_key(members.is_empty())? {
-            members.push((key, self.node(depth + 1)?));
+            members.push((key.into_owned(), self.node(depth + 1)?));
         }
         Ok(Value::Object(members))
     }
@@ -466,7 +446,7 @@ impl Reader<'_> {
     }
 
     /// The same in an object, where it also passes a key and its colon.
-    fn next_key(&mut self, is_first: bool) -> Result<Option<String>> {
+    fn next_key(&mut self, is_first: bool) -> Result<Option<Cow<'a, str>>> {
         if !self.next_item(is_first, b'}')? {
             return Ok(None);
         }
@@ -520,23 +500,27 @@ impl Reader<'_> {
         Ok(Value::Number(self.text[start..at].to_owned()))
     }
 
-    fn string(&mut self) -> Result<String> {
+    fn string(&mut self) -> Result<Cow<'a, str>> {
         let mut out = String::new();
         let start = self.at;
         self.at += 1;
         loop {
             let rest = &self.text[self.at..];
+            let (literal, rest) = rest.split_at(scan::literal_len(rest.as_bytes()));
             let Some(c) = rest.chars().next() else {
                 return Err(invalid(format!("Token \"{}\" is invalid.", &self.text[start..])));
             };
-            self.at += c.len_utf8();
+            self.at += literal.len() + 1;
             match c {
-                '"' => return Ok(out),
-                '\\' => self.escape(&mut out)?,
-                c if c < ' ' => {
+                '"' if out.is_empty() => return Ok(literal.into()),
+                '"' => return Ok((out + literal).into()),
+                '\\' => {
+                    out.push_str(literal);
+                    self.escape(&mut out)?;
+                }
+                c => {
                     return Err(invalid(format!("Character with value 0x{:02x} must be escaped.", c as u32)));
                 }
-                c => out.push(c),
             }
         }
     }

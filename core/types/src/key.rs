@@ -97,9 +97,9 @@ impl<'a> KeyWriter<'a> {
     /// A string of bytes (text in C collation too).
     pub fn bytes(&mut self, value: &[u8], descending: bool) {
         self.column(descending, |bytes| {
-            for &byte in value {
-                bytes.push(byte);
-                if byte == 0 {
+            for piece in value.split_inclusive(|byte| *byte == 0) {
+                bytes.extend_from_slice(piece);
+                if piece.last() == Some(&0) {
                     bytes.push(0xff);
                 }
             }

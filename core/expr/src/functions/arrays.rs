@@ -257,8 +257,8 @@ fn replace(array: &ArrayValue, from: &Datum, to: Option<&Datum>) -> Result<Datum
         one_dimensional(array, "removing elements from multidimensional arrays is not supported")?;
     }
     let key = item_key(from, array.element)?;
-    let mut changed = ArrayValue { items: Vec::with_capacity(array.items.len()), ..array.clone() };
-    changed.items.clear();
+    let items = Vec::with_capacity(array.items.len());
+    let mut changed = ArrayValue { items, element: array.element, dimensions: array.dimensions.clone() };
     for item in &array.items {
         if item_key(item, array.element)? != key {
             changed.items.push(item.clone());

@@ -13,6 +13,7 @@ use orrery_types::array::ArrayValue;
 use orrery_types::civil::interval_key;
 use orrery_types::columns::interval_from;
 use orrery_types::datum::float_order;
+use orrery_types::json::in_place::are_equal;
 use orrery_types::record::RecordValue;
 use orrery_types::text;
 use std::borrow::Cow;
@@ -263,6 +264,11 @@ fn by_key(op: Comparison, args: &[Value], rows: usize, ty: SqlType) -> Result<Va
         return kernel::predicate(args, rows, |row| {
             let (left, right) = (RecordValue::decode(row.bytes(0)?)?, RecordValue::decode(row.bytes(1)?)?);
             Ok(op.holds(left.order(&right)?))
+        });
+    }
+    if let (SqlType::Jsonb, Comparison::Equal | Comparison::NotEqual) = (ty, op) {
+        return kernel::predicate(args, rows, |row| {
+            Ok(are_equal(row.text(0)?, row.text(1)?) == (op == Comparison::Equal))
         });
     }
     let sides = [Arg::new(&args[0])?, Arg::new(&args[1])?];

@@ -1,44 +1,42 @@
 //! `json[b]_to_record[set]`: the objects as rows, and the members of one as the text that a column's type reads. The binder puts
 //! them together (`bind/queries/record.rs`).
 
-use super::jsons::{bad, part, source};
+use super::jsons::{bad, datum_of, readable};
 use super::sets::{SetFunction, set};
 use super::{ResultType, Scalar, TypedCall, Value};
 use orrery_base::Result;
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
+use orrery_types::json::in_place::{Kind, Part, spelled, unescaped};
 use orrery_types::json::{self, Node, Value as Json};
 
-fn kind(node: &Node) -> &'static str {
-    match node.value {
-        Json::Array(_) => "an array",
-        Json::Object(_) => "an object",
+/// Errors: 22023 if it is of another kind.
+fn of_kind<'v>(value: &'v Datum, wanted: Kind, function: &str) -> Result<Part<'v>> {
+    let whole = readable(value)?;
+    let found = match whole.kind() {
+        kind if kind == wanted => return Ok(whole),
+        Kind::Array => "an array",
+        Kind::Object => "an object",
         _ => "a scalar",
-    }
+    };
+    Err(bad(format!("cannot call {function} on {found}")))
 }
 
 /// The object as the one row. NULL is a row of NULLs.
 fn record(values: &[Datum], function: &str) -> Result<Vec<Datum>> {
     if !values[0].is_null() {
-        let node = json::parse(source(&values[0])?)?;
-        if !matches!(node.value, Json::Object(_)) {
-            return Err(bad(format!("cannot call {function} on {}", kind(&node))));
-        }
+        of_kind(&values[0], Kind::Object, function)?;
     }
     Ok(vec![values[0].clone()])
 }
 
 /// The objects of an array.
 fn records(values: &[Datum], function: &str) -> Result<Vec<Datum>> {
-    let node = json::parse(source(&values[0])?)?;
-    let Json::Array(items) = &node.value else {
-        return Err(bad(format!("cannot call {function} on {}", kind(&node))));
-    };
-    let item = |item: &Node| match item.value {
-        Json::Object(_) => part(&values[0], Some(item), false),
+    let row = |element: Part<'_>| match element.kind() {
+        Kind::Object => datum_of(&values[0], element, false),
         _ => Err(bad(format!("argument of {function} must be an array of objects"))),
     };
-    items.iter().map(item).collect()
+    of_kind(&values[0], Kind::Array, function)?.elements().map(row).collect()
 }
 
 const JSON: ResultType = ResultType::Fixed(SqlType::Json);
@@ -60,32 +58,40 @@ pub(super) static SETS: [SetFunction; 4] = [
 /// Whether an object has a member of this name. Errors: 22023 for what is no object.
 fn has(call: &TypedCall<'_>) -> Result<Value> {
     call.rows(true, |values| {
-        let node = json::parse(source(&values[0])?)?;
-        if !matches!(node.value, Json::Object(_)) {
-            return Err(bad(format!("cannot call populate_composite on {}", kind(&node))));
-        }
-        Ok(Datum::Bool(node.member(super::arrays::text_of(&values[1])?).is_some()))
+        let object = of_kind(&values[0], Kind::Object, "populate_composite")?;
+        Ok(Datum::Bool(find(object, values)?.is_some()))
     })
 }
 
-fn member(values: &[Datum], write: impl Fn(&str, &Node) -> Result<Datum>) -> Result<Datum> {
-    let text = source(&values[0])?;
-    let node = json::parse(text)?;
-    match node.member(super::arrays::text_of(&values[1])?) {
-        None | Some(Node { value: Json::Null, .. }) => Ok(Datum::Null),
-        Some(found) => write(text, found),
+/// The member of `values[0]` that `values[1]` names.
+fn find<'v>(object: Part<'v>, values: &[Datum]) -> Result<Option<Part<'v>>> {
+    let name = super::arrays::text_of(&values[1])?;
+    if let Datum::Jsonb(_) = values[0] {
+        return Ok(object.member(&spelled(name)));
     }
+    // A json may spell a key in any way, and of equal keys the last one counts.
+    object
+        .members()
+        .try_fold(None, |last, (key, value)| Ok(if unescaped(key)? == name { Some(value) } else { last }))
+}
+
+fn member(values: &[Datum], write: impl Fn(Part<'_>) -> Result<Datum>) -> Result<Datum> {
+    find(readable(&values[0])?, values)?
+        .filter(|found| found.kind() != Kind::Null)
+        .map_or(Ok(Datum::Null), write)
 }
 
 /// A member as it is; `null` is NULL.
 fn field(call: &TypedCall<'_>) -> Result<Value> {
-    call.rows(true, |values| member(values, |_, node| part(&values[0], Some(node), false)))
+    call.rows(true, |values| member(values, |found| datum_of(&values[0], found, false)))
 }
 
 /// A member that is to be an array, as an array's text: lists become braces, a string is such a text already.
 fn array_field(call: &TypedCall<'_>, of_json: bool) -> Result<Value> {
     call.rows(true, |values| {
-        member(values, |text, node| {
+        member(values, |found| {
+            let text = found.text();
+            let node = &json::parse(text)?;
             let mut out = String::new();
             match &node.value {
                 Json::String(literal) => out.push_str(literal),

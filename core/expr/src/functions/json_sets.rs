@@ -1,42 +1,33 @@
 //! Set-returning functions of `json` and `jsonb`: their elements, keys and members.
 
 use super::ResultType;
-use super::jsons::{bad, part, source};
+use super::jsons::{bad, datum_of, readable, source};
 use super::sets::{SetFunction, set};
 use orrery_base::Result;
 use orrery_types::SqlType::{self, Text};
 use orrery_types::datum::Datum;
-use orrery_types::json::{self, Node, Value as Json};
+use orrery_types::json::in_place::{Kind, Part, unescaped};
 
 /// Elements as they are need no escape replaced (`plain`: texts do).
-fn array_items(values: &[Datum], plain: bool, function: &str) -> Result<(Node, bool)> {
-    let text = source(&values[0])?;
-    let node = if plain { json::parse(text) } else { json::outline(text) }?;
+fn elements(values: &[Datum], plain: bool, function: &str) -> Result<Vec<Datum>> {
+    let array = if plain { readable(&values[0])? } else { Part::new(source(&values[0])?) };
     let binary = matches!(values[0], Datum::Jsonb(_));
-    match (&node.value, binary) {
-        (Json::Array(_), _) => Ok((node, binary)),
-        (Json::Object(_), true) => Err(bad("cannot extract elements from an object")),
+    match (array.kind(), binary) {
+        (Kind::Array, _) => array.elements().map(|element| datum_of(&values[0], element, plain)).collect(),
+        (Kind::Object, true) => Err(bad("cannot extract elements from an object")),
         (_, true) => Err(bad("cannot extract elements from a scalar")),
-        (Json::Object(_), false) => Err(bad(format!("cannot call {function} on a non-array"))),
+        (Kind::Object, false) => Err(bad(format!("cannot call {function} on a non-array"))),
         (_, false) => Err(bad(format!("cannot call {function} on a scalar"))),
     }
 }
 
-fn elements(values: &[Datum], plain: bool, function: &str) -> Result<Vec<Datum>> {
-    let (node, _) = array_items(values, plain, function)?;
-    let Json::Array(items) = &node.value else { return Ok(Vec::new()) };
-    items.iter().map(|item| part(&values[0], Some(item), plain)).collect()
-}
-
-fn members(values: &[Datum], function: &str) -> Result<Vec<(String, Node)>> {
-    let node = json::parse(source(&values[0])?)?;
+fn object<'v>(values: &'v [Datum], function: &str) -> Result<Part<'v>> {
+    let whole = readable(&values[0])?;
     let binary = matches!(values[0], Datum::Jsonb(_));
-    match node.value {
-        Json::Object(members) => Ok(members),
-        Json::Array(_) if !binary => Err(bad(format!("cannot call {function} on an array"))),
-        Json::Array(_) if function.ends_with("keys") => {
-            Err(bad(format!("cannot call {function} on an array")))
-        }
+    match whole.kind() {
+        Kind::Object => Ok(whole),
+        Kind::Array if !binary => Err(bad(format!("cannot call {function} on an array"))),
+        Kind::Array if function.ends_with("keys") => Err(bad(format!("cannot call {function} on an array"))),
         _ if function.ends_with("keys") => Err(bad(format!("cannot call {function} on a scalar"))),
         _ if binary => Err(bad(format!("cannot call {function} on a non-object"))),
         _ => Err(bad("cannot deconstruct a scalar")),
@@ -44,11 +35,11 @@ fn members(values: &[Datum], function: &str) -> Result<Vec<(String, Node)>> {
 }
 
 fn keys(values: &[Datum], function: &str) -> Result<Vec<Datum>> {
-    Ok(members(values, function)?.into_iter().map(|(key, _)| Datum::Text(key.into())).collect())
+    object(values, function)?.members().map(|(key, _)| Ok(Datum::Text((*unescaped(key)?).into()))).collect()
 }
 
 fn member_values(values: &[Datum], plain: bool, function: &str) -> Result<Vec<Datum>> {
-    members(values, function)?.iter().map(|(_, node)| part(&values[0], Some(node), plain)).collect()
+    object(values, function)?.members().map(|(_, value)| datum_of(&values[0], value, plain)).collect()
 }
 
 macro_rules! sets {

@@ -9,10 +9,11 @@ use orrery_types::blanks::TrimBlanks;
 use orrery_types::columns::ColumnBuilder;
 use orrery_types::datum::Datum;
 use orrery_types::json::in_place::{Kind, Offsets, Part, spelled};
-use orrery_types::json::{Node, Value as Json, parse};
-use orrery_types::numeric::Numeric;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+
+/// More keys of one object are found faster by one walk than by a search for each.
+const SEARCHED_KEY_COUNT_MAX: usize = 4;
 
 /// `->` and `->>`.
 pub(super) static STEPS: [Scalar; 4] = [
@@ -145,69 +146,56 @@ fn array_length(call: &TypedCall<'_>) -> Result<Value> {
 
 /// `@>`, or `<@` if `outer` is 1.
 fn containment(call: &TypedCall<'_>, outer: usize) -> Result<Value> {
-    let inner = 1 - outer;
-    let mut wanted = None;
     call.strict_rows(&mut |row, results| {
-        let wanted = call.read_once(inner, &mut wanted, || parse(call.text_at(inner, row)))?;
+        let wanted = Part::new(call.text_at(1 - outer, row));
         let document = Part::new(call.text_at(outer, row));
         // Only at the top does an array contain a scalar.
-        let is_scalar = !matches!(wanted.value, Json::Array(_) | Json::Object(_));
+        let is_scalar = !wanted.kind().is_container();
         let test = if is_scalar && document.kind() == Kind::Array { an_element_contains } else { contains };
         results.push(&Datum::Bool(test(document, wanted, call.context.governor)?))
     })
 }
 
 /// Each element of one array is compared with each of the other, so it counts its work. Errors: 57014.
-fn contains(outer: Part<'_>, inner: &Node, governor: &Governor) -> Result<bool> {
-    Ok(match (outer.kind(), &inner.value) {
-        (Kind::Object, Json::Object(wanted)) => {
-            // Normal forms have their keys in the same order, so each search goes on where the last one ended.
+fn contains(outer: Part<'_>, inner: Part<'_>, governor: &Governor) -> Result<bool> {
+    match (outer.kind(), inner.kind()) {
+        (Kind::Object, Kind::Object) => {
             let mut members = outer.members();
-            for (place, (key, value)) in wanted.iter().enumerate() {
-                let key = spelled(key);
-                let mut found = members.find(|(own, _)| *own == key).map(|(_, own)| own);
-                if found.is_none() && place > 0 {
-                    governor.spend(outer.text().len())?;
-                    found = outer.member(&key);
-                }
-                if !found.map_or(Ok(false), |own| contains(own, value, governor))? {
+            for (place, (key, value)) in inner.members().enumerate() {
+                // Normal forms have their keys in the same order, so one walk finds any number of them.
+                let walked =
+                    (place >= SEARCHED_KEY_COUNT_MAX).then(|| members.find(|(own, _)| *own == key)).flatten();
+                let Some(own) = walked.map(|(_, own)| own).or_else(|| outer.member(key)) else {
+                    return Ok(false);
+                };
+                governor.spend(if walked.is_some() { 8 } else { outer.distance_to(own) })?;
+                if !contains(own, value, governor)? {
                     return Ok(false);
                 }
             }
-            true
         }
-        (Kind::Array, Json::Array(wanted)) => {
-            for element in wanted {
+        (Kind::Array, Kind::Array) => {
+            for element in inner.elements() {
                 if !an_element_contains(outer, element, governor)? {
                     return Ok(false);
                 }
             }
-            true
         }
-        (Kind::String, Json::String(wanted)) => outer.spelling() == Some(&spelled(wanted)),
-        (Kind::Number, Json::Number(wanted)) => numbers_are_equal(outer.text(), wanted),
-        (Kind::Bool, Json::Bool(wanted)) => (outer.text() == "true") == *wanted,
-        (Kind::Null, Json::Null) => true,
-        _ => false,
-    })
+        _ => return Ok(outer.is_same_scalar(inner)),
+    }
+    Ok(true)
 }
 
-fn an_element_contains(array: Part<'_>, inner: &Node, governor: &Governor) -> Result<bool> {
+fn an_element_contains(array: Part<'_>, inner: Part<'_>, governor: &Governor) -> Result<bool> {
+    let inner_bytes = inner.text().len();
+    let mut previous = array;
     for element in array.elements() {
-        governor.spend(8 + element.text().len())?;
+        governor.spend(8 + inner_bytes + std::mem::replace(&mut previous, element).distance_to(element))?;
         if contains(element, inner, governor)? {
             return Ok(true);
         }
     }
-    Ok(false)
-}
-
-fn numbers_are_equal(left: &str, right: &str) -> bool {
-    // Equal numbers in their normal form differ only by zeros after the point.
-    let may_be_equal = left.starts_with(right) || right.starts_with(left);
-    left == right
-        || may_be_equal
-            && matches!((left.parse::<Numeric>(), right.parse()), (Ok(left), Ok(right)) if left == right)
+    governor.spend(previous.text().len()).map(|()| false)
 }
 
 /// What `?` finds: the keys of an object, the strings of an array, or a string itself.
@@ -216,10 +204,17 @@ fn keys_of(document: &str) -> impl Iterator<Item = &str> {
     whole.members().map(|(key, _)| key).chain(whole.elements().chain([whole]).filter_map(Part::spelling))
 }
 
+fn is_key_of(document: &str, spelling: &str) -> bool {
+    match Part::new(document) {
+        object if object.kind() == Kind::Object => object.member(spelling).is_some(),
+        _ => keys_of(document).any(|key| key == spelling),
+    }
+}
+
 fn has_key(call: &TypedCall<'_>) -> Result<Value> {
     call.strict_rows(&mut |row, results| {
         let wanted = spelled(call.text_at(1, row));
-        results.push(&Datum::Bool(keys_of(call.text_at(0, row)).any(|key| key == wanted)))
+        results.push(&Datum::Bool(is_key_of(call.text_at(0, row), &wanted)))
     })
 }
 
@@ -234,7 +229,11 @@ fn has_keys(
             let keys = array_of(&keys)?.items.iter().filter(|key| !key.is_null());
             keys.map(|key| Ok(spelled(text_of(key)?).into_owned())).collect::<Result<BTreeSet<_>>>()
         })?;
-        let found = BTreeSet::from_iter(keys_of(call.text_at(0, row)).filter(|key| wanted.contains(*key)));
-        results.push(&Datum::Bool(is_enough(found.len(), wanted.len())))
+        let document = call.text_at(0, row);
+        let found_count = match wanted.len() {
+            ..=SEARCHED_KEY_COUNT_MAX => wanted.iter().filter(|key| is_key_of(document, key)).count(),
+            _ => BTreeSet::from_iter(keys_of(document).filter(|key| wanted.contains(*key))).len(),
+        };
+        results.push(&Datum::Bool(is_enough(found_count, wanted.len())))
     })
 }

@@ -7,6 +7,7 @@ use super::{Scalar, TypedCall, Value, Volatility, typed_entry as entry};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::blanks::TrimBlanks;
 use orrery_types::datum::Datum;
+use orrery_types::json::in_place::Part;
 use orrery_types::json::{self, Node, Value as Json};
 use orrery_types::{Element, SqlType};
 use std::collections::BTreeSet;
@@ -41,13 +42,31 @@ fn jsonb(node: Node) -> Datum {
 }
 
 /// A part as its own text, or (`plain`) as plain text, of which null is NULL.
-pub(super) fn part(whole: &Datum, found: Option<&Node>, plain: bool) -> Result<Datum> {
+fn part(whole: &Datum, found: Option<&Node>, plain: bool) -> Result<Datum> {
     let text = source(whole)?;
     Ok(match found {
         None => Datum::Null,
         Some(node) if plain => plain_text(text, node),
         Some(node) => alike(whole, &text[node.start..node.end]),
     })
+}
+
+/// The same of a part that was found in place.
+pub(super) fn datum_of(whole: &Datum, part: Part<'_>, plain: bool) -> Result<Datum> {
+    match plain {
+        true => Ok(part.plain_text()?.map_or(Datum::Null, |text| Datum::Text((*text).into()))),
+        false => Ok(alike(whole, part.text())),
+    }
+}
+
+/// A json or jsonb whose strings will be read. Errors: 22P02 and 22P05 for an escape in a json that no text can hold.
+pub(super) fn readable(value: &Datum) -> Result<Part<'_>> {
+    if let Datum::Text(text) = value
+        && text.contains("\\u")
+    {
+        json::parse(text)?;
+    }
+    source(value).map(Part::new)
 }
 
 fn plain_text(text: &str, node: &Node) -> Datum {

@@ -1,15 +1,19 @@
 //! `op ANY (array)` and `op ALL (array)`.
 
 use super::arrays::special;
+use super::kernel::Shape;
 use super::{Scalar, TypedCall, Value};
 use crate::eval::List;
+use crate::eval::sizes::longest;
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BooleanArray};
 use arrow_buffer::NullBuffer;
+use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{Error, Result};
-use orrery_types::SqlType;
-use orrery_types::columns;
+use orrery_types::array::ArrayView;
+use orrery_types::columns::{self, ColumnBuilder};
 use orrery_types::datum::Datum;
+use orrery_types::{SqlType, kernels};
 use std::sync::Arc;
 
 /// So many elements are compared with a whole column each.
@@ -94,25 +98,57 @@ fn quantify(call: &TypedCall<'_>, op: &'static str, all: bool) -> Result<Value> 
         }
         return Ok(truth.finish());
     }
-    call.rows(false, |values| {
-        let Datum::Array(array) = &values[1] else { return Ok(Datum::Null) };
-        let left = Value::Constant(columns::array_of([&values[0]], call.types[0])?);
-        let items = Value::Array(columns::array_of(&array.items, element)?);
-        let count = array.items.len();
-        if count == 0 {
-            return Ok(Datum::Bool(all));
-        }
-        let found = run(left, items, count)?.into_array(count)?;
-        let mut unknown = false;
-        for row in 0..count {
-            if found.data_type() == &arrow_schema::DataType::Null || found.is_null(row) {
-                unknown = true;
-            } else if found.as_boolean().value(row) != all {
-                return Ok(Datum::Bool(!all));
+    quantify_rows(call, element, all, &run)
+}
+
+/// Where each row has its own array, the elements of many rows are compared at once.
+fn quantify_rows(
+    call: &TypedCall<'_>,
+    element: SqlType,
+    all: bool,
+    compare: &dyn Fn(Value, Value, usize) -> Result<Value>,
+) -> Result<Value> {
+    let input = &call.args[0];
+    let shape = Shape::of(call.args, call.row_count);
+    let null_arrays = call.args[1].array().logical_nulls();
+    let input_bytes = longest(input.array()).len().max(1);
+    let mut truths: Vec<Option<bool>> = Vec::with_capacity(shape.rows);
+    while truths.len() < shape.rows {
+        let first_row = truths.len();
+        let mut items = ColumnBuilder::new(element, 0);
+        let mut rows_of_items = Vec::new();
+        for row in first_row..shape.rows {
+            if null_arrays.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
+                truths.push(None);
+                continue;
             }
+            let array = ArrayView::new(call.bytes_at(1, row))?;
+            // The input is copied for each element, unless all of them belong to one row.
+            let item_count = items.len() + array.item_count;
+            if row > first_row && item_count > BATCH_ROW_COUNT.min(BATCH_BYTES / input_bytes) {
+                break;
+            }
+            array.items().try_for_each(|item| items.push(&item?))?;
+            rows_of_items.resize(item_count, row as u32);
+            truths.push(Some(all));
         }
-        Ok(if unknown { Datum::Null } else { Datum::Bool(all) })
-    })
+        let inputs = match (input, &rows_of_items[..]) {
+            (_, []) => continue,
+            (Value::Constant(_), _) => input.clone(),
+            (Value::Array(column), [first, .., last]) if first == last => {
+                Value::Constant(column.slice(*first as usize, 1))
+            }
+            (Value::Array(column), _) => Value::Array(kernels::take(column, &rows_of_items.clone().into())?),
+        };
+        let item_count = items.len();
+        call.context.governor.spend(item_count.saturating_mul(input_bytes))?;
+        let mut pairs = Truth::new(item_count, all);
+        pairs.add(&compare(inputs, Value::Array(items.finish()?), item_count)?.into_array(item_count)?);
+        // An element that decides overrules those that are unknown.
+        pairs.unknown.set_indices().for_each(|item| truths[rows_of_items[item] as usize] = None);
+        pairs.decided.set_indices().for_each(|item| truths[rows_of_items[item] as usize] = Some(!all));
+    }
+    Ok(shape.value(Arc::new(BooleanArray::from(truths))))
 }
 
 fn negated(truths: &ArrayRef) -> Result<Value> {

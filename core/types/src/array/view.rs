@@ -61,6 +61,12 @@ impl<'a> ArrayView<'a> {
         read_datum(&mut rest, self.element).ok_or_else(damaged)
     }
 
+    /// Errors: XX001.
+    pub fn items(self) -> impl Iterator<Item = Result<Datum>> {
+        let mut rest = self.items;
+        (0..self.item_count).map(move |_| read_datum(&mut rest, self.element).ok_or_else(damaged))
+    }
+
     /// The bytes of each element, or `None` for a NULL. Errors: XX001.
     pub fn stored_items(self) -> impl Iterator<Item = Result<Option<&'a [u8]>>> {
         let mut rest = self.items;

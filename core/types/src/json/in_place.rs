@@ -3,12 +3,14 @@
 //!
 //! Release 0.1.0 stored what a Rust program gave as `jsonb` unchanged, so blanks may differ. Any other text gives some answer, and no panic.
 
+use super::scan::{is_searchable, key_start, literal_len, string_end, value_end};
 use super::{Reader, quote};
+use crate::numeric::Numeric;
 use orrery_base::Result;
 use std::borrow::Cow;
 
 /// A value within a normal form. Its end is looked for only when it is needed.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub struct Part<'a> {
     /// From its first byte to the end of the document.
     rest: &'a str,
@@ -44,12 +46,41 @@ impl Kind {
 
 /// A string as the normal form writes it between its quotes.
 pub fn spelled(text: &str) -> Cow<'_, str> {
-    if text.bytes().all(|byte| byte >= b' ' && byte != b'"' && byte != b'\\') {
+    if literal_len(text.as_bytes()) == text.len() {
         return text.into();
     }
     let mut quoted = String::new();
     quote(&mut quoted, text);
     quoted[1..quoted.len() - 1].to_owned().into()
+}
+
+/// The inverse of [`spelled`]. Errors: 22P02, 22P05.
+pub fn unescaped(spelling: &str) -> Result<Cow<'_, str>> {
+    if !spelling.contains('\\') {
+        return Ok(spelling.into());
+    }
+    let quoted = format!("\"{spelling}\"");
+    Ok(Reader { text: &quoted, at: 0, converts: true }.string()?.into_owned().into())
+}
+
+/// Whether two documents have the same [`super::key`]. They are read only up to their first difference.
+pub fn are_equal(left: &str, right: &str) -> bool {
+    if left == right {
+        return true;
+    }
+    let mut sides = [left, right].map(Part::new);
+    loop {
+        sides = match sides.map(|side| side.rest.bytes().next()) {
+            [None, other] | [other, None] => return other.is_none(),
+            [Some(sign @ (b'{' | b'}' | b'[' | b']' | b',' | b':')), Some(other)] if sign == other => {
+                sides.map(|side| Part::new(&side.rest[1..]))
+            }
+            _ if sides[0].is_same_scalar(sides[1]) && !sides[0].text().is_empty() => {
+                sides.map(|side| Part::new(&side.rest[side.text().len()..]))
+            }
+            _ => return false,
+        };
+    }
 }
 
 impl<'a> Part<'a> {
@@ -89,13 +120,50 @@ impl<'a> Part<'a> {
 
     /// What `->>` gives.
     pub fn plain_text(self) -> Result<Option<Cow<'a, str>>> {
-        Ok(match self.spelling() {
-            Some(spelling) if spelling.contains('\\') => {
-                Some(Reader { text: self.rest, at: 0, converts: true }.string()?.into())
+        match self.spelling() {
+            Some(spelling) => unescaped(spelling).map(Some),
+            None => Ok((self.kind() != Kind::Null).then(|| self.text().into())),
+        }
+    }
+
+    /// How many bytes after its own first one a later part of the document begins.
+    pub fn distance_to(self, later: Part<'_>) -> usize {
+        later.offset_in(self.rest)
+    }
+
+    /// The bytes from its first one to the end of the document.
+    pub fn rest_len(self) -> usize {
+        self.rest.len()
+    }
+
+    /// It reads no further than that.
+    pub fn is_longer_than(self, len: usize) -> bool {
+        self.rest.as_bytes().get(..=len).is_some_and(|start| value_end(start, 0) > len)
+    }
+
+    /// A number that no other part has, of this document or another.
+    pub fn address(self) -> usize {
+        self.rest.as_ptr().addr()
+    }
+
+    /// Whether both are the same scalar.
+    pub fn is_same_scalar(self, other: Part<'_>) -> bool {
+        let kind = self.kind();
+        if kind != other.kind() || kind.is_container() {
+            return false;
+        }
+        let texts = [self.text(), other.text()];
+        let is_integer = |digits: &&str| !digits.contains(['.', 'e', 'E']) && *digits != "-0";
+        match kind {
+            _ if texts[0] == texts[1] => true,
+            Kind::Number if !texts.iter().all(is_integer) => {
+                matches!(texts.map(str::parse::<Numeric>), [Ok(left), Ok(right)] if left == right)
             }
-            Some(spelling) => Some(spelling.into()),
-            None => (self.kind() != Kind::Null).then(|| self.text().into()),
-        })
+            Kind::String => {
+                matches!([self, other].map(Part::plain_text), [Ok(left), Ok(right)] if left == right)
+            }
+            _ => false,
+        }
     }
 
     /// The keys of an object, as they are [`spelled`], with their values.
@@ -109,7 +177,18 @@ impl<'a> Part<'a> {
 
     /// The value of a key that is [`spelled`].
     pub fn member(self, key: &str) -> Option<Part<'a>> {
-        self.members().find(|(own, _)| *own == key).map(|(_, value)| value)
+        // A search for the key's bytes takes as long to set up as passing these few members.
+        const WALKED_COUNT: usize = 4;
+        for (count, (own, value)) in (1..).zip(self.members()) {
+            if own == key {
+                return Some(value);
+            }
+            if count == WALKED_COUNT && is_searchable(key) {
+                let start = key_start(value.rest.as_bytes(), key)?;
+                return Part::new(&value.rest[start..]).as_member().map(|(_, value)| value);
+            }
+        }
+        None
     }
 
     pub fn elements(self) -> impl Iterator<Item = Part<'a>> {
@@ -179,67 +258,10 @@ impl Offsets {
     }
 }
 
-/// The offset after the value that begins at `at`.
-#[inline]
-fn value_end(bytes: &[u8], at: usize) -> usize {
-    match bytes.get(at) {
-        Some(b'"') => string_end(bytes, at),
-        Some(b'{' | b'[') => container_end(bytes, at),
-        _ => bytes[at..]
-            .iter()
-            .position(|byte| matches!(byte, b',' | b']' | b'}' | ..=b' '))
-            .map_or(bytes.len(), |len| at + len),
-    }
-}
-
-fn container_end(bytes: &[u8], mut at: usize) -> usize {
-    let mut depth = 0_usize;
-    while let Some(byte) = bytes.get(at) {
-        match byte {
-            b'"' => at = string_end(bytes, at) - 1,
-            b'{' | b'[' => depth += 1,
-            b'}' | b']' if depth == 1 => return at + 1,
-            b'}' | b']' => depth -= 1,
-            _ => {}
-        }
-        at += 1;
-    }
-    bytes.len()
-}
-
-#[inline]
-fn string_end(bytes: &[u8], opening_quote: usize) -> usize {
-    let mut at = opening_quote + 1;
-    while let Some(len) = bytes.get(at..).and_then(find_quote_or_backslash) {
-        if bytes[at + len] == b'"' {
-            return at + len + 1;
-        }
-        at += len + 2;
-    }
-    bytes.len()
-}
-
-#[inline(always)]
-fn find_quote_or_backslash(bytes: &[u8]) -> Option<usize> {
-    const ONES: u64 = u64::MAX / 255;
-    // Most strings end within two words, and testing those takes less than a call of the vectorised search.
-    for (index, word) in bytes.as_chunks().0.iter().take(2).enumerate() {
-        let matches = |byte: u8| {
-            let zero_where_equal = u64::from_le_bytes(*word) ^ (ONES * u64::from(byte));
-            zero_where_equal.wrapping_sub(ONES) & !zero_where_equal & ONES << 7
-        };
-        let found = matches(b'"') | matches(b'\\');
-        if found != 0 {
-            return Some(8 * index + found.trailing_zeros() as usize / 8);
-        }
-    }
-    memchr::memchr2(b'"', b'\\', bytes)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::json::{Node, Value, normal_text, parse};
+    use crate::json::{Node, Value, key, normal_text, parse};
     use proptest::prelude::*;
 
     const AWKWARD: &str = r#"[a"\\\[\]{},: é\n]{0,20}"#;
@@ -252,9 +274,10 @@ mod tests {
             number,
             AWKWARD.prop_map(Value::String)
         ];
-        scalar.prop_map(Node::from).prop_recursive(4, 40, 5, |inner| {
+        scalar.prop_map(Node::from).prop_recursive(4, 80, 8, |inner| {
             let array = prop::collection::vec(inner.clone(), 0..5).prop_map(Value::Array);
-            let object = prop::collection::vec((AWKWARD, inner), 0..5).prop_map(Value::Object);
+            let object = prop::collection::vec((prop_oneof![AWKWARD, "[ac]{1,2}"], inner), 0..9)
+                .prop_map(Value::Object);
             prop_oneof![array, object].prop_map(Node::from)
         })
     }
@@ -270,7 +293,13 @@ mod tests {
                 [expected; 2]
             );
         }
-        assert!(part.member("b").or(offsets.member(text, "b")).is_none());
+        for key in ["a", "b", "aa", "ca", "cc"] {
+            let expected = node.member(key).map(|value| &document[value.start..value.end]);
+            assert_eq!(
+                [part.member(key), offsets.member(text, key)].map(|found| found.map(Part::text)),
+                [expected; 2]
+            );
+        }
         match &node.value {
             Value::String(string) => assert_eq!(part.plain_text().unwrap().unwrap(), *string),
             Value::Array(items) => {
@@ -287,6 +316,38 @@ mod tests {
         }
     }
 
+    #[test]
+    fn documents_are_equal_where_their_keys_are() {
+        let texts = [
+            "0",
+            "-0",
+            "1",
+            "1.0",
+            "10",
+            "1e1",
+            "null",
+            "true",
+            "[]",
+            "{}",
+            "[[]]",
+            "[1]",
+            "[1.00 ]",
+            "[1, 1]",
+            "[[1], 1]",
+            "[[1, 1]]",
+            r#""1""#,
+            r#""\u0031""#,
+            r#"{"1": 1}"#,
+            r#"{"1":1.0}"#,
+            r#"["1", 1]"#,
+        ];
+        for left in texts {
+            for right in texts {
+                assert_eq!(are_equal(left, right), key(left) == key(right), "{left} = {right}");
+            }
+        }
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: prop::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
@@ -298,6 +359,7 @@ mod tests {
             for document in [&normal, &pretty, r#"{"z":[1,"x",{}],"a":true}"#] {
                 assert_agrees(Part::new(document), &parse(document).unwrap(), document);
             }
+            prop_assert!(are_equal(&normal, &pretty));
         }
 
         #[test]

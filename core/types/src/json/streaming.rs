@@ -1,7 +1,10 @@
-//! Checks and normalises JSON without building its tree, which can take seventy times the memory of the text.
+//! Checks, normalises and orders JSON without building its tree, which can take seventy times the memory of the text.
 
-use super::{DEPTH_MAX, Reader, key_order, quote, sort, write};
+use super::{DEPTH_MAX, Reader, Value, key_order, quote, sort, write};
+use crate::key::KeyWriter;
+use crate::numeric::Numeric;
 use orrery_base::{Error, Result, SqlState};
+use std::borrow::Cow;
 use std::mem::take;
 use std::ops::Range;
 
@@ -9,11 +12,23 @@ use std::ops::Range;
 const GROWTH_BYTES_MAX: usize = 64 << 20;
 
 /// A member of the object that is being written.
-struct Member {
-    key: String,
+struct Member<'a> {
+    key: Cow<'a, str>,
     /// Where its key and value are, counted from the object's first member.
     text: Range<usize>,
 }
+
+/// The first byte of a value's key. Indexes store it.
+enum Rank {
+    Null = 1,
+    String,
+    Number,
+    Bool,
+    Array,
+    Object,
+}
+
+pub(super) const EMPTY_ARRAY_KEY: [u8; 5] = [Rank::Array as u8, 0, 0, 0, 0];
 
 impl Reader<'_> {
     /// Passes a valid value.
@@ -37,11 +52,57 @@ impl Reader<'_> {
         Ok(())
     }
 
+    /// Passes a value, and appends its [`super::key`].
+    pub(super) fn write_key(&mut self, depth: usize, key: &mut Vec<u8>) -> Result<()> {
+        match self.begin_value(depth)? {
+            Some(opening @ (b'{' | b'[')) => return self.write_container_key(opening == b'{', depth, key),
+            Some(b'"') => {
+                key.push(Rank::String as u8);
+                KeyWriter::new(key).bytes(self.string()?.as_bytes(), false);
+            }
+            _ => self.write_word_key(depth, key)?,
+        }
+        Ok(())
+    }
+
+    fn write_word_key(&mut self, depth: usize, key: &mut Vec<u8>) -> Result<()> {
+        match self.node(depth)?.value {
+            Value::Number(number) => {
+                key.push(Rank::Number as u8);
+                KeyWriter::new(key).numeric(&number.parse().unwrap_or(Numeric::NaN), false);
+            }
+            Value::Bool(value) => key.extend([Rank::Bool as u8, u8::from(value)]),
+            _ => key.push(Rank::Null as u8),
+        }
+        Ok(())
+    }
+
+    fn write_container_key(&mut self, is_object: bool, depth: usize, key: &mut Vec<u8>) -> Result<()> {
+        key.push(if is_object { Rank::Object } else { Rank::Array } as u8);
+        // The count comes before the members, and is filled in after them.
+        let count_at = key.len();
+        let mut count = 0_u32;
+        key.extend(count.to_be_bytes());
+        loop {
+            if is_object {
+                let Some(name) = self.next_key(count == 0)? else { break };
+                KeyWriter::new(key).bytes(name.as_bytes(), false);
+            } else if !self.next_item(count == 0, b']')? {
+                break;
+            }
+            self.write_key(depth + 1, key)?;
+            count += 1;
+        }
+        key[count_at..][..size_of::<u32>()].copy_from_slice(&count.to_be_bytes());
+        Ok(())
+    }
+
     /// Passes a value, and appends its normal form.
     pub(super) fn write_normal(&mut self, depth: usize, out: &mut String) -> Result<()> {
         match self.begin_value(depth)? {
             Some(b'{') => self.write_object(depth, out),
             Some(b'[') => self.write_array(depth, out),
+            Some(b'"') => self.string().map(|text| quote(out, &text)),
             _ => self.write_scalar(depth, out),
         }
     }
@@ -95,7 +156,7 @@ impl Reader<'_> {
     }
 }
 
-fn write_sorted(mut members: Vec<Member>, unsorted: &str, out: &mut String) {
+fn write_sorted(mut members: Vec<Member<'_>>, unsorted: &str, out: &mut String) {
     // Of equal keys the last one counts, so it sorts first and stays.
     members.sort_unstable_by(|left, right| {
         key_order(&left.key, &right.key).then(right.text.start.cmp(&left.text.start))

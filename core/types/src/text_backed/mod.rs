@@ -374,9 +374,7 @@ impl TextBacked {
             TextBacked::Inet | TextBacked::Cidr => {
                 network::Address::parse(value, false).ok().map(|it| it.key())
             }
-            TextBacked::Range(span) => {
-                ranges::parse(value, span, FormatSettings::default()).ok().map(|it| ranges::key(&it))
-            }
+            TextBacked::Range(span) => ranges::stored(value, span).ok().map(|range| ranges::key(&range)),
             TextBacked::Multirange(span) => ranges::parse_many(value, span, FormatSettings::default())
                 .ok()
                 .map(|it| ranges::key_of_many(&it)),

@@ -69,6 +69,8 @@ impl Address {
         let address = if shown.contains(':') {
             let bits = u128::from(shown.parse::<Ipv6Addr>().map_err(|_| invalid())?);
             Address { is_six: true, bits, prefix: prefix.unwrap_or(128) }
+        } else if let Ok(host) = shown.parse::<Ipv4Addr>() {
+            Address { is_six: false, bits: host.to_bits().into(), prefix: prefix.unwrap_or(32) }
         } else {
             let parts: Vec<&str> = shown.split('.').collect();
             let is_short = parts.len() < 4;
@@ -140,9 +142,14 @@ impl Address {
 
     /// Bytes in PostgreSQL's order: by the common part of the networks, then the shorter prefix, then the address.
     pub fn key(&self) -> Vec<u8> {
-        let mut key = vec![u8::from(self.is_six)];
-        let width = self.width();
-        key.extend((0..self.prefix).map(|place| 1 + (self.bits >> (width - 1 - place) & 1) as u8));
+        let mut key = Vec::with_capacity(usize::from(self.prefix) + 2 + size_of::<u128>());
+        key.push(u8::from(self.is_six));
+        // Each bit of the network takes a byte, so that the 0 after a shorter prefix sorts first.
+        let octets = (self.bits << (128 - self.width())).to_be_bytes();
+        for octet in &octets[..usize::from(self.prefix).div_ceil(8)] {
+            key.extend_from_slice(&[7, 6, 5, 4, 3, 2, 1, 0].map(|shift| 1 + (octet >> shift & 1)));
+        }
+        key.truncate(1 + usize::from(self.prefix));
         key.push(0);
         key.extend_from_slice(&self.bits.to_be_bytes());
         key

@@ -147,26 +147,39 @@ fn bound(text: &str, rest: &mut &str) -> Result<Option<String>> {
 /// Its text: in normal form, or (`settings`) as users read it.
 pub fn text(range: &Range, settings: Option<FormatSettings>) -> String {
     let Some((lower, upper)) = range else { return "empty".to_owned() };
-    let mut out = String::from(if lower.inclusive { "[" } else { "(" });
+    let mut out = String::with_capacity(64);
+    out.push(if lower.inclusive { '[' } else { '(' });
     for (bound, end) in [(lower, ","), (upper, if upper.inclusive { "]" } else { ")" })] {
         if let Some(value) = &bound.value {
-            let text = text::format(value, value.natural_type(), settings.unwrap_or_default());
-            let is_special = |c: char| "\"\\()[],".contains(c) || is_blank(c);
-            if text.is_empty() || text.contains(is_special) {
-                out.push_str(&format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\"")));
-            } else {
-                out.push_str(&text);
-            }
+            let start = out.len();
+            text::format_into(&mut out, value, value.natural_type(), settings.unwrap_or_default());
+            quote_bound(&mut out, start);
         }
         out.push_str(end);
     }
     out
 }
 
+/// Quotes the end of `out` from `start` on, if it would not be read back otherwise.
+fn quote_bound(out: &mut String, start: usize) {
+    let bound = &out[start..];
+    if bound.contains(['"', '\\']) {
+        let escaped = bound.replace('\\', "\\\\").replace('"', "\"\"");
+        out.replace_range(start.., &escaped);
+    } else if !bound.is_empty()
+        && !bound.contains(|sign| matches!(sign, '(' | ')' | '[' | ']' | ',') || is_blank(sign))
+    {
+        return;
+    }
+    out.insert(start, '"');
+    out.push('"');
+}
+
 /// Bytes in PostgreSQL's order: the empty range first, then by where they begin, then by where they end.
 pub fn key(range: &Range) -> Vec<u8> {
     let Some((lower, upper)) = range else { return vec![0] };
-    let mut key = vec![1];
+    let mut key = Vec::with_capacity(32);
+    key.push(1);
     let mut push = |bound: &Bound, infinite: u8, exclusive: u8| match &bound.value {
         None => key.push(infinite),
         Some(value) => {

@@ -10,10 +10,9 @@ pub mod ranges;
 mod timetz;
 mod unicode;
 
-use super::compare::{Comparison, equal};
+use super::compare::{Comparison, compare_as};
 use super::sets::SetFunction;
-use super::{Scalar, TypedCall, Value, typed_entry};
-use orrery_base::{Error, Result};
+use super::{Scalar, typed_entry};
 use orrery_types::Element;
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
@@ -74,28 +73,10 @@ pub(super) fn text(value: impl AsRef<str>) -> Datum {
     Datum::Text(value.as_ref().into())
 }
 
-fn compared(call: &TypedCall<'_>, op: Comparison) -> Result<Value> {
-    let ty = call.types[0].base();
-    if op == Comparison::Equal {
-        return equal(call.args, call.row_count, ty);
-    }
-    let SqlType::TextBacked(own) = ty else {
-        return Err(Error::internal("a comparison of another type was planned"));
-    };
-    call.rows(true, |values| match values {
-        [Datum::Text(a), Datum::Text(b)] => {
-            let order =
-                if own.is_keyed() { own.key(a).cmp(&own.key(b)) } else { a.as_bytes().cmp(b.as_bytes()) };
-            Ok(Datum::Bool(op.holds(order)))
-        }
-        _ => Err(Error::internal("values of an own type are texts")),
-    })
-}
-
 macro_rules! comparison {
     ($name:literal, $op:ident) => {
         typed_entry($name, &[SqlType::Unknown, SqlType::Unknown], SqlType::Bool, true, |call| {
-            compared(call, Comparison::$op)
+            compare_as(Comparison::$op, call.args, call.row_count, call.types[0])
         })
     };
 }

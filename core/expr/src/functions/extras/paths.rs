@@ -1,7 +1,8 @@
 //! `jsonb_path_query` and the like, `@?`, `@@`.
 
+use crate::eval::sizes::ITEM_BYTES;
 use crate::functions::arrays::text_of;
-use crate::functions::jsonpath::{Evaluator, Stop};
+use crate::functions::jsonpath::{Evaluator, Item, Stop};
 use crate::functions::jsons::source;
 use crate::functions::sets::{SetFunction, set};
 use crate::functions::{ResultType, Scalar, TypedCall, Value, Volatility, typed_entry};
@@ -9,89 +10,97 @@ use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType::{self, Bool, Jsonb};
 use orrery_types::civil::Zone;
 use orrery_types::datum::Datum;
-use orrery_types::json::{self, Node, Value as Json};
-use orrery_types::jsonpath;
+use orrery_types::json::in_place::{Kind, Part};
+use orrery_types::jsonpath::{self, JsonPath};
 use orrery_types::text_backed::TextBacked;
 
 const PATH: SqlType = SqlType::TextBacked(TextBacked::JsonPath);
 
-/// What a path runs under.
+/// The arguments of a call.
 #[derive(Clone, Copy)]
-struct Under<'a> {
+struct Search<'a> {
+    document: &'a str,
+    path: &'a JsonPath,
+    variables: Option<&'a str>,
+    /// Errors are kept quiet.
+    is_silent: bool,
     /// The session's, for the functions that end in `_tz`.
     zone: Option<Zone>,
     governor: &'a Governor,
 }
 
-/// What a path finds: the value, the path, the variables, and whether errors are kept quiet.
-fn found(
-    values: &[Datum],
-    under: Under<'_>,
-    silent: bool,
-    only_whether: bool,
-) -> Result<(Vec<Node>, Option<Stop>, bool)> {
-    let (root, path) = (json::parse(source(&values[0])?)?, jsonpath::read(text_of(&values[1])?)?);
-    let variables = match values.get(2) {
-        Some(variables) => json::parse(source(variables)?)?,
-        None => Json::Object(Vec::new()).into(),
-    };
-    if !matches!(variables.value, Json::Object(_)) {
-        return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "\"vars\" argument is not an object")
-            .with_detail("Jsonpath parameters should be encoded as key-value pairs of \"vars\" object."));
+impl<'a> Search<'a> {
+    /// What the path finds, and the error that ended it if `silent` applies to that.
+    fn run(self, only_whether: bool) -> Result<(Vec<Item<'a>>, Option<Error>)> {
+        let variables = Part::new(self.variables.unwrap_or("{}"));
+        if variables.kind() != Kind::Object {
+            return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "\"vars\" argument is not an object")
+                .with_detail(
+                    "Jsonpath parameters should be encoded as key-value pairs of \"vars\" object.",
+                ));
+        }
+        match Evaluator::new(self.path, self.document, variables, self.zone, self.governor)?.all(only_whether)
+        {
+            (_, Some(Stop::Hard(error))) => Err(error),
+            (found, stop) => Ok((found, stop.map(Stop::error))),
+        }
     }
-    let silent = silent || matches!(values.get(3), Some(Datum::Bool(true)));
-    let (found, stop) =
-        Evaluator::new(&path, &root, &variables, under.zone, under.governor).all(only_whether);
-    match stop {
-        Some(Stop::Hard(error)) => Err(error),
-        stop => Ok((found, stop, silent)),
-    }
-}
 
-fn exists(values: &[Datum], under: Under<'_>, silent: bool) -> Result<Datum> {
-    let (found, stop, silent) = found(values, under, silent, true)?;
-    let is_strict = text_of(&values[1])?.starts_with("strict");
-    match stop {
-        // Lax, the first value found decides, whatever comes after it.
-        Some(_) if !is_strict && !found.is_empty() => Ok(Datum::Bool(true)),
-        Some(_) if silent => Ok(Datum::Null),
-        Some(stop) => Err(stop.error()),
-        None => Ok(Datum::Bool(!found.is_empty())),
-    }
-}
-
-fn matches(values: &[Datum], under: Under<'_>, silent: bool) -> Result<Datum> {
-    let (found, stop, silent) = found(values, under, silent, false)?;
-    if let Some(stop) = stop.filter(|_| !silent) {
-        return Err(stop.error());
-    }
-    match found.as_slice() {
-        [Node { value: Json::Bool(value), .. }] => Ok(Datum::Bool(*value)),
-        [Node { value: Json::Null, .. }] => Ok(Datum::Null),
-        _ if silent => Ok(Datum::Null),
-        _ => {
-            let message = "single boolean result is expected";
-            Err(Error::new(SqlState::SINGLETON_SQL_JSON_ITEM_REQUIRED, message))
+    fn items(self) -> Result<Vec<Item<'a>>> {
+        match self.run(false)? {
+            (_, Some(error)) if !self.is_silent => Err(error),
+            (found, _) => Ok(found),
         }
     }
 }
 
-fn query(values: &[Datum], under: Under<'_>) -> Result<Vec<Datum>> {
-    let (found, stop, silent) = found(values, under, false, false)?;
-    match stop {
-        Some(stop) if !silent => Err(stop.error()),
-        _ => Ok(found.iter().map(|node| Datum::Jsonb(json::to_text(node).into())).collect()),
+fn exists(search: Search<'_>) -> Result<Datum> {
+    let (found, error) = search.run(true)?;
+    match error {
+        // Lax, the first value found decides, whatever comes after it.
+        Some(_) if !search.path.strict && !found.is_empty() => Ok(Datum::Bool(true)),
+        Some(_) if search.is_silent => Ok(Datum::Null),
+        Some(error) => Err(error),
+        None => Ok(Datum::Bool(!found.is_empty())),
     }
 }
 
-fn array(values: &[Datum], under: Under<'_>) -> Result<Datum> {
-    let texts = query(values, under)?;
+fn matches(search: Search<'_>) -> Result<Datum> {
+    match search.items()?[..] {
+        [Item::Bool(value)] => Ok(Datum::Bool(value)),
+        [Item::Null] => Ok(Datum::Null),
+        _ if search.is_silent => Ok(Datum::Null),
+        _ => Err(Error::new(SqlState::SINGLETON_SQL_JSON_ITEM_REQUIRED, "single boolean result is expected")),
+    }
+}
+
+fn jsonb(item: &Item<'_>) -> Datum {
+    let mut text = String::new();
+    item.write(&mut text);
+    Datum::Jsonb(text.into())
+}
+
+fn query(search: Search<'_>) -> Result<Vec<Datum>> {
+    // The same part may be found many times, and each is copied.
+    let mut copied_bytes = 0;
+    let copy = |item| {
+        let value = jsonb(item);
+        copied_bytes += ITEM_BYTES + source(&value)?.len();
+        search.governor.check_growing(copied_bytes).map(|()| value)
+    };
+    let items = search.items()?;
+    let values = items.iter().map(copy).collect::<Result<_>>()?;
+    search.governor.check_value(copied_bytes).map(|()| values)
+}
+
+fn array(search: Search<'_>) -> Result<Datum> {
+    let texts = query(search)?;
     let texts: Vec<&str> = texts.iter().map(source).collect::<Result<_>>()?;
     Ok(Datum::Jsonb(format!("[{}]", texts.join(", ")).into()))
 }
 
-fn first(values: &[Datum], under: Under<'_>) -> Result<Datum> {
-    Ok(query(values, under)?.into_iter().next().unwrap_or(Datum::Null))
+fn first(search: Search<'_>) -> Result<Datum> {
+    Ok(search.items()?.first().map_or(Datum::Null, jsonb))
 }
 
 /// One function with and without its last arguments, and with the session's zone.
@@ -104,8 +113,8 @@ macro_rules! paths {
         zoned($zoned, &[Jsonb, PATH, Jsonb], $result, |call| run(call, Some(call.context.zone()), $body)),
         zoned($zoned, &[Jsonb, PATH, Jsonb, Bool], $result, |call| run(call, Some(call.context.zone()), $body)),
     )*
-        typed_entry("@?", &[Jsonb, PATH], Bool, true, |call| run(call, None, |values, under| exists(values, under, true))),
-        typed_entry("@@", &[Jsonb, PATH], Bool, true, |call| run(call, None, |values, under| matches(values, under, true))),
+        typed_entry("@?", &[Jsonb, PATH], Bool, true, |call| run(call, None, |search| exists(Search { is_silent: true, ..search }))),
+        typed_entry("@@", &[Jsonb, PATH], Bool, true, |call| run(call, None, |search| matches(Search { is_silent: true, ..search }))),
     ] };
 }
 
@@ -118,24 +127,37 @@ const fn zoned(
     Scalar { volatility: Volatility::Stable, ..typed_entry(name, args, result, true, typed) }
 }
 
-fn run(
-    call: &TypedCall<'_>,
-    zone: Option<Zone>,
-    body: fn(&[Datum], Under<'_>) -> Result<Datum>,
-) -> Result<Value> {
-    call.rows(true, |values| body(values, Under { zone, governor: call.context.governor }))
+fn run(call: &TypedCall<'_>, zone: Option<Zone>, body: fn(Search<'_>) -> Result<Datum>) -> Result<Value> {
+    let mut path = None;
+    call.strict_rows(&mut |row, results| {
+        results.push(&body(Search {
+            document: call.text_at(0, row),
+            path: call.read_once(1, &mut path, || jsonpath::read(call.text_at(1, row)))?,
+            variables: (call.args.len() > 2).then(|| call.text_at(2, row)),
+            is_silent: call.args.len() > 3 && call.datum_at(3, row)? == Datum::Bool(true),
+            zone,
+            governor: call.context.governor,
+        })?)
+    })
 }
 
 pub(in crate::functions) static ENTRIES: &[Scalar] = paths!(
-    "jsonb_path_exists", "jsonb_path_exists_tz" => Bool, |values, under| exists(values, under, false);
-    "jsonb_path_match", "jsonb_path_match_tz" => Bool, |values, under| matches(values, under, false);
+    "jsonb_path_exists", "jsonb_path_exists_tz" => Bool, exists;
+    "jsonb_path_match", "jsonb_path_match_tz" => Bool, matches;
     "jsonb_path_query_array", "jsonb_path_query_array_tz" => Jsonb, array;
     "jsonb_path_query_first", "jsonb_path_query_first_tz" => Jsonb, first;
 );
 
 const fn rows(args: &'static [SqlType]) -> SetFunction {
     set("jsonb_path_query", args, ResultType::Fixed(Jsonb), true, |values, call| {
-        query(values, Under { zone: None, governor: call.governor })
+        query(Search {
+            document: source(&values[0])?,
+            path: &jsonpath::read(text_of(&values[1])?)?,
+            variables: values.get(2).map(source).transpose()?,
+            is_silent: values.get(3) == Some(&Datum::Bool(true)),
+            zone: None,
+            governor: call.governor,
+        })
     })
 }
 

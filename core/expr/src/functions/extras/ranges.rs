@@ -36,14 +36,18 @@ fn covered(value: &Datum, ty: SqlType) -> Result<Vec<Range>> {
     }
 }
 
-fn tested(call: &TypedCall<'_>, test: fn(&[Range], &[Range]) -> bool) -> Result<Value> {
-    let read = |arg: usize, row| match call.types[arg] {
+/// The same of an argument in a row.
+fn covered_at(call: &TypedCall<'_>, arg: usize, row: usize) -> Result<Vec<Range>> {
+    match call.types[arg] {
         SqlType::TextBacked(TextBacked::Range(span)) => {
             Ok(vec![ranges::stored(call.text_at(arg, row), span)?])
         }
         ty => covered(&call.datum_at(arg, row)?, ty),
-    };
-    call.test_pairs(read, |left, right| test(left, right))
+    }
+}
+
+fn tested(call: &TypedCall<'_>, test: fn(&[Range], &[Range]) -> bool) -> Result<Value> {
+    call.test_pairs(|arg, row| covered_at(call, arg, row), |left, right| test(left, right))
 }
 
 /// The last of `a` and the first of `b`, if both have some.
@@ -105,19 +109,25 @@ fn combined(
     what: &str,
     combine: fn(&[Range], &[Range]) -> Vec<Range>,
 ) -> Result<Value> {
-    call.rows(true, |values| {
-        let (a, b) = (covered(&values[0], call.types[0])?, covered(&values[1], call.types[1])?);
-        result(&combine(&a, &b), call.result, what)
+    let [mut left, mut right] = [None, None];
+    call.strict_rows(&mut |row, results| {
+        let left = call.read_once(0, &mut left, || covered_at(call, 0, row))?;
+        let right = call.read_once(1, &mut right, || covered_at(call, 1, row))?;
+        results.push(&result(&combine(left, right), call.result, what)?)
     })
 }
 
 /// Something about where a value begins or ends: `None` of what is empty.
 fn of_bound(call: &TypedCall<'_>, is_upper: bool, f: fn(Option<&Bound>) -> Datum) -> Result<Value> {
-    call.rows(true, |values| {
-        let all = covered(&values[0], call.types[0])?;
+    call.strict_rows(&mut |row, results| {
+        let all = covered_at(call, 0, row)?;
         let mut all = all.iter().flatten();
-        let end = if is_upper { all.next_back().map(|it| &it.1) } else { all.next().map(|it| &it.0) };
-        Ok(f(end))
+        let end = if is_upper {
+            all.next_back().map(|(_, upper)| upper)
+        } else {
+            all.next().map(|(lower, _)| lower)
+        };
+        results.push(&f(end))
     })
 }
 

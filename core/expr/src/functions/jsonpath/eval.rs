@@ -2,11 +2,13 @@
 //! silent.
 
 use super::datetimes::DateTime;
+use super::item::{Item, Navigator};
 use crate::eval::sizes::ITEM_BYTES;
 use crate::functions::datetime_pattern::check_template_size;
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::civil::Zone;
-use orrery_types::json::{Node, Value};
+use orrery_types::json::in_place::{Part, unescaped};
+use orrery_types::json::{self, Node, Value};
 use orrery_types::jsonpath::{JsonPath, Method, Operator, Path, Step};
 use orrery_types::numeric::Numeric;
 use std::cmp::Ordering;
@@ -38,46 +40,6 @@ impl Stop {
     }
 }
 
-/// What a step has found.
-#[derive(Clone, Debug)]
-enum Item<'d> {
-    /// A part of the value.
-    Part(&'d Node),
-    /// Something made.
-    Made(Rc<Node>),
-    /// A timestamp.
-    DateTime(DateTime),
-}
-
-impl Item<'_> {
-    fn value(&self) -> Option<&Value> {
-        match self {
-            Item::Part(node) => Some(&node.value),
-            Item::Made(node) => Some(&node.value),
-            Item::DateTime(_) => None,
-        }
-    }
-
-    fn elements(&self) -> Option<&[Node]> {
-        match self.value() {
-            Some(Value::Array(items)) => Some(items),
-            _ => None,
-        }
-    }
-
-    fn into_node(self) -> Node {
-        match self {
-            Item::Part(node) => node.clone(),
-            Item::Made(node) => Rc::unwrap_or_clone(node),
-            Item::DateTime(datetime) => Value::String(datetime.text()).into(),
-        }
-    }
-}
-
-fn made(value: Value) -> Item<'static> {
-    Item::Made(Rc::new(value.into()))
-}
-
 /// The truth of a predicate; `None` is unknown.
 type Truth = Option<bool>;
 
@@ -85,12 +47,14 @@ type Truth = Option<bool>;
 pub struct Evaluator<'d> {
     /// The path.
     pub path: &'d JsonPath,
-    pub root: &'d Node,
+    pub document: &'d str,
+    root: Item<'d>,
     /// What `$name` stands for: the members of an object.
-    pub variables: &'d Node,
+    pub variables: Part<'d>,
     /// The zone for timestamps without one, where they may be compared with others.
     pub zone: Option<Zone>,
     governor: &'d Governor,
+    navigator: Navigator<'d>,
     /// Where the value's objects would be, by where their texts begin: what `keyvalue` calls them by.
     offsets: std::cell::OnceCell<BTreeMap<usize, i64>>,
 }
@@ -114,39 +78,36 @@ impl<'d> Evaluator<'d> {
     /// A run to be made.
     pub fn new(
         path: &'d JsonPath,
-        root: &'d Node,
-        variables: &'d Node,
+        document: &'d str,
+        variables: Part<'d>,
         zone: Option<Zone>,
         governor: &'d Governor,
-    ) -> Evaluator<'d> {
-        Evaluator { path, root, variables, zone, governor, offsets: std::cell::OnceCell::new() }
+    ) -> Result<Evaluator<'d>> {
+        let root = Item::of(Part::new(document))?;
+        let navigator = Navigator::new(governor);
+        Ok(Evaluator {
+            path,
+            document,
+            root,
+            variables,
+            zone,
+            governor,
+            navigator,
+            offsets: std::cell::OnceCell::new(),
+        })
     }
 
     /// All values that the path finds, and what stopped it. `only_whether`: it only matters whether there are any.
-    pub fn all(&self, only_whether: bool) -> (Vec<Node>, Option<Stop>) {
+    pub fn all(&self, only_whether: bool) -> (Vec<Item<'d>>, Option<Stop>) {
         let mut found = Matches::new();
         let around = Around {
-            current: Item::Part(self.root),
+            current: self.root.clone(),
             length: None,
             lenient: self.lax(),
             only_whether: only_whether && self.lax(),
         };
-        let stopped =
-            self.steps(&self.path.steps, Item::Part(self.root), &around, !self.path.strict, &mut found);
-        // The same part may be found many times, and each is copied.
-        let copied_bytes = |item: &Item<'_>| match item {
-            Item::Part(node) => node.end - node.start + ITEM_BYTES * node.count(),
-            _ => 0,
-        };
-        let mut bytes = 0;
-        let fits = found.iter().try_for_each(|item| {
-            bytes += copied_bytes(item);
-            self.governor.check_growing(bytes)
-        });
-        match fits.and_then(|()| self.governor.check_value(bytes)) {
-            Ok(()) => (found.into_iter().map(Item::into_node).collect(), stopped.err()),
-            Err(error) => (Vec::new(), Some(Stop::Hard(error))),
-        }
+        let stopped = self.steps(&self.path.steps, self.root.clone(), &around, !self.path.strict, &mut found);
+        (found, stopped.err())
     }
 
     fn lax(&self) -> bool {
@@ -171,32 +132,36 @@ impl<'d> Evaluator<'d> {
         // Values go on with the next step.
         let next = |item, found: &mut Matches<'d>| self.steps(rest, item, around, self.lax(), found);
         match step {
-            Step::Null => next(made(Value::Null), found),
-            Step::Bool(value) => next(made(Value::Bool(*value)), found),
-            Step::Number(number) => next(made(Value::Number(number.to_string())), found),
-            Step::String(text) => next(made(Value::String(text.clone())), found),
+            Step::Null => next(Item::Null, found),
+            Step::Bool(value) => next(Item::Bool(*value), found),
+            Step::Number(number) => next(Item::number(number), found),
+            Step::String(text) => next(Item::String(text.as_str().into()), found),
             Step::Variable(name) => next(self.variable(name)?, found),
-            Step::Root => next(Item::Part(self.root), found),
+            Step::Root => next(self.root.clone(), found),
             Step::Current => next(around.current.clone(), found),
             Step::Last => match around.length {
-                Some(length) => next(made(Value::Number((length - 1).to_string())), found),
+                Some(length) => next(Item::number(length - 1), found),
                 None => Err(Stop::Hard(Error::internal("last outside of a subscript"))),
             },
             Step::Key(name) => self.key(name, (steps, rest), item, around, unwrap, found),
-            Step::AnyKey => match &item.value() {
-                Some(Value::Object(_)) => self.children(&item).into_iter().try_for_each(|it| next(it, found)),
-                Some(Value::Array(_)) if unwrap => self.unwrapped(steps, &item, around, found),
+            Step::AnyKey => match &item {
+                Item::Object(_) | Item::Pair(_) => {
+                    self.children(&item)?.iter().try_for_each(|child| next(child.clone(), found))
+                }
+                Item::Array(_) if unwrap => self.unwrapped(steps, &item, around, found),
                 _ if around.lenient => Ok(()),
                 _ => Stop::soft(
                     SqlState::SQL_JSON_OBJECT_NOT_FOUND,
                     "jsonpath wildcard member accessor can only be applied to an object",
                 ),
             },
-            Step::AnyElement => match item.elements() {
-                Some(_) => self.children(&item).into_iter().try_for_each(|it| next(it, found)),
-                None if self.lax() => next(item, found),
-                None if around.lenient => Ok(()),
-                None => Stop::soft(
+            Step::AnyElement => match item {
+                Item::Array(_) => {
+                    self.children(&item)?.iter().try_for_each(|child| next(child.clone(), found))
+                }
+                _ if self.lax() => next(item, found),
+                _ if around.lenient => Ok(()),
+                _ => Stop::soft(
                     SqlState::SQL_JSON_ARRAY_NOT_FOUND,
                     "jsonpath wildcard array accessor can only be applied to an array",
                 ),
@@ -214,7 +179,7 @@ impl<'d> Evaluator<'d> {
             | Step::Datetime(_)
             | Step::Method(
                 Method::Abs | Method::Ceiling | Method::Double | Method::Floor | Method::KeyValue,
-            ) if unwrap && item.elements().is_some() => self.unwrapped(steps, &item, around, found),
+            ) if unwrap && item.is_array() => self.unwrapped(steps, &item, around, found),
             Step::Filter(test) => {
                 let inner = Around { current: item.clone(), ..around.clone() };
                 match self.truth(test, item.clone(), &inner)? {
@@ -232,7 +197,7 @@ impl<'d> Evaluator<'d> {
             }
             Step::Sign(negative, operand) => {
                 for it in self.operand(operand, item, around, true)? {
-                    let Some(Value::Number(number)) = it.value() else {
+                    let Item::Number(number) = &it else {
                         // PostgreSQL looks for any number then.
                         if around.only_whether && rest.is_empty() {
                             continue;
@@ -241,35 +206,20 @@ impl<'d> Evaluator<'d> {
                     };
                     let number = numeric(number)?;
                     let signed = if *negative { number.neg() } else { number };
-                    next(made(Value::Number(signed.to_string())), found)?;
+                    next(Item::number(signed), found)?;
                 }
                 Ok(())
             }
             Step::Binary(..) | Step::Not(_) | Step::IsUnknown(_) | Step::Exists(_) | Step::LikeRegex(..) => {
                 let truth = self.truth(std::slice::from_ref(step), item, around)?;
-                next(made(truth.map_or(Value::Null, Value::Bool)), found)
+                next(truth.map_or(Item::Null, Item::Bool), found)
             }
         }
     }
 
     /// The direct parts of an array or an object.
-    fn children(&self, item: &Item<'d>) -> Vec<Item<'d>> {
-        match item {
-            Item::Part(node) => match &node.value {
-                Value::Array(items) => items.iter().map(Item::Part).collect(),
-                Value::Object(members) => members.iter().map(|it| Item::Part(&it.1)).collect(),
-                _ => Vec::new(),
-            },
-            Item::Made(node) => {
-                let own = |node: &Node| Item::Made(Rc::new(node.clone()));
-                match &node.value {
-                    Value::Array(items) => items.iter().map(own).collect(),
-                    Value::Object(members) => members.iter().map(|it| own(&it.1)).collect(),
-                    _ => Vec::new(),
-                }
-            }
-            Item::DateTime(_) => Vec::new(),
-        }
+    fn children(&self, item: &Item<'d>) -> Result<Rc<[Item<'d>]>, Stop> {
+        self.navigator.children(item).map_err(Stop::Hard)
     }
 
     /// The same steps over each element.
@@ -280,12 +230,14 @@ impl<'d> Evaluator<'d> {
         around: &Around<'d>,
         found: &mut Matches<'d>,
     ) -> Result<(), Stop> {
-        self.children(item).into_iter().try_for_each(|it| self.steps(steps, it, around, false, found))
+        self.children(item)?
+            .iter()
+            .try_for_each(|child| self.steps(steps, child.clone(), around, false, found))
     }
 
-    fn variable(&self, name: &str) -> Result<Item<'d>, Stop> {
-        match self.variables.member(name) {
-            Some(node) => Ok(Item::Part(node)),
+    fn variable(&self, name: &'d str) -> Result<Item<'d>, Stop> {
+        match self.navigator.member(&Item::Object(self.variables), name).map_err(Stop::Hard)? {
+            Some(value) => Ok(value),
             None => {
                 let message = format!("could not find jsonpath variable \"{name}\"");
                 Err(Stop::Hard(Error::new(SqlState::UNDEFINED_OBJECT, message)))
@@ -295,27 +247,24 @@ impl<'d> Evaluator<'d> {
 
     fn key(
         &self,
-        name: &str,
+        name: &'d str,
         (steps, rest): (&'d [Step], &'d [Step]),
         item: Item<'d>,
         around: &Around<'d>,
         unwrap: bool,
         found: &mut Matches<'d>,
     ) -> Result<(), Stop> {
-        let missing = |message: String| match around.lenient {
+        let missing = |message: std::fmt::Arguments<'_>| match around.lenient {
             true => Ok(()),
-            false => Stop::soft(SqlState::SQL_JSON_MEMBER_NOT_FOUND, message),
+            false => Stop::soft(SqlState::SQL_JSON_MEMBER_NOT_FOUND, message.to_string()),
         };
-        let inner = match &item {
-            Item::Part(node) => node.member(name).map(Item::Part),
-            Item::Made(node) => node.member(name).map(|it| Item::Made(Rc::new(it.clone()))),
-            Item::DateTime(_) => None,
-        };
-        match (inner, item.value()) {
+        match (self.navigator.member(&item, name).map_err(Stop::Hard)?, &item) {
             (Some(inner), _) => self.steps(rest, inner, around, self.lax(), found),
-            (None, Some(Value::Object(_))) => missing(format!("JSON object does not contain key \"{name}\"")),
-            (None, Some(Value::Array(_))) if unwrap => self.unwrapped(steps, &item, around, found),
-            _ => missing("jsonpath member accessor can only be applied to an object".to_owned()),
+            (None, Item::Object(_) | Item::Pair(_)) => {
+                missing(format_args!("JSON object does not contain key \"{name}\""))
+            }
+            (None, Item::Array(_)) if unwrap => self.unwrapped(steps, &item, around, found),
+            _ => missing(format_args!("jsonpath member accessor can only be applied to an object")),
         }
     }
 
@@ -327,7 +276,7 @@ impl<'d> Evaluator<'d> {
         around: &Around<'d>,
         found: &mut Matches<'d>,
     ) -> Result<(), Stop> {
-        let is_array = item.elements().is_some();
+        let is_array = item.is_array();
         if !is_array && !self.lax() {
             return match around.lenient {
                 true => Ok(()),
@@ -337,7 +286,7 @@ impl<'d> Evaluator<'d> {
                 ),
             };
         }
-        let parts = if is_array { self.children(&item) } else { vec![item.clone()] };
+        let parts = if is_array { self.children(&item)? } else { Rc::new([item.clone()]) };
         self.governor.spend(parts.len()).map_err(Stop::Hard)?;
         let length = parts.len() as i64;
         let inner = Around { length: Some(length), only_whether: false, ..around.clone() };
@@ -364,14 +313,10 @@ impl<'d> Evaluator<'d> {
             Stop::soft(SqlState::INVALID_SQL_JSON_SUBSCRIPT, format!("jsonpath array subscript is {what}"))
         };
         match found.as_slice() {
-            [one] => match one.value() {
-                Some(Value::Number(number)) => {
-                    let whole =
-                        numeric(number)?.trunc(0).to_i64().ok().filter(|it| i32::try_from(*it).is_ok());
-                    whole.map_or_else(|| bad("out of integer range"), Ok)
-                }
-                _ => bad("not a single numeric value"),
-            },
+            [Item::Number(number)] => {
+                let whole = numeric(number)?.trunc(0).to_i64().ok().filter(|it| i32::try_from(*it).is_ok());
+                whole.map_or_else(|| bad("out of integer range"), Ok)
+            }
             _ => bad("not a single numeric value"),
         }
     }
@@ -388,13 +333,13 @@ impl<'d> Evaluator<'d> {
         if level > last {
             return Ok(());
         }
-        for part in self.children(item) {
-            let is_leaf = !matches!(part.value(), Some(Value::Array(_) | Value::Object(_)));
+        for part in self.children(item)?.iter() {
+            let is_leaf = !part.is_array() && !part.is_object();
             if level >= first || first == u32::MAX && last == u32::MAX && is_leaf {
                 self.steps(rest, part.clone(), around, self.lax(), found)?;
             }
             if level < last && !is_leaf {
-                self.deeper(rest, &part, (level + 1, first, last), around, found)?;
+                self.deeper(rest, part, (level + 1, first, last), around, found)?;
             }
         }
         Ok(())
@@ -402,8 +347,8 @@ impl<'d> Evaluator<'d> {
 
     fn method(&self, method: Method, item: &Item<'d>, around: &Around<'d>) -> Result<Vec<Item<'d>>, Stop> {
         let name = method.name();
-        let number = |f: fn(&Numeric) -> Numeric| match item.value() {
-            Some(Value::Number(number)) => Ok(made(Value::Number(f(&numeric(number)?).to_string()))),
+        let number = |f: fn(&Numeric) -> Numeric| match item {
+            Item::Number(number) => Ok(Item::number(f(&numeric(number)?))),
             _ => Stop::soft(
                 SqlState::NON_NUMERIC_SQL_JSON_ITEM,
                 format!("jsonpath item method .{name}() can only be applied to a numeric value"),
@@ -414,19 +359,12 @@ impl<'d> Evaluator<'d> {
             Method::Ceiling => number(Numeric::ceil)?,
             Method::Floor => number(Numeric::floor)?,
             Method::Double => double(item)?,
-            Method::Type => {
-                let name = match item {
-                    Item::Part(node) => node.type_name(),
-                    Item::Made(node) => node.type_name(),
-                    Item::DateTime(datetime) => datetime.type_name(),
-                };
-                made(Value::String(name.to_owned()))
-            }
-            Method::Size => match item.elements() {
-                Some(items) => made(Value::Number(items.len().to_string())),
-                None if self.lax() => made(Value::Number("1".to_owned())),
-                None if around.lenient => return Ok(Vec::new()),
-                None => {
+            Method::Type => Item::String(item.type_name().into()),
+            Method::Size => match item {
+                Item::Array(_) => Item::number(self.children(item)?.len()),
+                _ if self.lax() => Item::number(1),
+                _ if around.lenient => return Ok(Vec::new()),
+                _ => {
                     let message = "jsonpath item method .size() can only be applied to an array";
                     return Stop::soft(SqlState::SQL_JSON_ARRAY_NOT_FOUND, message);
                 }
@@ -436,27 +374,36 @@ impl<'d> Evaluator<'d> {
     }
 
     fn key_values(&self, item: &Item<'d>) -> Result<Vec<Item<'d>>, Stop> {
-        let (Some(Value::Object(members)), Item::Part(node)) = (item.value(), item) else {
-            if matches!(item.value(), Some(Value::Object(_))) {
+        let Item::Object(object) = item else {
+            if item.is_object() {
                 return Err(Stop::Hard(Error::unsupported("keyvalue() of an object that the path made")));
             }
             let message = "jsonpath item method .keyvalue() can only be applied to an object";
             return Stop::soft(SqlState::SQL_JSON_OBJECT_NOT_FOUND, message);
         };
-        let offsets = self.offsets.get_or_init(|| {
-            let mut offsets = BTreeMap::new();
-            place(self.root, 0, &mut offsets);
-            offsets
-        });
-        let id = offsets.get(&node.start).copied().unwrap_or(0).to_string();
-        let member = |(key, value): &(String, Node)| {
-            made(Value::Object(vec![
-                ("id".to_owned(), Value::Number(id.clone()).into()),
-                ("key".to_owned(), Value::String(key.clone()).into()),
-                ("value".to_owned(), value.clone()),
-            ]))
+        let id = self.id_of(*object).map_err(Stop::Hard)?;
+        let pair = |(key, value)| {
+            Ok(Item::Pair(Rc::new([
+                Item::number(id),
+                Item::String((*unescaped(key)?).into()),
+                Item::of(value)?,
+            ])))
         };
-        Ok(members.iter().map(member).collect())
+        object.members().map(pair).collect::<Result<_>>().map_err(Stop::Hard)
+    }
+
+    /// What `keyvalue` calls an object by.
+    fn id_of(&self, object: Part<'_>) -> Result<i64> {
+        // The root has 0, and so has an object among the variables.
+        let start = object.address().wrapping_sub(self.document.as_ptr().addr());
+        if !(1..self.document.len()).contains(&start) {
+            return Ok(0);
+        }
+        let mut offsets = BTreeMap::new();
+        if self.offsets.get().is_none() {
+            place(&json::parse(self.document)?, 0, &mut offsets);
+        }
+        Ok(self.offsets.get_or_init(|| offsets).get(&start).copied().unwrap_or(0))
     }
 
     /// What an operand gives; in lax mode the elements of arrays instead of them, where `unwrap` says so.
@@ -470,11 +417,15 @@ impl<'d> Evaluator<'d> {
         let mut found = Matches::new();
         let around = Around { only_whether: false, ..around.clone() };
         self.steps(path, item, &around, self.lax(), &mut found)?;
-        if !unwrap || !self.lax() {
+        if !unwrap || !self.lax() || !found.iter().any(Item::is_array) {
             return Ok(found);
         }
-        let apart = |it: Item<'d>| if it.elements().is_some() { self.children(&it) } else { vec![it] };
-        Ok(found.into_iter().flat_map(apart).collect())
+        let mut apart = Matches::new();
+        for item in found {
+            self.governor.check_growing(ITEM_BYTES * apart.len()).map_err(Stop::Hard)?;
+            if item.is_array() { apart.extend_from_slice(&self.children(&item)?) } else { apart.push(item) }
+        }
+        Ok(apart)
     }
 
     fn computed(
@@ -488,10 +439,7 @@ impl<'d> Evaluator<'d> {
         let single = |path: &'d [Step], side: &str| -> Result<Numeric, Stop> {
             let found = self.operand(path, item.clone(), around, true)?;
             match found.as_slice() {
-                [one] if matches!(one.value(), Some(Value::Number(_))) => match one.value() {
-                    Some(Value::Number(number)) => numeric(number),
-                    _ => Err(Stop::Hard(Error::internal("a number is none"))),
-                },
+                [Item::Number(number)] => numeric(number),
                 _ => {
                     let sign = operator.spelling().0;
                     let message =
@@ -508,7 +456,7 @@ impl<'d> Evaluator<'d> {
             Operator::Divide => a.div(&b),
             _ => a.rem(&b),
         };
-        Ok(made(Value::Number(result.map_err(Stop::Soft)?.to_string())))
+        Ok(Item::number(result.map_err(Stop::Soft)?))
     }
 
     /// The truth of a predicate. An error in it makes it unknown.
@@ -550,8 +498,8 @@ impl<'d> Evaluator<'d> {
             Step::LikeRegex(input, pattern, flags) => {
                 let Some(items) = quiet(input, true)? else { return Ok(None) };
                 let regex = orrery_types::jsonpath::regex(pattern, flags).map_err(Stop::Hard)?;
-                let matches = |item: &Item<'d>| match item.value() {
-                    Some(Value::String(text)) => {
+                let matches = |item: &Item<'d>| match item {
+                    Item::String(text) => {
                         let chars: Vec<char> = text.chars().collect();
                         regex.is_match(&chars, self.governor).map(Some).map_err(Stop::Hard)
                     }
@@ -605,17 +553,17 @@ impl<'d> Evaluator<'d> {
         if let (Item::DateTime(a), Item::DateTime(b)) = (a, b) {
             return Ok(a.order(b, self.zone).map_err(Stop::Hard)?.and_then(holds));
         }
-        Ok(match (a.value(), b.value()) {
-            (Some(Value::String(a)), Some(Value::String(b))) if operator == Operator::StartsWith => {
-                Some(a.starts_with(b.as_str()))
+        Ok(match (a, b) {
+            (Item::String(a), Item::String(b)) if operator == Operator::StartsWith => {
+                Some(a.starts_with(&**b))
             }
             _ if operator == Operator::StartsWith => None,
-            (Some(Value::Null), Some(Value::Null)) => holds(Ordering::Equal),
-            (Some(Value::Bool(a)), Some(Value::Bool(b))) => holds(a.cmp(b)),
-            (Some(Value::Number(a)), Some(Value::Number(b))) => holds(numeric(a)?.cmp(&numeric(b)?)),
-            (Some(Value::String(a)), Some(Value::String(b))) => holds(a.as_bytes().cmp(b.as_bytes())),
+            (Item::Null, Item::Null) => holds(Ordering::Equal),
+            (Item::Bool(a), Item::Bool(b)) => holds(a.cmp(b)),
+            (Item::Number(a), Item::Number(b)) => holds(numeric(a)?.cmp(&numeric(b)?)),
+            (Item::String(a), Item::String(b)) => holds(a.as_bytes().cmp(b.as_bytes())),
             // Null differs from everything, and is neither less nor greater.
-            (Some(Value::Null), _) | (_, Some(Value::Null)) => Some(operator == Operator::NotEqual),
+            (Item::Null, _) | (_, Item::Null) => Some(operator == Operator::NotEqual),
             _ => None,
         })
     }
@@ -627,16 +575,16 @@ fn numeric(digits: &str) -> Result<Numeric, Stop> {
 
 fn double<'d>(item: &Item<'d>) -> Result<Item<'d>, Stop> {
     let bad = |message: &str| Stop::soft(SqlState::NON_NUMERIC_SQL_JSON_ITEM, message);
-    match item.value() {
-        Some(Value::Number(number)) => match numeric(number)?.to_f64().is_finite() {
+    match item {
+        Item::Number(number) => match numeric(number)?.to_f64().is_finite() {
             true => Ok(item.clone()),
             false => bad(
                 "numeric argument of jsonpath item method .double() is out of range for type double precision",
             ),
         },
-        Some(Value::String(text)) => match orrery_types::text::parse(text, orrery_types::SqlType::Float8) {
+        Item::String(text) => match orrery_types::text::parse(text, orrery_types::SqlType::Float8) {
             Ok(orrery_types::datum::Datum::Float8(value)) if value.is_finite() => {
-                Ok(made(Value::Number(Numeric::from_f64(value).to_string())))
+                Ok(Item::number(Numeric::from_f64(value)))
             }
             _ => bad(
                 "string argument of jsonpath item method .double() is not a valid representation of a double precision number",
@@ -647,7 +595,7 @@ fn double<'d>(item: &Item<'d>) -> Result<Item<'d>, Stop> {
 }
 
 fn datetime<'d>(item: &Item<'d>, template: Option<&str>, governor: &Governor) -> Result<Item<'d>, Stop> {
-    let Some(Value::String(text)) = item.value() else {
+    let Item::String(text) = item else {
         let message = "jsonpath item method .datetime() can only be applied to a string";
         return Stop::soft(SqlState::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME, message);
     };

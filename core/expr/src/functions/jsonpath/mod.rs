@@ -2,5 +2,7 @@
 
 mod datetimes;
 mod eval;
+mod item;
 
 pub use eval::{Evaluator, Stop};
+pub use item::Item;

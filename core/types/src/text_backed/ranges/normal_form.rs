@@ -25,6 +25,7 @@ fn value(text: &str, element: SqlType) -> Option<Datum> {
     match (element, text.as_bytes()) {
         (SqlType::Int4, _) => text.parse().ok().map(Datum::Int4),
         (SqlType::Int8, _) => text.parse().ok().map(Datum::Int8),
+        (SqlType::Numeric, _) => text.parse().ok().map(Datum::Numeric),
         (SqlType::Date, date) => days(date).map(|days| Datum::Date(days as i32)),
         (SqlType::Timestamp, [b'"', time @ .., b'"']) => micros(time).map(Datum::Timestamp),
         (SqlType::Timestamptz, [b'"', time @ .., b'+', b'0', b'0', b'"']) => {
