@@ -38,7 +38,8 @@ impl Run {
             {
                 let person = str::from_utf8(window).ok().and_then(|it| it.strip_prefix(MARKER)?.parse().ok());
                 if let Some(person) = person.filter(|it| is_forbidden(*it))
-                    && !erasure::is_neighbours_fingerprint(person, &bytes[at + window.len() - 1..])
+                    && (self.knobs.store.encryption.is_some()
+                        || !erasure::is_neighbours_fingerprint(person, &bytes[at + window.len() - 1..]))
                 {
                     return Err(Stop::Wrong(format!("person {person} can be read in {file} at {at}")));
                 }

@@ -105,7 +105,12 @@ impl<'a> TableChange<'a> {
                 }
         };
         // A STABLE routine may call a volatile one, which sees the earlier rows.
-        let mut may_hide_effects = |expr: &Expr| matches!(expr, Expr::Callee(callee) if callee.suspends && callee.routine.function.volatility == Volatility::Stable);
+        let mut may_hide_effects = |expr: &Expr| match expr {
+            Expr::Callee(callee) => {
+                callee.suspends && callee.routine.function.volatility == Volatility::Stable
+            }
+            _ => false,
+        };
         relations.is_some_and(|it| it.all_triggers().any(sees_order))
             || self.returning.iter().flat_map(|it| &it.exprs).any(|it| it.effect_count() > 0)
             || self.computed().any(|expr| expr.any(&mut may_hide_effects))
