@@ -7,9 +7,9 @@ use super::probe::{Matcher, Outer};
 use super::query::{BoxOperator, Operator, Place, batch_bytes, build};
 use crate::function_scan::Lateral;
 use crate::nearest::QueryBatch;
-use arrow_array::Array;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int32Type;
+use arrow_array::{Array, ArrayRef};
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_expr::Expr;
@@ -18,7 +18,7 @@ use orrery_expr::functions::EvalContext;
 use orrery_plan::PlanNode;
 use orrery_types::columns::nulls_of;
 use orrery_types::kernels;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// Share of the budget that inner rows kept for later may take.
@@ -30,7 +30,7 @@ pub struct Apply {
     /// The inner side, and its first node's number in the metrics.
     right: (PlanNode, usize),
     args: Vec<(usize, Expr)>,
-    /// The same, if it can run for many rows at once.
+    /// The inner side, if it can run for many rows at once.
     lateral: Option<Lateral>,
     /// Left columns that are given as NULLs.
     unread: Vec<usize>,
@@ -94,15 +94,15 @@ impl Apply {
                     Tuples::evaluate(args.iter().copied(), &batch.columns, batch.row_count, context)
                 };
                 let tuples = self.place.shared.evaluate(cx, tuples).await?;
-                let whole = batch.clone();
+                let lateral_args = self.lateral_args(&batch, &tuples)?;
                 for &column in &self.unread {
                     batch.columns[column] = nulls_of(self.matcher.left_types[column], batch.row_count)?;
                 }
                 let queries = self.query_batch(&tuples, batch.row_count)?;
                 let (outer, pending) = (Outer::new(batch), VecDeque::new());
-                let lateral = self.lateral.as_ref().map(|lateral| {
-                    let row_bytes = (0..whole.row_count).map(|row| outer.widths.get(row)).collect();
-                    lateral.open(whole, row_bytes, &self.place.shared, self.right.1)
+                let lateral = self.lateral.as_ref().zip(lateral_args).map(|(lateral, args)| {
+                    let row_bytes = (0..outer.batch.row_count).map(|row| outer.widths.get(row)).collect();
+                    lateral.open(args, row_bytes, &self.place.shared, self.right.1)
                 });
                 self.at = Some(At { outer, tuples, queries, lateral, row: 0, pending, running: None });
             }
@@ -187,6 +187,17 @@ impl Apply {
         Ok((left_rows, rights))
     }
 
+    /// What [`Apply::lateral`] needs for a left batch. `None`: this batch goes row by row.
+    fn lateral_args(&self, batch: &Batch, tuples: &Tuples) -> Result<Option<Vec<ArrayRef>>> {
+        match &self.lateral {
+            // Row by row an error is raised again, unless a LIMIT ends the join before its row.
+            Some(lateral) if !are_repetitive(tuples, batch.row_count)? => {
+                Ok(lateral.args(batch, &self.place.shared).ok())
+            }
+            _ => Ok(None),
+        }
+    }
+
     fn query_batch(&self, tuples: &Tuples, row_count: usize) -> Result<Option<Arc<QueryBatch>>> {
         let Some((scan, arg)) = QueryBatch::scan_in(&self.right.0, self.right.1, &self.args) else {
             return Ok(None);
@@ -206,6 +217,19 @@ impl Apply {
             self.reservation.set(0);
         }
     }
+}
+
+/// Whether the first rows have so few distinct tuples that kept inner rows will serve most of the others.
+fn are_repetitive(tuples: &Tuples, row_count: usize) -> Result<bool> {
+    let sampled_count = row_count.min(64);
+    let mut distinct = BTreeSet::new();
+    for row in 0..sampled_count {
+        distinct.insert(tuples.key(row)?);
+        if distinct.len() > sampled_count.div_ceil(8) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Several batches as one.

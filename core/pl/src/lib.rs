@@ -13,7 +13,7 @@ mod fragments;
 mod host;
 mod instance;
 mod integers;
-mod jsonb_step;
+mod jsonb_lookup;
 mod query_loop;
 mod results;
 mod scalar;

@@ -2,11 +2,12 @@
 //! Anything else, and every case that would raise, goes to the function's one implementation, over a column of one value.
 
 use crate::Host;
-use crate::jsonb_step::JsonbStep;
+use crate::jsonb_lookup::JsonbLookup;
 use crate::variables::{Place, Slot};
 use orrery_base::Result;
 use orrery_expr::functions::compare::Comparison;
-use orrery_expr::functions::{EvalContext, Operator, array_assign, arrays, jsonb_parts};
+use orrery_expr::functions::jsonb_lookup::Lookup;
+use orrery_expr::functions::{EvalContext, Operator, array_assign, arrays};
 use orrery_expr::routine::{Arguments, Callee};
 use orrery_expr::{Expr, eval};
 use orrery_types::SqlType;
@@ -27,7 +28,7 @@ pub(crate) enum Scalar {
     Case(Vec<(Scalar, Scalar)>, Box<Scalar>),
     Coalesce(Vec<Scalar>),
     Routine(Arc<Callee>, Vec<Scalar>),
-    JsonbStep(Box<JsonbStep>, Vec<Scalar>),
+    JsonbLookup(Box<JsonbLookup>, Vec<Scalar>),
     /// An expression whose parameters are these arguments.
     Kernel(Box<Expr>, Vec<Scalar>, Option<Shortcut>),
 }
@@ -64,8 +65,8 @@ impl Scalar {
             _ if let Some((callee, args)) = expr.as_routine_call() => {
                 Scalar::Routine(callee.clone(), all(args))
             }
-            Expr::Call { function, args, ty, .. } if jsonb_parts::is_step(function) => {
-                Scalar::JsonbStep(Box::new(JsonbStep::new(*ty)), all(args))
+            Expr::Call { function, args, ty, .. } if let Some(lookup) = Lookup::of(function) => {
+                Scalar::JsonbLookup(Box::new(JsonbLookup::new(lookup, *ty)), all(args))
             }
             _ if expr.as_shared_value().is_some() => Scalar::Kernel(
                 Box::new(expr.clone()),
@@ -105,7 +106,7 @@ impl Scalar {
             Scalar::Routine(callee, args) => {
                 callee.call_directly(Arguments::Values(values(args)?), &host.context())?
             }
-            Scalar::JsonbStep(step, args) => step.apply(value(&args[0])?, value(&args[1])?)?,
+            Scalar::JsonbLookup(lookup, args) => lookup.apply(value(&args[0])?, values(&args[1..])?)?,
             Scalar::Connective(deciding, operands) => {
                 let mut undecided = Datum::Bool(!deciding);
                 for operand in operands {

@@ -11,6 +11,7 @@ use arrow_array::{ArrayRef, Int32Array};
 use orrery_base::limits::BATCH_BYTES;
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_expr::Expr;
+use orrery_expr::eval::evaluate_array;
 use orrery_expr::eval::sizes::datum_bytes;
 use orrery_plan::optimize::substituted;
 use orrery_plan::{Op, PlanNode, Series};
@@ -40,6 +41,7 @@ impl Lateral {
     pub(crate) fn of(inner: &PlanNode, params: &[(usize, Expr)], shared: &Shared) -> Option<Lateral> {
         let is_pure = |expr: &Expr| {
             !expr.is_volatile()
+                && !expr.has_correlated()
                 && !expr.any(&mut |part| matches!(part, Expr::Subquery { .. } | Expr::Callee(_)))
         };
         let is_outer = |part: &Expr| matches!(part, Expr::Param { index, .. } if params.iter().any(|(own, _)| own == index));
@@ -68,10 +70,21 @@ impl Lateral {
         }
     }
 
+    /// The arguments of the functions for all outer rows.
+    pub(crate) fn args(&self, outer: &Batch, shared: &Shared) -> Result<Vec<ArrayRef>> {
+        match self {
+            Lateral::Scan { series, .. } => series
+                .args()
+                .map(|arg| evaluate_array(arg, &outer.columns, outer.row_count, &shared.eval()))
+                .collect(),
+            Lateral::Filter { input, .. } | Lateral::Project { input, .. } => input.args(outer, shared),
+        }
+    }
+
     /// `number` is that of its first node in the metrics. `outer_bytes` is what the join copies of each outer row.
     pub(crate) fn open(
         &self,
-        outer: Batch,
+        args: Vec<ArrayRef>,
         outer_bytes: Vec<usize>,
         shared: &Arc<Shared>,
         number: usize,
@@ -81,21 +94,20 @@ impl Lateral {
             Lateral::Scan { series, types } => Box::new(LateralScan {
                 series: series.clone(),
                 types: types.clone(),
-                outer,
                 outer_bytes,
-                args: Vec::new(),
+                args,
                 begun_count: 0,
                 rows: Rows::default(),
                 place,
             }),
             Lateral::Filter { input, predicate } => {
                 let input = pace([predicate], shared)
-                    .apply(input.open(outer, outer_bytes, shared, number + 1), shared);
+                    .apply(input.open(args, outer_bytes, shared, number + 1), shared);
                 Box::new(Filter::new(input, predicate.clone(), place))
             }
             Lateral::Project { input, exprs } => {
                 let input =
-                    pace(exprs, shared).apply(input.open(outer, outer_bytes, shared, number + 1), shared);
+                    pace(exprs, shared).apply(input.open(args, outer_bytes, shared, number + 1), shared);
                 Box::new(Project::new(input, exprs.clone(), place))
             }
         })
@@ -111,7 +123,6 @@ fn pace<'e>(exprs: impl IntoIterator<Item = &'e Expr>, shared: &Shared) -> Pace 
 struct LateralScan {
     series: Series,
     types: Vec<SqlType>,
-    outer: Batch,
     outer_bytes: Vec<usize>,
     /// The values of each argument for all outer rows.
     args: Vec<ArrayRef>,
@@ -125,17 +136,12 @@ struct LateralScan {
 impl LateralScan {
     async fn step(&mut self, cx: &Cx) -> Result<Option<Batch>> {
         let shared = &self.place.shared;
-        if self.begun_count == 0 {
-            for arg in Vec::from_iter(self.series.args()) {
-                self.args.push(shared.array(cx, arg, &self.outer.columns, self.outer.row_count).await?);
-            }
-        }
         let mut output = Output::new(&self.types);
         let mut outer_rows = Vec::new();
         let mut copied_bytes = 0;
         while !output.is_full() && copied_bytes < BATCH_BYTES {
             if self.rows.has_ended() {
-                if self.begun_count == self.outer.row_count {
+                if self.begun_count == self.outer_bytes.len() {
                     break;
                 }
                 let value = |(arg, column): (&Expr, &ArrayRef)| datum_at(column, arg.ty(), self.begun_count);

@@ -46,6 +46,22 @@ impl Rows {
         output: &mut Output<'_>,
         row_count_max: usize,
     ) -> Result<()> {
+        // A lone column needs no padding, and a long series takes half the time without it.
+        if let ([call], [column]) = (&mut self.calls[..], &mut output.columns[..]) {
+            while let Some(progress) = call
+                && column.len() < row_count_max.min(BATCH_ROW_COUNT)
+                && column.byte_count() < BATCH_BYTES
+            {
+                if !progress
+                    .push(output.types[0], column)
+                    .map_err(|error| error.at(series.calls[0].position))?
+                {
+                    *call = None;
+                }
+            }
+            output.row_count = column.len();
+            return Ok(());
+        }
         while !self.has_ended() && output.row_count < row_count_max && !output.is_full() {
             let mut has_value = false;
             for (index, (call, column)) in self.calls.iter_mut().zip(&mut output.columns).enumerate() {

@@ -1,35 +1,19 @@
-//! The operators and functions that look into a `jsonb` without building its tree.
+//! Tests what a `jsonb` is and contains, without building its tree.
 
-use super::arrays::{array_of, int4_of, text_of};
-use super::jsons::{TEXT_ARRAY, bad, path_of};
+use super::arrays::{array_of, text_of};
+use super::jsons::TEXT_ARRAY;
 use super::{Scalar, TypedCall, Value, typed_entry as entry};
 use orrery_base::{Governor, Result};
-use orrery_types::SqlType::{self, Bool, Int4, Jsonb, Text};
-use orrery_types::blanks::TrimBlanks;
-use orrery_types::columns::ColumnBuilder;
+use orrery_types::SqlType::{Bool, Jsonb, Text};
 use orrery_types::datum::Datum;
-use orrery_types::json::in_place::{Kind, Offsets, Part, spelled};
-use std::borrow::Cow;
+use orrery_types::json::in_place::{Kind, Part, spelled};
 use std::collections::BTreeSet;
 
 /// More keys of one object are found faster by one walk than by a search for each.
 const SEARCHED_KEY_COUNT_MAX: usize = 4;
 
-/// `->` and `->>`.
-pub(super) static STEPS: [Scalar; 4] = [
-    entry("->", &[Jsonb, Text], Jsonb, true, step),
-    entry("->", &[Jsonb, Int4], Jsonb, true, step),
-    entry("->>", &[Jsonb, Text], Text, true, step),
-    entry("->>", &[Jsonb, Int4], Text, true, step),
-];
-
 pub(super) static ENTRIES: &[Scalar] = &[
-    entry("#>", &[Jsonb, TEXT_ARRAY], Jsonb, true, at_path),
-    entry("#>>", &[Jsonb, TEXT_ARRAY], Text, true, at_path),
-    Scalar { variadic: true, ..entry("jsonb_extract_path", &[Jsonb, Text], Jsonb, true, extract_path) },
-    Scalar { variadic: true, ..entry("jsonb_extract_path_text", &[Jsonb, Text], Text, true, extract_path) },
     entry("jsonb_typeof", &[Jsonb], Text, true, type_name),
-    entry("jsonb_array_length", &[Jsonb], Int4, true, array_length),
     entry("@>", &[Jsonb, Jsonb], Bool, true, |call| containment(call, 0)),
     entry("<@", &[Jsonb, Jsonb], Bool, true, |call| containment(call, 1)),
     entry("?", &[Jsonb, Text], Bool, true, has_key),
@@ -37,110 +21,9 @@ pub(super) static ENTRIES: &[Scalar] = &[
     entry("?&", &[Jsonb, TEXT_ARRAY], Bool, true, |call| has_keys(call, |found, wanted| found == wanted)),
 ];
 
-/// Whether a function is `->` or `->>` of `jsonb`.
-pub fn is_step(function: &Scalar) -> bool {
-    STEPS.iter().any(|step| std::ptr::eq(step, function))
-}
-
-/// The right operand of `->`.
-pub enum Step {
-    /// It is [`spelled`].
-    Key(String),
-    Index(i64),
-}
-
-impl Step {
-    pub fn of(value: &Datum) -> Result<Step> {
-        match value {
-            Datum::Text(key) => Ok(Step::Key(spelled(key).into_owned())),
-            index => int4_of(index).map(|index| Step::Index(index.into())),
-        }
-    }
-
-    /// The text of the result, which is `jsonb` or `text`.
-    pub fn take<'d>(
-        &self,
-        document: &'d str,
-        offsets: Option<&Offsets>,
-        result: SqlType,
-    ) -> Result<Option<Cow<'d, str>>> {
-        let whole = Part::new(document);
-        let found = match (self, offsets) {
-            // PostgreSQL keeps a jsonb that is one value as an array of one, and `->` shows it.
-            (Step::Index(0 | -1), _) if !whole.kind().is_container() => Some(whole),
-            (Step::Index(index), Some(offsets)) => offsets.element(document, *index),
-            (Step::Index(index), None) => whole.element(*index),
-            (Step::Key(key), Some(offsets)) => offsets.member(document, key),
-            (Step::Key(key), None) => whole.member(key),
-        };
-        text_as(found, result)
-    }
-}
-
-fn text_as(part: Option<Part<'_>>, result: SqlType) -> Result<Option<Cow<'_, str>>> {
-    match part {
-        Some(part) if result != Jsonb => part.plain_text(),
-        _ => Ok(part.map(|part| part.text().into())),
-    }
-}
-
-fn push(results: &mut ColumnBuilder, text: Option<Cow<'_, str>>) -> Result<()> {
-    match text {
-        Some(text) => results.push_bytes(text.as_bytes()),
-        None => results.push(&Datum::Null),
-    }
-}
-
-fn step(call: &TypedCall<'_>) -> Result<Value> {
-    let mut step = None;
-    let mut offsets = None;
-    call.strict_rows(&mut |row, results| {
-        let document = call.text_at(0, row);
-        let step = call.read_once(1, &mut step, || Step::of(&call.datum_at(1, row)?))?;
-        if row > 0 && call.is_repeated(0) {
-            offsets.get_or_insert_with(|| Offsets::of(document));
-        }
-        push(results, step.take(document, offsets.as_ref(), call.result)?)
-    })
-}
-
-/// A name of a path is a key in an object, and an index in an array.
-pub(super) fn follow<'d, 'p>(document: &'d str, path: impl IntoIterator<Item = &'p str>) -> Option<Part<'d>> {
-    path.into_iter().try_fold(Part::new(document), |part, name| match part.kind() {
-        Kind::Array => part.element(name.trim_blanks_start().parse().ok()?),
-        _ => part.member(&spelled(name)),
-    })
-}
-
-fn at_path(call: &TypedCall<'_>) -> Result<Value> {
-    let mut path = None;
-    call.strict_rows(&mut |row, results| {
-        let path = path_of(call.read_once(1, &mut path, || call.datum_at(1, row))?)?;
-        push(results, text_as(path.and_then(|path| follow(call.text_at(0, row), path)), call.result)?)
-    })
-}
-
-fn extract_path(call: &TypedCall<'_>) -> Result<Value> {
-    call.strict_rows(&mut |row, results| {
-        let path = (1..call.args.len()).map(|arg| call.text_at(arg, row));
-        push(results, text_as(follow(call.text_at(0, row), path), call.result)?)
-    })
-}
-
 fn type_name(call: &TypedCall<'_>) -> Result<Value> {
     call.strict_rows(&mut |row, results| {
         results.push_bytes(Part::new(call.text_at(0, row)).kind().name().as_bytes())
-    })
-}
-
-fn array_length(call: &TypedCall<'_>) -> Result<Value> {
-    call.strict_rows(&mut |row, results| {
-        let array = Part::new(call.text_at(0, row));
-        match array.kind() {
-            Kind::Array => results.push(&Datum::Int4(array.elements().count() as i32)),
-            Kind::Object => Err(bad("cannot get array length of a non-array")),
-            _ => Err(bad("cannot get array length of a scalar")),
-        }
     })
 }
 
@@ -163,12 +46,15 @@ fn contains(outer: Part<'_>, inner: Part<'_>, governor: &Governor) -> Result<boo
             let mut members = outer.members();
             for (place, (key, value)) in inner.members().enumerate() {
                 // Normal forms have their keys in the same order, so one walk finds any number of them.
-                let walked =
-                    (place >= SEARCHED_KEY_COUNT_MAX).then(|| members.find(|(own, _)| *own == key)).flatten();
-                let Some(own) = walked.map(|(_, own)| own).or_else(|| outer.member(key)) else {
-                    return Ok(false);
+                let own = if place >= SEARCHED_KEY_COUNT_MAX
+                    && let Some((_, own)) = members.find(|(own, _)| *own == key)
+                {
+                    own
+                } else {
+                    let Some(own) = outer.member(key) else { return Ok(false) };
+                    governor.spend(outer.distance_to(own))?;
+                    own
                 };
-                governor.spend(if walked.is_some() { 8 } else { outer.distance_to(own) })?;
                 if !contains(own, value, governor)? {
                     return Ok(false);
                 }
@@ -190,7 +76,8 @@ fn an_element_contains(array: Part<'_>, inner: Part<'_>, governor: &Governor) ->
     let inner_bytes = inner.text().len();
     let mut previous = array;
     for element in array.elements() {
-        governor.spend(8 + inner_bytes + std::mem::replace(&mut previous, element).distance_to(element))?;
+        governor.spend(8 + inner_bytes + previous.distance_to(element))?;
+        previous = element;
         if contains(element, inner, governor)? {
             return Ok(true);
         }

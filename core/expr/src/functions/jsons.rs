@@ -7,7 +7,7 @@ use super::{Scalar, TypedCall, Value, Volatility, typed_entry as entry};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::blanks::TrimBlanks;
 use orrery_types::datum::Datum;
-use orrery_types::json::in_place::Part;
+use orrery_types::json::in_place::{Offsets, Part};
 use orrery_types::json::{self, Node, Value as Json};
 use orrery_types::{Element, SqlType};
 use std::collections::BTreeSet;
@@ -88,7 +88,7 @@ fn element(values: &[Datum], plain: bool) -> Result<Datum> {
 }
 
 /// The texts of a path; `None` when one is NULL.
-pub(super) fn path_of(value: &Datum) -> Result<Option<Vec<&str>>> {
+fn path_of(value: &Datum) -> Result<Option<Vec<&str>>> {
     let array = array_of(value)?;
     if array.items.iter().any(Datum::is_null) {
         return Ok(None);
@@ -275,7 +275,11 @@ fn changed(values: &[Datum], change: Change) -> Result<Datum> {
     // A value that is there is replaced in the text, which stays a normal form if it gets no deeper than one may be.
     if let (Change::Set { .. }, [_, ..], Some(new)) = (change, &path[..], values.get(2))
         && path.len() + source(new)?.matches(['[', '{']).count() <= json::DEPTH_MAX
-        && let Some(old) = super::jsonb_parts::follow(document, path.iter().copied())
+        && let Some(old) = super::jsonb_lookup::follow(
+            Part::new(document),
+            &mut Offsets::default(),
+            &array_of(&values[1])?.items,
+        )
     {
         let start = old.offset_in(document);
         return Ok(Datum::Jsonb(

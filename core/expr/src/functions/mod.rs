@@ -38,7 +38,8 @@ pub mod json_assign;
 mod json_build;
 mod json_records;
 mod json_sets;
-pub mod jsonb_parts;
+pub mod jsonb_lookup;
+mod jsonb_parts;
 mod jsonpath;
 mod jsons;
 pub mod kernel;
@@ -452,7 +453,9 @@ static SCALARS: LazyLock<Index<Scalar>> = LazyLock::new(|| {
         &jsons::JSON,
         &jsons::JSONB,
         jsons::ENTRIES,
-        &jsonb_parts::STEPS,
+        &jsonb_lookup::STEPS,
+        &jsonb_lookup::PATHS,
+        &jsonb_lookup::LENGTH,
         jsonb_parts::ENTRIES,
     ]);
     all.extend(arithmetic::ENTRIES);

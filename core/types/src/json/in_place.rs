@@ -8,6 +8,7 @@ use super::{Reader, quote};
 use crate::numeric::Numeric;
 use orrery_base::Result;
 use std::borrow::Cow;
+use std::collections::btree_map::{BTreeMap, Entry};
 
 /// A value within a normal form. Its end is looked for only when it is needed.
 #[derive(Clone, Copy, Debug)]
@@ -224,37 +225,51 @@ impl<'a> Part<'a> {
     }
 }
 
-/// Where the elements or members of one document are, for whoever takes many of them.
+/// Where the elements and members of one document are, for whoever takes many of them. It serves every copy of that document.
 #[derive(Default)]
 pub struct Offsets {
-    /// Of the elements in their order, or of the keys in the order of their spellings.
-    starts: Vec<usize>,
+    /// By [`Part::rest_len`] of each long container that was asked: the distances to its elements, or to its keys in the order of
+    /// their spellings. `None` until [`Offsets::keep`].
+    containers: Option<BTreeMap<usize, Vec<usize>>>,
 }
 
 impl Offsets {
-    pub fn of(document: &str) -> Offsets {
-        let whole = Part::new(document);
-        let mut members = Vec::from_iter(whole.members());
-        members.sort_unstable_by_key(|(key, _)| *key);
-        let keys = members.iter().map(|(key, _)| key.as_ptr().addr() - document.as_ptr().addr() - 1);
-        Offsets { starts: whole.elements().map(|element| element.offset_in(document)).chain(keys).collect() }
+    /// A shorter container is searched from its beginning each time.
+    pub const BYTES_MIN: usize = 256;
+
+    /// The document is asked again, so offsets are worth collecting from now on.
+    pub fn keep(&mut self) {
+        self.containers.get_or_insert_default();
     }
 
     /// As [`Part::element`].
-    pub fn element<'a>(&self, document: &'a str, index: i64) -> Option<Part<'a>> {
-        let index = if index < 0 { index + self.starts.len() as i64 } else { index };
-        let start = self
-            .starts
-            .get(usize::try_from(index).ok()?)
-            .filter(|_| Part::new(document).kind() == Kind::Array)?;
-        Some(Part::new(&document[*start..]))
+    pub fn element<'a>(&mut self, array: Part<'a>, index: i64) -> Option<Part<'a>> {
+        let Some(starts) = self.starts(array, Kind::Array) else { return array.element(index) };
+        let index = if index < 0 { index + starts.len() as i64 } else { index };
+        Some(Part::new(&array.rest[*starts.get(usize::try_from(index).ok()?)?..]))
     }
 
     /// As [`Part::member`].
-    pub fn member<'a>(&self, document: &'a str, key: &str) -> Option<Part<'a>> {
-        let found =
-            self.starts.binary_search_by_key(&Some(key), |start| Part::new(&document[*start..]).spelling());
-        Part::new(&document[self.starts[found.ok()?]..]).as_member().map(|(_, value)| value)
+    pub fn member<'a>(&mut self, object: Part<'a>, key: &str) -> Option<Part<'a>> {
+        let Some(starts) = self.starts(object, Kind::Object) else { return object.member(key) };
+        let key_at = |start: &usize| Part::new(&object.rest[*start..]);
+        let found = starts.binary_search_by_key(&Some(key), |start| key_at(start).spelling()).ok()?;
+        key_at(&starts[found]).as_member().map(|(_, value)| value)
+    }
+
+    fn starts(&mut self, container: Part<'_>, kind: Kind) -> Option<&[usize]> {
+        let containers = self.containers.as_mut().filter(|_| container.kind() == kind)?;
+        match containers.entry(container.rest_len()) {
+            Entry::Occupied(known) => Some(known.into_mut()),
+            Entry::Vacant(_) if !container.is_longer_than(Self::BYTES_MIN) => None,
+            Entry::Vacant(unknown) => {
+                let mut keys = Vec::from_iter(container.members().map(|(key, _)| key));
+                keys.sort_unstable();
+                let opening_quotes = keys.iter().map(|key| key.as_ptr().addr() - container.address() - 1);
+                let elements = container.elements().map(|element| container.distance_to(element));
+                Some(unknown.insert(elements.chain(opening_quotes).collect()))
+            }
+        }
     }
 }
 
@@ -285,18 +300,19 @@ mod tests {
     fn assert_agrees(part: Part<'_>, node: &Node, document: &str) {
         let text = part.text();
         assert_eq!((text, part.kind().name()), (&document[node.start..node.end], node.type_name()));
-        let offsets = Offsets::of(text);
+        let mut offsets = Offsets::default();
+        offsets.keep();
         for index in -6..6 {
             let expected = node.element(index).map(|element| &document[element.start..element.end]);
             assert_eq!(
-                [part.element(index), offsets.element(text, index)].map(|found| found.map(Part::text)),
+                [part.element(index), offsets.element(part, index)].map(|found| found.map(Part::text)),
                 [expected; 2]
             );
         }
         for key in ["a", "b", "aa", "ca", "cc"] {
             let expected = node.member(key).map(|value| &document[value.start..value.end]);
             assert_eq!(
-                [part.member(key), offsets.member(text, key)].map(|found| found.map(Part::text)),
+                [part.member(key), offsets.member(part, key)].map(|found| found.map(Part::text)),
                 [expected; 2]
             );
         }
@@ -308,7 +324,7 @@ mod tests {
             Value::Object(members) => {
                 for (key, value) in members {
                     let found = part.member(&spelled(key)).unwrap();
-                    assert_eq!(offsets.member(text, &spelled(key)).unwrap().text(), found.text());
+                    assert_eq!(offsets.member(part, &spelled(key)).unwrap().text(), found.text());
                     assert_agrees(found, value, document);
                 }
             }
@@ -365,7 +381,7 @@ mod tests {
         #[test]
         fn parts_of_any_text_are_inside_it(text in AWKWARD) {
             let whole = Part::new(&text);
-            let found = Offsets::of(&text).member(&text, "a");
+            let found = whole.member("a");
             for part in whole.elements().chain(whole.members().map(|(_, value)| value)).chain(found) {
                 prop_assert!(text.contains(part.text()));
             }

@@ -29,6 +29,15 @@ fn container_end(bytes: &[u8], mut at: usize) -> usize {
 
 /// The first of the brackets that is in no string. `at` is in none.
 fn next_bracket(bytes: &[u8], mut at: usize, [opening, closing]: [u8; 2]) -> Option<usize> {
+    // The brackets of a small container are reached before a vectorised search is under way.
+    let near_end = at + 24;
+    while at < near_end {
+        at = match *bytes.get(at)? {
+            b'"' => string_end(bytes, at),
+            byte if byte == opening || byte == closing => return Some(at),
+            _ => at + 1,
+        };
+    }
     loop {
         let found = at + memchr3(opening, closing, b'\\', bytes.get(at..)?)?;
         // No quote on the way is escaped, so an odd number of them leaves a string open.
@@ -48,6 +57,7 @@ pub(super) fn is_searchable(spelling: &str) -> bool {
 pub(super) fn key_start(bytes: &[u8], spelling: &str) -> Option<usize> {
     debug_assert!(is_searchable(spelling));
     let finder = memmem::Finder::new(spelling);
+    // A quote after a backslash is escaped or ends a string, since no backslash stands outside of one.
     let is_whole_key = |start: &usize| {
         matches!(bytes[..*start], [.., before, b'"'] if before != b'\\')
             && matches!(&bytes[start + spelling.len()..], [b'"', after @ ..] if after.trim_ascii_start().starts_with(b":"))

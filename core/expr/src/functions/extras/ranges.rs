@@ -59,8 +59,22 @@ fn before(a: &[Range], b: &[Range]) -> bool {
     ends(a, b).is_some_and(|(a, b)| ranges::before(a, b))
 }
 
+/// The first that does not end before `other`. Those of a multirange are in order and apart.
+fn first_reaching<'r>(all: &'r [Range], other: &Range) -> Option<&'r Range> {
+    all.get(all.partition_point(|range| ranges::before(range, other)))
+}
+
+fn overlap(left: &[Range], right: &[Range]) -> bool {
+    if left.len() < right.len() {
+        return overlap(right, left);
+    }
+    right.iter().any(|other| first_reaching(left, other).is_some_and(|range| ranges::overlap(range, other)))
+}
+
 fn contains(a: &[Range], b: &[Range]) -> bool {
-    b.iter().all(|inner| inner.is_none() || a.iter().any(|outer| ranges::contains(outer, inner)))
+    b.iter().all(|inner| {
+        inner.is_none() || first_reaching(a, inner).is_some_and(|outer| ranges::contains(outer, inner))
+    })
 }
 
 fn adjacent(a: &[Range], b: &[Range]) -> bool {
@@ -178,7 +192,7 @@ macro_rules! bound {
 static FUNCTIONS: &[(Gives, Scalar)] = &[
     test!("@>", contains),
     test!("<@", |a, b| contains(b, a)),
-    test!("&&", |a, b| a.iter().any(|a| b.iter().any(|b| ranges::overlap(a, b)))),
+    test!("&&", overlap),
     test!("<<", before),
     test!(">>", |a, b| before(b, a)),
     test!("&<", reaches_no_further),

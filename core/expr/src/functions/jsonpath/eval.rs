@@ -123,6 +123,9 @@ impl<'d> Evaluator<'d> {
         unwrap: bool,
         found: &mut Matches<'d>,
     ) -> Result<(), Stop> {
+        if around.only_whether && !found.is_empty() {
+            return Ok(());
+        }
         self.governor.spend(STEP_WORK).map_err(Stop::Hard)?;
         let Some((step, rest)) = steps.split_first() else {
             self.governor.check_growing(ITEM_BYTES * found.len()).map_err(Stop::Hard)?;
@@ -195,26 +198,37 @@ impl<'d> Evaluator<'d> {
                 let result = self.computed(*operator, left, right, item, around)?;
                 next(result, found)
             }
-            Step::Sign(negative, operand) => {
-                for it in self.operand(operand, item, around, true)? {
-                    let Item::Number(number) = &it else {
-                        // PostgreSQL looks for any number then.
-                        if around.only_whether && rest.is_empty() {
-                            continue;
-                        }
-                        return not_a_number(*negative);
-                    };
-                    let number = numeric(number)?;
-                    let signed = if *negative { number.neg() } else { number };
-                    next(Item::number(signed), found)?;
-                }
-                Ok(())
+            Step::Sign(is_negative, operand) => {
+                self.signed(*is_negative, self.operand(operand, item, around, true)?, rest, around, found)
             }
             Step::Binary(..) | Step::Not(_) | Step::IsUnknown(_) | Step::Exists(_) | Step::LikeRegex(..) => {
                 let truth = self.truth(std::slice::from_ref(step), item, around)?;
                 next(truth.map_or(Item::Null, Item::Bool), found)
             }
         }
+    }
+
+    fn signed(
+        &self,
+        is_negative: bool,
+        operands: Matches<'d>,
+        rest: &'d [Step],
+        around: &Around<'d>,
+        found: &mut Matches<'d>,
+    ) -> Result<(), Stop> {
+        for operand in operands {
+            let Item::Number(number) = operand else {
+                // PostgreSQL looks for any number then.
+                if around.only_whether && rest.is_empty() {
+                    continue;
+                }
+                return not_a_number(is_negative);
+            };
+            let number = numeric(&number)?;
+            let signed = if is_negative { number.neg() } else { number };
+            self.steps(rest, Item::number(signed), around, self.lax(), found)?;
+        }
+        Ok(())
     }
 
     /// The direct parts of an array or an object.
