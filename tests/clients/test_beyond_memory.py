@@ -98,6 +98,19 @@ def test_long_values_are_read_and_written_only_when_used(site):
         assert value(connection, f"SELECT count(*) FROM d WHERE views = 2 AND body = {body}") == 195
 
 
+def test_long_values_of_discarded_rows_are_not_read(site):
+    with site.local("postgres") as connection:
+        connection.execute("CREATE TABLE d (id int PRIMARY KEY, body bytea)")
+        load_noise(connection, "d", 400, 20_000)
+        site.sql("ANALYZE d", "CHECKPOINT")
+        expected = connection.execute("SELECT * FROM d WHERE id IN (300, 301) ORDER BY id").fetchall()
+        before = read_bytes(site)
+        for clauses in "ORDER BY abs(id - 300.4) LIMIT 2", "WHERE id > 0 ORDER BY id OFFSET 299 LIMIT 2":
+            assert connection.execute(f"SELECT * FROM d {clauses}").fetchall() == expected
+        connection.execute("ALTER TABLE d ADD CHECK (id < 1000)")
+        assert read_bytes(site) - before < 400 * 20_000 / 10
+
+
 def load_noise(connection, table, row_count, width):
     draw = Random(0)
     with connection.cursor().copy(f"COPY {table} FROM STDIN (FORMAT binary)") as copy:

@@ -35,13 +35,13 @@ impl RowSink for CopiedRows {
 }
 
 /// [`CopiedRows`] of which only some columns are read.
-pub(crate) struct CopiedColumns {
-    pub(crate) copied: CopiedRows,
+pub struct CopiedColumns {
+    pub copied: CopiedRows,
     wanted: ColumnSet,
 }
 
 impl CopiedColumns {
-    pub(crate) fn new(wanted: ColumnSet) -> Self {
+    pub fn new(wanted: ColumnSet) -> Self {
         CopiedColumns { copied: CopiedRows::default(), wanted }
     }
 }

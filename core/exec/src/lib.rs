@@ -14,6 +14,7 @@ mod distinct;
 mod dml;
 mod entries;
 mod environment;
+mod fetch;
 mod file_scan;
 mod filter;
 mod function_scan;
@@ -67,7 +68,7 @@ mod versions;
 mod virtual_columns;
 mod window;
 
-pub use build::{CopiedRows, build_index, duplicated, refuse_newer_rows};
+pub use build::{CopiedColumns, CopiedRows, build_index, duplicated, refuse_newer_rows};
 pub use calls::{CallChannel, CallRequest, CallResult, ChunkRequest};
 pub use dml::{
     ConstraintCheck, ConstraintModes, Deferred, Parts, Violation, change, check_foreign_key, insert_many,

@@ -399,6 +399,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place, reads: &Rea
             VirtualTable::File(scan) => Box::new(FileReader::new(scan.clone(), columns.clone(), place)),
             VirtualTable::Versions(of) => Box::new(versions::VersionScan::new(of.clone(), columns, place)),
         },
+        Op::Fetch { columns, .. } => Box::new(crate::fetch::Fetch::new(input()?, columns, place)),
         Op::Filter { predicate, .. } => Box::new(filter::Filter::new(input()?, predicate.clone(), place)),
         Op::Project { exprs, .. } => Box::new(project::Project::new(input()?, exprs.clone(), place)),
         Op::LockRows { marks, is_simple, row_recheck, .. } => {

@@ -93,7 +93,7 @@ fn kind(op: &Op) -> usize {
         Op::IndexScan { covering: false, .. } => 1,
         Op::IndexScan { covering: true, .. } => 2,
         Op::Filter { .. } => 3,
-        Op::Project { .. } => 4,
+        Op::Project { .. } | Op::Fetch { .. } => 4,
         Op::NestedLoopJoin { .. } => 5,
         Op::EquiJoin { sorted: false, .. } => 6,
         Op::EquiJoin { sorted: true, .. } => 7,

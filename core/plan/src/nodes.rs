@@ -57,6 +57,7 @@ pub fn own_exprs(node: &PlanNode, f: &mut dyn FnMut(&Expr)) {
         Op::Limit { limit, offset, .. } => limit.iter().chain(offset).for_each(&mut *f),
         Op::LockRows { recheck, .. } => recheck.iter().for_each(&mut *f),
         Op::Distinct { .. }
+        | Op::Fetch { .. }
         | Op::Append { .. }
         | Op::Recursive { .. }
         | Op::With { .. }
@@ -82,6 +83,7 @@ pub fn inputs(node: &PlanNode) -> Vec<&PlanNode> {
         | Op::Sort { input, .. }
         | Op::Window { input, .. }
         | Op::Limit { input, .. }
+        | Op::Fetch { input, .. }
         | Op::LockRows { input, .. }
         | Op::Distinct { input }
         | Op::IndexJoin { outer: input, .. } => vec![input],
@@ -109,6 +111,7 @@ pub(crate) fn inputs_mut(node: &mut PlanNode) -> Vec<&mut PlanNode> {
         | Op::Sort { input, .. }
         | Op::Window { input, .. }
         | Op::Limit { input, .. }
+        | Op::Fetch { input, .. }
         | Op::LockRows { input, .. }
         | Op::Distinct { input }
         | Op::IndexJoin { outer: input, .. } => vec![input],

@@ -185,6 +185,14 @@ pub enum Parallelism {
     InParts,
 }
 
+/// A column that has [`ROW_KEY`] below an [`Op::Fetch`], and a table's column above it.
+#[derive(Clone, Debug)]
+pub struct FetchedColumn {
+    pub place: usize,
+    pub table: Arc<Table>,
+    pub ordinal: usize,
+}
+
 /// What an operator does.
 #[derive(Clone, Debug)]
 pub enum Op {
@@ -224,8 +232,10 @@ pub enum Op {
         /// Its columns by ordinal.
         columns: Vec<usize>,
     },
-    /// A set-returning function; one output column.
+    /// Set-returning functions.
     GenerateSeries { series: Series },
+    /// Replaces the keys of rows by values of those rows. A NULL stays.
+    Fetch { input: Box<PlanNode>, columns: Vec<FetchedColumn> },
     /// Keeps the rows for which `predicate` is true.
     Filter { input: Box<PlanNode>, predicate: Expr },
     /// Computes columns.

@@ -382,6 +382,12 @@ impl<'a> Printer<'a> {
             Op::Sort { presorted: 0, .. } => "Sort".to_owned(),
             Op::Sort { .. } => "Incremental Sort".to_owned(),
             Op::Limit { .. } => "Limit".to_owned(),
+            Op::Fetch { columns, .. } => {
+                let names = Vec::from_iter(
+                    columns.iter().map(|column| column.table.columns[column.ordinal].name.as_str()),
+                );
+                format!("Fetch {}", names.join(", "))
+            }
             Op::LockRows { .. } => "LockRows".to_owned(),
             Op::Distinct { .. } => "HashAggregate".to_owned(),
             Op::Append { .. } => "Append".to_owned(),
@@ -596,6 +602,13 @@ impl<'a> Printer<'a> {
             Op::SystemViewScan { source, columns } => {
                 columns.iter().map(|&ordinal| source.column_name(ordinal).to_owned()).collect()
             }
+            Op::Fetch { columns, .. } => {
+                let mut names = input(0);
+                for column in columns {
+                    names[column.place].clone_from(&column.table.columns[column.ordinal].name);
+                }
+                names
+            }
             Op::With { .. } => input(1),
             Op::Recursive { .. } => input(0),
             Op::Window { calls, .. } => {
@@ -653,6 +666,7 @@ fn start_cost(node: &PlanNode) -> f64 {
         Op::Aggregate { input, .. }
         | Op::Filter { input, .. }
         | Op::Project { input, .. }
+        | Op::Fetch { input, .. }
         | Op::LockRows { input, .. }
         | Op::Limit { input, .. } => start_cost(input),
         _ => 0.0,

@@ -24,6 +24,7 @@ mod guide;
 mod hidden;
 mod join;
 mod join_graph;
+mod late_fetch;
 mod limits;
 mod lookup;
 mod merge;
@@ -176,6 +177,13 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
     }
     let mut root = planner.query(query);
     governor.check()?;
+    // A routine that runs statements could change the table between the scan and the fetch.
+    if !has_effects {
+        planned
+            .iter_mut()
+            .chain([&mut root])
+            .for_each(|tree| late_fetch::add(tree, &tables, methods.for_many));
+    }
     planned.iter_mut().chain([&mut root]).for_each(unread::mark);
     if methods.parallel {
         planned.iter_mut().chain([&mut root]).for_each(|it| parallel::mark(it, methods.for_many));

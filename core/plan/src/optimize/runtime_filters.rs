@@ -115,7 +115,9 @@ fn scans_of(node: &PlanNode, number: usize, column: usize) -> Vec<(usize, usize,
             vec![(number, column, node.row_estimate)]
         }
         Op::Filter { input, predicate } if !predicate.is_volatile() => scans_of(input, below, column),
-        Op::Sort { input, limit: None, .. } | Op::Distinct { input } => scans_of(input, below, column),
+        Op::Sort { input, limit: None, .. } | Op::Distinct { input } | Op::Fetch { input, .. } => {
+            scans_of(input, below, column)
+        }
         // A group has all of its rows, or none.
         Op::Project { input, exprs } | Op::Aggregate { input, groups: exprs, .. } => {
             match exprs.get(column) {

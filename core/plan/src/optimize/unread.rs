@@ -31,7 +31,7 @@ fn walk(node: &mut PlanNode, read: Vec<bool>) {
             walk(input, read);
         }
         Op::Sort { input, keys, .. } => walk(input, reading(read, keys.iter().map(|key| &key.expr))),
-        Op::Limit { input, .. } => walk(input, read),
+        Op::Limit { input, .. } | Op::Fetch { input, .. } => walk(input, read),
         Op::Aggregate { input, groups, aggregates, .. } => {
             let calls = aggregates.iter().flat_map(|call| call.exprs());
             let read = reading(none(input), groups.iter().chain(calls));

@@ -4,10 +4,11 @@ use super::TypeRewrite;
 use crate::bind;
 use arrow_array::{Array, ArrayRef, BooleanArray};
 use orrery_base::kv::{Isolation, KeyRange, Lookup, ReadMode, Scan};
+use orrery_base::long_values::ColumnSet;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec::VirtualColumns;
 use orrery_exec::query::reserve_sequences;
-use orrery_exec::{CopiedRows, ExecContext, Query, Shared, refuse_newer_rows, violated_domain};
+use orrery_exec::{CopiedColumns, ExecContext, Query, Shared, refuse_newer_rows, violated_domain};
 use orrery_expr::Expr;
 use orrery_plan::{Plan, Rule};
 use orrery_types::SqlType;
@@ -35,6 +36,8 @@ pub(super) struct Rows {
     scan: Box<dyn Scan>,
     layout: orrery_types::codec::RowLayout,
     old: OldRows,
+    /// The long values of other columns are NULL.
+    wanted: ColumnSet,
     more: bool,
 }
 
@@ -46,18 +49,25 @@ impl Rows {
             refuse_newer_rows(cx, context, table).await?;
         }
         let scan = context.txn.scan(table.tree, KeyRange::all(), ReadMode::Current, false)?;
-        Ok(Rows { scan, layout: encode::layout(table), old: OldRows::of(table), more: true })
+        Ok(Rows {
+            scan,
+            layout: encode::layout(table),
+            old: OldRows::of(table),
+            wanted: ColumnSet::ALL,
+            more: true,
+        })
     }
 
     pub(super) async fn next(&mut self, cx: &Cx) -> Result<Option<Keyed>> {
         while self.more {
-            let mut run = CopiedRows::default();
+            let mut run = CopiedColumns::new(self.wanted);
             self.more = self.scan.next_batch(cx, &mut run).await?;
-            if run.0.is_empty() {
+            if run.copied.0.is_empty() {
                 continue;
             }
-            let (mut keys, mut rows) = (Vec::with_capacity(run.0.len()), Vec::with_capacity(run.0.len()));
-            for (key, value) in run.0 {
+            let (mut keys, mut rows) =
+                (Vec::with_capacity(run.copied.0.len()), Vec::with_capacity(run.copied.0.len()));
+            for (key, value) in run.copied.0 {
                 cx.charge(value.len() + 128).await?;
                 rows.push(self.old.decode(&self.layout, &value)?);
                 keys.push(key);
@@ -199,7 +209,9 @@ pub(super) async fn validate(
         return Ok(());
     }
     let (runtime, types) = (runtime(cx, context).await?, encode::types(table));
-    let mut source = Rows::open(cx, context, table).await?;
+    let mut read = not_null.to_vec();
+    checks.iter().for_each(|(_, predicate)| predicate.each_column(&mut |ordinal| read.push(ordinal)));
+    let mut source = Rows { wanted: read.into_iter().collect(), ..Rows::open(cx, context, table).await? };
     while let Some((_, rows)) = source.next(cx).await? {
         for &ordinal in not_null {
             if rows.iter().any(|row| row[ordinal].is_null()) {

@@ -132,6 +132,13 @@ impl Trace {
             exprs.iter().map(|it| origin(it, &below[input])).collect::<Origins>()
         };
         let mut origins = match &node.op {
+            Op::Fetch { columns, .. } => {
+                let mut origins = below.concat();
+                for column in columns {
+                    origins[column.place] = self.add_read(catalog, &column.table, &[column.ordinal])[0];
+                }
+                origins
+            }
             Op::TableScan { table, columns, .. } => self.add_read(catalog, table, columns),
             Op::IndexScan { table, columns, index, .. } => {
                 self.add_read(catalog, table, &[table.indexes[*index].columns[0].ordinal]);

@@ -115,6 +115,7 @@ impl Compiler<'_> {
             Op::Append { .. }
             | Op::SystemViewScan { .. }
             | Op::GenerateSeries { .. }
+            | Op::Fetch { .. }
             | Op::Window { .. }
             | Op::Recursive { .. }
             | Op::With { .. }
