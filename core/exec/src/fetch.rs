@@ -24,6 +24,9 @@ struct ColumnReader {
     column: FetchedColumn,
     layout: RowLayout,
     old_rows: OldRows,
+    /// The key of `row`. A join may give it many times in turn.
+    key: Option<Vec<u8>>,
+    row: Vec<u8>,
 }
 
 impl Fetch {
@@ -32,6 +35,8 @@ impl Fetch {
             column: column.clone(),
             layout: encode::layout(&column.table),
             old_rows: OldRows::of(&column.table),
+            key: None,
+            row: Vec::new(),
         };
         Fetch { input, readers: columns.iter().map(reader).collect(), rest: None, place }
     }
@@ -49,7 +54,7 @@ impl Fetch {
         while row_count < batch.row_count
             && columns.iter().map(ColumnBuilder::byte_count).sum::<usize>() < BATCH_BYTES
         {
-            for (reader, values) in self.readers.iter().zip(&mut columns) {
+            for (reader, values) in self.readers.iter_mut().zip(&mut columns) {
                 let keys = batch.columns[reader.column.place].as_binary::<i32>();
                 if keys.is_null(row_count) {
                     values.push_null();
@@ -71,27 +76,37 @@ impl Fetch {
 
 impl ColumnReader {
     async fn push(
-        &self,
+        &mut self,
         cx: &Cx,
         txn: &dyn Transaction,
         key: &[u8],
         values: &mut ColumnBuilder,
     ) -> Result<()> {
-        let FetchedColumn { table, ordinal, .. } = &self.column;
+        if self.key.as_deref() != Some(key) {
+            self.row = self.read(cx, txn, key).await?;
+            self.key = Some(key.to_vec());
+        }
+        encode::decode_rows(
+            &self.layout,
+            self.column.ordinal,
+            &[&self.row[..]],
+            values,
+            &mut Default::default(),
+        )?;
+        cx.charge(128 + self.row.len()).await
+    }
+
+    async fn read(&self, cx: &Cx, txn: &dyn Transaction, key: &[u8]) -> Result<Vec<u8>> {
         let mut row = Vec::new();
-        let wanted = [*ordinal].into_iter().collect();
-        let found = lookup_columns(cx, txn, table.tree, key, ReadMode::Snapshot, wanted, &mut |bytes| {
-            row = bytes.to_vec()
-        })
-        .await?;
+        let mut keep = |bytes: &[u8]| row = bytes.to_vec();
+        let wanted = [self.column.ordinal].into_iter().collect();
+        let found =
+            lookup_columns(cx, txn, self.column.table.tree, key, ReadMode::Snapshot, wanted, &mut keep)
+                .await?;
         if !matches!(found, Lookup::Found { .. }) {
             return Err(Error::internal("a row that the scan gave is not in its snapshot"));
         }
-        if !self.layout.fits(&row) {
-            row = self.old_rows.upgrade(&self.layout, &row)?;
-        }
-        encode::decode_rows(&self.layout, *ordinal, &[&row[..]], values, &mut Default::default())?;
-        cx.charge(128 + row.len()).await
+        if self.layout.fits(&row) { Ok(row) } else { self.old_rows.upgrade(&self.layout, &row) }
     }
 }
 

@@ -247,6 +247,7 @@ impl<'a> Printer<'a> {
         let head = self.head(shown);
         let kind = |kind: &str| ("Node Type", kind.to_owned());
         match &shown.node.op {
+            Op::Fetch { .. } => vec![kind("Fetch")],
             Op::TableScan { table, reverse, .. } if head.starts_with("Index") => {
                 self.index_properties("Index Scan", table, None, *reverse, shown.number)
             }
