@@ -10,6 +10,7 @@ use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType::{self, Bool, Jsonb};
 use orrery_types::civil::Zone;
 use orrery_types::datum::Datum;
+use orrery_types::json;
 use orrery_types::json::in_place::{Kind, Part};
 use orrery_types::jsonpath::{self, JsonPath};
 use orrery_types::text_backed::TextBacked;
@@ -96,7 +97,12 @@ fn query(search: Search<'_>) -> Result<Vec<Datum>> {
 fn array(search: Search<'_>) -> Result<Datum> {
     let texts = query(search)?;
     let texts: Vec<&str> = texts.iter().map(source).collect::<Result<_>>()?;
-    Ok(Datum::Jsonb(format!("[{}]", texts.join(", ")).into()))
+    let array = format!("[{}]", texts.join(", "));
+    // Each call may add a level, and readers that recurse rely on a bounded depth.
+    if array.matches(['[', '{']).count() > json::DEPTH_MAX {
+        json::check(&array)?;
+    }
+    Ok(Datum::Jsonb(array.into()))
 }
 
 fn first(search: Search<'_>) -> Result<Datum> {
