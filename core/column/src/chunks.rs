@@ -107,10 +107,9 @@ impl<'a> Outline<'a> {
 
     /// The outline with which `chunked` begins. `None` if it is impossible.
     pub fn new(chunked: &'a [u8]) -> Option<Self> {
-        let bytes = chunked.get(..Outline::len_of(chunked)?)?;
-        let header = Block::new(bytes.get(DIRECTORY_AT..DIRECTORY_AT + HEADER_BYTES)?);
-        let (directory, places) = bytes[DIRECTORY_AT..].split_at_checked(data_at(header))?;
-        let outline = Outline { bytes, directory };
+        let outline = Outline::reopen(chunked)?;
+        let Outline { bytes, directory } = outline;
+        let places = &bytes[DIRECTORY_AT + directory.len()..];
         let entry_count = outline.entry_count();
         let is_possible = |entry: usize| {
             let Chunk { stored, in_block, .. } = outline.chunk(entry);
@@ -122,6 +121,13 @@ impl<'a> Outline<'a> {
             && (0..entry_count).all(is_possible)
             && outline.chunk(entry_count - 1).in_block.end == data_end)
             .then_some(outline)
+    }
+
+    /// The same for bytes that [`Outline::new`] has accepted before. It takes no time for each column.
+    pub fn reopen(chunked: &'a [u8]) -> Option<Self> {
+        let bytes = chunked.get(..Outline::len_of(chunked)?)?;
+        let header = Block::new(bytes.get(DIRECTORY_AT..DIRECTORY_AT + HEADER_BYTES)?);
+        Some(Outline { bytes, directory: bytes[DIRECTORY_AT..].get(..data_at(header))? })
     }
 
     /// The beginning of the block. It tells the rows' head and the kinds of the fields, and has no values.
@@ -155,6 +161,7 @@ impl<'a> Outline<'a> {
         FIRST_FIELD + Block::new(self.directory).field_count()
     }
 
+    #[inline]
     fn chunk(&self, entry: usize) -> Chunk {
         let word = |entry: usize, index: usize| {
             u32_at(self.bytes, DIRECTORY_AT + self.directory.len() + entry * PLACE_BYTES + 4 * index)

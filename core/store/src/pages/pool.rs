@@ -18,6 +18,7 @@
 //! - POOL3: a linked frame's bytes are never written again, except for its atomics.
 #![allow(unsafe_code, reason = "frames are plain memory, shared with readers that hold no lock")]
 
+mod ghosts;
 mod tiers;
 
 use super::epoch::{Epochs, Slot};
@@ -67,9 +68,7 @@ struct Queues {
     /// (page number, version) of frames, oldest first. An id whose frame is gone is skipped.
     small: VecDeque<(u64, u64)>,
     main: VecDeque<(u64, u64)>,
-    /// Page numbers thrown out of the small queue not long ago.
-    ghost: VecDeque<u64>,
-    ghost_set: BTreeSet<u64>,
+    ghosts: ghosts::Ghosts,
     /// The pages loaded last.
     recent: VecDeque<(u64, u64)>,
     small_bytes: u64,
@@ -304,7 +303,7 @@ impl Pool {
         }
         self.shrink(&mut queues, budget.saturating_sub(bytes));
         let frame = queues.frames.make(ptr, page);
-        let to_main = queues.ghost_set.remove(&ptr.page_no.0);
+        let to_main = queues.ghosts.remove(ptr.page_no.0);
         if to_main {
             // SAFETY: just made.
             unsafe { frame.head() }.in_main.store(true, Ordering::Relaxed);
@@ -383,7 +382,7 @@ impl Pool {
             queues.page_count <= (queues.small.len() + queues.main.len() + queues.tiers.pinned.len()) as u64,
             "a page can never be evicted"
         );
-        assert!(queues.ghost_set.len() <= queues.ghost.len(), "a ghost entry never expires");
+        queues.ghosts.verify();
     }
 
     /// Figures.
@@ -539,14 +538,10 @@ impl Pool {
         if head.frequency.load(Ordering::Relaxed) > 1 {
             return self.promote(queues, id, 0);
         }
+        queues.ghosts.add(id.0, head.page_bytes as u64);
         self.unlink(queues, id.0);
         queues.evicted_count += 1;
-        queues.ghost.push_back(id.0);
-        queues.ghost_set.insert(id.0);
-        while queues.ghost.len() > queues.main.len().max(16) {
-            let gone = queues.ghost.pop_front().expect("longer than that");
-            queues.ghost_set.remove(&gone);
-        }
+        queues.ghosts.expire(queues.main.len(), queues.used_bytes - queues.small_bytes);
     }
 
     /// The same for the main queue.
@@ -653,6 +648,23 @@ mod tests {
         assert!(stats.used_bytes <= 100 * 8192 && stats.page_count == stats.used_bytes / 8192);
         pool.set_budget(SMALL_BYTES);
         assert!(pool.stats().used_bytes <= SMALL_BYTES);
+    }
+
+    #[test]
+    fn many_small_pages_in_use_displace_a_few_large_idle_ones() {
+        let pool = Arc::new(Pool::new(1000 * 8192, None));
+        let reader = Reader::new(&pool);
+        for page_no in 0..50 {
+            pool.insert(&ptr(page_no, 1), &page(page_no, 1).repeat(20), false);
+            pool.expect_use(&ptr(page_no, 1));
+        }
+        let misses_of_scan = || {
+            let missed =
+                (1000..1400).filter(|page_no| pool.lookup(&reader.pin(), &ptr(*page_no, 1)).is_none());
+            missed.inspect(|page_no| pool.insert(&ptr(*page_no, 1), &page(*page_no, 1), false)).count()
+        };
+        let misses = Vec::from_iter((0..5).map(|_| misses_of_scan()));
+        assert_eq!(misses[4], 0, "{misses:?}");
     }
 
     #[test]

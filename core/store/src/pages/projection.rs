@@ -21,8 +21,8 @@ use std::ops::Range;
 const PART_MARK: u64 = 1 << 63;
 /// Column leaves that take more than this part of the pool on the disk may not fit it when they are unpacked.
 const POOL_SHARE: u64 = 8;
-/// It holds the outline of about 64 columns.
-const FIRST_READ_BYTES: usize = 4096;
+/// It holds the outline of about 128 columns.
+const FIRST_READ_BYTES: usize = 8192;
 
 pub(super) fn is_part(page_no: u64) -> bool {
     page_no & PART_MARK != 0
@@ -71,7 +71,7 @@ struct LeafParts<'a> {
 impl LeafParts<'_> {
     async fn project(&mut self, sink: &mut dyn RowSink, is_forced: bool) -> Result<Option<AlignedBuf>> {
         let Some(head) = self.head().await? else { return Ok(None) };
-        let outline = Outline::new(&head[HEADER_BYTES..]).expect("it was checked when it was read");
+        let outline = Outline::reopen(&head[HEADER_BYTES..]).expect("it was checked when it was read");
         let Some(chunks) = sink.wanted_fields(outline.directory()).map(|fields| outline.chunks_of(fields))
         else {
             return Ok(None);
@@ -100,7 +100,7 @@ impl LeafParts<'_> {
         if let Some(head) = self.store.pool.lookup(&self.reader.pin(), &self.part(0)) {
             return Ok(Some(head.into()));
         }
-        let mut head = self.read(0..FIRST_READ_BYTES).await?;
+        let mut head = self.read(0..FIRST_READ_BYTES.min(self.page_bytes())).await?;
         let len =
             head.get(HEADER_BYTES..).and_then(Outline::len_of).map(|len| len.saturating_add(HEADER_BYTES));
         let Some(len) =
@@ -112,6 +112,9 @@ impl LeafParts<'_> {
             head = self.read(0..len).await?;
         }
         head.resize(len);
+        if Outline::new(&head[HEADER_BYTES..]).is_none() {
+            return Ok(None);
+        }
         if !self.is_pointed_to(&head) {
             // A leaf that a large transaction wrote lacks the time of its commit.
             leaf::date(&mut head, Timestamp(self.ptr.version));
@@ -125,7 +128,7 @@ impl LeafParts<'_> {
 
     /// PART1.
     fn is_pointed_to(&self, head: &[u8]) -> bool {
-        let Some(outline) = Outline::new(&head[HEADER_BYTES..]) else { return false };
+        let outline = Outline::reopen(&head[HEADER_BYTES..]).expect("the caller has checked it");
         let (chunks, of_chunks) = outline.all_chunks();
         let Some(padding) = (self.page_bytes() - HEADER_BYTES).checked_sub(chunks.end) else { return false };
         let of_payload = checksum_of_both(checksum(head), of_chunks, chunks.len());
