@@ -109,6 +109,7 @@ def wide(both: Comparison, scale: float) -> None:
     both.set_up("CREATE TABLE d (id int PRIMARY KEY, owner int, views int, title text, body jsonb)")
     both.row("load values of 100 KB", f"INSERT INTO d SELECT i, i % 50, 0, 'title ' || i, {document} {series}", "ANALYZE d", Settle("d"))
     both.query("count by a small column", "SELECT count(*) FROM d WHERE owner = 7")
+    both.query("count the documents that are not NULL", "SELECT count(body) FROM d")
     both.query("whole rows, the first three of a sort", "SELECT * FROM d ORDER BY views, owner DESC, id LIMIT 3")
     keys = random_keys(1000, count)
     both.row("1,000 reads of a small column", *transactions("SELECT title FROM d WHERE id = %s", keys, 100))

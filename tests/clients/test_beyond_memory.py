@@ -108,6 +108,9 @@ def test_long_values_of_discarded_rows_are_not_read(site):
         for clauses in "ORDER BY abs(id - 300.4) LIMIT 2", "WHERE id > 0 ORDER BY id OFFSET 299 LIMIT 2":
             assert connection.execute(f"SELECT * FROM d {clauses}").fetchall() == expected
         connection.execute("ALTER TABLE d ADD CHECK (id < 1000)")
+        assert value(connection, "SELECT count(body) FROM d") == 400
+        assert value(connection, "SELECT sum((body IS NULL)::int) FROM d") == 0
+        assert value(connection, "SELECT id FROM d WHERE body IS NULL OR id = 399 ORDER BY -id LIMIT 1") == 399
         assert read_bytes(site) - before < 400 * 20_000 / 10
 
 

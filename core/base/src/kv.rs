@@ -187,6 +187,11 @@ pub trait RowSink: Send {
         ColumnSet::ALL
     }
 
+    /// Those of the wanted columns that it only tests for NULL. Their long values may come as empty ones.
+    fn null_tested_columns(&self) -> ColumnSet {
+        ColumnSet::NONE
+    }
+
     /// Sees rows before their long values are fetched, with NULL for these in the `missing` columns. Returns the places of the rows
     /// that it still wants, in order, or `None` for all.
     fn screen(&mut self, _rows: &[RowRef<'_>], _missing: ColumnSet) -> Option<Vec<usize>> {

@@ -45,6 +45,11 @@ impl ColumnSet {
     pub fn union(self, other: ColumnSet) -> ColumnSet {
         ColumnSet(self.0 | other.0)
     }
+
+    #[must_use]
+    pub fn without(self, other: ColumnSet) -> ColumnSet {
+        ColumnSet(self.0 & !other.0)
+    }
 }
 
 impl FromIterator<usize> for ColumnSet {

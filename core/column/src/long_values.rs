@@ -256,6 +256,22 @@ impl<'a> Head<'a> {
     }
 }
 
+/// A stored row whose stub has empty values, and not NULL, for the long values of these columns.
+#[inline]
+pub fn with_placeholders(stored: &[u8], columns: ColumnSet) -> Cow<'_, [u8]> {
+    let mut row = Cow::Borrowed(stored);
+    let Some(head) = Head::of(stored).filter(|_| columns != ColumnSet::NONE) else { return row };
+    let stub_at = stored.len() - head.stub.len();
+    for reference in head.references(columns) {
+        let (byte, mask) = null_bit(reference.ordinal.into());
+        // A stub without that byte is damaged, which its decoder reports.
+        if let Some(bits) = row.to_mut().get_mut(stub_at + byte) {
+            *bits &= !mask;
+        }
+    }
+    row
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,9 +8,22 @@ use orrery_plan::{Op, PlanNode};
 pub enum Read {
     /// It may come as an array of type Null.
     Never,
+    /// Only whether it is NULL, if at all. A long value may come as an empty one, which need not be valid for its type.
+    ForNulls,
     /// Only as a key of a hash aggregate or of DISTINCT. It may come as a dictionary array.
     AsGroupKey,
     AsValue,
+}
+
+impl Read {
+    /// The way that serves both.
+    fn and(self, other: Read) -> Read {
+        match (self.min(other), self.max(other)) {
+            // Only grouping takes dictionaries.
+            (Read::ForNulls, Read::AsGroupKey) => Read::AsValue,
+            (_, greater) => greater,
+        }
+    }
 }
 
 /// How an operator's rows are read. The default: every column as a value.
@@ -32,15 +45,30 @@ impl Reads {
                 (of_exprs(input, exprs.iter().zip(reads)), self.is_aggregated)
             }
             Op::Project { input, exprs } => {
-                (of_exprs(input, exprs.iter().map(|it| (it, Read::AsValue))), false)
+                (of_exprs(input, exprs.iter().zip((0..).map(|id| self.copied(id)))), false)
             }
+            Op::Filter { input, predicate } => (self.copied_beside(input, [predicate]), false),
+            Op::Sort { input, keys, .. } => {
+                (self.copied_beside(input, keys.iter().map(|key| &key.expr)), false)
+            }
+            Op::Limit { input, .. } => (self.copied_beside(input, []), false),
             Op::Append { .. } => {
                 ((0..self.columns.len()).map(|id| self.passed_on(id)).collect(), self.is_aggregated)
             }
             Op::Aggregate { input, groups, aggregates, sorted: false } => {
                 let arguments = aggregates.iter().flat_map(|call| {
                     let is_key = call.distinct && call.filter.is_none() && call.args.len() == 1;
-                    call.exprs().map(move |it| (it, if is_key { Read::AsGroupKey } else { Read::AsValue }))
+                    let is_plain_count =
+                        call.function.is_count() && !call.distinct && call.order_by.is_empty();
+                    let read = if is_key {
+                        Read::AsGroupKey
+                    } else if is_plain_count {
+                        Read::ForNulls
+                    } else {
+                        Read::AsValue
+                    };
+                    let filter = call.filter.iter().map(|filter| (filter, Read::AsValue));
+                    call.args.iter().map(move |argument| (argument, read)).chain(filter)
                 });
                 // Keys with effects are computed row by row, and put together again.
                 let key = if groups.iter().any(|it| it.effect_count() > 0) {
@@ -58,7 +86,19 @@ impl Reads {
 
     /// Not [`Read::Never`]: the inputs of an Append would give arrays of different types.
     fn passed_on(&self, id: usize) -> Read {
-        if self.columns.get(id) == Some(&Read::AsGroupKey) { Read::AsGroupKey } else { Read::AsValue }
+        self.columns.get(id).map_or(Read::AsValue, |read| Read::ForNulls.max(*read))
+    }
+
+    /// The same for an operator that takes no dictionaries.
+    fn copied(&self, id: usize) -> Read {
+        if self.passed_on(id) == Read::ForNulls { Read::ForNulls } else { Read::AsValue }
+    }
+
+    /// For an operator that copies all columns, and evaluates these expressions.
+    fn copied_beside<'a>(&self, input: &PlanNode, exprs: impl IntoIterator<Item = &'a Expr>) -> Vec<Read> {
+        let mut reads = Vec::from_iter((0..input.fields.len()).map(|id| self.copied(id)));
+        exprs.into_iter().for_each(|expr| add_reads(&mut reads, expr, Read::AsValue));
+        reads
     }
 }
 
@@ -68,9 +108,19 @@ fn is_column(expr: &Expr) -> bool {
 
 fn of_exprs<'a>(input: &PlanNode, exprs: impl Iterator<Item = (&'a Expr, Read)>) -> Vec<Read> {
     let mut reads = vec![Read::Never; input.fields.len()];
-    for (expr, read) in exprs {
-        let read = if is_column(expr) { read } else { Read::AsValue };
-        expr.each_column(&mut |id| reads.get_mut(id).into_iter().for_each(|it| *it = read.max(*it)));
-    }
+    exprs.for_each(|(expr, read)| add_reads(&mut reads, expr, read));
     reads
+}
+
+/// Raises `reads` to what an expression needs whose own value is read as `read`.
+pub fn add_reads(reads: &mut [Read], expr: &Expr, read: Read) {
+    match expr {
+        Expr::Column { id, .. } => {
+            if let Some(earlier) = reads.get_mut(*id) {
+                *earlier = earlier.and(read);
+            }
+        }
+        Expr::IsNull(operand) => add_reads(reads, operand, Read::ForNulls),
+        _ => expr.children(|child| add_reads(reads, child, Read::AsValue)),
+    }
 }

@@ -300,6 +300,8 @@ struct Batches {
     /// There from the first column leaf on.
     columns: Option<Box<ColumnScan>>,
     reads: Vec<Read>,
+    /// See [`RowSink::null_tested_columns`].
+    null_tested: ColumnSet,
     /// An aggregate takes batches of any length.
     is_aggregated: bool,
     /// Rows of the first run of a column leaf.
@@ -400,6 +402,10 @@ impl RowSink for DecodingSink<'_> {
 
     fn wanted_columns(&self) -> ColumnSet {
         self.batches.decoder.wanted_columns()
+    }
+
+    fn null_tested_columns(&self) -> ColumnSet {
+        self.batches.null_tested
     }
 
     fn screen(&mut self, rows: &[RowRef<'_>], missing: ColumnSet) -> Option<Vec<usize>> {
@@ -526,6 +532,7 @@ impl TableScan {
             late_sets: Vec::new(),
             columns: None,
             reads: Vec::new(),
+            null_tested: ColumnSet::NONE,
             is_aggregated: false,
             first_row_count: FIRST_BATCH_ROW_COUNT,
             cutoff: None,
@@ -563,6 +570,7 @@ impl TableScan {
         } else {
             batches.late_sets = sets;
         }
+        batches.null_tested = batches.null_tested_columns();
         let (key, context) = (encode::primary_key_columns(&batches.table), self.place.shared.eval());
         self.ranges.set(super::key_ranges::key_ranges_under(&self.bounds, &key, batches.filter(), &context)?);
         if self.bounds.equal.len() < key.len() || self.bounds.is_unbounded() {

@@ -87,10 +87,20 @@ impl OldRows {
         if !old.fits(row) {
             return Err(misfit());
         }
-        let mut values = decode_row(&old, &self.types[..count], row)?;
-        values.extend(self.missing[count..].iter().cloned());
+        // Fields are copied and not decoded: the placeholder of a long value is no value of its type.
+        let view = RowView::new(&old, row)?;
         let mut bytes = Vec::new();
-        self::row(layout, &self.types, &values, &mut bytes)?;
+        let mut writer = RowWriter::new(layout, &mut bytes);
+        for column in (0..count).filter(|column| !view.is_null(*column)) {
+            match physical[column].width() {
+                Some(_) => writer.fixed(column, view.stored(column)?),
+                None => writer.bytes(column, view.stored(column)?),
+            }
+        }
+        for column in count..layout.column_count() {
+            write_column(&mut writer, column, &self.missing[column], self.types[column])?;
+        }
+        writer.finish();
         Ok(bytes)
     }
 

@@ -44,7 +44,10 @@ impl Lateral {
                 && !expr.has_correlated()
                 && !expr.any(&mut |part| matches!(part, Expr::Subquery { .. } | Expr::Callee(_)))
         };
-        let is_outer = |part: &Expr| matches!(part, Expr::Param { index, .. } if params.iter().any(|(own, _)| own == index));
+        let is_outer = |part: &Expr| match part {
+            Expr::Param { index, .. } => params.iter().any(|(own, _)| own == index),
+            _ => false,
+        };
         let is_independent = |expr: &Expr| is_pure(expr) && !expr.any(&mut |part| is_outer(part));
         let below = |input| Lateral::of(input, params, shared).map(Box::new);
         match &inner.op {

@@ -56,6 +56,7 @@ impl TableScan {
             late_sets: late_sets.clone(),
             columns: None,
             reads: reads.clone(),
+            null_tested: self.batches.null_tested,
             is_aggregated: *is_aggregated,
             first_row_count: BATCH_ROW_COUNT,
             cutoff: None,

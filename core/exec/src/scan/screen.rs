@@ -1,11 +1,28 @@
-//! Applies a scan's filters to rows whose long values have not been fetched, so that only those of matching rows are.
+//! Spares a scan the long values that it can do without: those of rows that fail its filters, and those that are only tested for NULL.
 
 use orrery_base::kv::RowRef;
 use orrery_base::long_values::ColumnSet;
 
 use super::{Batches, EvalContext, Expr, RowDecoder, is_pure};
+use crate::reads::{Read, add_reads};
 
 impl Batches {
+    /// See [`orrery_base::kv::RowSink::null_tested_columns`].
+    pub(super) fn null_tested_columns(&self) -> ColumnSet {
+        let ordinals = &self.decoder.columns;
+        let mut reads = self.reads.clone();
+        reads.resize(ordinals.len(), Read::AsValue);
+        if let Some(filter) = self.filter() {
+            add_reads(&mut reads, filter, Read::AsValue);
+        }
+        for (column, _) in self.late_sets.iter().chain(&self.decoder.sets) {
+            reads[*column] = Read::AsValue;
+        }
+        // A set may have more columns than were put in, so those whose values are needed are what is subtracted.
+        let needed = ordinals.iter().zip(reads).filter(|(_, read)| *read > Read::ForNulls);
+        self.decoder.wanted_columns().without(needed.map(|(ordinal, _)| *ordinal).collect())
+    }
+
     /// See [`orrery_base::kv::RowSink::screen`]. The rows that pass are filtered again once they are whole.
     pub(super) fn screen(
         &self,

@@ -1,6 +1,7 @@
 //! A scan of a table that has heads. Rows go straight to the sink until one lacks a column that the sink wants. From there on they
 //! wait in a queue, since the store cannot be read while it shows a leaf.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use orrery_base::long_values::ColumnSet;
 use orrery_base::prefetch::Ahead;
 use orrery_base::task::BoxFuture;
 use orrery_base::{Cx, Error, PagePtr, Result, TreeId};
-use orrery_column::long_values::Head;
+use orrery_column::long_values::{Head, with_placeholders};
 
 use super::join::{Joined, Joiner, Parts};
 use crate::Txn;
@@ -88,7 +89,7 @@ impl JoiningScan {
             // The sink can judge only the row that it would get next, and a row with gathered parts must be finished.
             let may_pass = ready.is_empty() && self.joiner.parts.bytes.is_empty();
             if !(may_pass && sink.passes_over(Head::of(stored).map_or(stored.len(), Head::row_len))) {
-                match self.joiner.join(key, stored, sink.wanted_columns())? {
+                match self.joiner.join(key, stored, fetched_columns(sink))? {
                     Joined::Row(row) => {
                         delivery.byte_count += row.len();
                         ready.push((std::mem::take(key), row));
@@ -170,8 +171,16 @@ fn push<'a>(sink: &mut dyn RowSink, rows: impl ExactSizeIterator<Item = RowRef<'
     }
 }
 
+fn fetched_columns(sink: &dyn RowSink) -> ColumnSet {
+    sink.wanted_columns().without(sink.null_tested_columns())
+}
+
+fn stub_of(stored: &[u8]) -> &[u8] {
+    Head::of(stored).map_or(stored, |head| head.stub)
+}
+
 fn stub<'a>(row: &RowRef<'a>) -> RowRef<'a> {
-    RowRef { value: Head::of(row.value).map_or(row.value, |head| head.stub), ..*row }
+    RowRef { value: stub_of(row.value), ..*row }
 }
 
 /// Sorts the rows of the inner scan into those that the sink can take at once and those that must wait.
@@ -185,11 +194,16 @@ struct Sorter<'a> {
 impl Sorter<'_> {
     /// The wanted columns that some of the rows lack.
     fn missing<'r>(&self, rows: impl Iterator<Item = RowRef<'r>>) -> ColumnSet {
-        let wanted = self.sink.wanted_columns();
+        let wanted = fetched_columns(self.sink);
         rows.filter_map(|row| Head::of(row.value))
             .flat_map(|head| head.references(wanted))
             .map(|reference| reference.ordinal.into())
             .collect()
+    }
+
+    fn with_placeholders<'r>(&self, values: impl Iterator<Item = &'r [u8]>) -> Vec<Cow<'r, [u8]>> {
+        let columns = self.sink.null_tested_columns();
+        values.map(|value| with_placeholders(value, columns)).collect()
     }
 
     fn record(&mut self, flow: Flow) -> Flow {
@@ -202,19 +216,18 @@ impl Sorter<'_> {
 
 impl RowSink for Sorter<'_> {
     fn values(&mut self, values: &[&[u8]], ahead: Ahead) -> Result<Flow> {
-        let flow = match values.iter().any(|value| Head::of(value).is_some()) {
-            true => self.sink.values(
-                &Vec::from_iter(values.iter().map(|&value| Head::of(value).map_or(value, |head| head.stub))),
-                ahead,
-            )?,
-            false => self.sink.values(values, ahead)?,
+        let flow = if values.iter().any(|value| Head::of(value).is_some()) {
+            let values = self.with_placeholders(values.iter().copied());
+            self.sink.values(&Vec::from_iter(values.iter().map(|value| stub_of(value))), ahead)?
+        } else {
+            self.sink.values(values, ahead)?
         };
         Ok(self.record(flow))
     }
 
     /// A long value is found by its row's key.
     fn wants_keys(&self) -> bool {
-        self.sink.wants_keys() || self.sink.wanted_columns() != ColumnSet::NONE
+        self.sink.wants_keys() || fetched_columns(self.sink) != ColumnSet::NONE
     }
 
     fn wanted_bytes(&self) -> usize {
@@ -222,6 +235,8 @@ impl RowSink for Sorter<'_> {
     }
 
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
+        let values = self.with_placeholders(rows.iter().map(|row| row.value));
+        let rows = Vec::from_iter(rows.iter().zip(&values).map(|(row, value)| RowRef { value, ..*row }));
         let missing = self.missing(rows.iter().copied());
         if missing == ColumnSet::NONE && self.waiting.is_empty() {
             return push(self.sink, rows.iter().map(stub)).map(|flow| self.record(flow));
@@ -235,6 +250,13 @@ impl RowSink for Sorter<'_> {
 
     fn columns(&mut self, run: ColumnRun<'_>) -> Result<Flow> {
         // A column leaf has no heads, but the changes over it may.
+        let values = self
+            .with_placeholders(run.changes.iter().map(|change| change.new.map_or(&[][..], |row| row.value)));
+        let changes = Vec::from_iter(run.changes.iter().zip(&values).map(|(change, value)| RowChange {
+            new: change.new.map(|row| RowRef { value, ..row }),
+            ..*change
+        }));
+        let run = ColumnRun { changes: &changes, ..run };
         if self.missing(run.changes.iter().filter_map(|change| change.new)) == ColumnSet::NONE
             && self.waiting.is_empty()
         {
