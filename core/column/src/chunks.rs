@@ -123,7 +123,7 @@ impl<'a> Outline<'a> {
             .then_some(outline)
     }
 
-    /// The same for bytes that [`Outline::new`] has accepted before. It takes no time for each column.
+    /// The same for bytes that [`Outline::new`] has accepted before. It skips the check of each column.
     pub fn reopen(chunked: &'a [u8]) -> Option<Self> {
         let bytes = chunked.get(..Outline::len_of(chunked)?)?;
         let header = Block::new(bytes.get(DIRECTORY_AT..DIRECTORY_AT + HEADER_BYTES)?);

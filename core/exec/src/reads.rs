@@ -1,6 +1,6 @@
 //! Which columns of a scan or a join the operator above it reads. The others are there only for a filter, or as join keys.
 
-use orrery_expr::Expr;
+use orrery_expr::{Expr, Stage};
 use orrery_plan::{Op, PlanNode};
 
 /// How an output column is read, least first.
@@ -16,7 +16,7 @@ pub enum Read {
 }
 
 impl Read {
-    /// The way that serves both.
+    /// Returns the least way of reading that serves both.
     fn and(self, other: Read) -> Read {
         match (self.min(other), self.max(other)) {
             // Only grouping takes dictionaries.
@@ -45,21 +45,21 @@ impl Reads {
                 (of_exprs(input, exprs.iter().zip(reads)), self.is_aggregated)
             }
             Op::Project { input, exprs } => {
-                (of_exprs(input, exprs.iter().zip((0..).map(|id| self.copied(id)))), false)
+                (of_exprs(input, exprs.iter().zip((0..).map(|id| self.passed_on_decoded(id)))), false)
             }
-            Op::Filter { input, predicate } => (self.copied_beside(input, [predicate]), false),
-            Op::Sort { input, keys, .. } => {
-                (self.copied_beside(input, keys.iter().map(|key| &key.expr)), false)
-            }
-            Op::Limit { input, .. } => (self.copied_beside(input, []), false),
+            Op::Filter { input, predicate } => (self.evaluating(input, [predicate]), false),
+            Op::Sort { input, keys, .. } => (self.evaluating(input, keys.iter().map(|key| &key.expr)), false),
+            Op::Limit { input, .. } => (self.evaluating(input, []), false),
             Op::Append { .. } => {
                 ((0..self.columns.len()).map(|id| self.passed_on(id)).collect(), self.is_aggregated)
             }
             Op::Aggregate { input, groups, aggregates, sorted: false } => {
                 let arguments = aggregates.iter().flat_map(|call| {
                     let is_key = call.distinct && call.filter.is_none() && call.args.len() == 1;
-                    let is_plain_count =
-                        call.function.is_count() && !call.distinct && call.order_by.is_empty();
+                    let is_plain_count = call.function.is_count()
+                        && !call.distinct
+                        && call.order_by.is_empty()
+                        && !matches!(call.stage, Stage::Final(_));
                     let read = if is_key {
                         Read::AsGroupKey
                     } else if is_plain_count {
@@ -89,14 +89,14 @@ impl Reads {
         self.columns.get(id).map_or(Read::AsValue, |read| Read::ForNulls.max(*read))
     }
 
-    /// The same for an operator that takes no dictionaries.
-    fn copied(&self, id: usize) -> Read {
+    /// How a column is read through an operator that takes no dictionaries.
+    fn passed_on_decoded(&self, id: usize) -> Read {
         if self.passed_on(id) == Read::ForNulls { Read::ForNulls } else { Read::AsValue }
     }
 
-    /// For an operator that copies all columns, and evaluates these expressions.
-    fn copied_beside<'a>(&self, input: &PlanNode, exprs: impl IntoIterator<Item = &'a Expr>) -> Vec<Read> {
-        let mut reads = Vec::from_iter((0..input.fields.len()).map(|id| self.copied(id)));
+    /// How an operator reads its input if it passes all columns on and evaluates these expressions.
+    fn evaluating<'a>(&self, input: &PlanNode, exprs: impl IntoIterator<Item = &'a Expr>) -> Vec<Read> {
+        let mut reads = Vec::from_iter((0..input.fields.len()).map(|id| self.passed_on_decoded(id)));
         exprs.into_iter().for_each(|expr| add_reads(&mut reads, expr, Read::AsValue));
         reads
     }
@@ -114,13 +114,18 @@ fn of_exprs<'a>(input: &PlanNode, exprs: impl Iterator<Item = (&'a Expr, Read)>)
 
 /// Raises `reads` to what an expression needs whose own value is read as `read`.
 pub fn add_reads(reads: &mut [Read], expr: &Expr, read: Read) {
-    match expr {
-        Expr::Column { id, .. } => {
-            if let Some(earlier) = reads.get_mut(*id) {
-                *earlier = earlier.and(read);
-            }
+    let mut raise = |id: usize, read: Read| {
+        if let Some(earlier) = reads.get_mut(id) {
+            *earlier = earlier.and(read);
         }
+    };
+    match expr {
+        Expr::Column { id, .. } => raise(*id, read),
         Expr::IsNull(operand) => add_reads(reads, operand, Read::ForNulls),
-        _ => expr.children(|child| add_reads(reads, child, Read::AsValue)),
+        Expr::And(_) | Expr::Or(_) | Expr::Not(_) | Expr::Case { .. } | Expr::Cast { .. } => {
+            expr.children(|child| add_reads(reads, child, Read::AsValue))
+        }
+        // Some calls replace every column in their arguments by its value, even one under IS NULL.
+        _ => expr.each_column(&mut |id| raise(id, Read::AsValue)),
     }
 }

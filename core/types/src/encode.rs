@@ -91,7 +91,7 @@ impl OldRows {
         let view = RowView::new(&old, row)?;
         let mut bytes = Vec::new();
         let mut writer = RowWriter::new(layout, &mut bytes);
-        for column in (0..count).filter(|column| !view.is_null(*column)) {
+        for column in (0..count.min(layout.column_count())).filter(|column| !view.is_null(*column)) {
             match physical[column].width() {
                 Some(_) => writer.fixed(column, view.stored(column)?),
                 None => writer.bytes(column, view.stored(column)?),

@@ -18,7 +18,7 @@ impl Batches {
         for (column, _) in self.late_sets.iter().chain(&self.decoder.sets) {
             reads[*column] = Read::AsValue;
         }
-        // A set may have more columns than were put in, so those whose values are needed are what is subtracted.
+        // A `ColumnSet` conflates ordinals that are 128 apart, so the columns whose values are needed are subtracted.
         let needed = ordinals.iter().zip(reads).filter(|(_, read)| *read > Read::ForNulls);
         self.decoder.wanted_columns().without(needed.map(|(ordinal, _)| *ordinal).collect())
     }
