@@ -49,9 +49,18 @@ fn watch(limit_bytes: u64) {
     }
 }
 
-/// Resident pages less those of files (proc(5)).
+/// See proc(5). The shorter `statm` counts pages, and asking rustix for their size crashes a process under Valgrind.
 fn anonymous_bytes() -> Option<u64> {
-    let counts = std::fs::read_to_string("/proc/self/statm").ok()?;
-    let count = |index| counts.split(' ').nth(index)?.parse::<u64>().ok();
-    Some(count(1)?.saturating_sub(count(2)?) * rustix::param::page_size() as u64)
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let size = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
+    Some(size.strip_suffix("kB")?.trim().parse::<u64>().ok()? << 10)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn memory_in_use_is_counted() {
+        let used = std::hint::black_box(vec![1_u8; 32 << 20]);
+        assert!(super::anonymous_bytes() >= Some(used.len() as u64));
+    }
 }
