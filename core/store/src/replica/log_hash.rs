@@ -8,7 +8,7 @@ use super::State;
 use super::record::Record;
 use orrery_base::hash::hash64;
 use orrery_base::{Error, Result, stored};
-use orrery_raft::{Entry, Index};
+use orrery_raft::{Entry, EntryId, Index};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct LogHash {
@@ -60,6 +60,14 @@ impl State {
             None => index > last_index,
         };
         if is_different { Err(self.diverged(index)) } else { Ok(()) }
+    }
+
+    /// Compares this node's last committed entry with the one after which its leader appends. If a majority has another, the leader
+    /// never applies that far, and so has no hash to compare. Errors: XX001 if they differ.
+    pub(super) fn compare_committed_entry(&mut self, leaders: EntryId) -> Result<()> {
+        let own = self.node.applied().last;
+        let is_comparable = own.index == leaders.index && own.index == self.node.hard_state().commit;
+        if is_comparable && own.term != leaders.term { Err(self.diverged(own.index)) } else { Ok(()) }
     }
 
     /// Records that the node has diverged, and returns the reason to halt.

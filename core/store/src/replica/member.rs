@@ -161,6 +161,13 @@ impl Member {
         }
         match message {
             PeerMessage::Raft { body } => {
+                if let Body::Append { previous, .. } = &body
+                    && state.node.leader() == Some(from)
+                    && term == state.term()
+                    && !injected_bug!(self.0.hooks, ReplicaIgnoresLogHash)
+                {
+                    state.compare_committed_entry(*previous)?;
+                }
                 if state.step(Message { from, to: state.node.id(), term, body }) == Err(Refusal::LostEntries)
                 {
                     probe!(self.0.hooks, "replica: a node learns that it has lost entries");
