@@ -129,7 +129,7 @@ impl Connection {
     }
 
     /// The type that one of our results says a column of texts or vectors to be of.
-    fn own_type<'f>(&self, field: &'f ArrowField) -> Option<&'f str> {
+    pub(crate) fn own_type<'f>(&self, field: &'f ArrowField) -> Option<&'f str> {
         let name = field.metadata().get("orrery.type")?;
         let is_word =
             |c: char| c.is_ascii_alphanumeric() || matches!(c, ' ' | '_' | '(' | ')' | ',' | '[' | ']');
@@ -142,7 +142,7 @@ impl Connection {
 }
 
 /// The fields with their places, without the row numbers that pandas adds to a filtered or sorted frame.
-fn data_fields<'s>(
+pub(crate) fn data_fields<'s>(
     schema: &'s Schema,
     columns: &'s [Field],
 ) -> impl Iterator<Item = (usize, &'s ArrowField)> {
@@ -173,6 +173,6 @@ fn name_parts(name: &str) -> Vec<String> {
     parts.map(|part| unquoted(part).unwrap_or_else(|| part.to_owned())).collect()
 }
 
-fn unreadable(error: ArrowError) -> Error {
+pub(crate) fn unreadable(error: ArrowError) -> Error {
     Error::new(SqlState::DATA_EXCEPTION, format!("the Arrow stream gave an error: {error}"))
 }

@@ -5,8 +5,9 @@
 //! - B2: it is one snapshot: all of each transaction that was committed when it began, nothing of the others.
 
 use crate::Key;
-use crate::database::{Database, Engine, Options, attach, open_file, open_self_contained};
+use crate::database::{Database, Engine, Options, open_file, open_self_contained};
 use orrery_base::{Error, Result, SqlState};
+use orrery_drivers::os;
 use orrery_drivers::run;
 use orrery_engine::BackupChunk;
 use orrery_store::Durability;
@@ -62,6 +63,7 @@ impl Database {
     pub(crate) fn copy_to(&self, part: &Part) -> Result<BackupSummary> {
         let keyring = match &self.0.engine {
             Engine::Embedded(engine) => engine.store().keyring(),
+            #[cfg(unix)]
             Engine::Attached(server) => server.keyring()?,
             Engine::Simulated(_) | Engine::Remote(_) => None,
         };
@@ -86,6 +88,7 @@ impl Database {
         };
         let permissions = match &self.0.engine {
             Engine::Embedded(_) => self.0.driver.permissions(),
+            #[cfg(unix)]
             Engine::Attached(server) => Some(server.permissions()),
             Engine::Simulated(_) | Engine::Remote(_) => None,
         };
@@ -132,6 +135,7 @@ impl Database {
             }
             Engine::Simulated(_) => return Err(crate::simulated::refused("a backup")),
             Engine::Remote(_) => return Err(crate::remote::refused("a backup")),
+            #[cfg(unix)]
             Engine::Attached(server) => {
                 let mut rest = server.begin_backup()?;
                 while let (Some(piece), ()) = rest.next(None)? {
@@ -149,18 +153,20 @@ pub(crate) fn backup_file(
     encryption: Option<Encryption>,
 ) -> Result<BackupSummary> {
     let options = Options { create: false, pool_bytes: BUFFER_BYTES, ..Options::default() };
-    match open_file(source, &options, encryption.clone()) {
+    #[cfg(unix)]
+    let opened = crate::sharing::open(source, &options, encryption.clone());
+    #[cfg(not(unix))]
+    let opened = open_file(source, &options, encryption.clone());
+    match opened {
         Ok(database) => {
             let summary = database.backup(target)?;
             database.close()?;
             return Ok(summary);
         }
-        Err(error) if error.code() == SqlState::OBJECT_IN_USE => {}
+        // Whoever is refused by the process that has the file may still be able to read it.
+        Err(error) if error.code() == SqlState::OBJECT_IN_USE || orrery_drivers::files::is_locked(source) => {
+        }
         Err(error) => return Err(error),
-    }
-    // Whoever the server refuses may still be able to read the file.
-    if let Ok(Some(database)) = attach(source, &options, encryption.clone()) {
-        return database.backup(target);
     }
     let options = Options { read_only: true, ..options };
     let mut attempt = 1;
@@ -193,7 +199,7 @@ impl Part {
         refuse_existing(&with_suffix(target, "-log")).map_err(|error| error.with_hint(hint))?;
         let path = with_suffix(target, ".part");
         // Whoever is still at work there has it locked, and it is not ours to clear away.
-        match File::open(&path).map(|file| file.try_lock().is_ok()) {
+        match File::open(&path).map(|file| os::try_lock(&file).is_ok()) {
             Ok(false) => {
                 let message = format!("another backup to {} is under way", target.display());
                 return Err(Error::new(SqlState::OBJECT_IN_USE, message));
@@ -207,18 +213,11 @@ impl Part {
     }
 
     /// An empty file for the copy, which nobody may read who may not read what is copied.
-    #[cfg(unix)]
     fn make_file(&self, permissions: Option<u32>) -> Result<()> {
-        use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
         let Some(permissions) = permissions else { return Ok(()) };
-        let made = File::options().write(true).create_new(true).mode(0o600).open(&self.path);
-        let made = made.and_then(|file| file.set_permissions(std::fs::Permissions::from_mode(permissions)));
+        let made = os::options_with_mode(0o600).write(true).create_new(true).open(&self.path);
+        let made = made.and_then(|file| os::set_mode(&file, permissions));
         made.map_err(|error| refused(&self.path, &error))
-    }
-
-    #[cfg(not(unix))]
-    fn make_file(&self, _permissions: Option<u32>) -> Result<()> {
-        Ok(())
     }
 
     fn clear(&self) -> Result<()> {
@@ -236,10 +235,9 @@ impl Part {
 
     /// It is whole and durable: it gets its name.
     pub(crate) fn finish(mut self, target: &Path) -> Result<()> {
-        let renamed = File::open(&self.path)
-            .and_then(|file| file.sync_all())
+        let renamed = os::sync_file(&self.path)
             .and_then(|()| give_name(&self.path, target))
-            .and_then(|()| File::open(parent_of(target))?.sync_all());
+            .and_then(|()| orrery_drivers::files::sync_dir(parent_of(target)));
         self.is_finished = renamed.is_ok();
         renamed.map_err(|error| refused(target, &error))
     }

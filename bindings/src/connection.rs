@@ -24,6 +24,9 @@ pub struct Connection {
     autocommit: bool,
     /// The newest result of a transaction block.
     open: Weak<Mutex<StreamState>>,
+    /// The thread of its last statement; 0 before the first.
+    #[cfg(not(target_family = "wasm"))]
+    thread: u64,
 }
 
 /// How far a statement is; see [`Connection::on_progress`].
@@ -96,6 +99,12 @@ impl Interrupt {
 pub struct Statement(pub(crate) Arc<Prepared>);
 
 impl Statement {
+    /// Whether it is a CALL or a DO, which may commit before it fails. No part of the interface.
+    #[doc(hidden)]
+    pub fn may_commit_midway(&self) -> bool {
+        self.0.procedure_tag().is_some()
+    }
+
     /// Whether it is `COPY … TO STDOUT`, which is run by [`Connection::copy_statement_out`].
     pub fn is_copy_out(&self) -> bool {
         self.0.is_copy_out()
@@ -178,13 +187,31 @@ impl Connection {
     }
 
     pub(crate) fn over(shared: Arc<Shared>, session: Session) -> Self {
-        Connection { link: Link { shared, watch: None }, session, autocommit: true, open: Weak::new() }
+        Connection {
+            link: Link {
+                shared,
+                watch: None,
+                #[cfg(not(target_family = "wasm"))]
+                frames: None,
+            },
+            session,
+            autocommit: true,
+            open: Weak::new(),
+            #[cfg(not(target_family = "wasm"))]
+            thread: 0,
+        }
     }
 
     /// Before any statement: what a result of the open block still has to give is read or ended, and a block is begun when
     /// commits are the caller's.
     pub(crate) fn before(&mut self, statement: &Statement) -> Result<()> {
-        self.link.shared.check_process()?;
+        self.link.shared.check_open().or_else(|error| {
+            if statement.0.is_rollback() { self.link.shared.check_process() } else { Err(error) }
+        })?;
+        #[cfg(not(target_family = "wasm"))]
+        if std::mem::replace(&mut self.thread, crate::self_wait::thread_in_process()) != self.thread {
+            self.session.move_to_this_thread();
+        }
         if statement.0.wants_tables_alone() {
             self.link.shared.results.let_go(&self.link, self.session.id());
         }

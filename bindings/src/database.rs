@@ -8,21 +8,23 @@ use crate::connection::Connection;
 use crate::driver::Adapter;
 use crate::key_value::{self, KeyValue};
 use crate::machine;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 use crate::simulated::{self, Simulation};
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 use crate::slot::FileSlot;
 use crate::stream::OpenResults;
 use orrery_base::{Cx, Error, Result, SqlState};
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 use orrery_drivers::{Birth, FileDriver, FileOptions};
 use orrery_drivers::{CooperativeDriver, Driver, MemoryDriver};
 use orrery_engine::{DatabaseOptions, Task};
 use orrery_store::pages::ObjectStore;
 use orrery_store::{CheckFinding, CheckSummary, Encryption, StoreOptions, StoreStats};
+#[cfg(unix)]
+use orrery_wire::attach::sharing::Request;
 use std::path::Path;
 use std::str::FromStr;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -177,10 +179,13 @@ pub(crate) struct Shared {
     /// Results whose rows are still to be read.
     pub(crate) results: OpenResults,
     /// The files, where the driver is ours.
-    #[cfg(unix)]
+    #[cfg(not(target_family = "wasm"))]
     pub(crate) files: OnceLock<Arc<FileSlot>>,
-    /// A driver in memory knows nothing of forks, but the housekeeping thread stays in the parent.
+    /// Set if it serves other processes, for which the engine may outlive this handle.
     #[cfg(unix)]
+    pub(crate) owner: Option<Arc<crate::sharing::Owner>>,
+    /// A driver in memory knows nothing of forks, but the housekeeping thread stays in the parent.
+    #[cfg(not(target_family = "wasm"))]
     birth: Birth,
 }
 
@@ -188,10 +193,10 @@ pub(crate) struct Shared {
 pub(crate) enum Engine {
     Embedded(orrery_engine::Database),
     #[cfg(unix)]
-    Attached(Server),
-    #[cfg(unix)]
+    Attached(Arc<Server>),
+    #[cfg(not(target_family = "wasm"))]
     Simulated(Arc<dyn Simulation>),
-    #[cfg(unix)]
+    #[cfg(not(target_family = "wasm"))]
     Remote(crate::remote::Servers),
 }
 
@@ -222,7 +227,10 @@ impl Housekeeping {
 
 impl Database {
     /// Opens the database at `path`, making it when it is absent; `:memory:` is one that lives as long as this value. Errors:
-    /// 55006 when another process has it open, XX001 for damage, 58030 and 58P01 from the system.
+    /// 55006 when another process has it for itself, XX001 for damage, 58030 and 58P01 from the system.
+    ///
+    /// On Unix, the processes of one system user share a file (`docs/operating/sharing.md`). Errors: 28000 for another user, 08006 if the
+    /// process that owns it is stopped.
     ///
     /// *Preview:* a file that `orrery serve` has open is joined. SQL and backups then go through the server, under its options; all else
     /// answers 0A000. Errors: 28000 for another system user than the server's.
@@ -242,13 +250,18 @@ impl Database {
         let path = path.as_ref();
         if path == Path::new(":memory:") {
             let driver: Arc<dyn Driver> = Arc::new(MemoryDriver::spilling());
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             let driver: Arc<dyn Driver> =
                 if options.threads { Arc::new(orrery_drivers::ThreadedDriver::new(driver)) } else { driver };
             let database = Database::start_in_memory(driver, options, key);
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             let database = database.map(Database::with_external_files);
             return database;
+        }
+        // Others' statements would change a run that must come out the same.
+        #[cfg(unix)]
+        if options.threads && !options.read_only && options.seed.is_none() && options.now.is_none() {
+            return crate::sharing::open(path, options, key.map(Key::encryption));
         }
         match open_file(path, options, key.map(Key::encryption)) {
             #[cfg(unix)]
@@ -259,8 +272,57 @@ impl Database {
         }
     }
 
-    /// Joins the server that has the file open, or else opens it without a lock. No part of the interface.
+    /// As [`Database::open_with_key`], but it neither serves other processes nor attaches to one. Errors: 55006 if the file is open.
+    pub fn open_exclusive(path: impl AsRef<Path>, options: &Options, key: Option<&Key>) -> Result<Database> {
+        let path = path.as_ref();
+        if path == Path::new(":memory:") {
+            Database::open_with_key(path, options, key)
+        } else {
+            open_file(path, options, key.map(Key::encryption))
+        }
+    }
+
+    /// Opens a database with the options of the shell and of C: those of [`Options`], `gpu=on` and `exclusive=on`. No part of the interface.
+    #[doc(hidden)]
+    pub fn open_with_words(path: impl AsRef<Path>, words: &str, key: Option<&Key>) -> Result<Database> {
+        let (exclusive, others): (Vec<_>, Vec<_>) =
+            words.split_whitespace().partition(|word| matches!(*word, "exclusive=on" | "exclusive=off"));
+        let (options, uses_gpu) = Options::parse_with_gpu(&others.join(" "))?;
+        let open = if exclusive.last() == Some(&"exclusive=on") {
+            Database::open_exclusive
+        } else {
+            Database::open_with_key
+        };
+        let database = open(path, &options, key)?;
+        if uses_gpu {
+            database.use_gpu()?;
+        }
+        Ok(database)
+    }
+
+    /// The program's handle of a database that `owner` serves. Closing it has the owner retire.
     #[cfg(unix)]
+    pub(crate) fn kept_by(&self, owner: Arc<crate::sharing::Owner>) -> Result<Database> {
+        let mut shared = Shared::without_files(Engine::Embedded(self.0.engine("sharing")?.clone()));
+        shared.driver = self.0.driver.clone();
+        shared.owner = Some(owner);
+        Ok(Database(Arc::new(shared)))
+    }
+
+    /// The engine that a guest has taken over, which needs no socket; or else this database.
+    pub(crate) fn nearest(&self) -> Arc<Shared> {
+        #[cfg(unix)]
+        if let Some(server) = self.0.owners()
+            && !self.0.is_inherited()
+            && let Some(owned) = server.guest.as_ref().and_then(crate::sharing::Guest::owned)
+        {
+            return owned.0;
+        }
+        self.0.clone()
+    }
+
+    /// Joins the server that has the file open, or else opens it without a lock. No part of the interface.
+    #[cfg(not(target_family = "wasm"))]
     #[doc(hidden)]
     pub fn open_beside_writer(path: &Path, options: &Options, key: Option<&Key>) -> Result<Database> {
         let options = Options { create: false, read_only: true, ..options.clone() };
@@ -315,7 +377,7 @@ impl Database {
     }
 
     /// A database whose statements run in a simulation. No part of the interface.
-    #[cfg(unix)]
+    #[cfg(not(target_family = "wasm"))]
     #[doc(hidden)]
     pub fn simulated(simulation: Arc<dyn Simulation>) -> Database {
         elsewhere(Engine::Simulated(simulation))
@@ -342,7 +404,7 @@ impl Database {
         let clock = Arc::downgrade(&driver);
         engine.set_clock(Arc::new(move || clock.upgrade().map_or(0, |driver| driver.now())));
         // A user's driver may have a clock of its own, which a timer would move.
-        #[cfg(unix)]
+        #[cfg(not(target_family = "wasm"))]
         if let Some(file) = driver.data_file() {
             engine.set_monitor_host(orrery_engine::MonitorHost {
                 resources: Box::new(move || orrery_drivers::resources::read(&file)),
@@ -357,10 +419,12 @@ impl Database {
             is_closed: AtomicBool::new(false),
             is_read_only: options.read_only,
             results: OpenResults::default(),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             files: OnceLock::new(),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             birth: Birth::here(),
+            #[cfg(unix)]
+            owner: None,
         })))
     }
 
@@ -374,12 +438,12 @@ impl Database {
 
     /// A new connection: a session of its own.
     pub fn connect(&self) -> Connection {
-        Connection::new(self.0.clone())
+        Connection::new(self.nearest())
     }
 
     /// The key-value interface over the same store.
     pub fn key_value(&self) -> KeyValue {
-        KeyValue::new(self.0.clone())
+        KeyValue::new(self.nearest())
     }
 
     /// Sets the layout of the tables that name none, until the database is closed: `auto`, `row` or `column`.
@@ -387,6 +451,10 @@ impl Database {
     /// # Errors
     /// 22023 for another word; 0A000 through a server.
     pub fn set_default_layout(&self, layout: &str) -> Result<()> {
+        #[cfg(unix)]
+        if let Some(owners) = self.0.owners() {
+            return owners.request(&Request::SetDefaultLayout { layout: layout.to_owned() });
+        }
         let unknown =
             || Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("there is no layout \"{layout}\""));
         let layout = orrery_store::pages::Layout::named(layout).ok_or_else(unknown)?;
@@ -406,55 +474,106 @@ impl Database {
     /// Walks every page and every free unit, decodes every row and looks up its entry in every index. Then it holds the rows
     /// against their constraints. An empty list of findings is a clean bill.
     pub fn check(&self) -> Result<(CheckSummary, Vec<CheckFinding>)> {
+        #[cfg(unix)]
+        if let Some(owners) = self.0.owners() {
+            return owners.check(false);
+        }
         orrery_drivers::run(&*self.0.driver, self.0.engine("check")?.check())
     }
 
     /// Like [`Database::check`], without what a faithful copy would have too: broken constraints, and indexes that wait for REINDEX.
     pub fn check_for_damage(&self) -> Result<(CheckSummary, Vec<CheckFinding>)> {
+        #[cfg(unix)]
+        if let Some(owners) = self.0.owners() {
+            return owners.check(true);
+        }
         orrery_drivers::run(&*self.0.driver, self.0.engine("check")?.check_for_damage())
     }
 
     /// A hash of what the database holds: keys and values in order, of the catalog, all tables, indexes and the key-value pairs.
     /// The same state has the same hash, on any machine and through any language. Reads everything.
     pub fn state_hash(&self) -> Result<u64> {
+        #[cfg(unix)]
+        if let Some(owners) = self.0.owners() {
+            return owners.request(&Request::StateHash);
+        }
+
         orrery_drivers::run(
             &*self.0.driver,
             self.0.engine("the hash of the state")?.state_hash(key_value::TREES.to_vec()),
         )
     }
 
-    /// Counters of the store; all zero where that is in a server.
+    /// Counters of the store; all zero where that is in another process.
     pub fn stats(&self) -> StoreStats {
-        self.0.embedded().map(orrery_engine::Database::stats).unwrap_or_default()
+        self.nearest().embedded().map(orrery_engine::Database::stats).unwrap_or_default()
     }
 
     /// Closes cleanly: a small database is one plain file afterwards, and free for others, whoever still holds connections, results or
     /// key-value handles of it. They get 57P03.
+    ///
+    /// If other processes are in the middle of transactions, this one serves them until those end, or until it exits.
     pub fn close(self) -> Result<()> {
         self.0.close()
     }
 }
 
 impl Shared {
+    #[cfg(not(target_family = "wasm"))]
+    fn without_files(engine: Engine) -> Shared {
+        Shared {
+            engine,
+            driver: Arc::new(FileSlot::empty()),
+            housekeeping: Housekeeping::Thread(Mutex::new(None)),
+            is_closed: AtomicBool::new(false),
+            is_read_only: false,
+            results: OpenResults::default(),
+            files: OnceLock::new(),
+            birth: Birth::here(),
+            #[cfg(unix)]
+            owner: None,
+        }
+    }
+
+    /// The way to the file's owners, if this process has opened it as a guest.
+    #[cfg(unix)]
+    pub(crate) fn owners(&self) -> Option<&Arc<Server>> {
+        match &self.engine {
+            Engine::Attached(server) if server.guest.is_some() => Some(server),
+            _ => None,
+        }
+    }
+
     /// The engine, if it is in this process.
     pub(crate) fn embedded(&self) -> Option<&orrery_engine::Database> {
         match &self.engine {
             Engine::Embedded(engine) => Some(engine),
-            #[cfg(unix)]
-            Engine::Attached(_) | Engine::Simulated(_) | Engine::Remote(_) => None,
+            #[cfg(not(target_family = "wasm"))]
+            _ => None,
         }
     }
 
     /// The same, for something that needs it here. Errors: 0A000, 55000.
     pub(crate) fn engine(&self, for_what: &str) -> Result<&orrery_engine::Database> {
-        self.check_process()?;
+        self.check_open()?;
         self.embedded().ok_or_else(|| match self.engine {
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Engine::Simulated(_) => simulated::refused(for_what),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Engine::Remote(_) => crate::remote::refused(for_what),
             _ => not_through_server(for_what),
         })
+    }
+
+    /// Errors: those of [`Shared::check_process`]; 57P03 once it is closed, though guests may keep its engine running.
+    #[inline]
+    pub(crate) fn check_open(&self) -> Result<()> {
+        self.check_process()?;
+        #[cfg(unix)]
+        if self.is_closed.load(Ordering::Relaxed) && self.owner.is_some() {
+            return Err(crate::attached::closed());
+        }
+        Ok(())
     }
 
     /// Errors: 55000 in a process that was forked from the one that opened the database.
@@ -465,7 +584,7 @@ impl Shared {
 
     #[inline]
     pub(crate) fn is_inherited(&self) -> bool {
-        #[cfg(unix)]
+        #[cfg(not(target_family = "wasm"))]
         if self.birth.is_inherited() && matches!(self.housekeeping, Housekeeping::Thread(_)) {
             return true;
         }
@@ -488,14 +607,15 @@ impl Shared {
         if self.is_closed.swap(true, Ordering::AcqRel) {
             return Ok(());
         }
+        #[cfg(unix)]
+        if let Some(owner) = &self.owner {
+            return owner.retire();
+        }
         let mut closed = match &self.engine {
             Engine::Embedded(engine) => orrery_drivers::run(&*self.driver, engine.close()),
             #[cfg(unix)]
-            Engine::Attached(server) => {
-                server.close();
-                Ok(())
-            }
-            #[cfg(unix)]
+            Engine::Attached(server) => server.close().map_or(Ok(()), Database::close),
+            #[cfg(not(target_family = "wasm"))]
             Engine::Simulated(_) | Engine::Remote(_) => Ok(()),
         };
         if let Housekeeping::Thread(handle) = &self.housekeeping {
@@ -504,7 +624,7 @@ impl Shared {
                 closed = Err(Error::internal("the housekeeping thread panicked"));
             }
         }
-        #[cfg(unix)]
+        #[cfg(not(target_family = "wasm"))]
         if let Some(files) = self.files.get() {
             files.close();
         }
@@ -563,25 +683,24 @@ pub(crate) fn attach(
     if options.seed.is_some() || options.now.is_some() {
         return Err(not_through_server("a fixed seed or clock"));
     }
-    Ok(Some(elsewhere(Engine::Attached(server.with_credentials(encryption.map(|it| it.credentials))?))))
+    Ok(Some(elsewhere(Engine::Attached(
+        server.with_credentials(encryption.map(|it| it.credentials))?.into(),
+    ))))
+}
+
+/// No server runs on Windows.
+#[cfg(windows)]
+fn attach(_: &Path, _: &Options, _: Option<Encryption>) -> Result<Option<Database>> {
+    Ok(None)
 }
 
 /// A database whose files and housekeeping are somebody else's.
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub(crate) fn elsewhere(engine: Engine) -> Database {
-    Database(Arc::new(Shared {
-        engine,
-        driver: Arc::new(FileSlot::empty()),
-        housekeeping: Housekeeping::Thread(Mutex::new(None)),
-        is_closed: AtomicBool::new(false),
-        is_read_only: false,
-        results: OpenResults::default(),
-        files: OnceLock::new(),
-        birth: Birth::here(),
-    }))
+    Database(Arc::new(Shared::without_files(engine)))
 }
 
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub(crate) fn open_file(path: &Path, options: &Options, encryption: Option<Encryption>) -> Result<Database> {
     let files = files(path, options)?;
     let object_store = crate::object_directory_beside(files.path());
@@ -589,7 +708,7 @@ pub(crate) fn open_file(path: &Path, options: &Options, encryption: Option<Encry
 }
 
 /// Opens a backup or a salvage that is being written. It keeps all its tables in its file, whatever their tiers.
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub(crate) fn open_self_contained(
     path: &Path,
     options: &Options,
@@ -598,8 +717,8 @@ pub(crate) fn open_self_contained(
     start_on(files(path, options)?, options, encryption, None)
 }
 
-#[cfg(unix)]
-fn start_on(
+#[cfg(not(target_family = "wasm"))]
+pub(crate) fn start_on(
     files: FileDriver,
     options: &Options,
     encryption: Option<Encryption>,
@@ -612,20 +731,24 @@ fn start_on(
 }
 
 /// The driver over a file. Errors: as [`Database::open`], but for damage.
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub(crate) fn file_driver(path: &Path, options: &Options) -> Result<Arc<dyn Driver>> {
     Ok(Arc::new(files(path, options)?))
 }
 
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 fn files(path: &Path, options: &Options) -> Result<FileDriver> {
-    let subtask_thread_count = if options.threads { FileOptions::default().subtask_thread_count } else { 0 };
-    let read_only = options.read_only;
-    let file_options = FileOptions { create: options.create && !read_only, subtask_thread_count, read_only };
-    FileDriver::open(path, &file_options)
+    FileDriver::open(path, &file_options(options))
 }
 
-#[cfg(not(unix))]
+#[cfg(not(target_family = "wasm"))]
+pub(crate) fn file_options(options: &Options) -> FileOptions {
+    let subtask_thread_count = if options.threads { FileOptions::default().subtask_thread_count } else { 0 };
+    let read_only = options.read_only;
+    FileOptions { create: options.create && !read_only, subtask_thread_count, read_only }
+}
+
+#[cfg(target_family = "wasm")]
 fn open_file(path: &Path, _options: &Options, _encryption: Option<Encryption>) -> Result<Database> {
     Err(Error::unsupported(format!("opening {} without a driver for files", path.display())))
 }
@@ -633,9 +756,8 @@ fn open_file(path: &Path, _options: &Options, _encryption: Option<Encryption>) -
 #[cold]
 pub(crate) fn inherited() -> Error {
     let message = "the database belongs to the process that this one was forked from";
-    Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_hint(
-        "Open the database after the fork, in one of the processes. (In Python: multiprocessing.set_start_method(\"spawn\").)",
-    )
+    Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+        .with_hint("Open the database again after the fork.")
 }
 
 impl Drop for Shared {
@@ -647,6 +769,11 @@ impl Drop for Shared {
             let parents = std::mem::replace(&mut self.housekeeping, Housekeeping::Thread(Mutex::new(None)));
             let _kept = std::mem::ManuallyDrop::new(parents);
             return;
+        }
+        // Connections that were made after a takeover keep that database open by themselves.
+        #[cfg(unix)]
+        if let Some(owners) = self.owners() {
+            drop(owners.close());
         }
         // Nobody is left to hear of an error; recovery takes care of what was not folded.
         drop(self.close());

@@ -4,7 +4,6 @@
 //! - D2: a restore only reads the backup, and replaces nothing. No database gets its name before all are checked and copied.
 
 use crate::Key;
-use crate::attached::Server;
 use crate::backup::{BackupSummary, Part, parent_of, refuse_existing, refused, with_suffix};
 use crate::database::{Database, Options};
 use orrery_base::{Error, Result, SqlState, limits};
@@ -12,7 +11,6 @@ use orrery_drivers::files::sync_dir;
 use orrery_drivers::served;
 use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// The files that were made, and what each holds.
@@ -86,11 +84,13 @@ impl Database {
         }
         for (_, part, target) in parts {
             // A server's files are private to its user, whoever may read the backup.
-            fs::set_permissions(&part.path, fs::Permissions::from_mode(0o600))
+            File::open(&part.path)
+                .and_then(|file| orrery_drivers::os::set_mode(&file, 0o600))
                 .map_err(|error| refused(&part.path, &error))?;
             part.finish(&target)?;
             // A server opens a database for its first client: this one, or else the next.
-            drop(Server::find(&target));
+            #[cfg(unix)]
+            drop(crate::attached::Server::find(&target));
         }
         Ok(made)
     }
@@ -203,7 +203,10 @@ fn refuse_same(part: &Path, source: &Path) -> Result<()> {
 
 /// For its owner alone, as the server makes it.
 fn make_directory(path: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    let mut builder = DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.recursive(true).create(path)?;
     sync_dir(parent_of(path))
 }
 

@@ -167,10 +167,10 @@ impl Driver for MemoryDriver {
 }
 
 /// A database file and its log in the file system.
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub struct FileDriver(orrery_drivers::FileDriver);
 
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 impl FileDriver {
     /// Opens and locks the database file at `path`; pass `&Default::default()` as the options. Errors: 55006 when it is open
     /// already, 58P01 when its directory is missing, 58030.
@@ -187,7 +187,7 @@ impl FileDriver {
     }
 }
 
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 impl Driver for FileDriver {
     fn perform(&self, op: DiskOp) -> DiskResult {
         disk::from_engine(self.0.perform(op.into()))

@@ -8,6 +8,11 @@ impl Database {
     /// Lets the GPU narrow the candidates in batches of vector searches and in index builds. The rows stay the same.
     /// Errors: 0A000 without the feature `full`, or through a server; 55000 without a device.
     pub fn use_gpu(&self) -> Result<()> {
+        // Like the budgets of memory, it is the owner's to decide.
+        #[cfg(unix)]
+        if self.0.owners().is_some() {
+            return shared_gpu().map(drop);
+        }
         self.0.engine("the GPU")?.set_accelerator(shared_gpu()?);
         Ok(())
     }

@@ -23,8 +23,19 @@ struct Entry {
     identity: String,
     options: Options,
     shared: Weak<Shared>,
-    files: Arc<FileSlot>,
+    /// `None` if other processes may share the file: opening it then waits for whoever is closing it.
+    files: Option<Arc<FileSlot>>,
     lease_count: Arc<AtomicUsize>,
+}
+
+impl Entry {
+    fn is_closed(&self) -> bool {
+        self.files.as_ref().map_or_else(|| self.open_database().is_none(), |files| files.is_closed())
+    }
+
+    fn open_database(&self) -> Option<Arc<Shared>> {
+        self.shared.upgrade().filter(|shared| !shared.is_closed.load(Ordering::Acquire))
+    }
 }
 
 /// Locked while a database is opened or its last lease closes it, so that nobody meets it halfway.
@@ -44,15 +55,42 @@ impl Database {
         options: &Options,
         key: Option<&Key>,
     ) -> Result<Lease> {
-        let (path, mut open) = (path.as_ref(), lock(OPEN.get()));
+        Database::lease(path.as_ref(), options, key, false)
+    }
+
+    /// [`Database::open_shared_with_key`], perhaps as by [`Database::open_exclusive`]. No part of the interface.
+    #[doc(hidden)]
+    pub fn lease(path: &Path, options: &Options, key: Option<&Key>, is_exclusive: bool) -> Result<Lease> {
+        let mut open = lock(OPEN.get());
         let identity = || served::identity(path).ok().filter(|_| path != Path::new(":memory:"));
+        // A guest finds its owners by name, so one whose file was moved is of no use to a new caller.
+        #[cfg(unix)]
+        open.retain(|entry| {
+            entry
+                .open_database()
+                .is_none_or(|shared| shared.owners().is_none_or(|owners| owners.file.exists()))
+        });
         let wanted = identity();
-        if let Some(entry) =
-            open.iter().find(|it| Some(&it.identity) == wanted.as_ref() && !it.files.is_closed())
-        {
-            if let Some(shared) = entry.shared.upgrade().filter(|it| !it.is_closed.load(Ordering::Acquire)) {
+        if let Some(entry) = open.iter().find(|it| Some(&it.identity) == wanted.as_ref() && !it.is_closed()) {
+            if let Some(shared) = entry.open_database() {
+                if is_exclusive && entry.files.is_none() {
+                    return Err(Error::new(
+                        SqlState::OBJECT_IN_USE,
+                        format!(
+                            "database {} is open in this process, and shared with others",
+                            path.display()
+                        ),
+                    ));
+                }
                 check_options(path, &entry.options, options)?;
                 let keyring = shared.embedded().and_then(|it| it.store().keyring());
+                #[cfg(unix)]
+                let keyring = match shared.owners() {
+                    Some(owners) if owners.guest.as_ref().is_some_and(|guest| guest.keyring().is_some()) => {
+                        owners.keyring()?
+                    }
+                    _ => keyring,
+                };
                 let credentials = key.map(|key| {
                     keyring
                         .as_ref()
@@ -65,22 +103,24 @@ impl Database {
                 return Ok(Lease::new(Database(shared), entry.lease_count.clone()));
             }
             // Another thread has dropped the last handle, and is closing it.
-            while !entry.files.is_closed() {
+            while !entry.is_closed() {
                 std::thread::sleep(Duration::from_millis(1));
             }
         }
-        open.retain(|it| !it.files.is_closed());
-        let lease = Lease::new(Database::open_with_key(path, options, key)?, Arc::default());
+        open.retain(|it| !it.is_closed());
+        let open_database = if is_exclusive { Database::open_exclusive } else { Database::open_with_key };
+        let lease = Lease::new(open_database(path, options, key)?, Arc::default());
+        let is_own = lease.database.0.embedded().is_some();
+        #[cfg(unix)]
+        let is_own = is_own || lease.database.0.owners().is_some();
         // A reader sees the file as it was when it opened it, which is of no use to a later caller.
-        if let (Some(identity), Some(files), false) =
-            (identity(), lease.database.0.files.get(), options.read_only)
-        {
+        if let Some(identity) = identity().filter(|_| is_own && !options.read_only) {
             let (shared, lease_count) = (Arc::downgrade(&lease.database.0), lease.lease_count.clone());
             open.push(Entry {
                 identity,
                 options: options.clone(),
                 shared,
-                files: files.clone(),
+                files: lease.database.0.files.get().cloned(),
                 lease_count,
             });
         }

@@ -27,43 +27,49 @@ mod arrow;
 mod arrow_table;
 #[cfg(unix)]
 mod attached;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod backup;
 mod clock;
 mod connection;
 mod database;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod directory;
 pub mod disk;
 mod driver;
 mod encryption;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod files;
 mod frame;
 mod gpu;
 mod key_value;
 pub mod kv;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod lease;
 mod lists;
-mod long_value;
 mod machine;
 mod many;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod object_directory;
-#[cfg(unix)]
+mod protocol_session;
+#[cfg(not(target_family = "wasm"))]
+mod registered_frames;
+#[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
 pub mod remote;
 mod routines;
 mod row_ref;
 mod rows;
 mod runner;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod salvage;
+#[cfg(not(target_family = "wasm"))]
+mod self_wait;
 mod session;
+#[cfg(unix)]
+mod sharing;
 #[doc(hidden)]
 pub mod simulated;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod slot;
 mod small_result;
 mod stream;
@@ -72,35 +78,36 @@ mod timestamps;
 mod types;
 
 pub use arrow::ArrowReader;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub use backup::BackupSummary;
 pub use connection::{
     Answer, Connection, CopyIn, CopyOut, Interrupt, Outcome, Progress, Statement, Transaction,
 };
 pub use database::{Database, Durability, Options};
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
 pub use encryption::DirectoryKeys;
 pub use encryption::{Key, KeyChange, KeySource};
 pub use frame::MonthIntervals;
-pub use key_value::{KeyValue, Reader, ValueVersion};
-#[cfg(unix)]
+pub use key_value::{KeyValue, Reader, ValueReader, ValueVersion, ValueWriter};
+#[cfg(not(target_family = "wasm"))]
 pub use lease::Lease;
 pub use lists::{json_value, list_value};
-pub use long_value::{ValueReader, ValueWriter};
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
 pub use object_directory::object_directory_beside;
 pub use routines::Notice;
 pub use row_ref::RowRef;
 pub use rows::{FromValue, Row, Rows, format_value, value_at};
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub use salvage::{SalvageReport, SalvagedTable};
+#[cfg(unix)]
+pub use sharing::PostgresAddress;
 pub use small_result::SmallResult;
 pub use stream::RowStream;
 pub use subscription::{Change, ChangeStream, LiveQuery, LiveUpdate, Operation};
 
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub use driver::FileDriver;
 pub use driver::{Driver, MemoryDriver, TestDriver};
 /// The former name of [`system_views`].
@@ -121,18 +128,20 @@ pub use orrery_types::columns::Batch;
 pub use orrery_types::datum::Interval;
 pub use orrery_types::numeric::Numeric;
 
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
 pub use files::shared_files;
 #[doc(hidden)]
 pub use gpu::shared_gpu;
 
 // For the bindings of other languages. No part of the interface.
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
 pub use orrery_drivers::Birth;
 #[doc(hidden)]
-pub use orrery_engine::{number_named_placeholders, number_percent_placeholders};
+pub use orrery_engine::{Parser, number_named_placeholders, number_percent_placeholders};
+#[doc(hidden)]
+pub use protocol_session::ProtocolSession;
 #[doc(hidden)]
 pub use subscription::{Events, KnownSettings, Subscription};
 

@@ -4,12 +4,12 @@
 
 use orrery_base::{BoxFuture, Error, Result, SqlState};
 use orrery_drivers::files::sync_dir;
+use orrery_drivers::os;
 use orrery_drivers::served::{OBJECTS_DIRECTORY, lasting_identity};
 use orrery_store::pages::ObjectStore;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ pub fn object_directory_beside(data_file: &Path) -> Option<Arc<dyn ObjectStore>>
     Some(Arc::new(ObjectDirectory {
         path,
         identity: lasting_identity(data_file).ok()?,
-        mode: found.mode() & 0o777,
+        mode: os::mode(&found),
     }))
 }
 
@@ -57,7 +57,8 @@ impl ObjectDirectory {
         folders.iter().rev().skip(1).filter(|it| !it.exists()).try_for_each(fs::create_dir)?;
         let path = self.path.join(key);
         let part = path.with_added_extension("part");
-        let mut file = File::options().write(true).create(true).truncate(true).mode(self.mode).open(&part)?;
+        let mut file =
+            os::options_with_mode(self.mode).write(true).create(true).truncate(true).open(&part)?;
         file.write_all(bytes).and_then(|()| file.sync_data())?;
         fs::rename(&part, path)?;
         folders.iter().try_for_each(|it| sync_dir(it))

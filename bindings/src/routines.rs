@@ -24,9 +24,9 @@ impl Connection {
             Session::Attached(session) => {
                 session.call(&self.link, &orrery_wire::attach::Call::TakeNotices)?
             }
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(session) => session.simulation.take_notices(session.number),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Remote(session) => session.remote()?.take_notices(),
         };
         Ok(notices.into_iter().map(|it| Notice { severity: it.severity.name(), report: it.report }).collect())
@@ -40,14 +40,22 @@ impl Connection {
         signature: &str,
         function: impl Fn(&[Value]) -> Result<Value> + Send + Sync + 'static,
     ) -> Result<()> {
-        let session = self.session.embedded().ok_or_else(|| {
-            Error::unsupported("a function of a process that is attached to a server or a simulation")
-        })?;
         let callback = move |args: Vec<Datum>| {
             let args = Vec::from_iter(args.into_iter().map(Value::from_datum));
             let panicked = |_| Error::new(SqlState(*b"38000"), "a function of the program panicked");
             Ok(catch_unwind(AssertUnwindSafe(|| function(&args))).map_err(panicked)??.to_datum())
         };
+        #[cfg(unix)]
+        if let Session::Attached(session) = &self.session
+            && session.is_guest()
+        {
+            return session.program.add_function(signature, std::sync::Arc::new(callback), |request| {
+                session.request(request, false)
+            });
+        }
+        let session = self.session.embedded().ok_or_else(|| {
+            Error::unsupported("a function of a process that is attached to a server or a simulation")
+        })?;
         session.create_function(signature, Box::new(callback))
     }
 }

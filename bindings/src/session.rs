@@ -1,11 +1,13 @@
 //! Where a connection's statements run: in this process, in the server that it is attached to, on another machine, or in a simulation. All
 //! above this file is the same for each.
 
+#[cfg(unix)]
+use crate::attached;
 use crate::connection::Answer;
 use crate::database::{Engine, Shared};
 use crate::stream::{Link, RowStream};
-#[cfg(unix)]
-use crate::{attached, remote, simulated};
+#[cfg(not(target_family = "wasm"))]
+use crate::{remote, simulated};
 use orrery_base::{Error, Result};
 use orrery_engine::{
     Cancel, CopyIn, CopyOut, Execution, ForText, Prepared, Rows, SchemaScript, StatementDescription,
@@ -23,25 +25,34 @@ pub(crate) enum Session {
     Embedded(orrery_engine::Session),
     #[cfg(unix)]
     Attached(Box<attached::Session>),
-    #[cfg(unix)]
+    #[cfg(not(target_family = "wasm"))]
     Simulated(Box<simulated::Session>),
-    #[cfg(unix)]
+    #[cfg(not(target_family = "wasm"))]
     Remote(Box<remote::Session>),
 }
 
 impl Session {
     pub(crate) fn new(shared: &Shared) -> Session {
         match &shared.engine {
-            Engine::Embedded(engine) => Session::Embedded(engine.session()),
-            #[cfg(unix)]
-            Engine::Attached(server) => {
-                Session::Attached(attached::Session::new(shared.check_process().map(|()| server)).into())
+            Engine::Embedded(engine) => {
+                let session = engine.session();
+                #[cfg(unix)]
+                shared
+                    .owner
+                    .iter()
+                    .filter(|_| !shared.is_inherited())
+                    .for_each(|owner| owner.adopt(&session));
+                Session::Embedded(session)
             }
             #[cfg(unix)]
+            Engine::Attached(server) => {
+                Session::Attached(attached::Session::new(server, Default::default()).into())
+            }
+            #[cfg(not(target_family = "wasm"))]
             Engine::Simulated(simulation) => {
                 Session::Simulated(simulated::Session::new(simulation.clone()).into())
             }
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Engine::Remote(servers) => Session::Remote(remote::Session::new(servers).into()),
         }
     }
@@ -51,8 +62,8 @@ impl Session {
     pub(crate) fn embedded(&self) -> Option<&orrery_engine::Session> {
         match self {
             Session::Embedded(session) => Some(session),
-            #[cfg(unix)]
-            Session::Attached(_) | Session::Simulated(_) | Session::Remote(_) => None,
+            #[cfg(not(target_family = "wasm"))]
+            _ => None,
         }
     }
 
@@ -61,9 +72,9 @@ impl Session {
             Session::Embedded(session) => session.id(),
             #[cfg(unix)]
             Session::Attached(session) => session.id,
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(session) => session.number.into(),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Remote(session) => session.id,
         }
     }
@@ -74,10 +85,23 @@ impl Session {
             Session::Embedded(session) => session.transaction_status(),
             #[cfg(unix)]
             Session::Attached(session) => session.transaction_status(),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(session) => session.simulation.transaction_status(session.number),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Remote(session) => session.remote().ok()?.transaction_status(),
+        }
+    }
+
+    /// Says that the calling thread runs its statements from now on.
+    #[cfg(not(target_family = "wasm"))]
+    #[cold]
+    pub(crate) fn move_to_this_thread(&self) {
+        let thread = crate::self_wait::thread_on_machine();
+        match self {
+            Session::Embedded(session) => session.set_thread(thread),
+            #[cfg(unix)]
+            Session::Attached(session) => session.set_thread(thread),
+            Session::Simulated(_) | Session::Remote(_) => {}
         }
     }
 
@@ -86,9 +110,9 @@ impl Session {
             Session::Embedded(session) => session.cancel_handle(),
             #[cfg(unix)]
             Session::Attached(session) => session.cancel_handle(),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(_) => Cancel::default(),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Remote(session) => session.remote().map(|it| it.cancel_handle()).unwrap_or_default(),
         }
     }
@@ -98,9 +122,9 @@ impl Session {
             Session::Embedded(session) => session.prepare(sql),
             #[cfg(unix)]
             Session::Attached(session) => session.prepare(sql),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(session) => session.prepare(sql),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Remote(session) => session.prepare(sql),
         }
     }
@@ -110,9 +134,9 @@ impl Session {
             Session::Embedded(session) => session.parse(sql),
             #[cfg(unix)]
             Session::Attached(session) => session.parse(sql),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(session) => session.parse(sql),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Remote(session) => session.parse(sql),
         }
     }
@@ -120,10 +144,8 @@ impl Session {
     pub(crate) fn prepare_text(&self, sql: &str) -> Result<ForText> {
         match self {
             Session::Embedded(session) => session.prepare_text(sql),
-            #[cfg(unix)]
-            Session::Attached(_) | Session::Simulated(_) | Session::Remote(_) => {
-                Ok(ForText { prepared: self.prepare(sql)?, params: Vec::new(), places: Default::default() })
-            }
+            #[cfg(not(target_family = "wasm"))]
+            _ => Ok(ForText { prepared: self.prepare(sql)?, params: Vec::new(), places: Default::default() }),
         }
     }
 
@@ -150,9 +172,9 @@ impl Session {
             },
             #[cfg(unix)]
             Session::Attached(session) => session.execute(link, prepared, params),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(session) => session.execute(link, prepared, params),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Remote(session) => session.execute(link, prepared, &params),
         }
     }
@@ -174,11 +196,11 @@ impl Session {
             #[cfg(unix)]
             Session::Attached(session) => {
                 let params = Columns::of(&params, types)?;
-                session.call(link, &Call::ExecuteMany { statement: Source::of(prepared), params })
+                session.execute_many(link, &Call::ExecuteMany { statement: Source::of(prepared), params })
             }
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(session) => session.execute_many(prepared, &types, &params),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Remote(session) => session.execute_many(link, prepared, &types, &params),
         }
     }
@@ -194,9 +216,9 @@ impl Session {
             Session::Attached(session) => {
                 session.call(link, &Call::DescribeStatement { statement: Source::of(prepared) })
             }
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(session) => session.describe(prepared),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Remote(session) => session.remote()?.describe(prepared, &link.tick()),
         }
     }
@@ -206,9 +228,9 @@ impl Session {
             Session::Embedded(session) => link.drive(session.describe()),
             #[cfg(unix)]
             Session::Attached(session) => session.call(link, &Call::DescribeTables),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(_) => Err(simulated::refused("describing tables")),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Remote(_) => Err(remote::refused("describing tables")),
         }
     }
@@ -218,21 +240,21 @@ impl Session {
             Session::Embedded(session) => link.drive(session.schema_script()),
             #[cfg(unix)]
             Session::Attached(session) => session.call(link, &Call::SchemaScript),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(_) => Err(simulated::refused("exporting the schema")),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Remote(_) => Err(remote::refused("exporting the schema")),
         }
     }
 
     pub(crate) fn copy_in(&self, link: &Link, prepared: &Arc<Prepared>) -> Result<Work<CopyIn>> {
         match self {
-            Session::Embedded(session) => link.drive(session.copy_in(prepared)).map(Work::Embedded),
+            Session::Embedded(session) => link.answer(session.copy_in(prepared)).map(Work::Embedded),
             #[cfg(unix)]
             Session::Attached(session) => session.copy_in(link, prepared).map(Work::Attached),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(_) => Err(simulated::refused("COPY")),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Remote(session) => {
                 session.remote()?.copy(prepared, true, &link.tick()).map(Work::Remote)
             }
@@ -242,15 +264,15 @@ impl Session {
     pub(crate) fn copy_out(&self, link: &Link, prepared: &Arc<Prepared>) -> Result<(Tag, Work<CopyOut>)> {
         match self {
             Session::Embedded(session) => {
-                link.drive(session.copy_out(prepared)).map(|copy| (copy.tag(), Work::Embedded(copy)))
+                link.answer(session.copy_out(prepared)).map(|copy| (copy.tag(), Work::Embedded(copy)))
             }
             #[cfg(unix)]
             Session::Attached(session) => {
                 session.copy_out(link, prepared).map(|(handle, tag)| (tag, Work::Attached(handle)))
             }
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(_) => Err(simulated::refused("COPY")),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Remote(session) => {
                 session.remote()?.copy(prepared, false, &link.tick()).map(|it| (it.tag(), Work::Remote(it)))
             }
@@ -263,7 +285,7 @@ pub(crate) enum Work<T> {
     Embedded(T),
     #[cfg(unix)]
     Attached(attached::Handle),
-    #[cfg(unix)]
+    #[cfg(not(target_family = "wasm"))]
     Remote(Box<dyn remote::Transfer>),
 }
 
@@ -278,7 +300,7 @@ impl Work<Rows> {
                 let (columns, tag) = handle.next::<Columns, _>(link.watch.as_ref())?;
                 Ok((columns.map(|it| it.batch()).transpose()?, tag, Work::Attached(handle)))
             }
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Work::Remote(mut transfer) => {
                 Ok((transfer.next_batch(&link.tick())?, transfer.tag(), Work::Remote(transfer)))
             }
@@ -291,7 +313,7 @@ impl Work<Rows> {
             Work::Embedded(_) => false,
             #[cfg(unix)]
             Work::Attached(handle) => handle.is_busy(),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Work::Remote(transfer) => transfer.is_held_up(),
         }
     }
@@ -300,22 +322,22 @@ impl Work<Rows> {
 impl Work<CopyIn> {
     pub(crate) fn write(self, link: &Link, bytes: &[u8]) -> Result<Self> {
         match self {
-            Work::Embedded(copy) => link.drive(copy.write(bytes.to_vec())).map(Work::Embedded),
+            Work::Embedded(copy) => link.answer(copy.write(bytes.to_vec())).map(Work::Embedded),
             #[cfg(unix)]
             Work::Attached(handle) => {
                 handle.write(bytes, link.watch.as_ref()).map(|()| Work::Attached(handle))
             }
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Work::Remote(mut transfer) => transfer.write(bytes).map(|()| Work::Remote(transfer)),
         }
     }
 
     pub(crate) fn finish(self, link: &Link) -> Result<Tag> {
         match self {
-            Work::Embedded(copy) => link.drive(copy.finish()),
+            Work::Embedded(copy) => link.answer(copy.finish()),
             #[cfg(unix)]
             Work::Attached(handle) => handle.finish(link.watch.as_ref()),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Work::Remote(mut transfer) => transfer.finish(&link.tick()).map(|()| transfer.tag()),
         }
     }
@@ -325,14 +347,14 @@ impl Work<CopyOut> {
     pub(crate) fn read(self, link: &Link) -> Result<(Option<Vec<u8>>, Tag, Self)> {
         match self {
             Work::Embedded(copy) => {
-                let (copy, data) = link.drive(copy.next())?;
+                let (copy, data) = link.answer(copy.next())?;
                 Ok((data.map(|data| data.bytes), copy.tag(), Work::Embedded(copy)))
             }
             #[cfg(unix)]
             Work::Attached(mut handle) => {
                 handle.next(link.watch.as_ref()).map(|(bytes, tag)| (bytes, tag, Work::Attached(handle)))
             }
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Work::Remote(mut transfer) => {
                 Ok((transfer.read(&link.tick())?, transfer.tag(), Work::Remote(transfer)))
             }

@@ -38,12 +38,43 @@ pub struct RowStream {
 pub(crate) struct Link {
     pub(crate) shared: Arc<Shared>,
     pub(crate) watch: Option<Watch>,
+    /// The connection's frames. A result keeps those that it began with.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) frames: Option<Arc<crate::registered_frames::Frames>>,
 }
 
 impl Link {
     /// Drives a task whose errors may need [`Shared::explain`].
     pub(crate) fn answer<T>(&self, task: Task<Result<T>>) -> Result<T> {
+        #[cfg(not(target_family = "wasm"))]
+        if let Some(engine) = self.shared.embedded() {
+            return self.shared.explain(self.drive_unless_stuck(engine, task));
+        }
         self.shared.explain(self.drive(task))
+    }
+
+    /// As [`Link::drive`], but see [`crate::self_wait`].
+    #[cfg(not(target_family = "wasm"))]
+    fn drive_unless_stuck<T>(&self, engine: &orrery_engine::Database, task: Task<Result<T>>) -> Result<T> {
+        use crate::self_wait::{Detector, INTERVAL, thread_on_machine};
+        let cancel = task.cancel_handle();
+        let watch = self.watch.as_ref().map(|watch| (watch, std::time::Instant::now()));
+        let mut detector = None;
+        let outcome = orrery_drivers::run_watched(
+            &*self.shared.driver,
+            task,
+            watch.map_or(INTERVAL, |(watch, _)| watch.every),
+            || {
+                watch.inspect(|(watch, start)| watch.look(*start, &cancel));
+                if detector.get_or_insert_with(|| Detector::new(engine.clone(), thread_on_machine())).look() {
+                    cancel.cancel();
+                }
+            },
+        );
+        match detector {
+            Some(mut detector) => detector.explain(outcome),
+            None => outcome,
+        }
     }
 
     /// See [`Watch::fetch`].
@@ -202,11 +233,24 @@ impl RowStream {
     pub fn begin(&mut self) -> Result<()> {
         let mut state = lock(&self.state);
         if state.ahead.is_empty()
+            && let Some(error) = state.error.take()
+        {
+            return Err(error);
+        }
+        if state.ahead.is_empty()
             && let Some(batch) = state.pull(&self.link)?
         {
             state.ahead.push_back(batch);
         }
         Ok(())
+    }
+
+    /// Reads a result of one batch to its end. Returns the error that the reader is going to meet, if it has come up.
+    #[cfg(unix)]
+    pub(crate) fn prefetch(&self) -> Option<Error> {
+        let mut state = lock(&self.state);
+        state.read_ahead_by(&self.link, 2);
+        state.error.clone()
     }
 
     /// The next rows, `row_count` at most, without taking them. Errors: what the query meets; taking the rows meets it again.

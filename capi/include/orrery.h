@@ -323,7 +323,7 @@ const char *orrery_version(void);
 /**
  * Opens the database at `path`, making it when it is absent; ":memory:" is one without a file. `options` is NULL or words
  * like "create=off durability=interval seed=7 now=1700000000000000". With key_file=PATH or
- * key_command='COMMAND' the database is encrypted.
+ * key_command='COMMAND' the database is encrypted. Other processes can open the file too, unless exclusive=on.
  *
  * # Safety
  * `path` and `options` are NULL or texts that end with a NUL byte; `out` is NULL or a place for a pointer.

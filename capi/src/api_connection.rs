@@ -5,7 +5,7 @@
 use crate::error::{Outcome, Stop, guard, last, last_text, orrery_status};
 use crate::handle::Table;
 use crate::raw;
-use orrerydb::{Database, Options, SqlState};
+use orrerydb::{Database, SqlState};
 use orrerydb::{Key, KeySource};
 use std::ffi::{c_char, c_int, c_void};
 use std::path::Path;
@@ -83,7 +83,7 @@ pub extern "C" fn orrery_version() -> *const c_char {
 
 /// Opens the database at `path`, making it when it is absent; ":memory:" is one without a file. `options` is NULL or words
 /// like "create=off durability=interval seed=7 now=1700000000000000". With key_file=PATH or
-/// key_command='COMMAND' the database is encrypted.
+/// key_command='COMMAND' the database is encrypted. Other processes can open the file too, unless exclusive=on.
 ///
 /// # Safety
 /// `path` and `options` are NULL or texts that end with a NUL byte; `out` is NULL or a place for a pointer.
@@ -116,13 +116,13 @@ pub unsafe extern "C" fn orrery_open_with_key(
         // SAFETY: as above.
         let (source, options) =
             KeySource::split(if options.is_null() { "" } else { unsafe { raw::text(options)? } })?;
-        let options: Options = options.parse()?;
+
         let mut keys = Vec::from_iter(source.map(|it| it.read()).transpose()?);
         if !key.is_null() || key_length > 0 {
             // SAFETY: as above.
             keys.push(Key::from_content(unsafe { raw::bytes(key, key_length)? })?);
         }
-        let database = Database::open_with_key(Path::new(path), &options, KeySource::only(keys)?.as_ref())?;
+        let database = Database::open_with_words(Path::new(path), &options, KeySource::only(keys)?.as_ref())?;
         // SAFETY: as above.
         unsafe { raw::give(out, as_pointer(DATABASES.insert(database))?)? };
         Ok(orrery_status::ORRERY_OK)

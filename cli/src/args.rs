@@ -89,7 +89,10 @@ pub enum Verb {
     /// Take over a running PostgreSQL database: copy it, follow its changes, and switch
     #[cfg(unix)]
     Migrate(crate::migrate::MigrateArguments),
-    /// Load a CSV, TSV or JSON file into a table, in one transaction
+    /// Open the console on a database file, in a browser
+    #[cfg(unix)]
+    Console(crate::console::ConsoleArguments),
+    /// Load a file into a table, or a whole SQLite database, in one transaction
     Import(ImportArguments),
     /// Print a table's changes, or a query's differences, as they are committed
     Watch(crate::watch::WatchArguments),
@@ -213,11 +216,11 @@ pub struct ImportArguments {
     /// The database file (made if it is not there)
     #[arg(value_name = "DB")]
     pub database: String,
-    /// The table
+    /// The table; or, without FILE, a SQLite database to take over
     pub table: String,
     /// The file: CSV, TSV, JSON or JSON Lines (also as gzip or zstd), Parquet, Arrow or xlsx; - is standard input. Separator, encoding, line ends and names are recognised
     #[arg(value_name = "FILE")]
-    pub file: String,
+    pub file: Option<String>,
     /// A text that stands for NULL, beside the unquoted empty field
     #[arg(long, value_name = "TEXT")]
     pub null: Option<String>,

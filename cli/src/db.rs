@@ -79,7 +79,7 @@ pub trait Session {
 /// # Errors
 /// Not a database, damaged, in use by another process, or not there.
 pub fn open(path: &str, create: bool) -> Result<Box<dyn Session>> {
-    open_with(path, &Options { create, ..Options::default() }, false)
+    open_with(path, if create { "" } else { "create=off" })
 }
 
 /// Opens the database at `path` as the words in `options` say, to read only if `read_only`, which goes beside whoever has
@@ -88,23 +88,16 @@ pub fn open(path: &str, create: bool) -> Result<Box<dyn Session>> {
 /// # Errors
 /// As [`open`]; 22023 for a word that is no option.
 pub fn open_as_told(path: &str, options: &[String], read_only: bool) -> Result<Box<dyn Session>> {
-    let (options, uses_gpu) =
-        Options::parse_with_gpu(&crate::keys::other_options(options)).map_err(from_database)?;
-    match read_only {
-        true => open_with(path, &Options { create: false, read_only, ..options }, uses_gpu),
-        false => open_with(path, &options, uses_gpu),
-    }
+    let words = crate::keys::other_options(options);
+    open_with(path, &if read_only { format!("{words} create=off read_only=on") } else { words })
 }
 
 fn key_for(path: &str) -> Result<Option<&'static orrerydb::Key>> {
     crate::keys::key_for(path).map_err(from_database)
 }
 
-fn open_with(path: &str, options: &Options, uses_gpu: bool) -> Result<Box<dyn Session>> {
-    let database = Database::open_with_key(path, options, key_for(path)?).map_err(from_database)?;
-    if uses_gpu {
-        database.use_gpu().map_err(from_database)?;
-    }
+fn open_with(path: &str, words: &str) -> Result<Box<dyn Session>> {
+    let database = Database::open_with_words(path, words, key_for(path)?).map_err(from_database)?;
     let connection = database.connect();
     Ok(Box::new(Open { connection: Some(connection), database: Some(database) }))
 }

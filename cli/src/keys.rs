@@ -4,11 +4,16 @@
 
 use clap::{Arg, ArgAction, ArgMatches, Command, Subcommand};
 use orrerydb::{Database, Error, Key, KeyChange, KeySource, Result, SqlState};
+#[cfg(unix)]
 use rustix::termios::{self, LocalModes, OptionalActions};
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+#[cfg(unix)]
+use std::{
+    fs::File,
+    io::{BufRead, BufReader, Write},
+};
 
 /// The verbs that open no database of the user's.
 const KEYLESS_VERBS: [&str; 4] = ["demo", "replay", "sim", "workload"];
@@ -106,6 +111,7 @@ pub fn key_for(path: impl AsRef<Path>) -> Result<Option<&'static Key>> {
 }
 
 /// Whether the command line has a key.
+#[cfg(unix)]
 pub fn is_given() -> bool {
     !matches!(GIVEN.get(), None | Some(Ok(None)))
 }
@@ -199,6 +205,12 @@ fn ask(prompt: &str, is_new: bool) -> Result<Key> {
     Key::from_passphrase(passphrase.trim_end_matches(['\r', '\n']))
 }
 
+#[cfg(windows)]
+fn read_hidden(prompt: &str) -> io::Result<String> {
+    rpassword::prompt_password(prompt)
+}
+
+#[cfg(unix)]
 fn read_hidden(prompt: &str) -> io::Result<String> {
     let mut terminal = File::options().read(true).write(true).open("/dev/tty")?;
     let usual = termios::tcgetattr(&terminal)?;

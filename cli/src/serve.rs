@@ -93,8 +93,10 @@ pub struct ServeArguments {
 pub fn run(arguments: ServeArguments) -> Result<()> {
     let config = configured(arguments.clone())?;
     let is_configured = orrerydb::KeySource::split(&config.options)?.0.is_some() && !keys::is_given();
-    #[cfg(target_os = "linux")]
-    crate::resident_memory::keep_within(config.memory_bytes()?)
+    let memory_bytes = config.memory_bytes()?;
+    crate::launcher()
+        .keep_memory_within
+        .map_or(Ok(()), |keep_within| keep_within(memory_bytes))
         .map_err(|error| Error::new(SqlState::SYSTEM_ERROR, format!("could not start a thread: {error}")))?;
     let key = config.data.filter(|_| !is_configured).map(keys::key_for).transpose()?.flatten();
     orrery_server::system::run_from(&|| configured(arguments.clone()), key.cloned())

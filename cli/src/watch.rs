@@ -41,9 +41,9 @@ pub fn run(arguments: &WatchArguments) -> Result<()> {
     let database = Database::open_with_key(path, &Options { create: false, ..Options::default() }, key)
         .map_err(from_database)?;
     let connection = database.connect();
-    if connection.is_embedded() && !once {
+    if cfg!(not(unix)) && !once {
         return Err(ShellError::Usage(format!(
-            "no server has {path} open, so nothing could change it while it is watched: start `orrery serve`, or pass --once"
+            "on this system no other process can change {path} while it is watched: pass --once"
         )));
     }
     let subscription = match query {

@@ -5,7 +5,7 @@
 //! - CLIENT1: a connection is one session on one node. It never moves, since its role, settings and locks would not.
 //! - CLIENT2: a transaction runs again only if nothing of it can have been committed.
 //! - CLIENT3: any node runs any statement, so a stale list of members or shards costs time and never changes an answer.
-#![cfg(unix)]
+#![cfg(not(target_family = "wasm"))]
 #![warn(missing_docs)]
 
 mod cluster;

@@ -72,15 +72,15 @@ fn open(_: &File) -> Option<File> {
 }
 
 fn write_some(handle: &File, data: &[u8], offset: u64) -> io::Result<usize> {
-    use std::os::unix::fs::FileExt;
+    use crate::os::FileExt;
     handle.write_at(data, offset)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::os::FileExt;
     use orrery_base::AlignedBuf;
-    use std::os::unix::fs::FileExt;
 
     /// Direct and usual writes of overlapping ranges, each read back through the page cache.
     #[test]

@@ -1,4 +1,4 @@
-//! Files of a Unix system.
+//! Files on Unix and Windows, whose differences are in [`crate::os`].
 //!
 //! A database `NAME` is the file `NAME` and, while it is open or after a crash, a directory `NAME-log` beside it:
 //!
@@ -7,16 +7,17 @@
 //! | `NAME` | [`FileId::Data`] |
 //! | `NAME-log/0000000007.log` | [`FileId::Log`]`(7)` |
 //! | `NAME-log/temp-3` | [`FileId::Temp`]`(3)`; unlinked as soon as it is open, swept at open |
-//! | `NAME-log/owner` | process id and host of who has it open; for messages only |
+//! | `NAME-log/owner` | process id and host of who has it open, and on a second line `shared` if that process serves others |
+//! | `NAME-log/.s.PGSQL.5432` | the socket on which it serves them, under the name that PostgreSQL's clients look for |
 //!
-//! A driver that closes removes `owner`, and the directory when nothing is left in it, so a closed database without
+//! A driver that closes removes `owner` and the socket, and the directory when nothing is left in it, so a closed database without
 //! a log is one file.
 //!
 //! `NAME` is where the file really is: relative paths and symbolic links are resolved when it is opened, once. So a database has one log
 //! by whatever name it is opened, and wherever the process goes. What cannot be resolved are other names of the same file (hard
 //! links, a file mounted alone into a container) and renaming after a crash: then the log is missing, which the store tells.
 //!
-//! 1. The exclusive lock is `flock` on `NAME` itself: it dies with its process, so a stale `owner` file means nothing.
+//! 1. The exclusive lock is on `NAME` itself: it dies with its process, so a stale `owner` file means nothing.
 //! 2. Writes and reads are done whole: the loops over short ones are here.
 //! 3. A file's directory entry is durable before a `Sync` of that file, or an `Allocate`, answers.
 //! 4. A failed sync is reported and never repeated here (I5): the kernel may have dropped the dirty pages.
@@ -30,8 +31,10 @@
 
 use crate::Driver;
 use crate::direct::Direct;
-use crate::folder::{Entry, Folder, ITSELF};
-use crate::fork::{Birth, CloseOnFork};
+use crate::fork::Birth;
+#[cfg(unix)]
+use crate::fork::CloseOnFork;
+use crate::os::{self, Entry, FileExt, Folder, ITSELF, OFlags};
 use crate::output_file::Protection;
 use crate::pool::Pool;
 use crate::streams::Streams;
@@ -39,16 +42,14 @@ use crate::write_back::WriteBack;
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult, FileId};
 use orrery_base::task::{SubTask, lock};
 use orrery_base::{AlignedBuf, Error, Result, SqlState};
-use rustix::fs::OFlags;
 use std::collections::BTreeMap;
-use std::fs::{File, OpenOptions, Permissions, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io::{self, Write};
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-pub use crate::folder::if_found;
+pub use crate::os::if_found;
 
 /// How to open.
 #[derive(Clone, Debug)]
@@ -82,7 +83,30 @@ impl FileDriver {
     /// Errors: 55006 when another process (or this one) has it open, naming the owner; 58P01 when it is absent and
     /// `create` is off, or its directory is absent; 58030 when the system refuses.
     pub fn open(path: impl AsRef<Path>, options: &FileOptions) -> Result<FileDriver> {
-        let disk = Arc::new(FileDisk::open(path.as_ref(), options)?);
+        FileDriver::open_unsigned(path.as_ref(), options).inspect(|driver| driver.disk.sign(""))
+    }
+
+    /// As [`FileDriver::open`], and offers to serve other processes. Returns whether the file system can hold the socket for that.
+    #[cfg(unix)]
+    pub fn open_to_share(path: &Path, options: &FileOptions) -> Result<(FileDriver, bool)> {
+        assert!(!options.read_only, "only the holder of the lock may listen");
+        let driver = FileDriver::open_unsigned(path, options)?;
+        let listener = driver
+            .disk
+            .make_log_dir()
+            .and_then(|()| crate::sockets::Listener::bind(&socket_of(driver.path())))
+            .and_then(|_probe| std::fs::remove_file(socket_of(driver.path())));
+        driver.disk.sign(
+            &listener.as_ref().map_or_else(
+                |error| format!(", which could not make a socket: {error}"),
+                |_| SHARED.to_owned(),
+            ),
+        );
+        Ok((driver, listener.is_ok()))
+    }
+
+    fn open_unsigned(path: &Path, options: &FileOptions) -> Result<FileDriver> {
+        let disk = Arc::new(FileDisk::open(path, options)?);
         let shared = disk.clone();
         Ok(FileDriver {
             pool: Pool::new(options.subtask_thread_count, Arc::new(move |op| shared.perform(op))),
@@ -125,6 +149,52 @@ pub fn log_dir_of(database: &Path) -> PathBuf {
     beside(database, "-log")
 }
 
+/// Whether some process has a database open to write.
+pub fn is_locked(database: &Path) -> bool {
+    File::open(database).is_ok_and(os::is_locked)
+}
+
+/// The socket of the process that shares a database.
+pub fn socket_of(database: &Path) -> PathBuf {
+    log_dir_of(database).join(SOCKET_NAME)
+}
+
+const SOCKET_NAME: &str = ".s.PGSQL.5432";
+const SHARED: &str = "\nshared";
+
+/// What the process that has a database open says of itself, or has said before it was killed.
+pub struct Signature {
+    pub name: String,
+    pub is_shared: bool,
+}
+
+impl Signature {
+    /// Asks the process that has signed to make its socket, by setting the time of its signature to the epoch.
+    pub fn ask_for_socket(database: &Path) -> std::io::Result<()> {
+        File::open(log_dir_of(database).join("owner"))?.set_modified(std::time::UNIX_EPOCH)
+    }
+
+    /// See [`Signature::ask_for_socket`].
+    pub fn is_socket_wanted(database: &Path) -> bool {
+        log_dir_of(database)
+            .join("owner")
+            .metadata()
+            .and_then(|found| found.modified())
+            .is_ok_and(|time| time == std::time::UNIX_EPOCH)
+    }
+
+    /// `None` just after a process has locked the file, and just before it lets go.
+    pub fn of(database: &Path) -> Option<Signature> {
+        let text = std::fs::read_to_string(log_dir_of(database).join("owner")).ok()?;
+        Some(Signature { name: text.lines().next()?.to_owned(), is_shared: text.ends_with(SHARED) })
+    }
+
+    /// The name for a message.
+    pub fn name_of(database: &Path) -> String {
+        Signature::of(database).map_or_else(|| "another process".into(), |owner| owner.name)
+    }
+}
+
 /// The files themselves, shared with the pool's threads.
 pub(crate) struct FileDisk {
     data_path: PathBuf,
@@ -135,6 +205,7 @@ pub(crate) struct FileDisk {
     /// Some file systems report no links for any file.
     counts_links: bool,
     // Dropped before `data`.
+    #[cfg(unix)]
     _close_on_fork: CloseOnFork,
     _protection: Protection,
     data: Arc<OpenFile>,
@@ -182,15 +253,16 @@ impl FileDisk {
         let mut flags = if read_only { OFlags::RDONLY } else { OFlags::RDWR };
         flags.set(OFlags::CREATE, create && !read_only);
         let file = folder.open_file(&data_name, flags, 0o666).map_err(refuse)?;
+        #[cfg(unix)]
         let close_on_fork = CloseOnFork::new(&file);
         let found = file.metadata().map_err(refuse)?;
         if found.is_dir() {
             return Err(Error::new(SqlState::IO_ERROR, format!("{} is a directory", given.display())));
         }
         let log_dir = log_dir_of(path);
-        match if read_only { Ok(()) } else { file.try_lock() } {
+        match if read_only { Ok(()) } else { os::try_lock(&file) } {
             Ok(()) => {}
-            Err(TryLockError::WouldBlock) => return Err(in_use(given, &log_dir)),
+            Err(TryLockError::WouldBlock) => return Err(in_use(given, path)),
             Err(TryLockError::Error(error)) => return Err(refuse(error)),
         }
         // Also of a file whose maker died before it came to this.
@@ -200,12 +272,13 @@ impl FileDisk {
         }
         let disk = FileDisk {
             data_path: path.to_owned(),
+            #[cfg(unix)]
             _close_on_fork: close_on_fork,
-            _protection: Protection::new(&found, &log_dir),
+            _protection: Protection::new(os::identity(&file).map_err(refuse)?, &log_dir),
             folder,
             log_dir: log_dir_of(&data_name),
             data_name,
-            counts_links: found.nlink() > 0,
+            counts_links: os::link_count(&file).map_err(refuse)? > 0,
             data: Arc::new(OpenFile::new(file, true)),
             others: Mutex::default(),
             streams: Streams::default(),
@@ -213,19 +286,18 @@ impl FileDisk {
             log_dir_synced: AtomicBool::new(false),
             read_only,
             birth: Birth::here(),
-            mode: found.permissions().mode() & 0o777,
+            mode: os::mode(&found),
         };
         if !read_only {
             disk.sweep_temp().map_err(refuse)?;
-            disk.sign();
         }
         Ok(disk)
     }
 
-    /// Removes what a crashed process left of its temporary files.
+    /// Removes what a crashed process left of its temporary files, its name and its socket.
     fn sweep_temp(&self) -> io::Result<()> {
         for name in self.folder.list(&self.log_dir)? {
-            if name.to_string_lossy().starts_with("temp-") {
+            if name.to_string_lossy().starts_with("temp-") || name == SOCKET_NAME || name == "owner" {
                 self.folder.remove_file(&self.log_dir.join(name))?;
             }
         }
@@ -233,9 +305,9 @@ impl FileDisk {
     }
 
     /// Says who has the database open. Not being able to is no error: it only makes a message poorer.
-    fn sign(&self) {
-        let owner = format!("process {} on {}", std::process::id(), host_name());
-        if self.make_log_dir().is_ok() {
+    fn sign(&self, remark: &str) {
+        let owner = format!("process {} on {}{remark}", std::process::id(), host_name());
+        if !self.read_only && self.make_log_dir().is_ok() {
             let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC;
             let file = self.folder.open_file(self.log_dir.join("owner"), flags, 0o666);
             // The lock protects the database; this file only names its holder.
@@ -255,7 +327,7 @@ impl FileDisk {
     }
 
     fn refuse_if_deleted(&self, file: &File) -> io::Result<()> {
-        match self.counts_links && rustix::fs::fstat(file)?.st_nlink == 0 {
+        match self.counts_links && os::link_count(file)? == 0 {
             true => Err(deleted()),
             false => Ok(()),
         }
@@ -263,12 +335,11 @@ impl FileDisk {
 
     /// Whether somebody has opened another database under this one's name.
     fn has_open_successor(&self) -> bool {
-        let is_locked = |file: File| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock));
         self.is_replaced().unwrap_or(true)
             && self
                 .folder
                 .open_file(&self.data_name, OFlags::RDONLY | OFlags::NONBLOCK, 0)
-                .is_ok_and(is_locked)
+                .is_ok_and(os::is_locked)
     }
 
     pub(crate) fn is_inherited(&self) -> bool {
@@ -396,7 +467,7 @@ impl FileDisk {
                 self.refuse_if_deleted(&self.data.file)?;
                 self.make_log_dir()?;
                 let file = self.folder.open_file(&path, access | OFlags::CREATE | OFlags::EXCL, 0o600)?;
-                file.set_permissions(Permissions::from_mode(self.mode))?;
+                os::set_mode(&file, self.mode)?;
                 without_copies(&file);
                 Ok(OpenFile::new(file, false))
             }
@@ -406,15 +477,10 @@ impl FileDisk {
 
     fn open_temp(&self, number: u64) -> io::Result<OpenFile> {
         if self.read_only || self.is_replaced()? {
-            let path = std::env::temp_dir().join(format!("orrery-temp-{:016x}", crate::entropy()));
-            let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
-            return std::fs::remove_file(&path).map(|()| OpenFile::new(file, true));
+            return Ok(OpenFile::new(os::temporary_file()?, true));
         }
         self.make_log_dir()?;
-        let path = self.log_dir.join(format!("temp-{number}"));
-        let file = self.folder.open_file(&path, OFlags::RDWR | OFlags::CREATE | OFlags::TRUNC, 0o600)?;
-        self.folder.remove_file(&path)?;
-        Ok(OpenFile::new(file, true))
+        Ok(OpenFile::new(self.folder.temporary_file(&self.log_dir.join(format!("temp-{number}")))?, true))
     }
 
     fn sync_entry(&self, file: FileId, open: &OpenFile) -> io::Result<()> {
@@ -480,13 +546,14 @@ impl Drop for FileDisk {
         if self.read_only || self.is_inherited() {
             return;
         }
-        // Best effort: what stays behind is swept or ignored by the next opener.
         if !self.has_open_successor() {
+            // Best effort: what stays behind is swept or ignored by the next opener.
+            let _ = self.folder.remove_file(&self.log_dir.join(SOCKET_NAME));
             let _ = self.folder.remove_file(&self.log_dir.join("owner"));
             let _ = self.folder.remove_empty_folder(&self.log_dir);
         }
         // A child that is between fork and exec may still have the handle.
-        let _ = self.data.file.unlock();
+        let _ = os::unlock(&self.data.file);
     }
 }
 
@@ -573,7 +640,9 @@ fn without_copies(_: &File) {}
 
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn reserve(file: &File, from: u64, to: u64) -> io::Result<()> {
-    write_zeros(file, from, to)
+    // A length that cannot be had is refused before zeros fill the disk.
+    file.set_len(to)?;
+    write_zeros(file, from, to).or_else(|error| file.set_len(from).and(Err(error)))
 }
 
 /// Makes a folder's entries durable.
@@ -615,17 +684,19 @@ fn beside(path: &Path, suffix: &str) -> PathBuf {
     PathBuf::from(name)
 }
 
-fn in_use(path: &Path, log_dir: &Path) -> Error {
-    let owner = std::fs::read_to_string(log_dir.join("owner"));
-    let owner = owner.ok().filter(|owner| !owner.is_empty()).unwrap_or_else(|| "another process".into());
-    Error::new(SqlState::OBJECT_IN_USE, format!("database {} is in use by {owner}", path.display()))
-        .with_hint("One process at a time can have a database file open.")
+fn in_use(given: &Path, resolved: &Path) -> Error {
+    Error::new(
+        SqlState::OBJECT_IN_USE,
+        format!("database {} is in use by {}", given.display(), Signature::name_of(resolved)),
+    )
+    .with_hint("One of the two needs the file for itself.")
 }
 
 pub(crate) fn host_name() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname")
         .or_else(|_| std::fs::read_to_string("/etc/hostname"));
     name.ok()
+        .or_else(|| std::env::var("COMPUTERNAME").ok().filter(|_| cfg!(windows)))
         .map(|name| name.trim().to_owned())
         .filter(|name| !name.is_empty())
         .unwrap_or_else(|| "this host".into())

@@ -1,6 +1,6 @@
 //! The drivers: they poll the core's tasks and perform the disk requests that come out.
 //!
-//! - [`FileDriver`] (unix): files, positioned I/O, `fdatasync`, an exclusive lock, a pool of threads for sub-tasks.
+//! - [`FileDriver`] (Unix and Windows): files, positioned I/O, `fdatasync`, an exclusive lock, a pool of threads for sub-tasks.
 //! - [`MemoryDriver`]: a disk that lives as long as the process.
 //! - [`TestDriver`]: wraps another; suspends, reorders, fails or shortens requests.
 //! - [`CooperativeDriver`]: wraps another where there are no threads; background work is done between the tasks (cooperative scheduling).
@@ -12,42 +12,47 @@
 
 mod cooperative;
 pub mod counting_allocator;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod direct;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub mod files;
-#[cfg(unix)]
-mod folder;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod fork;
 mod huge_pages;
 pub mod memory;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
+pub mod os;
+#[cfg(not(target_family = "wasm"))]
 pub mod output_file;
 mod overflow;
 mod park;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod pool;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub mod replacement;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub mod resources;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub mod served;
+#[cfg(unix)]
+pub mod sockets;
 mod streams;
 pub mod test;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod write_back;
 
 pub use cooperative::CooperativeDriver;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub use files::{FileDriver, FileOptions};
 #[cfg(unix)]
+pub use fork::at_exit;
+#[cfg(not(target_family = "wasm"))]
 pub use fork::{Birth, PerProcess};
 pub use huge_pages::HUGE_PAGES;
 pub use memory::MemoryDriver;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub use pool::ThreadedDriver;
+pub use streams::Streams;
 pub use test::{Nastiness, TestDriver};
 
 use orrery_base::SimHooks;

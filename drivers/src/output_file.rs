@@ -5,11 +5,11 @@
 
 use crate::files::{log_dir_of, resolve};
 use crate::fork::PerProcess;
+use crate::os::{self, Identity};
 use crate::served;
 use orrery_base::task::lock;
-use std::fs::{self, File, Metadata, TryLockError};
+use std::fs::{self, File, Metadata};
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 
@@ -23,7 +23,7 @@ pub fn create(path: impl AsRef<Path>) -> io::Result<File> {
 pub fn check(path: &Path) -> io::Result<()> {
     let path = resolve(path);
     let found = fs::metadata(&path).ok();
-    let (file, folder) = (found.as_ref().map(identity), path.parent().and_then(identity_at));
+    let (file, folder) = (identity_at(&path), path.parent().and_then(identity_at));
     let open: Vec<_> = lock(OPEN.get()).iter().filter_map(Weak::upgrade).collect();
     if open.iter().any(|database| database.has(file, folder)) || is_of_other_process(&path, found.as_ref()) {
         let message = "it is a file of an open database, which writing would destroy";
@@ -42,8 +42,8 @@ pub(crate) struct Protection {
 }
 
 impl Protection {
-    pub(crate) fn new(data: &Metadata, log_dir: &Path) -> Protection {
-        let files = Arc::new(DatabaseFiles { data: identity(data), log_dir: log_dir.to_owned() });
+    pub(crate) fn new(data: Identity, log_dir: &Path) -> Protection {
+        let files = Arc::new(DatabaseFiles { data, log_dir: log_dir.to_owned() });
         let mut open = lock(OPEN.get());
         open.retain(|it| it.strong_count() > 0);
         open.push(Arc::downgrade(&files));
@@ -52,9 +52,6 @@ impl Protection {
 }
 
 static OPEN: PerProcess<Mutex<Vec<Weak<DatabaseFiles>>>> = PerProcess::new();
-
-/// Device and inode.
-type Identity = (u64, u64);
 
 struct DatabaseFiles {
     data: Identity,
@@ -75,12 +72,12 @@ fn is_of_other_process(path: &Path, found: Option<&Metadata>) -> bool {
     let is_log_dir =
         |dir: &Path| dir.as_os_str().as_encoded_bytes().ends_with(b"-log") && dir.join("owner").is_file();
     // Another name of the file has no log beside it, but the same lock.
-    let is_locked =
-        || File::open(path).is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)));
+    let is_locked = || {
+        File::open(path)
+            .is_ok_and(|file| os::link_count(&file).is_ok_and(|count| count > 1) && os::is_locked(file))
+    };
     path.parent().is_some_and(is_log_dir)
-        || found.is_some_and(|found| {
-            found.is_file() && (is_log_dir(&log_dir_of(path)) || found.nlink() > 1 && is_locked())
-        })
+        || found.is_some_and(|found| found.is_file() && (is_log_dir(&log_dir_of(path)) || is_locked()))
 }
 
 /// A server opens a database only for its first client, and takes any new `NAME.db` for one.
@@ -90,10 +87,6 @@ fn is_of_server(path: &Path) -> bool {
     is_reserved && path.with_file_name(served::SOCKET_LINK).is_symlink()
 }
 
-fn identity(found: &Metadata) -> Identity {
-    (found.dev(), found.ino())
-}
-
 fn identity_at(path: &Path) -> Option<Identity> {
-    fs::metadata(path).ok().as_ref().map(identity)
+    os::identity_at(path).ok()
 }

@@ -84,16 +84,14 @@ impl Temp {
     }
 }
 
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod system {
+    use crate::os::FileExt;
     use std::fs::File;
     use std::io;
-    use std::os::unix::fs::{FileExt, OpenOptionsExt};
 
     pub(super) fn create() -> io::Result<File> {
-        let path = std::env::temp_dir().join(format!("orrery-temp-{:016x}", crate::entropy()));
-        let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
-        std::fs::remove_file(path).map(|()| file)
+        crate::os::temporary_file()
     }
 
     pub(super) fn write(file: &File, data: &[u8], at: u64) -> io::Result<()> {
@@ -106,7 +104,7 @@ mod system {
 }
 
 /// Without positioned I/O, temporary files stay in memory.
-#[cfg(not(unix))]
+#[cfg(target_family = "wasm")]
 mod system {
     use std::fs::File;
     use std::io;

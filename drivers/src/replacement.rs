@@ -4,17 +4,17 @@
 //! complete output is copied into the file. Devices, pipes and files in a folder that takes no new ones are written in place.
 
 use crate::files::{parent_of, reserve, resolve};
-use crate::folder::{Folder, if_found};
 use crate::fork::Birth;
-use rustix::fs::OFlags;
+use crate::os::{Folder, OFlags, if_found};
+#[cfg(unix)]
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Seek};
-use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 /// Linux follows no more symbolic links, and has no longer list or value of extended attributes.
 const LINK_COUNT_MAX: usize = 40;
+#[cfg(unix)]
 const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
 
 /// Dropping it before [`Replacement::finish`] leaves the earlier file as it was.
@@ -79,12 +79,7 @@ impl Replacement {
         let rename = || draft.folder.rename(&draft.name, &draft.target_name);
         let Some(mut earlier) = draft.earlier.as_ref() else { return rename() };
         let found = earlier.metadata()?;
-        let can_rename = found.nlink() <= 1
-            && fchown(&self.file, Some(found.uid()), Some(found.gid())).is_ok()
-            && self.file.set_permissions(found.permissions()).is_ok()
-            && extended_attributes(earlier)
-                .is_some_and(|attributes| extended_attributes(&self.file) == Some(attributes));
-        if can_rename {
+        if make_alike(&self.file, earlier, &found) {
             // Otherwise a power cut could leave neither the earlier bytes nor the new ones.
             self.file.sync_data()?;
             // A file that is mounted alone into a container cannot be renamed over.
@@ -101,6 +96,7 @@ impl Replacement {
         }
         let mut output = &self.file;
         output.rewind()?;
+        earlier.rewind()?;
         io::copy(&mut output, &mut earlier)?;
         earlier.set_len(len)
     }
@@ -130,7 +126,25 @@ fn names_folder(path: &Path) -> bool {
     path.as_os_str().as_encoded_bytes().ends_with(b"/")
 }
 
+/// Gives `draft` the owner and the mode of `earlier`. Returns whether a rename would then lose nothing.
+#[cfg(unix)]
+fn make_alike(draft: &File, earlier: &File, found: &std::fs::Metadata) -> bool {
+    use std::os::unix::fs::{MetadataExt, fchown};
+    found.nlink() <= 1
+        && fchown(draft, Some(found.uid()), Some(found.gid())).is_ok()
+        && draft.set_permissions(found.permissions()).is_ok()
+        && extended_attributes(earlier)
+            .is_some_and(|attributes| extended_attributes(draft) == Some(attributes))
+}
+
+/// A rename would lose the file's access control list, and is refused while anybody has it open.
+#[cfg(windows)]
+fn make_alike(_: &File, _: &File, _: &std::fs::Metadata) -> bool {
+    false
+}
+
 /// By name; an ACL is among them. Returns `None` if they cannot be read.
+#[cfg(unix)]
 fn extended_attributes(file: &File) -> Option<BTreeMap<Vec<u8>, Vec<u8>>> {
     let mut names = vec![0_u8; ATTRIBUTE_BYTES_MAX];
     let length = match rustix::fs::flistxattr(file, &mut names[..]) {

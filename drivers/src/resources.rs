@@ -15,9 +15,8 @@ pub fn read(data_file: &Path) -> Resources {
 
 /// As in `df`, the blocks that are reserved for root count neither as used nor as free.
 fn disk(path: &Path) -> Option<Capacity> {
-    let it = rustix::fs::statvfs(path).ok()?;
-    let used = it.f_blocks.saturating_sub(it.f_bfree).saturating_mul(it.f_frsize);
-    let limit = used.saturating_add(it.f_bavail.saturating_mul(it.f_frsize));
+    let (used, available) = crate::os::disk_space(path).ok()?;
+    let limit = used.saturating_add(available);
     (limit > 0).then_some(Capacity { used, limit })
 }
 

@@ -9,7 +9,6 @@
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// See the module.
@@ -40,7 +39,7 @@ pub fn database_name(file: &Path) -> Option<String> {
 
 /// What tells a file from all others of this machine, by whatever path it is reached.
 pub fn identity(file: &Path) -> io::Result<String> {
-    std::fs::metadata(file).map(|found| format!("{}:{}", found.dev(), found.ino()))
+    crate::os::identity_at(file).map(|found| format!("{}:{}", found.device, found.number))
 }
 
 /// Tells a file from its copies. It outlasts a rename within its directory, and a restart that numbers the devices anew.
@@ -51,7 +50,7 @@ pub fn lasting_identity(file: &Path) -> io::Result<String> {
     let created = found.created().ok().and_then(|it| it.duration_since(std::time::UNIX_EPOCH).ok());
     Ok(format!(
         "inode {}, created {}, directory {:016x}, host {}",
-        found.ino(),
+        crate::os::identity_at(file)?.number,
         created.unwrap_or_default().as_nanos(),
         orrery_base::hash::hash64(0, directory.as_os_str().as_encoded_bytes()),
         crate::files::host_name(),

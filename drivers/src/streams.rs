@@ -4,26 +4,26 @@
 
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskResult};
 
-#[cfg(unix)]
-pub(crate) use unix::Streams;
+#[cfg(not(target_family = "wasm"))]
+pub use native::Streams;
 
-#[cfg(unix)]
-mod unix {
+#[cfg(not(target_family = "wasm"))]
+mod native {
     use super::{DiskError, DiskErrorKind, DiskOp, DiskResult};
     use crate::files::{disk_error, read_whole};
+    use crate::os::FileExt;
     use crate::replacement::Replacement;
     use orrery_base::disk::{DiskReply, FileId};
     use orrery_base::task::lock;
     use std::collections::BTreeMap;
     use std::fs::File;
     use std::io;
-    use std::os::unix::fs::FileExt;
     use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
     use std::sync::{Arc, Mutex};
 
     /// The open files, by the number of their [`FileId::Stream`].
     #[derive(Default)]
-    pub(crate) struct Streams {
+    pub struct Streams {
         open: Mutex<BTreeMap<u64, Arc<Stream>>>,
         next: AtomicU64,
     }
@@ -58,7 +58,7 @@ mod unix {
 
     impl Streams {
         /// Performs a request about a stream.
-        pub(crate) fn perform(&self, op: DiskOp) -> DiskResult {
+        pub fn perform(&self, op: DiskOp) -> DiskResult {
             if let DiskOp::OpenStream { name, write } = op {
                 return self.open(&name, write).map_err(|error| disk_error(&error));
             }
@@ -114,14 +114,14 @@ mod unix {
 }
 
 /// See the module's head.
-#[cfg(not(unix))]
+#[cfg(target_family = "wasm")]
 #[derive(Default)]
-pub(crate) struct Streams;
+pub struct Streams;
 
-#[cfg(not(unix))]
+#[cfg(target_family = "wasm")]
 impl Streams {
     /// Refuses.
-    pub(crate) fn perform(&self, op: DiskOp) -> DiskResult {
+    pub fn perform(&self, op: DiskOp) -> DiskResult {
         let what = match op {
             DiskOp::OpenStream { name, .. } => format!("there is no file {name:?} here"),
             _ => "the stream is not open".to_owned(),

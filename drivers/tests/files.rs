@@ -1,5 +1,5 @@
 //! The file driver on a real file system: locking, layout on disk, errors, threads.
-#![cfg(unix)]
+#![cfg(not(target_family = "wasm"))]
 #![allow(clippy::unwrap_used, reason = "a test panics on the unexpected")]
 
 use orrery_base::disk::{DiskErrorKind, DiskOp, DiskReply, FileId};
@@ -49,6 +49,8 @@ fn closed_without_log_is_one_file() {
     assert_eq!(names(dir.path()), ["db", "db-log"]);
     driver.perform(DiskOp::Allocate { file: FileId::Log(3), len: 1 << 18, fill: true }).unwrap();
     driver.perform(DiskOp::Write { file: FileId::Temp(0), offset: 0, data: AlignedBuf::zeroed(9) }).unwrap();
+    // On Windows it loses its name when it is closed.
+    #[cfg(unix)]
     assert_eq!(
         names(&dir.path().join("db-log")),
         ["0000000003.log", "owner"],
@@ -242,6 +244,7 @@ fn commit(driver: &FileDriver, log_number: u64) -> orrery_base::disk::DiskResult
 }
 
 #[test]
+#[cfg(unix)]
 fn an_old_driver_leaves_the_log_of_its_successor_alone() {
     for removes_folder in [true, false] {
         let dir = tempfile::tempdir().unwrap();
@@ -267,6 +270,7 @@ fn an_old_driver_leaves_the_log_of_its_successor_alone() {
 }
 
 #[test]
+#[cfg(unix)]
 fn the_log_follows_a_folder_that_is_moved() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::create_dir(dir.path().join("before")).unwrap();
@@ -278,6 +282,7 @@ fn the_log_follows_a_folder_that_is_moved() {
 }
 
 #[test]
+#[cfg(unix)]
 fn output_replaces_a_file_whole_and_keeps_its_mode_and_links() {
     use orrery_drivers::replacement::Replacement;
     use std::io::Write;
@@ -312,6 +317,7 @@ fn output_to_a_missing_folder_makes_no_file_of_its_name() {
 }
 
 #[test]
+#[cfg(unix)]
 fn output_keeps_the_extended_attributes_of_its_file() {
     use std::io::Write;
     let dir = tempfile::tempdir().unwrap();
@@ -325,4 +331,29 @@ fn output_keeps_the_extended_attributes_of_its_file() {
     replacement.finish().unwrap();
     assert_eq!(std::fs::read(&file).unwrap(), b"second");
     assert_eq!(rustix::fs::getxattr(&file, "user.label", &mut [0_u8; 4][..]).is_ok(), has_attribute);
+}
+
+#[test]
+fn output_replaces_a_file_that_is_being_read() {
+    use std::io::Write;
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("file");
+    std::fs::write(&file, "earlier").unwrap();
+    let _reader = std::fs::File::open(&file).unwrap();
+    let replacement = orrery_drivers::replacement::Replacement::create(&file).unwrap();
+    replacement.file().write_all(b"second").unwrap();
+    replacement.finish().unwrap();
+    assert_eq!(std::fs::read(&file).unwrap(), b"second");
+    drop(replacement);
+    assert_eq!(names(dir.path()), ["file"]);
+}
+
+#[test]
+fn the_lock_keeps_no_reader_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("db");
+    let driver = FileDriver::open(&path, &options()).unwrap();
+    driver.perform(DiskOp::Write { file: FileId::Data, offset: 0, data: AlignedBuf::zeroed(8) }).unwrap();
+    commit(&driver, 1).unwrap();
+    assert_eq!(std::fs::read(&path).unwrap(), [0; 8]);
 }

@@ -7,7 +7,8 @@ use crate::text::columns::Target;
 use crate::text::csv::Field as Cell;
 use crate::text::error::{ReadError, in_sql};
 use crate::text::infer::Inference;
-use crate::text::options::Reading;
+use crate::text::layout::Layout;
+use crate::text::looks::total_note;
 use crate::text::rows::Rows;
 use crate::text_source::{Progress, Sample, Setup, Values, open_text, sql_type};
 use orrery_base::{Governor, Result};
@@ -20,7 +21,9 @@ use std::fs::File;
 
 struct CsvFile {
     rows: Rows,
-    reading: Reading,
+    options: Options,
+    /// See [`Source::column_notes`].
+    column_notes: Vec<String>,
     columns: Vec<Field>,
     /// Fields of a record. There may be one more than columns, for a separator at the end of each line.
     width: usize,
@@ -48,8 +51,17 @@ pub(crate) fn open(
         (false, Some(declared)) => pass_header(&mut rows, declared).map(|()| declared.to_vec())?,
         (false, None) => named_columns(&mut rows)?,
     };
+    setup.0.notices.add(path, rows.layout.notes.clone());
     let comma_columns = setup.0.comma_columns.clone();
-    let mut file = CsvFile { width: columns.len(), rows, reading, columns, row_estimate: 0.0, comma_columns };
+    let mut file = CsvFile {
+        width: columns.len(),
+        rows,
+        options: setup.0.clone(),
+        column_notes: Vec::new(),
+        columns,
+        row_estimate: 0.0,
+        comma_columns,
+    };
     if let Some(governor) = sampling {
         file.sample(setup.0, governor, &progress)?;
     }
@@ -85,7 +97,7 @@ fn pass_header(rows: &mut Rows, declared: &[Field]) -> Result<()> {
 
 impl CsvFile {
     fn sample(&mut self, options: &Options, governor: &Governor, progress: &Progress) -> Result<()> {
-        let (rows, reading) = (&mut self.rows, &self.reading);
+        let (rows, reading) = (&mut self.rows, &options.reading);
         let may_have_commas = reading.has_decimal_commas || rows.may_have_decimal_commas();
         let mut inference = Inference::new(self.width, reading.date_order, may_have_commas);
         let mut sample = Sample::new(options, governor);
@@ -99,7 +111,9 @@ impl CsvFile {
         }
         self.row_estimate = sample.row_estimate(progress);
         let is_null: Vec<bool> = (0..self.width).map(|place| inference.is_empty(place)).collect();
-        let target = Target::new(vec![String::new(); self.width], &[], inference, reading, Vec::new());
+        let names = self.columns.iter().map(|column| crate::text::columns::folded(&column.name)).collect();
+        let target = Target::new(names, &[], inference, reading, Vec::new());
+        self.column_notes = target.notes;
         for ((column, found), _) in
             self.columns.iter_mut().zip(&target.columns).zip(&is_null).filter(|it| !it.1)
         {
@@ -136,22 +150,38 @@ impl Source for CsvFile {
         self.rows.layout.notes.iter().map(|it| in_sql(it)).collect()
     }
 
+    fn column_notes(&self) -> &[String] {
+        &self.column_notes
+    }
+
+    fn layout(&self) -> Option<&Layout> {
+        Some(&self.rows.layout)
+    }
+
     fn read(
         self: Box<Self>,
         wanted: &[(usize, SqlType)],
         _: Keep<'_>,
         settings: FormatSettings,
     ) -> Result<Box<dyn FileRows>> {
-        let CsvFile { rows, reading, columns, width, comma_columns, .. } = *self;
+        let CsvFile { rows, options, columns, width, comma_columns, .. } = *self;
         let has_commas = |name: &str| {
-            reading.has_decimal_commas
+            options.reading.has_decimal_commas
                 || rows.may_have_decimal_commas() && comma_columns.iter().any(|it| it == name)
         };
         let places = wanted.iter().map(|it| it.0).collect();
         let fields =
             wanted.iter().map(|&(place, ty)| Field { name: columns[place].name.clone(), ty }).collect();
-        let values = Values::new(&rows.name, fields, &reading, has_commas, settings);
-        Ok(Box::new(CsvRows { rows, width, places, values, blank_count: 0, waiting: None }))
+        let values = Values::new(&rows.name, fields, &options, has_commas, settings);
+        Ok(Box::new(CsvRows {
+            rows,
+            width,
+            places,
+            values,
+            blank_count: 0,
+            waiting: None,
+            previous: Vec::new(),
+        }))
     }
 }
 
@@ -164,6 +194,8 @@ struct CsvRows {
     blank_count: u64,
     /// A record that comes after blank lines.
     waiting: Option<Vec<Cell>>,
+    /// The record before, which may turn out to be the last.
+    previous: Vec<Cell>,
 }
 
 impl CsvRows {
@@ -189,11 +221,12 @@ impl FileRows for CsvRows {
                 self.values.push(column, value, self.rows.line())?;
             }
             let has_room = self.values.end_row(record.iter().map(|it| it.text.len()).sum());
-            self.rows.recycle(record);
+            self.rows.recycle(std::mem::replace(&mut self.previous, record));
             if !has_room {
-                break;
+                return self.values.take();
             }
         }
+        self.values.note(total_note(self.rows.line(), &self.previous));
         self.values.take()
     }
 }

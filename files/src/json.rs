@@ -1,10 +1,10 @@
 //! One file of JSON objects as a [`Source`].
 
 use crate::Source;
+use crate::options::Options;
 use crate::pruning::Keep;
 use crate::text::decode::Text;
 use crate::text::json::{Objects, Survey};
-use crate::text::options::Reading;
 use crate::text_source::{Sample, Setup, Values, open_text, sql_type};
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_plan::Field;
@@ -18,7 +18,9 @@ use std::fs::File;
 struct JsonFile {
     path: String,
     objects: Objects<Text>,
-    reading: Reading,
+    options: Options,
+    /// See [`Source::column_notes`].
+    column_notes: Vec<String>,
     columns: Vec<Field>,
     /// The statement chose the columns: keys may differ from them in case, and others are left out.
     is_declared: bool,
@@ -35,7 +37,7 @@ pub(crate) fn inspect(
     let ((text, progress), reading) = (open_text(file, path, setup)?, setup.0.reading.clone());
     let (mut objects, mut sample) = (Objects::new(text, path, &reading), Sample::new(setup.0, governor));
     let survey = Survey::of(&mut objects, &reading, &mut || Ok(sample.goes_on()?))?;
-    let found = survey.target().columns;
+    let crate::text::columns::Target { columns: found, notes: column_notes } = survey.target();
     let column = |(place, key): (usize, &String)| {
         let ty = if survey.is_null(place) { SqlType::Unknown } else { sql_type(&found[place].type_name) };
         Field { name: key.clone(), ty }
@@ -45,7 +47,8 @@ pub(crate) fn inspect(
     Ok(Box::new(JsonFile {
         path: path.to_owned(),
         objects,
-        reading,
+        options: setup.0.clone(),
+        column_notes,
         columns,
         is_declared: false,
         row_estimate,
@@ -65,7 +68,8 @@ pub(crate) fn open(
     Ok(Box::new(JsonFile {
         path: path.to_owned(),
         objects,
-        reading,
+        options: setup.0.clone(),
+        column_notes: Vec::new(),
         columns: keys.to_vec(),
         is_declared,
         row_estimate: 1.0,
@@ -81,6 +85,10 @@ impl Source for JsonFile {
         self.row_estimate
     }
 
+    fn column_notes(&self) -> &[String] {
+        &self.column_notes
+    }
+
     fn read(
         self: Box<Self>,
         wanted: &[(usize, SqlType)],
@@ -89,7 +97,7 @@ impl Source for JsonFile {
     ) -> Result<Box<dyn FileRows>> {
         let fields =
             wanted.iter().map(|&(place, ty)| Field { name: self.columns[place].name.clone(), ty }).collect();
-        let values = Values::new(&self.path, fields, &self.reading, |_| false, settings);
+        let values = Values::new(&self.path, fields, &self.options, |_| false, settings);
         let entry =
             |(place, key): (usize, &Field)| (key.name.clone(), wanted.iter().position(|it| it.0 == place));
         let keys = self.columns.iter().enumerate().map(entry).collect();

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `paths`, `options` | globs and Hive partitions; the named options |
 //! | `table` | the columns of many files as those of one table |
+//! | `date_orders`, `notices` | what is decided once for all files; what was assumed |
 //! | `scan` | file after file, with what can be skipped ([`pruning`]) |
 //! | `csv`, `json` | one file as a [`Source`], over [`text`] |
 //!
@@ -11,7 +12,9 @@
 
 mod cast;
 mod csv;
+mod date_orders;
 mod json;
+mod notices;
 mod options;
 mod paths;
 pub mod pruning;
@@ -34,6 +37,7 @@ use orrery_types::text::FormatSettings;
 use pruning::Keep;
 use std::fs::File;
 use std::io::{BufRead, Read, Write};
+use std::path::Path;
 use std::sync::Arc;
 
 /// The files of this machine.
@@ -61,6 +65,16 @@ pub trait Source: Send {
     /// What was assumed of the file, where it is not the usual.
     fn notes(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// What people should know of the types that its sample has given.
+    fn column_notes(&self) -> &[String] {
+        &[]
+    }
+
+    /// The form of a CSV file.
+    fn layout(&self) -> Option<&text::layout::Layout> {
+        None
     }
 
     /// Reads the columns at these places as these types. It may skip the parts that `keep` refuses.
@@ -110,9 +124,21 @@ pub struct Lean;
 
 impl Formats for Lean {}
 
+impl Files {
+    /// As [`ExternalFiles::open`], with relative paths that start from `directory`.
+    pub fn open_in(
+        &self,
+        directory: &Path,
+        request: &FileRequest,
+        governor: &Governor,
+    ) -> Result<Arc<dyn FileTable>> {
+        Ok(Arc::new(table::FileSet::open(self.formats, directory, request, governor)?))
+    }
+}
+
 impl ExternalFiles for Files {
     fn open(&self, request: &FileRequest, governor: &Governor) -> Result<Arc<dyn FileTable>> {
-        Ok(Arc::new(table::FileSet::open(self.formats, request, governor)?))
+        self.open_in(Path::new(""), request, governor)
     }
 
     fn parquet_encoder(&self, fields: &[Field], options: &[FileOption]) -> Result<Box<dyn FileEncoder>> {

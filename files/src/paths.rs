@@ -11,13 +11,13 @@ use std::fs::{self, File};
 use std::path::Path;
 
 /// The files of these names and patterns, those of a pattern in alphabetical order. Errors: 58P01 if one has none; 0A000 for a URL.
-pub(crate) fn expand(patterns: &[String], governor: &Governor) -> Result<Vec<String>> {
+pub(crate) fn expand(directory: &Path, patterns: &[String], governor: &Governor) -> Result<Vec<String>> {
     let mut paths = Vec::new();
     for pattern in patterns {
         if pattern.split_once("://").is_some_and(|it| it.0.bytes().all(|it| it.is_ascii_alphanumeric())) {
             return Err(Error::unsupported(format!("a URL as a file (\"{pattern}\")")));
         }
-        if !pattern.contains(['*', '?', '[']) || Path::new(pattern).exists() {
+        if !pattern.contains(['*', '?', '[']) || directory.join(pattern).exists() {
             paths.push(pattern.clone());
             continue;
         }
@@ -27,11 +27,16 @@ pub(crate) fn expand(patterns: &[String], governor: &Governor) -> Result<Vec<Str
         // Other programs hide their unfinished files and checksums behind a dot.
         let options = glob::MatchOptions { require_literal_leading_dot: true, ..glob::MatchOptions::new() };
         let before = paths.len();
-        for found in glob::glob_with(pattern, options).map_err(|error| invalid(error.msg))? {
+        let start = if Path::new(pattern).is_absolute() { Path::new("") } else { directory };
+        let full_pattern = Path::new(&glob::Pattern::escape(&start.to_string_lossy())).join(pattern);
+        for found in
+            glob::glob_with(&full_pattern.to_string_lossy(), options).map_err(|error| invalid(error.msg))?
+        {
             governor.check()?;
             let path = found.map_err(|error| io_error(&error.path().to_string_lossy(), error.error()))?;
             if !path.is_dir() {
                 governor.hold(path.as_os_str().len() + size_of::<String>())?;
+                let path = path.strip_prefix(start).unwrap_or(&path);
                 paths.push(path.to_str().ok_or_else(|| invalid("a file's name is not UTF-8"))?.to_owned());
             }
         }
@@ -46,9 +51,9 @@ pub(crate) fn expand(patterns: &[String], governor: &Governor) -> Result<Vec<Str
 }
 
 /// Errors: 58P01, 58030; 42809 for a folder, a pipe or a device, which cannot be read twice and may never end.
-pub(crate) fn open(path: &str) -> Result<File> {
+pub(crate) fn open(directory: &Path, path: &str) -> Result<File> {
     let failed = |error| io_error(&format!("could not open file \"{path}\" for reading"), &error);
-    let found = fs::metadata(path).map_err(failed)?;
+    let found = fs::metadata(directory.join(path)).map_err(failed)?;
     if !found.is_file() {
         let error = Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{path}\" is not a regular file"));
         return Err(if found.is_dir() {
@@ -57,18 +62,18 @@ pub(crate) fn open(path: &str) -> Result<File> {
             error
         });
     }
-    File::open(path).map_err(failed)
+    File::open(directory.join(path)).map_err(failed)
 }
 
 /// Whether both name one file, through any link.
-pub(crate) fn is_same_file(a: &str, b: &str) -> bool {
+pub(crate) fn is_same_file(a: &Path, b: &Path) -> bool {
     #[cfg(unix)]
     let identity = |path| {
         fs::metadata(path)
             .map(|it| (std::os::unix::fs::MetadataExt::dev(&it), std::os::unix::fs::MetadataExt::ino(&it)))
     };
     #[cfg(not(unix))]
-    let identity = fs::canonicalize::<&str>;
+    let identity = fs::canonicalize::<&Path>;
     identity(a).is_ok_and(|a| identity(b).is_ok_and(|b| a == b))
 }
 
@@ -76,8 +81,11 @@ pub(crate) fn is_same_file(a: &str, b: &str) -> bool {
 pub(crate) fn partition_values(path: &str) -> BTreeMap<String, Option<String>> {
     let decoded =
         |text: &str| percent_encoding::percent_decode_str(text).decode_utf8_lossy().replace('\0', "%00");
-    let pairs =
-        path.rsplit('/').skip(1).filter_map(|folder| folder.split_once('=')).filter(|it| !it.0.is_empty());
+    let pairs = path
+        .rsplit(std::path::is_separator)
+        .skip(1)
+        .filter_map(|folder| folder.split_once('='))
+        .filter(|it| !it.0.is_empty());
     let value = |text: &str| {
         Some(text).filter(|it| !matches!(*it, "NULL" | "__HIVE_DEFAULT_PARTITION__")).map(decoded)
     };

@@ -4,6 +4,7 @@
 //! (and always for JSON) those of any. Then come the partition keys and the file's name.
 
 use crate::cast::common_type;
+use crate::date_orders::DateOrders;
 use crate::options::Options;
 use crate::scan::Scan;
 use crate::text::columns::{distinct_names, folded};
@@ -15,6 +16,7 @@ use orrery_plan::external::{Condition, FileFormat, FileRequest, FileRows, FileTa
 use orrery_types::SqlType;
 use orrery_types::text::FormatSettings;
 use std::fmt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Files that are opened to plan a statement. Of a text, thousands of rows are read; of the others, the footer.
@@ -26,9 +28,11 @@ pub(crate) struct FileSet {
     formats: &'static dyn Formats,
     format: FileFormat,
     options: Options,
+    /// Where relative paths start; empty for the working directory.
+    directory: PathBuf,
     pub(crate) paths: Vec<String>,
     /// The columns that are in the files. The names are JSON's keys as they are written, or else as [`FileSet::names`] makes them.
-    stored: Vec<Field>,
+    pub(crate) stored: Vec<Field>,
     /// The statement gave `stored`.
     is_declared: bool,
     /// A view gave the columns, so the files may have gained others.
@@ -55,6 +59,7 @@ pub(crate) enum Origin {
 impl FileSet {
     pub(crate) fn open(
         formats: &'static dyn Formats,
+        directory: &Path,
         request: &FileRequest,
         governor: &Governor,
     ) -> Result<FileSet> {
@@ -62,7 +67,8 @@ impl FileSet {
             formats,
             format: request.format,
             options: Options::of(request.format, &request.options)?,
-            paths: paths::expand(&request.paths, governor)?,
+            directory: directory.to_owned(),
+            paths: paths::expand(directory, &request.paths, governor)?,
             stored: request.columns.clone().unwrap_or_default(),
             is_declared: request.columns.is_some(),
             has_schema: request.schema.is_some(),
@@ -71,7 +77,7 @@ impl FileSet {
             row_estimate: 0.0,
             notes: Vec::new(),
         };
-        let own_names = set.inspect(governor)?;
+        let own_names = set.inspect(&request.types, governor)?;
         set.list_columns(&own_names)?;
         for told in &request.types {
             let place = set.find(&told.name).ok_or_else(|| set.no_column(&told.name))?;
@@ -79,6 +85,9 @@ impl FileSet {
         }
         if let Some(schema) = &request.schema {
             set.keep_only(schema)?;
+        }
+        if set.is_text() && set.options.reading.date_order.is_none() {
+            set.options.date_orders = DateOrders::of(&set, set.options.sample_row_count, governor)?;
         }
         match set.fields.len() {
             0 => Err(Error::new(SqlState::BAD_COPY_FILE_FORMAT, format!("{} has no columns", set.paths[0]))),
@@ -95,7 +104,7 @@ impl FileSet {
     }
 
     /// Looks at the first files, for their columns and their numbers of rows. Returns the names that the first one has.
-    fn inspect(&mut self, governor: &Governor) -> Result<Vec<String>> {
+    fn inspect(&mut self, told_types: &[Field], governor: &Governor) -> Result<Vec<String>> {
         let unites = self.options.unites_by_name || self.format == FileFormat::Json;
         let count = match self.is_text() {
             _ if self.options.unites_by_name || self.options.sample_row_count == u64::MAX => self.paths.len(),
@@ -113,6 +122,16 @@ impl FileSet {
             let is_first = own_names.is_empty();
             if is_first {
                 (own_names, self.notes) = (names.clone(), source.notes());
+                self.options.reading.told.precedent = source.layout().filter(|_| !unites).cloned();
+            }
+            if !(self.is_declared || self.has_schema || self.options.is_all_text) {
+                // What was said of a guessed type does not hold for one that the statement gives.
+                let is_overruled = |note: &String| {
+                    told_types.iter().any(|told| note.starts_with(&format!("column {} ", folded(&told.name))))
+                };
+                self.options
+                    .notices
+                    .add(&path, source.column_notes().iter().filter(|note| !is_overruled(note)).cloned());
             }
             for (name, column) in names.into_iter().zip(source.columns()).filter(|_| !self.is_declared) {
                 match self.stored.iter().position(|it| it.name == name) {
@@ -244,7 +263,7 @@ impl FileSet {
 
     /// Opens a file: with a governor to find its types, without one to read it.
     pub(crate) fn source(&self, path: &str, sampling: Option<&Governor>) -> Result<Box<dyn Source>> {
-        let (file, options) = (paths::open(path)?, &self.options);
+        let (file, options) = (paths::open(&self.directory, path)?, &self.options);
         let declared = self.is_declared.then_some(&self.stored[..]);
         match (self.format, sampling) {
             (FileFormat::Csv, _) => csv::open(file, path, (options, self.formats), declared, sampling),
@@ -272,6 +291,17 @@ impl FileSet {
         let names = self.stored_names(source);
         let is_positional = self.format == FileFormat::Json
             || self.is_declared && (self.format == FileFormat::Csv || self.is_by_position(&names, path)?);
+        // A count reads no column, and would not notice that a row was taken for the names.
+        if self.format == FileFormat::Csv
+            && !is_positional
+            && !self.options.unites_by_name
+            && columns.is_empty()
+            && let Some(first) = self.stored.first()
+            && self.stored.iter().all(|column| find(&names, &column.name).is_none())
+        {
+            return Err(missing(path, &first.name)
+                .with_hint("Say header = false if the files have no names, or union_by_name = true."));
+        }
         let place_of = |&column: &usize| {
             let Origin::Stored { place, is_told } = self.origins[column] else { return Ok(None) };
             let name = &self.stored[place].name;
@@ -329,7 +359,13 @@ impl FileTable for FileSet {
     }
 
     fn has_file(&self, path: &str) -> bool {
-        self.paths.iter().any(|own| paths::is_same_file(path, own))
+        self.paths
+            .iter()
+            .any(|own| paths::is_same_file(&self.directory.join(path), &self.directory.join(own)))
+    }
+
+    fn report_to(&self, reporter: orrery_plan::external::Reporter) {
+        self.options.notices.report_to(reporter);
     }
 
     fn scan(

@@ -6,7 +6,6 @@ use crate::text::columns::Column;
 use crate::text::convert::Conversion;
 use crate::text::decode::Text;
 use crate::text::error::{ReadError, in_place};
-use crate::text::options::Reading;
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_plan::Field;
@@ -101,6 +100,7 @@ pub(crate) struct Values {
     pub(crate) columns: Vec<Column>,
     types: Vec<SqlType>,
     conversion: Conversion,
+    options: Options,
     settings: FormatSettings,
     builders: Vec<ColumnBuilder>,
     row_count: usize,
@@ -112,7 +112,7 @@ impl Values {
     pub(crate) fn new(
         path: &str,
         fields: Vec<Field>,
-        reading: &Reading,
+        options: &Options,
         has_decimal_commas: impl Fn(&str) -> bool,
         settings: FormatSettings,
     ) -> Values {
@@ -122,13 +122,20 @@ impl Values {
             ..Column::new(it.name, &it.ty.name())
         };
         let columns: Vec<Column> = fields.into_iter().map(column).collect();
-        let conversion = Conversion::new(&columns, reading, false, &[]);
+        let mut conversion = Conversion::new(&columns, &options.reading, false, &[]);
+        for (index, column) in columns.iter().enumerate() {
+            options
+                .date_orders
+                .of_column(&column.name)
+                .inspect(|order| conversion.settle_order(index, *order));
+        }
         let builders = builders(&types);
         Values {
             path: path.to_owned(),
             columns,
             types,
             conversion,
+            options: options.clone(),
             settings,
             builders,
             row_count: 0,
@@ -171,6 +178,11 @@ impl Values {
         self.row_count < BATCH_ROW_COUNT && self.byte_count < BATCH_BYTES
     }
 
+    /// Tells the session something about the file.
+    pub(crate) fn note(&self, notes: impl IntoIterator<Item = String>) {
+        self.options.notices.add(&self.path, notes);
+    }
+
     /// The rows since the last call; `None` if there are none.
     pub(crate) fn take(&mut self) -> Result<Option<Batch>> {
         let (row_count, full) = (
@@ -178,6 +190,7 @@ impl Values {
             std::mem::replace(&mut self.builders, builders(&self.types)),
         );
         self.byte_count = 0;
+        self.note(self.conversion.notes(&self.options.reading));
         let columns = full.into_iter().map(ColumnBuilder::finish).collect::<Result<_>>()?;
         Ok((row_count > 0).then_some(Batch { columns, row_count }))
     }

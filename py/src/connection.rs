@@ -64,11 +64,12 @@ pub(crate) struct Open {
 /// `commit` or `rollback` ends. `memory`: bytes that the database may count on, or a text such as "512MB". `seed` and `now` (microseconds since 1970) make a run that comes out the same everywhere.
 /// `read_only`: nothing can be changed, and another process may have the file open. `gpu`: vector search may use the GPU.
 ///
-/// A file that this process has open already is shared, with the options of its first connection.
+/// A file that this process has open already is shared, with the options of its first connection. Other processes can open it too,
+/// unless it is `exclusive`.
 ///
 /// >>> con = orrerydb.connect("shop.orrery")    # doctest: +SKIP
 #[pyfunction]
-#[pyo3(signature = (database=None, *, autocommit=false, create=true, read_only=false, durability="full", memory=None, seed=None, now=None, gpu=false, key=None, key_file=None, key_command=None, passphrase=None))]
+#[pyo3(signature = (database=None, *, autocommit=false, create=true, read_only=false, durability="full", memory=None, seed=None, now=None, gpu=false, key=None, key_file=None, key_command=None, passphrase=None, exclusive=false))]
 #[allow(clippy::too_many_arguments, reason = "they are named in Python")]
 pub(crate) fn connect(
     py: Python<'_>,
@@ -85,13 +86,14 @@ pub(crate) fn connect(
     key_file: Option<PathBuf>,
     key_command: Option<&str>,
     passphrase: Option<&str>,
+    exclusive: bool,
 ) -> PyResult<Connection> {
     let path = database.unwrap_or_else(|| PathBuf::from(":memory:"));
     if let Some(url) =
         path.to_str().filter(|it| it.starts_with("postgresql://") || it.starts_with("postgres://"))
     {
         let has_key = key.is_some() || key_file.is_some() || key_command.or(passphrase).is_some();
-        if has_key || gpu || durability != "full" || memory.is_some() || seed.or(now).is_some() {
+        if has_key || exclusive || gpu || durability != "full" || memory.is_some() || seed.or(now).is_some() {
             return Err(error::misuse(
                 py,
                 SqlState::INVALID_PARAMETER_VALUE,
@@ -113,7 +115,7 @@ pub(crate) fn connect(
         let options: Options = words.parse()?;
         let key = given_key(key, key_file, key_command, passphrase)?;
         let options = Options { create, read_only, seed, now, ..options };
-        let lease = orrerydb::Database::open_shared_with_key(path, &options, key.as_ref())?;
+        let lease = orrerydb::Database::lease(&path, &options, key.as_ref(), exclusive)?;
         if gpu {
             lease.database().use_gpu()?;
         }
@@ -202,10 +204,7 @@ impl Connection {
         if self.birth.is_inherited() {
             let message = "the connection belongs to the process that this one was forked from";
             let error = orrerydb::Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
-            return Err(error::raise(
-                py,
-                &error.with_hint("Connect after the fork, in one of the processes."),
-            ));
+            return Err(error::raise(py, &error.with_hint("Connect again after the fork.")));
         }
         let thread = this_thread();
         if self.user.load(Ordering::Relaxed) == thread {
@@ -236,6 +235,16 @@ impl Connection {
         let connection = &mut inner.open(py)?.connection;
         let done = py.detach(|| work(connection));
         done.map_err(|error| self.raise(py, &error))
+    }
+}
+
+impl Drop for Connection {
+    /// Closing a shared file may wait for other threads' transactions (Y2).
+    fn drop(&mut self) {
+        let open = self.inner.get_mut().unwrap_or_else(std::sync::PoisonError::into_inner).open.take();
+        if let Some(Open { connection, lease, .. }) = open {
+            Python::try_attach(|py| py.detach(|| drop((connection, lease))));
+        }
     }
 }
 
@@ -510,14 +519,32 @@ impl Connection {
 
     /// Makes a table `name` of the columns of anything with the Arrow stream protocol, and fills it; answers how many rows.
     /// A table that `register` made before is replaced.
-    fn register(&self, py: Python<'_>, name: &str, data: &Bound<'_, PyAny>) -> PyResult<u64> {
+    ///
+    /// With `temporary`, no table is made: this connection's queries scan the data where it is.
+    #[pyo3(signature = (name, data, *, temporary=false))]
+    fn register(
+        &self,
+        py: Python<'_>,
+        name: &str,
+        data: &Bound<'_, PyAny>,
+        temporary: bool,
+    ) -> PyResult<u64> {
+        let data =
+            if temporary { &py.import("orrerydb._frames")?.call_method1("snapshot", (data,))? } else { data };
         let reader = arrow::import(data)?;
-        self.run(py, |connection| connection.register_arrow(name, reader))
+        self.run(py, |connection| match temporary {
+            true => connection.register_frame(name, reader),
+            // A frame of this name would hide the table.
+            false => connection.unregister_frame(name).and_then(|_| connection.register_arrow(name, reader)),
+        })
     }
 
-    /// Drops a table if `register` made it; answers whether it did.
+    /// Forgets a temporary frame, or drops a table if `register` made it; answers whether it did.
     fn unregister(&self, py: Python<'_>, name: &str) -> PyResult<bool> {
-        self.run(py, |connection| connection.unregister_arrow(name))
+        self.run(
+            py,
+            |connection| Ok(connection.unregister_frame(name)? || connection.unregister_arrow(name)?),
+        )
     }
 
     /// Runs `COPY … FROM STDIN` with a text, bytes or an open file; answers how many rows came.
@@ -548,6 +575,14 @@ impl Connection {
             tables.set_item(&table.name, table.columns.iter().map(column).collect::<Vec<_>>())?;
         }
         Ok(tables)
+    }
+
+    /// The folder of the socket on which PostgreSQL's clients reach this file, and their password.
+    #[cfg(unix)]
+    fn _postgres_address(&self, py: Python<'_>) -> PyResult<(PathBuf, Option<String>)> {
+        let database = self.lock(py)?.open(py)?.lease.database().clone();
+        let address = py.detach(|| database.postgres_address()).map_err(|error| self.raise(py, &error))?;
+        Ok((address.folder, address.password))
     }
 
     /// The key-value interface of the same database.

@@ -148,7 +148,7 @@ impl Inner {
         let statement = prepared.statement;
         if let Some(result) = open.connection.try_small(&statement, &open.params) {
             // Other queries may also stream, and the count must not depend on that.
-            if !result.gives_rows() || result.is_point() {
+            if !statement.is_query() || result.is_point() {
                 self.rowcount = i64::try_from(result.row_count()).unwrap_or(i64::MAX);
             }
             if result.gives_rows() {
@@ -164,6 +164,14 @@ impl Inner {
             Answer::Rows(mut rows) => {
                 // It runs when it is executed, whether anybody takes its rows or not.
                 py.detach(|| rows.begin()).map_err(|error| shared.raise(py, &error))?;
+                if let orrerydb::Tag {
+                    command: "INSERT" | "UPDATE" | "DELETE" | "MERGE",
+                    row_count: Some(count),
+                    ..
+                } = rows.tag()
+                {
+                    self.rowcount = i64::try_from(count).unwrap_or(i64::MAX);
+                }
                 let columns = Columns::none();
                 self.result = Outcome::Stream(Box::new(Stream { rows, columns, next: 0 }));
             }

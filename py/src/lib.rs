@@ -6,6 +6,7 @@
 
 mod arrow;
 mod cluster;
+mod command;
 mod connection;
 mod copy;
 mod cursor;
@@ -37,6 +38,15 @@ mod _orrerydb {
     use super::routines::Notice;
     #[pymodule_export]
     use super::testing::{Replay, Search, Stage, Stopped};
+
+    #[pymodule_export]
+    use super::command::run_command;
+
+    /// The statements of a text; none if it does not parse.
+    #[pyfunction]
+    fn split_statements(text: &str) -> Vec<String> {
+        orrerydb::Parser::parse(text).iter().flatten().map(|statement| statement.text().to_owned()).collect()
+    }
 
     #[pymodule_init]
     fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {

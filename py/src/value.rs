@@ -161,6 +161,9 @@ fn other(object: &Bound<'_, PyAny>) -> PyResult<Value> {
     if object.get_type().module()?.to_str()?.starts_with("pgvector.") && object.hasattr("to_text")? {
         return from_python(&object.call_method0("to_text")?);
     }
+    if object.hasattr("__fspath__")? {
+        return from_python(&object.call_method0("__fspath__")?);
+    }
     // pandas' "not available".
     if object.get_type().name()? == "NAType" {
         return Ok(Value::Null);

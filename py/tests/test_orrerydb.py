@@ -358,7 +358,7 @@ class Transactions(unittest.TestCase):
             con.close()
             con = orrerydb.connect(path)
             self.assertEqual(con.execute("select a from t").fetchall(), [(2,)], "close rolls back")
-            second = subprocess.run([sys.executable, "-c", "import orrerydb; orrerydb.connect(%r)" % path], capture_output=True)
+            second = subprocess.run([sys.executable, "-c", "import orrerydb; orrerydb.connect(%r, exclusive=True)" % path], capture_output=True)
             self.assertIn(b"is in use by process", second.stderr)
             con.close()
             with self.assertRaises(orrerydb.Error):

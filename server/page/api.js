@@ -12,7 +12,10 @@
  */
 /** @typedef {Record<string, string | null>} Row */
 /** @typedef {{ message: string, code?: string, detail?: string, hint?: string, position?: number, statement?: number }} Report */
-/** @typedef {{ token?: string, refreshToken?: string, refreshAt?: number, user?: string, database?: string, notice?: string }} Session */
+/**
+ * @typedef {{ token?: string, refreshToken?: string, refreshAt?: number, user?: string, database?: string, notice?: string,
+ *   isFile?: boolean }} Session
+ */
 
 const SESSION_KEY = "orrery.session";
 const MAY_READ_STATISTICS = "SELECT 1 FROM pg_roles WHERE rolname = 'pg_read_all_stats' AND pg_has_role(oid, 'USAGE')";
@@ -54,7 +57,7 @@ export function restart(next) {
   location.reload();
 }
 
-/** @param {{ user: string, password: string, database?: string } | { refresh_token: string }} credentials @returns {Promise<Session>} */
+/** @param {{ user: string, password: string, database?: string } | { refresh_token: string } | { ticket: string }} credentials @returns {Promise<Session>} */
 export async function logIn(credentials) {
   const { access_token, refresh_token, expires_in } = await (await send("login", undefined, credentials)).json();
   return { token: access_token, refreshToken: refresh_token, refreshAt: Date.now() + (1000 * expires_in) / 2 };

@@ -1,6 +1,6 @@
 // The console's entry point: the frame around the views, routing by the address's fragment, the theme, and global keys.
 
-import { describe, identify, nullIfDenied, records, restart, session } from "./api.js";
+import { describe, identify, logIn, nullIfDenied, records, restart, session } from "./api.js";
 import { loginForm } from "./login.js";
 import { forgetAll } from "./query/history.js";
 import { openDialog } from "./ui/dialog.js";
@@ -24,10 +24,10 @@ const VIEWS = [
   { title: "Tuning", build: tuningView, outline: "M13 3L5 14h6l-1 7 9-11h-7z" },
   { title: "Alerts", build: alertsView, outline: "M12 4l9 16H3zM12 10v4M12 17h0", extra: alertCount },
   { title: "Sessions", build: sessionsView, outline: "M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3" },
-  { title: "Cluster", build: clusterView, outline: "M4 4h16v6H4zM4 14h16v6H4zM8 7h0M8 17h0", worksWithoutSql: true },
-  { title: "Shards", build: shardsView, outline: "M4 4h6v6H4zM14 4h6v6h-6zM4 14h6v6H4zM14 14h6v6h-6z" },
+  { title: "Cluster", build: clusterView, outline: "M4 4h16v6H4zM4 14h16v6H4zM8 7h0M8 17h0", worksWithoutSql: true, ofServer: true },
+  { title: "Shards", build: shardsView, outline: "M4 4h6v6H4zM14 4h6v6h-6zM4 14h6v6H4zM14 14h6v6h-6z", ofServer: true },
   { title: "Settings", build: settingsView, outline: "M4 7h16M4 17h16M9 4v6M15 14v6" },
-].filter((it) => session.user || it.worksWithoutSql);
+].filter((view) => (session.user || view.worksWithoutSql) && !(session.isFile && view.ofServer));
 const DATABASES = "SELECT datname FROM pg_database WHERE datallowconn AND (NOT datistemplate OR datname = current_database()) ORDER BY 1";
 const THEMES = ["System theme", "Light theme", "Dark theme"];
 const THEME_KEY = "orrery.theme";
@@ -90,7 +90,8 @@ function showConsole(theme) {
     reloadPanels();
     main.firstChild?.dispatchEvent(new Event("refresh"));
   });
-  const header = h("header", { class: "bar" }, title, session.database && databaseChooser(session.database), refresh);
+  const chooser = session.database && !session.isFile ? [muted("Database"), databaseChooser(session.database)] : [];
+  const header = h("header", { class: "bar" }, title, ...chooser, refresh);
   const navigation = h("nav", {}, h("div", { class: "brand" }, icon(LOGO), "Orrery"), ...links);
   document.body.prepend(h("div", { id: "console" }, navigation, header, main, account));
 
@@ -117,5 +118,13 @@ function showConsole(theme) {
 
 const theme = Math.max(THEMES.indexOf(localStorage.getItem(THEME_KEY) ?? ""), 0);
 setTheme(theme);
-if (session.token) showConsole(theme);
+// `orrery console` puts it into the address, from which it goes at once.
+const ticket = new URLSearchParams(location.hash.slice(1)).get("ticket");
+if (ticket) {
+  history.replaceState(null, "", location.pathname);
+  logIn({ ticket }).then(
+    ({ token }) => restart({ token, user: "orrery", database: "orrery", isFile: true }),
+    (error) => restart({ notice: describe(error) }),
+  );
+} else if (session.token) showConsole(theme);
 else document.body.prepend(h("main", { class: "card welcome" }, h("h1", { class: "brand" }, icon(LOGO), "Orrery"), loginForm(session)));

@@ -40,5 +40,7 @@ mod traces;
 
 pub use auth::jwt::JwtIssuer;
 pub use config::{Config, LogFormat};
+#[cfg(unix)]
+pub use http::file_console::FileConsole;
 pub use http::{RestConfig, Token};
 pub use server::{Protocol, Server};

@@ -8,11 +8,11 @@ use crate::database::{Database, Options, open_file};
 use crate::directory::{about, database_names};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::files::{log_dir_of, sync_dir};
+use orrery_drivers::os;
 use orrery_drivers::served;
 use orrery_store::Encryption;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 impl Database {
@@ -65,11 +65,11 @@ fn convert_file(path: &Path, from: Option<Encryption>, to: Option<Encryption>) -
     open_file(path, &Options { read_only: true, ..Options::default() }, from)?.copy_under(&part, to, true)?;
     let mut replace = || {
         give_owner(&part.path, &old.metadata()?);
-        File::open(&part.path)?.sync_all()?;
+        os::sync_file(&part.path)?;
         fs::rename(&part.path, path).and_then(|()| sync_dir(parent_of(path)))?;
         // Another name of the old file is somebody's backup.
         let left = old.metadata()?;
-        if wipes && left.nlink() == 0 {
+        if wipes && os::link_count(&old)? == 0 {
             io::copy(&mut io::repeat(0).take(left.len()), &mut old)?;
         }
         old.sync_all()
@@ -98,12 +98,12 @@ fn fold_log(path: &Path, encryption: Option<Encryption>) -> Result<()> {
 
 /// A file that root makes for a service must belong to the service. Anybody else has no such right, and no such need.
 pub(super) fn give_owner(path: &Path, like: &Metadata) {
-    drop(std::os::unix::fs::lchown(path, Some(like.uid()), Some(like.gid())));
+    drop(os::copy_owner(path, like));
 }
 
 fn lock(path: &Path, file: io::Result<File>) -> Result<File> {
     let file = file.map_err(|error| refused(path, &error))?;
-    file.try_lock().map(|()| file).map_err(|_| {
+    os::try_lock(&file).map(|()| file).map_err(|_| {
         Error::new(SqlState::OBJECT_IN_USE, format!("another process has {} open", path.display()))
     })
 }

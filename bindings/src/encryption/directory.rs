@@ -12,7 +12,6 @@ use orrery_drivers::files::sync_dir;
 use orrery_drivers::served::{self, ROLES_FILE};
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -146,7 +145,11 @@ impl DirectoryKeys {
     }
 
     fn create(&self, path: &Path) -> std::io::Result<File> {
-        let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+        let file = orrery_drivers::os::options_with_mode(0o600)
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .open(path)?;
         if self.credentials.is_some() {
             super::convert::give_owner(path, &self.path.metadata()?);
         }

@@ -71,8 +71,8 @@ impl Key {
     pub fn from_command(command: &str) -> Result<Key> {
         use std::process::{Command, Stdio};
         let run = || {
-            let mut child = Command::new("sh")
-                .args(["-c", command])
+            let mut child = Command::new(if cfg!(windows) { "cmd" } else { "sh" })
+                .args([if cfg!(windows) { "/C" } else { "-c" }, command])
                 .stdin(Stdio::null())
                 .stdout(Stdio::piped())
                 .spawn()?;
@@ -108,7 +108,7 @@ impl Key {
     }
 
     /// Reuses what `held` has derived from the same passphrase, so that a pool's further connections open quickly.
-    #[cfg(unix)]
+    #[cfg(not(target_family = "wasm"))]
     pub(crate) fn credentials_beside(&self, held: &Credentials) -> Credentials {
         Credentials::new(held.reuse(&self.secret), self.entropy.clone())
     }

@@ -1,15 +1,15 @@
 //! Encryption at rest (`docs/operating/security.md`): keys, their changes, and the conversion of files.
 
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod convert;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod directory;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub(crate) mod files;
 mod key;
 mod words;
 
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub use directory::DirectoryKeys;
 pub use key::Key;
 pub use words::KeySource;
@@ -54,9 +54,9 @@ impl Database {
             }
             #[cfg(unix)]
             Engine::Attached(server) => server.change_keys(&change.0),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Engine::Simulated(_) => Err(crate::simulated::refused("a change of keys")),
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Engine::Remote(_) => Err(crate::remote::refused("a change of keys")),
         }
     }

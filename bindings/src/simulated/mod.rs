@@ -1,10 +1,10 @@
 //! What the crate `orrerydb-testing` needs to put ordinary connections in front of a simulated database. No part of the interface.
 #![allow(missing_docs)]
 
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod session;
 
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub(crate) use session::{Session, refused};
 
 use crate::{Batch, Field, Result, Tag, Value};

@@ -20,6 +20,15 @@ pub struct Subscription {
     work: Work<engine::Subscription>,
     session: Session,
     position: Option<String>,
+    #[cfg(unix)]
+    subject: Subject,
+}
+
+/// What a guest asks of the next owner.
+#[cfg(unix)]
+enum Subject {
+    Table { table: String, snapshot: bool },
+    Query { statement: Source, params: Values },
 }
 
 /// Some changes of a stream, or one update of a live query: a reset if it is the whole result, then deletes and inserts with their indexes.
@@ -55,7 +64,7 @@ impl Subscription {
                     &link,
                     &Call::Subscribe { options: orrery_base::codec::Stored::to_bytes(&options) },
                 ),
-                #[cfg(unix)]
+                #[cfg(not(target_family = "wasm"))]
                 Session::Simulated(_) | Session::Remote(_) => Err(unavailable()),
             }
         };
@@ -70,7 +79,14 @@ impl Subscription {
             }
             started => started?,
         };
-        Ok(Subscription { link, work, session, position })
+        Ok(Subscription {
+            link,
+            work,
+            session,
+            position,
+            #[cfg(unix)]
+            subject: Subject::Table { table: table.to_owned(), snapshot },
+        })
     }
 
     /// See [`Connection::live_query`].
@@ -80,6 +96,8 @@ impl Subscription {
         params: &[Value],
     ) -> Result<Subscription> {
         let (link, session, params) = (connection.link.clone(), fork(connection)?, datums(params));
+        #[cfg(unix)]
+        let subject = Subject::Query { statement: Source::of(&statement.0), params: Values::of(&params) };
         let work = match &session {
             Session::Embedded(session) => Work::Embedded(session.subscribe_to_query(&statement.0, params)),
             #[cfg(unix)]
@@ -91,10 +109,17 @@ impl Subscription {
                     )?
                     .1
             }
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Session::Simulated(_) | Session::Remote(_) => return Err(unavailable()),
         };
-        Ok(Subscription { link, work, session, position: None })
+        Ok(Subscription {
+            link,
+            work,
+            session,
+            position: None,
+            #[cfg(unix)]
+            subject,
+        })
     }
 
     /// `None` if nothing comes in time.
@@ -103,7 +128,12 @@ impl Subscription {
         let (driver, cancel) = (self.link.shared.driver.clone(), self.session.cancel_handle());
         let until = u64::try_from(timeout.as_micros()).ok().and_then(|it| it.checked_add(driver.now()));
         loop {
-            if let (Some(mut events), format) = self.next(until).inspect_err(|_| cancel.reset())? {
+            let next = self.next(until);
+            #[cfg(unix)]
+            if next.is_err() && self.follow_owner()? {
+                continue;
+            }
+            if let (Some(mut events), format) = next.inspect_err(|_| cancel.reset())? {
                 self.position = events.position.take().or(self.position.take());
                 if !events.events.is_empty() {
                     return Ok(Some(Events::new(events, format)));
@@ -132,6 +162,33 @@ impl Subscription {
         Interrupt(self.session.cancel_handle())
     }
 
+    /// Goes on with the next owner if the last has gone, and returns whether it has. A live query begins with a reset there.
+    #[cfg(unix)]
+    fn follow_owner(&mut self) -> Result<bool> {
+        let (Work::Attached(handle), Session::Attached(session)) = (&self.work, &self.session) else {
+            return Ok(false);
+        };
+        if !handle.is_orphaned() {
+            return Ok(false);
+        }
+        let call = match &self.subject {
+            Subject::Query { statement, params } => {
+                Call::LiveQuery { statement: statement.clone(), params: params.clone() }
+            }
+            Subject::Table { table, snapshot } => {
+                let options = StreamOptions {
+                    table: table.clone(),
+                    from: self.position.clone(),
+                    snapshot: *snapshot,
+                    may_hold_locks: false,
+                };
+                Call::Subscribe { options: orrery_base::codec::Stored::to_bytes(&options) }
+            }
+        };
+        (_, self.work) = session.subscribe(&self.link, &call)?;
+        Ok(true)
+    }
+
     fn next(&self, until: Option<u64>) -> Result<(Option<engine::Events>, FormatSettings)> {
         match &self.work {
             Work::Embedded(it) => Ok((
@@ -144,7 +201,7 @@ impl Subscription {
                 let polled = handle.poll(wait_micros, self.link.watch.as_ref())?;
                 Ok((polled.events()?, polled.format))
             }
-            #[cfg(unix)]
+            #[cfg(not(target_family = "wasm"))]
             Work::Remote(_) => Err(unavailable()),
         }
     }
@@ -185,18 +242,17 @@ fn fork(connection: &Connection) -> Result<Session> {
         Session::Embedded(session) => session.fork().map(Session::Embedded),
         #[cfg(unix)]
         Session::Attached(session) => {
-            let (saved, fork) = (session.call(link, &Call::SaveSettings)?, Session::new(&link.shared));
-            if let Session::Attached(fork) = &fork {
-                fork.call::<()>(link, &Call::RestoreSettings { saved })?;
-            }
-            Ok(fork)
+            let saved = session.call(link, &Call::SaveSettings)?;
+            let fork = crate::attached::Session::new(&session.server, session.program.fork());
+            fork.call::<()>(link, &Call::RestoreSettings { saved })?;
+            Ok(Session::Attached(fork.into()))
         }
-        #[cfg(unix)]
+        #[cfg(not(target_family = "wasm"))]
         Session::Simulated(_) | Session::Remote(_) => Err(unavailable()),
     }
 }
 
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 fn unavailable() -> Error {
     Error::unsupported("a subscription in a simulation or over a connection by URL")
 }
@@ -225,7 +281,7 @@ impl KnownSettings {
 }
 
 impl Connection {
-    /// Whether its statements run in this process, which then is the database's only writer.
+    /// Whether its statements run in this process.
     #[doc(hidden)]
     pub fn is_embedded(&self) -> bool {
         self.session.embedded().is_some()

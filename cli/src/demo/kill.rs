@@ -78,8 +78,13 @@ fn prepare(database: &str) -> Result<()> {
 
 /// Answers the process's id, how many transactions it was seen to acknowledge, and how long it lived after the first.
 fn write_and_die(database: &str) -> Result<(u32, u64, Duration)> {
-    let program = std::env::current_exe().map_err(ShellError::io("this program"))?;
-    let child = Command::new(program).arg(database).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+    let command = &crate::launcher().command;
+    let child = Command::new(&command[0])
+        .args(&command[1..])
+        .arg(database)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn();
     let mut child = child.map_err(ShellError::io("a second process"))?;
     let input = child.stdin.take().expect("its input is a pipe");
     // Ends when the process does: then nobody reads the pipe.

@@ -242,9 +242,10 @@ fn next(database: &str, elapsed: Duration) -> Result<()> {
 
 /// How this program is called from here.
 fn program() -> String {
-    let Ok(program) = std::env::current_exe() else { return "orrery".into() };
+    let [program] = &crate::launcher().command[..] else { return "orrery".into() };
+    let program = std::path::Path::new(program);
     let here = std::env::current_dir().unwrap_or_default();
-    program.strip_prefix(&here).unwrap_or(&program).display().to_string()
+    program.strip_prefix(&here).unwrap_or(program).display().to_string()
 }
 
 /// Runs a statement whose result nobody sees.

@@ -100,6 +100,7 @@ pub fn run(folder: &Path) -> Result<()> {
     }
     shop.forecast()?;
     title("Next")?;
+    say(format_args!("  {} console {}", program(), path.display()))?;
     for view in ["alerts", "decisions", "metrics_history"] {
         say(format_args!("  {} {} -c 'SELECT * FROM orrery.{view}'", program(), path.display()))?;
     }

@@ -1,5 +1,5 @@
-//! Imports files that are no text. Parquet and Arrow bring their columns and types. A sheet of a workbook becomes CSV, so that its titles,
-//! names and types are recognised as those of a sheet that was saved so.
+//! Imports files that are no text. Parquet and Arrow bring their columns and types. A sheet of a workbook becomes CSV, so that its titles
+//! and names are recognised as those of a sheet that was saved so. Its cells keep their types ([`super::cells`]).
 
 use super::input::Source;
 use super::{Job, Reading, table};
@@ -66,6 +66,7 @@ impl Job<'_> {
             delimiter: Some(b','),
             quote: Some(Some(b'"')),
             escape: None,
+            has_typed_cells: true,
             ..self.reading.told.clone()
         };
         let reading = Reading { told, encoding: None, is_json: Some(false), ..self.reading.clone() };

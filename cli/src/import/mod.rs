@@ -5,10 +5,12 @@
 //! read in two ways is refused with the option that decides.
 
 mod binary;
+mod cells;
 mod input;
 mod options;
 mod pieces;
 mod places;
+pub mod sqlite;
 mod table;
 
 pub use input::Input;
@@ -37,7 +39,8 @@ use crate::format::RowSink;
 /// The file, a row that does not fit (with its line), or the database; the transaction is rolled back.
 pub fn run(session: &mut dyn Session, arguments: &ImportArguments) -> Result<u64> {
     let reading = options::reading_of(arguments)?;
-    let mut source = Source::open(&Input::File(arguments.file.clone()), arguments.create)?;
+    let mut source =
+        Source::open(&Input::File(arguments.file.clone().unwrap_or_default()), arguments.create)?;
     let mut job = Job {
         session,
         table: table::table_name(&arguments.table),
@@ -55,7 +58,7 @@ pub fn run(session: &mut dyn Session, arguments: &ImportArguments) -> Result<u64
     for note in notes {
         eprintln!("NOTICE:  {note}");
     }
-    settle(session, &arguments.table);
+    settle(session, &table::table_name(&arguments.table));
     Ok(count)
 }
 
@@ -193,10 +196,10 @@ impl Job<'_> {
 
 /// After the commit: statistics for the planner, and the log folded into the file. The rows are durable without either,
 /// so a failure is told and no error.
-fn settle(session: &mut dyn Session, table: &str) {
+fn settle(session: &mut dyn Session, tables: &str) {
     // ANALYZE is far quicker once the rows are in the tree. If this fails, so does the CHECKPOINT below.
     let _ = session.checkpoint();
-    for statement in [format!("ANALYZE {}", table::table_name(table)), "CHECKPOINT".to_string()] {
+    for statement in [format!("ANALYZE {tables}"), "CHECKPOINT".to_string()] {
         if let Err(error) = session.execute(&statement, &mut Silent) {
             eprintln!("the rows are in, but {statement} failed: {error}");
         }
@@ -214,24 +217,23 @@ fn infer(rows: &mut Rows, reading: &Reading) -> Result<Target> {
         reading.date_order,
         reading.has_decimal_commas || rows.may_have_decimal_commas(),
     );
+    let mut cells = vec![cells::CellTypes::default(); if reading.told.has_typed_cells { width } else { 0 }];
     let mut last = None;
     while let Some(record) = rows.next_record(names.len())? {
         let line = rows.line();
         let value = |field| rows.value(field, false).filter(|text| !text.is_empty());
         inference.observe(line, record.iter().map(value));
+        for (types, field) in cells.iter_mut().zip(&record) {
+            value(field).inspect(|text| types.observe(text, field.is_quoted));
+        }
         if let Some((_, earlier)) = last.replace((line, record)) {
             rows.recycle(earlier);
         }
     }
-    if let Some((line, record)) = last
-        && let Some(text) = record.iter().map(|field| field.text.trim()).find(|text| !text.is_empty())
-        && looks::is_total(text)
-    {
-        notes.push(format!(
-            "line {line} (\"{text}\") looks like a sum of the others, and is a row of the table"
-        ));
-    }
-    Ok(Target::new(names, &unnamed, inference, reading, notes).with_told_types(reading)?)
+    notes.extend(last.and_then(|(line, record)| looks::total_note(line, &record)));
+    let mut target = Target::new(names, &unnamed, inference, reading, notes);
+    cells.iter().enumerate().for_each(|(place, types)| types.apply(&mut target, place));
+    Ok(target.with_told_types(reading)?)
 }
 
 /// For statements whose result nobody reads.
@@ -251,7 +253,7 @@ mod tests {
         let arguments = ImportArguments {
             database: ":memory:".into(),
             table: "T".into(),
-            file: folder.to_string_lossy().into_owned(),
+            file: Some(folder.to_string_lossy().into_owned()),
             null: null.map(str::to_string),
             create,
             ..ImportArguments::default()

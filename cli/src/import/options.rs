@@ -34,6 +34,7 @@ pub fn reading_of(arguments: &ImportArguments) -> Result<Reading> {
         quote,
         escape: character("escape", arguments.escape.as_deref())?,
         comment: character("comment", arguments.comment.as_deref())?,
+        ..Told::default()
     };
     let is_of_csv =
         told.delimiter.is_some() || told.has_names.is_some() || told.quote.is_some() || told.skip.is_some();

@@ -73,6 +73,11 @@ impl<W: Write, E: Write> Shell<'_, W, E> {
             Command::Output(target) => {
                 self.writer.out().send_to(target.as_deref()).map_err(ShellError::io("\\o"))?;
             }
+            #[cfg(not(unix))]
+            Command::Ask(..) => {
+                return Err(ShellError::Usage("\\ask is not available on Windows".to_owned()));
+            }
+            #[cfg(unix)]
             Command::Ask(question, is_confirmed) => self.ask(&question, is_confirmed)?,
             Command::Copy(text) => self.copy_here(&text)?,
             Command::Echo(to, text, has_end) => self.echo(to, &text, has_end)?,

@@ -3,6 +3,7 @@
 //!
 //! A script stops at its first error, unless it is told to keep going; a person at a terminal goes on.
 
+#[cfg(unix)]
 mod ask;
 mod commands;
 mod script;

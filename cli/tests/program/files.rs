@@ -13,7 +13,14 @@ fn a_partition_that_the_filter_rules_out_is_not_opened() {
         fs::create_dir(home.path().join(folder)).unwrap();
         fs::write(home.path().join(folder).join("part.csv"), text).unwrap();
     }
-    let sql = |sql: &str| run(home.path(), &[":memory:", "--csv", "-c", sql], "").ok();
+    let sql = |sql: &str| {
+        let run = run(home.path(), &[":memory:", "--csv", "-c", sql], "");
+        assert!(
+            run.status == 0 && run.err.lines().all(|notice| notice.ends_with("part.csv: separated by \";\"")),
+            "{run:?}"
+        );
+        run.out
+    };
     assert_eq!(sql("SELECT * FROM '*/*.csv' WHERE year > 2023 AND n > 3"), "n,m,year\n5,6,2024\n");
     assert_eq!(
         sql("SELECT n FROM read_csv('*/*.csv', types = {'year': 'char(6)'}) WHERE year = '2023'"),

@@ -275,7 +275,7 @@ fn a_reader_that_goes_away_is_a_quiet_end() {
 #[test]
 fn a_second_process_is_told_who_has_the_file() {
     let home = tempfile::tempdir().unwrap();
-    let (mut child, mut out) = spawn(home.path(), &["a.db", "--format", "csv"]);
+    let (mut child, mut out) = spawn(home.path(), &["a.db", "--format", "csv", "-o", "exclusive=on"]);
     let mut input = child.stdin.take().unwrap();
     writeln!(input, "CREATE TABLE t (a integer);\nSELECT 1 AS a;").unwrap();
     line(&mut out);

@@ -6,6 +6,7 @@ use orrerydb::{Error, Result, SqlState};
 use rustix::net::sockopt;
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
+#[cfg(unix)]
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ impl Socket for TcpStream {
     }
 }
 
+#[cfg(unix)]
 impl Socket for UnixStream {
     fn set_timeout(&self, timeout: Option<Duration>) -> io::Result<()> {
         self.set_read_timeout(timeout)
@@ -49,6 +51,7 @@ pub fn open(address: &Address, (host, port): &(String, u16), timeout: Duration) 
             format!("could not connect to the {} at {host}:{port}: {why}", address.side),
         )
     };
+    #[cfg(unix)]
     if host.starts_with('/') {
         return Ok(Box::new(UnixStream::connect(format!("{host}/.s.PGSQL.{port}")).map_err(failed)?));
     }

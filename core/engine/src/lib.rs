@@ -35,6 +35,7 @@ pub use session::describe::{
     CheckDescription, ColumnDescription, IdentityDescription, IndexDescription, TableDescription,
     describe_system_views,
 };
+pub use session::handover::{Attachment, Portable, SentState, WeakSession};
 pub use session::live::{LiveQuery, LiveUpdate};
 pub use session::login::Credentials;
 pub use session::mirror::{BlockImage, Mirrored, SessionChanges, StatementImage};
@@ -72,5 +73,6 @@ pub use orrery_exec::MemoryQuota;
 pub use orrery_exec::row::{OwnedRows, ResultRow, RowSet};
 pub use orrery_parse::ast::DatabaseCommand;
 pub use orrery_plan::Field;
+pub use orrery_plan::external;
 pub use orrery_store::Lsn;
 pub use state::limits::Kept;

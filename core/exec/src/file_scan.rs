@@ -42,6 +42,15 @@ impl Operator for FileReader {
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(self.step(cx))
     }
+
+    fn split<'a>(&'a mut self, _: &'a Cx) -> crate::parallel::Split<'a> {
+        let parts = if self.rows.is_none() { self.scan.table.parts() } else { Vec::new() };
+        let morsels = Vec::from_iter(parts.into_iter().map(|table| {
+            let scan = Arc::new(FileScan { table, ..FileScan::clone(&self.scan) });
+            Box::new(FileReader::new(scan, self.columns.clone(), self.place.clone())) as _
+        }));
+        Box::pin(std::future::ready(Ok((!morsels.is_empty()).then_some(morsels))))
+    }
 }
 
 /// The next batch that has rows. It gives way before each read, which blocks: a server then moves the task off its runtime's thread.

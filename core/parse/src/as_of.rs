@@ -96,7 +96,7 @@ impl Parser<'_> {
         if self.is_as_of()? {
             return Ok(None);
         }
-        let name = if self.accept("as")? { Some(self.name()?) } else { self.accept_name()? };
+        let name = if self.accept("as")? { Some(self.name()?) } else { self.bare_table_alias()? };
         let Some(name) = name else { return Ok(None) };
         let columns = if self.is_punct(b'(')? { self.name_list()? } else { Vec::new() };
         Ok(Some(Alias { name, columns }))

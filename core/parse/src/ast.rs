@@ -424,6 +424,8 @@ pub struct Select {
     pub having: Option<Expr>,
     /// WINDOW
     pub windows: Vec<(Name, WindowSpec)>,
+    /// QUALIFY
+    pub qualify: Option<Expr>,
     /// Where it stands.
     pub at: u32,
 }
@@ -441,9 +443,24 @@ impl Select {
             group_distinct: false,
             having: None,
             windows: Vec::new(),
+            qualify: None,
             at,
         }
     }
+}
+
+/// A column that `*` leaves out.
+#[derive(Clone, Debug)]
+pub struct ExcludedColumn {
+    pub table: Option<Name>,
+    pub name: Name,
+}
+
+/// A statement that gives one row for each column of a query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Inspection {
+    Describe,
+    Summarize,
 }
 
 /// An item of GROUP BY.
@@ -458,6 +475,10 @@ pub enum GroupItem {
     Cube(Vec<Vec<Expr>>, u32),
     /// GROUPING SETS
     Sets(Vec<GroupItem>),
+    /// ALL, which is the only item then.
+    All {
+        at: u32,
+    },
 }
 
 /// What a window function is called over.
@@ -515,6 +536,8 @@ pub enum SelectItem {
     Star {
         /// The table, if named.
         table: Option<Name>,
+        /// EXCLUDE
+        excluded: Vec<ExcludedColumn>,
         /// Where it stands.
         at: u32,
     },
@@ -540,6 +563,8 @@ pub struct OrderItem {
 pub enum TableExpr {
     /// GRAPH_TABLE
     Graph { query: Box<GraphTable>, alias: Alias },
+    /// The rows of DESCRIBE or SUMMARIZE.
+    Inspected { inspection: Inspection, query: Box<Query> },
     /// A table or a name of WITH.
     Table {
         name: Name,
@@ -627,6 +652,7 @@ impl TableExpr {
             TableExpr::Function { call, .. } => call.name.at,
             TableExpr::Value { value, .. } => value.at,
             TableExpr::Rows { calls, .. } => calls.first().map_or(0, TableExpr::at),
+            TableExpr::Inspected { query, .. } => query.at,
             TableExpr::Graph { query, .. } => query.graph.at,
             TableExpr::Subquery { at, .. } => *at,
             TableExpr::Join { left, .. } => left.at(),

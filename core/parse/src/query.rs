@@ -287,7 +287,7 @@ impl Parser<'_> {
         if self.accept("table")? {
             let (name, only) = self.table_with_only()?;
             let from = vec![TableExpr::Table { name, alias: None, only }];
-            let items = vec![SelectItem::Star { table: None, at }];
+            let items = vec![SelectItem::Star { table: None, excluded: Vec::new(), at }];
             let select = Select { items, from, ..Select::empty(at) };
             return Ok(SetExpr::Select(Box::new(select)));
         }
@@ -321,13 +321,16 @@ impl Parser<'_> {
         let mut group_distinct = false;
         if self.accept_all(&["group", "by"])? {
             group_distinct = self.accept("distinct")?;
-            if !group_distinct {
-                self.accept("all")?;
-            }
-            group_by = self.list(|parser| parser.group_item())?;
+            let at = self.at()?;
+            group_by = if !group_distinct && self.accept("all")? && self.ends_group_by()? {
+                vec![crate::ast::GroupItem::All { at }]
+            } else {
+                self.list(|parser| parser.group_item())?
+            };
         }
         let having = if self.accept("having")? { Some(self.expr()?) } else { None };
         let windows = self.window_clause()?;
+        let qualify = if self.accept("qualify")? { Some(self.expr()?) } else { None };
         let distinct = distinct && distinct_on.is_empty();
         Ok(Select {
             distinct,
@@ -339,6 +342,7 @@ impl Parser<'_> {
             group_distinct,
             having,
             windows,
+            qualify,
             at,
         })
     }
@@ -348,7 +352,7 @@ impl Parser<'_> {
         self.list(|parser| {
             let at = parser.at()?;
             if parser.accept_operator("*")? {
-                return Ok(SelectItem::Star { table: None, at });
+                return Ok(SelectItem::Star { table: None, excluded: parser.excluded_columns()?, at });
             }
             let token = parser.peek()?;
             if matches!(token.kind, Kind::Word | Kind::Quoted) && parser.peek_at(1)?.kind == Kind::Punct(b'.')
@@ -359,13 +363,11 @@ impl Parser<'_> {
                     let table = parser.name()?;
                     parser.take()?;
                     parser.take()?;
-                    parser.alias_of_star()?;
-                    return Ok(SelectItem::Star { table: Some(table), at });
+                    return parser.star_of_table(table, at);
                 }
             }
             if let Some(table) = parser.star_with_schema()? {
-                parser.alias_of_star()?;
-                return Ok(SelectItem::Star { table: Some(table), at });
+                return parser.star_of_table(table, at);
             }
             let expr = parser.expr()?;
             let alias =
@@ -374,9 +376,15 @@ impl Parser<'_> {
         })
     }
 
-    /// A name after `t.*` is nobody's, as in PostgreSQL.
-    fn alias_of_star(&mut self) -> Result<()> {
-        if self.accept("as")? { self.label().map(drop) } else { self.accept_bare_alias().map(drop) }
+    /// What follows `t.*`. A name there is nobody's, as in PostgreSQL.
+    fn star_of_table(&mut self, table: Name, at: u32) -> Result<SelectItem> {
+        let excluded = self.excluded_columns()?;
+        if self.accept("as")? {
+            self.label()?;
+        } else {
+            self.accept_bare_alias()?;
+        }
+        Ok(SelectItem::Star { table: Some(table), excluded, at })
     }
 
     /// `schema.table.*`
@@ -659,7 +667,7 @@ impl Parser<'_> {
             self.take()?;
             return Ok((None, self.column_definitions()?));
         }
-        let name = if self.accept("as")? { Some(self.name()?) } else { self.accept_name()? };
+        let name = if self.accept("as")? { Some(self.name()?) } else { self.bare_table_alias()? };
         let Some(name) = name else { return Ok((None, Vec::new())) };
         let mut alias = Alias { name, columns: Vec::new() };
         if !self.is_punct(b'(')? {

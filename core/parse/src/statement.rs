@@ -3,7 +3,8 @@
 use super::Parsed;
 use super::ast::{
     Assignment, CommonTable, CopyValue, Delete, Discard, ExplainFormat, ExplainOptions, Expr, ExprKind,
-    Level, Name, PartStep, Query, Select, SelectItem, SetExpr, SetValue, Statement, TransactionModes, Update,
+    Inspection, Level, Name, PartStep, Query, Select, SelectItem, SetExpr, SetValue, Statement,
+    TransactionModes, Update,
 };
 use super::lexer::Kind;
 use super::parser::{self, Parser};
@@ -84,6 +85,8 @@ impl Parser<'_> {
             "move" => self.fetch(true),
             "close" => Ok(Statement::Close(if self.accept("all")? { None } else { Some(self.name()?) })),
             "reindex" => self.reindex(),
+            "describe" => self.inspection(Inspection::Describe),
+            "summarize" => self.inspection(Inspection::Summarize),
             "explain" => self.explain(),
             "analyze" | "analyse" => self.analyze(),
             "checkpoint" => Ok(Statement::Checkpoint),
@@ -641,7 +644,7 @@ pub(super) fn item_of(value: Expr) -> SelectItem {
     if let ExprKind::AllFields(of) = &value.kind
         && let ExprKind::Column { table: None, name } = &of.kind
     {
-        return SelectItem::Star { table: Some(name.clone()), at: value.at };
+        return SelectItem::Star { table: Some(name.clone()), excluded: Vec::new(), at: value.at };
     }
     SelectItem::Expr { expr: value, alias: None }
 }

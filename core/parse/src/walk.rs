@@ -174,7 +174,7 @@ impl<'a> Children<'a> {
     fn of_body(&mut self, body: &'a mut SetExpr) {
         match body {
             SetExpr::Select(select) => {
-                let Select { distinct_on, items, from, filter, group_by, having, windows, .. } =
+                let Select { distinct_on, items, from, filter, group_by, having, windows, qualify, .. } =
                     &mut **select;
                 self.exprs(distinct_on);
                 self.items(items);
@@ -183,6 +183,7 @@ impl<'a> Children<'a> {
                 self.groups(group_by);
                 self.exprs(having);
                 windows.iter_mut().for_each(|it| self.window(&mut it.1));
+                self.exprs(qualify);
             }
             SetExpr::Values { rows, .. } => self.exprs(rows.iter_mut().flatten()),
             SetExpr::Query(query) => self.0.push(Node::Query(query)),
@@ -199,6 +200,7 @@ impl<'a> Children<'a> {
                     self.exprs(parts.iter_mut().flatten())
                 }
                 GroupItem::Sets(items) => self.groups(items),
+                GroupItem::All { .. } => {}
             }
         }
     }
@@ -232,7 +234,9 @@ impl<'a> Children<'a> {
                 );
                 self.items(&mut query.columns);
             }
-            TableExpr::Subquery { query, .. } => self.0.push(Node::Query(query)),
+            TableExpr::Subquery { query, .. } | TableExpr::Inspected { query, .. } => {
+                self.0.push(Node::Query(query))
+            }
             TableExpr::Function { call, .. } => self.call(call),
             TableExpr::Rows { calls, .. } => self.0.extend(calls.iter_mut().map(Node::From)),
             TableExpr::Versions { time, .. } => {

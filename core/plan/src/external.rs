@@ -25,7 +25,10 @@ pub trait ExternalFiles: Send + Sync {
     fn parquet_encoder(&self, fields: &[Field], options: &[FileOption]) -> Result<Box<dyn FileEncoder>>;
 }
 
-/// Files that were found, as one table. It keeps none of them open.
+/// Sends a notice to the session that reads files.
+pub type Reporter = Box<dyn Fn(String) + Send + Sync>;
+
+/// Files that were found, as one table, or a data frame in the host's memory. It keeps no file open.
 pub trait FileTable: fmt::Debug + Send + Sync {
     /// A type may have a modifier, which is applied to the values.
     fn fields(&self) -> &[Field];
@@ -40,6 +43,14 @@ pub trait FileTable: fmt::Debug + Send + Sync {
 
     /// Whether `path` names one of its files, however it is spelled.
     fn has_file(&self, path: &str) -> bool;
+
+    /// Reports what was assumed of the files so far, and later what a scan assumes. Only the first call counts.
+    fn report_to(&self, _reporter: Reporter) {}
+
+    /// Runs of its rows, in order, that different threads may scan. There are none if it cannot be divided.
+    fn parts(&self) -> Vec<Arc<dyn FileTable>> {
+        Vec::new()
+    }
 
     /// Reads these columns. `condition` refers to them by their places in `columns`.
     fn scan(
@@ -58,6 +69,14 @@ pub trait FileRows: Send {
 
 /// Turns rows into the bytes of a file, which the engine writes.
 pub trait FileEncoder: Send {
+    /// Whether the file's types depend on the values. All rows must then pass [`FileEncoder::survey`] before the first is encoded.
+    fn needs_survey(&self) -> bool;
+
+    fn survey(&mut self, batch: &Batch) -> Result<()>;
+
+    /// What the user should know of the finished file.
+    fn notices(&self) -> Vec<String>;
+
     /// Takes a batch, or for `None` the end, and returns the bytes that are ready.
     fn encode(&mut self, batch: Option<&Batch>) -> Result<Vec<u8>>;
 }
@@ -66,6 +85,8 @@ pub trait FileEncoder: Send {
 pub enum FileFormat {
     Arrow,
     Csv,
+    /// No file, but a data frame. Its name stands for the path.
+    Frame,
     Json,
     Parquet,
 }
@@ -159,6 +180,7 @@ impl FileFormat {
         match self {
             FileFormat::Arrow => "Arrow",
             FileFormat::Csv => "CSV",
+            FileFormat::Frame => "Frame",
             FileFormat::Json => "JSON",
             FileFormat::Parquet => "Parquet",
         }

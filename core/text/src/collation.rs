@@ -18,35 +18,29 @@ pub fn original(key: &str) -> &str {
 }
 
 /// For a BCP 47 language tag. Errors: 0A000.
-#[cfg(not(target_family = "wasm"))]
 pub fn collator(tag: &str) -> Result<Collator> {
-    use icu_collator::options::{AlternateHandling, CollatorOptions, Strength};
-    let refused = || Error::unsupported(format!("the locale \"{tag}\""));
-    let locale = icu_locale_core::Locale::try_from_str(tag).map_err(|_| refused())?;
-    let mut options = CollatorOptions::default();
-    for (key, value) in locale.extensions.unicode.keywords.iter() {
-        match (key.as_str(), value.to_string().as_str()) {
-            ("co" | "kf" | "kn", _) | ("ks", "level3") | ("ka", "noignore") => {}
-            ("ks", "level1") => options.strength = Some(Strength::Primary),
-            ("ks", "level2") => options.strength = Some(Strength::Secondary),
-            ("ka", "shifted") => options.alternate_handling = Some(AlternateHandling::Shifted),
-            _ => return Err(refused()),
-        }
-    }
-    let collator = icu_collator::Collator::try_new(locale.into(), options).map_err(|_| refused())?;
+    #[cfg(not(target_family = "wasm"))]
+    let sort_key = orrery_collation::sort_key_for(tag);
+    #[cfg(target_family = "wasm")]
+    let sort_key = LOADER.get().ok_or_else(|| {
+        Error::unsupported(format!("ordering by the locale \"{tag}\" in this WebAssembly module"))
+    })?(tag)?;
+    let sort_key = sort_key.ok_or_else(|| Error::unsupported(format!("the locale \"{tag}\"")))?;
     Ok(Box::new(move |text, out| {
-        let mut key = Vec::new();
-        let Ok(()) = collator.write_sort_key_to(text, &mut key);
         out.extend(
-            key.into_iter().filter_map(|byte| char::from_u32(u32::from(byte) + u32::from(SEPARATOR) + 1)),
+            sort_key(text)
+                .into_iter()
+                .filter_map(|byte| char::from_u32(u32::from(byte) + u32::from(SEPARATOR) + 1)),
         );
         out.push(SEPARATOR);
         out.push_str(text);
     }))
 }
 
-/// Errors: 0A000.
+/// Calls `orrery_collation::sort_key_for` in a module of its own, which the host loads when it is first needed.
 #[cfg(target_family = "wasm")]
-pub fn collator(tag: &str) -> Result<Collator> {
-    Err(Error::unsupported(format!("ordering by the locale \"{tag}\" in WebAssembly")))
-}
+pub type Loader = fn(&str) -> Result<Option<Box<dyn Fn(&str) -> Vec<u8>>>>;
+
+/// The host sets it before it opens a database.
+#[cfg(target_family = "wasm")]
+pub static LOADER: std::sync::OnceLock<Loader> = std::sync::OnceLock::new();

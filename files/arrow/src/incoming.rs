@@ -133,12 +133,40 @@ fn converted(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
         let rows = UInt32Array::new(rows.into(), dictionary.nulls().cloned());
         return kernels::take(&values, &rows);
     }
+    if let Some(texts) = column.as_string_opt::<i64>().filter(|_| ty == SqlType::Text) {
+        return narrowed(texts);
+    }
     let mut builder = ColumnBuilder::new(ty, column.len());
+    if let Some(texts) = column.as_string_view_opt().filter(|_| ty == SqlType::Text) {
+        for text in texts {
+            match text {
+                Some(text) => builder.push_bytes(text.as_bytes())?,
+                None => builder.push_null(),
+            }
+        }
+        return builder.finish();
+    }
     let value = reader(column)?;
     for row in 0..column.len() {
         if column.is_null(row) { builder.push_null() } else { builder.push(&value(row)?)? }
     }
     builder.finish()
+}
+
+/// The same bytes under offsets of 32 bits. Errors: 54000.
+fn narrowed(texts: &arrow_array::LargeStringArray) -> Result<ArrayRef> {
+    let offsets = texts.value_offsets();
+    let start = offsets[0];
+    let too_long =
+        |_| Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "the texts of one batch have more than 2 GiB");
+    let length = i32::try_from(offsets[texts.len()] - start).map_err(too_long)?;
+    let offsets =
+        arrow_buffer::OffsetBuffer::new(offsets.iter().map(|offset| (offset - start) as i32).collect());
+    let bytes = texts.values().slice_with_length(start as usize, length as usize);
+    let narrow = arrow_array::StringArray::try_new(offsets, bytes, texts.nulls().cloned());
+    Ok(Arc::new(
+        narrow.map_err(|error| Error::new(SqlState::CHARACTER_NOT_IN_REPERTOIRE, error.to_string()))?,
+    ))
 }
 
 type ValueAt<'a> = Box<dyn Fn(usize) -> Result<Datum> + 'a>;

@@ -101,7 +101,10 @@ fn refusal(field: &ArrowField, ty: &DataType) -> Error {
 
 /// The type that a column of texts stands for.
 fn marked_type(field: &ArrowField, plain: SqlType) -> Option<SqlType> {
-    if matches!(field.data_type(), DataType::Decimal256(..)) {
+    // Files of one query may have different scales.
+    let was_numeric =
+        field.data_type().is_numeric() && field.metadata().get(TYPE_KEY) == Some(&SqlType::Numeric.name());
+    if was_numeric || matches!(field.data_type(), DataType::Decimal256(..)) {
         return Some(SqlType::Numeric);
     }
     if plain.element().unwrap_or(plain) != SqlType::Text {

@@ -4,6 +4,7 @@
 
 mod columns;
 mod damage;
+mod decimals;
 mod ipc;
 mod ipc_messages;
 mod parquet_depth;

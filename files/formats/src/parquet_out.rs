@@ -3,6 +3,7 @@
 //! A type that Parquet cannot hold without loss is written as text, with its name in the field's metadata, by which it is read back.
 
 use crate::columns::is_of_texts;
+use crate::decimals::{Digits, decimal_column};
 use crate::parquet_schema::{self, JSON_MARK, marked};
 use arrow_array::{ArrayRef, ListArray, RecordBatch, StringArray};
 use arrow_buffer::{NullBuffer, OffsetBuffer};
@@ -22,7 +23,7 @@ use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::arrow::{ArrowSchemaConverter, ArrowWriter};
 use parquet::basic::{BrotliLevel, Compression, GzipLevel, ZstdLevel};
 use parquet::file::properties::WriterProperties;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -33,9 +34,17 @@ const GROUP_BYTES_MAX: usize = 64 << 20;
 
 /// See the module.
 pub(crate) struct Encoder {
+    fields: Vec<Field>,
+    properties: WriterProperties,
+    /// For each column of `numeric` without a precision, by its place.
+    digits: BTreeMap<usize, Digits>,
+    /// It begins after the survey.
+    file: Option<OpenFile>,
+}
+
+struct OpenFile {
     writer: ArrowWriter<Vec<u8>>,
     schema: SchemaRef,
-    fields: Vec<Field>,
 }
 
 impl Encoder {
@@ -51,29 +60,35 @@ impl Encoder {
         if fields.is_empty() {
             return Err(Error::unsupported("a Parquet file without columns"));
         }
-        let schema =
-            Arc::new(Schema::new(fields.iter().map(|it| field_of(&it.name, it.ty)).collect::<Vec<_>>()));
+        let numerics = fields.iter().enumerate().filter(|(_, field)| field.ty == SqlType::Numeric);
+        let digits = numerics.map(|(place, _)| (place, Digits::default())).collect();
+        Ok(Encoder { fields: fields.to_vec(), properties: properties(options)?, digits, file: None })
+    }
+
+    fn begin(&self) -> Result<OpenFile> {
+        let fields = self.fields.iter().enumerate().map(|(place, field)| {
+            let decimal = self.digits.get(&place).and_then(Digits::decimal_type);
+            decimal.into_iter().fold(field_of(&field.name, field.ty), ArrowField::with_data_type)
+        });
+        let schema = Arc::new(Schema::new(Vec::from_iter(fields)));
         let plain = ArrowSchemaConverter::new().convert(&schema).map_err(failed)?;
         let options = ArrowWriterOptions::new()
-            .with_properties(properties(options)?)
+            .with_properties(self.properties.clone())
             .with_parquet_schema(parquet_schema::for_writing(&plain, &schema).map_err(failed)?);
         let writer =
             ArrowWriter::try_new_with_options(Vec::new(), schema.clone(), options).map_err(failed)?;
-        Ok(Encoder { writer, schema, fields: fields.to_vec() })
+        Ok(OpenFile { writer, schema })
     }
+}
 
-    fn write(&mut self, batch: &Batch) -> Result<()> {
+impl OpenFile {
+    fn write(&mut self, batch: &Batch, fields: &[Field]) -> Result<()> {
         let column = |((column, field), arrow): ((&ArrayRef, &Field), &arrow_schema::FieldRef)| {
             column_of(column, field.ty, arrow)
                 .map_err(|error| in_place(&error, &format!("column {}: ", field.name)))
         };
-        let columns = batch
-            .columns
-            .iter()
-            .zip(&self.fields)
-            .zip(self.schema.fields())
-            .map(column)
-            .collect::<Result<_>>()?;
+        let columns =
+            batch.columns.iter().zip(fields).zip(self.schema.fields()).map(column).collect::<Result<_>>()?;
         self.writer
             .write(&RecordBatch::try_new(self.schema.clone(), columns).map_err(failed)?)
             .map_err(failed)?;
@@ -82,13 +97,36 @@ impl Encoder {
 }
 
 impl FileEncoder for Encoder {
+    fn needs_survey(&self) -> bool {
+        !self.digits.is_empty()
+    }
+
+    fn survey(&mut self, batch: &Batch) -> Result<()> {
+        assert!(self.file.is_none(), "the types are settled");
+        self.digits.iter_mut().try_for_each(|(place, digits)| digits.observe(&batch.columns[*place]))
+    }
+
+    fn notices(&self) -> Vec<String> {
+        let texts = self.digits.iter().filter(|(_, digits)| digits.decimal_type().is_none());
+        texts
+            .map(|(place, _)| {
+                format!(
+                    "column {} was written as strings, because no decimal of 38 digits holds all its values",
+                    self.fields[*place].name
+                )
+            })
+            .collect()
+    }
+
     fn encode(&mut self, batch: Option<&Batch>) -> Result<Vec<u8>> {
+        let file = self.file.take().map_or_else(|| self.begin(), Ok)?;
+        let file = self.file.insert(file);
         match batch {
-            Some(batch) => self.write(batch)?,
-            None => drop(self.writer.finish().map_err(failed)?),
+            Some(batch) => file.write(batch, &self.fields)?,
+            None => drop(file.writer.finish().map_err(failed)?),
         }
         // The writer counts its offsets itself.
-        Ok(std::mem::take(self.writer.inner_mut()))
+        Ok(std::mem::take(file.writer.inner_mut()))
     }
 }
 
@@ -178,6 +216,9 @@ fn column_of(column: &ArrayRef, ty: SqlType, field: &ArrowField) -> Result<Array
                 Some(NullBuffer::from(is_valid)),
             );
             Ok(Arc::new(lists.map_err(failed)?))
+        }
+        (_, decimal @ DataType::Decimal128(_, scale)) if ty == SqlType::Numeric => {
+            decimal_column(column, decimal, *scale)
         }
         _ if is_written_as_text(ty) => {
             let text = |value: Datum| {

@@ -1,6 +1,7 @@
 //! A sheet of an Excel workbook as CSV. Cells are read one by one; only the workbook's shared strings are in memory.
 //!
-//! A cell gives its value, not what its format shows. A formula gives the result that was saved.
+//! A cell gives its value, not what its format shows. A formula gives the result that was saved. Texts, and nothing else, stand in
+//! quotes, so that each cell keeps its type.
 
 use crate::damage::{damaged, guarded};
 use calamine::{DataRef, ExcelDateTime, Reader, Xlsx};
@@ -25,7 +26,11 @@ pub(crate) fn sheet_as_csv(
 ) -> Result<Vec<String>> {
     let mut workbook: Workbook = guarded(name, || Xlsx::new(BufReader::new(file)))?;
     let sheets = workbook.sheet_names();
-    let Some(sheet) = sheets.iter().find(|it| wanted.is_none_or(|wanted| it.eq_ignore_ascii_case(wanted)))
+    let visible = workbook.sheets_metadata().iter().find(|sheet| {
+        sheet.visible == calamine::SheetVisible::Visible && sheet.typ == calamine::SheetType::WorkSheet
+    });
+    let chosen = wanted.or(visible.map(|sheet| &*sheet.name));
+    let Some(sheet) = sheets.iter().find(|it| chosen.is_none_or(|wanted| it.eq_ignore_ascii_case(wanted)))
     else {
         let message = format!("{name} has no sheet \"{}\"", wanted.unwrap_or_default());
         return Err(Error::new(SqlState::UNDEFINED_OBJECT, message)
@@ -46,19 +51,25 @@ pub(crate) fn sheet_as_csv(
     })?;
     let mut lines = Lines { into, columns: (first, last), row: 0, column: None };
     let mut first_error = None;
+    let mut first_formula = None;
     each_cell(&mut workbook, sheet, &part, &mut |position, value| {
         if let DataRef::Error(error) = value {
             first_error.get_or_insert_with(|| {
                 format!("{part}: cells with an error, as {error} in row {}, are NULL", position.0 + 1)
             });
         }
+        if let DataRef::Empty = value {
+            first_formula.get_or_insert_with(|| {
+                format!("{part}: formulas without a saved result, as in row {}, are NULL", position.0 + 1)
+            });
+        }
         lines.cell(position, &text_of(value)).map_err(|error| io_error("a temporary file", &error))
     })?;
     lines.end_line().map_err(|error| io_error("a temporary file", &error))?;
-    Ok(notes.into_iter().chain(first_error).collect())
+    Ok(notes.into_iter().chain(first_error).chain(first_formula).collect())
 }
 
-/// Visits the cells that have a value, row by row.
+/// Visits the cells that have a value or a formula, row by row.
 fn each_cell(
     workbook: &mut Workbook,
     sheet: &str,
@@ -69,16 +80,16 @@ fn each_cell(
     let mut before: Option<Position> = None;
     loop {
         let place = || format!("{part}, row {}", before.map_or(1, |it| it.0 + 1));
-        let cell = guarded("", || cells.next_cell())
+        let cell = guarded("", || cells.next_cell_with_formula_metadata())
             .map_err(|error| Error::new(error.code(), place() + error.message()))?;
         let Some(cell) = cell else { return Ok(()) };
-        let position = cell.get_position();
+        let position = cell.pos;
         if before >= Some(position) || position.0 >= ROW_COUNT_MAX || position.1 >= COLUMN_COUNT_MAX {
             return Err(damaged(&place(), "a cell is out of order, or beyond the size of a sheet"));
         }
         before = Some(position);
-        if !matches!(cell.get_value(), DataRef::Empty | DataRef::SharedString("")) {
-            visit(position, cell.get_value())?;
+        if cell.formula.is_some() || !matches!(cell.value, DataRef::Empty | DataRef::SharedString("")) {
+            visit(position, &cell.value)?;
         }
     }
 }
@@ -99,10 +110,7 @@ impl Lines<'_> {
             self.end_line()?;
         }
         self.separate_up_to(column)?;
-        match text.contains([',', '"', '\n', '\r']) {
-            true => write!(self.into, "\"{}\"", text.replace('"', "\"\"")),
-            false => self.into.write_all(text.as_bytes()),
-        }
+        self.into.write_all(text.as_bytes())
     }
 
     fn separate_up_to(&mut self, column: u32) -> std::io::Result<()> {
@@ -123,12 +131,18 @@ fn text_of(value: &DataRef<'_>) -> String {
     match value {
         DataRef::Int(number) => number.to_string(),
         DataRef::Float(number) => number.to_string(),
-        DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => text.clone(),
-        DataRef::SharedString(text) => (*text).to_owned(),
+        DataRef::String(text) => quoted(text),
+        DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => text.clone(),
+        DataRef::SharedString(text) => quoted(text),
         DataRef::Bool(value) => value.to_string(),
         DataRef::DateTime(time) => time_text(time),
         DataRef::Error(_) | DataRef::Empty => String::new(),
     }
+}
+
+/// A cell with an empty text looks empty, and is NULL.
+fn quoted(text: &str) -> String {
+    if text.is_empty() { String::new() } else { format!("\"{}\"", text.replace('"', "\"\"")) }
 }
 
 /// Excel counts days, and keeps milliseconds. Less than a day is a time of day.

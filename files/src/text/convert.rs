@@ -58,7 +58,18 @@ impl Conversion {
         let is_of_numbers = |index: &usize| matches!(kinds[*index], Kind::Integer | Kind::Number(_));
         let file_has_commas =
             may_have_commas && (0..kinds.len()).filter(is_of_numbers).flat_map(values).any(has_decimal_comma);
-        let file_order = (0..kinds.len()).find_map(order_of);
+        let usual_order =
+            |index: usize| values(index).find_map(LocalDate::parse).map(|date| date.usual_order());
+        let proved = Vec::from_iter(
+            (0..kinds.len()).filter_map(|index| Some((order_of(index)?, usual_order(index)?))),
+        );
+        // 04/25/2024 in one column says nothing of 03.04.2024 in another.
+        let borrowed_order = |index: usize| {
+            proved
+                .iter()
+                .find(|(_, usual)| usual_order(index).is_none_or(|own| own == *usual))
+                .map(|(order, _)| *order)
+        };
         let converter = |(index, column): (usize, &Column)| {
             let has_points =
                 values(index).any(|text| text.contains('.') && from_decimal_comma(text).is_none());
@@ -67,7 +78,7 @@ impl Conversion {
                 () if may_have_commas => None,
                 () => Some(false),
             };
-            let order = reading.date_order.or_else(|| order_of(index)).or(file_order);
+            let order = reading.date_order.or_else(|| order_of(index)).or_else(|| borrowed_order(index));
             let (name, has_decimal_commas) = (column.name.clone(), column.has_decimal_commas.or(found));
             Converter {
                 name,
@@ -88,6 +99,13 @@ impl Conversion {
         let mut conversion = Conversion::new(columns, &Reading::default(), false, &[]);
         conversion.0.iter_mut().for_each(|it| it.is_exact = true);
         conversion
+    }
+
+    /// Fixes the order of a column's dates, which other files have shown.
+    pub fn settle_order(&mut self, index: usize, order: DateOrder) {
+        let converter = &mut self.0[index];
+        converter.order = Some(order);
+        converter.is_order_sure = true;
     }
 
     /// The text that column `index` is given for a value.

@@ -24,6 +24,8 @@ pub struct Dialect {
     pub escape: Option<u8>,
     /// Begins a line that is no record.
     pub comment: Option<u8>,
+    /// Set if nobody has named the comment: a line that begins with it is still a record if it has so many fields.
+    pub record_width: Option<usize>,
     /// Quotes may be text, so a quoted field that swallows whole rows is an error.
     pub doubts_quotes: bool,
 }
@@ -37,8 +39,25 @@ impl Default for Dialect {
             quote: Some(b'"'),
             escape: None,
             comment: None,
+            record_width: None,
             doubts_quotes: false,
         }
+    }
+}
+
+impl Dialect {
+    #[inline]
+    pub(super) fn is_comment(&self, line: &[u8]) -> bool {
+        let may_be_record = |width: usize| {
+            let fields = || line.split(|byte| *byte == self.delimiter);
+            // Quotes may hide delimiters, or continue the record on the next line.
+            fields().count() == width
+                || self
+                    .quote
+                    .is_some_and(|quote| fields().any(|field| field.trim_ascii_start().starts_with(&[quote])))
+        };
+        self.comment.is_some_and(|mark| line.starts_with(&[mark]))
+            && !self.record_width.is_some_and(may_be_record)
     }
 }
 
@@ -172,7 +191,7 @@ impl<R: BufRead> Reader<R> {
             }
             if self.trim_end(&self.line).iter().all(|byte| *byte == b' ') {
                 blank_count += u64::from(self.record_line > 0);
-            } else if self.line.first().copied() != self.dialect.comment {
+            } else if !self.dialect.is_comment(&self.line) {
                 break;
             }
         }

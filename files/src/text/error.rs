@@ -31,6 +31,9 @@ const SQL_OPTIONS: &[(&str, &str)] = &[
     ("--pad", "null_padding"),
     ("--decimal-comma", "decimal_separator = ','"),
     ("--date-order says dmy, mdy or ymd", "dateformat says the order"),
+    ("--date-order", "dateformat"),
+    ("--type", "types"),
+    ("--null", "nullstr"),
     ("--format csv", "read_csv"),
 ];
 

@@ -22,6 +22,10 @@ pub struct Told {
     pub quote: Option<Option<u8>>,
     pub escape: Option<u8>,
     pub comment: Option<u8>,
+    /// It is a sheet, in which exactly the texts stand in quotes.
+    pub has_typed_cells: bool,
+    /// The first file of the same set. A file whose records are as wide has its separator, and no names if that has none.
+    pub precedent: Option<Layout>,
 }
 
 /// The form of a file.
@@ -91,11 +95,18 @@ pub fn judge(sample: &[u8], is_whole: bool, told: &Told, name: &str) -> Result<L
         delimiter = delimiter.or(Some(said));
         (sample, skip) = (after_lines(sample, line_end, 1), skip + 1);
     }
-    let delimiter = match delimiter {
-        Some(delimiter) => delimiter,
-        None => guess_delimiter(sample, is_whole, line_end, told, name)?,
-    };
-    let dialect = dialect_of(sample, is_whole, delimiter, line_end, told);
+    let mut dialect = guess_dialect(sample, is_whole, delimiter, line_end, told, name)?;
+    let delimiter = dialect.delimiter;
+    if dialect.record_width.is_some() {
+        let comment_count = leading_comment_count(sample, is_whole, dialect, told);
+        sample = after_lines(sample, line_end, comment_count);
+        skip += comment_count;
+        match comment_count > 0 || sample.split(|byte| *byte == line_end).any(|line| dialect.is_comment(line))
+        {
+            true => notes.push("comments that begin with # were left out (--skip 0 keeps them)".into()),
+            false => dialect = Dialect { comment: None, record_width: None, ..dialect },
+        }
+    }
     if delimiter != b',' && told.delimiter.is_none() {
         notes.push(format!("separated by {}", shown(delimiter)));
     }
@@ -103,7 +114,13 @@ pub fn judge(sample: &[u8], is_whole: bool, told: &Told, name: &str) -> Result<L
     notes.extend(quote_note(dialect, told, &records));
     let (width, _) = usual_width(&records);
     let is_told = told.skip.is_some() || told.has_names.is_some();
-    let (title_count, begins_with_row) = if is_told { (0, false) } else { titles_or_rows(&records, width) };
+    let is_bare = told
+        .precedent
+        .as_ref()
+        .is_some_and(|first| !first.has_names && first.skip == skip && first.width == width)
+        && !begins_with_names(&records);
+    let (title_count, begins_with_row) =
+        if is_told || is_bare { (0, is_bare) } else { titles_or_rows(&records, width) };
     if told.delimiter.is_none()
         && delimiter == b','
         && title_count > 0
@@ -139,8 +156,75 @@ pub fn judge(sample: &[u8], is_whole: bool, told: &Told, name: &str) -> Result<L
     if told.has_names.is_none() && told.skip.is_none() && has_names && width == 2 {
         notes.extend(doubt_of_title(&records[first_index..], lines_before));
     }
-    let all_quoted = records.iter().all(Record::is_all_quoted);
+    let all_quoted = told.has_typed_cells || records.iter().all(Record::is_all_quoted);
     Ok(Layout { dialect, skip, group_count, has_names, width, all_quoted, notes })
+}
+
+/// The dialect has a `record_width` if lines that begin with `#` may be comments.
+fn guess_dialect(
+    sample: &[u8],
+    is_whole: bool,
+    delimiter: Option<u8>,
+    line_end: u8,
+    told: &Told,
+    name: &str,
+) -> Result<Dialect> {
+    let lines = || sample.split(|byte| *byte == line_end).filter(|line| !line.trim_ascii().is_empty());
+    let may_have_comments = told.comment.is_none()
+        && told.skip.is_none()
+        && delimiter != Some(b'#')
+        && lines().any(|line| line.starts_with(b"#"))
+        && lines().any(|line| !line.starts_with(b"#"));
+    let width_in = |dialect: Dialect| {
+        let (width, _) = usual_width(&records(sample, is_whole, dialect));
+        width
+    };
+    let guess = |told: &Told| -> Result<Dialect> {
+        let with = |delimiter: u8| dialect_of(sample, is_whole, delimiter, line_end, told);
+        let precedent =
+            told.precedent.as_ref().filter(|first| width_in(with(first.dialect.delimiter)) == first.width);
+        Ok(with(match delimiter.or(precedent.map(|first| first.dialect.delimiter)) {
+            Some(delimiter) => delimiter,
+            None => guess_delimiter(sample, is_whole, line_end, told, name)?,
+        }))
+    };
+    // The other lines decide what a record looks like.
+    if may_have_comments && let Ok(dialect) = guess(&Told { comment: Some(b'#'), ..told.clone() }) {
+        let width = width_in(dialect);
+        let dialect = Dialect { record_width: Some(width), ..dialect };
+        // Lines such as `#17,5` show that values begin with the sign. A single one may have the names.
+        let has_fields =
+            |line: &[u8]| line.iter().any(|byte| b",;\t|".contains(byte) || *byte == dialect.delimiter);
+        let mut rows = lines().filter(|line| line.starts_with(b"#") && !is_prose(line) && has_fields(line));
+        if rows.next().is_none_or(|line| width > 1 && !dialect.is_comment(line)) && rows.next().is_none() {
+            return Ok(dialect);
+        }
+    }
+    guess(told)
+}
+
+fn is_prose(line: &[u8]) -> bool {
+    line.starts_with(b"# ") || line.starts_with(b"##") || line.trim_ascii() == b"#"
+}
+
+/// How many lines at the beginning are comments. One with as many fields as a record counts only above evident names:
+/// NumPy writes the names as a comment, and a column may be called "# of items".
+fn leading_comment_count(sample: &[u8], is_whole: bool, dialect: Dialect, told: &Told) -> u64 {
+    let lines = || sample.split(|byte| *byte == dialect.line_end);
+    let candidates = Vec::from_iter(lines().take_while(|line| is_prose(line) || dialect.is_comment(line)));
+    let below = records(after_lines(sample, dialect.line_end, candidates.len() as u64), is_whole, dialect);
+    if told.has_names != Some(false) && begins_with_names(&below) {
+        return candidates.len() as u64;
+    }
+    candidates.iter().rposition(|line| dialect.is_comment(line)).map_or(0, |last| last as u64 + 1)
+}
+
+/// Whether the first record fits none of the columns of numbers, dates or the like below it, and there is such a column.
+fn begins_with_names(records: &[Record]) -> bool {
+    let Some((first, below)) = records.split_first() else { return false };
+    let is_typed = |column: usize| type_of_column(below, column).is_some_and(|ty| ty != ColumnType::Text);
+    first.fields.iter().enumerate().any(|(column, field)| is_typed(column) && !field.is_absent(true))
+        && !looks_like_data(first, below)
 }
 
 /// Whether each record could be one number with a decimal comma.
@@ -168,7 +252,16 @@ fn dialect_of(sample: &[u8], is_whole: bool, delimiter: u8, line_end: u8, told: 
     // Programs that separate by these mostly do so to need no quotes.
     let doubts_quotes = told.quote.is_none() && told.escape.is_none() && matches!(delimiter, b'\t' | b'|');
     let (quote, escape, comment) = (told.quote.unwrap_or(Some(b'"')), told.escape, told.comment);
-    let usual = Dialect { delimiter, line_end, has_blanks, quote, escape, comment, doubts_quotes };
+    let usual = Dialect {
+        delimiter,
+        line_end,
+        has_blanks,
+        quote,
+        escape,
+        comment,
+        record_width: None,
+        doubts_quotes,
+    };
     let reads = |dialect: &Dialect| read_records(sample, is_whole, *dialect, usize::MAX).1;
     if told.quote.is_some() || told.escape.is_some() || !sample.contains(&b'"') || reads(&usual) {
         return usual;
@@ -435,6 +528,10 @@ fn group_count(records: &[Record], lines_before: u64, notes: &mut Vec<String>) -
 
 /// Whether a record has a number, a date or the like where those below have one too. Years above columns of other numbers are names.
 fn looks_like_data(first: &Record, below: &[Record]) -> bool {
+    if below.is_empty() {
+        let mut texts = first.fields.iter().map(|field| field.text.trim());
+        return texts.any(|text| type_of_text(text) != ColumnType::Text && !is_year(text));
+    }
     if numbers_columns(first, below) {
         return false;
     }

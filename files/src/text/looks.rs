@@ -107,6 +107,14 @@ impl Thousands {
     }
 }
 
+/// What to say of a file's last record, if it is labelled as a sum.
+pub fn total_note(line: u64, record: &[super::csv::Field]) -> Option<String> {
+    let text = record.iter().map(|field| field.text.trim()).find(|text| !text.is_empty())?;
+    is_total(text).then(|| {
+        format!("line {line} (\"{text}\") looks like a sum of the others, and is a row of the table")
+    })
+}
+
 /// Whether a row's first text says that the row sums up those above it.
 pub fn is_total(text: &str) -> bool {
     const TOTALS: [&str; 9] =

@@ -35,6 +35,7 @@ from ._orrerydb import (
     connect,
 )
 from ._row import Row
+from ._serving import Server, serve
 from ._subscriptions import Change, ChangeStream, LiveQuery, LiveUpdate
 from ._types import BINARY, DATETIME, NUMBER, ROWID, STRING, Interval
 
@@ -96,6 +97,7 @@ __all__ = [
     "ROWID",
     "Row",
     "STRING",
+    "Server",
     "Time",
     "TimeFromTicks",
     "Timestamp",
@@ -105,5 +107,6 @@ __all__ = [
     "connect",
     "dict_row",
     "paramstyle",
+    "serve",
     "threadsafety",
 ]

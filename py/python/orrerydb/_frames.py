@@ -43,6 +43,30 @@ def as_stream(data: Any) -> Any:
     return data
 
 
+def snapshot(data: Any) -> Any:
+    """Returns `data` in a form that later changes leave alone. Only pandas writes into buffers that it has exported."""
+    pandas = sys.modules.get("pandas")
+    if pandas is None or not isinstance(data, (pandas.DataFrame, pandas.Series)):
+        return data
+    if int(pandas.__version__.split(".")[0]) < 3:
+        return data.copy()
+    # From version 3 on, pandas copies before it writes as long as another frame has the same arrays.
+    shared = pandas.DataFrame(data).copy(deep=False)
+    table = as_stream(shared)
+    import pyarrow
+
+    def holding_shared(chunk: Any) -> Any:
+        if pyarrow.types.is_dictionary(chunk.type):
+            return pyarrow.DictionaryArray.from_arrays(holding_shared(chunk.indices), chunk.dictionary, ordered=chunk.type.ordered)
+        if not pyarrow.types.is_primitive(chunk.type):
+            return chunk
+        buffers = [buffer and pyarrow.foreign_buffer(buffer.address, buffer.size, (buffer, shared)) for buffer in chunk.buffers()]
+        return pyarrow.Array.from_buffers(chunk.type, len(chunk), buffers, chunk.null_count, chunk.offset)
+
+    columns = [pyarrow.chunked_array([holding_shared(chunk) for chunk in column.chunks], column.type) for column in table.columns]
+    return pyarrow.Table.from_arrays(columns, schema=table.schema)
+
+
 def _from_pandas(pandas: Any, frame: Any) -> Any:
     import pyarrow
 

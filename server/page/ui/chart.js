@@ -13,6 +13,8 @@ import { compact, shorten, time } from "./format.js";
  * @property {(value: number) => string} [format]
  * @property {number} [step] points that are further apart are not joined
  * @property {number} [height]
+ * @property {number[]} [span] values of x that the axis includes, so that neighbouring charts line up
+ * @property {{ x: number, text: string }[]} [marks] events, drawn as vertical lines
  */
 /** @typedef {{ x: (value: number) => number, y: (value: number) => number }} Scale */
 
@@ -48,9 +50,12 @@ export function chart(spec) {
 
   new ResizeObserver(([{ contentRect }]) => {
     if (contentRect.width === 0) return;
-    const frame = axes(all, axis, format, contentRect.width, height);
+    const frame = axes([...all, ...(spec.span ?? []).map((x) => ({ x, y: 0 }))], axis, format, contentRect.width, height);
     scale = frame.scale;
-    fill(picture, ...frame.parts, ...(Array.isArray(axis) ? bars(points, scale) : lines(spec, scale)), marker);
+    const events = (spec.marks ?? []).map(({ x, text }) =>
+      svg("path", { class: "event", d: `M${scale.x(x)} ${MARGIN.top}V${height - MARGIN.bottom}` }, svg("title", {}, `${time(x)}: ${text}`)),
+    );
+    fill(picture, ...frame.parts, ...(Array.isArray(axis) ? bars(points, scale) : lines(spec, scale)), ...events, marker);
     pick(picked);
   }).observe(figure);
   figure.addEventListener("pointermove", ({ clientX }) => {

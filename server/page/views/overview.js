@@ -7,6 +7,7 @@ import { bytes, duration, number, percent } from "../ui/format.js";
 import { card, panel } from "../ui/panel.js";
 
 /** @import { Row } from "../api.js" */
+/** @import { Chart } from "../ui/chart.js" */
 
 const RANGES = [
   { label: "6 hours", hours: 6, stepSeconds: 300 },
@@ -31,6 +32,9 @@ const SERIES = `SELECT metric, 1000 * extract(epoch FROM at) AS x, value, NULL::
     AND at > now() - $3 * interval '1 hour' AND at <= now()
   UNION ALL SELECT metric, 1000 * extract(epoch FROM at), value, error, true
   FROM orrery.forecasts WHERE subject IS NOT DISTINCT FROM $1::text AND at < now() + $3 * interval '30 minutes' ORDER BY 2`;
+const EVENTS = `SELECT 1000 * extract(epoch FROM at) AS x, text
+  FROM (SELECT since, message FROM orrery.alerts UNION ALL SELECT at, action FROM orrery.decisions) AS events (at, text)
+  WHERE at > now() - $1 * interval '1 hour' AND at <= now() ORDER BY at DESC LIMIT 30`;
 const DATABASE_FIGURES = `SELECT pg_database_size(current_database()) AS size, count(*) AS sessions,
   count(*) FILTER (WHERE wait_event_type = 'Lock') AS waiting FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()`;
 
@@ -41,14 +45,16 @@ export function overviewView() {
   const graphs = panel(async () => {
     const rows = await statistics(SERIES, null, range.stepSeconds, range.hours);
     if (rows.length === 0) return empty(`No history yet. This range gets a point every ${duration(1000 * range.stepSeconds)}.`);
-    return h("div", { class: "graphs" }, ...GRAPHS.map((it) => card(it.title, graph(it, rows, range.stepSeconds))));
+    const marks = (await statistics(EVENTS, range.hours)).map((event) => ({ x: Number(event.x), text: String(event.text) }));
+    const span = [rows[0], rows[rows.length - 1], ...marks].map(({ x }) => Number(x));
+    return h("div", { class: "graphs" }, ...GRAPHS.map((it) => card(it.title, graph(it, rows, range.stepSeconds, { span, marks }))));
   }, 60);
   const labels = RANGES.map((it) => it.label);
   const ranges = toggles("Range", labels, RANGES.indexOf(range), (at) => {
     range = RANGES[at];
     graphs.reload();
   });
-  return [currentFigures(), bar(ranges, muted("Dashed: the forecast, with its measured mean error")), graphs, panel(tableLoad)];
+  return [currentFigures(), bar(ranges, muted("Dashed: the forecast, with its measured mean error. Vertical lines: alerts and decisions.")), graphs, panel(tableLoad)];
 }
 
 /** A week of the calls of a statement or table. @param {"statement_calls" | "table_calls"} metric @param {string | null} subject */
@@ -64,14 +70,14 @@ export async function callsGraph(metric, subject) {
   return graph({ metric, title: "Calls a second", format: number }, rows, WEEK.stepSeconds);
 }
 
-/** @param {typeof GRAPHS[0]} spec @param {Row[]} rows @param {number} stepSeconds */
-function graph({ metric, title, format }, rows, stepSeconds) {
+/** @param {typeof GRAPHS[0]} spec @param {Row[]} rows @param {number} stepSeconds @param {Partial<Chart>} shared */
+function graph({ metric, title, format }, rows, stepSeconds, shared = {}) {
   const own = rows.filter((it) => it.metric === metric && it.value !== null);
   if (own.length === 0) return empty("Nothing recorded yet.");
   const [points, forecast] = ["f", "t"].map((flag) =>
     own.filter((it) => it.is_forecast === flag).map((it) => ({ x: Number(it.x), y: Number(it.value), error: Number(it.error) })),
   );
-  return chart({ label: title, points, forecast, format, axis: "time", step: 1000 * stepSeconds });
+  return chart({ ...shared, label: title, points, forecast, format, axis: "time", step: 1000 * stepSeconds });
 }
 
 async function tableLoad() {

@@ -42,19 +42,11 @@ pub(super) async fn explain(caller: &mut Caller, arguments: &Arguments) -> Resul
 
 /// Errors: 55000 if the advice was applied or withdrawn since the caller read it.
 pub(super) async fn apply(caller: &mut Caller, arguments: &Arguments) -> Result<Response, Failure> {
-    let lookup = match arguments.required("source") {
-        "advice" => "SELECT FROM orrery.advice WHERE statement = $1",
-        "schema-advice" => "SELECT FROM orrery.schema_advice WHERE statement = $1",
-        _ => "SELECT FROM orrery.alerts WHERE statement = $1 AND state = 'firing'",
-    };
+    let lookup = advice_lookup(arguments.required("source"));
     let script = arguments.required("statement");
     let lookup = Sql { text: with_builtin_hint(lookup), params: vec![Some(script.to_owned())] };
     if caller.tables(arguments.work(vec![lookup])).await?.iter().all(|it| it.rows.is_empty()) {
-        return Err(Error::new(
-            SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
-            "this statement is not advised now",
-        )
-        .into());
+        return Err(not_advised().into());
     }
     let statements =
         Vec::from_iter(orrery_engine::Parser::parse(script)?.iter().map(|it| Sql::new(it.text())));
@@ -62,6 +54,19 @@ pub(super) async fn apply(caller: &mut Caller, arguments: &Arguments) -> Result<
         return caller.answer(arguments.work(statements)).await;
     }
     Ok(document(&json!(caller.tables(arguments.work(statements)).await?.last())))
+}
+
+/// The query that has a row if `source` advises the statement `$1`.
+pub(super) fn advice_lookup(source: &str) -> &'static str {
+    match source {
+        "advice" => "SELECT FROM orrery.advice WHERE statement = $1",
+        "schema-advice" => "SELECT FROM orrery.schema_advice WHERE statement = $1",
+        _ => "SELECT FROM orrery.alerts WHERE statement = $1 AND state = 'firing'",
+    }
+}
+
+pub(super) fn not_advised() -> Error {
+    Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "this statement is not advised now")
 }
 
 /// No session stays open while the model works.

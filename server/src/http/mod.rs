@@ -6,6 +6,8 @@ mod actions;
 mod answer;
 mod arguments;
 mod events;
+#[cfg(unix)]
+pub(crate) mod file_console;
 mod files;
 mod forward;
 mod health;

@@ -34,7 +34,7 @@ use tokio::signal::unix::{SignalKind, signal};
 /// The port in the socket's name where there is no TCP.
 const DEFAULT_PORT: u16 = 5432;
 /// As a main thread has it: statements nest as deeply here as in the shell.
-const STACK_BYTES: usize = 8 << 20;
+pub(crate) const STACK_BYTES: usize = 8 << 20;
 /// Threads that may block beside those of active sessions: housekeeping, logins.
 const SPARE_THREAD_COUNT: usize = 512;
 const HANDOVERS_PER_YIELD: u32 = 4;

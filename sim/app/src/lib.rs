@@ -19,9 +19,9 @@ mod run;
 mod script;
 mod search;
 mod shrink;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod stage;
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 mod test;
 mod timeline;
 mod world;
@@ -29,7 +29,7 @@ mod world;
 pub use options::Fault;
 pub use replay::Replay;
 pub use search::{Failure, Summary};
-#[cfg(unix)]
+#[cfg(not(target_family = "wasm"))]
 pub use test::{Test, sleep};
 pub use world::Table;
 
@@ -40,7 +40,7 @@ pub mod harness {
     pub use crate::run::{Ending, Problem, Run, Turn, Wake};
     pub use crate::script::split;
     pub use crate::search::{Next, Search};
-    #[cfg(unix)]
+    #[cfg(not(target_family = "wasm"))]
     pub use crate::stage::{STOPPED, Stage};
 }
 

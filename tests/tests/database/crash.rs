@@ -69,22 +69,24 @@ fn start(path: &Path, words: &[&str]) -> Child {
 }
 
 #[test]
-fn a_second_process_is_refused_and_the_first_goes_on() {
+fn a_second_process_is_a_guest_and_cannot_have_the_file_alone() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("shared.orrery");
     let mut child = start(&path, &["open"]);
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     assert_eq!(lines.next().unwrap().unwrap(), "open");
-    let Err(error) = Database::open(&path) else { panic!("a second opener got in") };
+    Database::open(&path).unwrap().connect().run("create table of_guest (a integer)").unwrap();
+    let open_exclusive = || Database::open_exclusive(&path, &Default::default(), None);
+    let Err(error) = open_exclusive() else { panic!("a second opener got in") };
     assert_eq!(error.code().as_str(), "55006");
     let words = format!("{} {}", error.message(), error.detail().unwrap_or(""));
     assert!(words.contains(&child.id().to_string()), "the owner is named: {words}");
     child.kill().unwrap();
     child.wait().unwrap();
     // The lock died with its owner.
-    let database = Database::open(&path).expect("the owner is gone");
+    let database = open_exclusive().expect("the owner is gone");
     let Err(error) = Database::open(&path) else { panic!("a second opener in this process got in") };
     assert_eq!(error.code().as_str(), "55006");
-    database.connect().run("create table t (a integer)").unwrap();
+    database.connect().run("insert into of_guest values (1)").unwrap();
     database.close().unwrap();
 }

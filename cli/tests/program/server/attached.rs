@@ -312,7 +312,7 @@ fn a_file_of_an_embedded_process_is_in_use_wherever_the_link_leads() {
     let (mut server, other) = (Server::start(""), Server::start(""));
     let data = server.home.path().join("data");
     let twice = |file: &str| {
-        let _first = Database::open(data.join(file)).unwrap();
+        let _first = Database::open_exclusive(data.join(file), &Default::default(), None).unwrap();
         code(Database::open(data.join(file)))
     };
     assert_eq!(twice("new.db"), "55006");

@@ -148,8 +148,21 @@ fn the_shell_watches_a_table_or_a_query() {
     assert_eq!(result.trim(), r#"{"is_first":true,"removed":[],"added":[{"index":0,"row":{"id":2}}]}"#);
     server.kill();
     assert_eq!(child.wait().unwrap().code(), Some(1));
-    assert!(run(&home, &["watch", FILE, "t"], "").err.contains("no server has"));
+
     let rest =
         run(&home, &["watch", FILE, "t", "--once", "--from", ready["position"].as_str().unwrap()], "").ok();
     assert_eq!(reader(rest.as_bytes())(), update);
+    // Without a server, it shares the file with those who write.
+    let mut child = orrery(&home)
+        .args(["watch", FILE, "--query", "select id from t"])
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut next = reader(child.stdout.take().unwrap());
+    next();
+    run(&home, &[FILE, "-c", "update t set id = 3"], "").ok();
+    let changed = next();
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert_eq!(changed["added"][0]["row"]["id"], 3);
 }

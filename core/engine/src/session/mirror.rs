@@ -80,6 +80,25 @@ pub struct BlockImage {
 }
 stored!(BlockImage { level, read_only, deferrable, is_implicit, start, settings });
 
+impl SessionChanges {
+    /// Becomes what both would do, one after the other, to a new session. The block is that of `later`.
+    pub(super) fn absorb(&mut self, later: SessionChanges) {
+        self.settings = later.settings.or(self.settings.take());
+        self.sequences = later.sequences.or(self.sequences.take());
+        self.block = later.block;
+        for (name, image) in later.statements {
+            self.statements.retain(|(known, _)| *known != name);
+            self.statements.extend(image.map(|image| (name, Some(image))));
+        }
+    }
+}
+
+impl BlockImage {
+    pub(super) fn without_settings(self) -> BlockImage {
+        BlockImage { settings: Vec::new(), ..self }
+    }
+}
+
 impl StatementImage {
     pub fn of(statement: &Described) -> StatementImage {
         let declared = statement.prepared.iter().flat_map(|it| it.declared()).zip(&statement.parameter_oids);

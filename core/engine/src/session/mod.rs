@@ -6,6 +6,8 @@ pub(crate) mod audit;
 mod change_upkeep;
 pub(crate) mod database;
 pub(crate) mod describe;
+mod embedded;
+pub(crate) mod handover;
 pub(crate) mod live;
 pub(crate) mod login;
 pub(crate) mod mirror;

@@ -20,6 +20,8 @@ pub(crate) struct SessionActivity {
     pub(crate) advisory: AtomicU64,
     /// When that transaction began.
     pub(crate) since: AtomicU64,
+    /// See [`crate::Session::set_thread`]; 0 if nobody has said.
+    pub(crate) thread: AtomicU64,
     pub(crate) latest: Mutex<LatestStatement>,
     pub(crate) mailbox: Arc<Mailbox>,
     /// Set for a server's client.

@@ -22,6 +22,7 @@ pub(crate) struct Viewpoint {
     pub(crate) temporary: Option<Arc<str>>,
     pub(crate) sees_automatic_indexes: bool,
     pub(crate) host_functions: orrery_types::catalog::access::HostFunctions,
+    pub(crate) frames: orrery_types::catalog::access::Frames,
 }
 
 /// One viewpoint with its cached catalog and plans.
@@ -35,6 +36,11 @@ pub(crate) struct CatalogView {
 }
 
 impl Viewpoint {
+    /// Whether its program has registered functions or data frames.
+    pub(crate) fn has_registrations(&self) -> bool {
+        !self.host_functions.0.is_empty() || !self.frames.is_empty()
+    }
+
     /// Applies the viewpoint to a catalog. A session that may no longer use its role becomes `NOBODY`, for
     /// which no statement binds.
     pub(crate) fn see(&self, catalog: Catalog) -> Catalog {
@@ -43,6 +49,7 @@ impl Viewpoint {
             database: self.database.clone(),
             sees_automatic_indexes: self.sees_automatic_indexes,
             host_functions: self.host_functions.clone(),
+            frames: self.frames.clone(),
             ..self.identity.viewer(&catalog.access).unwrap_or(nobody)
         };
         Catalog { viewer, path: self.path.clone(), temporary: self.temporary.clone(), ..catalog }
@@ -57,7 +64,7 @@ impl CatalogView {
         let is_opener = self.from.database.is_none()
             && self.from.identity == Identity::default()
             && !self.from.sees_automatic_indexes
-            && self.from.host_functions.0.is_empty();
+            && !self.from.has_registrations();
         if has_names && is_opener && catalog.viewer == Viewer::default() {
             return catalog.clone();
         }
@@ -91,7 +98,7 @@ impl CatalogViews {
     /// Returns the view for a viewpoint. The view of a session with temporary tables is not shared.
     pub(crate) fn at(&self, from: Viewpoint) -> Arc<CatalogView> {
         let new = |from| Arc::new(CatalogView { from, ..CatalogView::default() });
-        if from.temporary.is_some() || !from.host_functions.0.is_empty() {
+        if from.temporary.is_some() || from.has_registrations() {
             return new(from);
         }
         let mut all = lock(&self.0);

@@ -310,6 +310,18 @@ impl Prepared {
         )
     }
 
+    /// Whether it ends a block AND CHAIN.
+    pub fn chains(&self) -> bool {
+        matches!(
+            *self.parsed.statement,
+            ast::Statement::Commit { chain: true } | ast::Statement::Rollback { chain: true }
+        )
+    }
+
+    pub fn prepares_transaction(&self) -> bool {
+        matches!(*self.parsed.statement, ast::Statement::PrepareTransaction(_))
+    }
+
     /// Whether it is refused inside a transaction block.
     pub fn runs_alone(&self) -> bool {
         use ast::Statement as Ast;
@@ -488,7 +500,7 @@ impl Prepared {
     }
 
     /// The command tag of CALL and DO, which are planned as queries.
-    pub(crate) fn procedure_tag(&self) -> Option<&'static str> {
+    pub fn procedure_tag(&self) -> Option<&'static str> {
         match *self.parsed.statement {
             ast::Statement::Call(_) => Some("CALL"),
             ast::Statement::Do { .. } => Some("DO"),
@@ -612,6 +624,9 @@ impl Prepared {
         planning: Planning<'_>,
     ) -> Result<Planned> {
         let asked = self.bind_steered(catalog, settings, planning);
+        if asked.as_ref().is_err_and(is_of_types) && !params.values().is_empty() && self.names_files() {
+            return self.plan_for_files(catalog, settings, params, planning);
+        }
         if self.param_count() == 0 || params.count() != Some(self.param_count()) {
             return asked;
         }
@@ -656,6 +671,36 @@ impl Prepared {
             typed.remove(0);
         }
         typed.push((types, planned.clone()));
+        Ok(planned)
+    }
+
+    fn names_files(&self) -> bool {
+        parse::FILE_FUNCTIONS.iter().any(|function| parse::calls_function(self.text(), function))
+    }
+
+    /// Plans one run of a statement whose parameters may name files, on which its columns depend.
+    fn plan_for_files(
+        &self,
+        catalog: &Arc<Catalog>,
+        settings: BindSettings,
+        params: &Params,
+        planning: Planning<'_>,
+    ) -> Result<Planned> {
+        let is_definition = matches!(*self.parsed.statement, ast::Statement::CreateTableAs(_));
+        let type_of = |index: usize| match (self.declared.get(index), params.type_of(index)) {
+            (Some(&declared), _) if declared != SqlType::Unknown => declared,
+            (_, SqlType::Int2) => SqlType::Int4,
+            // CREATE TABLE AS infers no types of parameters.
+            (_, SqlType::Unknown) if is_definition => SqlType::Text,
+            (_, own) => own,
+        };
+        let types = Vec::from_iter((0..self.param_count()).map(type_of));
+        let known = Guide { file_arguments: params.values().into(), ..Guide::default() };
+        let planned =
+            Planned { custom: None, ..self.plan_with(catalog, settings, (&types, &known), planning)? };
+        if !planned.signature.files.is_empty() {
+            *lock(&self.planned) = Some(planned.clone());
+        }
         Ok(planned)
     }
 
@@ -715,7 +760,7 @@ impl Prepared {
         types: &[SqlType],
         planning: Planning<'_>,
     ) -> Result<Planned> {
-        self.plan_with(catalog, settings, (types, &Arc::default()), planning)
+        self.plan_with(catalog, settings, (types, &Guide::default()), planning)
     }
 
     /// Makes a custom plan for values that are cast to the generic plan's types.
@@ -725,16 +770,18 @@ impl Prepared {
         values: &Arc<[Datum]>,
         planning: Planning<'_>,
     ) -> Result<Planned> {
+        let known = Guide { values: values.clone(), ..Guide::default() };
         let custom =
-            self.plan_with(&generic.catalog, generic.settings, (&generic.given_types, values), planning)?;
+            self.plan_with(&generic.catalog, generic.settings, (&generic.given_types, &known), planning)?;
         Ok(Planned { is_exact: generic.is_exact, custom: None, ..custom })
     }
 
+    /// Of `known`, only the values of parameters count.
     fn plan_with(
         &self,
         catalog: &Arc<Catalog>,
         settings: BindSettings,
-        (types, values): (&[SqlType], &Arc<[Datum]>),
+        (types, known): (&[SqlType], &Guide),
         planning: Planning<'_>,
     ) -> Result<Planned> {
         let Planning { steering, governor } = planning;
@@ -747,7 +794,11 @@ impl Prepared {
                 catalog,
                 types,
                 reading,
-                &Guide { values: values.clone(), ..guide.clone() },
+                &Guide {
+                    values: known.values.clone(),
+                    file_arguments: known.file_arguments.clone(),
+                    ..guide.clone()
+                },
                 governor,
             )
         };

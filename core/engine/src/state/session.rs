@@ -37,6 +37,8 @@ pub(crate) struct SessionHandle {
     pub(crate) id: u64,
     /// Set if its server exports traces.
     pub(crate) timeline: Option<Arc<orrery_store::Timeline>>,
+    /// Set if its commits differ from the database's.
+    pub(crate) durability: Option<orrery_store::Durability>,
 }
 
 impl SessionHandle {
@@ -50,7 +52,15 @@ impl SessionHandle {
         state.channels = Arc::new(Channels::new(db.listeners.clone(), state.activity.clone()));
         let mailbox = state.activity.mailbox.clone();
         let slot = StateSlot(Arc::new(Mutex::new(Some(state))));
-        SessionHandle { db, slot, mailbox, id, timeline: None }
+        SessionHandle { db, slot, mailbox, id, timeline: None, durability: None }
+    }
+
+    /// Gives a transaction what the session asks of its commits.
+    pub(crate) fn configure(&self, txn: &orrery_store::Txn) {
+        txn.set_timeline(self.timeline.as_ref());
+        if let Some(durability) = self.durability {
+            txn.set_durability(durability);
+        }
     }
 
     /// The session's catalog view; the default view while a statement runs.
@@ -79,6 +89,9 @@ impl SessionHandle {
 #[derive(Default)]
 pub(crate) struct SessionState {
     pub(crate) host_functions: super::host_functions::Registered,
+    pub(crate) frames: orrery_types::catalog::access::Frames,
+    /// See [`crate::Session::on_routine`].
+    pub(crate) on_routine: Option<Box<dyn Fn() -> Result<()> + Send + Sync>>,
 
     pub(crate) settings: Arc<Settings>,
     /// `None` for an embedded session, which acts as the built-in superuser.
@@ -177,6 +190,7 @@ impl SessionState {
             && from.temporary.as_ref() == temporary
             && from.database == db.name
             && from.host_functions == self.host_functions.signatures
+            && from.frames == self.frames
             && from.sees_automatic_indexes == sees_automatic_indexes;
         if !has_names
             || from.identity.definer != self.definer
@@ -191,6 +205,7 @@ impl SessionState {
                 temporary,
                 sees_automatic_indexes,
                 host_functions: self.host_functions.signatures.clone(),
+                frames: self.frames.clone(),
             };
             let known = self
                 .recent_views
@@ -232,6 +247,10 @@ pub(crate) struct StateGuard {
 }
 
 impl StateSlot {
+    pub(crate) fn downgrade(&self) -> std::sync::Weak<Mutex<Option<Box<SessionState>>>> {
+        Arc::downgrade(&self.0)
+    }
+
     /// Errors: 55006 while another statement of the session runs.
     pub(crate) fn take(&self) -> Result<StateGuard> {
         let state = lock(&self.0).take();

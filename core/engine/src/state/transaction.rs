@@ -223,6 +223,10 @@ impl TransactionBlock {
         }
     }
 
+    pub(crate) fn has_changed_settings(&self) -> bool {
+        self.settings_at_begin.is_some()
+    }
+
     /// Whether a result of this transaction is still being read.
     pub(crate) fn has_open_rows(&self) -> bool {
         self.open_rows.strong_count() > 0

@@ -235,7 +235,7 @@ pub(super) async fn commit(session: &SessionHandle, cx: &Cx, state: &mut StateGu
             checked.map(|()| None)
         }
         Some(txn) => {
-            txn.set_timeline(session.timeline.as_ref());
+            session.configure(&txn);
             transaction::commit(&session.db, cx, &txn, &explicit.own).await.map(Some)
         }
         None => Ok(None),

@@ -114,6 +114,9 @@ pub(crate) async fn to(
     running.scope.settings.keeps_types = copy.format.binary;
     let none = || Params::NONE;
     let no_rows = || Error::internal("a COPY of what gives no rows");
+    let encoder_for = |rows: &Rows| {
+        copy::CopyOut::new(copy.format.clone(), rows.fields(), rows.format(), charset, ready.catalog.clone())
+    };
     let Some(name) = &copy.file else {
         if !takes {
             let message = "COPY TO STDOUT needs a client that takes the data";
@@ -124,13 +127,7 @@ pub(crate) async fn to(
             return Err(no_rows());
         };
         crate::state::prepared::check_column_count(rows.fields().len())?;
-        let out = copy::CopyOut::new(
-            copy.format.clone(),
-            rows.fields(),
-            rows.format(),
-            charset,
-            ready.catalog.clone(),
-        )?;
+        let out = encoder_for(&rows)?;
         return Ok(Execution::Rows(rows.with_copy(out)));
     };
     if takes {
@@ -142,13 +139,7 @@ pub(crate) async fn to(
     let Execution::Rows(mut rows) = Box::pin(whole.prepared(&source, none())).await? else {
         return Err(no_rows());
     };
-    let mut out = copy::CopyOut::new(
-        copy.format.clone(),
-        rows.fields(),
-        rows.format(),
-        charset,
-        ready.catalog.clone(),
-    )?;
+    let mut out = encoder_for(&rows)?;
     let mut parquet = match &copy.format.parquet {
         Some(parquet) => {
             Some(running.scope.settings.files.files()?.parquet_encoder(rows.fields(), parquet.options())?)
@@ -160,11 +151,25 @@ pub(crate) async fn to(
         return Err(Error::new(SqlState::OBJECT_IN_USE, message));
     }
     let cx = running.cx;
+    let spool = super::spool::writer(running.state, &running.session.db);
     let file = open(cx, name, true).await?;
     let outcome = async {
+        let mut surveyed = match parquet.as_mut().filter(|encoder| encoder.needs_survey()) {
+            Some(encoder) => {
+                Some(Box::pin(super::copy_parquet::survey(cx, &mut rows, &mut **encoder, spool)).await?)
+            }
+            None => None,
+        };
         let (mut offset, mut row_count, mut data) = (0, 0, CopyData::default());
         loop {
-            let batch = rows.pull(cx).await?;
+            let batch = match &mut surveyed {
+                Some(spooled) => {
+                    cx.yield_now().await;
+                    cx.check_cancel()?;
+                    spooled.next(cx).await?
+                }
+                None => rows.pull(cx).await?,
+            };
             row_count += batch.as_ref().map_or(0, |batch| batch.row_count as u64);
             match &mut parquet {
                 Some(encoder) => data.bytes.extend(encoder.encode(batch.as_ref())?),
@@ -189,10 +194,29 @@ pub(crate) async fn to(
     let closed = cx.disk(DiskOp::Remove { file }).await;
     let row_count = outcome?;
     closed?;
-    let notice = (parquet.is_none() && has_parquet_name(name)).then(|| {
-        format!("file \"{name}\" was not written as Parquet, because the options choose another format")
-    });
+    let notice = match parquet {
+        Some(encoder) => Some(encoder.notices().join("\n")).filter(|text| !text.is_empty()),
+        None => misleading_name(name),
+    };
     Ok(Execution::Done(Tag { notice, ..Tag::rows("COPY", row_count) }))
+}
+
+/// The notice for a file in one of PostgreSQL's formats whose name promises another.
+fn misleading_name(name: &str) -> Option<String> {
+    if has_parquet_name(name) {
+        return Some(format!(
+            "file \"{name}\" was not written as Parquet, because the options choose another format"
+        ));
+    }
+    let (_, extension) = name.rsplit_once('.')?;
+    let promise = match extension.to_ascii_lowercase().as_str() {
+        "json" | "jsonl" | "ndjson" => "converted to JSON",
+        "gz" | "zst" => "compressed",
+        "xlsx" => "written as a workbook",
+        "arrow" | "feather" => "written as Arrow",
+        _ => return None,
+    };
+    Some(format!("file \"{name}\" was not {promise}: COPY writes the formats text, csv, binary and parquet"))
 }
 
 /// Opens a file of the user's.

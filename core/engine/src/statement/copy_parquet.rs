@@ -1,9 +1,12 @@
 //! COPY from and to Parquet files, through the host's reader and encoder. The caller has checked the privilege and the sandbox.
 
+use super::spool::SpoolReader;
 use crate::state::prepared::Ready;
 use crate::statement::result::{Execution, Tag};
 use crate::statement::run::Running;
 use orrery_base::Result;
+use orrery_exec::spool::SpoolWriter;
+use orrery_plan::external::FileEncoder;
 use orrery_plan::external::{Condition, FileFormat, FileOption, FileRequest};
 use orrery_sql::bind::CopyFrom;
 use orrery_sql::copy::CopyIn;
@@ -37,4 +40,18 @@ pub(super) async fn from_files(
         into.finish(cx).await
     };
     Ok(Execution::Done(Tag::rows("COPY", running.serve_calls(&context, Box::pin(load)).await?)))
+}
+
+/// Shows all rows to the encoder, and keeps them to be read again.
+pub(super) async fn survey(
+    cx: &orrery_base::Cx,
+    rows: &mut super::result::Rows,
+    encoder: &mut dyn FileEncoder,
+    mut spool: SpoolWriter,
+) -> Result<SpoolReader> {
+    while let Some(batch) = rows.pull(cx).await? {
+        encoder.survey(&batch)?;
+        spool.push(cx, batch).await?;
+    }
+    Ok(SpoolReader::whole(spool.finish(cx).await?, None))
 }

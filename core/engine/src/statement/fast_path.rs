@@ -416,7 +416,7 @@ fn strongest(mut locks: Vec<(TreeId, TableLock)>) -> Vec<(TreeId, TableLock)> {
 
 /// Commits what a statement outside a transaction block changed. Errors: 40001, the disk's.
 fn autocommit(session: &SessionHandle, txn: Arc<Txn>, own: OwnCatalog) -> Task<Result<()>> {
-    txn.set_timeline(session.timeline.as_ref());
+    session.configure(&txn);
     session.task(move |session, cx| async move {
         let snapshot = txn.snapshot_timestamp();
         let at = transaction::commit(&session.db, &cx, &txn, &own).await?;

@@ -232,7 +232,7 @@ pub(crate) fn scope_at(
         } else {
             session.db.sample_keys(&txn, tuning);
         }
-        txn.set_timeline(session.timeline.as_ref());
+        session.configure(&txn);
         txn.set_lock_timeout(lock_timeout);
         txn.set_deadlock_timeout(deadlock_timeout);
         if let Some(advisory) = &advisory {
@@ -359,6 +359,7 @@ impl Running<'_> {
             Lookup::Miss(fill) => fill,
         };
         let ready = self.plan_for_values(prepared, ready, params.values())?;
+        self.report_on_files(&ready);
         if let Some(profile) = &ready.profile {
             profile.observed_runs.fetch_add(1, Ordering::Relaxed);
             self.session.db.tuning.record_index_uses(profile, 1, self.cx.now());
@@ -384,6 +385,26 @@ impl Running<'_> {
             return Box::pin(rebind::run(self, prepared, &params, start)).await;
         }
         Box::pin(tuning_commands::retry_with_freed_name(self, error, start, prepared, params)).await
+    }
+
+    /// Has the readers of the statement's files send what they assume as notices.
+    fn report_on_files(&self, ready: &Ready) {
+        let severity = orrery_types::notice::Severity::Notice;
+        // CREATE TABLE AS opens the files again for its rows.
+        for scan in ready
+            .signature
+            .files
+            .iter()
+            .filter(|_| ready.statement().is_some() && self.state.settings.sends(severity))
+        {
+            let mailbox = self.session.mailbox.clone();
+            scan.table.report_to(Box::new(move |message| {
+                mailbox.notices.push(orrery_types::notice::Notice {
+                    severity,
+                    report: Error::new(SqlState(*b"00000"), message),
+                })
+            }));
+        }
     }
 
     /// Replaces a generic plan by the custom plan for these values, if they matter. Both use the same tables, and so the same locks.

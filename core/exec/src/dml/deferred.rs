@@ -73,6 +73,12 @@ pub struct ConstraintModes {
 }
 
 impl Deferred {
+    /// Whether SET CONSTRAINTS has run.
+    pub fn has_modes(&self) -> bool {
+        let modes = lock(&self.modes);
+        modes.all.is_some() || !modes.single.is_empty()
+    }
+
     /// The modes as they are, for a savepoint.
     pub fn modes(&self) -> ConstraintModes {
         let marks = [lock(&self.waiting).mark(), lock(&self.triggers).mark()];

@@ -535,6 +535,9 @@ pub fn aggregates(name: &str) -> &'static [&'static Aggregate] {
     AGGREGATES.get(name).map_or(&[], Vec::as_slice)
 }
 
+/// What a call of `median` means where no user has defined that name. Under its own name it would hide those of many schemas.
+pub const MEDIAN_AGGREGATE: &str = "orrery_median";
+
 /// The names of all functions, operators and aggregates, sorted.
 pub fn names() -> Vec<&'static str> {
     let mut names: Vec<_> = SCALARS.keys().chain(AGGREGATES.keys()).copied().collect();

@@ -47,6 +47,8 @@ pub struct Guide {
     pub lists_demands: bool,
     /// For a custom plan: the values of the parameters, cast to their types.
     pub values: Arc<[Datum]>,
+    /// For a statement whose parameters name files: their values, as they were given.
+    pub file_arguments: Arc<[Datum]>,
     /// The value of `now()` in estimates; 0 if it is unknown.
     pub now: orrery_base::time::Micros,
 }

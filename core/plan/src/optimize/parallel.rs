@@ -120,6 +120,9 @@ fn are_divisible(calls: &[AggregateCall]) -> bool {
 
 fn is_pipeline(node: &PlanNode) -> bool {
     let streams = match &node.op {
+        Op::SystemViewScan { source: crate::virtual_table::VirtualTable::File(scan), .. } => {
+            !scan.table.parts().is_empty()
+        }
         Op::TableScan { bounds, reverse, .. } => !reverse && bounds.nearest.is_none(),
         Op::Filter { input, .. } | Op::Project { input, .. } | Op::IndexJoin { outer: input, .. } => {
             is_pipeline(input)

@@ -36,8 +36,12 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    pub(super) fn new(governor: Arc<Governor>, access: FileAccess) -> Self {
-        let files = Rc::new(FileUse { access, ..FileUse::default() });
+    pub(super) fn new(
+        governor: Arc<Governor>,
+        access: FileAccess,
+        arguments: Arc<[orrery_types::datum::Datum]>,
+    ) -> Self {
+        let files = Rc::new(FileUse { access, arguments, ..FileUse::default() });
         Limits { governor, files, reads_catalog: Rc::default(), depth: 0, node_count: 0, folded_bytes: 0 }
     }
 

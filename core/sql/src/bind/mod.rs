@@ -21,6 +21,7 @@ pub mod change_stream;
 mod definitions;
 mod effects;
 mod expressions;
+mod frames;
 mod graphs;
 mod limits;
 mod logical;

@@ -461,6 +461,7 @@ impl NameResolver<'_> {
 
     /// A table of the catalog. Errors: 42P01; 0A000 for a view.
     pub(crate) fn table(&self, name: &Name) -> Result<Arc<Table>> {
+        super::frames::refuse_change(self.catalog, name)?;
         match self.catalog.table(&self.stored(&name.text)) {
             Some(table) => self.access.require_usage(&table.name).map(|()| table.clone()),
             None if self.catalog.has_index_named(&self.stored(&name.text)) => {

@@ -150,7 +150,11 @@ fn select_of_calls(query: &ast::Query) -> Option<&Select> {
     let Select { distinct, distinct_on, items, group_by, having, windows, .. } = &**select;
     let is_bare = with.is_empty() && order_by.is_empty() && limit.is_none() && offset.is_none();
     let is_plain = !distinct && distinct_on.is_empty() && (items.len() == 1 || has_one_row(select));
-    let is_whole = group_by.is_empty() && having.is_none() && windows.is_empty() && locks.is_empty();
+    let is_whole = group_by.is_empty()
+        && having.is_none()
+        && select.qualify.is_none()
+        && windows.is_empty()
+        && locks.is_empty();
     (is_bare && is_plain && is_whole && items.iter().any(|item| arguments_of(item).is_some()))
         .then_some(select)
 }

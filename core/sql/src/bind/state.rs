@@ -278,6 +278,8 @@ pub(super) struct Level {
     pub(super) windows: Vec<crate::bind::expressions::window::Bound>,
     /// The WINDOW clause.
     pub(super) definitions: Vec<(Name, ast::WindowSpec)>,
+    /// While QUALIFY is bound: the output columns that have an alias, by that.
+    pub(super) aliased_outputs: std::collections::BTreeMap<String, ast::Expr>,
     /// FROM names the recursive query that it belongs to.
     pub(super) reads_recursion: bool,
     /// Set-returning functions of the SELECT list, how often one was called, and whether they may stand here.

@@ -46,7 +46,11 @@ pub fn bind_with_uses(
     governor: &Arc<Governor>,
 ) -> Result<(Bound, Vec<ParamUse>, Signature)> {
     access::admit(catalog, parsed)?;
-    let mut attempt = Attempt { limits: Limits::new(governor.clone(), settings.files), ..Attempt::default() };
+    super::frames::check_targets(catalog, &parsed.statement)?;
+    let mut attempt = Attempt {
+        limits: Limits::new(governor.clone(), settings.files, guide.file_arguments.clone()),
+        ..Attempt::default()
+    };
     let bound = match bind_in_attempts(parsed, catalog, param_types, settings, &mut attempt)? {
         Unoptimized::Rows(plan) => Bound::Dml(plan.optimize(settings.methods, guide.clone(), governor)?),
         Unoptimized::Other(bound) => access::authorize(catalog, &parsed.statement, bound)?,

@@ -70,6 +70,12 @@ impl Change {
             {
                 return Err(refusal);
             }
+            let materialized = catalog.materialized.get(&id).map(|view| &view.query);
+            let queries = catalog.view_by_id(id).map(|view| &view.query).into_iter().chain(materialized);
+            let bodies = catalog.functions.get(&id).map(|function| &function.body);
+            if queries.chain(bodies).any(orrery_parse::has_duckdb_forms) {
+                return catalog.format.require(CatalogFormat::V10, "QUALIFY or median in a definition");
+            }
             used.extend(catalog.table_by_id(id).iter().flat_map(|it| &it.columns).map(|it| it.ty));
             used.extend(catalog.view_by_id(id).iter().flat_map(|it| &it.columns).map(|it| it.ty));
             if let Some(function) = catalog.functions.get(&id) {

@@ -37,6 +37,16 @@ pub struct HeldLocks {
 }
 
 impl HeldLocks {
+    /// Whether they are all ACCESS SHARE locks of tables.
+    pub fn are_of_reads(&self) -> bool {
+        let is_of_read =
+            |held: &HeldTable| held.modes & !(1 << orrery_base::kv::TableLock::AccessShare as u8) == 0;
+        self.row_count() == 0
+            && self.compacted.is_none()
+            && !self.has_advisory()
+            && self.tables.iter().all(is_of_read)
+    }
+
     pub fn compacted(&self) -> Option<&Arc<CompactedLocks>> {
         self.compacted.as_ref()
     }

@@ -49,6 +49,11 @@ impl SessionLocks {
         !lock(&self.held).is_empty()
     }
 
+    /// Whether it holds one that outlasts transactions.
+    pub fn holds_any_for_session(&self) -> bool {
+        lock(&self.held).values().any(|counts| counts.session > 0)
+    }
+
     /// Takes a lock if that needs no wait, and counts it.
     pub(crate) fn attempt(&self, key: AdvisoryKey, mode: AdvisoryMode, scope: AdvisoryScope) -> Result<bool> {
         let mut held = lock(&self.held);

@@ -278,6 +278,11 @@ impl Txn {
         self.has_writes.load(Ordering::Relaxed)
     }
 
+    /// Whether it has not written, and holds no locks but those of plain reads.
+    pub fn has_only_read(&self) -> bool {
+        !self.has_written() && lock(&self.held).are_of_reads()
+    }
+
     /// The trees that may have a row in its snapshot, in order.
     pub fn trees(&self) -> Vec<TreeId> {
         let Some(view) = self.reading().as_ref().map(|it| it.view.clone()) else { return Vec::new() };

@@ -31,7 +31,7 @@ pub struct Answer<T> {
 /// connection.
 #[derive(Default)]
 pub struct Inbox {
-    bytes: Vec<u8>,
+    pub(super) bytes: Vec<u8>,
     cancel_request: Vec<u8>,
 }
 
@@ -70,7 +70,7 @@ impl Inbox {
         }
     }
 
-    fn message(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn message(&mut self) -> Option<Vec<u8>> {
         let [_, length @ ..] = *self.bytes.first_chunk::<HEAD_BYTES>()?;
         let end = (u32::from_be_bytes(length) as usize).saturating_add(1).max(HEAD_BYTES);
         let rest = (end <= self.bytes.len()).then(|| self.bytes.split_off(end))?;
@@ -79,9 +79,9 @@ impl Inbox {
 }
 
 /// A message's type and length.
-const HEAD_BYTES: usize = 5;
+pub(super) const HEAD_BYTES: usize = 5;
 
-fn packet(code: u32, body: &[u8]) -> Vec<u8> {
+pub(super) fn packet(code: u32, body: &[u8]) -> Vec<u8> {
     [&(8 + body.len() as u32).to_be_bytes(), &code.to_be_bytes(), body].concat()
 }
 

@@ -12,13 +12,16 @@
 //! - ATTACH2: values travel in the engine's internal form and are not fully validated, so only the server's
 //!   system user may attach.
 
+mod calls;
 pub mod client;
 pub(crate) mod codec;
 mod polled;
+pub mod sharing;
 #[cfg(test)]
 mod tests;
 mod values;
 
+pub use calls::Calls;
 pub use codec::Codec;
 pub use polled::Polled;
 pub use values::{Columns, Values};
@@ -182,7 +185,7 @@ impl Source {
 
 /// The body of a FunctionCall.
 #[derive(Debug, PartialEq, Decode)]
-pub(crate) struct Received {
+pub struct Received {
     /// The client was interrupted before it sent the call.
     pub(crate) is_cancelled: bool,
     pub(crate) call: Call,
@@ -196,7 +199,7 @@ impl Received {
 }
 
 /// Encodes the value that a call returns.
-pub(crate) fn encoded(value: impl Codec) -> Vec<u8> {
+pub fn encoded(value: impl Codec) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode(&mut bytes, value.pack());
     bytes
@@ -204,7 +207,7 @@ pub(crate) fn encoded(value: impl Codec) -> Vec<u8> {
 
 /// Appends the response to a call: the state of the transaction block, and an [`encoded`] value or an error.
 /// Errors: 54000.
-pub(crate) fn write_answer(into: &mut Vec<u8>, block: Option<bool>, outcome: Result<Vec<u8>>) -> Result<()> {
+pub fn write_answer(into: &mut Vec<u8>, block: Option<bool>, outcome: Result<Vec<u8>>) -> Result<()> {
     frame(into, ANSWER, u32::MAX as usize, |into| {
         encode(into, (block, outcome.as_ref().err().cloned()).pack());
         into.extend(outcome.unwrap_or_default());

@@ -44,7 +44,7 @@ impl Values {
     }
 
     /// Errors: 08P01.
-    pub(crate) fn datums(&self) -> Result<Vec<Datum>> {
+    pub fn datums(&self) -> Result<Vec<Datum>> {
         let mut rest = &self.bytes[..];
         self.types
             .iter()
@@ -95,7 +95,7 @@ impl Columns {
     }
 }
 
-unchanged!(Columns);
+unchanged!(Columns, Values);
 
 as_tuple! {
     Field { name: String, ty: SqlType }

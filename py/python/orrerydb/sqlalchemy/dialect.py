@@ -1,15 +1,17 @@
 """Connections, transactions and results. SQL and reflection are those of SQLAlchemy's dialect for PostgreSQL."""
 
 import collections
+import json
 import threading
 from typing import Any
 
-from sqlalchemy import event, pool, util
+from sqlalchemy import event, pool, types, util
 from sqlalchemy.dialects.postgresql.base import PGDialect, PGExecutionContext
 from sqlalchemy.engine import URL, Engine
 from sqlalchemy.engine.cursor import BufferedRowCursorFetchStrategy, FullyBufferedCursorFetchStrategy
 
 import orrerydb
+from orrerydb._orrerydb import split_statements
 
 from .ddl import OrreryDDLCompiler
 from .threaded import ThreadedConnection
@@ -28,6 +30,16 @@ class OrreryExecutionContext(PGExecutionContext):
         return self._dbapi_connection.cursor(server_side=True) if self.dialect.is_async else self._dbapi_connection.cursor()
 
     def get_result_processor(self, type_: Any, colname: str, coltype: Any) -> Processor:
+        if isinstance(type_, types.NullType) and coltype in ("json", "jsonb", "json[]", "jsonb[]"):
+            # PostgreSQL's drivers decode these even where the query has no types, as one of `text()`.
+            loads = getattr(self.dialect, "_json_deserializer", None) or json.loads
+
+            def decode(value: Any) -> Any:
+                if isinstance(value, list):
+                    return [decode(item) for item in value]
+                return None if value is None else loads(value)
+
+            return decode
         return adapted(super().get_result_processor(type_, colname, coltype), type_, coltype)
 
     def post_exec(self) -> None:
@@ -78,7 +90,7 @@ class OrreryDialect(PGDialect):
 
     def create_connect_args(self, url: URL) -> tuple[list[str], dict[str, Any]]:
         options: dict[str, Any] = dict(url.query)
-        for name, kind in {"create": bool, "read_only": bool, "seed": int, "now": int}.items():
+        for name, kind in {"create": bool, "read_only": bool, "exclusive": bool, "seed": int, "now": int}.items():
             util.coerce_kw_type(options, name, kind)
         return [url.database or ":memory:"], options
 
@@ -92,6 +104,33 @@ class OrreryDialect(PGDialect):
             if self._memory is None or self._memory.closed:
                 self._memory = orrerydb.connect(path, **options)
             return self._memory.connect()
+
+    def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
+        """As in PostgreSQL, a text without parameters may have several statements, which are one transaction."""
+        parts = split_statements(statement) if not parameters and ";" in statement else []
+        if len(parts) < 2 or context is None:
+            cursor.execute(statement, parameters)
+            return
+        connection = context.root_connection.connection.dbapi_connection
+        driver = self.get_driver_connection(connection)
+        is_implicit = driver.autocommit and not driver.in_transaction
+        if is_implicit:
+            cursor.execute("BEGIN")
+        try:
+            for part in parts:
+                # An error in a later row of a query must stop the statements after it.
+                if cursor.description is not None:
+                    cursor.fetchall()
+                cursor.execute(part)
+        except BaseException:
+            if is_implicit:
+                connection.rollback()
+            raise
+        if is_implicit:
+            connection.commit()
+
+    def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
+        self.do_execute(cursor, statement, None, context)
 
     def let_go(self) -> None:
         """The engine was disposed of: a database in memory ends with its last connection."""

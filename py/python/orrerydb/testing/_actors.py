@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import orrerydb
 
-from .. import _orrerydb  # type: ignore[attr-defined]
+from .. import _orrerydb
 from ._ambient import current
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from .. import _orrerydb  # type: ignore[attr-defined]
+from .. import _orrerydb
 
 
 class Replay:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-from .. import _orrerydb  # type: ignore[attr-defined]
+from .. import _orrerydb
 from . import _actors, _ambient
 from ._actors import Actor, Run
 

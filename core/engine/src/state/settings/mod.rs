@@ -90,6 +90,8 @@ pub struct Settings {
     pub(crate) is_served: bool,
     /// See [`crate::Session::attach`].
     pub is_attached: bool,
+    /// See [`crate::Session::set_durability`].
+    pub(crate) durability: Option<orrery_store::Durability>,
     /// `client_encoding`
     pub charset: Charset,
     /// `idle_in_transaction_session_timeout` in milliseconds; 0 is none.
@@ -147,6 +149,7 @@ impl Default for Settings {
             assumed: Default::default(),
             is_served: false,
             is_attached: false,
+            durability: None,
             charset: Charset::Utf8,
             idle_in_transaction_timeout_ms: 0,
             idle_session_timeout_ms: 0,
@@ -331,6 +334,7 @@ impl Settings {
             token: self.token.take(),
             is_served: self.is_served,
             is_attached: self.is_attached,
+            durability: self.durability,
             read_only: self.stays_read_only,
             stays_read_only: self.stays_read_only,
             sandbox: self.sandbox,

@@ -110,7 +110,7 @@ pub(super) static TABLE: &[Setting] = &[
         .show(|it| text(it.session.audit_after.to_string())),
     Setting::new("durability", "full", Text)
         .context(Unlisted)
-        .show(|it| text(it.db?.store.durability().to_string())),
+        .show(|it| text(it.session.durability.unwrap_or(it.db?.store.durability()).to_string())),
     // Memory.
     Setting::new("work_mem", "64MB", Kilobytes)
         .about(MEMORY, "The memory of a statement's sorts and hash tables before they spill to disk.")

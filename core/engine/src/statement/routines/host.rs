@@ -59,6 +59,7 @@ pub(super) async fn run(mut running: Running<'_>, request: CallRequest) -> Outco
             Some(known) => known,
             None => Box::pin(bind::catalog(&running.session.db, running.cx, running.scope)).await?,
         };
+        running.state.on_routine.iter().try_for_each(|announce| announce())?;
         outside.enter(&mut running, &request.callee, &base)?;
         let as_owner = table_owner(&running, &request, &base)?.map(|owner| running.state.run_as(owner));
         let mut host = SessionHost::new(running.reborrow(), base);

@@ -45,9 +45,8 @@ pub(in crate::tuning) async fn before_hour(db: &Arc<DatabaseState>, cx: &Cx, hou
 impl Call {
     fn of(entry: &CacheEntry, hour: u64) -> Option<Call> {
         let key = &entry.query.key;
-        let needs_its_session = key.from.temporary.is_some()
-            || !key.from.host_functions.0.is_empty()
-            || key.literal_format.is_some();
+        let needs_its_session =
+            key.from.temporary.is_some() || key.from.has_registrations() || key.literal_format.is_some();
         let is_popular = entry.hours & (1 << hour) != 0 && entry.repeat_count() > entry.invalidations;
         let logged = entry
             .logged

@@ -8,6 +8,7 @@ pub(super) mod bookends;
 mod extremes;
 mod floats;
 mod gathered;
+mod median;
 mod ordered;
 mod runs;
 mod spread;
@@ -587,5 +588,16 @@ static GATHERED: [Aggregate; 6] = {
     ]
 };
 
-pub(super) static ENTRIES: [&[Aggregate]; 10] =
-    [&SUMS, &EVERY, &EXTREMES, &SPREADS, &ORDERED, &GATHERED, &KEYED, &BITS, &PAIRS, &vectors::ENTRIES];
+pub(super) static ENTRIES: [&[Aggregate]; 11] = [
+    &SUMS,
+    &EVERY,
+    &EXTREMES,
+    &SPREADS,
+    &ORDERED,
+    &GATHERED,
+    &KEYED,
+    &BITS,
+    &PAIRS,
+    &median::ENTRIES,
+    &vectors::ENTRIES,
+];

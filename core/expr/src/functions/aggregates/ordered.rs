@@ -138,7 +138,7 @@ impl State for OrderedSet {
 }
 
 /// The value a share of the way from one to the other.
-fn between(low: &Datum, high: &Datum, share: f64) -> Result<Datum> {
+pub(super) fn between(low: &Datum, high: &Datum, share: f64) -> Result<Datum> {
     Ok(match (low, high) {
         (low, _) if share == 0.0 => low.clone(),
         (Datum::Float8(a), Datum::Float8(b)) => Datum::Float8(a + share * (b - a)),

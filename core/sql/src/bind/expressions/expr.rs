@@ -114,6 +114,9 @@ impl ExprBinder<'_, '_> {
             ExprKind::Default => {
                 Err(Error::new(SqlState::SYNTAX_ERROR, "DEFAULT is not allowed in this context").at(at))
             }
+            ExprKind::Column { table: None, name } if self.names_output(name) => {
+                return self.named_output(name, at);
+            }
             ExprKind::Column { table, name } => self.name_ref(table.as_ref(), name),
             ExprKind::Unary { op, lookup, input } => {
                 let arg = (self.expr(input)?, location(input));
@@ -671,6 +674,13 @@ impl ExprBinder<'_, '_> {
         {
             let name = Name { text: own.to_owned(), at: name.at };
             return self.built_in_call(&FunctionCall { name, ..function.clone() }, at);
+        }
+        if name.text == orrery_parse::MEDIAN {
+            let name = Name { text: functions::MEDIAN_AGGREGATE.to_owned(), at: name.at };
+            let bound = self.built_in_call(&FunctionCall { name, ..function.clone() }, at);
+            return bound.map_err(|error| {
+                error.reworded(|message| message.replace(functions::MEDIAN_AGGREGATE, orrery_parse::MEDIAN))
+            });
         }
         if let Some(call) = self.ranges_call(function, at)? {
             return Ok(call.into());

@@ -66,8 +66,9 @@ fn named_columns(variables: &Variables, items: Vec<SelectItem>) -> Result<Vec<(S
     let mut columns = Vec::new();
     for item in items {
         match item {
-            SelectItem::Star { table: Some(name), .. }
-                if let Some(variable) = variables.0.get(&name.text) =>
+            SelectItem::Star { table: Some(name), excluded, .. }
+                if excluded.is_empty()
+                    && let Some(variable) = variables.0.get(&name.text) =>
             {
                 columns.extend(
                     variable.properties.iter().map(|it| (it.0.clone(), syntax::column(&name.text, &it.0))),

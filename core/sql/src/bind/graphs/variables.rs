@@ -203,7 +203,7 @@ fn declared_by(item: &TableExpr) -> Vec<&Name> {
         TableExpr::Join { condition: orrery_parse::ast::JoinCondition::Using(_, alias), .. } => {
             (None, alias.as_ref())
         }
-        TableExpr::Sampled { .. } | TableExpr::Join { .. } => (None, None),
+        TableExpr::Sampled { .. } | TableExpr::Join { .. } | TableExpr::Inspected { .. } => (None, None),
     };
     Vec::from_iter(alias.map(|it| &it.name).or(own))
 }

@@ -26,6 +26,8 @@ const NOT_SUPERUSER: &str = "must be superuser to read a file";
 #[derive(Default)]
 pub(crate) struct FileUse {
     pub(crate) access: FileAccess,
+    /// The values of the statement's parameters, if it is bound for one run.
+    pub(crate) arguments: Arc<[Datum]>,
     pub(crate) opened: RefCell<Vec<Arc<FileScan>>>,
 }
 
@@ -61,6 +63,37 @@ impl Binder<'_> {
         }
         let shown = alias.map_or(&call.name, |alias| &alias.name);
         Ok((root, named(shown, columns.into_iter(), alias.map_or(&[], |alias| &alias.columns))?))
+    }
+
+    /// The data frame of this name, if the session has one. Errors: 0A000 in a stored definition.
+    pub(crate) fn bind_frame(
+        &mut self,
+        name: &Name,
+        shown: &Name,
+        renamed: &[Name],
+    ) -> Result<Option<(Logical, Scope)>> {
+        let Some(frame) = crate::bind::frames::named(self.catalog, name).filter(|_| self.views.is_empty())
+        else {
+            return Ok(None);
+        };
+        if name.at >= crate::bind::stored::record::FIRST_NODE {
+            let message = format!(
+                "data frame \"{}\" belongs to this connection, and cannot be used in a stored definition",
+                name.text
+            );
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+        }
+        let scan: Arc<FileScan> = frame.clone().downcast().expect("the engine registers only scans");
+        // Like a file, it keeps the plan and its result out of the caches.
+        self.shared.limits.files.opened.borrow_mut().push(scan.clone());
+        let fields = scan.table.fields();
+        let columns = Vec::from_iter(fields.iter().map(|field| self.column(field.ty.layout())));
+        let scope = named(
+            shown,
+            fields.iter().zip(&columns).map(|(field, id)| (&*field.name, *id, field.ty.layout())),
+            renamed,
+        )?;
+        Ok(Some((Logical::VirtualScan { source: VirtualTable::File(scan), columns }, scope)))
     }
 
     /// What the text at hand may open. Its user must be a superuser, as for COPY, and so must the owner of a view that names the file.
@@ -100,6 +133,8 @@ impl Binder<'_> {
         }
         let mut request = FileRequest::new(format_of(&name.text), Vec::new());
         for (place, (expr, at)) in self.arguments_in_from(args)?.values.into_iter().enumerate() {
+            let mut expr = self.known(expr, at)?;
+            self.insert_arguments(&mut expr).map_err(|error| error.at(at))?;
             let (values, is_map) = self.texts_of(&expr, &name.text).map_err(|error| error.at(at))?;
             let fields = |option| fields_of(option, &values, is_map).map_err(|error| error.at(at));
             match name_at(place).map(|it| it.text.as_str()) {
@@ -126,6 +161,24 @@ impl Binder<'_> {
             }
         }
         Ok(request)
+    }
+
+    /// Replaces parameters by their values, where those are known.
+    fn insert_arguments(&self, expr: &mut Expr) -> Result<()> {
+        if let Expr::Param { index, ty } = *expr
+            && let Some(value) = self.shared.limits.files.arguments.get(index)
+        {
+            // A list of strings comes as the text of an array.
+            let is_list = matches!(value, Datum::Text(text) if text.starts_with('{') && text.ends_with('}'));
+            let ty = if is_list { ty.array().unwrap_or(ty) } else { ty };
+            *expr = Expr::Literal {
+                value: orrery_expr::functions::cast::cast_datum(value, ty, true, self.literal_format())?,
+                ty,
+            };
+        }
+        let mut children = Vec::new();
+        expr.children_mut(|child| children.push(child));
+        children.into_iter().try_for_each(|child| self.insert_arguments(child))
     }
 
     /// The value of an argument as texts, and whether they are pairs.

@@ -170,6 +170,9 @@ impl FromBinder<'_, '_> {
             TableExpr::Rows { calls, ordinality, alias } => {
                 self.bind_lateral(|binder| binder.rows_from(calls, *ordinality, alias.as_ref()))
             }
+            TableExpr::Inspected { inspection, query } => {
+                Ok(self.binder.bind_inspection(*inspection, query)?.into())
+            }
             TableExpr::Graph { query, alias } => {
                 self.bind_by_kind(&self.binder.expand_graph_table(query, alias)?)
             }
@@ -209,15 +212,13 @@ impl FromBinder<'_, '_> {
             let query = self.binder.cte_query(position, name.at)?;
             return self.binder.derived(query, shown, renamed);
         }
-        let bound = self
-            .binder
-            .shared
-            .with
-            .recursions
-            .last()
-            .and_then(|recursion| self.binder.ctes.get(recursion.cte));
+        let recursions = &self.binder.shared.with.recursions;
+        let bound = recursions.last().and_then(|recursion| self.binder.ctes.get(recursion.cte));
         if bound.is_some_and(|cte| cte.definition.later.contains(&name.text)) {
             return Err(Error::unsupported("mutual recursion between WITH items").at(name.at));
+        }
+        if let Some(frame) = self.binder.bind_frame(name, shown, renamed)? {
+            return Ok(frame);
         }
         if let Some((root, scope)) = self.bind_system_relation(name, shown, renamed)? {
             self.binder.record_meaning(name.at, || Meaning::NotInCatalog);
@@ -534,6 +535,7 @@ fn table_at(item: &TableExpr) -> u32 {
         TableExpr::Function { alias, .. }
         | TableExpr::Rows { alias, .. }
         | TableExpr::Value { alias, .. } => alias.as_ref().map_or(item.at(), |alias| alias.name.at),
+        TableExpr::Inspected { query, .. } => query.at,
         TableExpr::Sampled { table, .. } => table_at(table),
         TableExpr::Subquery { at, .. } | TableExpr::Join { at, .. } => *at,
         TableExpr::Aliased { alias, .. } | TableExpr::Graph { alias, .. } => alias.name.at,

@@ -279,6 +279,7 @@ pub(crate) fn grouping_sets<'a>(
 
 fn sets_of<'a>(item: &'a ast::GroupItem, governor: &Governor) -> Result<Vec<Set<'a>>> {
     match item {
+        ast::GroupItem::All { .. } => unreachable!("ALL is never one of several items"),
         ast::GroupItem::Expr(expr) => Ok(vec![vec![expr]]),
         ast::GroupItem::List(exprs) => Ok(vec![exprs.iter().collect()]),
         ast::GroupItem::Rollup(parts, _) => {

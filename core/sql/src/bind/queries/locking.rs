@@ -41,13 +41,10 @@ impl Binder<'_> {
         let Some(keys) = keys.filter(|_| is_one_table) else {
             return self.locked_many(select, order_by, locks, is_cursor);
         };
-        let Select { distinct, distinct_on, items, from, filter, group_by, having, windows, .. } = &**select;
-        if *distinct || !distinct_on.is_empty() {
-            return refuse(lock, "DISTINCT");
+        if let Some(clause) = unlockable_clause(select) {
+            return refuse(lock, clause);
         }
-        if !group_by.is_empty() || having.is_some() || !windows.is_empty() {
-            return refuse(lock, "GROUP BY, HAVING or WINDOW");
-        }
+        let Select { items, from, filter, .. } = &**select;
         let [TableExpr::Table { name, alias, .. }] = from.as_slice() else {
             return Err(Error::internal("a FROM of other things than one table"));
         };
@@ -223,5 +220,18 @@ fn sort_key<'a>(key: &'a ast::Expr, items: &'a [SelectItem]) -> Option<&'a ast::
         }
         ExprKind::String(_) | ExprKind::Bool(_) | ExprKind::Null => None,
         _ => Some(key),
+    }
+}
+
+/// The clause of `select`, if any, after which a row of the result is no longer a row of a table.
+fn unlockable_clause(select: &Select) -> Option<&'static str> {
+    if select.distinct || !select.distinct_on.is_empty() {
+        Some("DISTINCT")
+    } else if select.qualify.is_some() {
+        Some("QUALIFY")
+    } else if !select.group_by.is_empty() || select.having.is_some() || !select.windows.is_empty() {
+        Some("GROUP BY, HAVING or WINDOW")
+    } else {
+        None
     }
 }

@@ -2,11 +2,13 @@
 
 pub(crate) mod common_tables;
 pub(crate) mod declared;
+mod duckdb;
 pub(crate) mod files;
 pub(crate) mod from;
 pub(crate) mod from_functions;
 mod gapfill;
 pub(crate) mod group;
+mod inspection;
 pub(crate) mod locking;
 mod qualifier;
 pub(crate) mod query;

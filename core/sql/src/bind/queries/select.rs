@@ -4,6 +4,7 @@ use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::location;
 use crate::bind::expressions::logical_types::Typed;
 use crate::bind::expressions::names::output_name;
+use crate::bind::queries::duckdb::without_excluded;
 use crate::bind::queries::group::{Grouping, grouping_sets};
 use crate::bind::queries::scope::{Scope, no_from_entry};
 use crate::bind::state::Level;
@@ -38,18 +39,7 @@ impl Binder<'_> {
     }
 
     fn select_level(&mut self, select: &Select, order_by: &[OrderItem]) -> Result<(Query, Rc<Scope>)> {
-        let Select {
-            distinct,
-            distinct_on,
-            items,
-            from,
-            filter,
-            group_by,
-            group_distinct,
-            having,
-            windows,
-            at: _,
-        } = select;
+        let Select { distinct, distinct_on, items, from, filter, group_by, having, windows, .. } = select;
         let targets = std::mem::take(self.targets);
         let outside = self.shared.keys.marks.enter();
         let bound = self.bind_from_list(from);
@@ -63,7 +53,8 @@ impl Binder<'_> {
             root = self.filtered(root, &scope, filter.as_ref())?;
         }
         self.level.define_windows(windows)?;
-        let matches_expressions = *distinct || !distinct_on.is_empty() || !group_by.is_empty();
+        let matches_expressions =
+            *distinct || !distinct_on.is_empty() || !group_by.is_empty() || select.qualify.is_some();
         self.level.written_subqueries = matches_expressions.then(Vec::new);
         self.level.allows_series = true;
         let mut outputs = self.select_items(&scope, items)?;
@@ -89,16 +80,17 @@ impl Binder<'_> {
             None => None,
         };
         self.level.no_windows = None;
+        let mut qualify = self.qualify(&scope, select)?;
         self.level.allows_series = true;
         let mut keys = self.order_items(&scope, &outputs, order_by)?;
         self.level.allows_series = false;
         let mut on = self.distinct_keys(&scope, &outputs, distinct_on)?;
-        let grouped = !group_by.is_empty()
-            || !self.level.aggregates.is_empty()
-            || !self.level.groupings.is_empty()
-            || having.is_some();
-        let grouping = if grouped {
-            Some(self.group_clause(&scope, group_by, *group_distinct, &outputs)?)
+        let aggregates =
+            !self.level.aggregates.is_empty() || !self.level.groupings.is_empty() || having.is_some();
+        let grouping = if let [ast::GroupItem::All { at }] = group_by[..] {
+            self.group_by_all(&outputs, aggregates, at)?
+        } else if aggregates || !group_by.is_empty() {
+            Some(self.group_clause(&scope, group_by, select.group_distinct, &outputs)?)
         } else {
             None
         };
@@ -108,7 +100,7 @@ impl Binder<'_> {
             return Err(Error::new(SqlState::INVALID_RECURSION, message).at(call.position));
         }
         if let Some(lock) = lock
-            && (grouped || !self.level.windows.is_empty() || !self.level.series.is_empty())
+            && (grouping.is_some() || !self.level.windows.is_empty() || !self.level.series.is_empty())
         {
             return crate::bind::queries::locking::refuse(
                 &lock,
@@ -125,7 +117,7 @@ impl Binder<'_> {
                 SortBy::Expr(expr, _) => Some(expr),
                 SortBy::Output(_) => None,
             });
-            let mut shown = Vec::from_iter(sorted);
+            let mut shown = Vec::from_iter(sorted.chain(&mut qualify));
             for expr in &mut shown {
                 **expr = grouping.rewrite(self, std::mem::replace(expr, Expr::bool(true)))?;
             }
@@ -133,6 +125,9 @@ impl Binder<'_> {
             root = self.grouped(root, grouping, having, shown)?;
         } else {
             root = self.place_windows(root, None)?.0;
+        }
+        if !qualify.is_empty() {
+            root = Logical::Filter { input: Box::new(root), predicates: qualify };
         }
         Ok((self.finish_select(root, outputs, keys, *distinct, on)?, scope))
     }
@@ -414,7 +409,9 @@ impl Binder<'_> {
         let mut outputs = Vec::with_capacity(items.len());
         for item in items {
             match item {
-                SelectItem::Star { table, at } => self.star(scope, table.as_ref(), *at, &mut outputs)?,
+                SelectItem::Star { table, excluded, at } => {
+                    self.star(scope, table.as_ref(), excluded, *at, &mut outputs)?
+                }
                 SelectItem::Expr {
                     expr: ast::Expr { kind: ExprKind::AllFields(input), .. },
                     // As in PostgreSQL, a name for all of them is nobody's.
@@ -447,6 +444,7 @@ impl Binder<'_> {
         &mut self,
         scope: &Scope,
         table: Option<&ast::Name>,
+        excluded: &[ast::ExcludedColumn],
         at: u32,
         outputs: &mut Vec<Output>,
     ) -> Result<()> {
@@ -456,6 +454,7 @@ impl Binder<'_> {
             && !scope.has_table(&table.text)
         {
             if self.scope_with_table(&table.text).is_none()
+                && excluded.is_empty()
                 && self.shared.called.is_some()
                 && self.calls.is_empty()
             {
@@ -463,16 +462,15 @@ impl Binder<'_> {
                     ast::Expr { kind: ast::ExprKind::Column { table: None, name: table.clone() }, at };
                 return self.in_scope(&Rc::default()).expand_fields(&variable, outputs);
             }
-            return self.outer_star(table, at, outputs);
+            return self.outer_star(table, excluded, at, outputs);
         }
         if table.is_none() && scope.tables.is_empty() {
             let message = "SELECT * with no tables specified is not valid";
             return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(at));
         }
-        self.record_star(at, || {
-            Expansion::Columns(scope.columns_of_star(table).map(ColumnUse::from).collect())
-        });
-        for column in scope.columns_of_star(table) {
+        let columns = without_excluded(scope.columns_of_star(table), excluded)?;
+        self.record_star(at, || Expansion::Columns(columns.iter().copied().map(ColumnUse::from).collect()));
+        for column in columns {
             self.read_column(column.id)?;
             if !self.level.references.iter().any(|it| it.0 == column.id) {
                 let text = match &column.table {
@@ -494,11 +492,17 @@ impl Binder<'_> {
     }
 
     /// `t.*` of a table outside. Errors: 42P01.
-    fn outer_star(&mut self, table: &ast::Name, at: u32, outputs: &mut Vec<Output>) -> Result<()> {
+    fn outer_star(
+        &mut self,
+        table: &ast::Name,
+        excluded: &[ast::ExcludedColumn],
+        at: u32,
+        outputs: &mut Vec<Output>,
+    ) -> Result<()> {
         let Some(depth) = self.scope_with_table(&table.text) else { return Err(no_from_entry(table)) };
         let outer = self.outer[depth].scope.clone();
-        let own = outer.columns_of_star(Some(table));
-        self.record_star(at, || Expansion::Columns(own.clone().map(ColumnUse::from).collect()));
+        let own = without_excluded(outer.columns_of_star(Some(table)), excluded)?;
+        self.record_star(at, || Expansion::Columns(own.iter().copied().map(ColumnUse::from).collect()));
         for column in own {
             self.read_column(column.id)?;
             let shown = ast::Name { text: format!("{}.{}", table.text, column.name), at: table.at };

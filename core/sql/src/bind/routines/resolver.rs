@@ -90,7 +90,9 @@ fn only_item(statement: &ast::Statement) -> Option<&ast::Expr> {
     else {
         return None;
     };
-    let Select { items, from, filter: None, having: None, group_by, .. } = &**select else { return None };
+    let Select { items, from, filter: None, having: None, qualify: None, group_by, .. } = &**select else {
+        return None;
+    };
     match &items[..] {
         [SelectItem::Expr { expr, .. }] if from.is_empty() && group_by.is_empty() => Some(expr),
         _ => None,

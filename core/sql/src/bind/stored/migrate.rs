@@ -165,7 +165,7 @@ fn items_of_then(
     let mut all = Vec::new();
     for item in items {
         let (table, at) = match item {
-            SelectItem::Star { table, at } => (table.as_ref().map(Name::own), *at),
+            SelectItem::Star { table, at, .. } => (table.as_ref().map(Name::own), *at),
             SelectItem::Expr { expr, alias } => {
                 let own = || crate::bind::expressions::names::output_name(expr);
                 let name = alias.as_ref().map_or_else(own, |it| it.text.clone());

@@ -30,7 +30,12 @@ pub(super) fn number(root: Node<'_>) -> Ranges {
                 _ => {}
             }
         }
-        Node::Body(SetExpr::Select(select)) => numbers.stars(&mut select.items),
+        Node::Body(SetExpr::Select(select)) => {
+            numbers.stars(&mut select.items);
+            if let [orrery_parse::ast::GroupItem::All { at }] = &mut select.group_by[..] {
+                numbers.give(at);
+            }
+        }
         Node::From(item) => numbers.of_item(item),
         Node::Statement(statement) => numbers.of_statement(statement),
         Node::Body(_) | Node::Query(_) => {}
@@ -85,7 +90,7 @@ impl Numbers {
                 self.give(at);
                 None
             }
-            TableExpr::Sampled { .. } | TableExpr::Graph { .. } => return,
+            TableExpr::Sampled { .. } | TableExpr::Graph { .. } | TableExpr::Inspected { .. } => return,
         };
         let alias = alias.map_or(String::new(), |alias| {
             self.give(&mut alias.name.at);

@@ -84,6 +84,8 @@ pub(crate) struct Constant {
 pub(crate) struct Recorder {
     pub(crate) meanings: BTreeMap<u32, Meaning>,
     pub(crate) stars: BTreeMap<u32, Expansion>,
+    /// The output columns that each GROUP BY ALL stands for.
+    pub(crate) grouped_outputs: BTreeMap<u32, Vec<usize>>,
     /// The columns of each FROM item.
     pub(crate) ranges: BTreeMap<u32, Vec<ColumnUse>>,
     /// The left and right columns that each join merges.
@@ -94,7 +96,7 @@ pub(crate) struct Recorder {
     pub(crate) file_schemas: BTreeMap<u32, Vec<orrery_plan::Field>>,
     /// The type that a node was implicitly cast to. `Unknown`: any type was taken, or several.
     pub(crate) casts: BTreeMap<u32, SqlType>,
-    /// Subqueries that were not bound, because an equal one was: that one.
+    /// Subqueries that were not bound, because an equal one was: that one. Also what each alias in QUALIFY stands for.
     pub(crate) repeated: BTreeMap<u32, ExprKind>,
 }
 

@@ -10,8 +10,8 @@ use crate::bind::queries::from::range_of;
 use crate::bind::queries::scope::{Source, SourceColumn};
 use orrery_base::{Error, Result};
 use orrery_parse::ast::{
-    Alias, Callee, Expr, ExprKind, FunctionCall, JoinCondition, MergedColumn, Name, NamedType, Query, Select,
-    SelectItem, SetExpr, TableExpr,
+    Alias, Callee, Expr, ExprKind, FunctionCall, GroupItem, JoinCondition, MergedColumn, Name, NamedType,
+    Query, Select, SelectItem, SetExpr, TableExpr,
 };
 use orrery_parse::walk::{Node, walk};
 use orrery_types::catalog::Ref;
@@ -64,7 +64,10 @@ pub(super) fn rewrite(
     walk(root, &mut |node| match node {
         Node::Expr(expr) => rewriter.expr(expr),
         Node::Query(query) => rewriter.locks(query),
-        Node::Body(SetExpr::Select(select)) => rewriter.items(&mut select.items),
+        Node::Body(SetExpr::Select(select)) => {
+            rewriter.items(&mut select.items);
+            rewriter.group_by_all(&mut select.group_by);
+        }
         Node::Body(SetExpr::Values { rows, .. }) => {
             rows.iter_mut().flatten().for_each(|it| annotate::literal(recorder, it));
         }
@@ -309,6 +312,16 @@ impl Rewriter<'_> {
         }
     }
 
+    /// Replaces ALL by the numbers of the output columns that it stands for.
+    fn group_by_all(&self, items: &mut Vec<GroupItem>) {
+        if let [GroupItem::All { at }] = &items[..]
+            && let Some(places) = self.recorder.grouped_outputs.get(at)
+        {
+            let number = |place: &usize| GroupItem::Expr(node(ExprKind::Number((place + 1).to_string())));
+            *items = places.iter().map(number).collect();
+        }
+    }
+
     /// Expands stars, and gives every output column its name of now.
     pub(super) fn items(&self, items: &mut Vec<SelectItem>) {
         let is_known = |at: &u32| self.recorder.stars.contains_key(at);
@@ -378,7 +391,10 @@ impl Rewriter<'_> {
             }
             TableExpr::Rows { alias, .. } | TableExpr::Value { alias, .. } => (alias, true),
             TableExpr::Join { condition, .. } => return self.join(condition, at),
-            TableExpr::Sampled { .. } | TableExpr::Aliased { .. } | TableExpr::Graph { .. } => return,
+            TableExpr::Sampled { .. }
+            | TableExpr::Aliased { .. }
+            | TableExpr::Graph { .. }
+            | TableExpr::Inspected { .. } => return,
         };
         // A function inside ROWS FROM is no item of its own.
         let Some(range) = self.range(at).filter(|_| !lists_columns || columns.is_some()) else { return };
@@ -406,7 +422,7 @@ impl Rewriter<'_> {
                 );
             }
         });
-        let items = vec![SelectItem::Star { table: None, at }];
+        let items = vec![SelectItem::Star { table: None, excluded: Vec::new(), at }];
         let select = Select { items, from: vec![(**inner).clone()], ..Select::empty(0) };
         let query = Box::new(Query { body: SetExpr::Select(Box::new(select)), ..Query::empty(0) });
         *item = TableExpr::Subquery { query, lateral, alias: Some(alias.clone()), at: 0 };

@@ -137,6 +137,9 @@ impl DmlBinder<'_, '_> {
     }
 
     fn rows_of_table(&mut self, name: &Name, columns: &[Name], is_binary: bool) -> Result<ast::Statement> {
+        if crate::bind::frames::named(self.catalog, name).is_some() {
+            return Ok(rows_of_frame(name, columns));
+        }
         let stored = self.binder.names().stored(&name.text);
         let what = match () {
             () if self.catalog.view(&stored).is_some() => "view",
@@ -184,17 +187,33 @@ impl DmlBinder<'_, '_> {
             select.items.push(item(column));
         }
         select.from.push(TableExpr::Table { name: name.clone(), alias: None, only: !table.is_hypertable() });
-        Ok(ast::Statement::Query(ast::Query {
-            with: Vec::new(),
-            body: SetExpr::Select(Box::new(select)),
-            order_by: Vec::new(),
-            limit: None,
-            offset: None,
-            with_ties: false,
-            locks: Vec::new(),
-            at: name.at,
-        }))
+        Ok(query_of(select, name.at))
     }
+}
+
+fn rows_of_frame(name: &Name, columns: &[Name]) -> ast::Statement {
+    let mut select = ast::Select::empty(name.at);
+    let column =
+        |name: &Name| Tree { kind: ExprKind::Column { table: None, name: name.clone() }, at: name.at };
+    select.items.extend(columns.iter().map(|name| SelectItem::Expr { expr: column(name), alias: None }));
+    if columns.is_empty() {
+        select.items.push(SelectItem::Star { table: None, excluded: Default::default(), at: name.at });
+    }
+    select.from.push(TableExpr::Table { name: name.clone(), alias: None, only: false });
+    query_of(select, name.at)
+}
+
+fn query_of(select: ast::Select, at: u32) -> ast::Statement {
+    ast::Statement::Query(ast::Query {
+        with: Vec::new(),
+        body: SetExpr::Select(Box::new(select)),
+        order_by: Vec::new(),
+        limit: None,
+        offset: None,
+        with_ties: false,
+        locks: Vec::new(),
+        at,
+    })
 }
 
 /// The places in the text that `FORCE_NULL` and `FORCE_NOT_NULL` name. Errors: 42703; 42P10 for columns that are not copied.

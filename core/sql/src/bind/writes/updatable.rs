@@ -363,6 +363,9 @@ pub(crate) fn plain(
     if !select.group_by.is_empty() {
         return Err("Views containing GROUP BY are");
     }
+    if select.qualify.is_some() {
+        return Err("Views containing QUALIFY are");
+    }
     if select.having.is_some() {
         return Err("Views containing HAVING are");
     }

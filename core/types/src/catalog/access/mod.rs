@@ -118,6 +118,7 @@ pub struct Viewer {
     /// `default_text_search_config`, if it was set.
     pub text_search: Option<Arc<str>>,
     pub host_functions: HostFunctions,
+    pub frames: Frames,
 }
 
 /// The signatures of the functions that a session's program has registered.
@@ -131,6 +132,42 @@ impl PartialEq for HostFunctions {
 }
 
 impl Eq for HostFunctions {}
+
+/// The data frames that a session's program has registered, by name. Each is a `FileScan` of the planner, which this crate cannot name.
+#[derive(Clone, Debug, Default)]
+pub struct Frames {
+    by_name: Option<Arc<BTreeMap<String, Frame>>>,
+}
+
+/// See [`Frames`].
+pub type Frame = Arc<dyn std::any::Any + Send + Sync>;
+
+impl Frames {
+    pub fn is_empty(&self) -> bool {
+        self.by_name.is_none()
+    }
+
+    pub fn get(&self, name: &str) -> Option<&Frame> {
+        self.by_name.as_ref()?.get(name)
+    }
+
+    /// Adds, replaces or removes one.
+    pub fn set(&mut self, name: &str, frame: Option<Frame>) {
+        let mut by_name = self.by_name.as_deref().cloned().unwrap_or_default();
+        by_name.remove(name);
+        by_name.extend(frame.map(|frame| (name.to_owned(), frame)));
+        self.by_name = (!by_name.is_empty()).then(|| Arc::new(by_name));
+    }
+}
+
+impl PartialEq for Frames {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        self.by_name.as_ref().map(Arc::as_ptr) == other.by_name.as_ref().map(Arc::as_ptr)
+    }
+}
+
+impl Eq for Frames {}
 
 impl Security {
     /// That of an object without an entry.

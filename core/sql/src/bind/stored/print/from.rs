@@ -52,7 +52,7 @@ impl<'t> Printer<'t> {
         let name_of = |alias: &'t Option<Alias>| alias.as_ref().map(|it| &it.name);
         match item {
             _ if self.style == Style::Stored => {}
-            TableExpr::Graph { .. } => {}
+            TableExpr::Graph { .. } | TableExpr::Inspected { .. } => {}
             TableExpr::Table { name, alias, .. } | TableExpr::Versions { name, alias, .. } => {
                 self.declare_as(name_of(alias), Some(name));
             }
@@ -204,6 +204,7 @@ impl<'t> Printer<'t> {
             }
             // Definitions have its expansion instead.
             TableExpr::Graph { .. } => self.push("?graph_table?"),
+            TableExpr::Inspected { .. } => self.push("?inspection?"),
             TableExpr::Sampled { table, sample } => {
                 self.item_of_from(table, false);
                 self.push(&format!(" TABLESAMPLE {} (", quoted(&sample.method.text)));

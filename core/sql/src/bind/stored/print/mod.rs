@@ -177,7 +177,10 @@ fn returned_value(statement: &Statement) -> Option<&Expr> {
     let SetExpr::Select(select) = &query.body else { return None };
     let is_bare =
         query.with.is_empty() && query.order_by.is_empty() && query.limit.is_none() && query.offset.is_none();
-    let has_clauses = !select.from.is_empty() || select.filter.is_some() || select.having.is_some();
+    let has_clauses = !select.from.is_empty()
+        || select.filter.is_some()
+        || select.having.is_some()
+        || select.qualify.is_some();
     match select.items.as_slice() {
         [SelectItem::Expr { expr, .. }] if is_bare && !has_clauses && select.windows.is_empty() => Some(expr),
         _ => None,

@@ -173,6 +173,7 @@ impl<'t> Printer<'t> {
             group_distinct,
             having,
             windows,
+            qualify,
             at: _,
         } = select;
         self.begin(if *distinct { "SELECT DISTINCT" } else { "SELECT" });
@@ -197,6 +198,7 @@ impl<'t> Printer<'t> {
                 printer.window(window);
             });
         }
+        self.clause("QUALIFY ", -8, qualify.as_ref());
     }
 
     pub(super) fn clause(&mut self, word: &str, offset: i32, condition: Option<&'t Expr>) {
@@ -246,6 +248,7 @@ impl<'t> Printer<'t> {
         };
         self.separated(items, ", ", |printer, item| match item {
             GroupItem::Expr(expr) => printer.sort_key(expr, Some(select)),
+            GroupItem::All { .. } => printer.push("ALL"),
             GroupItem::List(exprs) => set(printer, exprs, true),
             GroupItem::Rollup(parts, _) | GroupItem::Cube(parts, _) => {
                 printer.push(if matches!(item, GroupItem::Rollup(..)) { "ROLLUP(" } else { "CUBE(" });

@@ -1,6 +1,7 @@
 //! An open folder. Names are resolved against its descriptor, so they keep their meaning when the folder is moved, or is removed and
 //! another takes its path.
 
+use super::{Entry, if_found};
 use rustix::fs::{self, AtFlags, Dir, Mode, OFlags, RawMode, Stat};
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -15,20 +16,9 @@ const HOLD: OFlags = OFlags::PATH;
 #[cfg(not(target_os = "linux"))]
 const HOLD: OFlags = OFlags::RDONLY;
 
-/// The name of a folder within itself.
-pub(crate) const ITSELF: &str = ".";
-
 /// All names that its methods take are relative to it.
 pub(crate) struct Folder {
     descriptor: OwnedFd,
-}
-
-/// What a name leads to, compared with an open file.
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Entry {
-    Same,
-    Other,
-    Absent,
 }
 
 impl Folder {
@@ -40,6 +30,12 @@ impl Folder {
     pub(crate) fn open_file(&self, name: impl AsRef<Path>, flags: OFlags, mode: u32) -> io::Result<File> {
         let open = || fs::openat(&self.descriptor, name.as_ref(), flags | OFlags::CLOEXEC, mode_of(mode));
         Ok(rustix::io::retry_on_intr(open)?.into())
+    }
+
+    /// Creates a private file that is gone when it is closed, or when the process dies.
+    pub(crate) fn temporary_file(&self, name: &Path) -> io::Result<File> {
+        let file = self.open_file(name, OFlags::RDWR | OFlags::CREATE | OFlags::EXCL, 0o600)?;
+        self.remove_file(name).map(|()| file)
     }
 
     /// Creates a folder with exactly this mode, unless it exists.
@@ -98,14 +94,6 @@ impl Folder {
 
     fn stat(&self, name: &Path) -> io::Result<Stat> {
         Ok(fs::statat(&self.descriptor, name, AtFlags::empty())?)
-    }
-}
-
-/// Turns the error of an absent file into `None`.
-pub fn if_found<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
-    match outcome {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        outcome => outcome.map(Some),
     }
 }
 

@@ -1,8 +1,17 @@
 //! The key-value interface: ordered bytes, beside the tables and in the same log.
 
+#[cfg(unix)]
+mod guest;
+mod long_value;
+#[cfg(unix)]
+mod served;
+
+pub use long_value::{ValueReader, ValueWriter};
+#[cfg(unix)]
+pub(crate) use served::ServedPairs;
+
 use crate::database::Shared;
 use crate::kv::RowSink;
-use crate::long_value::{ValueReader, ValueWriter};
 use crate::timestamps;
 use orrery_base::kv::{Flow, Isolation, KeyRange, Lookup, Period, ReadMode, RowRef, RowVersion, Transaction};
 use orrery_base::prefetch::Ahead;
@@ -23,19 +32,31 @@ pub(crate) const TREES: [TreeId; 2] = [PAIRS.values, PAIRS.parts];
 /// Keys and values of bytes in the database's key-value tree. Every call is a transaction of its own.
 pub struct KeyValue {
     shared: Arc<Shared>,
+    /// Set where an owner writes for a guest.
+    durability: Option<crate::Durability>,
+    /// Set in a guest.
+    #[cfg(unix)]
+    owner: Option<guest::Pairs>,
 }
 
 impl KeyValue {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        KeyValue { shared }
+        KeyValue {
+            durability: None,
+            #[cfg(unix)]
+            owner: shared.owners().map(guest::Pairs::new),
+            shared,
+        }
     }
 
     fn store(&self) -> Result<&Arc<Store>> {
         Ok(self.shared.engine("the key-value interface")?.store())
     }
 
-    fn begin(store: &Arc<Store>, read_only: bool) -> Result<Arc<Txn>> {
-        store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only })
+    fn begin(&self, read_only: bool) -> Result<Arc<Txn>> {
+        let txn = self.store()?.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only })?;
+        self.durability.inspect(|durability| txn.set_durability(*durability));
+        Ok(txn)
     }
 
     fn run<T: Send + 'static, F>(
@@ -46,9 +67,8 @@ impl KeyValue {
     where
         F: Future<Output = Result<T>> + Send + 'static,
     {
-        let store = self.store()?.clone();
+        let txn = self.begin(read_only)?;
         self.shared.run(move |cx| async move {
-            let txn = KeyValue::begin(&store, read_only)?;
             let answer = body(cx.clone(), txn.clone()).await?;
             if !read_only {
                 txn.commit(&cx).await?;
@@ -59,6 +79,10 @@ impl KeyValue {
 
     /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>> {
+        #[cfg(unix)]
+        if let Some(owner) = &self.owner {
+            return owner.get(key);
+        }
         let key = key.to_vec();
         self.run(true, move |cx, txn| async move { PAIRS.get(&cx, &txn, &key).await })
     }
@@ -79,36 +103,55 @@ impl KeyValue {
     /// # }
     /// ```
     pub fn reader_of(&self, key: &[u8]) -> Result<Option<ValueReader>> {
+        #[cfg(unix)]
+        if let Some(owner) = &self.owner {
+            return owner.reader_of(&self.shared, key);
+        }
         let key = key.to_vec();
         let value = self.run(true, move |cx, txn| async move { PAIRS.read(&cx, &txn, &key).await })?;
-        Ok(value.map(|value| ValueReader::new(self.shared.clone(), value)))
+        Ok(value.map(|value| ValueReader::new(self.shared.clone(), Place::Here(value))))
     }
 
     /// Writes the value of a key bit by bit, up to 1 GiB, in memory that does not grow with it. It is there once
     /// [`ValueWriter::finish`] answers; a writer that is dropped before changes nothing.
     pub fn writer(&self, key: &[u8]) -> Result<ValueWriter> {
-        let (store, key) = (self.store()?.clone(), key.to_vec());
-        let opened = self.shared.run(move |cx| async move {
-            let txn = KeyValue::begin(&store, false)?;
-            Ok((PAIRS.write(&cx, &txn, &key).await?, txn))
-        })?;
-        Ok(ValueWriter::new(self.shared.clone(), opened))
+        #[cfg(unix)]
+        if let Some(owner) = &self.owner {
+            return owner.writer(&self.shared, key);
+        }
+        let txn = self.begin(false)?;
+        let key = key.to_vec();
+        let opened =
+            self.shared.run(move |cx| async move { Ok((PAIRS.write(&cx, &txn, &key).await?, txn)) })?;
+        Ok(ValueWriter::new(self.shared.clone(), Place::Here(opened)))
     }
 
     /// Whether a key is there.
     pub fn exists(&self, key: &[u8]) -> Result<bool> {
+        #[cfg(unix)]
+        if let Some(owner) = &self.owner {
+            return owner.exists(key);
+        }
         let (map, key): (Map<Vec<u8>, Vec<u8>>, _) = (Map::new(PAIRS.values), key.to_vec());
         self.run(true, move |cx, txn| async move { map.exists(&cx, &txn, &key).await })
     }
 
     /// Sets a key. Errors: 54000 for a key over 2 KiB or a value over 1 GiB.
     pub fn set(&self, key: &[u8], value: &[u8]) -> Result<()> {
+        #[cfg(unix)]
+        if let Some(owner) = &self.owner {
+            return owner.set(key, value);
+        }
         let (key, value) = (key.to_vec(), value.to_vec());
         self.run(false, move |cx, txn| async move { PAIRS.put(&cx, &txn, &key, &value).await })
     }
 
     /// Sets many keys in one transaction.
     pub fn set_all(&self, pairs: impl Iterator<Item = (Vec<u8>, Vec<u8>)> + Send + 'static) -> Result<()> {
+        #[cfg(unix)]
+        if let Some(owner) = &self.owner {
+            return owner.set_all(pairs);
+        }
         self.run(false, move |cx, txn| async move {
             for (key, value) in pairs {
                 PAIRS.put(&cx, &txn, &key, &value).await?;
@@ -119,12 +162,20 @@ impl KeyValue {
 
     /// Removes a key; whether it was there.
     pub fn delete(&self, key: &[u8]) -> Result<bool> {
+        #[cfg(unix)]
+        if let Some(owner) = &self.owner {
+            return owner.delete(key);
+        }
         let key = key.to_vec();
         self.run(false, move |cx, txn| async move { PAIRS.delete(&cx, &txn, &key).await })
     }
 
     /// The keys that begin with `prefix` and their values, in order, `limit` at most.
     pub fn list(&self, prefix: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        #[cfg(unix)]
+        if let Some(owner) = &self.owner {
+            return owner.list(prefix, limit);
+        }
         let (map, prefix): (Map<Vec<u8>, Vec<u8>>, _) = (Map::new(PAIRS.values), prefix.to_vec());
         self.run(true, move |cx, txn| async move {
             let mut pairs = map.prefix(&cx, &txn, &prefix, limit).await?;
@@ -137,6 +188,10 @@ impl KeyValue {
 
     /// From when on [`KeyValue::versions`] knows all of them. Errors: 0A000 for a database that keeps no history.
     pub fn history_since(&self) -> Result<SystemTime> {
+        #[cfg(unix)]
+        if let Some(owner) = &self.owner {
+            return owner.history_since();
+        }
         self.run(true, |_, txn| async move { Ok(timestamps::time_of(txn.versions_since(PAIRS.values)?)) })
     }
 
@@ -159,6 +214,10 @@ impl KeyValue {
     /// # }
     /// ```
     pub fn versions(&self, prefix: &[u8], from: SystemTime, to: SystemTime) -> Result<Vec<ValueVersion>> {
+        #[cfg(unix)]
+        if let Some(owner) = &self.owner {
+            return owner.versions(prefix, from, to);
+        }
         let (store, range) = (self.store()?.clone(), KeyRange::prefix(prefix));
         let period = Period { from: timestamps::end_of(from)?, to: timestamps::end_of(to)? };
         self.run(true, move |cx, txn| async move {
@@ -184,9 +243,13 @@ impl KeyValue {
 
     /// A reader: one snapshot, any number of reads that copy nothing.
     pub fn reader(&self) -> Result<Reader> {
+        #[cfg(unix)]
+        if let Some(owner) = &self.owner {
+            return owner.reader(&self.shared);
+        }
         let options = TxnOptions { isolation: Isolation::RepeatableRead, read_only: true };
         let txn = self.store()?.begin(options)?;
-        Ok(Reader { shared: self.shared.clone(), txn })
+        Ok(Reader { shared: self.shared.clone(), snapshot: Place::Here(txn) })
     }
 }
 
@@ -222,29 +285,41 @@ impl ValueVersion {
 /// Reads in one snapshot.
 pub struct Reader {
     shared: Arc<Shared>,
-    txn: Arc<Txn>,
+    snapshot: Place<Arc<Txn>>,
+}
+
+/// Where a snapshot or a long value is open.
+enum Place<T> {
+    Here(T),
+    #[cfg(unix)]
+    InOwner(guest::Open),
 }
 
 impl Reader {
     /// Hands the value of a key to `found`, in place (a long one in memory); whether there is one.
     pub fn get_with(&self, key: &[u8], mut found: impl FnMut(&[u8])) -> Result<bool> {
+        let txn = match &self.snapshot {
+            Place::Here(txn) => txn,
+            #[cfg(unix)]
+            Place::InOwner(open) => return Ok(open.get(key)?.inspect(|value| found(value)).is_some()),
+        };
         let mut stub = None;
         let mut take = |value: &[u8]| match Stub::is_one(value) {
             false => found(value),
             true => stub = Some(value.to_vec()),
         };
         let is_there = loop {
-            match self.txn.get(PAIRS.values, key, ReadMode::Snapshot, &mut take)? {
+            match txn.get(PAIRS.values, key, ReadMode::Snapshot, &mut take)? {
                 Lookup::Found { .. } => break true,
                 Lookup::Absent { .. } => break false,
                 Lookup::Missing(page) => {
-                    let txn = self.txn.clone();
+                    let txn = txn.clone();
                     self.shared.run(move |cx| async move { txn.load(&cx, page).await })?;
                 }
             }
         };
         if let Some(stub) = stub {
-            let value = PAIRS.reader(&self.txn, stub)?;
+            let value = PAIRS.reader(txn, stub)?;
             found(&self.shared.run(move |cx| async move { value.all(&cx).await })?);
         }
         Ok(is_there)
@@ -260,7 +335,11 @@ impl Reader {
     /// Hands the pairs of a range to `sink` in key order and in place, many a call; answers the sink. Errors: the sink's
     /// and the disk's.
     pub fn scan<S: RowSink + 'static>(&self, range: KeyRange, sink: S) -> Result<S> {
-        let txn = self.txn.clone();
+        let txn = match &self.snapshot {
+            Place::Here(txn) => txn.clone(),
+            #[cfg(unix)]
+            Place::InOwner(open) => return open.scan(range, sink),
+        };
         self.shared.run(move |cx| async move {
             let mut scan = txn.scan(PAIRS.values, range, ReadMode::Snapshot, false)?;
             let mut sink = Completing { sink, held: Vec::new() };

@@ -1,0 +1,24 @@
+//! ICU4X's sort keys. It is a crate of its own so that the npm package can load its tables apart, and still make the same keys.
+
+use icu_collator::options::{AlternateHandling, CollatorOptions, Strength};
+
+/// What makes the key of a text, for a BCP 47 language tag. `None` if the tag is malformed, or has an option that is not supported.
+pub fn sort_key_for(tag: &str) -> Option<impl Fn(&str) -> Vec<u8> + use<>> {
+    let locale = icu_locale_core::Locale::try_from_str(tag).ok()?;
+    let mut options = CollatorOptions::default();
+    for (key, value) in locale.extensions.unicode.keywords.iter() {
+        match (key.as_str(), value.to_string().as_str()) {
+            ("co" | "kf" | "kn", _) | ("ks", "level3") | ("ka", "noignore") => {}
+            ("ks", "level1") => options.strength = Some(Strength::Primary),
+            ("ks", "level2") => options.strength = Some(Strength::Secondary),
+            ("ka", "shifted") => options.alternate_handling = Some(AlternateHandling::Shifted),
+            _ => return None,
+        }
+    }
+    let collator = icu_collator::Collator::try_new(locale.into(), options).ok()?;
+    Some(move |text: &str| {
+        let mut key = Vec::new();
+        let Ok(()) = collator.write_sort_key_to(text, &mut key);
+        key
+    })
+}

@@ -1,0 +1,72 @@
+//! Locks, identities and permissions of files on Unix.
+
+use super::Identity;
+use std::fs::{File, Metadata, OpenOptions, Permissions, TryLockError};
+use std::io;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::path::Path;
+
+pub use std::os::unix::fs::FileExt;
+
+/// Takes the lock of a database's writer. It keeps nobody from reading, and ends with the process.
+pub fn try_lock(file: &File) -> Result<(), TryLockError> {
+    file.try_lock()
+}
+
+pub fn unlock(file: &File) -> io::Result<()> {
+    file.unlock()
+}
+
+/// Whether another handle has [`try_lock`].
+pub fn is_locked(file: File) -> bool {
+    matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock))
+}
+
+pub fn identity(file: &File) -> io::Result<Identity> {
+    file.metadata().map(identity_in)
+}
+
+/// Of a file or a folder.
+pub fn identity_at(path: &Path) -> io::Result<Identity> {
+    path.metadata().map(identity_in)
+}
+
+fn identity_in(found: Metadata) -> Identity {
+    Identity { device: found.dev(), number: found.ino() }
+}
+
+/// How many names it has; 0 once it is deleted.
+#[allow(clippy::useless_conversion, reason = "the field's type differs between processors")]
+pub fn link_count(file: &File) -> io::Result<u64> {
+    Ok(rustix::fs::fstat(file)?.st_nlink.into())
+}
+
+/// Who may read, write and execute.
+pub fn mode(found: &Metadata) -> u32 {
+    found.mode() & 0o777
+}
+
+pub fn set_mode(file: &File, mode: u32) -> io::Result<()> {
+    file.set_permissions(Permissions::from_mode(mode))
+}
+
+/// Options under which a new file gets this mode, less the umask.
+pub fn options_with_mode(mode: u32) -> OpenOptions {
+    let mut options = File::options();
+    options.mode(mode);
+    options
+}
+
+/// Gives a file the owner and the group of another.
+pub fn copy_owner(path: &Path, like: &Metadata) -> io::Result<()> {
+    std::os::unix::fs::lchown(path, Some(like.uid()), Some(like.gid()))
+}
+
+/// The bytes in use on a file's disk, and those that this user may still take.
+pub(crate) fn disk_space(path: &Path) -> io::Result<(u64, u64)> {
+    let disk = rustix::fs::statvfs(path)?;
+    Ok((
+        disk.f_blocks.saturating_sub(disk.f_bfree).saturating_mul(disk.f_frsize),
+        disk.f_bavail.saturating_mul(disk.f_frsize),
+    ))
+}

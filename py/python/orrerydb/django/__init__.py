@@ -1,0 +1,1 @@
+"""Django on a database file: `"ENGINE": "orrerydb.django"`, with the file as `NAME`."""
