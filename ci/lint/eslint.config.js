@@ -6,7 +6,7 @@ import globals from "globals";
 import typescript from "typescript-eslint";
 
 /** Pages, and the npm package, which reaches Node only through `globalThis` and imports. */
-const BROWSER = ["server/page/**", "wasm/!(tests)/**"];
+const BROWSER = ["examples/vite/**", "server/page/**", "wasm/!(tests)/**"];
 /** Node programs that send some of their functions to a browser. */
 const BROWSER_DRIVERS = ["tests/clients/node/console/**", "wasm/tests/**"];
 

@@ -46,6 +46,7 @@ export interface Methods {
   openCursor(session: number, sql: string, params: Params): { id: number; columns: Column[] };
   fetch(id: number, count: number, asArrays: boolean): (Row | Value[])[];
   closeCursor(id: number): void;
+  exchange(messages: Uint8Array): Uint8Array;
   begin(): unknown;
   commit(): void;
   rollback(): void;

@@ -3,7 +3,7 @@
 import { OrreryError } from "./error.js";
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const LONG_MIN = -(2n ** 63n);
 const LONG_MAX = 2n ** 63n - 1n;
 // Shorter texts are quicker by hand than by a call into the engine.

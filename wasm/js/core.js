@@ -1,13 +1,18 @@
 // The database in this thread: every call is synchronous, and takes and gives plain data, so that a worker may stand between.
 
 import { FRAME_DONE, FRAME_ROWS, readArguments, readFrame, readRows, writeManyParams, writeParams } from "./codec.js";
-import { OrreryError, plain } from "./error.js";
+import { OrreryError, isBlocked, plain } from "./error.js";
+import { isStructured, withJson } from "./json.js";
 import { KEY_OPTIONS, keyOf } from "./keys.js";
 import * as host from "./host.js";
+import { LockWaits, detached } from "./lock-waits.js";
+import { openOpfsDisk } from "./opfs-disk.js";
 import init, { Database as WasmDatabase, initSync, resultRoom } from "./orrerydb_wasm.js";
+import { embeddedEngine, isNode, nodePlatform, platform } from "./platform.js";
 import { Poller } from "./poller.js";
 
-const isNode = typeof process !== "undefined" && process.versions?.node !== undefined;
+/** A blocked call of these leaves nothing behind, and can run again. */
+const MAY_WAIT = new Set(["query", "run", "execute", "many", "exec", "arrow", "copy", "openCursor"]);
 const STATEMENTS_MAX = 256;
 const FETCH_ROWS = 4096;
 const FILE_PART = 1 << 20;
@@ -18,11 +23,12 @@ let loading = null;
 /** The module, loaded once. */
 function load() {
   loading ??= (async () => {
+    if (platform.modules !== undefined) return init({ module_or_path: embeddedEngine(platform.modules) });
     const url = new URL("./orrerydb_wasm_bg.wasm", import.meta.url);
     if (isNode && url.protocol === "file:") {
-      const { readFile } = await import("node:fs/promises");
+      const { readFileSync } = await nodePlatform();
       // `init` asks for the global `Response`, which makes Node load its HTTP client: a tenth of a cold start.
-      return initSync({ module: await WebAssembly.compile(await readFile(url)) });
+      return initSync({ module: await WebAssembly.compile(readFileSync(url)) });
     }
     return init({ module_or_path: fetch(url) });
   })();
@@ -42,8 +48,8 @@ function optionWords(options) {
 
 async function openDisk(target, options) {
   if (target === "memory" || target === ":memory:") return null;
-  if (target.startsWith("opfs:")) return (await import("./opfs-disk.js")).openOpfsDisk(target.slice(5), options);
-  if (isNode) return (await import("./node-disk.js")).openNodeDisk(target, options);
+  if (target.startsWith("opfs:")) return openOpfsDisk(target.slice(5), options);
+  if (isNode) return (await nodePlatform()).openNodeDisk(target, options);
   throw new OrreryError("58P01", `there is no file system for ${target}: use "opfs:NAME" or "memory"`);
 }
 
@@ -68,6 +74,12 @@ class Session {
     return known;
   }
 
+  /** Writes a statement's parameters; how many bytes. */
+  bind(memory, statement, params) {
+    const values = params.some?.(isStructured) ? withJson(params, this.wasm.jsonPlaces(statement.wasm)) : params;
+    return writeParams(memory, this.wasm, values);
+  }
+
   /** Its role and settings: the same object as long as they stay. */
   settings() {
     return (this.saved = this.wasm.saveSettings() ?? this.saved);
@@ -85,6 +97,8 @@ export class Core {
   #disk = null;
   #diskNumber = 0;
   #sessions = [];
+  #protocolSession = null;
+  #lockWaits = new LockWaits();
   #cursors = new Map();
   /** For cursors and subscriptions. A tab may still use those that it got from an earlier owner. */
   #nextId = Math.floor(Math.random() * 2 ** 52);
@@ -189,15 +203,30 @@ export class Core {
     if (this.#sessions.length === 0 && method !== "close") {
       throw new OrreryError("57P03", "the database is closed");
     }
+    if (this.#lockWaits.isWaiting && MAY_WAIT.has(method) && args[0] === 0) {
+      const later = detached(args);
+      return this.#lockWaits.enqueue(() => this.call(method, later));
+    }
     try {
       return this[method](...args);
     } catch (error) {
+      if (isBlocked(error) && this.#mayWait(method, args[0])) {
+        const rest = method === "exec" ? [0, args[1], this.#sessions[0].wasm.scriptPosition] : detached(args);
+        return this.#lockWaits.start(() => this.call(method, rest), error);
+      }
       throw this.#disk?.lost ?? this.#problem(error);
     } finally {
       // After a panic their next poll gets the error.
       if (host.panic !== null) this.#poller.remove(() => true, false);
       if (method !== "poll") this.#poller.schedule();
+      if (method === "commit" || method === "rollback" || method === "close") this.#lockWaits.resumeAll();
     }
+  }
+
+  /** The calls of tabs wait in `shared-owner.js`. */
+  #mayWait(method, number) {
+    const [single, transaction] = this.#sessions;
+    return MAY_WAIT.has(method) && number === 0 && this.#tab === null && transaction.wasm.inTransaction() && !single.wasm.inTransaction();
   }
 
   addTab(name, settings) {
@@ -245,7 +274,7 @@ export class Core {
     try {
       const wasm = sql === undefined
         ? session.wasm.subscribe(table, from, snapshot)
-        : session.wasm.liveQuery(session.statement(sql).wasm, writeParams(this.#memory, session.wasm, params));
+        : session.wasm.liveQuery(session.statement(sql).wasm, session.bind(this.#memory, session.statement(sql), params));
       this.#poller.add(this.#nextId, wasm, this.#tab);
       this.#housekeep();
       return { id: this.#nextId++, position: wasm.position(), settings };
@@ -273,7 +302,7 @@ export class Core {
 
   #run(session, sql, params) {
     const statement = session.statement(sql);
-    const length = writeParams(this.#memory, session.wasm, params);
+    const length = session.bind(this.#memory, statement, params);
     const frame = readFrame(this.#memory, session.wasm.run(statement.wasm, length));
     if (frame.kind !== FRAME_DONE && frame.shape !== statement.shape) {
       const words = statement.wasm.columns();
@@ -336,13 +365,21 @@ export class Core {
   many(number, sql, rows) {
     const session = this.#sessions[number];
     const statement = session.statement(sql);
-    const changed = session.wasm.many(statement.wasm, writeManyParams(this.#memory, session.wasm, rows));
+    const places = rows.some((row) => row.some?.(isStructured)) ? session.wasm.jsonPlaces(statement.wasm) : [];
+    const values = places.length === 0 ? rows : rows.map((row) => withJson(row, places));
+    const changed = session.wasm.many(statement.wasm, writeManyParams(this.#memory, session.wasm, values));
     this.#housekeep();
     return changed;
   }
 
-  exec(number, sql) {
-    this.#sessions[number].wasm.exec(sql);
+  exchange(messages) {
+    const answer = (this.#protocolSession ??= this.#database.protocolSession()).exchange(messages);
+    this.#housekeep();
+    return answer;
+  }
+
+  exec(number, sql, skipped = 0) {
+    this.#sessions[number].wasm.exec(sql, skipped);
     this.#housekeep();
   }
 
@@ -353,7 +390,7 @@ export class Core {
   arrow(number, sql, params) {
     const session = this.#sessions[number];
     const statement = session.statement(sql);
-    return session.wasm.arrow(statement.wasm, writeParams(this.#memory, session.wasm, params));
+    return session.wasm.arrow(statement.wasm, session.bind(this.#memory, statement, params));
   }
 
   copy(number, sql, parts) {
@@ -497,6 +534,8 @@ export class Core {
     for (const id of [...this.#cursors.keys()]) this.closeCursor(id);
     for (const session of this.#sessions) session.free();
     this.#sessions = [];
+    this.#protocolSession?.free();
+    this.#protocolSession = null;
     this.#database.close();
   }
 

@@ -220,6 +220,11 @@ export class Database extends Session {
     return this.#call("takeNotices");
   }
 
+  /** Answers messages of PostgreSQL's protocol, for `pglite.js`. @param {Uint8Array} messages */
+  async [Symbol.for("orrerydb.exchange")](messages) {
+    return this.#call("exchange", messages);
+  }
+
   /** A hash of all that the database holds: 16 hex digits. */
   async stateHash() {
     return this.#call("stateHash");

@@ -8,8 +8,9 @@ declare global {
 /**
  * What may be a parameter. Integers are of the smallest type that has room for them, other numbers `double precision`, a `Date` `timestamptz`,
  * an array an array of its elements' type; a string has no type, and is what its place asks for.
+ * Where the place asks for JSON, an object or an array is that JSON.
  */
-export type Param = null | undefined | boolean | number | bigint | string | Uint8Array | Float32Array | Date | readonly Param[];
+export type Param = null | undefined | boolean | number | bigint | string | Uint8Array | Float32Array | Date | readonly Param[] | { readonly [key: string]: unknown };
 
 /**
  * What may come back: `smallint`, `integer`, `real`, `double precision` as number; `bigint` as number where that is exact, else

@@ -1,7 +1,11 @@
 // Orrery for JavaScript. In Node and in workers the database runs in the calling thread; a page gets a worker of its own for it.
 
+// Vite 7 cannot split a worker into parts, so no import here is dynamic.
+import { Core } from "./core.js";
 import { Database } from "./database.js";
 import { OrreryError } from "./error.js";
+import { platform } from "./platform.js";
+import { share } from "./shared.js";
 
 export { OrreryError };
 
@@ -12,22 +16,28 @@ export { OrreryError };
  */
 export async function open(target, options = {}) {
   if (!options.shared) return new Database(await connect(target, options));
-  const { share } = await import("./shared.js");
-  return new Database(await share(target, options, (options) => connect(target, options)));
+  return new Database(await share(target, options, (options, signal) => connect(target, options, signal)));
 }
 
 /** What calls a database that this page or thread opens. */
-async function connect(target, options) {
+async function connect(target, options, signal) {
   const isPage = typeof document !== "undefined";
-  if (isPage && options.worker !== false) return remote(target, options);
-  const { Core } = await import("./core.js");
+  if (isPage && options.worker !== false) return remote(target, options, signal);
   const core = await Core.open(target, options);
   return (method, ...args) => core.call(method, args);
 }
 
-/** What calls a database in a worker. */
-async function remote(target, options) {
-  const worker = new Worker(new URL("./worker.js", import.meta.url), { type: "module" });
+let embeddedWorkerUrl;
+
+function startWorker() {
+  if (platform.workerSource === undefined) return new Worker(new URL("./worker.js", import.meta.url), { type: "module" });
+  embeddedWorkerUrl ??= URL.createObjectURL(new Blob([platform.workerSource], { type: "text/javascript" }));
+  return new Worker(embeddedWorkerUrl, { type: "module" });
+}
+
+/** What calls a database in a worker. `signal` ends the worker at once, as a crash would. */
+async function remote(target, options, signal) {
+  const worker = startWorker();
   const waiting = new Map();
   let nextId = 1;
   let broken = null;
@@ -36,6 +46,10 @@ async function remote(target, options) {
     for (const { reject } of waiting.values()) reject(error);
     waiting.clear();
   };
+  signal?.addEventListener("abort", () => {
+    worker.terminate();
+    fail(new OrreryError("08006", "the database's worker was ended"));
+  });
   worker.onmessage = ({ data: { id, value, error } }) => {
     const asked = waiting.get(id);
     waiting.delete(id);
@@ -55,6 +69,7 @@ async function remote(target, options) {
       }
     });
   try {
+    if (platform.modules !== undefined) await post("embed", [platform.modules]);
     await post("open", [target, options]);
   } catch (error) {
     worker.terminate();

@@ -1,5 +1,6 @@
 // The options that give the key of an encrypted database.
 import { OrreryError } from "./error.js";
+import { isNode, nodePlatform } from "./platform.js";
 
 /** @import { Key } from "./calls.js" */
 /** @import { KeyOptions } from "./index.js" */
@@ -24,9 +25,9 @@ export async function keyOf(options) {
   }
   if (name === "key") return [name, /** @type {Uint8Array} */ (value)];
   if (name === "passphrase") return [name, new TextEncoder().encode(/** @type {string} */ (value))];
-  if (globalThis.process?.versions?.node === undefined) throw new OrreryError("0A000", `${name} needs Node`);
+  if (!isNode) throw new OrreryError("0A000", `${name} needs Node`);
   try {
-    return [name, (await import("./node-disk.js")).readKey(name, value)];
+    return [name, (await nodePlatform()).readKey(name, value)];
   } catch (error) {
     throw new OrreryError("28K01", `${name}: ${/** @type {Error} */ (error).message}`);
   }

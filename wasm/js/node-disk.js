@@ -1,17 +1,20 @@
 // Files of Node, under the names and rules of the native driver (`drivers/src/files.rs`), so that a database moves freely
 // between Node and the other languages: `NAME`, and while it is open or after a crash, `NAME-log/` beside it.
 
-import { execSync, spawn } from "node:child_process";
+import { execSync } from "node:child_process";
 import fs from "node:fs";
 import { hostname } from "node:os";
 import path from "node:path";
 import { OrreryError, inUse } from "./error.js";
+import { openLocked } from "./node-lock.js";
 import { Replacement } from "./node-output.js";
 
 const DATA = 0;
 const LOG = 1;
 const TEMP = 2;
 const STREAM = 3;
+// What a native owner that was killed leaves behind.
+const SOCKET = ".s.PGSQL.5432";
 const ZEROS = new Uint8Array(1 << 20);
 // A process that was killed just now may take so long to let its lock go.
 const LOCK_TRIES = 10;
@@ -22,6 +25,8 @@ function problem(code, message) {
 }
 
 function syncFolder(folder) {
+  // Windows cannot flush a folder. NTFS commits a new name with the flush of its file.
+  if (process.platform === "win32") return;
   const fd = fs.openSync(folder, "r");
   try {
     fs.fsyncSync(fd);
@@ -30,38 +35,15 @@ function syncFolder(folder) {
   }
 }
 
-/**
- * Holds `flock` on the file, the lock of the native driver. Node has no call for it, so the system's `flock` command holds it
- * for as long as its standard input, a pipe from this process, stays open: it goes when this process goes, however it does.
- */
-function lock(name) {
-  return new Promise((resolve, reject) => {
-    const held = spawn("flock", ["-n", "-x", name, "sh", "-c", "echo; exec cat >&2"], {
-      stdio: ["pipe", "pipe", "ignore"],
-      // A group of its own: Ctrl-C goes to the whole group, and a program that lives on after it keeps its lock.
-      detached: true,
-    });
-    held.on("error", () => {
-      const hint = "Node locks the file by this command, so that no other program writes to it at the same time.";
-      reject(new OrreryError("58030", "the command flock (util-linux) is missing", { hint }));
-    });
-    held.on("exit", () => resolve(null));
-    held.stdout.once("data", () => {
-      for (const part of [held, held.stdin, held.stdout]) part.unref();
-      resolve(held);
-    });
-  });
-}
-
-async function lockOrFail(name) {
+async function lockOrFail(name, flags) {
   for (let count = 0; count < LOCK_TRIES; count++) {
-    const held = await lock(name);
-    if (held !== null) return held;
+    const fd = openLocked(name, flags);
+    if (fd !== null) return fd;
     await new Promise((resolve) => setTimeout(resolve, LOCK_WAIT_MILLIS));
   }
   let owner = "";
   try {
-    owner = fs.readFileSync(path.join(`${name}-log`, "owner"), "utf8");
+    owner = fs.readFileSync(path.join(`${name}-log`, "owner"), "utf8").split("\n")[0];
   } catch {
     // It only makes the message poorer.
   }
@@ -72,33 +54,16 @@ async function lockOrFail(name) {
 export async function openNodeDisk(name, { create = true } = {}) {
   const existed = fs.existsSync(name);
   if (!existed && !create) throw new OrreryError("58P01", `could not open ${name}: no such file`);
-  let data;
+  let data = null;
   try {
-    data = fs.openSync(name, existed ? "r+" : "wx+");
-  } catch (error) {
-    throw new OrreryError(error.code === "ENOENT" ? "58P01" : "58030", `could not open ${name}: ${error.message}`);
-  }
-  let held = null;
-  try {
-    held = await lockOrFail(name);
+    data = await lockOrFail(name, fs.constants.O_RDWR | (create ? fs.constants.O_CREAT : 0));
     if (!existed) syncFolder(path.dirname(name));
-    return new NodeDisk(path.resolve(name), data, held);
+    // The log lies beside the file, not beside a link to it, where release 0.1.0 may have left one.
+    return new NodeDisk(fs.existsSync(`${name}-log`) ? path.resolve(name) : fs.realpathSync(name), data);
   } catch (error) {
-    held?.stdin.destroy();
-    fs.closeSync(data);
-    throw error instanceof OrreryError ? error : new OrreryError("58030", `could not open ${name}: ${error.message}`);
-  }
-}
-
-/** Whether the process that holds the lock lives. Its end is an event, too, but a loop of statements lets no event in. */
-function isAlive({ pid, exitCode, signalCode }) {
-  if (exitCode !== null || signalCode !== null) return false;
-  try {
-    // "PID (NAME) STATE …": Z is one that has ended.
-    const state = fs.readFileSync(`/proc/${pid}/stat`, "utf8");
-    return !/\) [ZX] /.test(state);
-  } catch {
-    return false;
+    if (data !== null) fs.closeSync(data);
+    if (error instanceof OrreryError) throw error;
+    throw new OrreryError(error.code === "ENOENT" ? "58P01" : "58030", `could not open ${name}: ${error.message}`);
   }
 }
 
@@ -108,22 +73,18 @@ class NodeDisk {
   #name;
   #folder;
   #data;
-  #held;
   #others = new Map();
   #synced = new Set();
   #outputs = new Map();
   #nextStream = 0;
-  #isClosing = false;
 
-  constructor(name, data, held) {
+  constructor(name, data) {
     this.#name = name;
     this.#folder = `${name}-log`;
     this.#data = data;
-    this.#held = held;
-    held.on("exit", () => this.#lookForLock());
     this.#makeFolder();
     for (const entry of fs.readdirSync(this.#folder)) {
-      if (entry.startsWith("temp-")) fs.unlinkSync(path.join(this.#folder, entry));
+      if (entry.startsWith("temp-") || entry === SOCKET) fs.unlinkSync(path.join(this.#folder, entry));
     }
     fs.writeFileSync(path.join(this.#folder, "owner"), `process ${process.pid} on ${hostname()}`);
   }
@@ -132,14 +93,6 @@ class NodeDisk {
     if (fs.existsSync(this.#folder)) return;
     fs.mkdirSync(this.#folder);
     syncFolder(path.dirname(this.#folder));
-  }
-
-  #lookForLock() {
-    if (this.lost === null && !this.#isClosing && !isAlive(this.#held)) {
-      const hint = "Open the database again: what was committed is there.";
-      const message = `the process that holds the lock on ${this.#name} was ended: another program may write to the file`;
-      this.lost = new OrreryError("58030", message, { hint });
-    }
   }
 
   /** Node cannot address files through an open folder, so a name is used only while it still leads to this database. */
@@ -154,7 +107,6 @@ class NodeDisk {
   /** Before anything is changed: another program may have the file by now. */
   #checkLock() {
     this.#lookForFile();
-    this.#lookForLock();
     if (this.lost !== null) throw this.lost;
   }
 
@@ -290,33 +242,30 @@ class NodeDisk {
     return number;
   }
 
-  /** Its answer comes when the lock is free for others. */
   close() {
-    this.#isClosing = true;
+    try {
+      this.#closeOthers();
+    } finally {
+      // This releases the lock.
+      fs.closeSync(this.#data);
+    }
+  }
+
+  #closeOthers() {
     this.#lookForFile();
     for (const output of this.#outputs.values()) {
       output.hasFailed = true;
       output.finish();
     }
     for (const fd of this.#others.values()) fs.closeSync(fd);
-    fs.closeSync(this.#data);
     // What lies beside the file may be another program's.
-    if (this.lost !== null) {
-      this.#held.stdin.destroy();
-      return;
-    }
+    if (this.lost !== null) return;
     fs.rmSync(path.join(this.#folder, "owner"), { force: true });
     try {
       fs.rmdirSync(this.#folder);
     } catch {
       // There is a log in it.
     }
-    return new Promise((resolve) => {
-      if (this.#held.exitCode !== null || this.#held.signalCode !== null) return resolve();
-      this.#held.ref();
-      this.#held.on("exit", resolve);
-      this.#held.stdin.destroy();
-    });
   }
 }
 

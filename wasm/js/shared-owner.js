@@ -64,6 +64,12 @@ export class Owner {
     await this.#call("close");
   }
 
+  /** Falls silent, as if its tab had crashed. */
+  abandon() {
+    this.#closed.abort();
+    for (const tab of this.#channels.keys()) this.#forget(tab);
+  }
+
   /** @param {JoinMessage} message */
   async #join({ from, key, settings }) {
     this.#channels.set(from, from === this.#name ? { postMessage: this.#toSelf, close() {} } : new BroadcastChannel(from));

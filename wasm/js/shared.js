@@ -3,6 +3,7 @@
 //
 // - T1: a call that may have run is never sent again, unless running it twice changes nothing.
 // - T2: the calls of a transaction go only to the owner at which it began.
+// - T3: a frozen tab holds nothing. To the others it has closed, and it resumes under a new name.
 
 import { OrreryError } from "./error.js";
 import { keyOf } from "./keys.js";
@@ -12,7 +13,7 @@ import { Owner, fingerprint } from "./shared-owner.js";
  * @import { Call, Channel, Forward, FromOwner, Key, Message, Method, Resolvers, ToOwner } from "./calls.js"
  */
 /** @import { OpenOptions } from "./index.js" */
-/** @typedef {(options: OpenOptions) => Promise<Call>} Connect */
+/** @typedef {(options: OpenOptions, signal: AbortSignal) => Promise<Call>} Connect */
 /** @typedef {{ name: string, channel: Channel<ToOwner>, isReady: boolean }} Link */
 /**
  * @typedef {Resolvers<unknown> & {
@@ -53,12 +54,14 @@ class Tab {
   #options;
   #connect;
   /** Also the name of its lock and of its channel. */
-  #name;
+  #name = "";
   /** @type {BroadcastChannel | undefined} */
   #inbox;
   /** @type {BroadcastChannel | undefined} */
   #everyone;
+  /** Aborted when it closes or freezes. */
   #ended = new AbortController();
+  #closed = new AbortController();
   /** Set while this tab is the owner, or becomes it. @type {Promise<Owner> | null} */
   #owning = null;
   /** The way to the owner. @type {Link | null} */
@@ -85,17 +88,44 @@ class Tab {
     this.#key = key;
     this.#options = { ...options };
     this.#connect = connect;
-    this.#name = `${group}:${crypto.randomUUID()}`;
   }
 
-  async start() {
-    await this.#hold(this.#name);
+  start() {
+    const { signal } = this.#closed;
+    globalThis.document?.addEventListener("freeze", () => this.#freeze(), { signal });
+    globalThis.document?.addEventListener("resume", () => this.#ended.signal.aborted && this.#enter(), { signal });
     const started = new Promise((resolve, reject) => (this.#started = { resolve, reject }));
-    [this.#inbox, this.#everyone] = [this.#name, this.#group].map((name) => new BroadcastChannel(name));
-    this.#inbox.onmessage = this.#everyone.onmessage = ({ data }) => this.#receive(data);
-    this.#everyone.postMessage({ kind: "hello" });
-    this.#hold(this.#group).then(() => this.#own()).catch((error) => this.#fail(error));
+    this.#enter();
     return started;
+  }
+
+  /** Looks for the owner, and queues up to become it. */
+  async #enter() {
+    this.#name = `${this.#group}:${crypto.randomUUID()}`;
+    this.#ended = new AbortController();
+    const { signal } = this.#ended;
+    try {
+      await this.#hold(this.#name);
+      [this.#inbox, this.#everyone] = [this.#name, this.#group].map((name) => new BroadcastChannel(name));
+      this.#inbox.onmessage = this.#everyone.onmessage = ({ data }) => this.#receive(data);
+      this.#everyone.postMessage({ kind: "hello" });
+      await this.#hold(this.#group);
+      await this.#own(signal);
+    } catch (error) {
+      if (!signal.aborted) this.#fail(error);
+    }
+  }
+
+  /** No task runs after the event, so there is no time for a clean close. */
+  #freeze() {
+    this.#owning?.then((owner) => owner.abandon(), () => {});
+    this.#owning = null;
+    this.#ended.abort();
+    this.#inbox?.close();
+    this.#everyone?.close();
+    if (this.#link !== null) this.#lose(this.#link.name, false);
+    // The owner may still be the same when the tab resumes.
+    this.#pastOwners.clear();
   }
 
   /** @param {Method} method @param {unknown[]} args */
@@ -118,6 +148,7 @@ class Tab {
       try {
         await (await this.#owning?.catch(() => null))?.close();
       } finally {
+        this.#closed.abort();
         this.#ended.abort();
         for (const channel of [this.#inbox, this.#everyone, this.#link?.channel]) channel?.close();
         for (const request of this.#requests.values()) this.#settle(request, this.#failure);
@@ -151,19 +182,22 @@ class Tab {
     });
   }
 
-  async #own() {
-    this.#owning = this.#open();
+  /** @param {AbortSignal} signal */
+  async #own(signal) {
+    this.#owning = this.#open(signal);
     const owner = await this.#owning;
-    if (this.#ended.signal.aborted) return owner.close();
+    if (signal.aborted) return owner.close();
     /** @type {BroadcastChannel} */ (this.#everyone).postMessage({ kind: "owner", from: this.#name });
     // Its own calls take no detour through the browser.
     return this.#join(this.#name, { postMessage: (message) => owner.receive(structuredClone(message)), close() {} });
   }
 
-  async #open() {
+  /** @param {AbortSignal} signal */
+  async #open(signal) {
     for (let count = 1; ; count++) {
       try {
-        const call = await this.#connect(this.#options);
+        signal.throwIfAborted();
+        const call = await this.#connect(this.#options, signal);
         delete this.#options.import;
         return new Owner(this.#name, await fingerprint(this.#name, this.#key), call, (message) => this.#receive(message));
       } catch (error) {
@@ -221,7 +255,7 @@ class Tab {
   #send(request) {
     const { id, method, args } = request;
     if (request.isOfTransaction && this.#transactionLink !== this.#link) {
-      const message = "the transaction was rolled back, because the tab that had the database open has closed";
+      const message = "the transaction was rolled back, because this tab or the one that had the database open was closed or frozen";
       this.#settle(request, method === "rollback" ? undefined : new OrreryError("40001", message, { hint: "Run it again." }));
     } else if (this.#link?.isReady) {
       try {
@@ -246,7 +280,7 @@ class Tab {
     for (const request of this.#requests.values()) {
       const mayCommit = request.isOfTransaction ? request.method === "commit" : !REPEATABLE.has(request.method);
       if (request.isSent && !isClean && mayCommit) {
-        const message = "the tab that had the database open has closed, and it is not known whether this was committed";
+        const message = "this tab or the one that had the database open was closed or frozen, and it is not known whether this was committed";
         this.#settle(request, new OrreryError("08007", message, { hint: "Check for its effect before you run it again." }));
       } else {
         request.isSent = false;

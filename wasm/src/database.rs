@@ -2,6 +2,7 @@
 
 use crate::driver::HostDriver;
 use crate::host::thrown;
+use crate::protocol::ProtocolSession;
 use crate::session::Session;
 use orrerydb::disk::{AlignedBuf, DiskOp, DiskReply, FileId};
 use orrerydb::{Driver, Error, MemoryDriver, Options, Result, SqlState};
@@ -87,6 +88,11 @@ impl Database {
     /// A session of its own.
     pub fn session(&self) -> Result<Session, JsValue> {
         Ok(Session::new(self.database()?.connect()))
+    }
+
+    #[wasm_bindgen(js_name = protocolSession)]
+    pub fn protocol_session(&self) -> Result<ProtocolSession, JsValue> {
+        Ok(ProtocolSession { inner: orrerydb::ProtocolSession::new(self.database()?).map_err(thrown)? })
     }
 
     /// Folds what is in memory into the file.

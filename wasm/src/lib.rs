@@ -7,14 +7,18 @@
 //! - J4: a panic leaves the module without a state to rely on: JavaScript is told, and calls no more.
 
 mod codec;
+#[cfg(target_family = "wasm")]
+mod collation;
 mod database;
 mod driver;
 mod functions;
 mod host;
+mod protocol;
 mod session;
 mod subscription;
 
 pub use database::Database;
+pub use protocol::ProtocolSession;
 pub use session::{Cursor, Session, Statement};
 pub use subscription::Subscription;
 use wasm_bindgen::prelude::*;
@@ -22,5 +26,7 @@ use wasm_bindgen::prelude::*;
 /// Called by the module's loader, once.
 #[wasm_bindgen(start)]
 pub fn start() {
+    #[cfg(target_family = "wasm")]
+    orrery_text::collation::LOADER.get_or_init(|| collation::LOADER);
     std::panic::set_hook(Box::new(|info| host::panicked(&info.to_string())));
 }

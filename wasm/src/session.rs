@@ -72,6 +72,9 @@ pub struct Session {
     params: Vec<Value>,
     open: Option<RowStream>,
     settings: KnownSettings,
+    /// How many statements of the last script have succeeded.
+    #[wasm_bindgen(readonly, js_name = scriptPosition)]
+    pub script_position: usize,
 }
 
 impl Session {
@@ -82,6 +85,7 @@ impl Session {
             params: Vec::new(),
             open: None,
             settings: KnownSettings::default(),
+            script_position: 0,
         }
     }
 
@@ -212,7 +216,7 @@ impl Session {
 
     /// Runs a statement with the parameters in the buffer's first `len` bytes: the address of a frame.
     pub fn run(&mut self, statement: &mut Statement, len: usize) -> Result<usize, JsValue> {
-        self.run_inner(statement, len).map_err(thrown)
+        self.run_inner(statement, len).map_err(|error| thrown_by(&statement.inner, error))
     }
 
     /// The result of the last run whose frame said that there is one.
@@ -226,14 +230,30 @@ impl Session {
         self.many_inner(statement, len).map(|count| count as f64).map_err(thrown)
     }
 
-    /// Runs a text of any number of statements.
-    pub fn exec(&mut self, sql: &str) -> Result<(), JsValue> {
-        self.connection.run(sql).map_err(thrown)
+    /// Runs a text of any number of statements, without the first `skipped`.
+    pub fn exec(&mut self, sql: &str, skipped: usize) -> Result<(), JsValue> {
+        self.script_position = skipped;
+        for statement in self.connection.parse(sql).map_err(thrown)?.into_iter().skip(skipped) {
+            self.connection
+                .execute_prepared(&statement, &[])
+                .map_err(|error| thrown_by(&statement, error))?;
+            self.script_position += 1;
+        }
+        Ok(())
+    }
+
+    /// The indexes of the parameters whose place asks for JSON.
+    #[wasm_bindgen(js_name = jsonPlaces)]
+    pub fn json_places(&self, statement: &Statement) -> Vec<usize> {
+        // Either the statement needs its values' types, or running it reports the same error.
+        let Ok(description) = self.connection.describe_statement(&statement.inner) else { return Vec::new() };
+        let types = description.parameters;
+        (0..types.len()).filter(|&index| matches!(types[index], SqlType::Json | SqlType::Jsonb)).collect()
     }
 
     /// A result as the bytes of an Arrow IPC stream.
     pub fn arrow(&mut self, statement: &Statement, len: usize) -> Result<Vec<u8>, JsValue> {
-        self.arrow_inner(statement, len).map_err(thrown)
+        self.arrow_inner(statement, len).map_err(|error| thrown_by(&statement.inner, error))
     }
 
     /// Runs `COPY … FROM STDIN` with what JavaScript reads; how many rows came.
@@ -349,6 +369,14 @@ impl Cursor {
         write_header(&mut self.buffer, FRAME_ROWS, row_count, -1.0, 0, true);
         Ok(self.buffer.as_ptr() as usize)
     }
+}
+
+/// JavaScript runs a blocked statement again, and knows it by its message (`isBlocked`). One that may have committed gets another.
+fn thrown_by(statement: &orrerydb::Statement, error: Error) -> JsValue {
+    if error.code() == SqlState::LOCK_NOT_AVAILABLE && statement.may_commit_midway() {
+        return thrown(error.reworded(|message| format!("a procedure cannot wait: {message}")));
+    }
+    thrown(error)
 }
 
 fn write_header(buffer: &mut Vec<u8>, kind: u32, row_count: u32, changed: f64, shape: u32, more: bool) {

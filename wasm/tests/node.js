@@ -260,21 +260,47 @@ const tests = {
     await (await open(file)).close();
   },
 
-  async "without the process that holds its lock a database does nothing more"() {
-    const file = fileOf("unlocked.orrery");
-    const db = await open(file);
-    await db.exec("create table t (a integer); insert into t values (1)");
-    const holders = execFileSync("ps", ["--ppid", String(process.pid), "-o", "pid=,args="], { encoding: "utf8" });
-    const holder = holders.split("\n").find((line) => line.includes("flock") && line.includes(file));
-    process.kill(parseInt(holder, 10), "SIGKILL");
-    await new Promise((resolve) => setTimeout(resolve, 50));
-    for (const use of [() => db.execute("insert into t values (2)"), () => db.query("select 1"), () => db.keyValue.get("a")]) {
-      await assert.rejects(use(), code("58030"));
-    }
+  async "the log lies beside the file, not beside a link"() {
+    await (await open(fileOf("real.orrery"))).close();
+    fs.symlinkSync(fileOf("real.orrery"), fileOf("link.orrery"));
+    const db = await open(fileOf("link.orrery"));
+    assert.ok(fs.existsSync(fileOf("real.orrery-log")));
     await db.close();
-    const again = await open(file);
-    assert.deepStrictEqual(await again.query("select a from t"), [{ a: 1 }]);
-    await again.close();
+  },
+
+  async "a file is locked without any command"() {
+    const twice = `
+      import { open } from "orrerydb";
+      await open(process.argv[1]);
+      console.log(await open(process.argv[1]).catch((error) => error.code));`;
+    const options = { cwd: path.dirname(fileURLToPath(import.meta.url)), env: { PATH: "/nowhere" }, encoding: "utf8" };
+    assert.strictEqual(execFileSync(process.execPath, ["--input-type=module", "-e", twice, fileOf("bare.orrery")], options), "55006\n");
+  },
+
+  async "objects and arrays are JSON where that is asked for, and a text keeps its first character"() {
+    const db = await open("memory");
+    await db.exec("create table t (body jsonb, list integer[], word text)");
+    await db.execute("insert into t values ($1, $2, $3)", [[], [], "\ufeffid"]);
+    await db.executeMany("insert into t values ($1, $2, '')", [[[1], [1]], [{ a: 1 }, null]]);
+    const rows = [["[]", "{}", "\ufeffid"], ["[1]", "{1}", ""], ['{"a": 1}', null, ""]];
+    assert.deepStrictEqual(await db.query("table t", [], { rows: "array" }), rows);
+    await db.close();
+  },
+
+  async "a statement waits for the transaction, and a script goes on where it waited"() {
+    const db = await open("memory");
+    await db.exec("create table t as select 1 as n; create table runs (n integer)");
+    const transaction = await db.begin();
+    await transaction.execute("update t set n = n + 1");
+    await assert.rejects(db.exec("/* once */ DO $$ begin insert into runs values (1); commit; update t set n = 0; end $$"), code("55P03"));
+    const factor = [10];
+    const waiting = [db.exec("update runs set n = n + 1; update t set n = n + 3"), db.execute("update t set n = n * $1", factor)];
+    waiting.push(db.exec("set search_path = nowhere"));
+    factor[0] = 0;
+    await transaction.commit();
+    await Promise.all(waiting);
+    assert.deepStrictEqual(await db.query("select t.n, runs.n as runs from public.t, public.runs"), [{ n: 50, runs: 2 }]);
+    await db.close();
   },
 
   async "Ctrl-C does not take the lock from a program that lives on"() {

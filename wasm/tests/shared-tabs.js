@@ -77,3 +77,22 @@ export async function sharedTabs(newTab) {
   assert.deepEqual([await join(watcher, "secret"), await join(watcher, "secret", { key: 5 })], ["28K01", "28K02"]);
   console.log("shared tabs: transactions, subscriptions, two takeovers, a commit in doubt, keys");
 }
+
+export async function frozenTabs(newTab) {
+  const tabs = [await newTab(), await newTab(), await newTab()];
+  for (const tab of tabs) assert.equal(await join(tab, "frozen"), "ok");
+  const [owner, guest, active] = tabs;
+  await active.evaluate(() => db.exec("create table t (id integer primary key)"));
+  for (const tab of tabs) await follow(tab);
+  for (const [id, tab] of [guest, owner].entries()) {
+    await begin(tab, id);
+    const devTools = await tab.createCDPSession();
+    await devTools.send("Page.setWebLifecycleState", { state: "frozen" });
+    assert.equal(await active.evaluate((id) => codeOf(db.transaction((open) => open.execute("insert into t values ($1)", [id]))), id), "ok");
+    await devTools.send("Page.setWebLifecycleState", { state: "active" });
+    assert.equal(await tab.evaluate(() => codeOf(open_.commit())), "40001");
+  }
+  await owner.evaluate(() => db.execute("insert into t values (2)"));
+  for (const tab of tabs) await sees(tab, [0, 1, 2]);
+  console.log("frozen tabs: a transaction's and the owner's");
+}

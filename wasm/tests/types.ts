@@ -29,8 +29,8 @@ await db.query("select $1, $2", [await email.encrypt("a"), await email.searchTok
 await email.encrypt(5);
 // @ts-expect-error: there is no such fault.
 await simulate({ clients: [client], faults: ["flood"] });
-// @ts-expect-error: an object is no parameter.
-await db.query("select $1", [{}]);
+// @ts-expect-error: a symbol is no parameter.
+await db.query("select $1", [Symbol()]);
 // @ts-expect-error: there is no such option.
 await open("memory", { durable: true });
 

@@ -74,9 +74,9 @@ fn text(path: impl AsRef<Path>) -> String {
     path.as_ref().to_string_lossy().into_owned()
 }
 
-fn walk_node(built: &Path) -> Result<Outcome, Failure> {
-    let (root, tools) = (repository_root(), npm::tools()?);
-    let project = folder("node")?;
+/// Packs the package, and installs it into a new project of this name.
+fn install(built: &Path, name: &str) -> Result<PathBuf, Failure> {
+    let project = folder(name)?;
     write(project.join("package.json"), "{ \"private\": true, \"type\": \"module\" }\n")?;
     let packed = program("npm").args(["pack", "--silent", "--pack-destination"]).args([&project]);
     let packed = packed.folder(built).output()?;
@@ -85,12 +85,18 @@ fn walk_node(built: &Path) -> Result<Outcome, Failure> {
         .args(["install", "--no-audit", "--no-fund", "--silent", &packed])
         .folder(&project)
         .run()?;
+    Ok(project)
+}
+
+fn walk_node(built: &Path) -> Result<Outcome, Failure> {
+    let (root, tools) = (repository_root(), npm::tools()?);
+    let project = install(built, "node")?;
     // First without anything else: the package needs nothing.
     let first = "const { open } = await import('orrerydb'); const db = await open('memory'); \
         console.log(await db.query('select 1 as one')); await db.close()";
     run_node(&project, &["--input-type=module".into(), "-e".into(), first.into()])?;
     // Arrow's own package reads what `queryArrow` gives, TypeScript what `index.d.ts` says.
-    for name in ["apache-arrow", "typescript"] {
+    for name in ["apache-arrow", "typescript", "@electric-sql", "drizzle-orm", "kysely"] {
         link(&tools.join("node_modules").join(name), &project.join("node_modules").join(name))?;
     }
     copy_files("wasm/tests", &project.join("tests"))?;
@@ -103,6 +109,7 @@ fn walk_node(built: &Path) -> Result<Outcome, Failure> {
     let native = native_shell()?;
     run_node(&project, &["tests/node.js".into(), text(&native)])?;
     run_node(&project, &["tests/subscriptions.js".into()])?;
+    run_node(&project, &["tests/pglite.js".into()])?;
     let manual = text(root.join("docs/guides/testing-your-application.md"));
     run_node(&project, &["tests/testing.js".into(), text(&native), manual])?;
     let vectors = text(root.join("tests/conformance/encrypted_columns.json"));
@@ -140,8 +147,7 @@ fn walk_browser(built: &Path, how: Build) -> Result<Outcome, Failure> {
     let scripts = folder("browser")?;
     link(&tools.join("node_modules"), &scripts.join("node_modules"))?;
     write(scripts.join("package.json"), "{ \"private\": true, \"type\": \"module\" }\n")?;
-    copy(Path::new("wasm/tests/browser.js"), &scripts.join("browser.js"))?;
-    copy(Path::new("wasm/tests/shared-tabs.js"), &scripts.join("shared-tabs.js"))?;
+    copy_files("wasm/tests", &scripts)?;
     let steps = text(repository_root().join(STEPS));
     let script =
         |part: &str| program("node").args(["browser.js", part, &text(&site), chromium]).folder(&scripts);
@@ -159,6 +165,8 @@ fn walk_browser(built: &Path, how: Build) -> Result<Outcome, Failure> {
     let arguments = [text(&native), python, text(files), text(scripts.join("demo.png"))];
     script("walk").args(&arguments).run()?;
     script("shared").run()?;
+    let installed = install(built, "node-bundled")?.join("node_modules/orrerydb");
+    script("bundlers").args([installed, repository_root().join("examples/vite")]).run()?;
     script("replay").args(&arguments).run()?;
     script("cluster").args(&arguments).run()
 }

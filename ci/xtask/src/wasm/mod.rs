@@ -83,7 +83,13 @@ fn compile(toolchain: &Toolchain, build: Build, package: &str) -> Result<PathBuf
             ("wasm", "wasm", vec!["-p", package, "-p", "orrery-base", "--features", "orrery-base/quiet"])
         }
         Build::Tests => {
-            let all = ["orrery-wasm-probe", "orrery-wasm", "orrery-wasm-sim", CLUSTER_PAGE];
+            let all = [
+                "orrery-wasm-probe",
+                "orrery-wasm",
+                "orrery-wasm-collation",
+                "orrery-wasm-sim",
+                CLUSTER_PAGE,
+            ];
             ("dev", "debug", all.into_iter().flat_map(|it| ["-p", it]).collect())
         }
     };

@@ -48,10 +48,26 @@ fn assemble(how: Build) -> Result<Result<PathBuf, String>, Failure> {
     }
     let simulator = compile(&toolchain, how, "orrery-wasm-sim")?.join("orrery_wasm_sim.wasm");
     copy(&simulator, &package.join(SIMULATOR))?;
+    let collation = compile(&toolchain, how, "orrery-wasm-collation")?.join("orrery_wasm_collation.wasm");
+    copy(&collation, &package.join("collation.wasm"))?;
+
     if how == Build::Shipped {
         make_small(&package.join(MODULE))?;
     }
+    write_embedded(&package)?;
     Ok(Ok(package))
+}
+
+const EMBED: &str = "const [, esbuild, engine] = process.argv; \
+    const worker = require(esbuild).buildSync({ entryPoints: ['worker.js'], bundle: true, format: 'esm', write: false, logLevel: 'error' }); \
+    const texts = { engine: zlib.gzipSync(fs.readFileSync(engine)).toString('base64'), \
+        collation: fs.readFileSync('collation.wasm', 'base64'), workerSource: worker.outputFiles[0].text }; \
+    fs.writeFileSync('embedded-files.js', Object.entries(texts).map(([name, text]) => `export const ${name} = ${JSON.stringify(text)};`).join(''))";
+
+/// Writes the modules and the worker as the texts that `embedded.js` imports.
+fn write_embedded(package: &Path) -> Result<(), Failure> {
+    let esbuild = npm::tools()?.join("node_modules/esbuild");
+    program("node").args(["-e", EMBED, &esbuild.to_string_lossy(), MODULE]).folder(package).run().map(drop)
 }
 
 /// How wasm-opt makes the module small. What is left out makes it smaller, but not when it is compressed.
@@ -102,7 +118,7 @@ pub fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
 
 /// What a page loads, compressed as servers do it for browsers: Node has brotli.
 const MEASURE: &str = "const { readdirSync, readFileSync } = require('fs'), zlib = require('zlib'); \
-    const files = readdirSync('.').filter((name) => /\\.(js|wasm)$/.test(name) && !/^(node-|testing)/.test(name)); \
+    const files = readdirSync('.').filter((name) => /\\.(js|wasm)$/.test(name) && !/^(node-|testing|embedded|collation.wasm)/.test(name)); \
     console.log(files.reduce((sum, name) => sum + zlib.brotliCompressSync(readFileSync(name)).length, 0))";
 
 fn check_size(package: &Path) -> Result<(), Failure> {

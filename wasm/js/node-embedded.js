@@ -1,0 +1,5 @@
+// The entry point for esbuild with `--platform=node`.
+
+import "./embedded.js";
+
+export * from "./node-index.js";

@@ -1,0 +1,3 @@
+// For development servers, as `index.jsx` is.
+
+export * from "./pglite.js";
