@@ -38,6 +38,19 @@ pub fn run() -> Result<Outcome, Failure> {
     page.folder(folder("python-page")?).run()
 }
 
+/// Runs the examples in an environment of their own, since LangChain needs an older pgvector than the tests.
+pub fn examples() -> Result<Outcome, Failure> {
+    if let Err(missing) = installed()? {
+        return Ok(Outcome::Skipped(missing));
+    }
+    let python = environment(&folder("python-examples")?)?;
+    let module = wheel(&target_folder().join("bindings/wheels"))?;
+    pip_of(&python).args(["--no-compile", "-r", "examples/requirements.txt"]).args([module]).run()?;
+    program(&python.to_string_lossy())
+        .args(["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "examples/tests"])
+        .run()
+}
+
 /// Runs SQLAlchemy's compliance suite through both dialects.
 pub fn sqlalchemy_suite() -> Result<Outcome, Failure> {
     let python = match installed()? {

@@ -36,6 +36,7 @@ pub const STEPS: &[Step] = &[
     Step::new("wasm", wasm::run_quickly),
     Step::new("wasm-traces", wasm::traces::run),
     Step::new("python", bindings::python::run),
+    Step::new("examples", bindings::python::examples),
     Step::new("javascript", bindings::javascript::run_quickly),
     Step::new("gpu", gpu),
     Step::new("more-tests", suite::run_slt_sample),

@@ -1,0 +1,1 @@
+"""A Django site whose workers share one database file."""
