@@ -8,6 +8,7 @@ mod bindings;
 mod cargo_deny;
 mod clients;
 mod command;
+mod cross;
 mod lint;
 mod metadata;
 mod npm;

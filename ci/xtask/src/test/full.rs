@@ -59,6 +59,8 @@ pub const SLICES: &[Step] = &[
     }),
     Step::new("npm-package", bindings::javascript::run),
     Step::new("wasm-clippy", crate::wasm::clippy),
+    Step::new("windows", crate::cross::windows),
+    Step::new("arm", crate::cross::arm),
     Step::new("sqlalchemy", bindings::python::sqlalchemy_suite),
     Step::new("console", || suites::CONSOLE.run(Checked)),
     Step::new("threads", || {
