@@ -81,7 +81,14 @@ def test_a_large_frame_joins_a_read_only_database(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("texts", "is_decimal"), [(["1", "2.50"], True), (["1e20", "1e-10"], True), (["1e80"], False), (["1", "Infinity"], False)]
+    ("texts", "is_decimal"),
+    [
+        (["1", "2.50"], True),
+        (["1e20", "1e-10"], True),
+        (["1e25", "1.5000000000000000"], True),
+        (["1e80"], False),
+        (["1", "Infinity"], False),
+    ],
 )
 def test_numbers_go_to_parquet_exactly(con, tmp_path, texts, is_decimal):
     path = tmp_path / "totals.parquet"
@@ -91,6 +98,13 @@ def test_numbers_go_to_parquet_exactly(con, tmp_path, texts, is_decimal):
     assert bool(con.take_notices()) != is_decimal
     assert list(map(Decimal, column.to_pylist())) == list(map(Decimal, texts))
     assert [Decimal(total) for (total,) in con.execute("select * from read_parquet(?)", (str(path),))] == list(map(Decimal, texts))
+
+
+@pytest.mark.parametrize("texts", [["1.5", "2.25", "3"], ["0", "1.50"], ["0"], ["1.5000000000000000", "0.33333333333333333333"]])
+def test_numbers_come_back_from_parquet_with_their_scales(con, tmp_path, texts):
+    path = tmp_path / "totals.parquet"
+    con.execute(f"copy (select unnest(array{texts}::numeric[]) as total) to '{path}'")
+    assert [text for (text,) in con.execute(f"select total::text from '{path}'")] == texts
 
 
 def test_one_statement_reads_files_of_different_shapes(con, tmp_path):
@@ -113,6 +127,7 @@ def test_a_hidden_table_is_left_alone(con, tmp_path):
     con.register("f", pyarrow.table({"n": [99]}), temporary=True)
     assert [sqlstate_of(con, sql) for sql in ["drop table f", "alter table f add m int"]] == ["42809", "42809"]
     assert con.execute("select guarded(), n from f").fetchall() == [(1, 99)]
+    con.execute("set search_path = pg_catalog, pg_temp, public")
     con.execute(f"copy f to '{tmp_path}/f.txt'")
     assert (tmp_path / "f.txt").read_text() == "99\n"
 

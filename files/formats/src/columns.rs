@@ -1,5 +1,6 @@
 //! The Arrow columns of a file as columns of SQL: their types, and their values.
 
+use crate::decimals::Scales;
 use crate::parquet_schema::{INTERVAL_MARK, JSON_MARK, extension_of};
 use crate::values;
 use arrow_array::ArrayRef;
@@ -22,6 +23,7 @@ pub(crate) struct Columns {
     pub(crate) fields: Vec<Field>,
     /// The type that each column is converted to first, or why there is none.
     plain: Vec<Result<SqlType>>,
+    scales: Vec<Option<Scales>>,
     truncates_nanoseconds: bool,
 }
 
@@ -34,7 +36,8 @@ impl Columns {
             Field { name: field.name().clone(), ty }
         };
         let fields = schema.fields().iter().zip(&plain).map(field).collect();
-        Columns { file_name: file_name.to_owned(), fields, plain, truncates_nanoseconds }
+        let scales = schema.fields().iter().map(|field| Scales::of(field)).collect();
+        Columns { file_name: file_name.to_owned(), fields, plain, scales, truncates_nanoseconds }
     }
 
     /// Errors: 0A000.
@@ -60,7 +63,10 @@ impl Columns {
         };
         let convert = || {
             let array = values::checked(array, plain, self.truncates_nanoseconds)?;
-            cast_column(column_in(&array, plain)?, plain, ty, settings)
+            let column = column_in(&array, plain)?;
+            let Some(scales) = &self.scales[place] else { return cast_column(column, plain, ty, settings) };
+            let numbers = cast_column(column, plain, SqlType::Numeric, settings)?;
+            cast_column(scales.restore(&numbers)?, SqlType::Numeric, ty, settings)
         };
         convert().map_err(|error| in_place(&error, &format!("{part}, column {}: ", self.fields[place].name)))
     }

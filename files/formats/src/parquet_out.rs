@@ -67,8 +67,11 @@ impl Encoder {
 
     fn begin(&self) -> Result<OpenFile> {
         let fields = self.fields.iter().enumerate().map(|(place, field)| {
-            let decimal = self.digits.get(&place).and_then(Digits::decimal_type);
-            decimal.into_iter().fold(field_of(&field.name, field.ty), ArrowField::with_data_type)
+            let plain = field_of(&field.name, field.ty);
+            match self.digits.get(&place) {
+                Some(digits) => digits.decimal_field(plain),
+                None => plain,
+            }
         });
         let schema = Arc::new(Schema::new(Vec::from_iter(fields)));
         let plain = ArrowSchemaConverter::new().convert(&schema).map_err(failed)?;

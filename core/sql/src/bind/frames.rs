@@ -6,12 +6,18 @@ use orrery_types::catalog::Catalog;
 use orrery_types::catalog::access::Frame;
 
 /// A search path that puts `pg_temp` after another schema, as a careful routine's does, sees no frames.
+/// `pg_catalog` counts only for names that it could have.
 pub(crate) fn named<'c>(catalog: &'c Catalog, name: &Name) -> Option<&'c Frame> {
     let frame = catalog.viewer.frames.get(&name.text)?;
     catalog
         .path
         .as_ref()
-        .is_none_or(|path| path.iter().skip(1).all(|schema| &**schema != "pg_temp"))
+        .is_none_or(|path| {
+            path.iter()
+                .filter(|schema| &***schema != "pg_catalog" || name.text.starts_with("pg_"))
+                .skip(1)
+                .all(|schema| &**schema != "pg_temp")
+        })
         .then_some(frame)
 }
 

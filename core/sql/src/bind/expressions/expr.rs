@@ -643,9 +643,17 @@ impl ExprBinder<'_, '_> {
         if let Some(call) = self.time_series_call(function, at)? {
             return Ok(call.into());
         }
-        match self.users_call(function, at)? {
-            Some(call) => Ok(call),
-            None => self.built_in_call(function, at),
+        match self.users_call(function, at) {
+            Ok(Some(call)) => Ok(call),
+            Ok(None) => self.built_in_call(function, at),
+            // A user's `median` comes first, but only for the arguments that it takes.
+            Err(error)
+                if function.name.text == orrery_parse::MEDIAN
+                    && error.code() == SqlState::UNDEFINED_FUNCTION =>
+            {
+                self.built_in_call(function, at)
+            }
+            Err(error) => Err(error),
         }
     }
 
