@@ -1,6 +1,7 @@
-//! Decides once for a set of files whether `03/04/2024` has the day or the month first.
+//! Decides once for a set of files whether `03/04/2024` has the day or the month first. It says nothing of `03.04.2024`.
 
 use crate::table::{FileSet, Origin};
+use crate::text::convert::DateForm;
 use crate::text::dates::{DateOrder, LocalDate};
 use arrow_array::cast::AsArray;
 use orrery_base::{Governor, Result};
@@ -9,26 +10,19 @@ use orrery_types::SqlType;
 /// The orders that some value has proved, by the names of their columns.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DateOrders {
-    proved: Vec<(String, DateOrder)>,
+    proved: Vec<(String, DateForm)>,
 }
 
-/// What the values of a column have shown so far.
-#[derive(Clone, Copy, PartialEq)]
-enum Evidence {
-    NoValue,
-    OtherForm,
-    /// `usual` is the order that their separator suggests.
-    Ambiguous {
-        usual: DateOrder,
-    },
-    Proved {
-        usual: DateOrder,
-        order: DateOrder,
-    },
+/// What a column's dates with one kind of separator have shown so far.
+#[derive(Clone, Copy)]
+struct Evidence {
+    /// The order that the separator suggests.
+    usual: DateOrder,
+    proved: Option<DateOrder>,
 }
 
 impl DateOrders {
-    /// Reads the columns that the statement has declared as dates, until each has shown its order. Errors: 57014.
+    /// Reads the columns that the statement has declared as dates: a sample, and more while an order is in doubt. Errors: 57014.
     pub(crate) fn of(set: &FileSet, sample_row_count: u64, governor: &Governor) -> Result<DateOrders> {
         let declared =
             set.fields.iter().zip(&set.origins).enumerate().filter_map(|(column, (field, origin))| {
@@ -43,7 +37,7 @@ impl DateOrders {
             });
         let (columns, names): (Vec<usize>, Vec<String>) = declared.unzip();
         let mut search =
-            Search { evidence: vec![Evidence::NoValue; columns.len()], sample_rows_left: sample_row_count };
+            Search { evidence: vec![Vec::new(); columns.len()], sample_rows_left: sample_row_count };
         for path in &set.paths {
             if search.is_over() {
                 break;
@@ -53,34 +47,37 @@ impl DateOrders {
             governor.check()?;
         }
         // A column without evidence of its own is written as another with such a separator is.
-        let borrowed = |wanted: DateOrder| {
-            search.evidence.iter().find_map(|other| match *other {
-                Evidence::Proved { usual, order } if usual == wanted => Some(order),
-                _ => None,
-            })
+        let borrowed = |usual: DateOrder| {
+            search
+                .evidence
+                .iter()
+                .flatten()
+                .filter(|other| other.usual == usual)
+                .find_map(|other| other.proved)
         };
-        let proved = names.into_iter().zip(&search.evidence).filter_map(|(name, evidence)| match *evidence {
-            Evidence::Proved { order, .. } => Some((name, order)),
-            Evidence::Ambiguous { usual } => Some((name, borrowed(usual)?)),
-            Evidence::NoValue | Evidence::OtherForm => None,
+        let proved = names.iter().zip(&search.evidence).flat_map(|(name, evidence)| {
+            evidence.iter().filter_map(|&Evidence { usual, proved }| {
+                Some((name.clone(), DateForm { usual, order: proved.or_else(|| borrowed(usual))? }))
+            })
         });
         Ok(DateOrders { proved: proved.collect() })
     }
 
-    pub(crate) fn of_column(&self, name: &str) -> Option<DateOrder> {
-        self.proved.iter().find(|(own, _)| own.eq_ignore_ascii_case(name)).map(|(_, order)| *order)
+    pub(crate) fn of_column(&self, name: &str) -> Vec<DateForm> {
+        self.proved.iter().filter(|(own, _)| own.eq_ignore_ascii_case(name)).map(|(_, form)| *form).collect()
     }
 }
 
 struct Search {
-    evidence: Vec<Evidence>,
+    /// For each column.
+    evidence: Vec<Vec<Evidence>>,
     sample_rows_left: u64,
 }
 
 impl Search {
     fn is_over(&self) -> bool {
-        !self.evidence.iter().any(|evidence| matches!(evidence, Evidence::Ambiguous { .. }))
-            && (self.sample_rows_left == 0 || !self.evidence.contains(&Evidence::NoValue))
+        self.evidence.iter().flatten().all(|evidence| evidence.proved.is_some())
+            && (self.sample_rows_left == 0 || self.evidence.is_empty())
     }
 
     fn read(&mut self, set: &FileSet, path: &str, columns: &[usize], governor: &Governor) -> Result<()> {
@@ -102,29 +99,17 @@ impl Search {
                 .zip(&places)
                 .filter_map(|(evidence, place)| place.and(Some(evidence)));
             for (evidence, column) in present.zip(&batch.columns) {
-                *evidence = column
-                    .as_string::<i32>()
-                    .iter()
-                    .flatten()
-                    .map(str::trim)
-                    .fold(*evidence, Evidence::after);
+                column.as_string::<i32>().iter().flatten().for_each(|value| observe(evidence, value.trim()));
             }
         }
         Ok(())
     }
 }
 
-impl Evidence {
-    fn after(self, value: &str) -> Evidence {
-        match (self, LocalDate::parse(value)) {
-            (Evidence::Proved { .. }, _) => self,
-            (_, Some(date)) => {
-                let usual = date.usual_order();
-                date.evident_order()
-                    .map_or(Evidence::Ambiguous { usual }, |order| Evidence::Proved { usual, order })
-            }
-            (Evidence::NoValue, None) if !value.is_empty() => Evidence::OtherForm,
-            (_, None) => self,
-        }
+fn observe(evidence: &mut Vec<Evidence>, value: &str) {
+    let Some(date) = LocalDate::parse(value) else { return };
+    match evidence.iter_mut().find(|known| known.usual == date.usual_order()) {
+        Some(known) => known.proved = known.proved.or(date.evident_order()),
+        None => evidence.push(Evidence { usual: date.usual_order(), proved: date.evident_order() }),
     }
 }

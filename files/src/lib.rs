@@ -10,6 +10,7 @@
 //!
 //! The formats that take heavy libraries come through [`Formats`].
 
+mod agreement;
 mod cast;
 mod csv;
 mod date_orders;

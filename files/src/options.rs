@@ -19,6 +19,7 @@ pub(crate) struct Options {
     pub(crate) is_all_text: bool,
     /// Not said but detected: see [`crate::Source::comma_columns`].
     pub(crate) comma_columns: Vec<String>,
+    pub(crate) agreement: crate::agreement::Agreement,
     pub(crate) date_orders: crate::date_orders::DateOrders,
     /// Where the readers say what they assume.
     pub(crate) notices: std::sync::Arc<crate::notices::Notices>,

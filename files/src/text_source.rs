@@ -124,10 +124,7 @@ impl Values {
         let columns: Vec<Column> = fields.into_iter().map(column).collect();
         let mut conversion = Conversion::new(&columns, &options.reading, false, &[]);
         for (index, column) in columns.iter().enumerate() {
-            options
-                .date_orders
-                .of_column(&column.name)
-                .inspect(|order| conversion.settle_order(index, *order));
+            conversion.settle_dates(index, options.date_orders.of_column(&column.name));
         }
         let builders = builders(&types);
         Values {
@@ -191,6 +188,9 @@ impl Values {
         );
         self.byte_count = 0;
         self.note(self.conversion.notes(&self.options.reading));
+        for (index, column) in self.columns.iter().enumerate() {
+            self.options.agreement.check(&self.path, &column.name, &self.conversion, index)?;
+        }
         let columns = full.into_iter().map(ColumnBuilder::finish).collect::<Result<_>>()?;
         Ok((row_count > 0).then_some(Batch { columns, row_count }))
     }

@@ -136,6 +136,8 @@ def test_sqlites_constraints_keep_their_meaning(con):
         ("Report\n#id,n\n#1,2\n#2,3\n", ""),
         ('#,note\n#1,"a\nb"\n#2,c\n', ""),
         ("# of items,name\nfew,a\nmany,b\n", ""),
+        ("# of items,price\nn/a,n/a\n1,2\n", ""),
+        ("# lab 3, May, mg/l\nsite,Na,note\na,1,x\nb,2,y\n", ""),
         ("# 1,a,5\n2,b,6\n", ", header = false"),
         ("a,b,c\n1,x,y\n#2,x\n", ", null_padding = true"),
         ("# made by hand, once\nname,n\na,1\n# more\nb,2\n", ""),
@@ -157,3 +159,42 @@ def test_names_in_a_later_file_are_no_row(con):
     Path("b.csv").write_text("name,n\nz,3\n")
     with pytest.raises(orrerydb.Error, match=r"b\.csv"):
         con.execute("select * from '*.csv'").fetchall()
+
+
+def test_a_point_has_one_meaning_in_a_file(con):
+    Path("a.csv").write_text("a;b\n1;1,5\n")
+    Path("b.csv").write_text("a;b\n2;1.500\n3;0.125\n")
+    with pytest.raises(orrerydb.DataError, match=r"b\.csv.*1\.500"):
+        con.execute("select * from '*.csv'").fetchall()
+
+
+def test_a_point_has_one_meaning_in_a_set(con):
+    for name, number in enumerate(["1,5", "1.500", "0.125"]):
+        Path(f"{name}.csv").write_text(f"a;b\n1;{number}\n")
+    with pytest.raises(orrerydb.DataError, match="unlike in another file"):
+        con.execute("select * from '*.csv'").fetchall()
+
+
+def test_each_separator_has_its_order_in_a_set(con):
+    for name, day in enumerate(["13.01.2024", "01/14/2024", "02.01.2024", "01/03/2024"]):
+        Path(f"{name}.csv").write_text(f"n,day\n1,{day}\n")
+    days = con.execute("select day from read_csv('*.csv', types = {'day': 'date'}) order by 1").fetchall()
+    assert days == [(datetime.date(2024, 1, day),) for day in [2, 3, 13, 14]]
+
+
+def test_iso_dates_say_nothing_of_later_files(con):
+    for name, day in enumerate(["2024-01-01", "13/01/2024", "03/04/2024"]):
+        Path(f"{name}.csv").write_text(f"n,day\n1,{day}\n")
+    query = "select max(day) from read_csv('*.csv', types = {'day': 'date'}%s)"
+    assert con.execute(query % "").fetchall() == [(datetime.date(2024, 4, 3),)]
+    with pytest.raises(orrerydb.DataError, match="unlike in another file"):
+        con.execute(query % ", sample_size = 1").fetchall()
+
+
+def test_sqlites_rounding_is_kept_and_a_computed_pattern_is_reported(con):
+    with contextlib.closing(sqlite3.connect("old.sqlite")) as old:
+        old.execute("create table t (r real check (round(r) = 3 and round(r + 0, 1) > 0), x text check (x like '%' || x))")
+    assert run_import("old.sqlite").count("left out") == 1
+    con.execute("insert into t values (2.5)")
+    with pytest.raises(orrerydb.IntegrityError):
+        con.execute("insert into t values (3.5)")

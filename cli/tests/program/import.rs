@@ -183,7 +183,10 @@ fn dates_and_numbers_as_people_write_them() {
         "text integer\n"
     );
     assert_eq!(
-        types("321;19,90\n1.204;7,5\n", "column x has 1.204, whose comma was read as a decimal comma"),
+        types(
+            "321;19,90\n1.204;7,5\n",
+            "column x has 1.204, whose point was read as standing before thousands"
+        ),
         "integer double precision\n"
     );
     assert_eq!(

@@ -14,6 +14,13 @@ use std::borrow::Cow;
 /// The converters of a file's columns.
 pub struct Conversion(Vec<Converter>);
 
+/// The order of the dates whose separator suggests `usual`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct DateForm {
+    pub(crate) usual: DateOrder,
+    pub(crate) order: DateOrder,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Integer,
@@ -33,11 +40,17 @@ struct Converter {
     has_decimal_commas: Option<bool>,
     order: Option<DateOrder>,
     is_order_sure: bool,
+    /// What the separator of the first date suggests.
+    usual_order: Option<DateOrder>,
+    settled_forms: Vec<DateForm>,
     is_exact: bool,
     /// The first date whose order, or number whose point, was guessed.
     guessed: Option<String>,
     /// The first value of which the column keeps only a part.
     cut: Option<String>,
+    /// In a column with decimal commas, the first number such as `1.500`, and the first such as `0.125`.
+    with_thousands_point: Option<String>,
+    with_decimal_point: Option<String>,
 }
 
 impl Conversion {
@@ -86,9 +99,13 @@ impl Conversion {
                 has_decimal_commas,
                 order,
                 is_order_sure: order.is_some(),
+                usual_order: None,
+                settled_forms: Vec::new(),
                 is_exact: false,
                 guessed: None,
                 cut: None,
+                with_thousands_point: None,
+                with_decimal_point: None,
             }
         };
         Conversion(columns.iter().enumerate().map(converter).collect())
@@ -101,11 +118,21 @@ impl Conversion {
         conversion
     }
 
-    /// Fixes the order of a column's dates, which other files have shown.
-    pub fn settle_order(&mut self, index: usize, order: DateOrder) {
-        let converter = &mut self.0[index];
-        converter.order = Some(order);
-        converter.is_order_sure = true;
+    /// Tells it how other files have written a column's dates.
+    pub(crate) fn settle_dates(&mut self, index: usize, forms: Vec<DateForm>) {
+        self.0[index].settled_forms = forms;
+    }
+
+    /// How a column's dates are read, once it has had one that is not in the ISO form.
+    pub(crate) fn date_form(&self, index: usize) -> Option<DateForm> {
+        let converter = &self.0[index];
+        Some(DateForm { usual: converter.usual_order?, order: converter.order? })
+    }
+
+    /// Known once a column with decimal commas has had a number with only a point.
+    pub(crate) fn is_point_before_thousands(&self, index: usize) -> Option<bool> {
+        let Converter { with_thousands_point, with_decimal_point, .. } = &self.0[index];
+        with_thousands_point.as_ref().or(with_decimal_point.as_ref()).map(|_| with_thousands_point.is_some())
     }
 
     /// The text that column `index` is given for a value.
@@ -153,7 +180,12 @@ impl Conversion {
                     notes.push(format!("column {name} has the date {value}, which was read with the {first} first (--date-order says dmy, mdy or ymd)"));
                 }
                 (Some(value), _) if *has_decimal_commas == Some(true) && !reading.has_decimal_commas => {
-                    notes.push(format!("column {name} has {value}, whose comma was read as a decimal comma"));
+                    let reading = if value.contains(',') {
+                        "comma was read as a decimal comma"
+                    } else {
+                        "point was read as standing before thousands"
+                    };
+                    notes.push(format!("column {name} has {value}, whose {reading}"));
                 }
                 _ => {}
             }
@@ -216,6 +248,9 @@ impl Converter {
                 "--decimal-comma says that it is decimal.",
             ));
         }
+        if self.has_decimal_commas == Some(true) && !text.contains(',') {
+            self.observe_point(text, plain.is_some())?;
+        }
         let is_doubtful = !self.is_exact && plain.is_none() && is_ambiguous(text, '.');
         if plain.is_some() || is_doubtful && self.has_decimal_commas.is_none() {
             self.guessed.get_or_insert_with(|| text.to_string());
@@ -236,10 +271,33 @@ impl Converter {
         Ok(number)
     }
 
+    /// Errors: 22P02 once a point has had both meanings.
+    fn observe_point(&mut self, text: &str, is_before_thousands: bool) -> Result<()> {
+        let first =
+            if is_before_thousands { &mut self.with_thousands_point } else { &mut self.with_decimal_point };
+        first.get_or_insert_with(|| text.to_string());
+        let (Some(grouped), Some(fraction)) = (&self.with_thousands_point, &self.with_decimal_point) else {
+            return Ok(());
+        };
+        let message = format!(
+            "it has decimal commas, but the point of {grouped} may be decimal as that of {fraction} is"
+        );
+        Err(self.refuse(
+            SqlState::INVALID_TEXT_REPRESENTATION,
+            &message,
+            "Read the column as text, or each file alone.",
+        ))
+    }
+
     fn date<'t>(&mut self, text: &'t str) -> Result<Cow<'t, str>> {
         let iso = match LocalDate::parse(text) {
             None => Cow::Borrowed(text),
             Some(date) => {
+                let usual = *self.usual_order.get_or_insert(date.usual_order());
+                if let Some(form) = self.settled_forms.iter().find(|form| form.usual == usual) {
+                    self.order = Some(form.order);
+                    self.is_order_sure = true;
+                }
                 let evident = date.evident_order();
                 if !self.is_order_sure
                     && evident.is_some()

@@ -223,7 +223,10 @@ fn leading_comment_count(sample: &[u8], is_whole: bool, dialect: Dialect, told: 
 fn begins_with_names(records: &[Record]) -> bool {
     let Some((first, below)) = records.split_first() else { return false };
     let is_typed = |column: usize| type_of_column(below, column).is_some_and(|ty| ty != ColumnType::Text);
+    let means_nothing =
+        |text: &str| super::groups::NOTHING.iter().any(|mark| mark.eq_ignore_ascii_case(text.trim()));
     first.fields.iter().enumerate().any(|(column, field)| is_typed(column) && !field.is_absent(true))
+        && !first.fields.iter().all(|field| means_nothing(&field.text))
         && !looks_like_data(first, below)
 }
 

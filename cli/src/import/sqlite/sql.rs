@@ -131,7 +131,7 @@ pub(super) fn key_expression(mut key: &[Token], columns: &[SqliteColumn]) -> Str
 
 /// The functions that mean the same in both. Any other gets a name that does not exist, so that its definition is refused.
 const SAME_FUNCTIONS: &[&str] =
-    &["abs", "coalesce", "length", "lower", "ltrim", "nullif", "replace", "round", "rtrim", "trim", "upper"];
+    &["abs", "coalesce", "length", "lower", "ltrim", "nullif", "replace", "rtrim", "trim", "upper"];
 /// The keywords that a parenthesis may follow.
 const BEFORE_OPERAND: &[&str] =
     &["and", "between", "case", "else", "in", "not", "or", "then", "when", "where"];
@@ -149,13 +149,24 @@ pub(super) fn translated(tokens: &[Token], columns: &[SqliteColumn]) -> String {
         });
         operand.and_then(column_of).is_some_and(|column| column.type_name() == "boolean")
     };
+    let roundings = tokens.windows(2).enumerate().filter(|(_, pair)| pair[0].is("round") && pair[1].is("("));
+    let ends_of_rounded =
+        Vec::from_iter(roundings.map(|(place, _)| place + 2 + items(enclosed(&tokens[place..]))[0].len()));
     let spelled = tokens.iter().enumerate().map(|(place, token)| {
         let is_called = tokens.get(place + 1).is_some_and(|next| next.is("("));
         let is_foreign_call =
             is_called && !SAME_FUNCTIONS.iter().chain(BEFORE_OPERAND).any(|word| token.is(word));
         match token {
             _ if token.is("==") => "=".to_owned(),
+            // A computed pattern may have a backslash, which is an ordinary character only there.
+            _ if token.is("like") && !begins_with_whole_text(&tokens[place + 1..]) => {
+                "OPERATOR(sqlite.~~)".to_owned()
+            }
             _ if token.is("like") => "ILIKE".to_owned(),
+            // SQLite rounds halves away from zero, as PostgreSQL does only for `numeric`.
+            _ if is_called && token.is("round") => "round".to_owned(),
+            _ if place > 0 && token.is("(") && tokens[place - 1].is("round") => "((".to_owned(),
+            Token::Symbol(symbol) if ends_of_rounded.contains(&place) => format!(")::numeric{symbol}"),
             _ if token.is("ifnull") => "coalesce".to_owned(),
             Token::Word(function) | Token::Name(function) if is_foreign_call => {
                 name(&format!("SQLite's {function}"))
@@ -181,6 +192,10 @@ pub(super) fn translated(tokens: &[Token], columns: &[SqliteColumn]) -> String {
         }
     });
     Vec::from_iter(spelled).join(" ")
+}
+
+fn begins_with_whole_text(tokens: &[Token]) -> bool {
+    matches!(tokens.first(), Some(Token::Text(_))) && !tokens.get(1).is_some_and(|next| next.is("||"))
 }
 
 /// A column's default, for a column of this type.
