@@ -632,6 +632,7 @@ impl Shared {
     }
 
     /// What a task answered; a wait that nobody could have ended is told from an interrupt.
+    #[inline]
     pub(crate) fn explain<T>(&self, answer: Result<T>) -> Result<T> {
         match &self.housekeeping {
             _ if self.is_read_only => answer.map_err(|error| match error.code() {

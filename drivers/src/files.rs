@@ -97,10 +97,7 @@ impl FileDriver {
             .and_then(|()| crate::sockets::Listener::bind(&socket_of(driver.path())))
             .and_then(|_probe| std::fs::remove_file(socket_of(driver.path())));
         driver.disk.sign(
-            &listener.as_ref().map_or_else(
-                |error| format!(", which could not make a socket: {error}"),
-                |_| SHARED.to_owned(),
-            ),
+            &listener.as_ref().map_or_else(|error| format!("{NO_SOCKET}{error}"), |_| SHARED.to_owned()),
         );
         Ok((driver, listener.is_ok()))
     }
@@ -160,6 +157,7 @@ pub fn socket_of(database: &Path) -> PathBuf {
 }
 
 const SOCKET_NAME: &str = ".s.PGSQL.5432";
+const NO_SOCKET: &str = ", which could not make a socket: ";
 const SHARED: &str = "\nshared";
 
 /// What the process that has a database open says of itself, or has said before it was killed.
@@ -181,6 +179,14 @@ impl Signature {
             .metadata()
             .and_then(|found| found.modified())
             .is_ok_and(|time| time == std::time::UNIX_EPOCH)
+    }
+
+    /// Adds to this process's name why it could not make the socket that was asked for. It can be asked again.
+    pub fn report_no_socket(database: &Path, reason: &io::Error) -> io::Result<()> {
+        std::fs::write(
+            log_dir_of(database).join("owner"),
+            format!("{}{NO_SOCKET}{reason},{SHARED}", process_name()),
+        )
     }
 
     /// `None` just after a process has locked the file, and just before it lets go.
@@ -306,7 +312,7 @@ impl FileDisk {
 
     /// Says who has the database open. Not being able to is no error: it only makes a message poorer.
     fn sign(&self, remark: &str) {
-        let owner = format!("process {} on {}{remark}", std::process::id(), host_name());
+        let owner = process_name() + remark;
         if !self.read_only && self.make_log_dir().is_ok() {
             let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC;
             let file = self.folder.open_file(self.log_dir.join("owner"), flags, 0o666);
@@ -690,6 +696,10 @@ fn in_use(given: &Path, resolved: &Path) -> Error {
         format!("database {} is in use by {}", given.display(), Signature::name_of(resolved)),
     )
     .with_hint("One of the two needs the file for itself.")
+}
+
+fn process_name() -> String {
+    format!("process {} on {}", std::process::id(), host_name())
 }
 
 pub(crate) fn host_name() -> String {

@@ -8,6 +8,7 @@ import re
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 
@@ -101,6 +102,29 @@ def test_a_view_that_writes_is_not_read_again(owner, guest):
     guest.create_function("kill_owner() returns integer", lambda: owner.kill() or 1)
     with fails("08007"):
         guest.execute("select * from v").fetchall()
+
+
+def test_a_transaction_whose_number_is_known_does_not_move(owner, guest):
+    guest.execute("begin")
+    guest.execute("select txid_current()").fetchall()
+    owner.kill()
+    with fails("40001"):
+        guest.execute("select txid_current()")
+
+
+def test_settings_that_were_committed_and_chained_move(owner, guest):
+    for sql in ["create role reader", "begin", "set role reader", "commit and chain"]:
+        guest.execute(sql)
+    owner.kill()
+    assert guest.execute("select current_user").fetchall() == [("reader",)]
+
+
+def test_a_temporary_table_that_was_committed_and_chained_is_missed(owner, guest):
+    for sql in ["begin", "create temporary table t (n int)", "commit and chain"]:
+        guest.execute(sql)
+    owner.kill()
+    with fails("08006"):
+        guest.execute("insert into t values (1)")
 
 
 def test_deferred_constraints_do_not_move(owner, guest):
@@ -243,6 +267,47 @@ def test_the_socket_is_made_for_a_guest_and_is_its_users_alone(path, owner, star
     assert not any(entry.is_socket() for entry in Path(f"{path}-log").iterdir())
     start()
     assert Path(f"{path}-log/.s.PGSQL.5432").stat().st_mode & 0o077 == 0
+
+
+def test_a_folder_can_be_moved_while_its_file_is_shared(tmp_path):
+    folder = tmp_path / "first"
+    folder.mkdir()
+    with contextlib.ExitStack() as stack:
+        owner = Worker(folder / "shared.db")
+        stack.callback(owner.kill)
+        owner.script("create table t as select 1 as n")
+        folder = folder.rename(tmp_path / "second")
+        guest = stack.enter_context(contextlib.closing(orrerydb.connect(folder / "shared.db", autocommit=True)))
+        guest.execute("insert into t values (2)")
+        folder.rename(tmp_path / "third")
+        owner.process.send_signal(signal.SIGSTOP)
+        os.waitpid(owner.process.pid, os.WUNTRACED)
+        with fails("08006", f"process {owner.process.pid}"):
+            numbers(guest)
+        owner.kill()
+        assert numbers(guest) == [1, 2]
+
+
+def test_a_guest_learns_why_there_is_no_socket(path, owner, start):
+    obstacle = Path(f"{path}-log/.s.PGSQL.5432")
+    obstacle.mkdir()
+    with fails("08006", "could not make a socket"):
+        orrerydb.connect(path)
+    obstacle.rmdir()
+    assert start().query("select 1") == [(1,)]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can become another user")
+def test_another_system_user_cannot_attach():
+    program = "import orrerydb, os, sys; os.setuid(65534); orrerydb.connect(sys.argv[1])"
+    with tempfile.TemporaryDirectory() as folder:
+        path = Path(folder, "shared.db")
+        with contextlib.closing(orrerydb.connect(path)), contextlib.closing(orrerydb.serve(path)):
+            # Without the files' permissions, only the check of the peer is left.
+            for entry in [Path(folder), *Path(folder).rglob("*")]:
+                entry.chmod(0o777)
+            stranger = subprocess.run([sys.executable, "-c", program, path], capture_output=True, text=True, check=False)
+            assert "system user" in stranger.stderr
 
 
 def test_a_wait_for_the_same_thread_ends(guest, tmp_path):

@@ -139,6 +139,15 @@ def test_a_connection_outlives_its_leader(cluster, client, how):
     cluster.kill(leader)
 
 
+def test_settings_that_were_committed_and_chained_outlive_the_leader(cluster, client):
+    client.execute("BEGIN; DELETE FROM t; SET a.b = 'kept'; COMMIT AND CHAIN; DELETE FROM t; SET a.b = 'undone'")
+    cluster.kill(cluster.leader())
+    with pytest.raises(errors.SerializationFailure):
+        until(lambda: not one(client, "SELECT true"))
+    client.execute("ROLLBACK")
+    assert one(client, "SHOW a.b") == "kept"
+
+
 def test_a_planned_stop_fails_no_transaction(cluster):
     leader, follower = cluster.leader(), cluster.follower()
     process = cluster.processes.pop(leader)

@@ -34,13 +34,12 @@ const WRITE_BYTES: usize = 4 << 20;
 
 /// Who is at the other end.
 pub(crate) enum Peer {
-    Server,
-    Owner { file: PathBuf },
+    Server { socket: PathBuf },
+    Owner { file: Arc<sharing::Location> },
 }
 
 pub(crate) struct Line {
     stream: Socket,
-    socket: PathBuf,
     peer: Peer,
     cancel_request: Vec<u8>,
     program: Arc<Program>,
@@ -74,16 +73,9 @@ impl Line {
     }
 
     /// Logs in on what [`Line::dial`] has given. Errors: those of a call, and of [`Inbox::welcome`].
-    pub(crate) fn open(
-        stream: Socket,
-        socket: PathBuf,
-        peer: Peer,
-        startup: &[u8],
-        program: Arc<Program>,
-    ) -> Result<Line> {
+    pub(crate) fn open(stream: Socket, peer: Peer, startup: &[u8], program: Arc<Program>) -> Result<Line> {
         let mut line = Line {
             stream,
-            socket,
             peer,
             cancel_request: Vec::new(),
             program,
@@ -130,7 +122,7 @@ impl Line {
 
     /// A block that was lost with its line stays open and failed, so that no commit of it seems to succeed.
     pub(super) fn transaction_status(&self) -> Option<bool> {
-        let is_lost = || matches!(self.peer, Peer::Server) || self.program.check_portable().is_err();
+        let is_lost = || matches!(self.peer, Peer::Server { .. }) || self.program.check_portable().is_err();
         lock(&self.block).map(|has_failed| has_failed || self.has_ended() && is_lost())
     }
 
@@ -255,7 +247,7 @@ impl Line {
             )
         };
         match self.peer {
-            Peer::Server => unknown("the connection to the server ended").with_detail(cause.message()),
+            Peer::Server { .. } => unknown("the connection to the server ended").with_detail(cause.message()),
             Peer::Owner { .. } => {
                 let event = if self.was_cut_off(cause) {
                     "the process that owned the database has ended"
@@ -306,8 +298,12 @@ impl Line {
     }
 
     fn ask_to_cancel(&self) -> io::Result<u64> {
-        let timeout = if let Peer::Server = self.peer { LOGIN_TIME } else { sharing::SILENCE_MAX };
-        let stream = Socket::connect(&self.socket, timeout)?;
+        let stream = match &self.peer {
+            Peer::Server { socket } => Socket::connect(socket, LOGIN_TIME)?,
+            Peer::Owner { file } => {
+                Socket::connect(&orrery_drivers::files::socket_of(&file.last_path()), sharing::SILENCE_MAX)?
+            }
+        };
         (&*stream).write_all(&self.cancel_request)?;
         // The server hangs up when it is done (N2).
         io::copy(&mut &*stream, &mut io::sink())
@@ -315,7 +311,7 @@ impl Line {
 
     fn liveness(&self) -> Option<Liveness<'_>> {
         match &self.peer {
-            Peer::Server => None,
+            Peer::Server { .. } => None,
             Peer::Owner { file } => Some(Liveness::new(file, &self.cancel_request)),
         }
     }
@@ -342,8 +338,8 @@ impl Line {
                 liveness.as_mut().map_or(Ok(()), Liveness::check).map(|()| 0)
             }
             (_, Peer::Owner { .. }) => Err(sharing::cut_off()),
-            (Ok(_), Peer::Server) => Err(lost("it has gone")),
-            (Err(error), Peer::Server) => Err(lost(error)),
+            (Ok(_), Peer::Server { .. }) => Err(lost("it has gone")),
+            (Err(error), Peer::Server { .. }) => Err(lost(error)),
         }
     }
 

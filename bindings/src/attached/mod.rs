@@ -150,7 +150,7 @@ impl Server {
 
     fn log_in(&self, program: &Arc<Program>) -> Result<Line> {
         let (socket, startup) = self.address().map_err(lost)?;
-        Line::open(Line::dial(&socket).map_err(lost)?, socket, Peer::Server, &startup, program.clone())
+        Line::open(Line::dial(&socket).map_err(lost)?, Peer::Server { socket }, &startup, program.clone())
             .map_err(|error| match error.code() {
                 SqlState::OBJECT_IN_USE | SqlState::PROTOCOL_VIOLATION => lost(error.message()),
                 _ => error,

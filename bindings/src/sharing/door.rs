@@ -1,19 +1,19 @@
 //! An owner makes its socket only when somebody asks for it, because some programs fail to copy a folder that has one.
 
+use super::location::Location;
+use orrery_base::Result;
 use orrery_base::task::lock;
 use orrery_drivers::files::{Signature, socket_of};
-use orrery_drivers::served;
 use orrery_drivers::sockets::Listener;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Door {
-    pub(super) file: PathBuf,
-    pub(super) identity: String,
+    pub(super) location: Location,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -26,20 +26,25 @@ enum State {
 
 impl Door {
     /// The caller has the file's lock.
-    pub(super) fn new(file: PathBuf) -> io::Result<Door> {
+    pub(super) fn new(file: &Path) -> io::Result<Door> {
         Ok(Door {
-            identity: served::identity(&file)?,
-            file,
+            location: Location::of(file)?,
             state: Mutex::new(State::Unwanted),
             changed: Condvar::new(),
         })
     }
 
-    /// Makes the socket, unless it was made before.
-    pub(super) fn open(&self) -> io::Result<()> {
+    /// Makes the socket, unless it was made before. Returns where the file is.
+    pub(super) fn open(&self) -> Result<PathBuf> {
+        let file = self.location.path()?;
+        self.listen_beside(&file).map_err(|error| crate::backup::refused(&file, &error))?;
+        Ok(file)
+    }
+
+    fn listen_beside(&self, file: &Path) -> io::Result<()> {
         let mut state = lock(&self.state);
         if let State::Unwanted = *state {
-            *state = State::Listening(Arc::new(Listener::bind(&self.socket()?)?));
+            *state = State::Listening(Arc::new(Listener::bind(&socket_of(file))?));
             self.changed.notify_all();
         }
         Ok(())
@@ -58,9 +63,12 @@ impl Door {
                 State::Stopped => return None,
                 State::Unwanted => drop(state),
             }
-            if Signature::is_socket_wanted(&self.file) {
-                // The next round tries again, and the guest reports a timeout.
-                drop(self.open());
+            if let Ok(file) = self.location.path()
+                && Signature::is_socket_wanted(&file)
+                && let Err(reason) = self.listen_beside(&file)
+            {
+                // If this fails too, the guest reports its timeout without the reason.
+                drop(Signature::report_no_socket(&file, &reason));
             }
         }
     }
@@ -70,14 +78,5 @@ impl Door {
             listener.stop();
         }
         self.changed.notify_all();
-    }
-
-    /// Errors: the file's name has come to mean another, whose socket this would be.
-    fn socket(&self) -> io::Result<PathBuf> {
-        if served::identity(&self.file)? == self.identity {
-            Ok(socket_of(&self.file))
-        } else {
-            Err(io::ErrorKind::NotFound.into())
-        }
     }
 }

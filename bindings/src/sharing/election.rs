@@ -1,5 +1,6 @@
 //! Decides whether this process owns a file or is a guest: when it opens the file, and whenever its owner has gone (OWNER1).
 
+use super::location::Location;
 use super::{Owner, Program, SILENCE_MAX, liveness, other_user, proof_of};
 use crate::attached::{Line, Peer, Server, closed};
 use crate::database::{self, Engine, elsewhere};
@@ -8,13 +9,12 @@ use crate::{Database, Options};
 use orrery_base::task::lock;
 use orrery_base::{Error, Result, SqlState};
 use orrery_cipher::Keyring;
+use orrery_drivers::FileDriver;
 use orrery_drivers::files::{Signature, socket_of};
-use orrery_drivers::{FileDriver, served};
 use orrery_store::Encryption;
 use orrery_wire::attach::{client, sharing};
-use std::fs::File;
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -40,13 +40,13 @@ pub(crate) fn open(path: &Path, options: &Options, encryption: Option<Encryption
                 return Err(orrery_cipher::not_encrypted("the database"));
             }
             let server = Server::of_guest(
-                guest.file.clone(),
+                guest.location.path()?,
                 guest,
                 encryption.map(|encryption| encryption.credentials),
             );
             return Ok(elsewhere(Engine::Attached(Arc::new(server))));
         }
-        wait.pause(&guest.file, refusal)?;
+        wait.pause(&guest.location.path()?, refusal)?;
     }
 }
 
@@ -57,8 +57,7 @@ fn own(path: &Path, options: &Options, encryption: Option<Encryption>) -> Result
     if !can_listen {
         return database::start_on(files, options, encryption, object_store);
     }
-    let door = super::door::Door::new(files.path().to_owned())
-        .map_err(|error| crate::backup::refused(path, &error))?;
+    let door = super::door::Door::new(files.path()).map_err(|error| crate::backup::refused(path, &error))?;
     let owner = Owner::listen(door)?;
     match database::start_on(files, options, encryption, object_store) {
         Ok(database) => {
@@ -71,11 +70,7 @@ fn own(path: &Path, options: &Options, encryption: Option<Encryption>) -> Result
 
 /// What a process needs to reach the owners of a file, and to become one.
 pub(crate) struct Guest {
-    /// Without symbolic links.
-    file: PathBuf,
-    identity: String,
-    /// While it is open, no other file gets the same identity.
-    _held: File,
+    pub(super) location: Arc<Location>,
     options: Options,
     encryption: Option<Encryption>,
     keyring: Mutex<Option<Arc<Keyring>>>,
@@ -90,11 +85,8 @@ enum Role {
 
 impl Guest {
     fn new(path: &Path, options: &Options, encryption: Option<Encryption>) -> std::io::Result<Guest> {
-        let file = path.canonicalize()?;
         Ok(Guest {
-            _held: File::open(&file)?,
-            identity: served::identity(&file)?,
-            file,
+            location: Arc::new(Location::of(path)?),
             options: Options { create: false, ..options.clone() },
             encryption,
             keyring: Mutex::default(),
@@ -128,17 +120,13 @@ impl Guest {
         // A tool may have taken the file for itself between two owners.
         let mut wait = Wait::new(SILENCE_MAX);
         loop {
-            if served::identity(&self.file).ok().as_ref() != Some(&self.identity) {
-                return Err(Error::new(
-                    SqlState::IO_ERROR,
-                    format!("{} was deleted or replaced while it was open", self.file.display()),
-                ));
-            }
             if let Some(line) = self.try_owner(program, &mut wait)? {
                 return Ok(line);
             }
             match self.take_over() {
-                Err(error) if error.code() == SqlState::OBJECT_IN_USE => wait.pause(&self.file, error)?,
+                Err(error) if error.code() == SqlState::OBJECT_IN_USE => {
+                    wait.pause(&self.location.path()?, error)?
+                }
                 taken => {
                     taken?;
                     wait = Wait::new(SILENCE_MAX);
@@ -153,8 +141,8 @@ impl Guest {
         if let Role::Closed = *role {
             return Err(closed());
         }
-        let database = own(&self.file, &self.options, self.encryption.clone())?;
-        database.0.owner.iter().try_for_each(|owner| owner.open_door())?;
+        let database = own(&self.location.path()?, &self.options, self.encryption.clone())?;
+        database.0.owner.iter().try_for_each(|owner| owner.open_door().map(drop))?;
         *role = Role::Owner(database);
         Ok(())
     }
@@ -164,7 +152,7 @@ impl Guest {
         let mut outcome = self.log_in(program);
         if outcome.as_ref().is_err_and(|error| error.code() == SqlState::INVALID_PASSWORD) {
             let credentials = self.encryption.as_ref().map(|encryption| &encryption.credentials);
-            *lock(&self.keyring) = unlock(stored_keyring(&self.file)?.as_deref(), credentials)?;
+            *lock(&self.keyring) = unlock(stored_keyring(&self.location.path()?)?.as_deref(), credentials)?;
             outcome = self.log_in(program);
         }
         match outcome {
@@ -183,7 +171,7 @@ impl Guest {
     }
 
     fn log_in(&self, program: &Arc<Program>) -> Result<Option<Line>> {
-        let socket = socket_of(&self.file);
+        let socket = socket_of(&self.location.path()?);
         let stream = match Line::dial(&socket) {
             Ok(stream) => stream,
             // The socket may be left from a process that was killed, so the lock decides.
@@ -206,10 +194,10 @@ impl Guest {
         let proof = self.keyring().as_deref().map(proof_of).unwrap_or_default();
         let startup = client::startup(
             orrery_types::names::DATABASE_NAME,
-            &format!("{} {} {proof}", sharing::VERSION, self.identity),
+            &format!("{} {} {proof}", sharing::VERSION, self.location.identity),
         );
         let line =
-            Line::open(stream, socket, Peer::Owner { file: self.file.clone() }, &startup, program.clone())?;
+            Line::open(stream, Peer::Owner { file: self.location.clone() }, &startup, program.clone())?;
         program
             .introduction(self.options.durability)
             .iter()

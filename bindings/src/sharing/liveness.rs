@@ -1,5 +1,6 @@
 //! Tells an owner that is busy from one that is stopped, while a guest waits for it.
 
+use super::Location;
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::files::{Signature, socket_of};
 use orrery_drivers::sockets::{Socket, is_transient};
@@ -14,7 +15,7 @@ const PING_WAIT: Duration = Duration::from_millis(5);
 
 /// It lasts for one wait.
 pub(crate) struct Liveness<'l> {
-    file: &'l Path,
+    file: &'l Location,
     cancel_request: &'l [u8],
     heard: Instant,
     pinged: Option<Instant>,
@@ -22,7 +23,7 @@ pub(crate) struct Liveness<'l> {
 }
 
 impl<'l> Liveness<'l> {
-    pub(crate) fn new(file: &'l Path, cancel_request: &'l [u8]) -> Self {
+    pub(crate) fn new(file: &'l Location, cancel_request: &'l [u8]) -> Self {
         Liveness { file, cancel_request, heard: Instant::now(), pinged: None, ping: None }
     }
 
@@ -34,12 +35,12 @@ impl<'l> Liveness<'l> {
         let pinged = *self.pinged.get_or_insert_with(Instant::now);
         match self.read_pong() {
             Err(error) if is_transient(&error) && pinged.elapsed() < SILENCE_MAX => Ok(()),
-            Err(error) if is_transient(&error) => Err(stopped(self.file)),
+            Err(error) if is_transient(&error) => Err(stopped(&self.file.last_path())),
             // A child that the owner has forked just as it accepted this session may keep that socket open.
             Err(error) if matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::UnexpectedEof) => {
                 Err(super::cut_off())
             }
-            // Other errors, as of a folder that was moved, say nothing about the owner.
+            // Other errors, as of a folder that was deleted, say nothing about the owner.
             Ok(()) | Err(_) => {
                 *self = Liveness::new(self.file, self.cancel_request);
                 Ok(())
@@ -51,7 +52,7 @@ impl<'l> Liveness<'l> {
         let ping = match self.ping.take() {
             Some(ping) => ping,
             None => {
-                let ping = Socket::connect(&socket_of(self.file), PING_WAIT)?;
+                let ping = Socket::connect(&socket_of(&self.file.last_path()), PING_WAIT)?;
                 (&*ping).write_all(&orrery_wire::attach::sharing::ping(self.cancel_request))?;
                 ping
             }

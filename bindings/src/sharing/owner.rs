@@ -92,8 +92,8 @@ impl Owner {
         Ok(owner)
     }
 
-    pub(super) fn open_door(&self) -> Result<()> {
-        self.door.open().map_err(|error| crate::backup::refused(&self.door.file, &error))
+    pub(super) fn open_door(&self) -> Result<std::path::PathBuf> {
+        self.door.open()
     }
 
     /// Ends the session when the program closes the database, though guests may keep the engine running.
@@ -276,7 +276,7 @@ impl Owner {
             );
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         };
-        if identity != self.door.identity {
+        if identity != self.door.location.identity {
             return Err(Error::new(
                 SqlState::OBJECT_IN_USE,
                 "the log's folder is in use for another file of this name",

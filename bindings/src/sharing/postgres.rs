@@ -40,12 +40,11 @@ impl Database {
         self.0.check_open()?;
         let (file, keyring) = match &self.0.engine {
             Engine::Embedded(engine) if let Some(owner) = &self.0.owner => {
-                owner.open_door()?;
-                (self.0.driver.data_file().ok_or_else(crate::attached::closed)?, engine.store().keyring())
+                (owner.open_door()?, engine.store().keyring())
             }
             Engine::Attached(server) if let Some(guest) = &server.guest => {
                 server.connect()?;
-                (server.file.clone(), guest.keyring())
+                (guest.location.path()?, guest.keyring())
             }
             _ => {
                 return Err(Error::unsupported(

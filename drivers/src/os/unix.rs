@@ -26,6 +26,17 @@ pub fn identity(file: &File) -> io::Result<Identity> {
     file.metadata().map(identity_in)
 }
 
+/// Where an open file is now, after it or a folder above it was moved.
+pub fn current_path(file: &File) -> io::Result<std::path::PathBuf> {
+    #[cfg(target_vendor = "apple")]
+    return Ok(<std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(
+        rustix::fs::getpath(file)?.to_bytes(),
+    )
+    .into());
+    #[cfg(not(target_vendor = "apple"))]
+    std::fs::read_link(format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(file)))
+}
+
 /// Of a file or a folder.
 pub fn identity_at(path: &Path) -> io::Result<Identity> {
     path.metadata().map(identity_in)

@@ -84,6 +84,7 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
         |command: &[&str]| program(command[0]).args(&command[1..]).env("LD_LIBRARY_PATH", &library).output();
     gcc("capi/tests/conformance.c", "conformance", &[], &shared)?;
     gcc("capi/tests/joined.c", "joined", &[], &shared)?;
+    gcc("capi/tests/sharing.c", "sharing", &[], &shared)?;
     gcc("capi/tests/misuse.c", "misuse", &[], &shared)?;
     gcc("capi/tests/release_0_1.c", "release", &[], &shared)?;
     gcc("capi/tests/frozen_ec3c169.c", "frozen_ec3c169", &[], &shared)?;
@@ -109,6 +110,7 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
     hold("C, a program of release 0.1", &run(&[&built("release")])?, "capi/tests/release_0_1.txt")?;
     run(&[&built("frozen_ec3c169"), &folder("c-scratch")?.to_string_lossy()])?;
     served::with_database(|file| run(&[&built("joined"), file]))?;
+    run(&[&built("sharing"), &folder("c-scratch")?.to_string_lossy()])?;
     run(&[&built("misuse-asan")])?;
     run(&[&built("subscriptions-asan")])?;
     let misuse = built("misuse");

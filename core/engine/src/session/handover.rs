@@ -6,8 +6,10 @@ use super::mirror::{Mirrored, SessionChanges};
 use crate::state::mailbox::Mailbox;
 use crate::state::session::SessionState;
 use orrery_base::codec::Stored;
+use orrery_base::kv::Transaction;
 use orrery_base::task::lock;
 use orrery_base::{Error, Result, SqlState};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, Weak};
 
 /// What of a session would be lost with the process that runs it.
@@ -64,7 +66,10 @@ impl Session {
     pub fn portable_changes(&self, sent: &mut SentState) -> Option<(Vec<u8>, Attachment)> {
         let (has_block_state, has_temporary_objects) = self.handle.slot.with(|state| {
             let has_block_state = state.explicit.as_ref().is_some_and(|block| {
-                let has_only_read = block.txn.as_ref().is_none_or(|txn| txn.has_only_read());
+                // A block that has shown its number, as by `txid_current()`, would get another.
+                let numbered = state.numbered_txn.load(Ordering::Relaxed);
+                let has_only_read =
+                    block.txn.as_ref().is_none_or(|txn| txn.has_only_read() && txn.id().0 != numbered);
                 !block.can_move()
                     || !has_only_read
                     || block.has_changed_settings()
@@ -81,7 +86,11 @@ impl Session {
         let mut changes = self.changes(&mut sent.mirrored);
         changes.block = self.stand_in_block(&sent.mirrored).map(|block| block.without_settings());
         let is_in_block = changes.block.is_some();
-        if !is_in_block {
+        // COMMIT AND CHAIN leaves no moment between two blocks.
+        if !is_in_block
+            || !has_block_state
+                && self.handle.slot.with(|state| state.explicit.iter().all(|block| block.txn.is_none()))?
+        {
             sent.had_session_state = has_temporary_objects || self.has_cursors();
         }
         let advisory = self.handle.slot.with(|state| state.advisory.known())?;

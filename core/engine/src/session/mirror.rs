@@ -81,6 +81,11 @@ pub struct BlockImage {
 stored!(BlockImage { level, read_only, deferrable, is_implicit, start, settings });
 
 impl SessionChanges {
+    /// Leaves the other side's settings as they are.
+    pub fn leave_settings(&mut self) {
+        self.settings = None;
+    }
+
     /// Becomes what both would do, one after the other, to a new session. The block is that of `later`.
     pub(super) fn absorb(&mut self, later: SessionChanges) {
         self.settings = later.settings.or(self.settings.take());
@@ -215,13 +220,16 @@ impl Session {
         });
     }
 
-    /// Returns what the other side lacks. Settings wait for the end of a block, which may undo them.
+    /// Returns what the other side lacks. A block's settings wait for its end, which may undo them.
     pub fn changes(&self, known: &mut Mirrored) -> SessionChanges {
         let mut changes = SessionChanges::default();
         let Some(state) = self.handle.slot.borrow() else { return changes };
-        if state.explicit.is_none() && !Arc::ptr_eq(&known.settings, &state.settings) {
-            known.settings = state.settings.clone();
-            if std::mem::replace(&mut known.image, state.settings.image()) != known.image {
+        // The next block may be open by then, as after COMMIT AND CHAIN.
+        let committed =
+            state.explicit.as_ref().and_then(TransactionBlock::settings_at_begin).unwrap_or(&state.settings);
+        if !Arc::ptr_eq(&known.settings, committed) {
+            known.settings = committed.clone();
+            if std::mem::replace(&mut known.image, committed.image()) != known.image {
                 changes.settings = Some(known.image.clone());
                 changes.login = state.login.as_ref().and_then(|it| it.id).map(|it| it.0);
             }

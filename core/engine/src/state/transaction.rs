@@ -223,6 +223,11 @@ impl TransactionBlock {
         }
     }
 
+    /// What ROLLBACK would restore, if the block has changed any setting.
+    pub(crate) fn settings_at_begin(&self) -> Option<&Arc<Settings>> {
+        self.settings_at_begin.as_ref()
+    }
+
     pub(crate) fn has_changed_settings(&self) -> bool {
         self.settings_at_begin.is_some()
     }

@@ -313,6 +313,10 @@ impl<H: Host> ServedSession<H> {
             block = session.take_block();
         }
         let mut changes = session.changes(&mut link.mirrored);
+        if link.has_block {
+            // They have come from the leader, and would replace those of its open block.
+            changes.leave_settings();
+        }
         changes.block.clone_from(&block);
         // The block also stays here, in case this leader does not take it.
         if let Some(block) = block {
