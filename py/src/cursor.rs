@@ -202,14 +202,13 @@ impl Inner {
             Outcome::Nothing => return Err(self.no_rows(py)),
             Outcome::Small(result) => {
                 let tuple = result.next_row(|row| {
-                    let mut values = Vec::with_capacity(row.len());
-                    for column in 0..row.len() {
-                        values.push(value::to_python(
-                            py,
-                            row.get_ref(column).map_err(|error| error::raise(py, &error))?,
-                        )?);
-                    }
-                    PyTuple::new(py, values)
+                    let value_of = |column| {
+                        value::to_python(py, row.get_ref(column).map_err(|error| error::raise(py, &error))?)
+                    };
+                    PyTuple::new(
+                        py,
+                        (0..row.len()).map(|column| value::Converted { outcome: value_of(column) }),
+                    )
                 });
                 return tuple.map_err(|error| error::raise(py, &error))?.transpose();
             }

@@ -343,3 +343,18 @@ fn out_of_range(py: Python<'_>) -> PyErr {
     let message = "a date or time outside of Python's years 1 to 9999: cast it to text";
     error::misuse(py, SqlState::DATETIME_FIELD_OVERFLOW, message)
 }
+
+/// Lets a tuple be filled from conversions that may fail, without a vector in between.
+pub(crate) struct Converted<'py> {
+    pub(crate) outcome: PyResult<Bound<'py, PyAny>>,
+}
+
+impl<'py> IntoPyObject<'py> for Converted<'py> {
+    type Target = PyAny;
+    type Output = Bound<'py, PyAny>;
+    type Error = PyErr;
+
+    fn into_pyobject(self, _: Python<'py>) -> PyResult<Self::Output> {
+        self.outcome
+    }
+}
