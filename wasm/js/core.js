@@ -6,9 +6,10 @@ import { isStructured, withJson } from "./json.js";
 import { KEY_OPTIONS, keyOf } from "./keys.js";
 import * as host from "./host.js";
 import { LockWaits, detached } from "./lock-waits.js";
+import { loadEngine } from "./modules.js";
 import { openOpfsDisk } from "./opfs-disk.js";
-import init, { Database as WasmDatabase, initSync, resultRoom } from "./orrerydb_wasm.js";
-import { embeddedEngine, isNode, nodePlatform, platform } from "./platform.js";
+import { Database as WasmDatabase, resultRoom } from "./orrerydb_wasm.js";
+import { isNode, nodePlatform } from "./platform.js";
 import { Poller } from "./poller.js";
 
 /** A blocked call of these leaves nothing behind, and can run again. */
@@ -18,28 +19,11 @@ const FETCH_ROWS = 4096;
 const FILE_PART = 1 << 20;
 const DEFAULT_MEMORY = 256 << 20;
 
-let loading = null;
-
-/** The module, loaded once. */
-function load() {
-  loading ??= (async () => {
-    if (platform.modules !== undefined) return init({ module_or_path: embeddedEngine(platform.modules) });
-    const url = new URL("./orrerydb_wasm_bg.wasm", import.meta.url);
-    if (isNode && url.protocol === "file:") {
-      const { readFileSync } = await nodePlatform();
-      // `init` asks for the global `Response`, which makes Node load its HTTP client: a tenth of a cold start.
-      return initSync({ module: await WebAssembly.compile(readFileSync(url)) });
-    }
-    return init({ module_or_path: fetch(url) });
-  })();
-  return loading;
-}
-
 /** The options of `open` as the module reads them. */
 function optionWords(options) {
   const words = [];
   for (const [name, value] of Object.entries(options)) {
-    if (value === undefined || name === "import" || name === "worker" || name === "shared" || KEY_OPTIONS.includes(name)) continue;
+    if (value === undefined || ["import", "worker", "shared", "preload", ...KEY_OPTIONS].includes(name)) continue;
     words.push(`${name}=${typeof value === "boolean" ? (value ? "on" : "off") : value}`);
   }
   if (options.memory === undefined) words.push(`memory=${DEFAULT_MEMORY}`);
@@ -116,7 +100,10 @@ export class Core {
   static async open(target, options = {}) {
     const core = new Core();
     const key = await keyOf(options);
-    const [{ memory }, disk] = await Promise.all([load(), openDisk(target, options)]);
+    // The files come second, since nobody would release them if the engine failed to load.
+    const { memory } = await loadEngine(Boolean(options.preload));
+    if (host.panic !== null) throw core.#problem(null);
+    const disk = await openDisk(target, options);
     core.#memory = memory;
     core.#poller = new Poller(memory, (error) => core.#disk?.lost ?? core.#problem(error));
     core.#disk = disk;
@@ -207,6 +194,8 @@ export class Core {
       const later = detached(args);
       return this.#lockWaits.enqueue(() => this.call(method, later));
     }
+    // A subscription takes the session's role and settings, which a waiting call may change.
+    if (this.#lockWaits.isWaiting && method === "subscribe") return this.#lockWaits.enqueue(() => this.call(method, args));
     try {
       return this[method](...args);
     } catch (error) {
@@ -296,6 +285,7 @@ export class Core {
     const isTrap = error instanceof WebAssembly.RuntimeError || (error instanceof RangeError && /call stack/.test(error.message));
     if (isTrap && host.panic === null) host.panicked(String(error));
     if (host.panic === null) return error;
+    if (host.panic instanceof OrreryError) return host.panic;
     const hint = "Open the database again in a new page or process: what was committed is there.";
     return new OrreryError("XX000", `the database stopped after a mistake of its own: ${host.panic}`, { hint });
   }

@@ -3,3 +3,4 @@
 export const collation: string;
 export const engine: string;
 export const workerSource: string;
+export const rest: string;

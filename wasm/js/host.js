@@ -1,12 +1,13 @@
 // What the WASM module imports: disks by number, the clock, entropy, errors (`src/host.rs`).
 
 import { OrreryError } from "./error.js";
+import { linkRestNow } from "./rest.js";
 
 const disks = new Map();
 let nextDisk = 1;
 let message = "";
 let copySource = null;
-/** The words of a panic, after which the module has no state to rely on. */
+/** The words of a panic, or the error of `loadRest`, after which the module has no state to rely on. */
 export let panic = null;
 
 /** Gives a disk its number. */
@@ -106,6 +107,17 @@ export const fillRandom = (into) => crypto.getRandomValues(into);
 
 export function panicked(words) {
   panic = words;
+}
+
+/** The module calls it in the middle of its work, which cannot be undone from there. */
+export function loadRest() {
+  try {
+    linkRestNow();
+  } catch (error) {
+    const hint = "Close the database, and open it again (in a new worker, if you started this one): what was committed is there. The option preload avoids this error.";
+    panic = new OrreryError("58P01", `the database stopped, because rest.wasm could not be loaded: ${error.message}`, { hint });
+    throw panic;
+  }
 }
 
 export const makeError = (code, words, position, detail, hint) =>

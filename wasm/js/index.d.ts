@@ -53,6 +53,8 @@ export interface OpenOptions extends KeyOptions {
   import?: Uint8Array;
   /** `false`: no worker where a page would start one. For databases in memory. */
   worker?: boolean;
+  /** Wait until the whole engine is loaded, where a page would fetch its second part in the background. */
+  preload?: boolean;
   /** Several tabs use the "opfs:" database at once. All of them must pass it. */
   shared?: boolean;
 }

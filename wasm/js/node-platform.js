@@ -1,4 +1,4 @@
 // All that the package needs of Node.
 
-export { readFileSync } from "node:fs";
+export { existsSync, readFileSync, statSync } from "node:fs";
 export { openNodeDisk, readKey } from "./node-disk.js";

@@ -6,13 +6,21 @@ import { toJson } from "./json.js";
 /** @typedef {(text: string) => unknown} Parser */
 /** @typedef {(value: unknown) => string} Serializer */
 
+const UTF_8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
 export const types = {
   BOOL: 16, BYTEA: 17, INT8: 20, INT2: 21, INT4: 23, TEXT: 25, OID: 26, JSON: 114, FLOAT4: 700, FLOAT8: 701, BPCHAR: 1042,
   VARCHAR: 1043, DATE: 1082, TIME: 1083, TIMESTAMP: 1114, TIMESTAMPTZ: 1184, INTERVAL: 1186, NUMERIC: 1700, UUID: 2950, JSONB: 3802,
 };
 
-/** Only the ISO form is read alike by all engines, and with years below 100. @type {Parser} */
-const parseDate = (text) => new Date(text.replace(/^\d{5,}/, (year) => `+${year.padStart(6, "0")}`).replace(" ", "T").replace(/(T.*[+-]\d\d)$/, "$1:00"));
+/** @type {Parser} */
+function parseDate(text) {
+  if (text.endsWith("infinity")) return text.startsWith("-") ? -Infinity : Infinity;
+  // A Date would swap the day and the month of some other styles.
+  if (!/^\d{4,}-/.test(text)) throw new OrreryError("0A000", `the date ${text} cannot be parsed: set DateStyle to ISO, or give a parser`);
+  // Only the ISO form is read alike by all engines, and with years below 100.
+  return new Date(text.replace(/^\d{5,}/, (year) => `+${year.padStart(6, "0")}`).replace(" ", "T").replace(/(T.*[+-]\d\d)$/, "$1:00"));
+}
 
 /** @type {Record<number, Parser>} */
 export const PARSERS = {
@@ -44,10 +52,15 @@ export function serializeScalar(value) {
 /** @type {Serializer} */
 const serializeJson = (value) => (typeof value === "string" ? value : toJson(value));
 /** @type {Serializer} */
-const serializeDate = (value) => serializeScalar(typeof value === "number" ? new Date(value) : value);
+const serializeDate = (value) => serializeScalar(typeof value === "number" && Number.isFinite(value) ? new Date(value) : value);
+/** @type {Serializer} */
+const serializeText = (value) => (value instanceof Uint8Array ? UTF_8.decode(value) : serializeScalar(value));
 
 /** @type {Record<number, Serializer>} */
 export const SERIALIZERS = {
+  [types.TEXT]: serializeText,
+  [types.VARCHAR]: serializeText,
+  [types.BPCHAR]: serializeText,
   [types.JSON]: serializeJson,
   [types.JSONB]: serializeJson,
   [types.DATE]: serializeDate,

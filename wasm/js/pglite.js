@@ -4,6 +4,7 @@
 import { open } from "orrerydb";
 import { OrreryError } from "./error.js";
 import { Session } from "./pglite-session.js";
+import { isNode, nodePlatform } from "./platform.js";
 
 export { types } from "./pglite-types.js";
 
@@ -13,12 +14,16 @@ export { types } from "./pglite-types.js";
 /** @typedef {(channel: string, payload: string) => void} Observer */
 
 /** Ignoring one of these would open other data, or with other rights, than the program means. */
-const REFUSED_OPTIONS = ["fs", "loadDataDir", "username"];
+const REFUSED_OPTIONS = ["database", "fs", "loadDataDir", "username"];
 
 /** @param {string} dataDir */
-function targetOf(dataDir) {
+async function targetOf(dataDir) {
   if (dataDir === "" || dataDir.startsWith("memory://")) return "memory";
-  return dataDir.replace(/^(idb|opfs-ahp):\/\//, "opfs:").replace(/^file:\/\//, "");
+  const target = dataDir.replace(/^(idb|opfs-ahp):\/\//, "opfs:").replace(/^file:\/\//, "");
+  if (!isNode) return target;
+  const { existsSync, statSync } = await nodePlatform();
+  if (existsSync(`${target}/PG_VERSION`)) throw new OrreryError("0A000", `${target} holds a database of PGlite's: dump it, and load the dump`);
+  return existsSync(target) && statSync(target).isDirectory() ? `${target}/orrery.db` : target;
 }
 
 /** A channel is an identifier, folded unless it is quoted. @param {string} channel */
@@ -136,7 +141,7 @@ export class PGlite extends Statements {
     if (refused !== undefined) throw new OrreryError("0A000", `PGlite's option ${refused} is not supported`);
     if ("shared" in (options.orrery ?? {})) throw new OrreryError("0A000", "tabs cannot share a database through PGlite's interface");
     const durability = options.relaxedDurability ? "interval:200" : "full";
-    const database = await open(targetOf(options.dataDir ?? ""), { durability, ...options.orrery });
+    const database = await open(await targetOf(options.dataDir ?? ""), { durability, ...options.orrery });
     this.#database = database;
     const exchange = Reflect.get(database, Symbol.for("orrerydb.exchange")).bind(database);
     const session = new Session(exchange, (channel, payload) => this.#notify(channel, payload), options);
@@ -173,8 +178,14 @@ export class PGlite extends Statements {
   /** @param {string} channel @param {Listener} listener @param {Statements} within */
   async listen(channel, listener, within = this) {
     const name = channelName(channel);
-    await within.exec(`LISTEN ${quoted(name)}`);
-    this.#listeners.set(name, (this.#listeners.get(name) ?? new Set()).add(listener));
+    // An `unlisten` that comes before the answer must see this listener.
+    const listeners = this.#listeners.get(name) ?? new Set();
+    const isNew = !listeners.has(listener);
+    this.#listeners.set(name, listeners.add(listener));
+    await within.exec(`LISTEN ${quoted(name)}`).catch((error) => {
+      if (isNew) listeners.delete(listener);
+      throw error;
+    });
     return (/** @type {Transaction=} */ transaction) => this.unlisten(channel, listener, transaction);
   }
 

@@ -1,7 +1,7 @@
 // How the package finds its other files. `embedded.js` replaces this for a bundler that copies none.
 
 /** @typedef {typeof import("./node-platform.js")} NodePlatform */
-/** @typedef {{ engine: string, collation: string }} Modules Both are in base64, and the engine is compressed by gzip. */
+/** @typedef {{ engine: string, rest: string, collation: string }} Modules All are in base64, and the first two are compressed by gzip. */
 
 export const isNode = globalThis.process?.versions?.node !== undefined;
 
@@ -22,7 +22,7 @@ export function bytesOfBinary(text) {
   return bytes;
 }
 
-/** @param {Modules} modules */
-export function embeddedEngine({ engine }) {
-  return new Response(new Blob([bytesOfBinary(atob(engine))]).stream().pipeThrough(new DecompressionStream("gzip"))).arrayBuffer();
+/** @param {string} part One of the engine's in {@link Modules}. */
+export function unpacked(part) {
+  return new Response(new Blob([bytesOfBinary(atob(part))]).stream().pipeThrough(new DecompressionStream("gzip"))).arrayBuffer();
 }

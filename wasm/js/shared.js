@@ -86,7 +86,8 @@ class Tab {
   constructor(group, key, options, connect) {
     this.#group = group;
     this.#key = key;
-    this.#options = { ...options };
+    // An owner that failed to fetch the rest of the engine would stop all tabs.
+    this.#options = { ...options, preload: true };
     this.#connect = connect;
   }
 

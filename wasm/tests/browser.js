@@ -2,7 +2,7 @@
 // `orrerydb/`, Arrow in `arrow.js`, this folder in `tests/`, the demo page in `demo/`. Parts: `conformance STEPS` prints the transcript;
 // `walk SHELL PYTHON FILES_PY SCREENSHOT` tries what only a browser has; SHELL is the native `orrery`, PYTHON an interpreter with the
 // module, or "". `cluster` and `replay` walk the pages in those folders, and take the same arguments. `shared` runs `shared-tabs.js`.
-// `bundlers INSTALLED EXAMPLE` runs `bundlers.js` with the installed package and the folder of the example.
+// `bundlers INSTALLED EXAMPLE` runs `bundlers.js` with the installed package and the folder of the example. `parts` runs `parts.js`.
 
 import assert from "node:assert";
 import { execFileSync } from "node:child_process";
@@ -11,6 +11,7 @@ import http from "node:http";
 import os from "node:os";
 import path from "node:path";
 import puppeteer from "puppeteer-core";
+import { parts } from "./parts.js";
 import { frozenTabs, sharedTabs } from "./shared-tabs.js";
 
 const [part, site, chromium, ...more] = process.argv.slice(2);
@@ -421,6 +422,8 @@ try {
   } else if (part === "shared") {
     await sharedTabs(() => newPage(browser, `${url}tests/blank.html`));
     await frozenTabs(() => newPage(browser, `${url}tests/blank.html`));
+  } else if (part === "parts") {
+    await parts(page, path.join(site, "orrerydb/rest.wasm"));
   } else if (part === "bundlers") {
     const { bundlers } = await import("./bundlers.js");
     const tools = ["drizzle-orm", "@electric-sql/pglite"].map((name) => [name, path.resolve("node_modules", name)]);

@@ -303,6 +303,21 @@ const tests = {
     await db.close();
   },
 
+  async "calls behind a waiting statement keep their order and their values"() {
+    const db = await open("memory");
+    await db.exec("create table t (n integer primary key); insert into t values (1); create role stranger");
+    const echo = () => db.query("select $1::jsonb as value", [[Buffer.from("hi")]]);
+    const expected = await echo();
+    const transaction = await db.begin();
+    await transaction.execute("delete from t");
+    const waiting = [db.exec("delete from t"), echo(), db.exec("set role stranger")];
+    waiting.push(assert.rejects(async () => (await db.liveQuery("table t"))[Symbol.asyncIterator]().next(), code("42501")));
+    await transaction.query("select 1");
+    await transaction.commit();
+    assert.deepStrictEqual((await Promise.all(waiting))[1], expected);
+    await db.close();
+  },
+
   async "Ctrl-C does not take the lock from a program that lives on"() {
     const file = fileOf("interrupted.orrery");
     const holder = `

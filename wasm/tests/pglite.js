@@ -1,6 +1,8 @@
 // Each scenario runs on `orrerydb/pglite` and on PGlite itself, and must give the same.
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import fs from "node:fs";
 import { PGlite as Peer } from "@electric-sql/pglite";
 import { relations } from "drizzle-orm";
 import * as pg from "drizzle-orm/pg-core";
@@ -15,6 +17,7 @@ const VALUES = [
   ["text", "\ufeffé"], ["bytea", Uint8Array.of(0, 255)], ["date", DAY], ["timestamp", DAY], ["timestamptz", DAY], ["interval", "36 hours"],
   ["jsonb", []], ["jsonb", { a: [1, null] }], ["json", '{"a": 1}'], ["jsonb", true], ["int[]", [[1, null], [3, 4]]], ["int[]", []],
   ["text[]", ["", "NULL", null, 'a"b\\c', "{x, y}"]], ["jsonb[]", [{ a: "b" }]], ["timestamptz[]", [DAY]], ["bytea[]", [Uint8Array.of(1)]],
+  ["timestamptz", Infinity], ["timestamp", "-infinity"], ["text", Buffer.from("hé")],
 ];
 const report = ({ code, message, constraint, position }) => ({ code, message, constraint, position });
 const codeOf = (error) => error.code;
@@ -39,6 +42,14 @@ const scenarios = {
     db.transaction((tx) => Promise.all([7, 8].map((n) => tx.query("insert into t values ($1) returning n", [n])))),
     db.query("select sum(n) from t"),
   ]),
+
+  async replacedListener(db) {
+    const heard = [];
+    const unlisten = await db.listen("swap", () => heard.push("old"));
+    await Promise.all([db.listen("swap", () => heard.push("new")), unlisten()]);
+    await db.exec("notify swap");
+    return heard;
+  },
 
   async messages(db) {
     const heard = [];
@@ -86,3 +97,14 @@ for (const [name, scenario] of Object.entries(scenarios)) {
 }
 for (const db of databases) await db.close();
 await assert.rejects(databases[0].query("select 1"), { code: "57P03" });
+
+const folder = fs.mkdtempSync("data-");
+for (const script of ["create table kept ()", "table kept"]) {
+  const db = new PGlite(folder);
+  await db.exec(script);
+  await db.close();
+}
+fs.writeFileSync(`${folder}/PG_VERSION`, "17");
+await assert.rejects(PGlite.create(folder), { code: "0A000" });
+await assert.rejects(PGlite.create({ database: "other" }), { code: "0A000" });
+fs.rmSync(folder, { recursive: true });

@@ -110,6 +110,7 @@ fn walk_node(built: &Path) -> Result<Outcome, Failure> {
     run_node(&project, &["tests/node.js".into(), text(&native)])?;
     run_node(&project, &["tests/subscriptions.js".into()])?;
     run_node(&project, &["tests/pglite.js".into()])?;
+    run_node(&project, &["tests/split.js".into(), text(target_folder().join("debug/orrery-wasm-bind"))])?;
     let manual = text(root.join("docs/guides/testing-your-application.md"));
     run_node(&project, &["tests/testing.js".into(), text(&native), manual])?;
     let vectors = text(root.join("tests/conformance/encrypted_columns.json"));
@@ -164,6 +165,9 @@ fn walk_browser(built: &Path, how: Build) -> Result<Outcome, Failure> {
     let (native, files) = (native_shell()?, repository_root().join("py/tests/files.py"));
     let arguments = [text(&native), python, text(files), text(scripts.join("demo.png"))];
     script("walk").args(&arguments).run()?;
+    if how == Build::Shipped {
+        script("parts").run()?;
+    }
     script("shared").run()?;
     let installed = install(built, "node-bundled")?.join("node_modules/orrerydb");
     script("bundlers").args([installed, repository_root().join("examples/vite")]).run()?;

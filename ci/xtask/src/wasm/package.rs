@@ -5,11 +5,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::{Build, compile, find_toolchain};
-use crate::command::{Failure, Outcome, cargo, program};
+use crate::command::{Failure, Outcome, Program, cargo, program};
 use crate::npm;
 
 const RECORD: &str = "ci/wasm-size.txt";
 const MODULE: &str = "orrerydb_wasm_bg.wasm";
+/// What a page loads later.
+const REST: &str = "rest.wasm";
+const EMPTY_MODULE: &[u8] = b"\0asm\x01\0\0\0";
 /// Only `orrerydb/testing` loads it.
 const SIMULATOR: &str = "testing.wasm";
 
@@ -40,8 +43,7 @@ fn assemble(how: Build) -> Result<Result<PathBuf, String>, Failure> {
     let name = if how == Build::Shipped { "npm" } else { "npm-tests" };
     let package = crate::bindings::folder(name)?.join("orrerydb");
     fs::create_dir_all(&package).map_err(|e| Failure::new(format!("{}: {e}", package.display())))?;
-    let bind = cargo(&["run", "--locked", "-q", "-p", "orrery-wasm-bind", "--"]);
-    bind.args([&module, &package]).run()?;
+    rewriter().args([&module, &package]).run()?;
     copy_files("wasm/js", &package)?;
     for (from, to) in [("wasm/package.json", "package.json"), ("docs/clients/javascript.md", "README.md")] {
         copy(Path::new(from), &package.join(to))?;
@@ -51,16 +53,40 @@ fn assemble(how: Build) -> Result<Result<PathBuf, String>, Failure> {
     let collation = compile(&toolchain, how, "orrery-wasm-collation")?.join("orrery_wasm_collation.wasm");
     copy(&collation, &package.join("collation.wasm"))?;
 
+    write(&package.join(REST), EMPTY_MODULE)?;
     if how == Build::Shipped {
+        split(&package)?;
+        make_small(&package.join(REST))?;
         make_small(&package.join(MODULE))?;
     }
     write_embedded(&package)?;
     Ok(Ok(package))
 }
 
+fn rewriter() -> Program {
+    cargo(&["run", "--locked", "-q", "-p", "orrery-wasm-bind", "--"])
+}
+
+/// Moves the functions that `wasm/profile` does not run into the second part.
+fn split(package: &Path) -> Result<(), Failure> {
+    let first = package.join(MODULE);
+    let whole = package.with_file_name("whole.wasm");
+    let profile = package.with_file_name("profile.txt");
+    copy(&first, &whole)?;
+    rewriter().args(["instrument"]).args([&whole, &first]).run()?;
+    let functions = program("node").args([Path::new("wasm/profile/record.mjs"), package]).output()?;
+    write(&profile, functions.as_bytes())?;
+    rewriter().args(["split"]).args([whole, profile, first, package.join(REST)]).run().map(drop)
+}
+
+fn write(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    fs::write(path, bytes).map_err(|error| Failure::new(format!("{}: {error}", path.display())))
+}
+
 const EMBED: &str = "const [, esbuild, engine] = process.argv; \
     const worker = require(esbuild).buildSync({ entryPoints: ['worker.js'], bundle: true, format: 'esm', write: false, logLevel: 'error' }); \
-    const texts = { engine: zlib.gzipSync(fs.readFileSync(engine)).toString('base64'), \
+    const packed = (file) => zlib.gzipSync(fs.readFileSync(file)).toString('base64'); \
+    const texts = { engine: packed(engine), rest: packed('rest.wasm'), \
         collation: fs.readFileSync('collation.wasm', 'base64'), workerSource: worker.outputFiles[0].text }; \
     fs.writeFileSync('embedded-files.js', Object.entries(texts).map(([name, text]) => `export const ${name} = ${JSON.stringify(text)};`).join(''))";
 
@@ -118,7 +144,7 @@ pub fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
 
 /// What a page loads, compressed as servers do it for browsers: Node has brotli.
 const MEASURE: &str = "const { readdirSync, readFileSync } = require('fs'), zlib = require('zlib'); \
-    const files = readdirSync('.').filter((name) => /\\.(js|wasm)$/.test(name) && !/^(node-|testing|embedded|collation.wasm)/.test(name)); \
+    const files = readdirSync('.').filter((name) => /\\.(js|wasm)$/.test(name) && !/^(node-|testing|embedded|collation.wasm|rest.wasm)/.test(name)); \
     console.log(files.reduce((sum, name) => sum + zlib.brotliCompressSync(readFileSync(name)).length, 0))";
 
 fn check_size(package: &Path) -> Result<(), Failure> {
