@@ -298,6 +298,7 @@ enum Place<T> {
 impl Reader {
     /// Hands the value of a key to `found`, in place (a long one in memory); whether there is one.
     pub fn get_with(&self, key: &[u8], mut found: impl FnMut(&[u8])) -> Result<bool> {
+        #[allow(clippy::infallible_destructuring_match, reason = "Unix has a second arm")]
         let txn = match &self.snapshot {
             Place::Here(txn) => txn,
             #[cfg(unix)]
