@@ -102,6 +102,7 @@ impl Server {
             platform.clone(),
             storage.into(),
             config.database_options()?,
+            config.locale()?,
             config.gpu()?,
             config.max_connections,
             cluster.clone(),

@@ -14,7 +14,9 @@ mod functions;
 mod graphs;
 mod partitions;
 mod publications;
+mod rules;
 mod server;
+mod sql_json;
 mod text_objects;
 mod triggers;
 mod tuning;
@@ -30,7 +32,9 @@ pub use functions::*;
 pub use graphs::*;
 pub use partitions::*;
 pub use publications::*;
+pub use rules::{CreateRule, RuleChange};
 pub use server::*;
+pub use sql_json::*;
 pub use text_objects::{TextAction, TextAlteration, TextOptions, TextStatement};
 pub use triggers::{CreateTrigger, TriggerChange};
 pub use tuning::*;
@@ -102,6 +106,7 @@ pub enum Statement {
     CreateFunction(Box<CreateFunction>),
     CreateAggregate(Box<CreateAggregate>),
     CreateOperator(Box<CreateOperator>),
+    Cast(Box<CastStatement>),
     AlterFunction(AlterFunction),
     /// CALL
     Call(Box<FunctionCall>),
@@ -249,6 +254,9 @@ pub enum Statement {
     AlterShards(orrery_base::sharding::ShardAction),
     /// LOCK TABLE
     LockTable(LockTable),
+    Inert(InertStatement),
+    /// `SET orrery.database_locale`. It has the form of a setting so that PostgreSQL can load an export that says it.
+    SetLocale(orrery_types::catalog::locale::Locale),
 }
 
 /// An isolation level as it was named.

@@ -13,6 +13,7 @@ use super::literal;
 use orrery_base::{Error, Governor, Result, SqlState, limits};
 use orrery_types::keywords;
 use orrery_types::names;
+use orrery_types::numeric::spelling::plain_decimal;
 use std::sync::Arc;
 
 /// What a level of nesting adds to a tree's height, where a link of a chain adds one: the binder takes chains in a loop, and what recurses
@@ -396,6 +397,9 @@ impl<'a> Parser<'a> {
 
     /// A column alias without AS, if one is next.
     pub(super) fn accept_bare_alias(&mut self) -> Result<Option<Name>> {
+        if self.at_json_format()? {
+            return Ok(None);
+        }
         self.name_if(keywords::is_bare_alias)
     }
 
@@ -495,7 +499,7 @@ impl<'a> Parser<'a> {
             return Err(self.unexpected(token));
         }
         let digits = format!("{}{}", if negative { "-" } else { "" }, self.slice(token));
-        let value = digits.parse().map_err(|_| self.unexpected(token))?;
+        let value = plain_decimal(&digits)?.parse().map_err(|_| self.unexpected(token))?;
         self.take()?;
         Ok(value)
     }

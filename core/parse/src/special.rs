@@ -33,12 +33,16 @@ impl Parser<'_> {
                 return Ok(is_normalized(*input, Some(form), negated, at));
             }
         }
+        if self.accept("document")? {
+            return Ok(super::xml::is_document(*input, negated, at));
+        }
         if self.accept("normalized")? {
             return Ok(is_normalized(*input, None, negated, at));
         }
-        for word in ["document", "json", "of"] {
-            self.refuse_word(word, &format!("IS {}", word.to_ascii_uppercase()))?;
+        if self.accept("json")? {
+            return self.json_predicate(*input, negated, at);
         }
+        self.refuse_word("of", "IS OF")?;
         let next = self.peek()?;
         Err(self.unexpected(next))
     }
@@ -126,6 +130,10 @@ impl Parser<'_> {
                     args.push(Expr { kind: ExprKind::String(form.text), at: form.at });
                 }
                 call(Name { text: "normalize".to_owned(), at }, args, None)
+            }
+            "xmlparse" | "xmlserialize" if self.has_xml_form()? => {
+                self.open()?;
+                self.xml_args(word, at)?
             }
             "treat" | "xmlelement" => {
                 return self.refuse(word);

@@ -5,6 +5,7 @@ pub mod array;
 pub mod blanks;
 pub mod builtin_hint;
 pub mod byte_search;
+pub mod case;
 pub mod catalog;
 pub mod changes;
 pub mod civil;
@@ -244,7 +245,7 @@ impl Typmod {
             Datum::Time(micros) => Datum::Time(round(*micros)),
             Datum::Timestamp(micros) => Datum::Timestamp(round_timestamp(*micros)?),
             Datum::Timestamptz(micros) => Datum::Timestamptz(round_timestamp(*micros)?),
-            Datum::Interval(interval) => {
+            Datum::Interval(interval) if interval.is_finite() => {
                 let last = self.interval_fields().map_or(5, |it| it.1);
                 let interval = &crate::civil::cut_interval(*interval, last);
                 let fits = interval.micros.checked_abs().and_then(|micros| micros.checked_add(unit));

@@ -8,9 +8,10 @@ use crate::roles::Draft;
 use orrery_base::{Duty, Error, Result, SqlState};
 use orrery_engine::{DatabaseCommand, Mailbox, Tag};
 use orrery_store::Cluster;
-use orrery_types::catalog::Catalog;
 use orrery_types::catalog::access::server::{ListedDatabase, ListedRole};
 use orrery_types::catalog::access::{Attribute, DatabaseFlags, RoleId, no_role};
+use orrery_types::catalog::locale::{Locale, LocaleOptions};
+use orrery_types::catalog::{Catalog, CatalogFormat};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -29,6 +30,7 @@ struct New<'a> {
     template: Option<&'a str>,
     /// The database in which the command runs.
     origin: Option<&'a str>,
+    locale: Locale,
 }
 
 impl Databases {
@@ -57,8 +59,8 @@ impl Databases {
             DatabaseCommand::TransferLeadership { .. } | DatabaseCommand::RemoveNode { .. } => {
                 return Err(Error::internal("ALTER CLUSTER is the node's to run"));
             }
-            DatabaseCommand::Create { name, owner, template, flags } => {
-                self.create(caller, name, (owner.as_deref(), template.as_deref()), *flags).await?;
+            DatabaseCommand::Create { name, owner, template, flags, locale } => {
+                self.create(caller, name, (owner.as_deref(), template.as_deref()), *flags, locale).await?;
                 tracing::info!(database = name, user, "created a database");
             }
             DatabaseCommand::Drop { name, if_exists, force } => {
@@ -91,7 +93,15 @@ impl Databases {
             return Ok(());
         }
         let flags = DatabaseFlags { is_template: name == TEMPLATE, ..DatabaseFlags::default() };
-        self.make(New { name, owner: RoleId::BUILT_IN, flags, template: None, origin: None }).await
+        self.make(New {
+            name,
+            owner: RoleId::BUILT_IN,
+            flags,
+            locale: self.locale.clone().unwrap_or_default(),
+            template: None,
+            origin: None,
+        })
+        .await
     }
 
     async fn create(
@@ -100,6 +110,7 @@ impl Databases {
         name: &str,
         (owner, template): (Option<&str>, Option<&str>),
         flags: DatabaseFlags,
+        locale: &LocaleOptions,
     ) -> Result<()> {
         require_createdb(caller, "create database")?;
         let named = |name| caller.access.role_named(name).map(|it| it.id).ok_or_else(|| no_role(name));
@@ -111,14 +122,43 @@ impl Databases {
             TEMPLATE if !self.names()?.iter().any(|it| it == TEMPLATE) => None,
             template => self.is_worth_copying(caller, template).await?.then_some(template),
         };
+        let locale = locale.over(&self.inherited_locale(template).await?)?;
+        if let Some(replicated) = self.replicated.as_ref().filter(|_| !locale.is_plain()) {
+            let node = &replicated.records.node;
+            let first = self.find_while_changing(&node.first.name).await?;
+            caller
+                .format
+                .max(node.common_format(&first.member().status()))
+                .require(CatalogFormat::V12, "a locale")?;
+        }
         self.make(New {
             name,
+            locale,
             owner: caller.access.key_of(owner),
             flags,
             template,
             origin: Some(caller.database_name()),
         })
         .await
+    }
+
+    /// The locale of a new database that names none: that of the template which it copies, or the server's option, or that of `template1`.
+    async fn inherited_locale(&self, copied: Option<&str>) -> Result<Locale> {
+        match (copied, &self.locale) {
+            (Some(template), _) => {
+                let database = self.find_while_changing(template).await?;
+                Ok((*database.runner().run(database.engine.committed_catalog()).await?.locale).clone())
+            }
+            (None, Some(locale)) => Ok(locale.clone()),
+            (None, None) => Locale::parse(
+                self.roles
+                    .list()
+                    .database_named(TEMPLATE)
+                    .and_then(|(_, listed)| listed.security.locale.clone())
+                    .as_deref()
+                    .unwrap_or("C"),
+            ),
+        }
     }
 
     /// Errors: 3D000; 42501 unless it is the caller's, or is marked as a template.
@@ -160,9 +200,7 @@ impl Databases {
         }
         let database = self.open_file(new.name, Cluster::None).await?;
         // A copy has the settings of its template.
-        if new.template.is_none()
-            && let Err(error) = database.runner().run(database.engine.enable_auto_tuning()).await
-        {
+        if let Err(error) = new.initialize(&database).await {
             best_effort("close a database", database.close().await);
             return Err(error);
         }
@@ -274,6 +312,17 @@ impl Databases {
 }
 
 impl New<'_> {
+    async fn initialize(&self, database: &Database) -> Result<()> {
+        let mut runner = database.runner();
+        if self.template.is_none() {
+            runner.run(database.engine.enable_auto_tuning()).await?;
+        }
+        if runner.run(database.engine.committed_catalog()).await?.locale.rules != self.locale.rules {
+            runner.run(database.engine.set_locale(&self.locale)).await?;
+        }
+        Ok(())
+    }
+
     /// Fills in its entry in the list. Local roles that it needs exist in it too: its template's, its owner, and
     /// those of its origin whose names would otherwise mean nobody.
     fn describe(&self, draft: &mut Draft, key: u32, entry: &mut ListedDatabase) -> Result<()> {
@@ -300,6 +349,7 @@ impl New<'_> {
             }
         }
         (entry.security.owner, entry.security.database) = (owner.role.id, self.flags);
+        entry.security.locale = (!self.locale.is_plain()).then(|| self.locale.to_string());
         Ok(())
     }
 }

@@ -20,6 +20,7 @@ use orrery_engine::UserLimits;
 use orrery_engine::{HourOfUsage, Mailbox, ServerHooks};
 use orrery_store::{Cluster, StoreOptions};
 use orrery_types::catalog::access::server::RoleList;
+use orrery_types::catalog::locale::Locale;
 use orrery_types::names::quoted;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -38,6 +39,8 @@ pub(crate) struct Databases {
     platform: Arc<dyn Platform>,
     storage: Arc<dyn Storage>,
     options: orrerydb::Options,
+    /// That of new databases, if the options name one.
+    locale: Option<Locale>,
     gpu: Option<Arc<dyn orrery_engine::Accelerator>>,
     open: Mutex<BTreeMap<String, Arc<Database>>>,
     /// The locked files of those that were closed for being idle.
@@ -121,6 +124,7 @@ impl Databases {
         platform: Arc<dyn Platform>,
         storage: Arc<dyn Storage>,
         options: orrerydb::Options,
+        locale: Option<Locale>,
         gpu: Option<Arc<dyn orrery_engine::Accelerator>>,
         max_connections: usize,
         node: Option<Arc<ClusterNode>>,
@@ -136,6 +140,7 @@ impl Databases {
             platform,
             storage,
             options,
+            locale,
             gpu,
             max_connections,
             open,
@@ -289,6 +294,10 @@ impl Databases {
         }
         if runner.run(database.engine.credentials(role)).await?.is_some() {
             return Ok(());
+        }
+        // This role is the first definition in a new cluster's first database.
+        if let Some(locale) = &self.locale {
+            runner.run(database.engine.set_initial_locale(locale)).await?;
         }
         let session = database.engine.session();
         let create =

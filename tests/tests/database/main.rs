@@ -18,6 +18,7 @@ mod disk;
 mod erasure;
 mod export_seeds;
 mod flights;
+mod gist_and_brin;
 mod graphs;
 mod hypertables;
 mod index_entries;

@@ -20,6 +20,7 @@ pub(crate) mod explain;
 pub(crate) mod fast_path;
 mod hooks;
 mod on_demand;
+mod schema_elements;
 
 mod cached;
 pub(crate) mod maintained;

@@ -4,7 +4,7 @@ use crate::state::custom_plans::PlanCacheMode;
 use crate::state::params::Params;
 use crate::state::prepared::Planning;
 use crate::state::tuning_hooks::Steering;
-use crate::statement::rebind;
+use crate::statement::{rebind, schema_elements};
 
 use crate::state::prepared::{Prepared, Ready, fields_of};
 use crate::state::server::SHORT_TEXT_BYTES;
@@ -469,6 +469,8 @@ impl Running<'_> {
         let values = params.values();
         match &*ready.bound {
             Bound::Dml(Statement::Query(plan)) if let Some(command) = prepared.procedure_tag() => {
+                // ALTER LARGE OBJECT runs as a DO block.
+                let command = orrery_parse::written_tag(prepared.text()).unwrap_or(command);
                 Box::pin(self.run_procedure(plan, ready, values, command)).await
             }
             Bound::Dml(Statement::Query(plan))
@@ -479,6 +481,9 @@ impl Running<'_> {
             }
             Bound::Dml(statement) => {
                 self.dml(statement, ready, values).await.map_err(|error| with_schema(error, &ready.catalog))
+            }
+            Bound::Ddl(ddl) if !schema_elements::of(prepared).is_empty() => {
+                Box::pin(schema_elements::create(self, ddl, prepared, ready)).await
             }
             Bound::Ddl(ddl) => self.ddl(ddl, ready).await.map(|done| match done {
                 Execution::Done(tag) if !tag.command.is_empty() => {
@@ -556,6 +561,7 @@ impl Running<'_> {
             session: self.session.id,
             txn,
             numbered_txn: self.state.numbered_txn.clone(),
+            row_numbers: self.state.row_numbers.clone(),
             sample_seed: Arc::default(),
             followed_until: store.is_following().then(|| store.published().micros()),
         }
@@ -728,9 +734,13 @@ impl Running<'_> {
         self.fire_truncate_triggers(&triggers, Timing::Before, ready).await?;
         self.change_schema(ddl, &ready.catalog).await?;
         self.fire_truncate_triggers(&triggers, Timing::After, ready).await?;
+        let of_placeholder = || orrery_sql::ddl::placeholder_notice(ddl, self.scope.own.catalog.as_ref()?);
         let of_features =
             || hooks::schema_changed(&self.session.db, &ready.catalog, self.scope.own.catalog.as_ref()?);
-        Ok(Execution::Done(Tag { notice: ddl.notice().or_else(of_features), ..Tag::command(ddl.tag()) }))
+        Ok(Execution::Done(Tag {
+            notice: ddl.notice().or_else(of_placeholder).or_else(of_features),
+            ..Tag::command(ddl.tag())
+        }))
     }
 
     /// Applies DDL that was bound under `catalog`. Errors: 55006 if a changed table has deferred checks
@@ -765,6 +775,9 @@ impl Running<'_> {
 /// Runs a statement and the changes in WITH before it, once.
 async fn run_once(cx: &Cx, statement: &Statement, context: &ExecContext) -> Result<DmlOutcome> {
     let Statement::With(with) = statement else { return run_part(cx, statement, context).await };
+    if let Some(rewritten) = with.rewritten {
+        return Box::pin(run_rewritten(cx, statement, rewritten.counted, context)).await;
+    }
     let parts = Arc::new(Parts::new(with.shares_tables));
     let mut context = ExecContext { parts: Some(parts.clone()), ..context.clone() };
     if !run_changes(cx, &with.before, &mut context).await? {
@@ -776,6 +789,32 @@ async fn run_once(cx: &Cx, statement: &Statement, context: &ExecContext) -> Resu
     }
     parts.end(cx, &context).await?;
     Ok(outcome)
+}
+
+/// Runs the statements that rules have made of one, and reports the row count of the one at `counted`.
+async fn run_rewritten(
+    cx: &Cx,
+    statement: &Statement,
+    counted: Option<usize>,
+    context: &ExecContext,
+) -> Result<DmlOutcome> {
+    let mut count = 0;
+    let mut rows = Vec::new();
+    for (place, part) in statement.parts().into_iter().enumerate() {
+        if place > 0 {
+            context.txn.begin_statement()?;
+        }
+        let DmlOutcome::Done { row_count, returning } = run_part(cx, part, context).await? else {
+            return Ok(DmlOutcome::Restart);
+        };
+        if counted == Some(place) {
+            count = row_count;
+        }
+        if part.returning().is_some() {
+            rows = returning;
+        }
+    }
+    Ok(DmlOutcome::Done { row_count: count, returning: rows })
 }
 
 /// Runs changes in WITH; `false`: the statement must start again.
@@ -817,7 +856,9 @@ pub(crate) fn command_of(statement: &Statement) -> &'static str {
         Statement::Update(_) => "UPDATE",
         Statement::Delete(_) => "DELETE",
         Statement::Merge(_) => "MERGE",
-        Statement::With(with) => command_of(&with.main),
+        Statement::With(with) => {
+            with.rewritten.map_or(command_of(&with.main), |rewritten| rewritten.operation.name())
+        }
     }
 }
 

@@ -8,6 +8,7 @@ use arrow_array::types::Int32Type;
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::allocation;
+use orrery_types::catalog::locale::CaseMapping;
 use orrery_types::columns::primitive;
 use orrery_types::datum::Datum;
 use orrery_types::text;
@@ -150,14 +151,6 @@ fn split_part<'a>(text: &'a str, delimiter: &str, field: i32) -> Result<&'a str>
         .unwrap_or(""))
 }
 
-fn initcap(out: &mut String, text: &str) {
-    let mut inside = false;
-    for c in text.chars() {
-        out.push(if inside { c.to_ascii_lowercase() } else { c.to_ascii_uppercase() });
-        inside = c.is_ascii_alphanumeric();
-    }
-}
-
 fn translate(out: &mut String, text: &str, (from, to): (&str, &str), governor: &Governor) -> Result<()> {
     for c in text.chars() {
         governor.spend(from.len())?;
@@ -286,7 +279,8 @@ pub(super) static ENTRIES: &[Scalar] = &[
     scalar!("bit_length", [Text] => Int4, |_, args, rows| int4(args, rows, |row| Ok(row.text(0)?.len() as i32 * 8))),
     text_fn!("lower", [Text], |row, out| out.push_str(&row.text(0)?.to_ascii_lowercase())),
     text_fn!("upper", [Text], |row, out| out.push_str(&row.text(0)?.to_ascii_uppercase())),
-    text_fn!("initcap", [Text], |row, out| initcap(out, row.text(0)?)),
+    text_fn!("initcap", [Text], |row, out| out.push_str(&CaseMapping::Ascii.capitalize(row.text(0)?))),
+    text_fn!("casefold", [Text], |row, out| out.push_str(&CaseMapping::Ascii.fold(row.text(0)?))),
     text_fn!("substr", [Text, Int4], |row, out| out.push_str(substring(row.text(0)?, row.i32(1)?, None)?)),
     text_fn!("substr", [Text, Int4, Int4], |row, out| {
         out.push_str(substring(row.text(0)?, row.i32(1)?, Some(row.i32(2)?))?)

@@ -50,6 +50,11 @@ pub enum AccessStatement {
         table: Name,
         change: super::TriggerChange,
     },
+    Rule {
+        name: Name,
+        table: Name,
+        change: super::RuleChange,
+    },
     Publication(super::PublicationStatement),
     /// Owners or privileges of a kind of object that there is none of here.
     Unsupported(String),
@@ -75,6 +80,7 @@ impl AccessStatement {
             Self::DropOwned { .. } => "DROP OWNED",
             Self::Publication(it) => it.tag(),
             Self::Trigger { change, .. } => change.tag(),
+            Self::Rule { change, .. } => change.tag(),
             Self::Policy { change, .. } => match **change {
                 PolicyChange::Create { .. } => "CREATE POLICY",
                 PolicyChange::Alter(_) | PolicyChange::Rename(_) => "ALTER POLICY",
@@ -144,10 +150,19 @@ pub struct StoredSetting {
 pub struct Granting {
     pub is_revoke: bool,
     pub grantees: Vec<RoleName>,
-    /// WITH GRANT OPTION, GRANT OPTION FOR, and the same of ADMIN.
+    /// WITH GRANT OPTION, or GRANT OPTION FOR.
     pub option: bool,
+    /// Of roles: the options after WITH. REVOKE … OPTION FOR makes one false.
+    pub membership: Vec<(MembershipOption, bool)>,
     pub granted_by: Option<RoleName>,
     pub cascade: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum MembershipOption {
+    Admin,
+    Inherit,
+    Set,
 }
 
 /// A privilege as it is written.

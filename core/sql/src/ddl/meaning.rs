@@ -20,6 +20,7 @@ impl Ddl {
             Ddl::Extension(ExtensionChange::Create { .. }) => "CREATE EXTENSION",
             Ddl::Extension(ExtensionChange::Drop { .. }) => "DROP EXTENSION",
             Ddl::Text(change) => change.tag(),
+            Ddl::SetLocale(_) => "SET",
             Ddl::Access { statement, .. } => statement.tag(),
             Ddl::CreateType(new) if matches!(new.kind, UserTypeKind::Domain(_)) => "CREATE DOMAIN",
             Ddl::CreateRange { .. } | Ddl::CreateType(_) => "CREATE TYPE",
@@ -140,6 +141,7 @@ impl Ddl {
             | Ddl::Comment(..)
             | Ddl::Extension(_)
             | Ddl::Text(_)
+            | Ddl::SetLocale(_)
             | Ddl::CreateRange { .. }
             | Ddl::CreateType(_)
             | Ddl::AlterType(_)
@@ -188,6 +190,7 @@ impl Ddl {
             | Ddl::Comment(..)
             | Ddl::Extension(_)
             | Ddl::Text(_)
+            | Ddl::SetLocale(_)
             | Ddl::CreateRange { .. }
             | Ddl::CreateType(_)
             | Ddl::AlterType(_)

@@ -34,9 +34,15 @@ mod capture;
 mod change;
 mod chunks;
 mod comments;
+mod extensions;
+mod generated;
+mod locale;
 mod locks;
 mod maintained;
 mod meaning;
+mod not_null;
+mod placeholders;
+mod recent_functions;
 pub mod shards;
 mod state;
 pub(crate) use comments::has_constraint;
@@ -67,6 +73,7 @@ pub use change::DdlHost;
 pub use chunks::{add_chunk, wait_to_add_chunk};
 pub use inheritance::locks_of_new;
 pub use load::{load_catalog, newest_for_snapshot};
+pub use placeholders::{buildable_placeholders, placeholder_notice};
 pub use sequences::apply_options;
 pub use state::{IdAllocator, canonical_state_row, prepare_commit};
 pub use virtual_columns::virtual_columns;
@@ -226,6 +233,8 @@ pub enum Ddl {
     },
     /// IF [NOT] EXISTS found nothing to do: the text of the notice.
     Nothing(String),
+    /// Sets the locale of a database that has no definitions yet.
+    SetLocale(orrery_types::catalog::locale::Locale),
 }
 
 impl Ddl {
@@ -302,6 +311,10 @@ impl NewTable {
             placeholders: Vec::new(),
             comments: Vec::new(),
         }
+    }
+
+    pub fn has_primary_key(&self) -> bool {
+        self.primary_key_name.is_some() || self.indexes.iter().any(|index| index.declared.is_primary)
     }
 
     /// Whether a constraint of the table has this name.

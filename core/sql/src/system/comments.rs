@@ -32,6 +32,14 @@ pub fn all(catalog: &Catalog) -> Vec<Description<'_>> {
     };
     let mut all: Vec<_> =
         catalog.comments.iter().map(|(on, text)| (on, text.as_str())).filter_map(with_place).collect();
+    all.extend(catalog.rules().filter_map(|(_, rule)| {
+        Some(Description {
+            object: oids::of(rule.id),
+            class: super::rules::CLASS,
+            column: 0,
+            text: rule.comment.as_ref()?,
+        })
+    }));
     all.extend(catalog.triggers().filter_map(|(_, it)| {
         Some(Description {
             object: oids::of(it.id),
@@ -66,6 +74,9 @@ fn place(catalog: &Catalog, on: &Commented) -> Option<(i64, i64, i64)> {
         }
         CommentedPart::Whole if catalog.functions.get(object).is_some_and(|it| it.is_operator()) => {
             (oids::of(*object), super::operators::CLASS, 0)
+        }
+        CommentedPart::Whole if catalog.functions.get(object).is_some_and(|entry| entry.cast().is_some()) => {
+            (oids::of(*object), super::casts::CLASS, 0)
         }
         CommentedPart::Whole if catalog.functions.contains_key(object) => (oids::of(*object), FUNCTION, 0),
         // They have no rows in `pg_proc`.

@@ -5,6 +5,7 @@ use super::relations::{is_seen, seen_views};
 use super::{CatalogView, INT4, OID, TEXT, int4, oid, oids, placeholder_indexes, text};
 use crate::bind::view_error;
 use orrery_base::SqlState;
+use orrery_expr::functions::extensions::Members;
 use orrery_types::catalog::{Catalog, Check, Dependency, Node, Table, View};
 use orrery_types::datum::Datum;
 use std::collections::BTreeSet;
@@ -130,6 +131,9 @@ fn address(catalog: &Catalog, node: &Node) -> Option<Address> {
         Node::Object(_) if catalog.functions.get(&id).is_some_and(|it| it.is_operator()) => {
             (super::operators::CLASS, oids::of(id))
         }
+        Node::Object(_) if catalog.functions.get(&id).is_some_and(|entry| entry.cast().is_some()) => {
+            (super::casts::CLASS, oids::of(id))
+        }
         Node::Object(_) if catalog.functions.contains_key(&id) => (FUNCTION, oids::of(id)),
         Node::Object(_) if catalog.name_by_id(id).is_none() => (SCHEMA, oids::object(id)),
         Node::Object(_) => (CLASS, oids::of(id)),
@@ -142,6 +146,9 @@ fn address(catalog: &Catalog, node: &Node) -> Option<Address> {
         Node::Index(_, name) => {
             let mut indexes = catalog.table_by_id(id)?.indexes.iter();
             (CLASS, oids::of(indexes.find(|it| it.name == *name && !it.is_constraint)?.id()))
+        }
+        Node::Rule(_, name) => {
+            (RULE, oids::of(catalog.access.of(id).rules.iter().find(|rule| rule.name == *name)?.id))
         }
         Node::Trigger(_, name) => (
             super::triggers::CLASS,

@@ -52,7 +52,7 @@ const ALL: &[CatalogView] = &[
 /// Only programs that connect ask for them.
 pub(super) const VIEWS: &[CatalogView] = ALL;
 
-fn casts(_: &Catalog) -> Vec<Vec<Datum>> {
+fn casts(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let all = types::plain_types();
     let mut rows = Vec::new();
     for (source, from) in &all {
@@ -69,6 +69,7 @@ fn casts(_: &Catalog) -> Vec<Vec<Datum>> {
             rows.push(vec![number, oid(*source), oid(*target), oid(0), text(context), method]);
         }
     }
+    rows.extend(super::casts::rows(catalog));
     rows
 }
 
@@ -117,7 +118,7 @@ fn operators(catalog: &Catalog) -> Vec<Vec<Datum>> {
         };
         let schema =
             extension.map_or(oids::PG_CATALOG, |extension| extension.schema.map_or(oids::PUBLIC, oids::of));
-        let is_equality = Datum::Bool(function.name == "=");
+        let is_equality = Datum::Bool(function.is_equality());
         let mut row = vec![oid(number), text(function.name), oid(schema)];
         row.extend([oid(oids::ROLE), text(kind), is_equality.clone(), is_equality]);
         row.extend([left, right, result, 0, 0, 0, 0, 0].map(oid));

@@ -4,6 +4,7 @@
 
 use super::access::PUBLIC_SCHEMA;
 use super::publications::Publication;
+use super::rules::RewriteRule;
 use super::text_objects::{DictionaryRef, TextObject};
 use super::triggers::{Trigger, TriggerFunction};
 use super::{Catalog, Definition, Table, Use, UserTypeKind, ValueType, is_temporary, visible_name};
@@ -27,6 +28,7 @@ pub enum Node {
     Index(u32, String),
     Policy(u32, String),
     Trigger(u32, String),
+    Rule(u32, String),
     /// A publication's entry for a table or a schema.
     Published(u32, u32),
 }
@@ -59,6 +61,7 @@ impl Node {
             | Node::Index(id, _)
             | Node::Policy(id, _)
             | Node::Published(id, _)
+            | Node::Rule(id, _)
             | Node::Trigger(id, _) => *id,
         }
     }
@@ -173,6 +176,12 @@ impl Edges<'_> {
         trigger.condition.iter().for_each(|it| self.on_uses(&node, it, None));
     }
 
+    fn of_rule(&mut self, id: u32, rule: &RewriteRule) {
+        let node = Node::Rule(id, rule.name.clone());
+        self.add(&node, Node::Object(id), true);
+        rule.definitions().for_each(|definition| self.on_uses(&node, definition, None));
+    }
+
     fn of_publication(&mut self, publication: &Publication) {
         for member in publication.tables.keys().chain(&publication.schemas) {
             let node = Node::Published(publication.id, *member);
@@ -228,14 +237,20 @@ impl Edges<'_> {
 
     fn of_function(&mut self, function: &Function) {
         let whole = Node::Object(function.id);
-        self.on_schema(function.id, &function.name);
+        match function.cast() {
+            Some(cast) => cast.function.iter().for_each(|id| self.add(&whole, Node::Object(*id), false)),
+            None => self.on_schema(function.id, &function.name),
+        }
         for support in function.support_functions() {
             if let super::SupportFunction::User(id) = support {
                 self.add(&whole, Node::Object(*id), false);
             }
         }
         let state = function.aggregate().map(|it| it.state);
-        for ty in function.parameters.iter().map(|it| it.ty).chain([function.result]).chain(state) {
+        let source = function.cast().map(|cast| cast.source);
+        for ty in
+            function.parameters.iter().map(|it| it.ty).chain([function.result]).chain(state).chain(source)
+        {
             match ty {
                 ValueType::Plain(ty) => self.on_type(&whole, ty, None),
                 ValueType::Domain(ty, id) => self.on_type(&whole, ty, Some(id)),
@@ -264,6 +279,7 @@ impl Edges<'_> {
 
     /// Of all types, functions and views.
     fn of_others(&mut self, catalog: &Catalog) {
+        catalog.rules().for_each(|(id, rule)| self.of_rule(id, rule));
         catalog.triggers().for_each(|(id, it)| self.of_trigger(id, it));
         catalog.publications.values().for_each(|it| self.of_publication(it));
         catalog.types.values().for_each(|it| self.of_type(it));
@@ -312,6 +328,12 @@ impl Catalog {
             .iter()
             .filter(|_| self.relation_name(id).is_some())
             .for_each(|it| edges.of_trigger(id, it));
+        self.access
+            .of(id)
+            .rules
+            .iter()
+            .filter(|_| self.relation_name(id).is_some())
+            .for_each(|rule| edges.of_rule(id, rule));
         self.functions.get(&id).into_iter().for_each(|it| edges.of_function(it));
         self.view_by_id(id).into_iter().for_each(|it| edges.of_view(it));
         self.sequences.get(&id).into_iter().for_each(|it| edges.of_sequence(it));
@@ -412,6 +434,7 @@ impl Catalog {
                 format!("constraint {} on {}", names::last(name), whole())
             }
             Node::Index(_, name) => format!("index {}", visible_name(self, name)),
+            Node::Rule(_, name) => format!("rule {name} on {}", whole()),
             Node::Trigger(_, name) => format!("trigger {name} on {}", whole()),
             Node::Published(_, member) => {
                 format!("publication of {} in {}", self.describe_object(*member), whole())
@@ -422,6 +445,9 @@ impl Catalog {
 
     fn describe_object(&self, id: u32) -> String {
         if let Some(function) = self.functions.get(&id) {
+            if let Some(cast) = function.cast() {
+                return self.describe_cast(cast.source, cast.target);
+            }
             let word = if function.is_operator() { "operator" } else { "function" };
             return format!("{word} {}", self.signature(function));
         }

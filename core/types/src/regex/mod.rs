@@ -15,6 +15,7 @@ mod dissect;
 mod nfa;
 mod parse;
 mod subject;
+mod unicode;
 
 use dissect::Subexpression;
 use nfa::Automaton;
@@ -34,6 +35,8 @@ pub struct Options {
     pub stops_at_newline: bool,
     /// `^` and `$` match at line breaks, too.
     pub anchors_at_newline: bool,
+    /// Classes, words and case reach beyond ASCII.
+    pub is_unicode: bool,
 }
 
 impl Options {

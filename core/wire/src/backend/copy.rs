@@ -68,7 +68,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         }
         self.check_not_ended()?;
         let tag = self.served.host.run(until(deadline, copy.finish())).await?;
-        self.channel.output.command_complete(tag);
+        self.complete(prepared, &tag);
         Ok(())
     }
 

@@ -12,6 +12,7 @@ mod publications;
 mod rights;
 mod roles;
 mod row_security;
+mod rules;
 mod statements;
 mod time_travel;
 mod triggers;

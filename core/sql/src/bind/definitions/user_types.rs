@@ -10,6 +10,7 @@ use crate::bind::stored::Place;
 use crate::ddl::Ddl;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_expr::functions::extensions::Members;
 use orrery_parse::ast::{self, Name, NewType, TypeName};
 use orrery_types::catalog::{Check, Column, Definition, Domain, UserType, UserTypeKind};
 use orrery_types::datum::Datum;
@@ -131,6 +132,11 @@ impl DdlBinder<'_, '_> {
     /// Errors: 0A000 for a type whose values cannot be stored.
     pub(crate) fn refuse_row_type(&self, ty: SqlType, at: u32) -> Result<()> {
         match ty.element().unwrap_or(ty) {
+            SqlType::TextBacked(TextBacked::Cstring) => Err(Error::new(
+                SqlState::INVALID_TABLE_DEFINITION,
+                "a column cannot have the pseudo-type cstring",
+            )
+            .at(at)),
             _ if ty.is_vector() => Err(Error::unsupported(format!("column of type {}", ty.name())).at(at)),
             SqlType::Record(id)
                 if self

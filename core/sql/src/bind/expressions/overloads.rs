@@ -1,13 +1,14 @@
 //! Which function a call means where functions written in SQL have its name (PostgreSQL's documentation, 10.3).
 //!
 //! Built-in and users' functions compete by how well they fit. Of two that take the same types the built-in one is called, unless
-//! `search_path` names `pg_catalog` after the other's schema.
+//! `search_path` names `pg_catalog` after the other's schema. Functions that PostgreSQL 15 lacks do not compete: they are called only
+//! where no function of a user takes the arguments.
 
 use crate::bind::binder::{BindContext, Binder};
 use crate::bind::expressions::array::is_any;
 use crate::bind::expressions::plain_calls::cast_function;
 use crate::bind::expressions::resolve::{
-    Choice, Signature, ambiguous, best_fit, choose, no_function, place, takes_count,
+    Choice, Signature, ambiguous, best_fit, no_function, place, takes_count,
 };
 use crate::bind::expressions::window::is_window_function;
 use crate::bind::queries::set_returning::is_series;
@@ -96,6 +97,7 @@ pub(crate) fn is_built_in(name: &str) -> bool {
         || !functions::aggregates(name).is_empty()
         || is_series(name)
         || is_window_function(name)
+        || orrery_parse::is_sql_json_name(name)
         || cast_function(name).is_some()
         || functions::unbuilt::is_known(name)
         || crate::bind::system::FUNCTIONS.contains(&name)
@@ -173,7 +175,7 @@ impl Binder<'_> {
                 it.types[place] != SqlType::Unknown || !all.iter().any(|other| is_twin(it, other))
             });
         }
-        let found = match choose(&distinct, &types, false) {
+        let found = match self.choose_with_casts(&distinct, given.iter().copied(), &types, false) {
             Choice::One(found) => found,
             _ if is_contested && self.built_in_takes(call, given) => return Ok(None),
             Choice::None => return Err(no_function(&shown, &types, at)),
@@ -218,18 +220,20 @@ impl Binder<'_> {
         let is_exact = |it: &Rival| it.types == assumed && !assumed.contains(&SqlType::Unknown);
         let has_built_in = || is_contested && self.has_built_in_operator(op, &given);
         let exact = candidates.iter().find(|it| is_exact(&it.rival()));
-        let found =
-            match exact.map_or_else(|| choose(&Vec::from_iter(&candidates), &types, false), Choice::One) {
-                Choice::One(found) => found,
-                Choice::Ambiguous if !has_built_in() => {
-                    return Err(orrery_base::Error::new(
-                        SqlState::AMBIGUOUS_FUNCTION,
-                        format!("operator is not unique: {op}"),
-                    )
-                    .at(at));
-                }
-                _ => return Ok(None),
-            };
+        let found = match exact.map_or_else(
+            || self.choose_with_casts(&Vec::from_iter(&candidates), given.iter().copied(), &types, false),
+            Choice::One,
+        ) {
+            Choice::One(found) => found,
+            Choice::Ambiguous if !has_built_in() => {
+                return Err(orrery_base::Error::new(
+                    SqlState::AMBIGUOUS_FUNCTION,
+                    format!("operator is not unique: {op}"),
+                )
+                .at(at));
+            }
+            _ => return Ok(None),
+        };
         let (rivals, own) = (built_in_rivals(op, types.len()), found.rival());
         let wins = match () {
             () if !has_built_in() => true,
@@ -251,7 +255,13 @@ impl Binder<'_> {
         if is_written(own.function.id) {
             return !rivals.is_empty() && own.types != types;
         }
-        if !self.built_in_takes(call, given) {
+        let is_sql_json = call.json.is_some() && cast_function(name).is_none();
+        if is_sql_json || functions::is_recent(name, given.len()) || !self.built_in_takes(call, given) {
+            return false;
+        }
+        // A call of a user's `area` or `point` that earlier releases took keeps its meaning.
+        let is_new = |ty: &SqlType| matches!(ty, SqlType::TextBacked(kind) if kind.needs_format_12());
+        if functions::extras::yields_to_users(name) && !types.iter().any(is_new) {
             return false;
         }
         // Users have functions of pgvector's names, mostly of `real[]`, to which vectors cast. Those lose only to a better fit.
@@ -259,7 +269,8 @@ impl Binder<'_> {
             return types.iter().zip(&own.types).any(|(given, own)| given.vector().is_some() && given != own);
         }
         // In PostgreSQL an extension's functions are in a user's schema, too.
-        let comes_first = self.precedes_pg_catalog(&own.function) || functions::is_of_extension(name);
+        let comes_first =
+            self.precedes_pg_catalog(&own.function) || functions::is_of_extension(names::last(name));
         // `varchar` counts as `text` from here on, but a `varchar` argument fits such a parameter better.
         let is_varchar = |(declared, given): (&ValueType, &SqlType)| {
             matches!((declared.plain(), given), (Some(SqlType::Varchar(_)), SqlType::Varchar(_)))
@@ -292,6 +303,9 @@ impl Binder<'_> {
 
     /// Many built-in functions have no signature in a table, so the call is tried with NULLs of its arguments' types.
     fn built_in_takes(&self, call: &FunctionCall, given: &[SqlType]) -> bool {
+        if call.json.is_some() {
+            return true;
+        }
         let null = |ty: &SqlType| {
             let null = Expr { kind: ExprKind::Null, at: 0 };
             // A row of no type has no field that the call could mean.
@@ -343,7 +357,10 @@ fn built_in_rivals(name: &str, count: usize) -> Vec<Rival> {
         let times = [Timestamp, Timestamptz].map(|ty| vec![ty, ty, Interval]);
         return numbers.into_iter().chain(times).filter(|it| it.len() == count).map(rival).collect();
     }
-    let scalars = functions::scalars(name).iter().map(|it| *it as &dyn Signature);
+    let scalars = functions::scalars(name)
+        .iter()
+        .filter(|function| !function.is_recent)
+        .map(|function| *function as &dyn Signature);
     let all = scalars.chain(functions::aggregates(name).iter().map(|it| *it as &dyn Signature));
     let loose = |ty: SqlType| if is_any(ty) { SqlType::Unknown } else { ty };
     let fitting = all.filter(|it| takes_count(*it, count));

@@ -19,5 +19,6 @@ pub(crate) mod sampled;
 pub(crate) mod scope;
 pub(crate) mod select;
 pub(crate) mod set_returning;
+mod tablefunc;
 pub(crate) mod versions;
 pub(crate) mod views;

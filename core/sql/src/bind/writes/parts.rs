@@ -5,6 +5,7 @@
 
 use crate::bind::expressions::composite::{field_domains, shape_by_id};
 use crate::bind::expressions::expr::{Located, location};
+use crate::bind::expressions::text_backed::shape_part;
 use crate::bind::queries::scope::Scope;
 use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::{table_column, target_columns};
@@ -87,6 +88,13 @@ impl DmlBinder<'_, '_> {
                     let key = self.binder.in_scope(scope).hstore_key(subscripts, column.at)?;
                     let args = vec![before, key, self.coerce_part(column, SqlType::Text, value)?];
                     Ok(Expr::Call { function: &hstore::ASSIGN, args, ty: HSTORE, position: column.at })
+                }
+                shape
+                    if rest.is_empty()
+                        && let Some(ty) = shape_part(shape) =>
+                {
+                    let part = self.coerce_part(column, ty, value)?;
+                    self.binder.in_scope(scope).shape_subscript(before, subscripts, Some(part), column.at)
                 }
                 SqlType::Jsonb if rest.is_empty() => {
                     self.with_member(scope, column, before, subscripts, value)

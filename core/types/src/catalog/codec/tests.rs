@@ -52,6 +52,7 @@ fn table() -> Table {
             is_sparse: false,
         }],
         checks: vec![Check {
+            not_enforced: false,
             name: "c".into(),
             expression: Definition::text("a > 0"),
             unchecked: true,
@@ -68,6 +69,8 @@ fn table() -> Table {
             on_update: Action::Cascade,
             skips_check: false,
             skips_actions: false,
+            not_enforced: false,
+            comparison: Default::default(),
             delete_columns: vec![1],
             deferrable: true,
             deferred: true,
@@ -77,8 +80,10 @@ fn table() -> Table {
             parents: vec![7],
             bound: Some(Bound::Range(vec![Edge::Min], vec![Edge::Value(Datum::Int4(7)), Edge::Max])),
             partitioning: Some(Partitioning {
+                hash: Default::default(),
                 strategy: Strategy::List,
                 keys: vec![PartitionKey {
+                    language: None,
                     expression: Definition::text("a"),
                     is_column: true,
                     ty: SqlType::Int4,

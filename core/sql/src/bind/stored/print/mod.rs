@@ -8,7 +8,11 @@ mod expr;
 pub(crate) mod extensions;
 mod from;
 mod query;
+mod rule;
+mod sql_json;
 mod whole_rows;
+
+pub use rule::{rule, rule_actions, rule_condition};
 
 use from::Range;
 use orrery_parse::ast::{Expr, ExprKind, Name, SelectItem, SetExpr, Statement};
