@@ -40,6 +40,7 @@ class Requirement:
 
 
 REQUIREMENTS = [
+    Requirement(SLT / "postgres18", "version 18", "select where current_setting('server_version_num')::int >= 180000"),
     Requirement(SLT / "vectors", "pgvector 0.8", "select from pg_available_extensions where name = 'vector' and default_version ^@ '0.8.'"),
     Requirement(SLT / "replication/slots.slt", "wal_level = logical", "select where current_setting('wal_level') = 'logical'"),
     Requirement(

@@ -24,10 +24,12 @@ pub(super) enum Understood {
     Format4,
     Format7,
     Format10,
+    Format12,
 }
 
 /// In the order of preference.
-pub(super) const PROTOCOLS: [(&[u8], Understood); 3] = [
+pub(super) const PROTOCOLS: [(&[u8], Understood); 4] = [
+    (b"orrery/6", Understood::Format12),
     (b"orrery/5", Understood::Format10),
     (b"orrery/4", Understood::Format7),
     (b"orrery/3", Understood::Format4),
@@ -46,6 +48,7 @@ impl Understood {
             Understood::Format3 => CatalogFormat::V3,
             Understood::Format4 | Understood::Format7 => CatalogFormat::V4,
             Understood::Format10 => CatalogFormat::V10,
+            Understood::Format12 => CatalogFormat::V12,
         }
     }
 }
@@ -113,7 +116,7 @@ impl ClusterNode {
         let known = lock(&self.formats.0);
         let of_node = |number| {
             if number == self.number {
-                Understood::Format10
+                Understood::Format12
             } else {
                 known.of_nodes.get(&number).copied().unwrap_or_default()
             }

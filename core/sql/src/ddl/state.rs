@@ -19,6 +19,7 @@ const WITH_ROLES: u8 = 2;
 const FORMAT_4: u8 = 3;
 /// The row goes on with the two sums of its [`Lineage`].
 const FORMAT_10: u8 = 4;
+const FORMAT_12: u8 = 5;
 const ROW_BYTES_BEFORE_FORMAT_10: usize = 13;
 /// An empty row, which the first change of a catalog writes. Releases before format 10 did not, and they ignore it.
 const RECHECKS_KEY: &[u8] = &[3];
@@ -85,6 +86,7 @@ impl State {
 
     pub(super) fn format(self) -> CatalogFormat {
         match self.marker {
+            FORMAT_12 => CatalogFormat::V12,
             FORMAT_10 => CatalogFormat::V10,
             FORMAT_4 => CatalogFormat::V4,
             _ => CatalogFormat::V3,
@@ -98,7 +100,7 @@ impl State {
             bytes.split_first_chunk::<ROW_BYTES_BEFORE_FORMAT_10>().ok_or_else(unreadable)?;
         let lineage = match (marker, rest.as_chunks()) {
             (PLAIN..=FORMAT_4, ([], [])) => Lineage::default(),
-            (FORMAT_10, (&[definitions, chunks], [])) => {
+            (FORMAT_10 | FORMAT_12, (&[definitions, chunks], [])) => {
                 Lineage { definitions: u64::from_le_bytes(definitions), chunks: u64::from_le_bytes(chunks) }
             }
             _ => return Err(unreadable()),
@@ -113,7 +115,7 @@ impl State {
     fn encode(self) -> Vec<u8> {
         let mut bytes =
             [&[self.marker][..], &self.version.to_le_bytes(), &self.next_tree.to_le_bytes()].concat();
-        if self.marker == FORMAT_10 {
+        if self.marker >= FORMAT_10 {
             bytes.extend(
                 [self.lineage.definitions, self.lineage.chunks].into_iter().flat_map(u64::to_le_bytes),
             );
@@ -144,6 +146,7 @@ pub(super) async fn count_change(
         CatalogFormat::V3 => WITH_ROLES,
         CatalogFormat::V4 => FORMAT_4,
         CatalogFormat::V10 => FORMAT_10,
+        CatalogFormat::V12 => FORMAT_12,
     };
     catalog.version += 1;
     catalog.lineage = catalog.lineage.plus(step);
@@ -169,7 +172,7 @@ pub async fn prepare_commit(cx: &Cx, txn: &dyn Transaction) -> Result<()> {
     if state.version == own.version {
         txn.put(STATE, RECHECKS_KEY, &[])?;
     }
-    if own.marker < FORMAT_10 && state.marker == FORMAT_10 {
+    if own.marker < FORMAT_10 && state.marker >= FORMAT_10 {
         // Another transaction has raised the format meanwhile, so this one has recorded no lineage.
         state.lineage = state.lineage.plus(Lineage { definitions: own.version, chunks: 0 });
     }
@@ -191,7 +194,7 @@ pub(super) async fn predates_format_10(cx: &Cx, txn: &dyn Transaction, mode: Rea
 pub fn canonical_state_row(key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
     match (key, value.first_chunk::<ROW_BYTES_BEFORE_FORMAT_10>()) {
         (RECHECKS_KEY, _) => None,
-        (STATE_KEY, Some([FORMAT_10, rest @ ..])) => Some([&[FORMAT_4][..], rest].concat()),
+        (STATE_KEY, Some([FORMAT_10 | FORMAT_12, rest @ ..])) => Some([&[FORMAT_4][..], rest].concat()),
         _ => Some(value.to_vec()),
     }
 }

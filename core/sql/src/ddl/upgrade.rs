@@ -28,11 +28,9 @@ impl Change {
     /// See the module.
     pub(super) fn store_old_definitions(&self) -> Result<()> {
         match (self.before.format, self.catalog.format) {
-            (CatalogFormat::V4 | CatalogFormat::V10, _) => Ok(()),
-            (CatalogFormat::V3, CatalogFormat::V4 | CatalogFormat::V10) => {
-                self.store_definitions(&self.catalog)
-            }
             (CatalogFormat::V3, CatalogFormat::V3) => self.store_definitions(&as_format_3(&self.catalog)),
+            (CatalogFormat::V3, _) => self.store_definitions(&self.catalog),
+            _ => Ok(()),
         }
     }
 

@@ -13,11 +13,13 @@ pub enum CatalogFormat {
     V4,
     /// File format 10: the `reg` types are stored, and no name says what kind of object has it.
     V10,
+    /// File format 12: locales, the definitions of PostgreSQL 16 to 18, GiST and BRIN indexes, and further types.
+    V12,
 }
 
 impl CatalogFormat {
     /// The format that this release writes when nothing holds it back.
-    pub const NEWEST: CatalogFormat = CatalogFormat::V10;
+    pub const NEWEST: CatalogFormat = CatalogFormat::V12;
 
     /// Errors: 55000 while an older member of the cluster could not read `what`.
     pub fn require_v4(self, what: &str) -> Result<()> {
