@@ -43,7 +43,14 @@ fn of_text_backed(text: &[u8], kind: TextBacked) -> usize {
             for_each_mark(text, |byte| byte.is_ascii_whitespace() || b"&|<!".contains(byte), WORD_BYTES)
         }
         Bit(_) | Varbit(_) | Timetz(_) | Money | Inet | Cidr | Macaddr | Range(_) | Regconfig
-        | Regdictionary | Refcursor | Citext | Void => 0,
+        | Regdictionary | Refcursor | Citext | Void | Point | Box | Circle | Tid | PgLsn | Cstring
+        | Ltree | Cube => 0,
+        Polygon | PgSnapshot | TxidSnapshot => {
+            for_each_mark(text, |byte| *byte == b',', 2 * size_of::<u64>())
+        }
+        Lquery | Ltxtquery | QueryInt => for_each_mark(text, |byte| b".&|!".contains(byte), 4 * WORD_BYTES),
+        // A tag makes a node, and so does the text after it.
+        Xml => for_each_mark(text, |byte| b"<=".contains(byte), 4 * WORD_BYTES),
     }
 }
 

@@ -4,18 +4,26 @@
 //! Invariant TXB1: equal values have equal keys, and keys are in PostgreSQL's order, the same bytes in every build: files move between them.
 
 pub mod bits;
+pub mod boolean_query;
+mod coordinates;
+pub mod cube;
+pub mod geometry;
 pub mod hstore;
+pub mod ltree;
 pub mod money;
 pub mod network;
+pub mod positions;
 pub mod ranges;
 pub mod timetz;
 pub mod tsquery;
 pub mod tsvector;
+pub mod xml;
 
 use crate::SqlType;
 use crate::text::FormatSettings;
-use orrery_base::Result;
+use orrery_base::{Error, Result, SqlState};
 use std::borrow::Cow;
+use std::str::FromStr;
 
 /// Such a type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -56,6 +64,36 @@ pub enum TextBacked {
     Hstore,
     /// `void`: its one value is the empty text.
     Void,
+    /// `point`
+    Point,
+    /// `box`
+    Box,
+    /// `circle`
+    Circle,
+    /// `polygon`
+    Polygon,
+    /// `xml`: as it was given.
+    Xml,
+    /// `tid`
+    Tid,
+    /// `pg_lsn`
+    PgLsn,
+    /// `pg_snapshot`
+    PgSnapshot,
+    /// `txid_snapshot`
+    TxidSnapshot,
+    /// `cstring`
+    Cstring,
+    /// `ltree`: labels with dots between them.
+    Ltree,
+    /// `lquery`
+    Lquery,
+    /// `ltxtquery`
+    Ltxtquery,
+    /// `cube`
+    Cube,
+    /// `query_int`
+    QueryInt,
 }
 
 /// What a range is of.
@@ -153,6 +191,21 @@ about! {
     TextBacked::Range(Span::User(UserSpan(0))), "range", "range", 0, 0, "R";
     TextBacked::Multirange(Span::User(UserSpan(0))), "multirange", "multirange", 0, 0, "R";
     TextBacked::Void, "void", "void", 2278, 0, "P";
+    TextBacked::Point, "point", "point", 600, 1017, "G";
+    TextBacked::Box, "box", "box", 603, 1020, "G";
+    TextBacked::Circle, "circle", "circle", 718, 719, "G";
+    TextBacked::Polygon, "polygon", "polygon", 604, 1027, "G";
+    TextBacked::Xml, "xml", "xml", 142, 143, "U";
+    TextBacked::Tid, "tid", "tid", 27, 1010, "U";
+    TextBacked::PgLsn, "pg_lsn", "pg_lsn", 3220, 3221, "U";
+    TextBacked::PgSnapshot, "pg_snapshot", "pg_snapshot", 5038, 5039, "U";
+    TextBacked::TxidSnapshot, "txid_snapshot", "txid_snapshot", 2970, 2949, "U";
+    TextBacked::Cstring, "cstring", "cstring", 2275, 1263, "P";
+    TextBacked::Ltree, "ltree", "ltree", 15021, 15022, "U";
+    TextBacked::Lquery, "lquery", "lquery", 15023, 15024, "U";
+    TextBacked::Ltxtquery, "ltxtquery", "ltxtquery", 15025, 15026, "U";
+    TextBacked::Cube, "cube", "cube", 15027, 15028, "U";
+    TextBacked::QueryInt, "query_int", "query_int", 15029, 15030, "U";
 }
 
 impl Span {
@@ -205,6 +258,11 @@ impl TextBacked {
             self,
             TextBacked::Citext
                 | TextBacked::Hstore
+                | TextBacked::Ltree
+                | TextBacked::Lquery
+                | TextBacked::Ltxtquery
+                | TextBacked::Cube
+                | TextBacked::QueryInt
                 | TextBacked::Range(Span::User(_))
                 | TextBacked::Multirange(Span::User(_))
         )
@@ -213,6 +271,38 @@ impl TextBacked {
     /// Whether releases of the file formats 0 to 3 lack it.
     pub const fn needs_format_4(self) -> bool {
         self.code() >= TextBacked::Tsvector.code()
+    }
+
+    /// Whether releases before file format 12 lack it.
+    pub const fn needs_format_12(self) -> bool {
+        self.code() >= TextBacked::Point.code()
+    }
+
+    /// Whether a user's type of the same name comes first, because earlier releases left the name free.
+    pub const fn yields_to_users(self) -> bool {
+        matches!(
+            self,
+            TextBacked::Tid | TextBacked::PgSnapshot | TextBacked::TxidSnapshot | TextBacked::Cstring
+        )
+    }
+
+    /// Whether its values can be sorted and grouped. Boxes and circles cannot: their `=` and `<` only compare areas.
+    pub const fn has_order(self) -> bool {
+        !matches!(
+            self,
+            TextBacked::JsonPath
+                | TextBacked::Point
+                | TextBacked::Box
+                | TextBacked::Circle
+                | TextBacked::Polygon
+                | TextBacked::Xml
+                | TextBacked::PgSnapshot
+                | TextBacked::TxidSnapshot
+                | TextBacked::Cstring
+                | TextBacked::Lquery
+                | TextBacked::Ltxtquery
+                | TextBacked::QueryInt
+        )
     }
 
     /// Without its modifier.
@@ -264,6 +354,21 @@ impl TextBacked {
             TextBacked::Citext => (25, None),
             TextBacked::Hstore => (26, None),
             TextBacked::Void => (29, None),
+            TextBacked::Point => (30, None),
+            TextBacked::Box => (31, None),
+            TextBacked::Circle => (32, None),
+            TextBacked::Polygon => (33, None),
+            TextBacked::Xml => (34, None),
+            TextBacked::Tid => (35, None),
+            TextBacked::PgLsn => (36, None),
+            TextBacked::PgSnapshot => (37, None),
+            TextBacked::TxidSnapshot => (38, None),
+            TextBacked::Cstring => (39, None),
+            TextBacked::Ltree => (40, None),
+            TextBacked::Lquery => (41, None),
+            TextBacked::Ltxtquery => (42, None),
+            TextBacked::Cube => (43, None),
+            TextBacked::QueryInt => (44, None),
         };
         kind << 26
             | match modifier {
@@ -299,24 +404,39 @@ impl TextBacked {
             27 => TextBacked::Range(Span::User(UserSpan(modifier))),
             28 => TextBacked::Multirange(Span::User(UserSpan(modifier))),
             29 => TextBacked::Void,
+            30 => TextBacked::Point,
+            31 => TextBacked::Box,
+            32 => TextBacked::Circle,
+            33 => TextBacked::Polygon,
+            34 => TextBacked::Xml,
+            35 => TextBacked::Tid,
+            36 => TextBacked::PgLsn,
+            37 => TextBacked::PgSnapshot,
+            38 => TextBacked::TxidSnapshot,
+            39 => TextBacked::Cstring,
+            40 => TextBacked::Ltree,
+            41 => TextBacked::Lquery,
+            42 => TextBacked::Ltxtquery,
+            43 => TextBacked::Cube,
+            44 => TextBacked::QueryInt,
             _ => return None,
         })
     }
 
     /// Whether its texts are not in the order of its values.
     pub const fn is_keyed(self) -> bool {
-        !matches!(
-            self,
-            TextBacked::JsonPath
-                | TextBacked::Bit(_)
-                | TextBacked::Varbit(_)
-                | TextBacked::Macaddr
-                | TextBacked::Regconfig
-                | TextBacked::Regdictionary
-                | TextBacked::Refcursor
-                | TextBacked::Void
-                | TextBacked::Hstore
-        )
+        self.has_order()
+            && !matches!(
+                self,
+                TextBacked::Bit(_)
+                    | TextBacked::Varbit(_)
+                    | TextBacked::Macaddr
+                    | TextBacked::Regconfig
+                    | TextBacked::Regdictionary
+                    | TextBacked::Refcursor
+                    | TextBacked::Void
+                    | TextBacked::Hstore
+            )
     }
 
     /// A text as a value. Errors: 22P02 and the like.
@@ -335,7 +455,20 @@ impl TextBacked {
             TextBacked::Tsvector => tsvector::parse(text),
             TextBacked::Tsquery => tsquery::parse_with(text, &mut tsquery::Part::term)?.text(),
             TextBacked::Regconfig | TextBacked::Regdictionary => Ok(object_name(text)),
-            TextBacked::Refcursor | TextBacked::Citext => Ok(text.to_owned()),
+            TextBacked::Refcursor | TextBacked::Citext | TextBacked::Cstring => Ok(text.to_owned()),
+            TextBacked::Point => normal_text::<geometry::Point>(text),
+            TextBacked::Box => normal_text::<geometry::BoundingBox>(text),
+            TextBacked::Circle => normal_text::<geometry::Circle>(text),
+            TextBacked::Polygon => normal_text::<geometry::Polygon>(text),
+            TextBacked::Xml => xml::check(text, xml::Form::Content).map(|()| text.to_owned()),
+            TextBacked::Tid => normal_text::<positions::Tid>(text),
+            TextBacked::PgLsn => normal_text::<positions::PgLsn>(text),
+            TextBacked::PgSnapshot | TextBacked::TxidSnapshot => normal_text::<positions::Snapshot>(text),
+            TextBacked::Ltree => ltree::check(text).map(|()| text.to_owned()),
+            TextBacked::Lquery => normal_text::<ltree::Lquery>(text),
+            TextBacked::Ltxtquery => normal_text::<ltree::Ltxtquery>(text),
+            TextBacked::Cube => normal_text::<cube::Cube>(text),
+            TextBacked::QueryInt => normal_text::<boolean_query::QueryInt>(text),
             TextBacked::Void => Ok(String::new()),
             TextBacked::Hstore => hstore::parse(text).map(hstore::normal_text),
             TextBacked::Range(span) => ranges::parse(text, span, settings).map(|it| ranges::text(&it, None)),
@@ -347,11 +480,23 @@ impl TextBacked {
 
     /// A value as users read it.
     pub fn shown(self, value: &str, settings: FormatSettings) -> Cow<'_, str> {
+        if self == TextBacked::Xml {
+            return xml::shown(value);
+        }
         if settings == FormatSettings::default() {
             return Cow::Owned(value.to_owned());
         }
         let plain = FormatSettings::default();
         let shown = match self {
+            TextBacked::Point
+            | TextBacked::Box
+            | TextBacked::Circle
+            | TextBacked::Polygon
+            | TextBacked::Cube
+                if settings.extra_float_digits <= 0 =>
+            {
+                Ok(coordinates::rounded(value, settings))
+            }
             TextBacked::Range(span) => {
                 ranges::parse(value, span, plain).map(|it| ranges::text(&it, Some(settings)))
             }
@@ -366,6 +511,10 @@ impl TextBacked {
     /// Bytes in the order of the values (TXB1).
     pub fn key(self, value: &str) -> Cow<'_, [u8]> {
         let key = match self {
+            TextBacked::Tid => value.parse().ok().map(|tid: positions::Tid| tid.to_be_bytes().to_vec()),
+            TextBacked::PgLsn => value.parse().ok().map(|positions::PgLsn(lsn)| lsn.to_be_bytes().to_vec()),
+            TextBacked::Ltree => Some(ltree::key(value)),
+            TextBacked::Cube => value.parse().ok().map(|cube: cube::Cube| cube.key()),
             TextBacked::Timetz(_) => timetz::key(value),
             TextBacked::Tsvector => Some(tsvector::key(value)),
             TextBacked::Tsquery => tsquery::key(value),
@@ -407,6 +556,22 @@ pub fn object_name(text: &str) -> String {
     };
     let name = text.trim().splitn(2, '.').map(part).collect::<Vec<_>>().join(".");
     name.strip_prefix("pg_catalog.").unwrap_or(&name).to_owned()
+}
+
+/// What stands between the elements in the text of an array.
+pub fn array_delimiter(element: SqlType) -> char {
+    if element == SqlType::TextBacked(TextBacked::Box) { ';' } else { ',' }
+}
+
+fn normal_text<T: FromStr<Err = Error> + ToString>(text: &str) -> Result<String> {
+    Ok(text.parse::<T>()?.to_string())
+}
+
+fn invalid_input(type_name: &str, text: &str) -> Error {
+    Error::new(
+        SqlState::INVALID_TEXT_REPRESENTATION,
+        format!("invalid input syntax for type {type_name}: \"{text}\""),
+    )
 }
 
 #[cfg(test)]
