@@ -20,7 +20,7 @@ const USAGE: &str = "usage: orrery-sim [OPTION]...
   --keep-going       do not stop at the first failure   --hashes     print each seed's trace hash, and nothing else
   --jobs N           threads (default: one a core); the results do not depend on it
   --workload W       `kv` or `sql`, whatever the seed says; `tuning`, where a database tunes itself;
-                     `bookings`: GIN, exclusion, two-phase commit; `vectors`; `columns`; `changes`; `erasure`; `forecasts`; `raft`, the consensus alone; `cluster`, whole nodes; `shards`;
+                     `bookings`: GIN, GiST, BRIN, exclusion, two-phase commit; `vectors`; `columns`; `changes`; `erasure`; `forecasts`; `raft`, the consensus alone; `cluster`, whole nodes; `shards`;
                      `everything`, a random subset of all features
   --all-pairs        with `everything`: fail if a supported pair of features never ran together";
 

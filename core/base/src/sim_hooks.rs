@@ -190,6 +190,8 @@ injected_bugs! {
     FallbackKeepsWrites = "the row executor leaves its writes when it gives a statement up",
     PublishIndexEarly = "publish an index that was built online without its last catch-up",
     GinKeepsOldPostings = "leave a changed row in the posting lists of keys that it lost",
+    GistSkipsPendingEntries = "search a GiST index without its pending entries",
+    BrinMergeKeepsSummary = "delete a pending entry of a BRIN index without widening its zone",
     VectorUpdateIsNotIndexed = "leave the new vector of a changed row out of a vector index",
     VectorMergeLosesEntry = "delete a pending entry of a vector index without adding it to a segment",
     PreparedForgetsLocks = "recover a prepared transaction without its locks",

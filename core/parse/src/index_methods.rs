@@ -1,10 +1,26 @@
-//! EXCLUDE, and the clauses that each index method allows.
+//! EXCLUDE, the definitions of GiST and BRIN, and the clauses that each index method allows.
 
-use super::ast::{CreateIndex, Name};
+use super::ast::{CreateIndex, IndexItem, Name};
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::IndexKind;
+use orrery_types::catalog::options::{OptionName, StorageOptions};
+
+/// They tune PostgreSQL's summaries, and are only recorded.
+const CLASS_PARAMETERS: [&str; 5] =
+    ["siglen", "numranges", "values_per_range", "n_distinct_per_range", "false_positive_rate"];
+
+impl CreateIndex {
+    /// The statement with its placeholder's text read in full. Positions are those in that text. Errors: 42601, 22023, 0A000.
+    pub fn without_placeholder(&self) -> Result<CreateIndex> {
+        let mut index = self.clone();
+        if let Some(placeholder) = index.placeholder.take() {
+            Parser::new(&placeholder.text).gist_or_brin(&mut index)?;
+        }
+        Ok(index)
+    }
+}
 
 impl Parser<'_> {
     /// `None` for anything else, such as a column named `exclude`.
@@ -64,6 +80,54 @@ impl Parser<'_> {
             self.expect_punct(b')')?;
         }
         Ok(self.slice(token).replace("!=", "<>"))
+    }
+
+    /// From USING to the end of the text.
+    fn gist_or_brin(&mut self, index: &mut CreateIndex) -> Result<()> {
+        self.expect("using")?;
+        index.kind = match self.name()?.text.as_str() {
+            "brin" => IndexKind::Brin,
+            "spgist" => IndexKind::SpGist,
+            _ => IndexKind::Gist,
+        };
+        self.expect_punct(b'(')?;
+        (index.columns, index.class_parameters) = self.list(Self::unordered_key)?.into_iter().unzip();
+        self.expect_punct(b')')?;
+        if self.accept("include")? {
+            index.include = self.name_list()?;
+        }
+        self.storage(&mut index.options)?;
+        if self.accept("where")? {
+            index.predicate = Some(self.expr_with_text()?);
+        }
+        let next = self.peek()?;
+        if next.kind == Kind::End { check_features(index) } else { Err(self.unexpected(next)) }
+    }
+
+    /// A key without an order, and the parameters of its operator class.
+    fn unordered_key(&mut self) -> Result<(IndexItem, StorageOptions)> {
+        let key = self.index_key()?;
+        let mut collation = None;
+        self.accept_collation(&mut collation)?;
+        let has_class = matches!(self.peek()?.kind, Kind::Word | Kind::Quoted);
+        let class = if has_class { Some(self.table_name()?.own()) } else { None };
+        let mut parameters = StorageOptions::default();
+        if has_class && self.accept_punct(b'(')? {
+            parameters.change(&self.list(|parser| {
+                let name = parser.label()?.text;
+                if !CLASS_PARAMETERS.contains(&name.as_str()) {
+                    return Err(Error::new(
+                        SqlState::INVALID_PARAMETER_VALUE,
+                        format!("unrecognized parameter \"{name}\""),
+                    ));
+                }
+                let value =
+                    if parser.accept_operator("=")? { parser.storage_value()? } else { "true".to_owned() };
+                Ok((OptionName::Inert(name), Some(value)))
+            })?);
+            self.expect_punct(b')')?;
+        }
+        Ok((IndexItem { key, descending: false, nulls_first: false, class, collation }, parameters))
     }
 }
 

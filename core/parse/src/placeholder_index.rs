@@ -1,4 +1,5 @@
-//! Indexes of methods that are not built. Their definition is kept as it was written, and read again for the catalogue's sake.
+//! Reads a definition of GiST, SP-GiST or BRIN loosely, so that one which cannot be built is kept as it was written, as a placeholder.
+//! [`super::ast::CreateIndex::without_placeholder`] reads it in full.
 
 use super::ast::{Name, PlaceholderDefinition, PlaceholderKey};
 use super::lexer::Kind;

@@ -34,15 +34,31 @@ pub struct Nearest {
     pub row_count: usize,
 }
 
-/// `key operator value`, which an index method answers.
+/// A condition on one key, which an index method answers.
 #[derive(Clone, Debug)]
 pub struct IndexSearch {
     /// The key's place in the index.
     pub place: usize,
-    pub operator: &'static str,
-    pub value: Expr,
+    pub condition: SearchCondition,
     /// The predicate over the table's columns by ordinal, for rows of which the index is not sure.
     pub recheck: Expr,
+}
+
+#[derive(Clone, Debug)]
+pub enum SearchCondition {
+    /// `key operator value`
+    Operator { operator: &'static str, value: Expr },
+    /// Those that a B-tree over the key alone would have.
+    Bounds(Box<KeyBounds>),
+}
+
+impl SearchCondition {
+    pub fn each_expr(&self, visit: &mut dyn FnMut(&Expr)) {
+        match self {
+            SearchCondition::Operator { value, .. } => visit(value),
+            SearchCondition::Bounds(bounds) => bounds.each_expr(visit),
+        }
+    }
 }
 
 /// The values that one key column, or several adjacent ones, may have.

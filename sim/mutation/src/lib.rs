@@ -68,6 +68,8 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
         ("Shard", Workload::Shards),
         ("Tail", Workload::KeyValue),
         ("Gin", Workload::Bookings),
+        ("Gist", Workload::Bookings),
+        ("Brin", Workload::Bookings),
         ("Trigger", Workload::Bookings),
         ("Prepared", Workload::Bookings),
         ("MovedRow", Workload::Bookings),

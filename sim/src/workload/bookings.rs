@@ -1,4 +1,4 @@
-//! The workload `bookings`: a GIN index, an exclusion constraint, triggers and two-phase commit, under concurrent writers, faults and crashes.
+//! The workload `bookings`: GIN, GiST and BRIN indexes, an exclusion constraint, triggers and two-phase commit, under concurrent writers, faults and crashes.
 //!
 //! Each transaction changes bookings, adds one to a shared counter, which may get another key, and writes its number into a ledger. What must hold: a search gives the
 //! rows of a table scan; no bookings of a room overlap; the counters add up to the ledger, and what triggers logged to the bookings; and a transaction that was acknowledged as prepared
@@ -15,7 +15,12 @@ const BOOKING_COUNT: u64 = 40;
 const COUNTER_COUNT: u64 = 6;
 const TAG_COUNT: u64 = 6;
 const PAUSE_MICROS_MAX: u64 = 100_000;
-const CREATE_INDEX: &str = "CREATE INDEX CONCURRENTLY IF NOT EXISTS by_tags ON bookings USING gin (tags)";
+/// Names and definitions.
+const INDEXES: [(&str, &str); 3] = [
+    ("by_tags", "gin (tags)"),
+    ("by_time", "gist (during)"),
+    ("by_price", "brin (price) WITH (pages_per_range = 1)"),
+];
 const CONFLICTS: &[SqlState] = &[
     SqlState::EXCLUSION_VIOLATION,
     SqlState::SERIALIZATION_FAILURE,
@@ -36,25 +41,30 @@ pub async fn prepare(cx: &Cx, db: &Database) -> Result<()> {
     let session = db.session();
     for statement in [
         "CREATE EXTENSION btree_gist",
-        "CREATE TABLE bookings (id int PRIMARY KEY, room int, during int4range, tags int[])",
+        "CREATE TABLE bookings (id int PRIMARY KEY, room int, during int4range, tags int[], price int)",
         "ALTER TABLE bookings ADD EXCLUDE USING gist (room WITH =, during WITH &&)",
-        "INSERT INTO bookings SELECT n, 0, NULL, ARRAY[0, n % 5] FROM generate_series(-490, 20) n",
+        "INSERT INTO bookings SELECT n, 0, NULL, ARRAY[0, n % 5], n FROM generate_series(-490, 20) n",
 "CREATE TABLE deltas (writer text, delta int)",
 "CREATE FUNCTION log_delta() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
             INSERT INTO deltas VALUES (TG_NAME, coalesce(NEW.tags[1], 0) - coalesce(OLD.tags[1], 0)); RETURN NULL; END $$",
 "CREATE TRIGGER at_once AFTER INSERT OR UPDATE OR DELETE ON bookings FOR EACH ROW EXECUTE FUNCTION log_delta()",
 "CREATE CONSTRAINT TRIGGER at_the_end AFTER INSERT OR UPDATE OR DELETE ON bookings INITIALLY DEFERRED
             FOR EACH ROW EXECUTE FUNCTION log_delta()",
-        CREATE_INDEX,
         &format!(
             "CREATE TABLE counters AS SELECT n - 1 AS id, -n::bigint AS slot, 0 AS total FROM generate_series(1, {COUNTER_COUNT}) n"
         ),
         "ALTER TABLE counters ADD PRIMARY KEY (slot)",
         "CREATE TABLE ledger (id bigint PRIMARY KEY)",
     ] {
-        query(cx, &session, statement).await?;
+        query(cx, &session, statement).await?; }
+    for (name, definition) in INDEXES {
+        query(cx, &session, &create_index(name, definition)).await?;
     }
     Ok(())
+}
+
+fn create_index(name: &str, definition: &str) -> String {
+    format!("CREATE INDEX CONCURRENTLY IF NOT EXISTS {name} ON bookings USING {definition}")
 }
 
 /// The coordinator's verdict.
@@ -113,10 +123,11 @@ pub async fn user(cx: Cx, shared: Shared, mut rng: Rng) {
             rng.pick(&["@>", "&&", "<@"]),
             tags(&mut rng)
         );
-        let outcome = match rng.below(9) {
+        let outcome = match rng.below(11) {
             0 => check_rows(&cx, &session).await,
             1 | 2 => compare(&cx, &session, &search).await,
             3 => check_cursor(&cx, &session).await,
+            4 | 5 => check_search(&cx, &session, &condition(&mut rng)).await,
             _ => transact(&cx, &shared, &session, id, &mut rng).await,
         };
         if let Err(error) = outcome {
@@ -130,13 +141,38 @@ fn tags(rng: &mut Rng) -> String {
     format!("ARRAY[{}, {}]", rng.below(TAG_COUNT), rng.below(TAG_COUNT))
 }
 
+/// One that GiST, BRIN or the exclusion constraint answers.
+fn condition(rng: &mut Rng) -> String {
+    let start = rng.below(100);
+    let end = start + rng.below(40);
+    match rng.below(6) {
+        0 => format!("room = {} AND during && int4range({start}, {end})", start % 2),
+        1 | 2 => format!("during {} int4range({start}, {end})", rng.pick(&["&&", "@>", "<@", "<<", "-|-"])),
+        3 => "price IS NULL".to_owned(),
+        _ => format!("price BETWEEN {start} AND {end}"),
+    }
+}
+
+/// The table is so small that the planner must be made to use the index. An aggregate's FILTER never does.
+async fn check_search(cx: &Cx, session: &Session, condition: &str) -> Result<()> {
+    let difference = format!(
+        "SELECT abs(count(*) FILTER (WHERE {condition}) - (SELECT count(*) FROM bookings WHERE {condition})) FROM bookings"
+    );
+    query(cx, session, "BEGIN").await?;
+    query(cx, session, "SET LOCAL enable_seqscan = off").await?;
+    if numbers(cx, session, &difference).await? != [0] {
+        return Err(Error::internal(format!("an index and the table differ in the rows with {condition}")));
+    }
+    query(cx, session, "COMMIT").await.map(drop)
+}
+
 fn change(rng: &mut Rng) -> String {
     let (id, start, tags) = (rng.below(BOOKING_COUNT), rng.below(100), tags(rng));
     let during = format!("int4range({start}, {})", start + rng.below(20));
     match rng.below(5) {
         0 => format!("DELETE FROM bookings WHERE id = {id}"),
         1 => format!("UPDATE bookings SET during = {during} WHERE id = {id}"),
-        2 => format!("UPDATE bookings SET tags = {tags} WHERE id IN ({id}, -12 * {id})"),
+        2 => format!("UPDATE bookings SET tags = {tags}, price = {start} WHERE id IN ({id}, -12 * {id})"),
         _ => format!("INSERT INTO bookings VALUES ({id}, {id} % 2, {during}, {tags}) ON CONFLICT DO NOTHING"),
     }
 }
@@ -198,7 +234,7 @@ async fn transact(cx: &Cx, shared: &Shared, session: &Session, id: u64, rng: &mu
     Ok(())
 }
 
-/// The coordinator, who also maintains the index, until the epoch ends.
+/// The coordinator, who also maintains the indexes, until the epoch ends.
 pub async fn operator(cx: Cx, shared: Shared, mut rng: Rng) {
     let session = shared.db.session();
     drop(query(&cx, &session, "SET lock_timeout = 50").await);
@@ -208,13 +244,14 @@ pub async fn operator(cx: Cx, shared: Shared, mut rng: Rng) {
         if let Err(error) = send_verdicts(&cx, &shared, &session, &mut rng).await {
             note(&shared, "the coordinator", &error, &[]);
         }
+        let (name, definition) = *rng.pick(&INDEXES);
         let upkeep = match rng.below(16) {
-            0 => "DROP INDEX IF EXISTS by_tags",
-            1 | 2 => "CHECKPOINT",
-            3..9 => "VACUUM bookings",
-            _ => CREATE_INDEX,
+            0 => format!("DROP INDEX IF EXISTS {name}"),
+            1 | 2 => "CHECKPOINT".to_owned(),
+            3..9 => "VACUUM bookings".to_owned(),
+            _ => create_index(name, definition),
         };
-        if let Err(error) = query(&cx, &session, upkeep).await {
+        if let Err(error) = query(&cx, &session, &upkeep).await {
             note(
                 &shared,
                 "the operator",

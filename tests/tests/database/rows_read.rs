@@ -14,6 +14,15 @@ const SETUP: &str = "create type state as enum ('open', 'done');
     create table p0 partition of p for values with (modulus 2, remainder 0);
     create table p1 partition of p for values with (modulus 2, remainder 1);
     insert into p select id, k from t;
+    create extension ltree; create extension pg_trgm; create extension btree_gist;
+    create table s (id int primary key, during int4range, host inet, path ltree, spot point, word text, day date);
+    insert into s select id, int4range(id, id + id % 9), inet '10.0.0.0' + id, ('a.b' || id / 20 || '.c' || id)::ltree,
+        point(id % 90, id / 90), md5(name), day from t;
+    create index on s using gist (during); create index on s using spgist (host); create index on s using gist (path);
+    create index on s using gist (spot); create index on s using gist (word gist_trgm_ops (siglen = 64));
+    create index on s using brin (day) with (pages_per_range = 2);
+    create table stay as select id % 50 as room, int4range(id, id + 50) as during from t;
+    alter table stay add exclude using gist (room with =, during with &&);
     create view totals as select k, count(*) as n from t group by k; analyze";
 
 const CASES: &[(&str, &str)] = &[
@@ -44,6 +53,17 @@ const CASES: &[(&str, &str)] = &[
     ("select id from p where v = $1 + 1 union all select id from p where id = 7", "NULL"),
     ("select id from t order by day, name limit $1 for update skip locked", "3"),
     ("select id, rank() over (order by day) from t order by day limit $1", "7"),
+    ("select id from s where during && int4range($1, $2)", "70, 80"),
+    ("select id from s where $1::int <@ during", "77"),
+    ("select s.id from t join s on during @> t.id where k = $1", "7"),
+    ("select id from s where host << $1::inet", "'10.0.3.0/27'"),
+    ("select id from s where path <@ $1::ltree", "'a.b7'"),
+    ("select id from s where path ~ $1::lquery", "'*.c77'"),
+    ("select id from s where spot <@ $1::box", "'(30,30),(34,34)'"),
+    ("select id from s where word like $1", "'%abc%'"),
+    ("select id from s where day between $1 and $2", "'2021-01-01', '2021-01-09'"),
+    ("select id from s where day < $1::timestamptz", "'2020-01-03 12:00'"),
+    ("select during from stay where room = $1 and during @> $2::int", "7, 777"),
 ];
 
 #[test]

@@ -1,12 +1,13 @@
-//! Merges the pending entries of GIN indexes: for VACUUM, and after checkpoints.
+//! Merges the pending entries of GIN, GiST and BRIN indexes: for VACUUM, and after checkpoints.
 
 use super::catalog_cache::newest;
 use super::database::DatabaseState;
 use orrery_base::kv::{Isolation, TableLock, Transaction};
 use orrery_base::{Cx, Error, Result, SqlState, buggify, probe};
-use orrery_exec::methods::{IndexAccess, gin};
+use orrery_exec::methods::{IndexAccess, brin, gin, pending};
+use orrery_sql::system::oids;
 use orrery_store::{Durability, TxnOptions};
-use orrery_types::catalog::{Catalog, Index, Table};
+use orrery_types::catalog::{Catalog, Index, IndexKind, PlaceholderIndex, Table};
 
 /// Fewer slow no search down noticeably.
 const PENDING_COUNT_MIN: usize = 1000;
@@ -33,6 +34,9 @@ pub(crate) async fn merge(
     index: &Index,
     count_min: usize,
 ) -> Result<()> {
+    if !index.kind.has_pending_list() {
+        return Ok(());
+    }
     let mut position = None;
     loop {
         let txn = db.store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: false })?;
@@ -40,19 +44,29 @@ pub(crate) async fn merge(
         // A step that is lost changes no answer.
         txn.set_durability(Durability::None);
         let at = IndexAccess { cx, txn: &*txn, table, index };
-        if position.is_none() && !gin::has_pending(at, count_min).await?
+        if position.is_none() && !is_due(at, count_min).await?
             || !txn.try_lock_table(table.id, TableLock::RowShare)?
         {
             return Ok(());
         }
         let catalog = newest(db, cx).await?;
-        if !catalog
-            .table_by_id(table.id.0)
-            .is_some_and(|it| it.indexes.iter().any(|it| it.tree == index.tree))
-        {
+        let Some(table) = catalog.table_by_id(table.id.0) else { return Ok(()) };
+        let Some(index) = table.indexes.iter().find(|current| current.tree == index.tree) else {
             return Ok(());
+        };
+        let at = IndexAccess { cx, txn: &*txn, table, index };
+        position = if index.kind == IndexKind::Brin {
+            let computed = orrery_sql::ddl::virtual_columns(&catalog, table)?;
+            Box::pin(brin::upkeep_step(at, &computed, position)).await?
+        } else {
+            gin::merge_pending(at, position).await?
+        };
+
+        async fn is_due(at: IndexAccess<'_>, count_min: usize) -> Result<bool> {
+            Ok(pending::has_pending(at, count_min).await?
+                || at.index.kind == IndexKind::Brin && brin::has_stale_zone(at).await?)
         }
-        position = gin::merge_pending(at, position).await?;
+
         txn.commit(cx).await?;
         probe!(db.hooks, "gin: pending entries merged");
         if position.is_none() {
@@ -64,18 +78,41 @@ pub(crate) async fn merge(
 /// `gin_clean_pending_list`. Returns how many of PostgreSQL's pages the committed pending entries would fill. Errors: 42809, 42501.
 pub(crate) async fn clean(db: &DatabaseState, cx: &Cx, catalog: &Catalog, oid: i64) -> Result<i64> {
     const PAGE_BYTES: usize = 8192;
-    let found = catalog.tables.values().find_map(|table| {
-        let place = table
-            .searchable_indexes()
-            .find(|place| orrery_sql::system::oids::of(table.indexes[*place].id()) == oid)?;
-        Some((table, &table.indexes[place]))
-    });
-    let (table, index) = found.ok_or_else(|| {
-        Error::new(SqlState::WRONG_OBJECT_TYPE, format!("relation {oid} is not a GIN index"))
-    })?;
-    catalog.require_owner(table.id.0)?;
+    let (table, index) = owned_index(catalog, oid, &IndexKind::Gin)?;
     let txn = db.store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: true })?;
-    let bytes = gin::pending_bytes(IndexAccess { cx, txn: &*txn, table, index }).await?;
+    let bytes = pending::pending_bytes(IndexAccess { cx, txn: &*txn, table, index }).await?;
     drop(txn);
     merge(db, cx, table, index, 1).await.map(|()| bytes.div_ceil(PAGE_BYTES) as i64)
+}
+
+/// `brin_summarize_new_values`. Returns how many zones the index has gained. Errors: 42809, 42501.
+pub(crate) async fn summarize(db: &DatabaseState, cx: &Cx, catalog: &Catalog, oid: i64) -> Result<i64> {
+    let is_named =
+        |index: &PlaceholderIndex| oids::of(index.id) == oid && index.text.starts_with("USING brin ");
+    if let Some(table) = catalog.tables.values().find(|table| table.placeholder_indexes.iter().any(is_named))
+    {
+        return catalog.require_owner(table.id.0).map(|()| 0);
+    }
+    let (table, index) = owned_index(catalog, oid, &IndexKind::Brin)?;
+    let before = zone_count(db, cx, table, index).await?;
+    merge(db, cx, table, index, 1).await?;
+    Ok(zone_count(db, cx, table, index).await?.saturating_sub(before) as i64)
+}
+
+async fn zone_count(db: &DatabaseState, cx: &Cx, table: &Table, index: &Index) -> Result<usize> {
+    let txn = db.store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: true })?;
+    brin::zone_count(IndexAccess { cx, txn: &*txn, table, index }).await
+}
+
+/// Errors: 42809 for a relation of another kind; 42501.
+fn owned_index<'a>(catalog: &'a Catalog, oid: i64, kind: &IndexKind) -> Result<(&'a Table, &'a Index)> {
+    for table in catalog.tables.values() {
+        if let Some(index) =
+            table.indexes.iter().find(|index| index.kind == *kind && oids::of(index.id()) == oid)
+        {
+            return catalog.require_owner(table.id.0).map(|()| (&**table, index));
+        }
+    }
+    let message = format!("relation {oid} is not a {} index", kind.name().to_ascii_uppercase());
+    Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message))
 }

@@ -8,7 +8,8 @@
 //! An index whose expression may have meant another function is rebuilt in the same way. If the expression now
 //! fails for a row, the index stays unread, and `orrery check` reports it.
 //!
-//! GIN indexes that an earlier release only declared are built. An automatic index that could refuse a row is dropped.
+//! GIN indexes that an earlier release only declared are built, and so are such GiST and BRIN indexes over plain columns.
+//! An automatic index that could refuse a row is dropped.
 //!
 //! A full disk does not prevent opening: reads avoid such indexes, writes that would change them are refused,
 //! and the next open tries again.
@@ -21,7 +22,7 @@ use crate::statement::run::Running;
 use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Result};
 use orrery_sql::candidates::{is_named_as_candidate, takes_every_row};
-use orrery_sql::ddl::{Ddl, NewIndex};
+use orrery_sql::ddl::{Ddl, NewIndex, buildable_placeholders};
 use orrery_types::catalog::{Commented, CommentedPart, Entries, PlaceholderIndex};
 use std::sync::Arc;
 
@@ -43,6 +44,12 @@ pub(crate) async fn indexes(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
             tolerated(outcome)?;
         }
     }
+    // An expression may rewrite the table or run a user's code, so such an index waits for REINDEX.
+    let plain = buildable_placeholders(&catalog, &|_, index| index.hidden.is_empty());
+    for index in plain {
+        let rebuild = Ddl::Reindex { indexes: vec![index], is_forced: false };
+        db.best_effort(cx, "placeholder index build", change_schema(db, cx, &rebuild).await);
+    }
     Ok(())
 }
 
@@ -58,6 +65,21 @@ fn tolerated(outcome: Result<()>) -> Result<()> {
         }
         outcome => outcome,
     }
+}
+
+async fn change_schema(db: &Arc<DatabaseState>, cx: &Cx, ddl: &Ddl) -> Result<()> {
+    let session = SessionHandle::new(db.clone(), INTERNAL_SESSION_ID);
+    let (mut state, mut scope, catalog) = bind::read_catalog(&session, cx).await?;
+    let mut running = Running {
+        session: &session,
+        cx,
+        state: &mut state,
+        scope: &mut scope,
+        deadline: None,
+        is_implicit: true,
+    };
+    running.change_schema(ddl, &catalog).await?;
+    transaction::commit(db, cx, &scope.txn, &scope.own).await.map(drop)
 }
 
 async fn rebuild(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {

@@ -1,10 +1,13 @@
 //! Index methods. Writing rows, building, checking and salvaging go through [`IndexMethod`], and know no method's layout.
 
+pub mod brin;
 mod btree;
 pub mod exclusion;
 pub mod gin;
+pub mod pending;
 mod row_key;
 mod search_scan;
+mod skip_scan;
 pub mod vector;
 
 pub use row_key::RowKey;
@@ -12,10 +15,12 @@ pub(crate) use search_scan::{SearchScan, fetch_rows};
 
 use crate::{CopiedRows, Shared, VirtualColumns};
 use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink, Scan, Transaction};
-use orrery_base::{BoxFuture, Cx, Governor, Result, TreeId};
-use orrery_plan::IndexSearch;
+use orrery_base::{BoxFuture, Cx, Error, Governor, Result, SqlState, TreeId};
+use orrery_types::SqlType;
 use orrery_types::catalog::{Index, IndexKind, Table};
 use orrery_types::datum::Datum;
+
+const COLUMN_COUNT_MAX: usize = 32;
 
 /// All that an index holds of one row.
 #[derive(Default)]
@@ -33,13 +38,31 @@ pub struct Tally {
     pub checksum: u64,
 }
 
-/// The rows that a search found.
-#[derive(Default)]
-pub struct Matches {
-    /// In key order; `None` if any row may match.
-    pub rows: Option<Vec<RowKey>>,
-    /// All of them match, so none needs a recheck.
-    pub is_exact: bool,
+/// What a search asks of the key in this place.
+pub struct Search {
+    place: usize,
+    wanted: Wanted,
+}
+
+/// A [`orrery_plan::SearchCondition`] with its values computed.
+enum Wanted {
+    Operator {
+        operator: &'static str,
+        value: Datum,
+        ty: SqlType,
+    },
+    /// Of a scalar's terms, in order and apart from each other.
+    Ranges(Vec<KeyRange>),
+}
+
+/// The rows that a search found, in key order.
+pub enum Found {
+    /// With `is_exact` all of them match, so none needs a recheck.
+    Rows { keys: Vec<RowKey>, is_exact: bool },
+    /// The parts of the table in which rows may match.
+    Ranges(Vec<KeyRange>),
+    /// Any row may match.
+    Unknown,
 }
 
 /// One index, as a transaction sees it.
@@ -107,14 +130,24 @@ pub trait IndexMethod: Sync {
         None
     }
 
-    /// Finds the rows that may pass all searches, each of which comes with its value.
+    /// Finds the rows that may pass all searches.
     fn search<'a>(
         &self,
         _at: IndexAccess<'a>,
         _shared: &'a Shared,
-        _searches: &'a [(&IndexSearch, Datum)],
-    ) -> BoxFuture<'a, Result<Matches>> {
-        Box::pin(async { Ok(Matches::default()) })
+        _searches: &'a [Search],
+    ) -> BoxFuture<'a, Result<Found>> {
+        Box::pin(async { Ok(Found::Unknown) })
+    }
+
+    /// For a method that keeps summaries in place of entries: whether a search would find the row that has this entry.
+    fn covers<'a>(
+        &self,
+        _at: IndexAccess<'a>,
+        _entry: &'a [u8],
+        _row_key: &'a [u8],
+    ) -> Option<BoxFuture<'a, Result<bool>>> {
+        None
     }
 
     /// Adds an entry that should be there to the tally. Returns a key and a value that the tree must have, if it knows them.
@@ -148,10 +181,20 @@ pub trait Loader: Send {
 pub fn method_of(index: &Index) -> &'static dyn IndexMethod {
     match index.kind {
         IndexKind::BTree | IndexKind::Hash => &btree::BTree,
-        IndexKind::Gin => &gin::Gin,
+        IndexKind::Gin | IndexKind::Gist | IndexKind::SpGist => &gin::Gin,
+        IndexKind::Brin => &brin::Brin,
         IndexKind::Hnsw | IndexKind::IvfFlat => &vector::VectorMethod,
         IndexKind::Exclusion { .. } => &exclusion::Exclusion,
     }
+}
+
+/// Errors: 54011.
+fn check_column_count(index: &Index) -> Result<()> {
+    if index.key_column_count() > COLUMN_COUNT_MAX {
+        let message = format!("cannot use more than {COLUMN_COUNT_MAX} columns in an index");
+        return Err(Error::new(SqlState::TOO_MANY_COLUMNS, message));
+    }
+    Ok(())
 }
 
 impl<'a> IndexAccess<'a> {
@@ -173,8 +216,17 @@ impl<'a> IndexAccess<'a> {
 
     /// The first key and value of a range, or the last, in the newest version.
     pub(crate) async fn first(self, range: KeyRange, reverse: bool) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
-        let (mut scan, mut first) =
-            (self.txn.scan(self.tree(), range, ReadMode::Current, reverse)?, First(None));
+        self.first_in(range, ReadMode::Current, reverse).await
+    }
+
+    async fn first_in(
+        self,
+        range: KeyRange,
+        mode: ReadMode,
+        reverse: bool,
+    ) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
+        let mut scan = self.txn.scan(self.tree(), range, mode, reverse)?;
+        let mut first = First(None);
         while first.0.is_none() && scan.next_batch(self.cx, &mut first).await? {}
         Ok(first.0)
     }

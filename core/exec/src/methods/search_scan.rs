@@ -1,15 +1,17 @@
 //! Reads the rows that an index method's search finds, and rechecks them unless the index is sure.
 
-use super::{IndexAccess, RowKey, method_of};
+use super::{Found, IndexAccess, RowKey, Search, Wanted, method_of};
 use crate::Batch;
 use crate::index::{Arena, RowKeys, fetch, filter_batch};
+use crate::key_ranges::key_ranges;
 use crate::memory::Reservation;
 use crate::query::{Operator, Place};
-use crate::scan::{RowDecoder, TableScan};
+use crate::scan::{RowDecoder, TableScan, is_pure};
 use orrery_base::limits::BATCH_ROW_COUNT;
 use orrery_base::{BoxFuture, Cx, Result};
+use orrery_expr::gin::plain;
 use orrery_expr::{Expr, eval};
-use orrery_plan::{IndexSearch, KeyBounds};
+use orrery_plan::{IndexSearch, KeyBounds, SearchCondition};
 use orrery_types::catalog::Table;
 use std::sync::Arc;
 
@@ -37,37 +39,70 @@ impl SearchScan {
 
     /// Searches. The rows have the columns that only the recheck reads at their end.
     async fn open(&mut self, cx: &Cx) -> Result<Box<dyn Operator>> {
-        let (place, table, mut columns) = (self.place.clone(), self.table.clone(), self.columns.clone());
-        let (context, index) = (&self.place.shared.context, &self.table.indexes[self.index]);
+        let place = self.place.clone();
+        let table = self.table.clone();
+        let mut columns = self.columns.clone();
         // A value that raises is left to the recheck, since the filter may protect it.
-        let values: Vec<_> = self
-            .searches
-            .iter()
-            .filter_map(|it| Some((it, eval::constant(&it.value, &place.eval()).ok()?)))
-            .collect();
-        let at = IndexAccess { cx, txn: &*context.txn, table: &self.table, index };
-        let matches = method_of(index).search(at, &place.shared, &values).await?;
-        if !matches.is_exact || matches.rows.is_none() || values.len() < self.searches.len() {
-            let recheck = Expr::And(self.searches.iter().map(|it| it.recheck.clone()).collect());
-            recheck
-                .each_column(&mut |ordinal| columns.extend((!columns.contains(&ordinal)).then_some(ordinal)));
-            let placed = |ordinal| {
-                Some(Expr::Column {
-                    id: columns.iter().position(|it| *it == ordinal)?,
-                    ty: table.columns[ordinal].ty,
-                })
-            };
+        let searches = Vec::from_iter(self.searches.iter().filter_map(|search| self.evaluated(search).ok()));
+        let has_all_values = searches.len() == self.searches.len();
+        let index = &table.indexes[self.index];
+        let at = IndexAccess { cx, txn: &*place.shared.context.txn, table: &table, index };
+        let found = method_of(index).search(at, &place.shared, &searches).await?;
+        if !(has_all_values && matches!(found, Found::Rows { is_exact: true, .. })) {
             let mut parts = Vec::from_iter(self.condition.take());
-            parts.insert(
-                if values.len() < self.searches.len() { parts.len() } else { 0 },
-                recheck.replace_columns(&placed),
-            );
-            self.condition = Some(Expr::And(parts));
+            // The filter also protects the expressions of a partial index from the rows that are not in it.
+            let is_safe =
+                has_all_values && (index.predicate.is_none() || matches!(found, Found::Rows { .. }));
+            parts.insert(if is_safe { 0 } else { parts.len() }, self.recheck(&mut columns));
+            let mut conjuncts = Vec::new();
+            Expr::And(parts).into_conjuncts(&mut conjuncts);
+            self.condition = Some(Expr::And(conjuncts));
         }
-        let Some(rows) = matches.rows else {
-            return Ok(Box::new(TableScan::new(place, table, columns, KeyBounds::default(), None, false)));
+        Ok(match found {
+            Found::Rows { keys, .. } => fetch_rows(place, table, columns, keys)?,
+            Found::Ranges(ranges) => {
+                // The scan decodes the other columns only for the rows that pass.
+                let filter = self.condition.take_if(|condition| is_pure(condition));
+                Box::new(
+                    TableScan::new(place, table, columns, KeyBounds::default(), filter, false).within(ranges),
+                )
+            }
+            Found::Unknown => {
+                Box::new(TableScan::new(place, table, columns, KeyBounds::default(), None, false))
+            }
+        })
+    }
+
+    fn evaluated(&self, search: &IndexSearch) -> Result<Search> {
+        let context = self.place.eval();
+        let wanted = match &search.condition {
+            SearchCondition::Operator { operator, value } => {
+                Wanted::Operator { operator, value: eval::constant(value, &context)?, ty: value.ty() }
+            }
+            SearchCondition::Bounds(bounds) => {
+                let ordinal = self.table.indexes[self.index].columns[search.place].ordinal;
+                Wanted::Ranges(key_ranges(
+                    bounds,
+                    &[(plain(self.table.columns[ordinal].ty), false)],
+                    &context,
+                )?)
+            }
         };
-        fetch_rows(place, table, columns, rows)
+        Ok(Search { place: search.place, wanted })
+    }
+
+    /// The searches' predicates over `columns`, to which it adds those that are missing.
+    fn recheck(&self, columns: &mut Vec<usize>) -> Expr {
+        let recheck = Expr::And(self.searches.iter().map(|search| search.recheck.clone()).collect());
+        recheck.each_column(&mut |ordinal| {
+            if !columns.contains(&ordinal) {
+                columns.push(ordinal);
+            }
+        });
+        recheck.replace_columns(&|ordinal| {
+            let id = columns.iter().position(|column| *column == ordinal)?;
+            Some(Expr::Column { id, ty: self.table.columns[ordinal].ty })
+        })
     }
 }
 
@@ -110,6 +145,7 @@ impl Operator for SearchScan {
                     batch.columns.truncate(self.columns.len());
                     batch = filter_batch(batch, &mask)?;
                 }
+                batch.columns.truncate(self.columns.len());
                 if batch.row_count > 0 {
                     return Ok(Some(batch));
                 }

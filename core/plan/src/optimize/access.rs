@@ -4,7 +4,7 @@ use super::bounds::{KeyPart, Matched};
 use super::cost::{Source, Step, switched};
 use super::paths::{Path, PathOp, cheapest};
 use super::statistics::{Tables, distinct_tuples, table_pages, table_rows};
-use super::{ColumnSet, Planner, Wanted};
+use super::{ColumnSet, Planner, Wanted, spatial};
 use crate::logical::{ColumnId, LogicalKey};
 use crate::{Basis, Estimates, KeyBounds, ROW_KEY};
 use orrery_expr::Expr;
@@ -232,7 +232,16 @@ impl Planner {
         let descents = self.range_count(&matched.bounds);
         let is_whole = index.is_none() && matched.bounds.is_unbounded();
         let is_on = if is_whole { self.methods.seq_scan } else { self.methods.index_scan };
-        let work = self.costs.of(Step::Scan { source, visited, descents, predicates: filter.len() });
+        let weight = |predicate: &Expr| match source {
+            Source::Columns if spatial::default_share(predicate).is_some() => spatial::PREDICATE_WEIGHT,
+            _ => 1,
+        };
+        let work = self.costs.of(Step::Scan {
+            source,
+            visited,
+            descents,
+            predicates: filter.iter().map(weight).sum(),
+        });
         let total = work.total + switched(is_on);
         let are_single =
             matched.bounds.equal.iter().flat_map(|it| std::iter::repeat_n(it.is_single(), it.width()));
@@ -299,7 +308,7 @@ impl Path {
     }
 }
 
-fn correlation(table: &Table, ordinal: usize) -> f64 {
+pub(super) fn correlation(table: &Table, ordinal: usize) -> f64 {
     let statistics = table.statistics.as_ref().and_then(|it| it.columns.get(ordinal));
     statistics.map_or(0.0, |it| it.correlation.abs().min(1.0))
 }

@@ -2,7 +2,7 @@
 //! where it found nothing.
 
 use super::conditions;
-use super::{Planner, cost};
+use super::{Planner, cost, spatial};
 use crate::catalog_rows::CatalogRows;
 use crate::logical::ColumnId;
 use crate::virtual_table::VirtualTable;
@@ -19,8 +19,10 @@ const DEFAULT_EQUAL: f64 = 0.005;
 const DEFAULT_INEQUALITY: f64 = 1.0 / 3.0;
 const DEFAULT_RANGE: f64 = 0.005;
 const DEFAULT_MATCH: f64 = 0.005;
-pub(super) const SEARCH_OPERATORS: [&str; 13] =
-    ["@>", "<@", "&&", "?", "?|", "?&", "@?", "@@", "%", "<%", "%>", "<<%", "%>>"];
+pub(super) const SEARCH_OPERATORS: [&str; 19] = [
+    "@>", "<@", "&&", "?", "?|", "?&", "@?", "@@", "%", "<%", "%>", "<<%", "%>>", "<<", "<<=", ">>", ">>=",
+    "~=", "-|-",
+];
 const DEFAULT_NULL: f64 = 0.005;
 const DEFAULT_OTHER: f64 = 0.5;
 const DEFAULT_DISTINCT: f64 = 200.0;
@@ -272,6 +274,17 @@ impl Planner {
         known.with_prefix(kind, &self.estimated(pattern)?)
     }
 
+    /// For an operator between a column with statistics and a known value.
+    fn sampled_share(&self, predicate: &Expr, tables: &Tables<'_>) -> Option<f64> {
+        let mut predicate = predicate.clone();
+        let Expr::Call { args, .. } = &mut predicate else { return None };
+        let [left, right] = args.as_mut_slice() else { return None };
+        let (column, value) = if left.has_columns() { (left, right) } else { (right, left) };
+        let (id, known) = self.known(column, tables)?;
+        *value = Expr::Literal { value: self.estimated(value)?, ty: value.ty() };
+        spatial::sampled_share(predicate, self.columns[id].ty, known?.statistics?)
+    }
+
     /// The share of rows for which all of the predicates are true.
     pub(super) fn selectivity(&self, predicates: &[Expr], tables: &Tables<'_>) -> f64 {
         let mut share = 1.0;
@@ -346,6 +359,9 @@ impl Planner {
     }
 
     fn one(&self, predicate: &Expr, tables: &Tables<'_>) -> f64 {
+        if let Some(default) = spatial::default_share(predicate) {
+            return self.sampled_share(predicate, tables).unwrap_or(default);
+        }
         match predicate {
             Expr::Literal { value, .. } => f64::from(u8::from(*value == Datum::Bool(true))),
             Expr::And(parts) => self.selectivity(parts, tables),

@@ -41,6 +41,7 @@ const BIT: i64 = 1560;
 const BPCHAR: i64 = 1042;
 const INET: i64 = 869;
 const JSONB: i64 = 3802;
+const INT4_ARRAY: i64 = 1007;
 const CITEXT: i64 = 15_001;
 const HSTORE: i64 = 15_003;
 
@@ -79,6 +80,24 @@ const OTHERS: [(i64, &str, i64, bool); 14] = [
     (oids::BRIN, "inet_inclusion", INET, true),
 ];
 
+/// Those of types whose numbers are in their own table.
+const TEXT_BACKED: [(i64, &str, TextBacked, bool); 14] = [
+    (oids::GIST, "point", TextBacked::Point, true),
+    (oids::GIST, "box", TextBacked::Box, true),
+    (oids::GIST, "circle", TextBacked::Circle, true),
+    (oids::GIST, "poly", TextBacked::Polygon, true),
+    (oids::GIST, "tsvector", TextBacked::Tsvector, true),
+    (oids::GIST, "tsquery", TextBacked::Tsquery, true),
+    (oids::GIST, "gist_hstore", TextBacked::Hstore, true),
+    (oids::GIST, "gist_ltree", TextBacked::Ltree, true),
+    (oids::GIST, "gist_cube", TextBacked::Cube, true),
+    (oids::SPGIST, "quad_point", TextBacked::Point, true),
+    (oids::SPGIST, "kd_point", TextBacked::Point, false),
+    (oids::SPGIST, "box", TextBacked::Box, true),
+    (oids::SPGIST, "poly", TextBacked::Polygon, true),
+    (oids::BRIN, "box_inclusion", TextBacked::Box, true),
+];
+
 static ALL: LazyLock<Vec<Class>> = LazyLock::new(|| {
     let mut all: Vec<Class> = Vec::new();
     let mut add = |method, stem: &str, input, is_default| {
@@ -101,6 +120,9 @@ static ALL: LazyLock<Vec<Class>> = LazyLock::new(|| {
         add(oids::HASH, name, number, true);
         if ty != SqlType::Jsonb {
             add(oids::GIN, name, number, true);
+        }
+        if ty != SqlType::Jsonb && !TEXT_BACKED.iter().any(|(_, _, kind, _)| ty == SqlType::TextBacked(*kind))
+        {
             add(oids::GIST, &format!("gist_{name}"), number, true);
         }
         if !matches!(ty, SqlType::Bool | SqlType::Jsonb) {
@@ -120,6 +142,13 @@ static ALL: LazyLock<Vec<Class>> = LazyLock::new(|| {
     for (method, stem, input) in vector_classes() {
         add(method, &stem, input, method == oids::IVFFLAT && stem == "vector_l2");
     }
+    for (method, stem, kind, is_default) in TEXT_BACKED {
+        add(method, stem, kind.about().oid, is_default);
+    }
+    add(oids::GIST, "gist__ltree", TextBacked::Ltree.about().array_oid, true);
+    add(oids::GIST, "gist__int", INT4_ARRAY, true);
+    add(oids::GIST, "gist__intbig", INT4_ARRAY, false);
+    add(oids::GIN, "gin__int", INT4_ARRAY, false);
     all
 });
 
@@ -157,8 +186,10 @@ fn input_of(ty: SqlType) -> i64 {
 
 /// The number of the class with this name, or of the type's default one; 0 if there is none.
 pub(super) fn number(method: i64, name: Option<&str>, ty: SqlType) -> i64 {
-    let input = input_of(ty);
-    let is_it = |it: &&Class| name.map_or(it.is_default && it.input == input, |name| it.name == name);
+    let inputs = [input_of(ty), types::type_oid(ty)];
+    let is_it = |class: &&Class| {
+        name.map_or(class.is_default && inputs.contains(&class.input), |name| class.name == name)
+    };
     ALL.iter().filter(|it| it.method == method).find(is_it).map_or(0, |it| it.number)
 }
 
@@ -170,9 +201,9 @@ pub fn declared(method: i64, name: &Name, ty: SqlType) -> Result<Option<String>>
             format!("operator class \"{}\" does not exist for access method \"{method}\"", name.text);
         return Err(Error::new(SqlState::UNDEFINED_OBJECT, message));
     };
-    if class.input == input_of(ty)
+    if [input_of(ty), types::type_oid(ty)].contains(&class.input)
         || class.input == BIT && matches!(ty, SqlType::TextBacked(TextBacked::Varbit(_)))
-        || class.name == "gin_trgm_ops" && ty == SqlType::TextBacked(TextBacked::Citext)
+        || extension_of(&class.name) == Some("pg_trgm") && ty == SqlType::TextBacked(TextBacked::Citext)
     {
         return Ok((!class.is_default).then(|| class.name.clone()));
     }
@@ -182,4 +213,22 @@ pub fn declared(method: i64, name: &Name, ty: SqlType) -> Result<Option<String>>
     }
     let message = format!("operator class \"{}\" does not accept data type {ty}", name.text);
     Err(Error::new(SqlState::DATATYPE_MISMATCH, message))
+}
+
+/// The classes that a definition may name and an extension brings, but for those of vectors.
+pub(super) const OF_EXTENSIONS: [(&str, &str); 10] = [
+    ("gin_trgm_ops", "pg_trgm"),
+    ("gist_trgm_ops", "pg_trgm"),
+    ("citext_pattern_ops", "citext"),
+    ("gist_hstore_ops", "hstore"),
+    ("gist_ltree_ops", "ltree"),
+    ("gist__ltree_ops", "ltree"),
+    ("gist_cube_ops", "cube"),
+    ("gin__int_ops", "intarray"),
+    ("gist__int_ops", "intarray"),
+    ("gist__intbig_ops", "intarray"),
+];
+
+pub(super) fn extension_of(class: &str) -> Option<&'static str> {
+    OF_EXTENSIONS.into_iter().find(|(name, _)| *name == class).map(|(_, extension)| extension)
 }

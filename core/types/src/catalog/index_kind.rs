@@ -2,6 +2,7 @@
 
 use super::Index;
 use super::Table;
+use super::options::Parameter;
 use crate::SqlType;
 use crate::vector::VectorKind;
 
@@ -12,6 +13,11 @@ pub enum IndexKind {
     /// Stored as a B-tree.
     Hash,
     Gin,
+    /// Stored like GIN, with operator classes of its own.
+    Gist,
+    /// Stored like GiST.
+    SpGist,
+    Brin,
     Hnsw,
     IvfFlat,
     /// That of an exclusion constraint: the method that it names, and an operator for each key.
@@ -28,6 +34,9 @@ impl IndexKind {
             IndexKind::BTree => "btree",
             IndexKind::Hash => "hash",
             IndexKind::Gin => "gin",
+            IndexKind::Gist => "gist",
+            IndexKind::SpGist => "spgist",
+            IndexKind::Brin => "brin",
             IndexKind::Hnsw => "hnsw",
             IndexKind::IvfFlat => "ivfflat",
             IndexKind::Exclusion { method, .. } => method,
@@ -41,6 +50,16 @@ impl IndexKind {
 
     pub fn is_vector(&self) -> bool {
         matches!(self, IndexKind::Hnsw | IndexKind::IvfFlat)
+    }
+
+    /// Whether it is GiST, SP-GiST or BRIN, of which catalogs before format 12 have only placeholders.
+    pub fn is_gist_or_brin(&self) -> bool {
+        matches!(self, IndexKind::Gist | IndexKind::SpGist | IndexKind::Brin)
+    }
+
+    /// Whether writers only add pending entries, which VACUUM and housekeeping merge.
+    pub fn has_pending_list(&self) -> bool {
+        *self == IndexKind::Gin || self.is_gist_or_brin()
     }
 
     pub fn is_exclusion(&self) -> bool {
@@ -65,6 +84,20 @@ impl Index {
             .or(has_default.then_some("vector_l2_ops"))?;
         Some((class, DISTANCES.iter().find(|it| class.split('_').nth(1) == Some(it.1))?.0))
     }
+
+    /// Whether a release that knows no catalog format 12 could not maintain it.
+    pub fn has_format_12_entries(&self) -> bool {
+        self.kind.is_gist_or_brin()
+            || self.declared.keys.iter().any(|key| key.class.as_deref() == Some("gin__int_ops"))
+    }
+
+    /// The rows of a full zone of a BRIN index.
+    pub fn zone_row_count(&self) -> usize {
+        const DEFAULT_PAGE_COUNT: usize = 128;
+        const PAGE_ROW_COUNT: usize = 64;
+        self.declared.options.number::<usize>(Parameter::PagesPerRange).unwrap_or(DEFAULT_PAGE_COUNT)
+            * PAGE_ROW_COUNT
+    }
 }
 
 impl Table {
@@ -78,9 +111,12 @@ impl Table {
         self.readable_indexes().filter(|it| self.indexes[*it].kind.is_ordered())
     }
 
-    /// The places of the GIN indexes that may be read.
+    /// The places of the indexes that answer predicates without giving an order, and may be read.
     pub fn searchable_indexes(&self) -> impl Iterator<Item = usize> {
-        self.readable_indexes().filter(|it| self.indexes[*it].kind == IndexKind::Gin)
+        self.readable_indexes().filter(|&place| {
+            let kind = &self.indexes[place].kind;
+            kind.has_pending_list() || kind.is_exclusion()
+        })
     }
 }
 

@@ -14,6 +14,7 @@ pub enum ParameterScope {
     Table,
     MaterializedView,
     VectorIndex,
+    BrinIndex,
     /// A hypertable, a chunk or a continuous aggregate.
     TimeSeries,
 }
@@ -71,6 +72,7 @@ parameters! {
     EfConstruction = "ef_construction", VectorIndex, Number;
     Lists = "lists", VectorIndex, Number;
     Quantizer = "quantizer", VectorIndex, Text;
+    PagesPerRange = "pages_per_range", BrinIndex, Number;
     Hypertable = "timescaledb.hypertable", TimeSeries, Switch;
     /// The materialized view is a continuous aggregate.
     Continuous = "timescaledb.continuous", TimeSeries, Switch;
@@ -238,12 +240,17 @@ impl StorageOptions {
 
     /// The clause with a blank before it, or nothing.
     pub fn clause(&self) -> String {
+        self.list_after(" WITH ")
+    }
+
+    /// The options in parentheses after `prefix`, or nothing.
+    pub fn list_after(&self, prefix: &str) -> String {
         let shown = |option: &StorageOption| match quoted(&option.text) == option.text {
             true => option.reloption(),
             false => format!("{}='{}'", option.name.as_str(), option.text.replace('\'', "''")),
         };
         let all: Vec<String> = self.iter().map(shown).collect();
-        if all.is_empty() { String::new() } else { format!(" WITH ({})", all.join(", ")) }
+        if all.is_empty() { String::new() } else { format!("{prefix}({})", all.join(", ")) }
     }
 }
 

@@ -1,7 +1,10 @@
-//! Maps ranges and networks to intervals of 64-bit numbers, such that values which overlap get intervals which overlap.
+//! Maps ranges, networks and shapes to intervals of 64-bit numbers, such that values which overlap get intervals which overlap.
 
 use orrery_base::kv::RowLock;
-use orrery_base::{Error, Result};
+use orrery_base::{Error, Governor, Result};
+use orrery_expr::functions::{EvalContext, scalars};
+use orrery_expr::gin::{covered_ranges, fuzzy_box, ordered_bits, shape_of};
+use orrery_expr::{Expr, eval};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::TextBacked;
@@ -9,6 +12,9 @@ use orrery_types::text_backed::network::Address;
 use orrery_types::text_backed::ranges::{self, Bound, Range};
 
 const SIGN: u64 = 1 << 63;
+/// Comparing two polygons takes quadratic work, and cannot be cancelled here, so it has limits of its own.
+const OVERLAP_WORK_MAX: u64 = 1 << 32;
+const OVERLAP_BYTES_MAX: usize = 256 << 20;
 
 /// Both ends are included.
 #[derive(Clone, Copy)]
@@ -21,31 +27,58 @@ enum Extent {
     /// Those that are not empty, in order.
     Ranges(Vec<Range>),
     Network(Address),
+    /// What it may cover of the x axis.
+    Shape(Interval),
 }
 
 pub(super) fn supports(operator: &str, ty: SqlType) -> bool {
     match ty {
         SqlType::TextBacked(TextBacked::Range(_) | TextBacked::Multirange(_)) => true,
-        SqlType::TextBacked(TextBacked::Inet | TextBacked::Cidr) => operator == "&&",
+        SqlType::TextBacked(
+            TextBacked::Inet | TextBacked::Cidr | TextBacked::Box | TextBacked::Circle | TextBacked::Polygon,
+        ) => operator == "&&",
         _ => false,
     }
 }
 
 fn extent(value: &Datum, ty: SqlType) -> Result<Extent> {
-    let (Datum::Text(text), SqlType::TextBacked(ty)) = (value, ty) else {
-        return Err(Error::corrupt("an index entry has no range"));
-    };
-    Ok(match ty {
-        TextBacked::Range(span) => {
-            Extent::Ranges(ranges::parse(text, span, Default::default())?.into_iter().map(Some).collect())
+    Ok(match (value, ty) {
+        (Datum::Text(text), SqlType::TextBacked(TextBacked::Inet | TextBacked::Cidr)) => {
+            Extent::Network(Address::parse(text, false)?)
         }
-        TextBacked::Multirange(span) => Extent::Ranges(ranges::parse_many(text, span, Default::default())?),
-        _ => Extent::Network(Address::parse(text, false)?),
+        (Datum::Text(text), _) if let Some(kind) = shape_of(ty) => {
+            let bounds = fuzzy_box(kind, text)?;
+            Extent::Shape(Interval { first: ordered_bits(bounds.low[0]), last: ordered_bits(bounds.high[0]) })
+        }
+        _ => Extent::Ranges(covered_ranges(value, ty)?),
     })
+}
+
+/// Shapes whose boxes meet are left to the operator itself.
+fn shapes_overlap(kind: TextBacked, shapes: [&str; 2]) -> Result<bool> {
+    let one = fuzzy_box(kind, shapes[0])?;
+    let other = fuzzy_box(kind, shapes[1])?;
+    if (0..2).any(|axis| one.high[axis] < other.low[axis] || other.high[axis] < one.low[axis]) {
+        return Ok(false);
+    }
+    let ty = SqlType::TextBacked(kind);
+    let function = scalars("&&").iter().copied().find(|function| function.args == [ty, ty]);
+    let call = Expr::Call {
+        function: function.ok_or_else(|| Error::internal("a shape without the operator &&"))?,
+        args: shapes.map(|text| Expr::Literal { value: text.into(), ty }).into(),
+        ty: SqlType::Bool,
+        position: 0,
+    };
+    let governor = Governor::bounded(OVERLAP_WORK_MAX, OVERLAP_BYTES_MAX);
+    Ok(eval::constant(&call, &EvalContext::constant(0, 0, Default::default(), &governor))?
+        == Datum::Bool(true))
 }
 
 /// `&&` or `-|-`
 pub(super) fn holds(operator: &str, a: &Datum, b: &Datum, ty: SqlType) -> Result<bool> {
+    if let (Some(kind), Datum::Text(one), Datum::Text(other)) = (shape_of(ty), a, b) {
+        return shapes_overlap(kind, [&**one, &**other]);
+    }
     let meets = |a: &[Range], b: &[Range]| a.last().zip(b.first()).is_some_and(|(a, b)| ranges::meets(a, b));
     Ok(match (extent(a, ty)?, extent(b, ty)?) {
         (Extent::Network(a), Extent::Network(b)) => a.covers(&b) || b.covers(&a),
@@ -64,6 +97,7 @@ impl Interval {
     pub(super) fn of(operator: &str, value: &Datum, ty: SqlType) -> Result<Option<Interval>> {
         let all = match extent(value, ty)? {
             Extent::Ranges(all) => all,
+            Extent::Shape(interval) => return Ok(Some(interval)),
             Extent::Network(it) => {
                 let top = |bits: u128| (if it.is_six { bits >> 64 } else { bits }) as u64;
                 return Ok(Some(Interval {
@@ -112,18 +146,13 @@ pub(super) fn span(level: u8) -> u64 {
 
 /// A number that never falls as the bound rises, and whether it always rises then.
 fn position(bound: &Bound) -> Option<(u64, bool)> {
-    let float = |value: f64| match (value + 0.0).to_bits() {
-        _ if value.is_nan() => u64::MAX,
-        bits if bits & SIGN == 0 => bits | SIGN,
-        bits => !bits,
-    };
     Some(match bound.value.as_ref()? {
         Datum::Int4(it) | Datum::Date(it) => (i64::from(*it) as u64 ^ SIGN, true),
         Datum::Int8(it) | Datum::Timestamp(it) | Datum::Timestamptz(it) | Datum::Time(it) => {
             (*it as u64 ^ SIGN, true)
         }
-        Datum::Float8(it) => (float(*it), true),
-        Datum::Numeric(it) => (float(it.to_f64()), false),
+        Datum::Float8(it) => (ordered_bits(*it), true),
+        Datum::Numeric(it) => (ordered_bits(it.to_f64()), false),
         _ => return None,
     })
 }

@@ -5,13 +5,15 @@
 //! conflict, the second therefore waits for the first, and then sees its entry.
 
 mod interval;
+mod search;
 
-use super::{Entry, IndexAccess, IndexMethod, Tally};
+use super::{Entry, Found, IndexAccess, IndexMethod, Search, Tally};
+use crate::Shared;
 use interval::Interval;
 use orrery_base::error::Subject;
 use orrery_base::hash::hash64;
 use orrery_base::kv::{self, KeyRange, Lookup, ReadMode, RowLock, Wait, prefix_end};
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{BoxFuture, Error, Result, SqlState};
 use orrery_types::catalog::{Index, IndexKind, Table};
 use orrery_types::codec::RowLayout;
 use orrery_types::datum::Datum;
@@ -59,6 +61,15 @@ impl IndexMethod for Exclusion {
     fn replace(&self, at: IndexAccess<'_>, old: &[u8], new: &[u8], row_key: &[u8]) -> Result<()> {
         stored(old, row_key).map_or(Ok(()), |(key, _)| at.txn.delete(at.tree(), &key))?;
         stored(new, row_key).map_or(Ok(()), |(key, value)| at.txn.put(at.tree(), &key, &value))
+    }
+
+    fn search<'a>(
+        &self,
+        at: IndexAccess<'a>,
+        shared: &'a Shared,
+        searches: &'a [Search],
+    ) -> BoxFuture<'a, Result<Found>> {
+        Box::pin(search::run(at, searches, shared.context.work_memory_bytes / 2))
     }
 
     fn expect(&self, entry: &[u8], row_key: &[u8], tally: &mut Tally) -> Option<(Vec<u8>, Vec<u8>)> {

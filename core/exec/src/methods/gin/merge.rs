@@ -1,78 +1,34 @@
 //! Moves pending entries into blocks, a few in each transaction. It waits for no lock, and skips the rows that are being written (GIN2).
 
 use super::block::{self, BlockWriter};
-use super::{BLOCK, PENDING, PRESENT, key_of, split_key};
-use crate::methods::{IndexAccess, RowKey};
+use super::{BLOCK, PRESENT, key_of, split_key};
+use crate::methods::{IndexAccess, RowKey, pending};
 use orrery_base::Result;
-use orrery_base::kv::Wait;
-use orrery_base::kv::{self, KeyRange, ReadMode, RowLock};
+use orrery_base::kv::KeyRange;
 use std::ops::Bound;
-
-/// Writers of these entries' rows wait until the step commits.
-const STEP_ENTRY_COUNT: usize = 4096;
-
-/// Whether at least so many entries are pending.
-pub async fn has_pending(at: IndexAccess<'_>, count: usize) -> Result<bool> {
-    let mut pending = at.read(KeyRange::prefix(&[PENDING]), ReadMode::Snapshot)?;
-    for _ in 0..count {
-        if pending.next().await?.is_none() {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
-pub async fn pending_bytes(at: IndexAccess<'_>) -> Result<usize> {
-    let (mut pending, mut bytes) = (at.read(KeyRange::prefix(&[PENDING]), ReadMode::Snapshot)?, 0);
-    while let Some((key, value)) = pending.next().await? {
-        bytes += key.len() + value.len();
-    }
-    Ok(bytes)
-}
 
 /// Does one step, after the key that the last one returned. Returns `None` at the end, or if another transaction is merging.
 ///
 /// The caller holds a ROW SHARE lock on the table.
 pub async fn merge_pending(at: IndexAccess<'_>, after: Option<Vec<u8>>) -> Result<Option<Vec<u8>>> {
-    if !at.txn.lock(at.cx, at.tree(), &[], RowLock::Update, Wait::Skip).await? {
+    if !pending::lock_for_merge(at).await? {
         return Ok(None);
     }
-    let range = KeyRange { start: Bound::Excluded(after.unwrap_or(vec![PENDING])), end: Bound::Unbounded };
-    let (mut pending, mut keys) = (at.read(range, ReadMode::Current)?, Vec::new());
-    while keys.len() < STEP_ENTRY_COUNT
-        && let Some((key, _)) = pending.next().await?
-    {
-        keys.push(key);
-    }
-    let (mut changes, mut last) = (Vec::new(), keys.get(STEP_ENTRY_COUNT - 1));
-    for key in &keys {
+    let step = pending::take_step(at, after, |key| split_key(key).map(|(_, row)| row)).await?;
+    let mut changes = Vec::with_capacity(step.entries.len());
+    for (key, value) in &step.entries {
         let (term, row) = split_key(key)?;
-        at.cx.charge(128).await?;
-        // It may have changed before it was locked.
-        if at.txn.lock(at.cx, at.tree(), row, RowLock::Update, Wait::Skip).await?
-            && let Some(value) = kv::value_of(at.cx, at.txn, at.tree(), key, ReadMode::Current).await?
-        {
-            changes.push(Change { key, term, row: RowKey::new(row), is_present: value == PRESENT });
-        }
-        if at.txn.has_many_locks() {
-            last = Some(key);
-            break;
-        }
+        changes.push(Change { term, row: RowKey::new(row), is_present: value.as_slice() == PRESENT });
     }
     let mut rest = &changes[..];
     while !rest.is_empty() {
         rest = &rest[..rewrite_block(at, rest).await?];
         at.spill().await?;
     }
-    for change in &changes {
-        at.txn.delete(at.tree(), change.key)?;
-        at.spill().await?;
-    }
-    Ok(last.cloned())
+    step.finish(at).await
 }
 
 struct Change<'a> {
-    key: &'a [u8],
     term: &'a [u8],
     row: RowKey,
     is_present: bool,

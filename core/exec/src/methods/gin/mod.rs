@@ -1,4 +1,5 @@
-//! GIN, the inverted index: for each term, the keys of the rows that have it (docs/internals/format.md).
+//! GIN, the inverted index: for each term, the keys of the rows that have it (docs/internals/format.md). GiST and SP-GiST are the same
+//! with other operator classes.
 //!
 //! Posting lists are packed in blocks, which writers never touch. A writer adds a pending entry for each term that its row gains or loses,
 //! so writers of different rows share no key. [`merge_pending`] moves pending entries into blocks.
@@ -10,41 +11,33 @@
 mod block;
 mod load;
 mod merge;
+mod scan;
 mod search;
 
-pub use merge::{has_pending, merge_pending, pending_bytes};
+pub use merge::merge_pending;
 
-use super::{Entry, IndexAccess, IndexMethod, Loader, Matches, RowKey, Tally};
+use super::pending::PENDING;
+use super::{Entry, Found, IndexAccess, IndexMethod, Loader, RowKey, Search, Tally, check_column_count};
 use crate::Shared;
 use orrery_base::hash::hash64;
 use orrery_base::kv::{KeyRange, ReadMode};
-use orrery_base::{BoxFuture, Error, Result, SqlState, injected_bug};
-use orrery_expr::gin::OperatorClass;
-use orrery_plan::IndexSearch;
+use orrery_base::{BoxFuture, Error, Result, injected_bug};
+use orrery_expr::gin::{OperatorClass, TERM_BYTES_MAX};
 use orrery_types::catalog::{Index, Table};
 use orrery_types::datum::Datum;
 use std::ops::Bound;
 
-/// The first byte of a key.
+/// The first byte of a block's key.
 const BLOCK: u8 = 1;
-const PENDING: u8 = 2;
 /// The values of pending entries.
 const PRESENT: &[u8] = &[];
 const ABSENT: &[u8] = &[0];
-/// Terms are cut to this length, and those that reach it need a recheck.
-const TERM_BYTES_MAX: usize = 120;
-const COLUMN_COUNT_MAX: usize = 32;
 
 pub(super) struct Gin;
 
 impl IndexMethod for Gin {
     fn validate(&self, table: &Table, index: &Index) -> Result<()> {
-        if index.key_column_count() > COLUMN_COUNT_MAX {
-            return Err(Error::new(
-                SqlState::TOO_MANY_COLUMNS,
-                format!("cannot use more than {COLUMN_COUNT_MAX} columns in an index"),
-            ));
-        }
+        check_column_count(index)?;
         (0..index.key_column_count()).try_for_each(|place| OperatorClass::of(table, index, place).map(drop))
     }
 
@@ -83,8 +76,8 @@ impl IndexMethod for Gin {
         &self,
         at: IndexAccess<'a>,
         shared: &'a Shared,
-        searches: &'a [(&IndexSearch, Datum)],
-    ) -> BoxFuture<'a, Result<Matches>> {
+        searches: &'a [Search],
+    ) -> BoxFuture<'a, Result<Found>> {
         Box::pin(search::run(at, shared, searches))
     }
 
@@ -149,6 +142,15 @@ fn push_term(place: usize, term: &[u8], into: &mut Vec<u8>) {
         if byte < 2 { into.extend([1, byte + 1]) } else { into.push(byte) }
     }
     into.push(0);
+}
+
+/// The inverse of [`push_term`].
+fn read_term(stored: &[u8], term: &mut Vec<u8>) {
+    term.clear();
+    let mut bytes = stored.iter().copied().skip(1);
+    while let Some(byte @ 1..) = bytes.next() {
+        term.push(if byte == 1 { u8::from(bytes.next() == Some(2)) } else { byte });
+    }
 }
 
 fn terms_of(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {

@@ -1,38 +1,47 @@
 //! Evaluates a query over posting lists. It copies their packed blocks, unpacks the shortest list of a conjunction, and of the others only
 //! the blocks that may have one of its rows. A part that does not fit into `work_mem` counts as unknown, and is left to the recheck.
 
-use super::{BLOCK, PENDING, PRESENT, TERM_BYTES_MAX, block, push_term, split_key};
+use super::{BLOCK, PENDING, PRESENT, TERM_BYTES_MAX, block, push_term, scan, split_key};
 use crate::Shared;
-use crate::methods::{IndexAccess, Matches, RowKey};
+use crate::methods::{Found, IndexAccess, RowKey, Search, Wanted};
 use orrery_base::kv::{KeyRange, ReadMode, prefix_end};
 use orrery_base::{BoxFuture, Governor, Result};
-use orrery_expr::gin::{OperatorClass, TermQuery};
-use orrery_plan::IndexSearch;
-use orrery_types::datum::Datum;
+use orrery_expr::gin::{OperatorClass, TermQuery, TermScan};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 /// Deeper parts count as unknown.
 const DEPTH_MAX: usize = 24;
+/// Fetching and rechecking a row costs about as much as scanning this many entries.
+const ENTRIES_PER_RECHECK: usize = 8;
 
-pub(super) async fn run(
-    at: IndexAccess<'_>,
-    shared: &Shared,
-    searches: &[(&IndexSearch, Datum)],
-) -> Result<Matches> {
+pub(super) async fn run(at: IndexAccess<'_>, shared: &Shared, searches: &[Search]) -> Result<Found> {
     let context = &shared.context;
-    let (mut reader, mut parts) =
-        (ListReader { at, place: 0, free_bytes: context.work_memory_bytes / 2 }, Vec::new());
-    for (search, value) in searches {
-        let query = OperatorClass::of(at.table, at.index, search.place)?.query(
-            search.operator,
-            value,
-            &shared.eval(),
-        )?;
-        reader.place = search.place;
-        parts.push(reader.node(&query, 0).await?);
+    let mut reader =
+        ListReader { at, place: 0, free_bytes: context.work_memory_bytes / 2, candidate_count: usize::MAX };
+    let mut parts = Vec::new();
+    for Search { place, wanted } in searches {
+        let query = match wanted {
+            Wanted::Operator { operator, value, ty } => {
+                OperatorClass::of(at.table, at.index, *place)?.query(operator, value, *ty, &shared.eval())?
+            }
+            Wanted::Ranges(ranges) => TermQuery::within(ranges.clone()),
+        };
+        reader.place = *place;
+        parts.push(reader.conjunct(&query, 0).await?);
     }
-    Node::and(parts).evaluate(None, context.work_memory_bytes / 2, &context.governor)
+    let Matches { rows, is_exact } =
+        Node::and(parts).evaluate(None, context.work_memory_bytes / 2, &context.governor)?;
+    Ok(rows.map_or(Found::Unknown, |keys| Found::Rows { keys, is_exact }))
+}
+
+/// The rows of a [`Node`].
+#[derive(Default)]
+struct Matches {
+    /// In key order; `None` if any row may match.
+    rows: Option<Vec<RowKey>>,
+    /// All of them match, so none needs a recheck.
+    is_exact: bool,
 }
 
 /// One term's rows.
@@ -46,6 +55,8 @@ struct PostingList {
 enum Node {
     Unknown,
     List(PostingList),
+    /// Rows in key order, of which only some match.
+    Candidates(Vec<RowKey>),
     /// The smallest first.
     And(Vec<Node>),
     AtLeast(usize, Vec<Node>),
@@ -56,6 +67,8 @@ struct ListReader<'a> {
     at: IndexAccess<'a>,
     place: usize,
     free_bytes: usize,
+    /// An upper limit on the rows that the earlier parts of a conjunction leave.
+    candidate_count: usize,
 }
 
 impl ListReader<'_> {
@@ -66,7 +79,8 @@ impl ListReader<'_> {
                 TermQuery::Unknown => Node::Unknown,
                 TermQuery::Term(term) => self.lists(term, term, false).await?,
                 TermQuery::Between(first, last) => self.lists(first, last, true).await?,
-                TermQuery::And(parts) => Node::and(self.nodes(parts, depth).await?),
+                TermQuery::Scan(terms) => self.candidates(terms).await?,
+                TermQuery::And(parts) => self.conjunction(parts, depth).await?,
                 TermQuery::AtLeast(count, parts) => Node::AtLeast(*count, self.nodes(parts, depth).await?),
                 TermQuery::Not(inner) => Node::Not(Box::new(self.node(inner, depth + 1).await?)),
                 TermQuery::Lossy(inner) => self.node(inner, depth + 1).await?.lossy(),
@@ -81,6 +95,31 @@ impl ListReader<'_> {
             nodes.push(self.node(part, depth + 1).await?);
         }
         Ok(nodes)
+    }
+
+    async fn conjunction(&mut self, parts: &[TermQuery], depth: usize) -> Result<Node> {
+        let outer_count = self.candidate_count;
+        let mut nodes = Vec::with_capacity(parts.len());
+        for part in parts {
+            nodes.push(self.conjunct(part, depth + 1).await?);
+        }
+        self.candidate_count = outer_count;
+        Ok(Node::and(nodes))
+    }
+
+    async fn conjunct(&mut self, query: &TermQuery, depth: usize) -> Result<Node> {
+        self.at.cx.charge(256).await?;
+        let node = self.node(query, depth).await?;
+        self.candidate_count = self.candidate_count.min(node.size());
+        Ok(node)
+    }
+
+    /// It gives up once rechecking the known candidates is cheaper.
+    async fn candidates(&mut self, terms: &TermScan) -> Result<Node> {
+        let useful_bytes = self.candidate_count.saturating_mul(ENTRIES_PER_RECHECK * size_of::<RowKey>());
+        let rows = scan::rows(self.at, self.place, terms, self.free_bytes.min(useful_bytes)).await?;
+        self.free_bytes = self.free_bytes.saturating_sub(rows.as_deref().map_or(0, memory_bytes));
+        Ok(rows.map_or(Node::Unknown, Node::Candidates))
     }
 
     /// The rows with any term from `first` to `last`.
@@ -126,6 +165,7 @@ impl Node {
     fn size(&self) -> usize {
         match self {
             Node::Unknown | Node::Not(_) => usize::MAX,
+            Node::Candidates(rows) => rows.len(),
             Node::List(list) => {
                 list.pending.len() + list.blocks.iter().map(|it| 1 + it.1.len()).sum::<usize>()
             }
@@ -140,6 +180,12 @@ impl Node {
         match self {
             Node::Unknown => Ok(Matches::default()),
             Node::List(list) => list.unpack(within, free_bytes, governor),
+            Node::Candidates(rows) => {
+                governor.spend(rows.len())?;
+                let mut wanted = within;
+                let rows = rows.iter().filter(|row| wanted.as_mut().is_none_or(|rest| seek(rest, row)));
+                Ok(Matches { rows: Some(rows.cloned().collect()), is_exact: false })
+            }
             Node::And(parts) => {
                 let mut all = Matches { rows: None, is_exact: !parts.is_empty() };
                 for part in parts {
