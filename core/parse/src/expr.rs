@@ -4,9 +4,11 @@ use super::array::positional;
 use super::ast::{Callee, Expr, ExprKind, FunctionCall, Name, Over, Query};
 use super::lexer::{Kind, Token};
 use super::parser::{Dialect, Parser};
+use super::sql_json::JsonFunction;
 use crate::ast::OperatorLookup;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
+use orrery_types::numeric::spelling::plain_decimal;
 use orrery_types::text_backed::TextBacked;
 use std::sync::Arc;
 
@@ -232,6 +234,9 @@ impl Parser<'_> {
                 return self.fields(element);
             }
             Infix::Operator => self.operator_expr(left, token, power)?,
+            Infix::AtTimeZone if self.accept("local")? => {
+                call(Name { text: "timezone".to_owned(), at }, vec![left], None)
+            }
             Infix::AtTimeZone => {
                 self.expect("time")?;
                 self.expect("zone")?;
@@ -330,7 +335,7 @@ impl Parser<'_> {
         let kind = match token.kind {
             Kind::Number => {
                 self.take()?;
-                ExprKind::Number(self.slice(token).replace('_', ""))
+                ExprKind::Number(plain_decimal(self.slice(token)).map_err(|error| error.at(at))?.into_owned())
             }
             Kind::String | Kind::EscapeString | Kind::DollarString => ExprKind::String(self.string()?),
             Kind::BitString => {
@@ -576,10 +581,11 @@ impl Parser<'_> {
         if let Some(called) = &mut self.called {
             called.push(name.text.clone());
         }
+        let json = JsonFunction::named(&name.text);
         let mut function = FunctionCall { callee, ..FunctionCall::plain(name, Vec::new()) };
         if self.accept_operator("*")? {
             function.star = true;
-        } else if !self.is_punct(b')')? {
+        } else if !self.is_punct(b')')? && !self.begins_with_json_clause(json)? {
             function.distinct = self.accept("distinct")?;
             if !function.distinct {
                 self.accept("all")?;
@@ -599,6 +605,9 @@ impl Parser<'_> {
             if self.is_word("order")? {
                 function.order_by = self.order_by()?;
             }
+        }
+        if let Some(json) = json {
+            self.json_clauses(json, &mut function)?;
         }
         self.expect_punct(b')')?;
         if self.is_word("within")? && self.is_word_at(1, "group")? {

@@ -3,6 +3,7 @@
 //! character is among them), `$n`. Tokens are made on demand, so a long statement costs no list of them.
 
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::numeric::spelling::{digits_end, prefixed_integer};
 
 /// What a token is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -274,26 +275,12 @@ impl<'a> Lexer<'a> {
 
     fn number_end(&self, start: usize) -> Result<usize> {
         let bytes = self.text.as_bytes();
-        let digits = |mut pos: usize| {
-            while bytes.get(pos).is_some_and(u8::is_ascii_digit) {
-                pos += 1;
-            }
-            pos
-        };
-        let mut pos = digits(start);
-        if bytes.get(pos) == Some(&b'.') && bytes.get(pos + 1) != Some(&b'.') {
-            pos = digits(pos + 1);
-        }
-        if matches!(bytes.get(pos), Some(b'e' | b'E')) {
-            let sign = usize::from(matches!(bytes.get(pos + 1), Some(b'+' | b'-')));
-            if bytes.get(pos + 1 + sign).is_some_and(u8::is_ascii_digit) {
-                pos = digits(pos + 1 + sign);
-            }
-        }
-        if bytes.get(pos).is_some_and(|&byte| is_word_start(byte)) {
+        let end = prefixed_integer(&bytes[start..])
+            .map_or_else(|| decimal_end(bytes, start), |(_, len)| start + len);
+        if bytes.get(end).is_some_and(|&byte| is_word_start(byte) || byte.is_ascii_digit()) {
             return Err(lexical(self.at, "trailing junk after numeric literal"));
         }
-        Ok(pos)
+        Ok(end)
     }
 
     /// `:1` is `$1` (Python's numeric style), but not in a slice: what may end an expression does not stand before it.
@@ -342,6 +329,20 @@ impl<'a> Lexer<'a> {
         }
         end
     }
+}
+
+fn decimal_end(bytes: &[u8], start: usize) -> usize {
+    let mut pos = digits_end(bytes, start, 10);
+    if bytes.get(pos) == Some(&b'.') && bytes.get(pos + 1) != Some(&b'.') {
+        pos = digits_end(bytes, pos + 1, 10);
+    }
+    if matches!(bytes.get(pos), Some(b'e' | b'E')) {
+        let sign = usize::from(matches!(bytes.get(pos + 1), Some(b'+' | b'-')));
+        if bytes.get(pos + 1 + sign).is_some_and(u8::is_ascii_digit) {
+            pos = digits_end(bytes, pos + 1 + sign, 10);
+        }
+    }
+    pos
 }
 
 /// Where the next quote is when only blanks with a line break are before it.

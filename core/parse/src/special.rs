@@ -36,7 +36,10 @@ impl Parser<'_> {
         if self.accept("normalized")? {
             return Ok(is_normalized(*input, None, negated, at));
         }
-        for word in ["document", "json", "of"] {
+        if self.accept("json")? {
+            return self.json_predicate(*input, negated, at);
+        }
+        for word in ["document", "of"] {
             self.refuse_word(word, &format!("IS {}", word.to_ascii_uppercase()))?;
         }
         let next = self.peek()?;

@@ -61,6 +61,18 @@ pub struct Interval {
     pub micros: i64,
 }
 
+impl Interval {
+    /// `infinity`, as PostgreSQL stores and sends it. With each part at its greatest, it sorts last without a rule of its own.
+    pub const INFINITY: Interval = Interval { months: i32::MAX, days: i32::MAX, micros: i64::MAX };
+    /// `-infinity`
+    pub const NEG_INFINITY: Interval = Interval { months: i32::MIN, days: i32::MIN, micros: i64::MIN };
+
+    /// Whether it is neither of the two infinities.
+    pub fn is_finite(self) -> bool {
+        self != Interval::INFINITY && self != Interval::NEG_INFINITY
+    }
+}
+
 impl Datum {
     /// Whether nothing tells the two apart: unlike under `==`, 1.0 and 1.00 are two numerics, and 0 and -0 two floats.
     pub fn identical(&self, other: &Datum) -> bool {

@@ -7,6 +7,7 @@ use crate::civil::{self, BadDateTime, DateOrder, DateStyle, IntervalStyle, Parse
 use crate::datum::Datum;
 use crate::json;
 use crate::numeric::Numeric;
+use crate::numeric::spelling::plain_decimal;
 use orrery_base::{Error, Result, SqlState, limits};
 use std::fmt::Write as _;
 
@@ -396,8 +397,8 @@ pub fn parse_bool(text: &str) -> Option<bool> {
 }
 
 fn parse_int(text: &str, ty: SqlType, least: i64, most: i64) -> Result<i64> {
-    let trimmed = text.trim_blanks();
-    let digits = trimmed.strip_prefix(['+', '-']).unwrap_or(trimmed);
+    let trimmed = plain_decimal(text.trim_blanks())?;
+    let digits = trimmed.strip_prefix(['+', '-']).unwrap_or(&trimmed);
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(invalid(ty, text));
     }
@@ -465,7 +466,7 @@ pub(crate) fn parse_float4(text: &str) -> Result<f32> {
 
 /// Reads an unconstrained numeric.
 pub fn parse_numeric(text: &str) -> Result<Numeric> {
-    text.trim_blanks().parse::<Numeric>().map_err(|error| match error.code() {
+    plain_decimal(text.trim_blanks())?.parse::<Numeric>().map_err(|error| match error.code() {
         SqlState::INVALID_TEXT_REPRESENTATION => invalid(SqlType::Numeric, text),
         _ => error,
     })

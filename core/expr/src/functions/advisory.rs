@@ -114,7 +114,9 @@ fn sleep(
     let micros = |row| -> Result<Option<i64>> {
         Ok(match datum_at(&values, ty, row)? {
             Datum::Float8(seconds) => Some((seconds * 1e6) as i64),
-            Datum::Interval(it) => i64::try_from(interval_key(it)).ok(),
+            Datum::Interval(length) => {
+                Some(interval_key(length).clamp(i64::MIN.into(), i64::MAX.into()) as i64)
+            }
             Datum::Timestamptz(until) => Some(until),
             _ => None,
         })

@@ -1,7 +1,7 @@
 //! Functions of `bytea` and `uuid`.
 
 use super::kernel::{self, rows, texts};
-use super::{Scalar, scalar};
+use super::{Scalar, TypedCall, Value, scalar, typed_entry};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
@@ -124,6 +124,34 @@ fn substring(bytes: &[u8], start: i32, length: Option<i32>) -> Result<&[u8]> {
     Ok(&bytes[first as usize..end as usize])
 }
 
+/// CRC-32C (Castagnoli).
+fn crc32c(bytes: &[u8]) -> u32 {
+    const REFLECTED_POLYNOMIAL: u32 = 0x82f6_3b78;
+    let add_bit = |crc: u32, _| (crc >> 1) ^ ((crc & 1) * REFLECTED_POLYNOMIAL);
+    !bytes.iter().fold(u32::MAX, |crc, &byte| (0..8).fold(crc ^ u32::from(byte), add_bit))
+}
+
+fn checksums(args: &[Value], count: usize, checksum: fn(&[u8]) -> u32) -> Result<Value> {
+    kernel::datums(args, count, SqlType::Int8, |row| Ok(Datum::Int8(checksum(row.bytes(0)?).into())))
+}
+
+/// `to_bin` and `to_oct`, which show a negative number in two's complement.
+fn in_radix(call: &TypedCall<'_>, digits: fn(u64) -> String) -> Result<Value> {
+    kernel::datums(call.args, call.row_count, SqlType::Text, |row| {
+        let bits =
+            if call.types[0] == SqlType::Int4 { u64::from(row.i32(0)? as u32) } else { row.i64(0)? as u64 };
+        Ok(digits(bits).into())
+    })
+}
+
+fn to_bin(call: &TypedCall<'_>) -> Result<Value> {
+    in_radix(call, |bits| format!("{bits:b}"))
+}
+
+fn to_oct(call: &TypedCall<'_>) -> Result<Value> {
+    in_radix(call, |bits| format!("{bits:o}"))
+}
+
 pub(super) static ENTRIES: &[Scalar] = &[
     scalar!("||", [Bytea, Bytea] => Bytea, |_, args, count| rows(args, count, SqlType::Bytea, |row, builder| {
         builder.push_bytes(&[row.bytes(0)?, row.bytes(1)?].concat())
@@ -172,4 +200,15 @@ pub(super) static ENTRIES: &[Scalar] = &[
     scalar!("decode", [Text, Text] => Bytea, |_, args, count| {
         kernel::datums(args, count, SqlType::Bytea, |row| decode(row.text(0)?, row.text(1)?))
     }),
+    scalar!("reverse", [Bytea] => Bytea, |_, args, count| rows(args, count, SqlType::Bytea, |row, builder| {
+        builder.push_bytes(&Vec::from_iter(row.bytes(0)?.iter().rev().copied()))
+    }))
+    .recent(),
+    scalar!("crc32", [Bytea] => Int8, |_, args, count| checksums(args, count, orrery_base::hash::checksum))
+        .recent(),
+    scalar!("crc32c", [Bytea] => Int8, |_, args, count| checksums(args, count, crc32c)).recent(),
+    typed_entry("to_bin", &[SqlType::Int4], SqlType::Text, true, to_bin).recent(),
+    typed_entry("to_bin", &[SqlType::Int8], SqlType::Text, true, to_bin).recent(),
+    typed_entry("to_oct", &[SqlType::Int4], SqlType::Text, true, to_oct).recent(),
+    typed_entry("to_oct", &[SqlType::Int8], SqlType::Text, true, to_oct).recent(),
 ];

@@ -8,7 +8,7 @@ use arrow_schema::DataType;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
-use orrery_types::civil::DAY;
+use orrery_types::civil::{DAY, time_part};
 use orrery_types::columns;
 use orrery_types::datum::{Datum, Interval};
 use orrery_types::json;
@@ -42,6 +42,7 @@ pub fn context(from: SqlType, to: SqlType) -> Option<CastContext> {
         (Float4, Float8) => Implicit,
         (Int4 | Int8 | Numeric | Float4 | Float8, Int2 | Int4 | Int8 | Numeric | Float4) => Assignment,
         (Int4, Bool) | (Bool, Int4) => Explicit,
+        (Int2 | Int4 | Int8, Bytea) | (Bytea, Int2 | Int4 | Int8) => Explicit,
         (Date, Timestamp | Timestamptz) => Implicit,
         (Timestamp, Timestamptz) => Implicit,
         (Timestamp | Timestamptz, Date) | (Timestamptz, Timestamp) => Assignment,
@@ -258,9 +259,21 @@ pub fn cast_datum(value: &Datum, to: SqlType, explicit: bool, settings: FormatSe
         (Datum::Time(micros), SqlType::Interval) => {
             Datum::Interval(Interval { micros: *micros, ..Interval::default() })
         }
-        (Datum::Interval(interval), SqlType::Time) => Datum::Time(interval.micros.rem_euclid(DAY)),
+        (Datum::Interval(interval), SqlType::Time) => Datum::Time(time_part(*interval)?.rem_euclid(DAY)),
         (Datum::Timestamp(micros), SqlType::Time) => time_of(*micros)?,
         (Datum::Timestamptz(micros), SqlType::Time) => time_of(settings.zone.to_local(*micros)?)?,
+        (Datum::Int2(value), SqlType::Bytea) if explicit => value.to_be_bytes().as_slice().into(),
+        (Datum::Int4(value), SqlType::Bytea) if explicit => value.to_be_bytes().as_slice().into(),
+        (Datum::Int8(value), SqlType::Bytea) if explicit => value.to_be_bytes().as_slice().into(),
+        (Datum::Bytea(bytes), SqlType::Int2) if explicit => {
+            i16::from_be_bytes(zero_extended(bytes, to)?).into()
+        }
+        (Datum::Bytea(bytes), SqlType::Int4) if explicit => {
+            i32::from_be_bytes(zero_extended(bytes, to)?).into()
+        }
+        (Datum::Bytea(bytes), SqlType::Int8) if explicit => {
+            i64::from_be_bytes(zero_extended(bytes, to)?).into()
+        }
         (Datum::Int2(value), to) => from_integer(i64::from(*value), to)?,
         (Datum::Int4(value), to) => from_integer(i64::from(*value), to)?,
         (Datum::Int8(value), to) => from_integer(*value, to)?,
@@ -326,6 +339,14 @@ fn from_jsonb(text: &str, to: SqlType) -> Result<Datum> {
             Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message))
         }
     }
+}
+
+/// The big-endian bytes of an integer of type `to`. Errors: 22003 if there are too many.
+fn zero_extended<const N: usize>(bytes: &[u8], to: SqlType) -> Result<[u8; N]> {
+    let start = N.checked_sub(bytes.len()).ok_or_else(|| out_of_range(to))?;
+    let mut extended = [0; N];
+    extended[start..].copy_from_slice(bytes);
+    Ok(extended)
 }
 
 fn from_integer(value: i64, to: SqlType) -> Result<Datum> {

@@ -66,32 +66,41 @@ fn date_plus(days: i32, more: i64) -> Result<Datum> {
 
 fn difference(left: i64, right: i64) -> Result<Datum> {
     if is_infinite(left) || is_infinite(right) {
-        return Err(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, "cannot subtract infinite timestamps"));
+        return infinite_difference(left, right).map(Datum::Interval);
     }
     let micros = left.checked_sub(right).ok_or_else(civil::interval_out_of_range)?;
     let days = (micros / DAY) as i32;
     Ok(Datum::Interval(Interval { months: 0, days, micros: micros % DAY }))
 }
 
-fn interval_sum(a: Interval, b: Interval) -> Result<Interval> {
-    let sum = (|| {
-        Some(Interval {
-            months: a.months.checked_add(b.months)?,
-            days: a.days.checked_add(b.days)?,
-            micros: a.micros.checked_add(b.micros)?,
-        })
-    })();
-    sum.ok_or_else(civil::interval_out_of_range)
+/// The difference of two timestamps of which at least one is infinite.
+fn infinite_difference(left: i64, right: i64) -> Result<Interval> {
+    if left == right {
+        Err(civil::interval_out_of_range())
+    } else {
+        Ok(civil::infinite_interval(left > right))
+    }
 }
 
 /// PostgreSQL's `interval_mul`.
-fn interval_times(interval: Interval, factor: f64) -> Result<Interval> {
-    scaled(interval, |part| part * factor)
+pub(super) fn interval_times(interval: Interval, factor: f64) -> Result<Interval> {
+    if interval.is_finite() && factor.is_finite() {
+        return scaled(interval, |part| part * factor);
+    }
+    let sign = civil::interval_key(interval).signum() as f64 * factor;
+    if sign == 0.0 || sign.is_nan() {
+        Err(civil::interval_out_of_range())
+    } else {
+        Ok(civil::infinite_interval(sign > 0.0))
+    }
 }
 
 pub fn interval_over(interval: Interval, divisor: f64) -> Result<Interval> {
     if divisor == 0.0 {
         return Err(division_by_zero());
+    }
+    if !interval.is_finite() {
+        return interval_times(interval, 1.0 / divisor);
     }
     scaled(interval, |part| part / divisor)
 }
@@ -112,7 +121,7 @@ fn scaled(interval: Interval, by: impl Fn(f64) -> f64) -> Result<Interval> {
     if !in_i32(months) || !in_i32(days) || !in_i32(total_days) || !in_i64(micros) {
         return Err(civil::interval_out_of_range());
     }
-    Ok(Interval { months: whole_months as i32, days: total_days as i32, micros: micros as i64 })
+    civil::finite_interval(whole_months as i128, total_days as i128, micros as i128)
 }
 
 // ---- Fields.
@@ -202,6 +211,7 @@ fn interval_field(field: &str, interval: Interval) -> Result<Numeric> {
         "year" => whole(months / 12),
         "month" => whole(months % 12),
         "day" => whole(interval.days.into()),
+        "week" => whole((interval.days / 7).into()),
         "quarter" => whole(months % 12 / 3 + 1),
         "decade" => whole(months / 120),
         "century" => whole(months / 1200),
@@ -234,7 +244,15 @@ fn infinite_field(field: &str, above: bool) -> Option<Numeric> {
 fn extract(context: &EvalContext<'_>, row: &Row<'_>, ty: SqlType) -> Result<Option<Numeric>> {
     let field = unit(row.text(0)?);
     if ty == SqlType::Interval {
-        return interval_field(&field, row.interval(1)?).map(Some);
+        let interval = row.interval(1)?;
+        let value = interval_field(&field, interval)?;
+        // Unlike those of a timestamp, the days and hours of an interval grow without end, as its epoch does.
+        let like = if matches!(field.as_str(), "day" | "hour") { "epoch" } else { field.as_str() };
+        return Ok(if interval.is_finite() {
+            Some(value)
+        } else {
+            infinite_field(like, interval == Interval::INFINITY)
+        });
     }
     let utc = match ty {
         SqlType::Date => match row.i32(1)? {
@@ -334,7 +352,9 @@ fn date_trunc(context: &EvalContext<'_>, args: &[Value], rows: usize, ty: SqlTyp
     datums(args, rows, ty, |row| {
         let field = unit(row.text(0)?);
         if ty == SqlType::Interval {
-            return truncate_interval(&field, row.interval(1)?).map(Datum::Interval);
+            let interval = row.interval(1)?;
+            let cut = truncate_interval(&field, interval)?;
+            return Ok(Datum::Interval(if interval.is_finite() { cut } else { interval }));
         }
         let micros = row.i64(1)?;
         let zone = if ty == SqlType::Timestamptz { context.zone() } else { Zone::default() };
@@ -380,7 +400,7 @@ fn to_timestamp(seconds: f64) -> Result<Datum> {
 /// PostgreSQL's `age`: years, months and days as a calendar counts them.
 fn age(left: i64, right: i64) -> Result<Interval> {
     if is_infinite(left) || is_infinite(right) {
-        return Err(civil::timestamp_out_of_range());
+        return infinite_difference(left, right);
     }
     if left < right {
         return civil::negate(age(right, left)?);
@@ -404,6 +424,9 @@ fn age(left: i64, right: i64) -> Result<Interval> {
 }
 
 fn justify_hours(value: Interval) -> Result<Interval> {
+    if !value.is_finite() {
+        return Ok(value);
+    }
     let days = i64::from(value.days) + value.micros / DAY;
     let mut days = i32::try_from(days).map_err(|_| civil::interval_out_of_range())?;
     let mut micros = value.micros % DAY;
@@ -418,6 +441,9 @@ fn justify_hours(value: Interval) -> Result<Interval> {
 }
 
 fn justify_days(value: Interval) -> Result<Interval> {
+    if !value.is_finite() {
+        return Ok(value);
+    }
     let months = i64::from(value.months) + i64::from(value.days / 30);
     let mut months = i32::try_from(months).map_err(|_| civil::interval_out_of_range())?;
     let mut days = value.days % 30;
@@ -499,10 +525,10 @@ static OPERATORS: &[Scalar] = &[
         })
     }),
     op!("+", [Interval, Interval] => Interval, |row| {
-        interval_sum(row.interval(0)?, row.interval(1)?).map(Datum::Interval)
+        civil::add_intervals(row.interval(0)?, row.interval(1)?).map(Datum::Interval)
     }),
     op!("-", [Interval, Interval] => Interval, |row| {
-        interval_sum(row.interval(0)?, civil::negate(row.interval(1)?)?).map(Datum::Interval)
+        civil::subtract_intervals(row.interval(0)?, row.interval(1)?).map(Datum::Interval)
     }),
     op!("-", [Interval] => Interval, |row| civil::negate(row.interval(0)?).map(Datum::Interval)),
     op!("*", [Interval, Float8] => Interval, |row| {
@@ -620,7 +646,7 @@ static FUNCTIONS: &[Scalar] = &[
     op!("isfinite", [Date] => Bool, |row| Ok(Datum::Bool(row.i32(0)? != i32::MAX && row.i32(0)? != i32::MIN))),
     op!("isfinite", [Timestamp] => Bool, |row| Ok(Datum::Bool(!is_infinite(row.i64(0)?)))),
     op!("isfinite", [Timestamptz] => Bool, |row| Ok(Datum::Bool(!is_infinite(row.i64(0)?)))),
-    op!("isfinite", [Interval] => Bool, |_row| Ok(Datum::Bool(true))),
+    op!("isfinite", [Interval] => Bool, |row| Ok(Datum::Bool(row.interval(0)?.is_finite()))),
     op!("justify_hours", [Interval] => Interval, |row| justify_hours(row.interval(0)?).map(Datum::Interval)),
     op!("justify_days", [Interval] => Interval, |row| justify_days(row.interval(0)?).map(Datum::Interval)),
 ];

@@ -412,6 +412,7 @@ fn to_char(call: &TypedCall<'_>) -> Result<Value> {
             }
             Datum::Timestamp(micros) => timestamp_parts(*micros, None),
             Datum::Timestamptz(micros) => zoned_parts(*micros, zone)?,
+            Datum::Interval(interval) if !interval.is_finite() => return Ok(Datum::Null),
             Datum::Interval(interval) => interval_parts(*interval),
             _ => return Err(Error::internal("to_char of a timestamp was planned for another type")),
         };

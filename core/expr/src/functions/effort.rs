@@ -58,7 +58,7 @@ impl Scalar {
 
     /// Whether it is volatile only in that it draws a UUID, so that nobody notices a call whose result is discarded.
     pub fn draws_uuid(&self) -> bool {
-        matches!(self.name, "gen_random_uuid" | "uuid_generate_v4")
+        matches!(self.name, "gen_random_uuid" | "uuid_generate_v4" | "uuidv4")
     }
 
     /// Whether it changes something beside its result: a sequence, a lock, another session, what is drawn next.

@@ -105,7 +105,8 @@ pub fn no_label(ty: &str, label: &str) -> Error {
     Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message)
 }
 
-fn violated(domain: &Datum, constraint: &Datum) -> Error {
+/// The error of a domain's check; of NOT NULL if the constraint has no name.
+pub fn violated(domain: &Datum, constraint: &Datum) -> Error {
     let name = |value: &Datum| text_of(value).map(str::to_owned).unwrap_or_default();
     if constraint.is_null() {
         let message = format!("domain {} does not allow null values", name(domain));

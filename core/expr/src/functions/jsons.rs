@@ -339,15 +339,30 @@ fn flag(values: &[Datum], index: usize, default: bool) -> bool {
     }
 }
 
-fn strip_nulls(node: &mut Node) {
+fn strip_nulls(node: &mut Node, in_arrays: bool) {
     match &mut node.value {
         Json::Object(members) => {
             members.retain(|(_, value)| value.value != Json::Null);
-            members.iter_mut().for_each(|(_, value)| strip_nulls(value));
+            members.iter_mut().for_each(|(_, value)| strip_nulls(value, in_arrays));
         }
-        Json::Array(items) => items.iter_mut().for_each(strip_nulls),
+        Json::Array(items) => {
+            items.retain(|item| !in_arrays || item.value != Json::Null);
+            items.iter_mut().for_each(|item| strip_nulls(item, in_arrays));
+        }
         _ => {}
     }
+}
+
+fn without_nulls(values: &[Datum]) -> Result<Datum> {
+    let mut node = json::parse(source(&values[0])?)?;
+    strip_nulls(&mut node, flag(values, 1, false));
+    let mut text = String::new();
+    if matches!(values[0], Datum::Jsonb(_)) {
+        json::write(&mut text, &node)
+    } else {
+        write_tight(&mut text, &node)
+    }
+    Ok(alike(&values[0], &text))
 }
 
 /// Without any blank.
@@ -403,13 +418,8 @@ macro_rules! plain {
 /// What there is of json and of jsonb alike.
 macro_rules! both {
     ($ty:expr, $binary:literal, $strip:literal, $build_array:literal, $build_object:literal, $to:literal, $object:literal) => { [
-        plain!($strip, [$ty] => $ty, |values| {
-            let mut node = json::parse(source(&values[0])?)?;
-            strip_nulls(&mut node);
-            let mut text = String::new();
-            if $binary { json::write(&mut text, &node) } else { write_tight(&mut text, &node) }
-            Ok(alike(&values[0], &text))
-        }),
+        plain!($strip, [$ty] => $ty, without_nulls),
+        plain!($strip, [$ty, SqlType::Bool] => $ty, without_nulls).recent(),
         Scalar {
             variadic: true,
             volatility: Volatility::Stable,
@@ -431,7 +441,7 @@ macro_rules! both {
     ] };
 }
 
-pub(super) static JSON: [Scalar; 8] = both!(
+pub(super) static JSON: [Scalar; 9] = both!(
     SqlType::Json,
     false,
     "json_strip_nulls",
@@ -441,7 +451,7 @@ pub(super) static JSON: [Scalar; 8] = both!(
     "json_object"
 );
 
-pub(super) static JSONB: [Scalar; 8] = both!(
+pub(super) static JSONB: [Scalar; 9] = both!(
     SqlType::Jsonb,
     true,
     "jsonb_strip_nulls",

@@ -308,6 +308,23 @@ fn numeric_bucket(row: &super::kernel::Row<'_>) -> Result<orrery_types::datum::D
     Ok(Datum::Int4(bucket.to_i64()? as i32 + 1))
 }
 
+/// Poles count as overflow, as in PostgreSQL.
+fn gamma(value: f64) -> Result<f64> {
+    if value.is_nan() || value == f64::INFINITY {
+        return Ok(value);
+    }
+    let result = libm::tgamma(value);
+    if result == 0.0 {
+        return Err(float_underflow());
+    }
+    if result.is_finite() { Ok(result) } else { Err(float_overflow()) }
+}
+
+fn lgamma(value: f64) -> Result<f64> {
+    let result = libm::lgamma(value);
+    if result.is_infinite() && value.is_finite() { Err(float_overflow()) } else { Ok(result) }
+}
+
 pub(super) static MORE: &[Scalar] = &[
     scalar!("sind", [Float8] => Float8, |_, args, rows| one(args, rows, |value| trigonometry_of_degrees(value, false))),
     scalar!("cosd", [Float8] => Float8, |_, args, rows| one(args, rows, |value| trigonometry_of_degrees(value, true))),
@@ -358,6 +375,10 @@ pub(super) static MORE: &[Scalar] = &[
     scalar!("factorial", [Int8] => Numeric, |_, args, rows| {
         super::kernel::datums(args, rows, orrery_types::SqlType::Numeric, |row| factorial(row.i64(0)?))
     }),
+    scalar!("erf", [Float8] => Float8, |_, args, rows| plain(args, rows, libm::erf)).recent(),
+    scalar!("erfc", [Float8] => Float8, |_, args, rows| plain(args, rows, libm::erfc)).recent(),
+    scalar!("gamma", [Float8] => Float8, |_, args, rows| one(args, rows, gamma)).recent(),
+    scalar!("lgamma", [Float8] => Float8, |_, args, rows| one(args, rows, lgamma)).recent(),
 ];
 
 fn factorial(value: i64) -> Result<orrery_types::datum::Datum> {

@@ -12,6 +12,7 @@ pub mod aggregates;
 mod arithmetic;
 mod armor;
 pub mod array_assign;
+mod array_order;
 mod array_parts;
 pub mod arrays;
 mod bytes;
@@ -34,6 +35,7 @@ pub mod extremes;
 mod format;
 mod hashes;
 mod in_place;
+pub mod input_checks;
 pub mod json_assign;
 mod json_build;
 mod json_records;
@@ -63,16 +65,20 @@ mod sequence;
 pub mod sets;
 mod signals;
 mod spread;
+pub mod sql_json;
 mod strings;
 pub mod text_backed_casts;
 pub mod text_search;
 mod times;
 pub mod unbuilt;
 mod units;
+mod uuids;
 pub mod vector_casts;
+mod zoned;
 
 pub use advisory::{AdvisoryAction, AdvisoryCall, asks_advisory};
 pub use aggregates::{is_ordered_set, takes_order};
+pub use array_order::SORT_BY_KEYS;
 use arrow_array::{Array, ArrayRef};
 pub use crypto::hmac_sha256;
 pub use json_build::write_value as write_json;
@@ -170,6 +176,8 @@ pub struct Scalar {
     pub strict: bool,
     /// Whether the same arguments always give the same result (constant folding).
     pub volatility: Volatility,
+    /// PostgreSQL has it only since version 16 or later. Many databases define such functions themselves, so a user's function comes first.
+    pub is_recent: bool,
     /// The implementation: a result for `row_count` rows, a constant only when all arguments are.
     pub eval: fn(&EvalContext<'_>, &[Value], row_count: usize) -> Result<Value>,
     /// The implementation in place of `eval` for functions that must know the types of their arguments.
@@ -200,6 +208,7 @@ impl Scalar {
             result,
             strict: true,
             volatility: Volatility::Immutable,
+            is_recent: false,
             eval,
             typed: None,
         }
@@ -223,6 +232,11 @@ impl Scalar {
     /// Its last argument may repeat.
     pub const fn variadic(self) -> Scalar {
         Scalar { variadic: true, ..self }
+    }
+
+    /// See [`Scalar::is_recent`].
+    pub const fn recent(self) -> Scalar {
+        Scalar { is_recent: true, ..self }
     }
 
     /// How often its value may change.
@@ -250,6 +264,16 @@ pub(crate) const fn volatile(
     eval: Eval,
 ) -> Scalar {
     Scalar::new(name, args, ResultType::Fixed(result), eval).changing(Volatility::Volatile)
+}
+
+/// A volatile function of PostgreSQL 16 or later.
+const fn recent_volatile(
+    name: &'static str,
+    args: &'static [SqlType],
+    result: SqlType,
+    typed: TypedEval,
+) -> Scalar {
+    typed_entry(name, args, result, true, typed).changing(Volatility::Volatile).recent()
 }
 
 /// A call of a function that must know its types.
@@ -311,6 +335,25 @@ impl TypedCall<'_> {
         }
         let array = builder.finish()?;
         Ok(if constant { Value::Constant(array) } else { Value::Array(array) })
+    }
+
+    /// As [`TypedCall::rows`] for a strict and volatile function: each row gets a value of its own, even from constants.
+    fn volatile_rows(
+        &self,
+        f: &dyn Fn(&[orrery_types::datum::Datum]) -> Result<orrery_types::datum::Datum>,
+    ) -> Result<Value> {
+        let mut results = ColumnBuilder::new(self.result, self.row_count);
+        for row in 0..self.row_count {
+            let values =
+                (0..self.args.len()).map(|arg| self.datum_at(arg, row)).collect::<Result<Vec<_>>>()?;
+            if values.iter().any(orrery_types::datum::Datum::is_null) {
+                results.push_null();
+            } else {
+                results.push(&f(&values)?)?;
+            }
+            self.context.governor.spend(values.iter().map(crate::eval::sizes::datum_bytes).sum())?;
+        }
+        results.finish().map(Value::Array)
     }
 }
 
@@ -487,6 +530,9 @@ static SCALARS: LazyLock<Index<Scalar>> = LazyLock::new(|| {
         records::ENTRIES,
         datetime_pattern::ENTRIES,
         overlaps::ENTRIES,
+        array_order::ENTRIES,
+        uuids::ENTRIES,
+        zoned::ENTRIES,
     ]);
     let mut index: Index<Scalar> = BTreeMap::new();
     for scalar in all
@@ -533,6 +579,14 @@ pub fn scalars(name: &str) -> &'static [&'static Scalar] {
 /// All overloads of an aggregate.
 pub fn aggregates(name: &str) -> &'static [&'static Aggregate] {
     AGGREGATES.get(name).map_or(&[], Vec::as_slice)
+}
+
+/// Whether functions or aggregates of this name take so many arguments, and all of them are [recent](Scalar::is_recent).
+pub fn is_recent(name: &str, arg_count: usize) -> bool {
+    let plain = scalars(name).iter().map(|function| (function.args, function.is_recent));
+    let all = plain.chain(aggregates(name).iter().map(|function| (function.args, function.is_recent())));
+    let mut fitting = all.filter(|(args, _)| args.len() == arg_count).peekable();
+    fitting.peek().is_some() && fitting.all(|(_, is_recent)| is_recent)
 }
 
 /// What a call of `median` means where no user has defined that name. Under its own name it would hide those of many schemas.

@@ -88,7 +88,7 @@ fn quoting(value: &Datum) -> (usize, usize) {
     }
 }
 
-fn read(value: &Datum, of: &Datum, settings: FormatSettings) -> Result<Datum> {
+pub(super) fn read(value: &Datum, of: &Datum, settings: FormatSettings) -> Result<Datum> {
     Ok(match (value, of) {
         (Datum::Null, _) => Datum::Null,
         (Datum::Text(text), Datum::Int8(code)) => text::parse_with(text, SqlType::of_code(*code), settings)?,
@@ -131,7 +131,7 @@ fn read_row(text: &str, of: &[Field], settings: FormatSettings) -> Result<Datum>
 }
 
 /// The type of what is made so, without a modifier.
-fn type_of(of: &Datum) -> SqlType {
+pub(super) fn type_of(of: &Datum) -> SqlType {
     match of {
         Datum::Int8(code) => SqlType::of_code(*code).base(),
         Datum::Record(of) => match of.fields.as_slice() {

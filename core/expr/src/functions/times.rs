@@ -43,8 +43,8 @@ fn timestamp(row: &Row<'_>) -> Result<i64> {
     civil::timestamp_from(days.into(), clock(hour, minute, second)?)
 }
 
-fn time_plus(time: i64, interval: Interval) -> Datum {
-    Datum::Time((time + interval.micros % DAY).rem_euclid(DAY))
+fn time_plus(time: i64, interval: Interval) -> Result<Datum> {
+    Ok(Datum::Time((time + civil::time_part(interval)?).rem_euclid(DAY)))
 }
 
 pub(super) fn time_field(field: &str, micros: i64) -> Result<Numeric> {
@@ -97,6 +97,9 @@ fn date_bin(stride: Interval, source: i64, origin: i64) -> Result<i64> {
     if is_infinite(origin) {
         return Err(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, "origin out of range"));
     }
+    if !stride.is_finite() {
+        return Err(field_error("timestamps cannot be binned into infinite intervals".to_owned()));
+    }
     if stride.months != 0 {
         return Err(Error::unsupported(
             "timestamps cannot be binned into intervals containing months or years",
@@ -131,6 +134,9 @@ fn make_interval(row: &Row<'_>) -> Result<Datum> {
 }
 
 fn justify_interval(value: Interval) -> Result<Interval> {
+    if !value.is_finite() {
+        return Ok(value);
+    }
     // Signs of days and time agree before they are carried.
     let total = i128::from(value.months) * 30 * i128::from(DAY)
         + i128::from(value.days) * i128::from(DAY)
@@ -173,11 +179,11 @@ pub(super) static INTERVALS: [Scalar; 8] = intervals!(
 );
 
 pub(super) static ENTRIES: &[Scalar] = &[
-    op!("+", [Time, Interval] => Time, |row| Ok(time_plus(row.i64(0)?, row.interval(1)?))),
-    op!("+", [Interval, Time] => Time, |row| Ok(time_plus(row.i64(1)?, row.interval(0)?))),
+    op!("+", [Time, Interval] => Time, |row| time_plus(row.i64(0)?, row.interval(1)?)),
+    op!("+", [Interval, Time] => Time, |row| time_plus(row.i64(1)?, row.interval(0)?)),
     op!("-", [Time, Interval] => Time, |row| {
         let interval = row.interval(1)?;
-        Ok(Datum::Time((row.i64(0)? - interval.micros % DAY).rem_euclid(DAY)))
+        Ok(Datum::Time((row.i64(0)? - civil::time_part(interval)?).rem_euclid(DAY)))
     }),
     op!("-", [Time, Time] => Interval, |row| {
         Ok(Datum::Interval(Interval { micros: row.i64(0)? - row.i64(1)?, ..Interval::default() }))

@@ -209,6 +209,8 @@ pub struct FunctionCall {
     pub over: Option<Over>,
     /// What the output column is called when it is not the function's name (`EXTRACT`, `TRIM`, …).
     pub label: Option<&'static str>,
+    /// The clauses of SQL/JSON. A call that has written none has the defaults here, and may still mean a user's function.
+    pub json: Option<Box<super::SqlJson>>,
 }
 
 impl FunctionCall {
@@ -227,6 +229,7 @@ impl FunctionCall {
             within: Vec::new(),
             over: None,
             label: None,
+            json: None,
         }
     }
 }

@@ -53,7 +53,7 @@ pub fn within_fields(text: &str, fields: IntervalFields) -> Result<String, Error
     let mut interval = parse_with_unit(&read, IntervalStyle::Postgres, UNITS[last]).map_err(wrong)?;
     interval = cut_interval(interval, last);
     let cut = |value: i64, to: i64| value / to * to;
-    if let Some(precision) = precision.filter(|&digits| digits < 6) {
+    if let Some(precision) = precision.filter(|&digits| digits < 6 && interval.is_finite()) {
         let step = 10_i64.pow(6 - precision);
         let half = if interval.micros < 0 { -step / 2 } else { step / 2 };
         interval.micros = cut(interval.micros.saturating_add(half), step);
@@ -65,6 +65,9 @@ pub fn within_fields(text: &str, fields: IntervalFields) -> Result<String, Error
 
 /// An interval without what is less than the last field, by its place: see [`IntervalFields`].
 pub fn cut_interval(mut interval: Interval, last: usize) -> Interval {
+    if !interval.is_finite() {
+        return interval;
+    }
     let cut = |value: i64, to: i64| value / to * to;
     match last {
         0 => interval.months = interval.months / 12 * 12,
@@ -160,6 +163,9 @@ fn parse_with_unit(text: &str, style: IntervalStyle, bare: Unit) -> Result<Inter
         while lower.contains(sign) {
             lower = lower.replace(sign, &sign[..1]);
         }
+    }
+    if let (negative, "infinity") = signed(&lower) {
+        return Ok(super::infinite_interval(!negative));
     }
     if let Some(iso) = lower.strip_prefix('p') {
         return parse_iso_interval(iso);

@@ -151,6 +151,13 @@ pub fn add_months(days: i64, months: i32) -> Result<i64> {
 
 /// `timestamp + interval`: months, then days, then microseconds.
 pub fn add_interval(micros: i64, interval: Interval) -> Result<i64> {
+    if !interval.is_finite() {
+        // The microseconds of an infinite interval are the infinite timestamp of its sign.
+        return match (micros, interval.micros) {
+            (i64::MAX, i64::MIN) | (i64::MIN, i64::MAX) => Err(timestamp_out_of_range()),
+            (_, infinity) => Ok(infinity),
+        };
+    }
     if micros == i64::MAX || micros == i64::MIN {
         return Ok(micros);
     }
@@ -165,8 +172,8 @@ pub fn add_interval(micros: i64, interval: Interval) -> Result<i64> {
 
 /// `timestamptz + interval` in a zone: months and days count in local time, microseconds in the one that runs evenly.
 pub fn add_interval_in(micros: i64, interval: Interval, zone: Zone) -> Result<i64> {
-    if micros == i64::MAX || micros == i64::MIN {
-        return Ok(micros);
+    if micros == i64::MAX || micros == i64::MIN || !interval.is_finite() {
+        return add_interval(micros, interval);
     }
     let mut micros = micros;
     if interval.months != 0 || interval.days != 0 {
@@ -178,14 +185,56 @@ pub fn add_interval_in(micros: i64, interval: Interval, zone: Zone) -> Result<i6
 
 /// The interval's negative.
 pub fn negate(interval: Interval) -> Result<Interval> {
-    let negated = (|| {
-        Some(Interval {
-            months: interval.months.checked_neg()?,
-            days: interval.days.checked_neg()?,
-            micros: interval.micros.checked_neg()?,
-        })
-    })();
-    negated.ok_or_else(interval_out_of_range)
+    subtract_intervals(Interval::default(), interval)
+}
+
+/// `infinity` or `-infinity`.
+pub fn infinite_interval(is_positive: bool) -> Interval {
+    if is_positive { Interval::INFINITY } else { Interval::NEG_INFINITY }
+}
+
+/// The result of arithmetic on finite intervals. Errors: 22008 if a part does not fit, or if the parts spell an infinity.
+pub fn finite_interval(months: i128, days: i128, micros: i128) -> Result<Interval> {
+    let (Ok(months), Ok(days), Ok(micros)) =
+        (i32::try_from(months), i32::try_from(days), i64::try_from(micros))
+    else {
+        return Err(interval_out_of_range());
+    };
+    let interval = Interval { months, days, micros };
+    if interval.is_finite() { Ok(interval) } else { Err(interval_out_of_range()) }
+}
+
+/// Errors: 22008, also for opposite infinities.
+pub fn add_intervals(left: Interval, right: Interval) -> Result<Interval> {
+    signed_sum(left, right, 1)
+}
+
+/// Errors: 22008, also for equal infinities.
+pub fn subtract_intervals(left: Interval, right: Interval) -> Result<Interval> {
+    signed_sum(left, right, -1)
+}
+
+fn signed_sum(left: Interval, right: Interval, sign: i128) -> Result<Interval> {
+    if !right.is_finite() {
+        let sum = infinite_interval((right == Interval::INFINITY) == (sign > 0));
+        return if left.is_finite() || left == sum { Ok(sum) } else { Err(interval_out_of_range()) };
+    }
+    if !left.is_finite() {
+        return Ok(left);
+    }
+    finite_interval(
+        i128::from(left.months) + sign * i128::from(right.months),
+        i128::from(left.days) + sign * i128::from(right.days),
+        i128::from(left.micros) + sign * i128::from(right.micros),
+    )
+}
+
+/// How far an interval moves a time of day, in microseconds. Errors: 22008 for an infinite one.
+pub fn time_part(interval: Interval) -> Result<i64> {
+    if interval.is_finite() {
+        return Ok(interval.micros % DAY);
+    }
+    Err(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, "cannot use an infinite interval with a time of day"))
 }
 
 /// Interval order: 30 days a month, 24 hours a day.

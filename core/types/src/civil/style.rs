@@ -160,6 +160,8 @@ pub fn format_timestamp(
 /// An interval as text.
 pub fn format_interval(into: &mut String, interval: Interval, style: IntervalStyle) {
     match style {
+        _ if interval == Interval::INFINITY => into.push_str("infinity"),
+        _ if interval == Interval::NEG_INFINITY => into.push_str("-infinity"),
         IntervalStyle::Postgres => plain(into, interval),
         IntervalStyle::PostgresVerbose => verbose(into, interval),
         IntervalStyle::SqlStandard => standard(into, interval),

@@ -6,8 +6,10 @@
 
 use crate::regex::{Options, Regex};
 use orrery_base::{Error, Result, SqlState};
+pub mod clauses;
 mod read;
 mod write;
+pub mod zone_use;
 
 pub use read::read;
 pub use write::write;
@@ -59,6 +61,8 @@ pub enum Step {
     Method(Method),
     /// `.datetime(template)`
     Datetime(Option<String>),
+    /// `.integer()`, `.decimal(6, 2)` and the like, with their arguments.
+    Convert(Conversion, Vec<i64>),
     /// `? (predicate)`
     Filter(Path),
     /// Two operands with an operator between them.
@@ -146,6 +150,60 @@ impl Method {
 
     fn named(name: &str) -> Option<Method> {
         Method::ALL.iter().find(|it| it.1 == name).map(|it| it.0)
+    }
+}
+
+/// The methods that convert an item to another type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Conversion {
+    Bigint,
+    Boolean,
+    Decimal,
+    Integer,
+    Number,
+    String,
+    Date,
+    Time,
+    TimeTz,
+    Timestamp,
+    TimestampTz,
+}
+
+impl Conversion {
+    const ALL: [(Conversion, &'static str); 11] = [
+        (Self::Bigint, "bigint"),
+        (Self::Boolean, "boolean"),
+        (Self::Decimal, "decimal"),
+        (Self::Integer, "integer"),
+        (Self::Number, "number"),
+        (Self::String, "string"),
+        (Self::Date, "date"),
+        (Self::Time, "time"),
+        (Self::TimeTz, "time_tz"),
+        (Self::Timestamp, "timestamp"),
+        (Self::TimestampTz, "timestamp_tz"),
+    ];
+
+    /// Its name in a path.
+    pub fn name(self) -> &'static str {
+        Self::ALL.into_iter().find(|(known, _)| *known == self).map_or("", |(_, name)| name)
+    }
+
+    /// Whether it gives a date or a time.
+    pub fn is_datetime(self) -> bool {
+        matches!(self, Self::Date | Self::Time | Self::TimeTz | Self::Timestamp | Self::TimestampTz)
+    }
+
+    fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|(_, known)| *known == name).map(|(conversion, _)| conversion)
+    }
+
+    fn argument_count_max(self) -> usize {
+        match self {
+            Self::Decimal => 2,
+            Self::Time | Self::TimeTz | Self::Timestamp | Self::TimestampTz => 1,
+            _ => 0,
+        }
     }
 }
 

@@ -1,7 +1,8 @@
 //! Reading a path.
 
-use super::{JsonPath, Method, Operator, Path, Step};
+use super::{Conversion, JsonPath, Method, Operator, Path, Step};
 use crate::numeric::Numeric;
+use crate::numeric::spelling::{digits_end, plain_decimal, prefixed_integer};
 use orrery_base::{Error, Result, SqlState};
 
 /// How deep expressions may stand in one another.
@@ -202,11 +203,16 @@ fn number(text: &str, at: &mut usize) -> Result<String> {
     let start = *at;
     let digits = |at: &mut usize| {
         let first = *at;
-        while bytes.get(*at).is_some_and(u8::is_ascii_digit) {
-            *at += 1;
-        }
+        *at = digits_end(bytes, first, 10);
         *at > first
     };
+    // Unlike in SQL, no underscore may follow the prefix.
+    if let Some((_, len)) = prefixed_integer(&bytes[start..])
+        && bytes[start + 2] != b'_'
+    {
+        *at += len;
+        return Ok(plain_decimal(&text[start..*at])?.into_owned());
+    }
     if bytes[*at] == b'0' {
         *at += 1;
     } else {
@@ -226,7 +232,7 @@ fn number(text: &str, at: &mut usize) -> Result<String> {
     if let Some(c) = text[*at..].chars().next().filter(|c| !is_special(*c) || *c == '\\') {
         return Err(syntax("trailing junk after numeric literal", &text[start..*at + c.len_utf8()]));
     }
-    Ok(text[start..*at].trim_end_matches('.').to_owned())
+    Ok(text[start..*at].trim_end_matches('.').replace('_', ""))
 }
 
 struct Reader<'a> {
@@ -499,6 +505,9 @@ impl Reader<'_> {
                     self.expect(")")?;
                     return Ok(Some(Step::Datetime(template)));
                 }
+                if let Some(conversion) = Conversion::named(&name) {
+                    return self.conversion(conversion).map(Some);
+                }
                 let Some(method) = Method::named(&name) else { return Err(self.unexpected()) };
                 self.expect("(")?;
                 self.expect(")")?;
@@ -510,6 +519,26 @@ impl Reader<'_> {
                 return Err(self.unexpected());
             }
         }))
+    }
+
+    /// The parentheses after the name of a conversion.
+    fn conversion(&mut self, conversion: Conversion) -> Result<Step> {
+        self.expect("(")?;
+        let mut arguments = Vec::new();
+        while !self.accept(")") {
+            if arguments.len() == conversion.argument_count_max() {
+                return Err(self.unexpected());
+            }
+            if !arguments.is_empty() {
+                self.expect(",")?;
+            }
+            let is_negative = conversion == Conversion::Decimal && !self.accept("+") && self.accept("-");
+            let Token::Number(digits) = self.peek() else { return Err(self.unexpected()) };
+            let value: i64 = digits.parse().map_err(|_| self.unexpected())?;
+            self.at += 1;
+            arguments.push(if is_negative { -value } else { value });
+        }
+        Ok(Step::Convert(conversion, arguments))
     }
 
     fn subscripts(&mut self) -> Result<Step> {

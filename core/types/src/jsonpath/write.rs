@@ -82,6 +82,10 @@ fn step(out: &mut String, step: &Step, is_accessor: bool, in_brackets: bool, goe
             out.push_str(method.name());
             out.push_str("()");
         }
+        Step::Convert(conversion, arguments) => {
+            let arguments = Vec::from_iter(arguments.iter().map(i64::to_string));
+            out.push_str(&format!(".{}({})", conversion.name(), arguments.join(",")));
+        }
         Step::Datetime(template) => {
             out.push_str(".datetime(");
             if let Some(template) = template {

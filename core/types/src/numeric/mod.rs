@@ -5,6 +5,7 @@
 //! follow PostgreSQL's `numeric.c` (the rules are documented at each operation).
 
 mod arithmetic;
+pub mod spelling;
 mod text;
 mod transcendental;
 mod wide;

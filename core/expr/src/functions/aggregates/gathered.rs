@@ -218,55 +218,12 @@ pub(super) fn array(types: &[SqlType], result: SqlType, rows: Rows<'_>) -> Resul
     Ok(Datum::Array(arrays::build(element, items, nested)?.into()))
 }
 
-fn json_items(result: SqlType, rows: Rows<'_>, separator: &str) -> Result<Datum> {
-    let mut text = String::from("[");
-    for (index, row) in rows.enumerate() {
-        if index > 0 {
-            text.push_str(separator);
-        }
-        match row?.first() {
-            Some(Datum::Text(item) | Datum::Jsonb(item)) => allocation::append(&mut text, item)?,
-            _ => text.push_str("null"),
+/// `any_value` with ORDER BY.
+pub(super) fn first_value(_: &[SqlType], _: SqlType, rows: Rows<'_>) -> Result<Datum> {
+    for row in rows {
+        if let Some(value) = row?.pop().filter(|value| !value.is_null()) {
+            return Ok(value);
         }
     }
-    text.push(']');
-    // The parts of jsonb are in their normal form.
-    Ok(if result == SqlType::Jsonb { Datum::Jsonb(text.into()) } else { Datum::Text(text.into()) })
-}
-
-/// `json_agg`, `jsonb_agg`: the argument is json already.
-pub(super) fn json_array(_: &[SqlType], result: SqlType, rows: Rows<'_>) -> Result<Datum> {
-    json_items(result, rows, ", ")
-}
-
-pub(super) fn json_lines(_: &[SqlType], result: SqlType, rows: Rows<'_>) -> Result<Datum> {
-    json_items(result, rows, ", \n ")
-}
-
-/// `json_object_agg`, `jsonb_object_agg`.
-pub(super) fn json_object(_: &[SqlType], result: SqlType, rows: Rows<'_>) -> Result<Datum> {
-    let mut text = String::from("{ ");
-    for (index, row) in rows.enumerate() {
-        let row = row?;
-        if index > 0 {
-            text.push_str(", ");
-        }
-        match row.first() {
-            Some(Datum::Text(key)) => orrery_types::json::quote(&mut text, key),
-            _ => {
-                let message = "field name must not be null";
-                return Err(orrery_base::Error::new(orrery_base::SqlState::INVALID_PARAMETER_VALUE, message));
-            }
-        }
-        text.push_str(" : ");
-        match row.get(1) {
-            Some(Datum::Text(value) | Datum::Jsonb(value)) => allocation::append(&mut text, value)?,
-            _ => text.push_str("null"),
-        }
-    }
-    text.push_str(" }");
-    Ok(match result {
-        SqlType::Jsonb => Datum::Jsonb(orrery_types::json::normalize(&text)?.into()),
-        _ => Datum::Text(text.into()),
-    })
+    Ok(Datum::Null)
 }

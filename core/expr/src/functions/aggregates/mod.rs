@@ -3,11 +3,13 @@
 //! Sums of integers and numerics are exact, and overflow is judged on the final sum. Sums of floats are PostgreSQL's: rounded row by
 //! row, in the order of the rows ([`floats`]).
 
+mod any_value;
 mod bits;
 pub(super) mod bookends;
 mod extremes;
 mod floats;
 mod gathered;
+mod json;
 mod median;
 mod ordered;
 mod runs;
@@ -561,34 +563,36 @@ const fn keyed_extreme(
 
 /// Aggregates that mind the order of their rows.
 pub fn takes_order(name: &str) -> bool {
-    name == "string_agg" || GATHERED.iter().any(|it| it.name == name)
+    let tables: [&[Aggregate]; 4] = [&GATHERED, &ANY_VALUE, &json::ENTRIES, &json::RECENT];
+    name == "string_agg" || tables.into_iter().flatten().any(|aggregate| aggregate.name == name)
 }
 
-static GATHERED: [Aggregate; 6] = {
-    use SqlType::{Json, Jsonb, Text, Unknown};
-    [
-        Aggregate {
-            name: "array_agg",
-            args: &[Unknown],
-            result: ResultType::From(gathered_type),
-            accumulator: |args| gathered::gathered(args, 1, gathered_type(args), gathered::array),
-        },
-        entry("json_agg", &[Json], Json, |args| gathered::gathered(args, 1, Json, gathered::json_array)),
-        // Of arrays each stands on a line of its own.
-        entry("json_agg array", &[Json], Json, |args| {
-            gathered::gathered(args, 1, Json, gathered::json_lines)
-        }),
-        entry("jsonb_agg", &[Jsonb], Jsonb, |args| gathered::gathered(args, 1, Jsonb, gathered::json_array)),
-        entry("json_object_agg", &[Text, Json], Json, |args| {
-            gathered::gathered(args, 2, Json, gathered::json_object)
-        }),
-        entry("jsonb_object_agg", &[Text, Jsonb], Jsonb, |args| {
-            gathered::gathered(args, 2, Jsonb, gathered::json_object)
-        }),
-    ]
-};
+static GATHERED: [Aggregate; 1] = [Aggregate {
+    name: "array_agg",
+    args: &[SqlType::Unknown],
+    result: ResultType::From(gathered_type),
+    accumulator: |args| gathered::gathered(args, 1, gathered_type(args), gathered::array),
+}];
 
-pub(super) static ENTRIES: [&[Aggregate]; 11] = [
+static ANY_VALUE: [Aggregate; 1] = [Aggregate {
+    name: "any_value",
+    args: &[SqlType::Unknown],
+    result: ResultType::From(first_type),
+    accumulator: |args| match *args {
+        [ty] => boxed::<any_value::AnyValue>(ty, ty),
+        // A second argument is the key of ORDER BY.
+        _ => gathered::gathered(args, 1, args[0], gathered::first_value),
+    },
+}];
+
+impl Aggregate {
+    /// See [`super::Scalar::is_recent`].
+    pub fn is_recent(&self) -> bool {
+        ANY_VALUE.iter().chain(&json::RECENT).any(|recent| std::ptr::eq(recent, self))
+    }
+}
+
+pub(super) static ENTRIES: [&[Aggregate]; 14] = [
     &SUMS,
     &EVERY,
     &EXTREMES,
@@ -599,5 +603,8 @@ pub(super) static ENTRIES: [&[Aggregate]; 11] = [
     &BITS,
     &PAIRS,
     &median::ENTRIES,
+    &ANY_VALUE,
+    &json::ENTRIES,
+    &json::RECENT,
     &vectors::ENTRIES,
 ];

@@ -3,12 +3,13 @@
 use super::extremes::datum;
 use super::runs::Keys;
 use super::{State, take};
+use crate::functions::dates::interval_times;
 use crate::functions::kernel::Arg;
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::SqlType;
 use orrery_types::codec::RowLayout;
-use orrery_types::datum::{Datum, Interval};
+use orrery_types::datum::Datum;
 use orrery_types::encode;
+use orrery_types::{SqlType, civil};
 
 /// Which of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,14 +144,8 @@ pub(super) fn between(low: &Datum, high: &Datum, share: f64) -> Result<Datum> {
         (low, _) if share == 0.0 => low.clone(),
         (Datum::Float8(a), Datum::Float8(b)) => Datum::Float8(a + share * (b - a)),
         (Datum::Interval(a), Datum::Interval(b)) => {
-            let months = share * f64::from(b.months - a.months);
-            let days = share * f64::from(b.days - a.days) + (months - months.trunc()) * 30.0;
-            let micros = share * (b.micros - a.micros) as f64 + (days - days.trunc()) * 86_400e6;
-            Datum::Interval(Interval {
-                months: a.months + months.trunc() as i32,
-                days: a.days + days.trunc() as i32,
-                micros: a.micros + libm::rint(micros) as i64,
-            })
+            let distance = interval_times(civil::subtract_intervals(*b, *a)?, share)?;
+            Datum::Interval(civil::add_intervals(distance, *a)?)
         }
         _ => return Err(Error::internal("percentile_cont of a type that has nothing between")),
     })

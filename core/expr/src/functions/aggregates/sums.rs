@@ -8,10 +8,10 @@ use arrow_array::{Array, ArrayRef};
 use arrow_schema::DataType;
 use orrery_base::Result;
 use orrery_base::simd::simd;
-use orrery_types::SqlType;
 use orrery_types::columns;
 use orrery_types::datum::{Datum, Interval};
 use orrery_types::numeric::{DECIMAL_NAN, Numeric};
+use orrery_types::{SqlType, civil};
 
 // ---- count
 
@@ -274,6 +274,15 @@ pub(super) struct IntervalSum {
     months: i128,
     days: i128,
     micros: i128,
+    /// The sum of the infinite values; zero while there is none.
+    infinite: Interval,
+}
+
+impl IntervalSum {
+    fn add_infinite(&mut self, value: Interval) -> Result<()> {
+        self.infinite = civil::add_intervals(self.infinite, value)?;
+        Ok(())
+    }
 }
 
 impl State for IntervalSum {
@@ -282,6 +291,9 @@ impl State for IntervalSum {
         let Arg::Fixed16(array, _) = &args[0] else { return Err(wrong_argument()) };
         let value = columns::interval_from(array.value(row));
         self.count += 1;
+        if !value.is_finite() {
+            return self.add_infinite(value);
+        }
         self.months += i128::from(value.months);
         self.days += i128::from(value.days);
         self.micros += i128::from(value.micros);
@@ -292,26 +304,28 @@ impl State for IntervalSum {
         for part in [self.months, self.days, self.micros] {
             into.extend_from_slice(&part.to_le_bytes());
         }
+        // States travel between shards, so that of finite values keeps the form that older releases read.
+        if !self.infinite.is_finite() {
+            into.extend_from_slice(&columns::interval_bytes(self.infinite));
+        }
     }
     fn merge(&mut self, _: &SumKind, bytes: &mut &[u8]) -> Option<Result<()>> {
         self.count += i64::from_le_bytes(take(bytes)?);
         for part in [&mut self.months, &mut self.days, &mut self.micros] {
             *part += i128::from_le_bytes(take(bytes)?);
         }
-        Some(Ok(()))
+        Some(
+            take::<16>(bytes).map_or(Ok(()), |infinite| self.add_infinite(columns::interval_from(&infinite))),
+        )
     }
     fn finish(&self, kind: &SumKind) -> Result<Datum> {
         if self.count == 0 {
             return Ok(Datum::Null);
         }
-        let sum = (|| {
-            Some(Interval {
-                months: i32::try_from(self.months).ok()?,
-                days: i32::try_from(self.days).ok()?,
-                micros: i64::try_from(self.micros).ok()?,
-            })
-        })();
-        let sum = sum.ok_or_else(orrery_types::civil::interval_out_of_range)?;
+        if !self.infinite.is_finite() {
+            return Ok(Datum::Interval(self.infinite));
+        }
+        let sum = civil::finite_interval(self.months, self.days, self.micros)?;
         Ok(Datum::Interval(match kind {
             SumKind::Average => crate::functions::dates::interval_over(sum, self.count as f64)?,
             _ => sum,

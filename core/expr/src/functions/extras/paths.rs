@@ -2,15 +2,14 @@
 
 use crate::eval::sizes::ITEM_BYTES;
 use crate::functions::arrays::text_of;
-use crate::functions::jsonpath::{Evaluator, Item, Stop};
+use crate::functions::jsonpath::{Evaluator, Item, Stop, array_text};
 use crate::functions::jsons::source;
-use crate::functions::sets::{SetFunction, set};
+use crate::functions::sets::{SetCall, SetFunction, set};
 use crate::functions::{ResultType, Scalar, TypedCall, Value, Volatility, typed_entry};
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType::{self, Bool, Jsonb};
 use orrery_types::civil::Zone;
 use orrery_types::datum::Datum;
-use orrery_types::json;
 use orrery_types::json::in_place::{Kind, Part};
 use orrery_types::jsonpath::{self, JsonPath};
 use orrery_types::text_backed::TextBacked;
@@ -76,9 +75,7 @@ fn matches(search: Search<'_>) -> Result<Datum> {
 }
 
 fn jsonb(item: &Item<'_>) -> Datum {
-    let mut text = String::new();
-    item.write(&mut text);
-    Datum::Jsonb(text.into())
+    Datum::Jsonb(item.text().into())
 }
 
 fn query(search: Search<'_>) -> Result<Vec<Datum>> {
@@ -95,14 +92,7 @@ fn query(search: Search<'_>) -> Result<Vec<Datum>> {
 }
 
 fn array(search: Search<'_>) -> Result<Datum> {
-    let texts = query(search)?;
-    let texts: Vec<&str> = texts.iter().map(source).collect::<Result<_>>()?;
-    let array = format!("[{}]", texts.join(", "));
-    // Each call may add a level, and readers that recurse rely on a bounded depth.
-    if array.matches(['[', '{']).count() > json::DEPTH_MAX {
-        json::check(&array)?;
-    }
-    Ok(Datum::Jsonb(array.into()))
+    Ok(Datum::Jsonb(array_text(&search.items()?, search.governor)?.into()))
 }
 
 fn first(search: Search<'_>) -> Result<Datum> {
@@ -154,18 +144,36 @@ pub(in crate::functions) static ENTRIES: &[Scalar] = paths!(
     "jsonb_path_query_first", "jsonb_path_query_first_tz" => Jsonb, first;
 );
 
-const fn rows(args: &'static [SqlType]) -> SetFunction {
-    set("jsonb_path_query", args, ResultType::Fixed(Jsonb), true, |values, call| {
-        query(Search {
-            document: source(&values[0])?,
-            path: &jsonpath::read(text_of(&values[1])?)?,
-            variables: values.get(2).map(source).transpose()?,
-            is_silent: values.get(3) == Some(&Datum::Bool(true)),
-            zone: None,
-            governor: call.governor,
-        })
+fn query_rows(values: &[Datum], call: &SetCall<'_>, zone: Option<Zone>) -> Result<Vec<Datum>> {
+    query(Search {
+        document: source(&values[0])?,
+        path: &jsonpath::read(text_of(&values[1])?)?,
+        variables: values.get(2).map(source).transpose()?,
+        is_silent: values.get(3) == Some(&Datum::Bool(true)),
+        zone,
+        governor: call.governor,
     })
 }
 
-pub(in crate::functions) static SETS: &[SetFunction] =
-    &[rows(&[Jsonb, PATH]), rows(&[Jsonb, PATH, Jsonb]), rows(&[Jsonb, PATH, Jsonb, Bool])];
+const fn rows(args: &'static [SqlType]) -> SetFunction {
+    set("jsonb_path_query", args, ResultType::Fixed(Jsonb), true, |values, call| {
+        query_rows(values, call, None)
+    })
+}
+
+const fn zoned_rows(args: &'static [SqlType]) -> SetFunction {
+    let mut function = set("jsonb_path_query_tz", args, ResultType::Fixed(Jsonb), true, |values, call| {
+        query_rows(values, call, Some(call.settings.zone))
+    });
+    function.signature.volatility = Volatility::Stable;
+    function
+}
+
+pub(in crate::functions) static SETS: &[SetFunction] = &[
+    rows(&[Jsonb, PATH]),
+    rows(&[Jsonb, PATH, Jsonb]),
+    rows(&[Jsonb, PATH, Jsonb, Bool]),
+    zoned_rows(&[Jsonb, PATH]),
+    zoned_rows(&[Jsonb, PATH, Jsonb]),
+    zoned_rows(&[Jsonb, PATH, Jsonb, Bool]),
+];

@@ -4,6 +4,8 @@ use crate::functions::datetime_reading;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::civil::{self, DAY, DateOrder, DateStyle, ParsedDateTime as Read, Zone};
+use orrery_types::datum::Datum;
+use orrery_types::text_backed::{TextBacked, timetz};
 use std::cmp::Ordering;
 
 /// A timestamp that `.datetime()` made. Zones are in seconds east.
@@ -25,6 +27,12 @@ fn invalid(message: String) -> Error {
     Error::new(SqlState::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME, message)
 }
 
+pub(super) fn needs_zone(from: &str, to: &str) -> Error {
+    let message = format!("cannot convert value from {from} to {to} without time zone usage");
+    Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+        .with_hint("Use *_tz() function for time zone support.")
+}
+
 impl DateTime {
     /// Reads an ISO text. Errors: 22031.
     pub fn read(text: &str) -> Result<DateTime> {
@@ -40,7 +48,7 @@ impl DateTime {
             (_, true) if matches!(text.as_bytes().get(10), Some(b' ' | b'T')) => (&text[..10], &text[11..]),
             _ => return Err(unknown()),
         };
-        let zone_at = clock.find(['+', '-']);
+        let zone_at = clock.find(['+', '-', 'Z']);
         let (clock, zone) = clock.split_at(zone_at.unwrap_or(clock.len()));
         let clock = clock.trim_end();
         let plain = if clock.is_empty() { date.to_owned() } else { format!("{date} {clock}") };
@@ -79,6 +87,30 @@ impl DateTime {
             (true, true, Some(zone)) => {
                 DateTime::Timestamptz(i64::from(days) * DAY + micros - i64::from(zone) * civil::SECOND, zone)
             }
+        }
+    }
+
+    /// `None`: the value is no date or time.
+    pub fn from_datum(value: &Datum, ty: SqlType) -> Option<DateTime> {
+        match (value, ty) {
+            (Datum::Date(days), _) => Some(DateTime::Date(*days)),
+            (Datum::Time(micros), _) => Some(DateTime::Time(*micros)),
+            (Datum::Timestamp(micros), _) => Some(DateTime::Timestamp(*micros)),
+            (Datum::Timestamptz(micros), _) => Some(DateTime::Timestamptz(*micros, 0)),
+            (Datum::Text(time), SqlType::TextBacked(TextBacked::Timetz(_))) => {
+                timetz::parts(time).map(|(micros, east)| DateTime::Timetz(micros, east))
+            }
+            _ => None,
+        }
+    }
+
+    pub fn to_datum(self) -> Datum {
+        match self {
+            DateTime::Date(days) => Datum::Date(days),
+            DateTime::Time(micros) => Datum::Time(micros),
+            DateTime::Timetz(micros, east) => timetz::shown(micros, east).into(),
+            DateTime::Timestamp(micros) => Datum::Timestamp(micros),
+            DateTime::Timestamptz(micros, _) => Datum::Timestamptz(micros),
         }
     }
 
@@ -125,15 +157,10 @@ impl DateTime {
     /// The order of two timestamps. `None`: they do not compare. `session`: the zone of those without one; without it they do not
     /// become others. Errors: 0A000.
     pub fn order(&self, other: &DateTime, session: Option<Zone>) -> Result<Option<Ordering>> {
-        let zoned = |from: &str, to: &str| {
-            let message = format!("cannot convert value from {from} to {to} without time zone usage");
-            Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
-                .with_hint("Use *_tz() function for time zone support.")
-        };
         let utc = |datetime: &DateTime| -> Result<i64> {
-            let session = |from| session.ok_or_else(|| zoned(from, "timestamptz"));
+            let session = |from| session.ok_or_else(|| needs_zone(from, "timestamptz"));
             match datetime {
-                DateTime::Date(days) => session("date")?.to_utc(i64::from(*days) * DAY),
+                DateTime::Date(days) => session("date")?.to_utc(i64::from(*days).saturating_mul(DAY)),
                 DateTime::Timestamp(micros) => session("timestamp")?.to_utc(*micros),
                 DateTime::Timestamptz(micros, _) => Ok(*micros),
                 DateTime::Time(_) | DateTime::Timetz(..) => Err(Error::internal("a time is not a timestamp")),
@@ -143,7 +170,7 @@ impl DateTime {
             match datetime {
                 DateTime::Timetz(micros, east) => Ok((micros - i64::from(*east) * civil::SECOND, *east)),
                 DateTime::Time(micros) => {
-                    let zone = session.ok_or_else(|| zoned("time", "timetz"))?;
+                    let zone = session.ok_or_else(|| needs_zone("time", "timetz"))?;
                     let east = zone.to_local(0)? / civil::SECOND;
                     Ok((micros - east * civil::SECOND, east as i32))
                 }
@@ -161,14 +188,17 @@ impl DateTime {
             (Time(_) | Timetz(..), _) | (_, Time(_) | Timetz(..)) => return Ok(None),
             (Timestamptz(..), _) | (_, Timestamptz(..)) => utc(self)?.cmp(&utc(other)?),
             (Timestamp(a), Timestamp(b)) => a.cmp(b),
-            (Date(a), Timestamp(b)) => (i64::from(*a) * DAY).cmp(b),
-            (Timestamp(a), Date(b)) => a.cmp(&(i64::from(*b) * DAY)),
+            (Date(a), Timestamp(b)) => i64::from(*a).saturating_mul(DAY).cmp(b),
+            (Timestamp(a), Date(b)) => a.cmp(&i64::from(*b).saturating_mul(DAY)),
         }))
     }
 }
 
 /// `+3`, `+03:30` in seconds.
 fn offset(text: &str) -> Option<i32> {
+    if let Some(rest) = text.strip_prefix('Z') {
+        return rest.is_empty().then_some(0);
+    }
     let (sign, digits) = (if text.starts_with('-') { -1 } else { 1 }, text.get(1..)?);
     let (hours, minutes) = digits.split_once(':').unwrap_or((digits, "0"));
     let is_short = |it: &str| (1..=2).contains(&it.len()) && it.bytes().all(|byte| byte.is_ascii_digit());

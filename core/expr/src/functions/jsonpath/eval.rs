@@ -1,6 +1,7 @@
 //! A path run over a value. Steps call each other depth first, so what is found before an error is found also where errors are
 //! silent.
 
+use super::conversions::convert;
 use super::datetimes::DateTime;
 use super::item::{Item, Navigator};
 use crate::eval::sizes::ITEM_BYTES;
@@ -14,6 +15,7 @@ use orrery_types::numeric::Numeric;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// The work of one step or comparison, in the governor's units.
 const STEP_WORK: usize = 64;
@@ -28,7 +30,7 @@ pub enum Stop {
 }
 
 impl Stop {
-    fn soft<T>(code: SqlState, message: impl Into<String>) -> Result<T, Stop> {
+    pub(super) fn soft<T>(code: SqlState, message: impl Into<String>) -> Result<T, Stop> {
         Err(Stop::Soft(Error::new(code, message.into())))
     }
 
@@ -51,6 +53,8 @@ pub struct Evaluator<'d> {
     root: Item<'d>,
     /// What `$name` stands for: the members of an object.
     pub variables: Part<'d>,
+    /// The variables that are dates or times, which JSON cannot hold. They hide members of the same name.
+    pub datetimes: &'d [(Arc<str>, DateTime)],
     /// The zone for timestamps without one, where they may be compared with others.
     pub zone: Option<Zone>,
     governor: &'d Governor,
@@ -90,6 +94,7 @@ impl<'d> Evaluator<'d> {
             document,
             root,
             variables,
+            datetimes: &[],
             zone,
             governor,
             navigator,
@@ -180,6 +185,7 @@ impl<'d> Evaluator<'d> {
             }
             Step::Filter(_)
             | Step::Datetime(_)
+            | Step::Convert(..)
             | Step::Method(
                 Method::Abs | Method::Ceiling | Method::Double | Method::Floor | Method::KeyValue,
             ) if unwrap && item.is_array() => self.unwrapped(steps, &item, around, found),
@@ -192,6 +198,9 @@ impl<'d> Evaluator<'d> {
             }
             Step::Method(method) => {
                 self.method(*method, &item, around)?.into_iter().try_for_each(|it| next(it, found))
+            }
+            Step::Convert(conversion, arguments) => {
+                next(convert(&item, *conversion, arguments, self.zone)?, found)
             }
             Step::Datetime(template) => next(datetime(&item, template.as_deref(), self.governor)?, found),
             Step::Binary(operator, left, right) if operator.spelling().1 > 2 => {
@@ -250,6 +259,9 @@ impl<'d> Evaluator<'d> {
     }
 
     fn variable(&self, name: &'d str) -> Result<Item<'d>, Stop> {
+        if let Some((_, datetime)) = self.datetimes.iter().find(|(known, _)| **known == *name) {
+            return Ok(Item::DateTime(*datetime));
+        }
         match self.navigator.member(&Item::Object(self.variables), name).map_err(Stop::Hard)? {
             Some(value) => Ok(value),
             None => {

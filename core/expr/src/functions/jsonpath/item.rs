@@ -3,7 +3,7 @@
 use super::datetimes::DateTime;
 use orrery_base::{Governor, Result};
 use orrery_types::json::in_place::{Kind, Part, spelled};
-use orrery_types::json::quote;
+use orrery_types::json::{self, quote};
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -62,6 +62,13 @@ impl<'d> Item<'d> {
             Item::Array(_) => "array",
             Item::Object(_) | Item::Pair(_) => "object",
         }
+    }
+
+    /// Its text as `jsonb` writes it.
+    pub fn text(&self) -> String {
+        let mut text = String::new();
+        self.write(&mut text);
+        text
     }
 
     /// Appends its text as `jsonb` writes it.
@@ -138,4 +145,21 @@ impl<'d> Navigator<'d> {
         let is_long = container.is_longer_than(KEPT_SEARCH_BYTES_MIN);
         self.governor.spend(if is_long { container.rest_len() } else { 0 }).map(|()| is_long)
     }
+}
+
+/// A `jsonb` array of the items. Errors: 53200, 54001.
+pub fn array_text(items: &[Item<'_>], governor: &Governor) -> Result<String> {
+    let mut array = String::from("[");
+    for (place, item) in items.iter().enumerate() {
+        array.push_str(if place > 0 { ", " } else { "" });
+        // The same part may be found many times, and each is copied.
+        item.write(&mut array);
+        governor.check_growing(array.len())?;
+    }
+    array.push(']');
+    // Each call may add a level, and readers that recurse rely on a bounded depth.
+    if array.matches(['[', '{']).count() > json::DEPTH_MAX {
+        json::check(&array)?;
+    }
+    Ok(array)
 }

@@ -1,8 +1,10 @@
 //! Evaluation of jsonpath: paths are read by [`orrery_types::jsonpath`].
 
+mod conversions;
 mod datetimes;
 mod eval;
 mod item;
 
+pub use datetimes::DateTime;
 pub use eval::{Evaluator, Stop};
-pub use item::Item;
+pub use item::{Item, array_text};

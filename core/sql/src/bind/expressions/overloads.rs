@@ -1,7 +1,8 @@
 //! Which function a call means where functions written in SQL have its name (PostgreSQL's documentation, 10.3).
 //!
 //! Built-in and users' functions compete by how well they fit. Of two that take the same types the built-in one is called, unless
-//! `search_path` names `pg_catalog` after the other's schema.
+//! `search_path` names `pg_catalog` after the other's schema. Functions that PostgreSQL 15 lacks do not compete: they are called only
+//! where no function of a user takes the arguments.
 
 use crate::bind::binder::{BindContext, Binder};
 use crate::bind::expressions::array::is_any;
@@ -96,6 +97,7 @@ pub(crate) fn is_built_in(name: &str) -> bool {
         || !functions::aggregates(name).is_empty()
         || is_series(name)
         || is_window_function(name)
+        || orrery_parse::is_sql_json_name(name)
         || cast_function(name).is_some()
         || functions::unbuilt::is_known(name)
         || crate::bind::system::FUNCTIONS.contains(&name)
@@ -251,7 +253,8 @@ impl Binder<'_> {
         if is_written(own.function.id) {
             return !rivals.is_empty() && own.types != types;
         }
-        if !self.built_in_takes(call, given) {
+        let is_sql_json = call.json.is_some() && cast_function(name).is_none();
+        if is_sql_json || functions::is_recent(name, given.len()) || !self.built_in_takes(call, given) {
             return false;
         }
         // Users have functions of pgvector's names, mostly of `real[]`, to which vectors cast. Those lose only to a better fit.
@@ -292,6 +295,9 @@ impl Binder<'_> {
 
     /// Many built-in functions have no signature in a table, so the call is tried with NULLs of its arguments' types.
     fn built_in_takes(&self, call: &FunctionCall, given: &[SqlType]) -> bool {
+        if call.json.is_some() {
+            return true;
+        }
         let null = |ty: &SqlType| {
             let null = Expr { kind: ExprKind::Null, at: 0 };
             // A row of no type has no field that the call could mean.
@@ -343,7 +349,10 @@ fn built_in_rivals(name: &str, count: usize) -> Vec<Rival> {
         let times = [Timestamp, Timestamptz].map(|ty| vec![ty, ty, Interval]);
         return numbers.into_iter().chain(times).filter(|it| it.len() == count).map(rival).collect();
     }
-    let scalars = functions::scalars(name).iter().map(|it| *it as &dyn Signature);
+    let scalars = functions::scalars(name)
+        .iter()
+        .filter(|function| !function.is_recent)
+        .map(|function| *function as &dyn Signature);
     let all = scalars.chain(functions::aggregates(name).iter().map(|it| *it as &dyn Signature));
     let loose = |ty: SqlType| if is_any(ty) { SqlType::Unknown } else { ty };
     let fitting = all.filter(|it| takes_count(*it, count));

@@ -9,7 +9,7 @@ use crate::bind::queries::scope::Scope;
 use crate::bind::queries::set_returning::SetPart;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::{Expr, WindowFunction};
-use orrery_parse::ast::{self, Alias, FunctionCall, Name, TableExpr};
+use orrery_parse::ast::{self, Alias, FunctionCall, Name, SqlJson, TableExpr};
 use orrery_plan::SeriesCall;
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_types::{CastContext, SqlType};
@@ -30,6 +30,15 @@ impl Binder<'_> {
         self.count_relation(name.at)?;
         if let Some(found) = self.users_from_function(call, ordinality, alias, definitions)? {
             return Ok(found);
+        }
+        if let Some(SqlJson::Table { input, rows, raises_errors }) = call.json.as_deref()
+            && !ordinality
+            && definitions.is_empty()
+        {
+            let (root, columns) = self.json_table(call, input, rows, *raises_errors)?;
+            let columns = columns.iter().map(|(name, id, ty)| (name.as_str(), *id, *ty));
+            let renamed: &[Name] = alias.map_or(&[], |alias| &alias.columns);
+            return Ok((root, named(alias.map_or(name, |alias| &alias.name), columns, renamed)?));
         }
         if orrery_parse::FILE_FUNCTIONS.contains(&name.text.as_str()) {
             return self.bind_files(call, ordinality, alias, definitions);

@@ -14,8 +14,9 @@ use orrery_types::{FrameExclude, FrameMode, SqlType};
 
 /// Whether the call is written as an operator.
 pub(super) fn is_infix(call: &FunctionCall) -> bool {
-    call.callee == Callee::Syntax
-        && matches!(call.name.text.as_str(), "timezone" | "overlaps" | "is_normalized")
+    call.is_json_predicate()
+        || call.callee == Callee::Syntax
+            && matches!(call.name.text.as_str(), "timezone" | "overlaps" | "is_normalized")
 }
 
 fn word_of(expr: &Expr) -> Option<&str> {
@@ -47,12 +48,14 @@ impl<'t> Printer<'t> {
         {
             return self.users_operator(operator, &call.args);
         }
+        if let Some(json) = &call.json {
+            self.sql_json(call, json);
+            return self.filter_and_window(call);
+        }
         if call.callee == Callee::Syntax && self.special_call(&call.name.text, &call.args) {
             return;
         }
-        let FunctionCall {
-            name, args, names, variadic, star, distinct, order_by, filter, within, over, ..
-        } = call;
+        let FunctionCall { name, args, names, variadic, star, distinct, order_by, within, .. } = call;
         self.function_name(call);
         self.push(if *distinct { "(DISTINCT " } else { "(" });
         self.push_if(*star, "*");
@@ -78,6 +81,10 @@ impl<'t> Printer<'t> {
             self.order(within, None);
             self.push(")");
         }
+        self.filter_and_window(call);
+    }
+
+    fn filter_and_window(&mut self, FunctionCall { filter, over, .. }: &'t FunctionCall) {
         if let Some(filter) = filter {
             self.push(" FILTER (WHERE ");
             self.expr(filter, 0);
@@ -164,6 +171,7 @@ impl<'t> Printer<'t> {
                 None => self.in_turn(&[("EXTRACT(", field), (" FROM ", input)], 0, ")"),
             },
             ("timezone", [zone, input]) => self.in_turn(&[("(", input), (" AT TIME ZONE ", zone)], CAST, ")"),
+            ("timezone", [input]) => self.in_turn(&[("(", input)], CAST, " AT LOCAL)"),
             ("position", [hay, needle]) => self.in_turn(&[("POSITION((", needle), (") IN (", hay)], 0, "))"),
             ("substring", [text, from]) => self.in_turn(&[("SUBSTRING(", text), (" FROM ", from)], 0, ")"),
             ("substring", [text, from, count]) => {

@@ -85,6 +85,7 @@ impl<'t> Printer<'t> {
             ExprKind::IsNull { .. } | ExprKind::IsTruth { .. } | ExprKind::IsDistinct { .. } => IS,
             ExprKind::Quantified { .. } | ExprKind::QuantifiedArray { .. } => IS,
             ExprKind::Between { .. } | ExprKind::InList { .. } | ExprKind::InSubquery { .. } => IS,
+            ExprKind::Function(call) if call.is_json_predicate() => IS,
             ExprKind::Like { .. } => IS,
             ExprKind::Binary { op, .. } => power_of(op),
             ExprKind::Unary { op, .. } => {
@@ -147,7 +148,7 @@ impl<'t> Printer<'t> {
         }
     }
 
-    fn operand(&mut self, expr: &'t Expr) {
+    pub(super) fn operand(&mut self, expr: &'t Expr) {
         self.expr(expr, self.floor_beside(OTHER));
     }
 
@@ -176,6 +177,7 @@ impl<'t> Printer<'t> {
                 self.push(&format!("{op} "));
                 self.expr(input, CAST);
             }
+            ExprKind::Function(call) => self.call(call),
             ExprKind::IsNull { input, negated } => {
                 self.operand(input);
                 self.push(&format!(" IS {}NULL", not(negated)));
@@ -423,7 +425,7 @@ impl<'t> Printer<'t> {
     }
 
     /// `ty`: the type that it is cast to.
-    fn string(&mut self, text: &str, ty: Option<SqlType>) {
+    pub(super) fn string(&mut self, text: &str, ty: Option<SqlType>) {
         let shown = match Ref::of(text) {
             Some(Ref::Object(id)) if self.style == Style::Stored => return self.push(&format!("\\n{id}")),
             Some(Ref::Object(id)) if self.style == Style::Format3 && self.is_sequence_argument(id) => {
