@@ -19,10 +19,11 @@ LEFTOVERS = "SELECT slot_name FROM pg_replication_slots WHERE database = current
 class Source:
     """It trusts `postgres`. Other roles need a password and TLS."""
 
-    def __init__(self, home: Path) -> None:
+    def __init__(self, home: Path, version: int) -> None:
+        self.version = version
         self.home, self.port = home, free_ports(1)[0]
         self.user = "postgres" if os.geteuid() == 0 else None
-        self.programs = Path(run("pg_config", "--bindir").strip())
+        self.programs = Path(os.environ["POSTGRES_18_BIN"] if version == 18 else run("pg_config", "--bindir").strip())
         self.certificate = make_certificate(home)
         if self.user:
             for path in (home, home / "key.pem"):
@@ -51,9 +52,9 @@ class Source:
 
 
 @contextmanager
-def postgres_source() -> Iterator[Source]:
+def postgres_source(version: int = 15) -> Iterator[Source]:
     with tempfile.TemporaryDirectory() as folder:
-        source = Source(Path(folder))
+        source = Source(Path(folder), version)
         try:
             yield source
         finally:

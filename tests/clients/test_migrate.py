@@ -1,13 +1,18 @@
-"""`orrery migrate` from a real PostgreSQL, into a file and into a server."""
+"""`orrery migrate` from a real PostgreSQL 15 and 18, into a file and into a server."""
 
 import os
+import socket
+import struct
+import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psycopg
 import pytest
-from harness import HOST, Connection, Server, run
+from harness import HOST, Connection, Server, repeating, run
 from migration import LEFTOVERS, Source, migrate, postgres_source, running
+from nodes import until
 
 SCHEMA = """
 CREATE TYPE mood AS ENUM ('sad', 'glad');
@@ -50,13 +55,17 @@ CHANGES = [
 ]
 RELATIONS = ["people", "pets", "log", '"Odd ""\'; name"', "early", "late", "coded", "keyless", "unlogged", "totals"]
 SIMPLE = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)"
+only_on_18 = pytest.mark.parametrize("source", [18], indirect=True)
+on_both_in_ci = pytest.mark.parametrize("source", [18, 15], indirect=True)
 
 
-@pytest.fixture(scope="module")
-def source() -> Iterator[Source]:
-    with postgres_source() as started:
+@pytest.fixture(scope="module", params=[18, pytest.param(15, marks=pytest.mark.slow)])
+def source(request: pytest.FixtureRequest) -> Iterator[Source]:
+    with postgres_source(request.param) as started, pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PATH", str(started.programs), prepend=os.pathsep)
         with started.connect("postgres") as admin:
             admin.execute("CREATE ROLE mover LOGIN PASSWORD 'se@cret'")
+            admin.execute("CREATE ROLE tenant LOGIN REPLICATION PASSWORD 'made-up'")
             admin.execute("SET password_encryption = md5; CREATE ROLE old_mover SUPERUSER LOGIN PASSWORD 'se@cret'")
         yield started
 
@@ -67,6 +76,9 @@ def theirs(source: Source, database: str) -> Iterator[Connection]:
         admin.execute(f"CREATE DATABASE {database}")
     with source.connect(database) as opened:
         yield opened
+    with source.connect("postgres") as admin:
+        until(lambda: not admin.execute("SELECT 1 FROM pg_replication_slots WHERE active").fetchall())
+        admin.execute(f"DROP DATABASE {database} WITH (FORCE)")
 
 
 @pytest.fixture
@@ -74,6 +86,7 @@ def sides(source: Source, server: Server, database: str) -> tuple[str, str]:
     return source.url(database), f"postgresql://{server.user}@{HOST}:{server.port}/{database}?sslmode=require"
 
 
+@on_both_in_ci
 @pytest.mark.parametrize("is_file", [True, False])
 def test_every_kind_of_change_arrives_once(theirs: Connection, sides: tuple[str, str], tmp_path: Path, is_file: bool) -> None:
     url, target = sides[0], str(tmp_path / "db") if is_file else sides[1]
@@ -100,7 +113,7 @@ def test_every_kind_of_change_arrives_once(theirs: Connection, sides: tuple[str,
 
 def test_losses_are_listed_before_anything_is_made(theirs: Connection, sides: tuple[str, str], tmp_path: Path) -> None:
     url, target = sides[0], str(tmp_path / "db")
-    theirs.execute(f"{SIMPLE}; CREATE TABLE shapes (id serial, p polygon); CREATE TABLE keyless (n int); SELECT lo_create(0)")
+    theirs.execute(f"{SIMPLE}; CREATE TABLE shapes (id serial, p gtsvector); CREATE TABLE keyless (n int); SELECT lo_create(0)")
     said = migrate(url, target, status=1)
     assert all(it in said for it in ("large objects (1)", "the rows of table public.shapes", "keyless has no replica identity")), said
     assert "--pg-dump" in migrate(url, target, "--pg-dump", str(tmp_path / "missing"), status=1)
@@ -148,3 +161,222 @@ def test_the_switch_refuses_writers_and_differences(theirs: Connection, connecti
     assert "public.t: the source has 2 rows" in migrate(*sides, "--switch", status=1)
     connection.execute("UPDATE t SET n = 1 WHERE id = 1")
     migrate(*sides, "--switch")
+
+
+def query_file(path: Path, script: str) -> list[str]:
+    return run(os.environ["ORRERY"], path, "-qAt", given=script).splitlines()
+
+
+@only_on_18
+@pytest.mark.parametrize("kind", ["STORED", "VIRTUAL"])
+def test_a_generated_column_stops_no_write(theirs: Connection, connection: Connection, sides: tuple[str, str], kind: str) -> None:
+    theirs.execute(f"CREATE TABLE t (twice int GENERATED ALWAYS AS (n * 2) {kind}, n int)")
+    theirs.execute("ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t (n) VALUES (1), (2)")
+    migrate(*sides, "--rehearse")
+    theirs.execute("INSERT INTO t (n) VALUES (3); DELETE FROM t WHERE n = 1; UPDATE t SET n = n + 10")
+    migrate(*sides, "--switch")
+    assert sorted(connection.execute("TABLE t")) == [(24, 12), (26, 13)]
+
+
+def test_a_publication_that_would_stop_writes_is_rolled_back(theirs: Connection, sides: tuple[str, str]) -> None:
+    # The event trigger stands for a rule of the source that the migration does not know.
+    theirs.execute(f"""{SIMPLE}; CREATE FUNCTION spoil() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+        IF EXISTS (TABLE pg_publication_rel) THEN ALTER TABLE public.t REPLICA IDENTITY NOTHING; END IF; END $$;
+        CREATE EVENT TRIGGER spoil ON ddl_command_end WHEN TAG IN ('ALTER PUBLICATION') EXECUTE FUNCTION spoil()""")
+    assert "its writes would fail" in migrate(*sides, "--skip-unsupported", status=1)
+    theirs.execute("UPDATE t SET n = 2")
+
+
+@pytest.mark.slow
+def test_a_table_that_loses_its_key_is_withdrawn(theirs: Connection, connection: Connection, sides: tuple[str, str]) -> None:
+    theirs.execute(SIMPLE)
+    migrate(*sides, "--rehearse")
+    theirs.execute("ALTER TABLE t DROP CONSTRAINT t_pkey")
+    assert "no longer published" in migrate(*sides, status=1)
+    theirs.execute("UPDATE t SET n = 2; ALTER TABLE t ADD PRIMARY KEY (id)")
+    migrate(*sides, "--switch")
+    assert connection.execute("TABLE t").fetchall() == [(1, 2)]
+
+
+@on_both_in_ci
+def test_a_role_without_superuser_moves_its_own_tables(source: Source, theirs: Connection, database: str, tmp_path: Path) -> None:
+    sides = source.url(database, "tenant:made-up"), str(tmp_path / "db")
+    theirs.execute(f"""ALTER DATABASE {database} OWNER TO tenant; CREATE SCHEMA provider; CREATE TABLE provider.jobs (id serial);
+        SET ROLE tenant; {SIMPLE}; REVOKE DELETE ON t FROM tenant; RESET ROLE""")
+    assert "must own table provider.jobs" in migrate(*sides, status=1)
+    migrate(*sides, "--check", "--exclude-schema", "provider")
+    assert "provider.jobs" in migrate(*sides, "--rehearse", "--skip-unsupported")
+    theirs.execute("UPDATE t SET n = 2; ALTER TABLE provider.jobs ADD note text")
+    with theirs.transaction():
+        theirs.execute("INSERT INTO provider.jobs DEFAULT VALUES")
+        migrate(*sides, "--switch")
+    assert query_file(tmp_path / "db", "TABLE t; SELECT to_regclass('provider.jobs') IS NULL") == ["1|2", "t"]
+    assert theirs.execute(LEFTOVERS).fetchall() == []
+
+
+@pytest.mark.slow
+def test_the_selection_is_remembered(theirs: Connection, connection: Connection, sides: tuple[str, str]) -> None:
+    theirs.execute("""CREATE TYPE mood AS ENUM ('glad'); CREATE TABLE "Shop.a" (m mood); CREATE TABLE shopping (id serial);
+        CREATE TABLE shop_b (id serial) PARTITION BY LIST (id); CREATE TABLE rest PARTITION OF shop_b DEFAULT;
+        CREATE TABLE shop_log (id int GENERATED ALWAYS AS IDENTITY); CREATE SCHEMA other; CREATE TABLE other.shop_c ()""")
+    assert "stock matches nothing" in migrate(*sides, "--table", "stock", status=1)
+    migrate(*sides, "--rehearse", "--schema=public", "--table=SHOP_*", '--table=public."Shop.a"', "--exclude-table=*_log")
+    theirs.execute("CREATE TABLE other.newer (); DROP TABLE shopping")
+    assert "another selection" in migrate(*sides, "--schema=other", status=1)
+    migrate(*sides, "--switch")
+    moved = connection.execute("SELECT relname FROM pg_class WHERE relnamespace::regnamespace::text IN ('public', 'other')")
+    assert sorted(name for (name,) in moved) == ["Shop.a", "rest", "shop_b", "shop_b_id_seq"]
+
+
+@only_on_18
+@pytest.mark.parametrize(
+    "locale", ["LOCALE 'C.UTF-8'", "LOCALE_PROVIDER icu ICU_LOCALE 'sv-SE'", "LOCALE_PROVIDER builtin BUILTIN_LOCALE 'PG_UNICODE_FAST'"]
+)
+def test_the_locale_arrives(source: Source, database: str, tmp_path: Path, locale: str) -> None:
+    with source.connect("postgres") as admin:
+        admin.execute(f"CREATE DATABASE {database} TEMPLATE template0 {locale}")
+    with source.connect(database) as theirs:
+        theirs.execute("CREATE TABLE towns (name text PRIMARY KEY, loud text GENERATED ALWAYS AS (upper(name)) STORED)")
+        theirs.execute("INSERT INTO towns VALUES ('Örebro'), ('évora'), ('Gießen')")
+        migrate(source.url(database), str(tmp_path / "db"), "--switch")
+        query = "SELECT lower(loud) FROM towns ORDER BY name"
+        assert query_file(tmp_path / "db", query) == [name for (name,) in theirs.execute(query)]
+
+
+def test_owner_and_settings_arrive(theirs: Connection, sides: tuple[str, str], database: str) -> None:
+    theirs.execute(f"""ALTER DATABASE {database} OWNER TO mover; REVOKE ALL ON DATABASE {database} FROM PUBLIC;
+        ALTER DATABASE {database} SET search_path = "My, app", public; ALTER DATABASE {database} SET timezone = 'Asia/Tokyo';
+        ALTER ROLE mover IN DATABASE {database} SET app.motto = 'a=b, c';
+        CREATE SCHEMA "My, app" AUTHORIZATION mover; SET search_path = "My, app"; SET timezone = 'Asia/Tokyo'; SET ROLE mover;
+        CREATE FUNCTION one() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 1; END';
+        CREATE FUNCTION bump(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1 + one(); END';
+        CREATE TABLE t (id int PRIMARY KEY, seen timestamptz, next int GENERATED ALWAYS AS (bump(id)) STORED);
+        INSERT INTO t VALUES (1, '2020-01-01 20:00Z'); CREATE MATERIALIZED VIEW days AS SELECT seen::date::text, id FROM t""")
+    migrate(*sides, "--switch")
+    with psycopg.connect(user="mover", password="se@cret") as ours:
+        assert ours.execute("SELECT *, current_setting('app.motto') FROM days").fetchall() == [("2020-01-02", 1, "a=b, c")]
+        access = "SELECT datdba::regrole::text, has_database_privilege('public', oid, 'CONNECT') FROM pg_database WHERE datname = %s"
+        assert ours.execute(access, [database]).fetchall() == [("mover", False)]
+
+
+@pytest.mark.parametrize("key", ["PRIMARY KEY", pytest.param("", marks=pytest.mark.slow)])
+def test_partitions_come_and_go(theirs: Connection, connection: Connection, sides: tuple[str, str], key: str) -> None:
+    theirs.execute(f"""{SIMPLE}; CREATE TABLE e (id int {key}, t int REFERENCES t, day date CHECK (day <= current_date))
+        PARTITION BY RANGE (id); CREATE INDEX ON e (t); CREATE TABLE rest PARTITION OF e DEFAULT;
+        CREATE TABLE e0 PARTITION OF e FOR VALUES FROM (0) TO (10); CREATE TABLE e1 PARTITION OF e FOR VALUES FROM (10) TO (20);
+        INSERT INTO e VALUES (1, 1), (11, 1), (21, 1)""")
+    with running(*sides) as process:
+        theirs.execute("""DROP TABLE e0; INSERT INTO e VALUES (2, 1); DELETE FROM e WHERE id = 21;
+            CREATE TABLE "E 2" PARTITION OF e FOR VALUES FROM (20) TO (30); GRANT SELECT ON "E 2" TO PUBLIC; INSERT INTO e VALUES (22)""")
+        until(lambda: process.poll() is not None or connection.execute("SELECT 1 FROM e WHERE id = 22").fetchall())
+        assert process.poll() is None, process.communicate()[0]
+    theirs.execute("""UPDATE e SET t = 1; ALTER TABLE e DETACH PARTITION e1;
+        CREATE TABLE e3 PARTITION OF e FOR VALUES FROM (30) TO (40) PARTITION BY LIST (id); CREATE TABLE e31 PARTITION OF e3 DEFAULT""")
+    migrate(*sides, "--rehearse")
+    theirs.execute("DROP TABLE e1, e31; CREATE TABLE e31 PARTITION OF e3 DEFAULT; INSERT INTO e VALUES (31, 1)")
+    migrate(*sides, "--switch")
+    for query in ("SELECT tableoid::regclass::text, * FROM e", "SELECT relname FROM pg_class WHERE relnamespace = 'public'::regnamespace"):
+        assert sorted(connection.execute(query)) == sorted(theirs.execute(query))
+
+
+@pytest.mark.slow
+def test_a_foreign_key_to_changing_partitions_stays(theirs: Connection, connection: Connection, sides: tuple[str, str]) -> None:
+    theirs.execute("""CREATE TABLE p (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1);
+        CREATE TABLE r (id int REFERENCES p) PARTITION BY LIST (id); CREATE TABLE r1 PARTITION OF r FOR VALUES IN (1, 2, 3);
+        INSERT INTO p VALUES (1); INSERT INTO r VALUES (1)""")
+    migrate(*sides, "--rehearse")
+    theirs.execute("""CREATE TABLE p2 PARTITION OF p FOR VALUES IN (2); INSERT INTO p VALUES (2); INSERT INTO r VALUES (2);
+        CREATE TABLE r4 PARTITION OF r FOR VALUES IN (4)""")
+    migrate(*sides, "--rehearse")
+    theirs.execute("DELETE FROM r WHERE id = 1; ALTER TABLE p DETACH PARTITION p1; DROP TABLE p1")
+    assert "NOT VALID" not in migrate(*sides, "--switch")
+    with pytest.raises(psycopg.errors.ForeignKeyViolation):
+        connection.execute("INSERT INTO r VALUES (3)")
+
+
+def test_rows_that_the_source_has_are_not_checked_again(theirs: Connection, connection: Connection, sides: tuple[str, str]) -> None:
+    theirs.execute(f"""{SIMPLE}; CREATE FUNCTION cap() RETURNS int LANGUAGE sql AS 'SELECT max(n) FROM t';
+        CREATE DOMAIN capped AS int CONSTRAINT under_cap CHECK (VALUE <= cap());
+        CREATE TABLE old (a int CONSTRAINT once CHECK (a <= cap()) CONSTRAINT still CHECK (a >= cap()), b capped, c int REFERENCES t);
+        SET session_replication_role = replica; INSERT INTO old VALUES (1, 1, 7), (1, 1, 8); UPDATE t SET n = 0;
+        ALTER TABLE old ADD CONSTRAINT never CHECK (a > 5) NOT VALID""")
+    assert "becomes NOT VALID" in migrate(*sides, "--rehearse")
+    theirs.execute("DELETE FROM old WHERE c = 8")
+    migrate(*sides, "--switch")
+    assert connection.execute("TABLE old").fetchall() == [(1, 1, 7)]
+    query = "SELECT conname, convalidated FROM pg_constraint WHERE connamespace = 'public'::regnamespace AND contype IN ('c', 'f')"
+    expected = {"under_cap": False, "once": False, "still": True, "never": False, "old_c_fkey": False}
+    assert dict(connection.execute(query).fetchall()) == expected
+
+
+def test_a_rehearsal_warns_and_following_goes_on(theirs: Connection, connection: Connection, sides: tuple[str, str]) -> None:
+    theirs.execute(f"{SIMPLE}; CREATE MATERIALIZED VIEW ratios AS SELECT 10 / n FROM t; UPDATE t SET n = 0")
+    with running(*sides, up_to="the switch would fail: REFRESH"):
+        theirs.execute("UPDATE t SET n = 2")
+        until(lambda: connection.execute("TABLE t").fetchall() == [(1, 2)])
+    with repeating([lambda: theirs.execute("UPDATE t SET n = n + 1")]):
+        assert "would succeed" in migrate(*sides, "--rehearse")
+    assert connection.execute("SELECT ispopulated FROM pg_matviews").fetchall() == [(False,)]
+    connection.execute("INSERT INTO t VALUES (9, 9)")
+    assert "the target has 2 rows" in migrate(*sides, "--rehearse", status=1)
+
+
+def test_the_switch_refuses_wider_privileges(theirs: Connection, connection: Connection, sides: tuple[str, str], database: str) -> None:
+    group, member = f"{database}_group", f"{database}_member"
+    theirs.execute(f"{SIMPLE}; CREATE ROLE {group}; CREATE ROLE {member} IN ROLE {group}; GRANT SELECT (n) ON t TO {group}")
+    connection.execute(f"CREATE ROLE {member} IN ROLE pg_write_all_data")
+    assert "gains DELETE on relation public.t" in migrate(*sides, "--check", status=1)
+    connection.execute(f"DROP ROLE {member}")
+    migrate(*sides, "--rehearse")
+    theirs.execute(f"REVOKE {group} FROM {member}")
+    assert "gains SELECT (n) on relation public.t" in migrate(*sides, "--switch", "--skip-unsupported", status=1)
+    connection.execute(f"REVOKE {group} FROM {member}")
+    migrate(*sides, "--switch")
+
+
+@only_on_18
+def test_a_membership_keeps_its_options(theirs: Connection, sides: tuple[str, str], tmp_path: Path) -> None:
+    theirs.execute(f"""{SIMPLE}; CREATE ROLE payroll; GRANT SELECT, MAINTAIN ON t TO payroll; CREATE ROLE desk; CREATE ROLE heir NOINHERIT;
+        GRANT payroll TO desk WITH INHERIT false, SET false; GRANT payroll TO heir WITH INHERIT true""")
+    migrate(sides[0], str(tmp_path / "db"), "--switch")
+    query = "SELECT has_table_privilege(r, 't', 'MAINTAIN'), pg_has_role(r, 'payroll', 'SET') FROM unnest(ARRAY['desk', 'heir']) r"
+    assert query_file(tmp_path / "db", query) == ["f|f", "t|t"]
+
+
+@pytest.mark.slow
+def test_the_source_is_answered_while_the_target_waits(
+    source: Source, theirs: Connection, connection: Connection, sides: tuple[str, str]
+) -> None:
+    theirs.execute(SIMPLE)
+    with running(f"{sides[0]}?options=-cwal_sender_timeout%3D2s", sides[1]):
+        with connection.transaction():
+            connection.execute("SELECT FROM t FOR UPDATE")
+            theirs.execute("UPDATE t SET n = 2")
+            time.sleep(4)
+        until(lambda: connection.execute("TABLE t").fetchall() == [(1, 2)])
+    assert "replication timeout" not in (source.home / "log").read_text()
+
+
+@pytest.mark.slow
+def test_the_state_of_an_earlier_release_goes_on(theirs: Connection, connection: Connection, sides: tuple[str, str]) -> None:
+    theirs.execute(SIMPLE)
+    migrate(*sides, "--rehearse")
+    connection.execute("DROP TABLE orrery_migrate.facts")
+    theirs.execute("INSERT INTO t VALUES (2, 2)")
+    assert "verified public.t: 2 rows" in migrate(*sides, "--switch")
+
+
+def test_a_newer_source_is_refused(tmp_path: Path) -> None:
+    def message(tag: bytes, body: bytes) -> bytes:
+        return tag + struct.pack("!I", len(body) + 4) + body
+
+    with socket.create_server((HOST, 0)) as listener, ThreadPoolExecutor() as pool:
+        url = f"postgresql://postgres@{HOST}:{listener.getsockname()[1]}/postgres?sslmode=disable"
+        said = pool.submit(migrate, url, str(tmp_path / "db"), status=1)
+        with listener.accept()[0] as client:
+            # The mock lets anybody in, and answers each query with its version.
+            answer = message(b"R", bytes(4))
+            while client.recv(1 << 16)[:1] not in (b"", b"X"):
+                client.sendall(answer + message(b"Z", b"I"))
+                answer = message(b"D", struct.pack("!HI", 1, 6) + b"190000")
+        assert "PostgreSQL 19" in said.result()

@@ -1,29 +1,37 @@
 //! Applies the source's transactions in commit order. Those that have arrived together share one transaction of the target, and none is split.
-//!
-//! - MIGRATE3: the source hears only of positions that the target has committed.
 
-use super::client::Client;
-use super::pgoutput::{self, Event};
+use super::pgoutput::{self, Event, Tuple};
 use super::source::Lsn;
 use super::sql::{Call, Sql};
 use super::state::{Migration, about};
+use super::stream::Stream;
 use super::tables::{Table, schema_changed};
 use super::{REPORT_PERIOD, changes, is_transient, refused, say};
 use indicatif::HumanBytes;
 use orrerydb::{Result, SqlState};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime};
 
 const BATCH_CALL_COUNT_MAX: usize = 256;
 const BATCH_BYTES_MAX: usize = 1 << 20;
 /// While more is waiting, the target commits this often.
 const COMMIT_PERIOD: Duration = Duration::from_millis(25);
-const STATUS_PERIOD: Duration = Duration::from_millis(500);
-const SILENCE_MAX: Duration = Duration::from_secs(120);
+/// Without changes, it records the position this often.
+const IDLE_COMMIT_PERIOD: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Copy)]
+pub enum Until {
+    /// The target then has exactly the transactions that committed before it, unless it was further already.
+    Position(Lsn),
+    Time(Instant),
+}
 
 struct Follower<'a, 'm> {
     migration: &'a mut Migration<'m>,
-    stream: Client,
+    stream: &'a Stream,
+    until: Until,
+    /// For each table, which of the columns that the source sends are generated.
+    generated: BTreeMap<u32, Vec<bool>>,
     /// Where the source's transaction commits, while it is being received.
     receiving: Option<Lsn>,
     /// All transactions before it have been received.
@@ -36,78 +44,67 @@ struct Follower<'a, 'm> {
     batch_bytes: usize,
     /// For errors, which do not tell which statement failed.
     batch_tables: BTreeSet<u32>,
-    change_count: u64,
     /// The greatest since the last report.
     lag: Duration,
 }
 
 impl Migration<'_> {
-    /// Follows up to a position, or for ever. Returns how many changes the source sent.
-    pub fn follow(&mut self, until: Option<Lsn>) -> Result<u64> {
-        if until.is_some_and(|it| self.position >= it) {
-            return Ok(0);
+    pub fn follow(&mut self, until: Until) -> Result<()> {
+        if until.is_reached(self.position) {
+            return Ok(());
         }
-        let stream = self.source.stream(&self.name, self.position)?;
-        stream.set_timeout(Some(STATUS_PERIOD))?;
-        let (receiving, begun, oldest_commit, batch, batch_bytes, batch_tables, change_count, lag) =
-            Default::default();
-        let received = self.position;
-        let outcome = Follower {
-            migration: self,
-            stream,
-            receiving,
-            received,
-            begun,
-            oldest_commit,
-            batch,
-            batch_bytes,
-            batch_tables,
-            change_count,
-            lag,
+        Stream::run(self.source.stream(&self.name, self.position)?, self.position, |stream| {
+            let follower = Follower {
+                received: self.position,
+                migration: self,
+                stream,
+                until,
+                generated: BTreeMap::new(),
+                receiving: None,
+                begun: None,
+                oldest_commit: None,
+                batch: Vec::new(),
+                batch_bytes: 0,
+                batch_tables: BTreeSet::new(),
+                lag: Duration::ZERO,
+            };
+            follower.run()
+        })
+    }
+}
+
+impl Until {
+    fn is_reached(self, received: Lsn) -> bool {
+        match self {
+            Until::Position(end) => received >= end,
+            Until::Time(end) => Instant::now() >= end,
         }
-        .run(until);
-        if outcome
-            .as_ref()
-            .is_err_and(|it| !is_transient(it) && it.code() != SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE)
-        {
-            // A new enum label or a dropped constraint shows only as a row that the target refuses.
-            self.target.run("ROLLBACK")?;
-            self.compare_schema()?;
-        }
-        outcome
     }
 }
 
 impl Follower<'_, '_> {
-    fn run(mut self, until: Option<Lsn>) -> Result<u64> {
-        let [mut heard, mut confirmed, mut reported] = [Instant::now(); 3];
+    fn run(mut self) -> Result<()> {
+        let [mut committed, mut reported] = [Instant::now(); 2];
         loop {
-            match self.stream.poll()? {
-                Some((b'd', data)) => {
-                    self.batch_bytes += data.len();
-                    self.handle(pgoutput::decode(&data)?)?;
-                    heard = Instant::now();
-                }
-                Some(_) => return Err(self.stream.lost("it ended the stream")),
-                None if heard.elapsed() > SILENCE_MAX => return Err(self.stream.lost("it does not answer")),
-                None => {}
+            if let Some(data) = self.stream.poll()? {
+                self.batch_bytes += data.len();
+                self.handle(pgoutput::decode(&data)?)?;
             }
-            let is_status_due = confirmed.elapsed() >= STATUS_PERIOD;
             if self.receiving.is_none() {
-                let is_done = until.is_some_and(|it| self.received >= it);
-                let is_commit_due =
-                    self.begun.is_some_and(|it| !self.stream.has_message() || it.elapsed() >= COMMIT_PERIOD);
-                // The position also moves without changes, so that the slot does not keep the WAL of other databases.
-                if is_done || is_commit_due || is_status_due && self.received > self.migration.position {
+                if self.until.is_reached(self.received) {
+                    return self.commit().and_then(|()| self.stream.answer());
+                }
+                let is_commit_due = match self.begun {
+                    Some(begun) => !self.stream.has_message() || begun.elapsed() >= COMMIT_PERIOD,
+                    // The position also moves without changes, so that the slot does not keep the WAL of other databases.
+                    None => {
+                        committed.elapsed() >= IDLE_COMMIT_PERIOD && self.received > self.migration.position
+                    }
+                };
+                if is_commit_due {
                     self.commit()?;
+                    committed = Instant::now();
                 }
-                if is_done {
-                    return Ok(self.change_count);
-                }
-            }
-            if is_status_due {
-                self.confirm(true)?;
-                confirmed = Instant::now();
             }
             if reported.elapsed() >= REPORT_PERIOD {
                 self.report()?;
@@ -124,22 +121,33 @@ impl Follower<'_, '_> {
                     self.received = self.received.max(sent);
                 }
                 if wants_reply {
-                    self.confirm(false)?;
+                    self.stream.answer()?;
                 }
             }
-            Event::Begin { commit } => self.receiving = Some(commit),
+            Event::Begin { commit } => match self.until {
+                Until::Position(end) if commit >= end => self.received = self.received.max(end),
+                _ => self.receiving = Some(commit),
+            },
             Event::Commit { end, time } => {
                 (self.receiving, self.received) = (None, self.received.max(end));
                 self.oldest_commit = self.oldest_commit.or(self.begun.map(|_| time));
             }
             Event::Relation(oid, columns) => self.check_relation(oid, &columns)?,
-            Event::Insert(oid, new) => call = self.changed(oid).map(|it| changes::insert(it, &new)),
+            Event::Insert(oid, new) => {
+                let new = self.without_generated(oid, new);
+                call = self.changed(oid).map(|table| changes::insert(table, &new));
+            }
             Event::Update(oid, old, new) => {
+                let old = old.map(|old| self.without_generated(oid, old));
+                let new = self.without_generated(oid, new);
                 call = self
                     .changed(oid)
-                    .and_then(|it| changes::update(it, old.as_ref().unwrap_or(&new), &new).transpose())
+                    .and_then(|table| changes::update(table, old.as_ref().unwrap_or(&new), &new).transpose());
             }
-            Event::Delete(oid, old) => call = self.changed(oid).map(|it| changes::delete(it, &old)),
+            Event::Delete(oid, old) => {
+                let old = self.without_generated(oid, old);
+                call = self.changed(oid).map(|table| changes::delete(table, &old));
+            }
             Event::Truncate(oids) => self.truncate(&oids)?,
             Event::Other => {}
         }
@@ -153,18 +161,27 @@ impl Follower<'_, '_> {
         Ok(())
     }
 
-    fn check_relation(&self, oid: u32, columns: &[(String, u32, i32)]) -> Result<()> {
+    fn check_relation(&mut self, oid: u32, columns: &[(String, u32, i32)]) -> Result<()> {
         let Some(table) = self.migration.tables.get(&oid) else { return Ok(()) };
         let known = table.columns.iter().map(|it| (&it.name, it.type_oid, it.type_modifier));
-        match known.eq(columns.iter().map(|it| (&it.0, it.1, it.2))) {
+        let is_generated = |name: &String| table.generated_columns.contains(name);
+        self.generated.insert(oid, columns.iter().map(|(name, ..)| is_generated(name)).collect());
+        let sent = columns.iter().map(|(name, type_oid, modifier)| (name, *type_oid, *modifier));
+        match known.eq(sent.filter(|(name, ..)| !is_generated(name))) {
             true => Ok(()),
             false => Err(schema_changed(format_args!("table {} has other columns", table.name))),
         }
     }
 
+    fn without_generated<'t>(&self, oid: u32, mut tuple: Tuple<'t>) -> Tuple<'t> {
+        let mut is_generated = self.generated.get(&oid).into_iter().flatten();
+        tuple.retain(|_| is_generated.next() != Some(&true));
+        tuple
+    }
+
     /// Counts a change, and returns its table unless the copy has the change already.
     fn changed(&mut self, oid: u32) -> Option<&Table> {
-        self.change_count += 1;
+        self.migration.change_count += 1;
         self.batch_tables.insert(oid);
         let is_new = self.receiving? >= *self.migration.copied_at.get(&oid)?;
         self.migration.tables.get(&oid).filter(|_| is_new)
@@ -216,26 +233,23 @@ impl Follower<'_, '_> {
         self.send_batch()?;
         (self.migration.position, self.begun) = (self.received, None);
         self.migration.commit()?;
+        self.stream.set_committed(self.received);
         self.lag =
             self.lag.max(self.oldest_commit.take().and_then(|it| it.elapsed().ok()).unwrap_or_default());
         Ok(())
     }
 
-    /// MIGRATE3
-    fn confirm(&mut self, wants_reply: bool) -> Result<()> {
-        self.stream.send(b'd', &[&pgoutput::status(self.migration.position, wants_reply)]);
-        self.stream.flush()
-    }
-
     fn report(&mut self) -> Result<()> {
-        // The stream says nothing of a new table.
-        self.migration.load_tables()?;
+        // The stream says nothing of a new table. Whoever catches up to a position may be about to add one.
+        if matches!(self.until, Until::Time(_)) {
+            self.migration.load_tables()?;
+        }
         let end = Lsn::parse(&self.migration.source.client.value("SELECT pg_current_wal_flush_lsn()")?)?;
         let (behind, lag) =
             (HumanBytes(end.0.saturating_sub(self.received.0)), std::mem::take(&mut self.lag).as_millis());
         say(format_args!(
             "following: {} changes, {behind} of WAL behind, lag at most {lag} ms",
-            self.change_count
+            self.migration.change_count
         ));
         Ok(())
     }

@@ -3,9 +3,13 @@
 use super::sql::{Sql, identifier, literal, select};
 use orrerydb::Result;
 
-const NEEDED: &str = "WITH RECURSIVE db AS (SELECT oid, datdba FROM pg_database WHERE datname = current_database()),
+/// Defines `db`, the source database, and `needed`, the OIDs of these roles.
+pub const NEEDED: &str = "WITH RECURSIVE db AS (SELECT oid, datdba FROM pg_database WHERE datname = current_database()),
     users (id) AS (
-        SELECT * FROM (SELECT refobjid FROM pg_shdepend, db WHERE refclassid = 'pg_authid'::regclass AND dbid = db.oid
+        SELECT * FROM (SELECT refobjid FROM pg_shdepend, db WHERE refclassid = 'pg_authid'::regclass
+                AND (dbid = db.oid OR classid = 'pg_database'::regclass AND objid = db.oid)
+            UNION SELECT setrole FROM pg_db_role_setting, db WHERE setdatabase = db.oid
+            UNION SELECT oid FROM pg_roles WHERE rolname IN ('pg_read_all_data', 'pg_write_all_data', 'pg_maintain')
             UNION SELECT datdba FROM db UNION SELECT 10) direct
         UNION SELECT member FROM pg_auth_members JOIN users ON roleid = id),
     needed (id) AS (SELECT id FROM users UNION SELECT roleid FROM pg_auth_members JOIN needed ON member = id)";
@@ -52,9 +56,36 @@ pub fn read(source: &mut dyn Sql) -> Result<Vec<Role>> {
 }
 
 pub fn memberships(source: &mut dyn Sql) -> Result<Vec<Membership>> {
+    // Since version 16 a membership has options of its own, and a row for each grantor.
     let query = format!(
-        "{NEEDED} SELECT rolname, format('GRANT %s TO %I%s', roleid::regrole, rolname, CASE WHEN admin_option THEN ' WITH ADMIN OPTION' END)
-        FROM pg_auth_members JOIN needed ON id = member JOIN pg_roles r ON r.oid = member WHERE rolname !~ '^pg_' ORDER BY 2"
+        "{NEEDED} SELECT pg_get_userbyid(roleid), rolname, rolinherit, bool_or(admin_option),
+            bool_or(coalesce((fields -> 'inherit_option')::boolean, rolinherit)), bool_or(coalesce((fields -> 'set_option')::boolean, true))
+        FROM pg_auth_members m JOIN needed ON id = member JOIN pg_roles r ON r.oid = member, to_jsonb(m) fields
+        WHERE rolname !~ '^pg_' GROUP BY 1, 2, 3 ORDER BY 1, 2"
     );
-    Ok(select(source, &query)?.into_iter().map(|[member, grant]| Membership { member, grant }).collect())
+    Ok(select(source, &query)?.into_iter().map(membership).collect())
+}
+
+/// Gives the database of the check the roles that the target has already, as far as they bear on privileges.
+pub fn mirror(target: &mut dyn Sql, scratch: &mut dyn Sql) -> Result<()> {
+    let built_in = scratch.values("SELECT rolname FROM pg_roles")?;
+    let roles = "SELECT rolname, concat_ws(' ', CASE WHEN rolsuper THEN 'SUPERUSER' END, CASE WHEN NOT rolinherit THEN 'NOINHERIT' END,
+        CASE WHEN rolbypassrls THEN 'BYPASSRLS' END) FROM pg_roles";
+    for [name, options] in select(target, roles)?.into_iter().filter(|[name, _]| !built_in.contains(name)) {
+        scratch.run(&format!("CREATE ROLE {} {options}", identifier(&name)))?;
+    }
+    let memberships = "SELECT pg_get_userbyid(roleid), rolname, rolinherit, admin_option, pg_has_role(member, roleid, 'USAGE'),
+        pg_has_role(member, roleid, 'SET') FROM pg_auth_members JOIN pg_roles r ON r.oid = member WHERE rolname !~ '^pg_'";
+    select(target, memberships)?.into_iter().try_for_each(|row| scratch.run(&membership(row).grant))
+}
+
+fn membership([group, member, member_inherits, is_admin, inherits, can_set]: [String; 6]) -> Membership {
+    let mut grant = format!("GRANT {} TO {}", identifier(&group), identifier(&member));
+    if inherits != member_inherits || can_set != "t" {
+        grant +=
+            &format!(" WITH ADMIN {}, INHERIT {}, SET {}", is_admin == "t", inherits == "t", can_set == "t");
+    } else if is_admin == "t" {
+        grant += " WITH ADMIN OPTION";
+    }
+    Membership { member, grant }
 }

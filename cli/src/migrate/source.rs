@@ -1,16 +1,16 @@
 //! The connection to PostgreSQL, and what a migration creates there: two publications and a slot, under the migration's name.
 
 use super::client::{Address, Client, malformed};
-use super::refused;
-use super::sql::{SETTINGS, Sql, identifier, literal, number, select};
-use super::tables::{Following, Tables};
+use super::selection::Selection;
+use super::sql::{SETTINGS, Sql, identifier, literal, number};
+use super::{MigrateArguments, publication, refused};
 use orrerydb::{Error, Result};
+use std::collections::BTreeSet;
 use std::path::Path;
 
-const PUBLICATIONS: [(Following, &str, &str); 2] = [
-    (Following::All, "", "insert, update, delete, truncate"),
-    (Following::Inserts, "_inserts", "insert, truncate"),
-];
+const VERSION_MIN: u32 = 12;
+/// A newer version may have privileges or rules of publication that a migration would miss.
+const VERSION_MAX: u32 = 18;
 const RELEASE_TRY_COUNT: usize = 50;
 
 /// A position in the source's WAL.
@@ -34,15 +34,30 @@ pub struct Source<'a> {
     pub address: &'a Address,
     pub pg_dump: &'a Path,
     pub client: Client,
+    pub major_version: u32,
+    pub selection: Selection,
+    /// The relations that were inaccessible when the migration began. They stay out, whichever role goes on with it.
+    pub left_out_oids: BTreeSet<String>,
 }
 
 impl<'a> Source<'a> {
-    pub fn connect(address: &'a Address, pg_dump: &'a Path) -> Result<Self> {
+    pub fn connect(address: &'a Address, arguments: &'a MigrateArguments) -> Result<Self> {
         let mut client = open(address, &[])?;
-        if number::<u32>(&client.value("SHOW server_version_num")?)? < 120_000 {
-            return Err(Error::unsupported("a source older than PostgreSQL 12"));
+        let major_version = number::<u32>(&client.value("SHOW server_version_num")?)? / 10_000;
+        // What an earlier release has begun can always be cleared away.
+        if !(VERSION_MIN..=VERSION_MAX).contains(&major_version) && !arguments.abort {
+            return Err(Error::unsupported(format_args!("a source of PostgreSQL {major_version}"))
+                .with_hint(format!("The versions {VERSION_MIN} to {VERSION_MAX} can be migrated.")));
         }
-        Ok(Source { address, pg_dump, client })
+        let selection = arguments.selection.clone();
+        Ok(Source {
+            address,
+            pg_dump: &arguments.pg_dump,
+            client,
+            major_version,
+            selection,
+            left_out_oids: BTreeSet::new(),
+        })
     }
 
     pub fn replication(&self) -> Result<Client> {
@@ -55,18 +70,10 @@ impl<'a> Source<'a> {
     }
 
     /// Returns the slot's first position.
-    pub fn publish(&mut self, name: &str, tables: &Tables) -> Result<Lsn> {
+    pub fn create_slot(&mut self, name: &str) -> Result<Lsn> {
         self.unpublish(name)?;
-        for (following, suffix, actions) in PUBLICATIONS {
-            let members = tables.values().filter(|it| it.following == following);
-            let list = Vec::from_iter(members.map(|it| format!("ONLY {}", it.name))).join(", ");
-            let clause = if list.is_empty() { "" } else { "FOR TABLE" };
-            self.client.run(&format!(
-                "CREATE PUBLICATION {} {clause} {list} WITH (publish = '{actions}')",
-                identifier(&[name, suffix].concat())
-            ))?;
-        }
-        // The slot waits for the writers that began before the publications.
+        // The stream fails on a change that is older than its publications.
+        self.create_publications(name)?;
         Lsn::parse(&self.client.value(&format!(
             "SELECT lsn FROM pg_create_logical_replication_slot({}, 'pgoutput')",
             literal(name)
@@ -76,7 +83,7 @@ impl<'a> Source<'a> {
     pub fn unpublish(&mut self, name: &str) -> Result<()> {
         self.release_slot(name)?;
         self.client.run(&of_slot("pg_drop_replication_slot(slot_name)", name))?;
-        self.client.run(&format!("DROP PUBLICATION IF EXISTS {}", publications(name)))
+        self.client.run(&format!("DROP PUBLICATION IF EXISTS {}", publication::names(name)))
     }
 
     /// Starts the stream of the transactions that commit from `position` on. Errors: 55000 if the slot no longer has them all.
@@ -89,18 +96,10 @@ impl<'a> Source<'a> {
             ))
             .with_hint("End this migration with --abort, and begin another into an empty target."));
         }
-        let (mut client, slot, names) = (self.replication()?, identifier(name), literal(&publications(name)));
+        let (mut client, slot, names) =
+            (self.replication()?, identifier(name), literal(&publication::names(name)));
         client.start(&format!("START_REPLICATION SLOT {slot} LOGICAL {position} (proto_version '1', publication_names {names})"), b'W')?;
         Ok(client)
-    }
-
-    /// A connection in a transaction that sees exactly the commits before the position.
-    pub fn snapshot(&self, slot: &str) -> Result<(Client, Lsn)> {
-        let mut client = self.replication()?;
-        client.run("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")?;
-        let create = format!("CREATE_REPLICATION_SLOT {slot} TEMPORARY LOGICAL pgoutput USE_SNAPSHOT");
-        let [_, position, _, _] = select(&mut client, &create)?.pop().ok_or_else(malformed)?;
-        Ok((client, Lsn::parse(&position)?))
     }
 
     /// A position after all commits so far. Its own commit flushes the asynchronous ones, so the stream is sure to reach it.
@@ -123,16 +122,11 @@ impl<'a> Source<'a> {
 fn open(address: &Address, parameters: &[&str]) -> Result<Client> {
     let mut client = Client::connect(address, parameters)?;
     client.run(&format!(
-        "{SETTINGS}; SET lc_monetary = 'C'; SET synchronous_commit = local; SET quote_all_identifiers = off;
-        SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('jit', 'idle_session_timeout', 'transaction_timeout')"
+        "{SETTINGS}; SET lc_monetary = 'C'; SET synchronous_commit = local; SET quote_all_identifiers = off; SET jit = off"
     ))?;
     Ok(client)
 }
 
 fn of_slot(expression: &str, name: &str) -> String {
     format!("SELECT {expression} FROM pg_replication_slots WHERE slot_name = {}", literal(name))
-}
-
-fn publications(name: &str) -> String {
-    PUBLICATIONS.map(|it| identifier(&[name, it.1].concat())).join(",")
 }

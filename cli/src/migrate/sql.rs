@@ -1,13 +1,15 @@
 //! What a migration asks of a database, be it a server or a file.
 
 use super::client::malformed;
-use orrerydb::{Connection, Outcome, Result, Value};
+use super::is_transient;
+use orrerydb::{Connection, Error, Outcome, Result, Value};
 
 /// Both sides must write and read values alike, show all rows, and let long statements finish.
 pub const SETTINGS: &str = "SET search_path = ''; SET standard_conforming_strings = on; SET timezone = 'UTC'; SET datestyle = 'ISO';
     SET intervalstyle = 'postgres'; SET extra_float_digits = 3; SET bytea_output = 'hex'; SET row_security = off;
     SET statement_timeout = 0; SET lock_timeout = 0; SET idle_in_transaction_session_timeout = 0;
-    SET default_transaction_isolation = 'read committed'; SET default_transaction_read_only = off; SET client_min_messages = error";
+    SET default_transaction_isolation = 'read committed'; SET default_transaction_read_only = off; SET client_min_messages = error;
+    SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('idle_session_timeout', 'transaction_timeout')";
 
 /// NULL is the empty text.
 pub type Row = Vec<String>;
@@ -43,6 +45,20 @@ pub trait Sql {
     /// The empty text if there is no row.
     fn value(&mut self, sql: &str) -> Result<String> {
         Ok(self.values(sql)?.into_iter().next().unwrap_or_default())
+    }
+
+    fn has_relation(&mut self, name: &str) -> Result<bool> {
+        Ok(self.value(&format!("SELECT pg_catalog.to_regclass({}) IS NOT NULL", literal(name)))? == "t")
+    }
+}
+
+/// Runs a statement in the open transaction. If it is refused, this returns why, and the transaction goes on.
+pub fn attempt(db: &mut dyn Sql, sql: &str) -> Result<Option<Error>> {
+    db.run("SAVEPOINT attempt")?;
+    match db.run(sql) {
+        Ok(()) => db.run("RELEASE attempt").map(|()| None),
+        Err(error) if is_transient(&error) => Err(error),
+        Err(error) => db.run("ROLLBACK TO attempt; RELEASE attempt").map(|()| Some(error)),
     }
 }
 

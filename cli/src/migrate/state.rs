@@ -6,13 +6,15 @@
 
 use super::check::Plan;
 use super::client::random_token;
-use super::schema::{Stage, summary};
+use super::facts::{self, Fact};
+use super::schema::{self, Stage, Step, summary};
+use super::selection::Selection;
 use super::source::{Lsn, Source};
-use super::sql::{Call, Sql, literal, number, select};
-use super::tables::{self, Tables, schema_changed};
-use super::{refused, say};
+use super::sql::{Call, Sql, identifier, literal, number, select};
+use super::tables::{self, Table, Tables, schema_changed};
+use super::{MigrateArguments, database, refused, say, settings};
 use orrerydb::{Error, Result, SqlState};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const SCHEMA: &str = "CREATE SCHEMA orrery_migrate;
     CREATE TABLE orrery_migrate.state (id int PRIMARY KEY, name text, source text, run text, lsn text, is_switched boolean);
@@ -29,6 +31,11 @@ pub struct Migration<'a> {
     /// The transactions that committed before it are applied. It is zero until the slot exists.
     pub position: Lsn,
     pub is_switched: bool,
+    /// See [`Fact::EarlierRelease`].
+    pub is_of_earlier_release: bool,
+    pub allows_losses: bool,
+    /// How many changes the source has sent since this connection was made.
+    pub change_count: u64,
     /// Those that are taken over.
     pub tables: Tables,
     /// The position of the snapshot under which each was copied.
@@ -36,11 +43,14 @@ pub struct Migration<'a> {
 }
 
 pub fn exists(target: &mut dyn Sql) -> Result<bool> {
-    Ok(target.value("SELECT to_regclass('orrery_migrate.state') IS NOT NULL")? == "t")
+    target.has_relation("orrery_migrate.state")
 }
 
 /// Creates the roles, the tables and the state at once. It comes before anything at the source, so that no slot is ever unrecorded.
 pub fn create(target: &mut dyn Sql, plan: &Plan, source: &str) -> Result<()> {
+    if let Some(locale) = &plan.locale {
+        database::set_locale(target, locale)?;
+    }
     let (token, source) = (random_token()?, literal(source));
     target.run(&format!("BEGIN; {SCHEMA}; INSERT INTO orrery_migrate.state VALUES (1, 'orrery_migrate_{token}', {source}, '', '0/0', false)"))?;
     plan.role_statements.iter().try_for_each(|it| target.run(it))?;
@@ -48,18 +58,31 @@ pub fn create(target: &mut dyn Sql, plan: &Plan, source: &str) -> Result<()> {
         if step.stage == Stage::Tables && !step.is_left_out {
             target.run(&step.sql).map_err(|it| about(&summary(&step.sql), it))?;
         }
-        let (stage, sql, is_done) =
-            (step.stage as u8, literal(&step.sql), step.stage == Stage::Tables || step.is_left_out);
-        target.run(&format!("INSERT INTO orrery_migrate.steps VALUES ({id}, {stage}, {sql}, {is_done})"))?;
+        record_step(target, id, step, step.stage == Stage::Tables || step.is_left_out)?;
     }
-    for (oid, table) in &plan.tables {
-        let (name, definition, is_left_out) =
-            (literal(&table.name), literal(&table.definition()), plan.left_out_tables.contains(oid));
-        target.run(&format!(
-            "INSERT INTO orrery_migrate.tables VALUES ({oid}, {name}, {definition}, {is_left_out}, NULL)"
-        ))?;
-    }
+    plan.database_statements.iter().try_for_each(|statement| statement.run(target))?;
+    plan.tables.iter().try_for_each(|(oid, table)| record_table(target, *oid, table))?;
+    target.run(facts::CREATE)?;
+    plan.facts.iter().try_for_each(|(fact, value)| fact.record(target, value))?;
     target.run("COMMIT")
+}
+
+pub fn record_step(target: &mut dyn Sql, id: usize, step: &Step, is_done: bool) -> Result<()> {
+    target.run(&format!(
+        "INSERT INTO orrery_migrate.steps VALUES ({id}, {}, {}, {is_done})",
+        step.stage as u8,
+        literal(&step.sql)
+    ))
+}
+
+/// The table counts as left out unless the target has it by now.
+pub fn record_table(target: &mut dyn Sql, oid: u32, table: &Table) -> Result<()> {
+    let is_left_out = !target.has_relation(&table.name)?;
+    target.run(&format!(
+        "INSERT INTO orrery_migrate.tables VALUES ({oid}, {}, {}, {is_left_out}, NULL)",
+        literal(&table.name),
+        literal(&table.definition())
+    ))
 }
 
 pub fn superseded() -> Error {
@@ -76,18 +99,38 @@ impl<'a> Migration<'a> {
     pub fn claim(
         mut source: Source<'a>,
         mut target: Box<dyn Sql>,
+        arguments: &MigrateArguments,
         run: &'a str,
         is_first: bool,
     ) -> Result<Self> {
         if target.value("SELECT source FROM orrery_migrate.state")? != source.identity()? {
             return Err(refused("the target has a migration from another source"));
         }
+        facts::upgrade(&mut *target)?;
+        source.selection = Selection::read(&mut *target)?;
+        source.left_out_oids = Fact::InaccessibleRelation.read(&mut *target)?;
+        if arguments.selection != Selection::default()
+            && arguments.selection.facts() != source.selection.facts()
+        {
+            return Err(refused("the migration began with another selection of schemas and tables")
+                .with_hint("It remembers its selection, so leave these options out."));
+        }
         let claim = format!(
             "UPDATE orrery_migrate.state SET run = '{run}' WHERE {is_first} OR run = '{run}' RETURNING name, lsn, is_switched"
         );
         let [name, position, is_switched] = select(&mut *target, &claim)?.pop().ok_or_else(superseded)?;
         let (position, is_switched) = (Lsn::parse(&position)?, is_switched == "t");
+        if !arguments.abort {
+            // The functions of indexes and generated columns look names up as they do for the application.
+            let owner = database::owner(&mut source.client)?;
+            let path = settings::of_role(&settings::read(&mut source)?, &owner)["search_path"]
+                .replace("\"$user\"", &identifier(&owner));
+            target.run(&format!("SELECT set_config('search_path', {}, false)", literal(&path)))?;
+        }
         Ok(Migration {
+            is_of_earlier_release: Fact::EarlierRelease.holds(&mut *target)?,
+            allows_losses: arguments.skip_unsupported,
+            change_count: 0,
             source,
             target,
             name,
@@ -99,10 +142,12 @@ impl<'a> Migration<'a> {
         })
     }
 
-    /// Errors: 55000 if the source's tables are not those that the migration began with.
+    /// Errors: 55000 if the source's tables are not the recorded ones.
     pub fn load_tables(&mut self) -> Result<()> {
-        let mut current = tables::read(&mut self.source.client)?;
-        for [oid, name, definition, is_left_out, copied_at] in
+        let mut current = tables::read(&mut self.source)?;
+        self.tables.clear();
+        self.load_copy_positions()?;
+        for [oid, name, definition, is_left_out, _] in
             select(&mut *self.target, "TABLE orrery_migrate.tables")?
         {
             let oid = number(&oid)?;
@@ -114,9 +159,6 @@ impl<'a> Migration<'a> {
                         .ok_or_else(|| schema_changed(format_args!("table {name} was altered or dropped")))?,
                 );
             }
-            if !copied_at.is_empty() {
-                self.copied_at.insert(oid, Lsn::parse(&copied_at)?);
-            }
         }
         current
             .values()
@@ -124,23 +166,40 @@ impl<'a> Migration<'a> {
             .map_or(Ok(()), |it| Err(schema_changed(format_args!("table {} is new", it.name))))
     }
 
+    pub fn load_copy_positions(&mut self) -> Result<()> {
+        let copied = select(
+            &mut *self.target,
+            "SELECT id, copied_at FROM orrery_migrate.tables WHERE copied_at IS NOT NULL",
+        )?;
+        self.copied_at = copied
+            .iter()
+            .map(|[oid, position]| Ok((number(oid)?, Lsn::parse(position)?)))
+            .collect::<Result<_>>()?;
+        Ok(())
+    }
+
     /// Errors: 55000 if anything in the source's schema differs from the recorded one.
     pub fn compare_schema(&mut self) -> Result<()> {
-        use std::collections::BTreeSet;
         let recorded = BTreeSet::from_iter(self.target.values("SELECT statement FROM orrery_migrate.steps")?);
-        let current =
-            BTreeSet::from_iter(super::schema::read(&mut self.source)?.into_iter().map(|it| it.sql));
+        let (_, steps) = schema::read_with_tables(&mut self.source, !self.is_of_earlier_release)?;
+        let current = BTreeSet::from_iter(steps.into_iter().map(|step| step.sql));
         recorded.symmetric_difference(&current).next().map_or(Ok(()), |it| Err(schema_changed(summary(it))))
     }
 
     /// Commits the open transaction with the position (MIGRATE1, MIGRATE2).
     pub fn commit(&mut self) -> Result<()> {
+        self.save_position()?;
+        self.target.run("COMMIT")
+    }
+
+    /// No other run can take over until the open transaction ends. Errors: 55000 if one has.
+    pub fn save_position(&mut self) -> Result<()> {
         let sql = "UPDATE orrery_migrate.state SET lsn = $1 WHERE id = 1 AND run = $2".to_owned();
         let params = vec![Some(self.position.to_string()), Some(self.run.to_owned())];
         if self.target.run_batch(&[Call { sql, params }])? != [1] {
             return Err(superseded());
         }
-        self.target.run("COMMIT")
+        Ok(())
     }
 
     /// The ids and statements that have yet to run, up to this stage.
@@ -163,7 +222,7 @@ impl<'a> Migration<'a> {
                 .run(&format!("BEGIN; UPDATE orrery_migrate.steps SET is_done = true WHERE id = {id}"))?;
             match self.target.run(sql) {
                 Ok(()) => self.commit()?,
-                // One of its tables is not followed fully, so the key is left to the switch.
+                // One of its tables is not followed fully, or the source has such rows too, so the key is left to the switch.
                 Err(error) if error.code() == SqlState::FOREIGN_KEY_VIOLATION => {
                     self.target.run("ROLLBACK")?
                 }

@@ -66,5 +66,6 @@ impl Target {
 
 /// The source sends the effects of its foreign keys' actions, so the target's must not run.
 pub fn configure(session: &mut dyn Sql) -> Result<()> {
-    session.run(&format!("{SETTINGS}; SET check_function_bodies = off; SET session_replication_role = replica; SET idle_session_timeout = 0"))
+    session
+        .run(&format!("{SETTINGS}; SET check_function_bodies = off; SET session_replication_role = replica"))
 }

@@ -5,13 +5,16 @@ use super::Tool::{self, Chromium, Conda, Debian, Npm, Pip, Prometheus};
 
 /// The server's package also has pgbench.
 pub const POSTGRES: Tool = Debian(&["openssl", "postgresql"]);
+pub const POSTGRES_18_PACKAGES: &[&str] = &["postgresql=18"];
+const POSTGRES_18: Tool =
+    Conda { program: "postgres", packages: POSTGRES_18_PACKAGES, variable: "POSTGRES_18_BIN" };
 const JAVA: Tool = Debian(&["default-jdk-headless", "libpostgresql-jdbc-java"]);
 const GO: Tool = Debian(&["golang-github-jackc-pgx-v4-dev", "golang-go"]);
 const NODE_CLIENTS: Tool = Npm { folder: "tests/clients/node", name: "node-clients" };
 
 /// PostgreSQL's drivers and tools, and all other tests that no suite below has.
 pub const DRIVERS: Suite = Suite {
-    tools: &[POSTGRES, JAVA, GO, NODE_CLIENTS, Chromium],
+    tools: &[POSTGRES, POSTGRES_18, JAVA, GO, NODE_CLIENTS, Chromium],
     selection: &["-m", "not own_suite and not slow"],
 };
 

@@ -27,9 +27,7 @@ pub const STEPS: &[Step] = &[
     Step::new("estimates", || ignored(&[Need::Shared("data/stats")], &["real_data_are"])),
     Step::new("c", bindings::c::run),
     Step::new("files", || suites::FILES.run(Dev)),
-    Step::new("slt-on-postgres", || {
-        clients::python_with(&[suites::POSTGRES])?.args(["tests/verify_on_postgres.py"]).run()
-    }),
+    Step::new("slt-on-postgres", slt_on_postgres),
     Step::new("sdks", || suites::SDKS.run(Dev)),
     Step::new("dashboards", || suites::CONSOLE.run_matching(Dev, "test_monitoring")),
     Step::new("deploy", || suites::OPERATIONS.run_matching(Dev, "compose or every_option")),
@@ -72,6 +70,18 @@ fn clippy() -> Result<Outcome, Failure> {
         cargo(&["clippy", "--workspace", "--features", "orrerydb/full", "--examples"]).args(suite::TARGETS),
     )?;
     check(cargo(&["clippy", "--locked", "-p", "orrerydb", "--no-default-features"]))
+}
+
+/// Checks the .slt files against PostgreSQL 15, and those that need a later version against 18.
+fn slt_on_postgres() -> Result<Outcome, Failure> {
+    let verify = || {
+        clients::python_with(&[suites::POSTGRES]).map(|python| python.args(["tests/verify_on_postgres.py"]))
+    };
+    verify()?.run()?;
+    let programs = tools::install_conda("postgres", suites::POSTGRES_18_PACKAGES)?;
+    // In git's patterns, a star also matches slashes.
+    let files = program("git").args(["ls-files", "tests/slt/postgres18/*.slt"]).output()?;
+    verify()?.args(files.lines()).env("POSTGRES_BIN", programs).run()
 }
 
 /// The shader against the CPU, then SQL with and without it. Debian's lavapipe stands in for a device.
