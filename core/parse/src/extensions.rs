@@ -38,15 +38,18 @@ impl Parser<'_> {
     fn create_extension(&mut self) -> Result<Statement> {
         let if_not_exists = self.accept_all(&["if", "not", "exists"])?;
         let (name, mut schema) = (self.label()?, None);
+        let mut cascade = false;
         while !matches!(self.peek()?.kind, Kind::End | Kind::Punct(b';')) {
             if self.accept("schema")? {
                 schema = Some(self.name()?);
+            } else if self.accept("cascade")? {
+                cascade = true;
             } else {
-                // There is one version of each, and none requires another.
+                // There is one version of each.
                 self.take()?;
             }
         }
-        Ok(Statement::Extension(ExtensionStatement::Create { name, if_not_exists, schema }))
+        Ok(Statement::Extension(ExtensionStatement::Create { name, if_not_exists, schema, cascade }))
     }
 
     fn drop_extension(&mut self) -> Result<Statement> {

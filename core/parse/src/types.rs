@@ -9,38 +9,7 @@ use orrery_types::text_backed::TextBacked;
 use orrery_types::{Element, Reg, SqlType, Typmod};
 
 /// Types PostgreSQL has and we do not.
-const UNSUPPORTED: &[&str] = &[
-    "bit",
-    "box",
-    "cidr",
-    "circle",
-    "datemultirange",
-    "daterange",
-    "inet",
-    "int4multirange",
-    "int4range",
-    "int8multirange",
-    "int8range",
-    "jsonpath",
-    "line",
-    "lseg",
-    "macaddr",
-    "macaddr8",
-    "money",
-    "nummultirange",
-    "numrange",
-    "path",
-    "pg_lsn",
-    "point",
-    "polygon",
-    "timetz",
-    "tsmultirange",
-    "tsrange",
-    "tstzmultirange",
-    "tstzrange",
-    "varbit",
-    "xml",
-];
+const UNSUPPORTED: &[&str] = &["line", "lseg", "macaddr8", "path"];
 
 /// A type as a column definition may have it.
 pub(super) struct ColumnType {
@@ -86,7 +55,8 @@ pub(super) fn simple(word: &str) -> Option<SqlType> {
         "regrole" => SqlType::Reg(Reg::Role),
         "regoperator" => SqlType::Reg(Reg::Operator),
         "bit" => SqlType::TextBacked(TextBacked::named("bit").map(|_| TextBacked::Bit(Some(1)))?),
-        other => SqlType::TextBacked(TextBacked::named(other)?),
+        // The binder finds the types that yield, once it has looked for a user's.
+        other => SqlType::TextBacked(TextBacked::named(other).filter(|kind| !kind.yields_to_users())?),
     })
 }
 
@@ -191,10 +161,6 @@ impl Parser<'_> {
 
     /// A cast to the type that follows.
     pub(super) fn cast_to_type(&mut self, input: Box<Expr>) -> Result<ExprKind> {
-        // There is no type `tid`: its literal gets a meaning beside `ctid`.
-        if matches!(input.kind, ExprKind::String(_)) && self.accept("tid")? {
-            return Ok(input.kind);
-        }
         if let Some(kind) = self.reg_array()? {
             return self.reg_array_cast(*input, kind);
         }

@@ -23,6 +23,7 @@ pub struct SetCall<'a> {
     /// The types of the arguments.
     pub types: &'a [SqlType],
     pub governor: &'a orrery_base::Governor,
+    pub settings: orrery_types::text::FormatSettings,
 }
 
 /// A signature of a set-returning function.
@@ -98,7 +99,7 @@ fn all() -> impl Iterator<Item = &'static SetFunction> {
         .chain(&json_records::SETS)
         .chain(super::extras::sets())
         .chain(super::text_search::sets())
-        .chain(super::extensions::hstore::SETS)
+        .chain(super::extensions::sets())
 }
 
 /// Whether a name is that of a set-returning function.

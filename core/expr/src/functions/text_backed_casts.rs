@@ -4,7 +4,7 @@ use super::arrays::text_of;
 use super::cast::cast_datum;
 use super::extensions::citext::CITEXT;
 use super::extensions::hstore::{self, HSTORE};
-use super::extras::TEXTS;
+use super::extras::{TEXTS, geometry};
 use super::text_search::{CONFIGURATION, DICTIONARY};
 use orrery_base::{Error, Result};
 use orrery_types::CastContext;
@@ -34,8 +34,11 @@ pub fn context(from: SqlType, to: SqlType) -> Option<CastContext> {
             | (TextBacked::Cidr, TextBacked::Inet) => Implicit,
             (TextBacked::Inet, TextBacked::Cidr) => Assignment,
             (TextBacked::Range(a), TextBacked::Multirange(b)) if a == b => Explicit,
-            _ => return None,
+            (a, b) => return geometry::cast_context(a, b),
         },
+        // The system's functions and views take and give positions in the log as texts.
+        (SqlType::TextBacked(TextBacked::PgLsn), Text) => Implicit,
+        (Text, SqlType::TextBacked(TextBacked::PgLsn)) => Assignment,
         (SqlType::TextBacked(_), Text | Char(_)) => Assignment,
         (Text | Char(_), SqlType::TextBacked(_)) => Explicit,
         (SqlType::TextBacked(TextBacked::Bit(_)), Int4 | Int8)
@@ -83,6 +86,7 @@ pub fn cast(
                 // `inet` shows its prefix here, whatever it is.
                 let shown = match own {
                     TextBacked::Inet => network::Address::parse(inner, false)?.text(true),
+                    TextBacked::Xml => inner.to_string(),
                     own => own.shown(inner, settings).into_owned(),
                 };
                 cast_datum(&Datum::Text(shown.into()), to, explicit, settings)?
@@ -91,6 +95,9 @@ pub fn cast(
     }
     let SqlType::TextBacked(own) = to else { return Err(Error::internal("a cast between other types")) };
     let new = match (value, from) {
+        (Datum::Text(inner), SqlType::TextBacked(shape)) if geometry::cast_context(shape, own).is_some() => {
+            geometry::cast(inner, shape, own)?
+        }
         (Datum::Text(inner), SqlType::TextBacked(_)) => match own {
             TextBacked::Bit(length) if explicit => bits::cut(inner, length, true),
             TextBacked::Varbit(length) if explicit => bits::cut(inner, length, false),

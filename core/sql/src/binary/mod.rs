@@ -1,6 +1,7 @@
 //! PostgreSQL's binary formats of values (its `typsend` and `typreceive` functions), for the protocol and for COPY. Numbers are
 //! big-endian; days and timestamps count from 2000-01-01; texts are in the client's encoding. Nothing here is ever stored.
 
+mod geometry;
 mod receive;
 mod send;
 mod text_search;
@@ -33,7 +34,7 @@ mod range_flag {
 /// The families of addresses.
 const IPV4: u8 = 2;
 const IPV6: u8 = 3;
-/// The first byte of a `jsonb` and a `jsonpath`.
+/// The first byte of a `jsonb`, a `jsonpath` and the types of `ltree`.
 const JSON_VERSION: u8 = 1;
 
 /// Bytes that are taken from the front. Each method answers 08P01 where too few are left.
@@ -68,6 +69,14 @@ impl<'a> Reader<'a> {
 
     pub fn i64(&mut self) -> Result<i64> {
         self.array().map(i64::from_be_bytes)
+    }
+
+    fn u64(&mut self) -> Result<u64> {
+        self.array().map(u64::from_be_bytes)
+    }
+
+    fn f64(&mut self) -> Result<f64> {
+        self.array().map(f64::from_be_bytes)
     }
 
     /// A length and so many bytes; `None` for NULL.

@@ -14,6 +14,7 @@ use orrery_types::numeric::{Numeric, SCALE_MAX};
 use orrery_types::parsing_size::parsing_bytes;
 use orrery_types::record::{Field, RecordValue};
 use orrery_types::text_backed::network::{Address, mac_text};
+use orrery_types::text_backed::positions::{PgLsn, Snapshot, Tid};
 use orrery_types::text_backed::ranges::{self, Bound, Range};
 use orrery_types::text_backed::{Span, TextBacked, money, timetz};
 use orrery_types::{SqlType, civil, text};
@@ -150,7 +151,9 @@ impl Receiver<'_> {
 
     fn text_of(self, reader: &mut Reader<'_>, ty: TextBacked) -> Result<String> {
         Ok(match ty {
-            TextBacked::JsonPath => self.versioned_text(reader)?,
+            TextBacked::JsonPath | TextBacked::Ltree | TextBacked::Lquery | TextBacked::Ltxtquery => {
+                self.versioned_text(reader)?
+            }
             TextBacked::Bit(_) | TextBacked::Varbit(_) => {
                 let count = reader.u32()? as usize;
                 let bytes = reader.bytes(count.div_ceil(8))?;
@@ -164,11 +167,30 @@ impl Receiver<'_> {
             TextBacked::Tsvector => receive_vector(reader, self.charset)?,
             TextBacked::Tsquery => receive_query(reader, self.charset)?,
             TextBacked::Hstore => receive_hstore(reader, self.charset)?,
-            TextBacked::Citext | TextBacked::Refcursor | TextBacked::Void => {
-                receive_text(reader.rest(), self.charset)?.into_owned()
-            }
+            TextBacked::Citext
+            | TextBacked::Refcursor
+            | TextBacked::Void
+            | TextBacked::Cstring
+            | TextBacked::QueryInt
+            | TextBacked::Xml => receive_text(reader.rest(), self.charset)?.into_owned(),
             TextBacked::Regconfig | TextBacked::Regdictionary => {
                 text_search::find(self.catalog, ty, &reader.u32()?.to_string())?.name
+            }
+            TextBacked::Point
+            | TextBacked::Box
+            | TextBacked::Circle
+            | TextBacked::Polygon
+            | TextBacked::Cube => super::geometry::receive(reader, ty)?,
+            TextBacked::Tid => Tid { block: reader.u32()?, offset: reader.u16()? }.to_string(),
+            TextBacked::PgLsn => PgLsn(reader.u64()?).to_string(),
+            TextBacked::PgSnapshot | TextBacked::TxidSnapshot => {
+                let count = reader.u32()?;
+                Snapshot {
+                    xmin: reader.u64()?,
+                    xmax: reader.u64()?,
+                    in_progress: (0..count).map(|_| reader.u64()).collect::<Result<_>>()?,
+                }
+                .to_string()
             }
             TextBacked::Money => money::shown(reader.i64()?),
             TextBacked::Inet | TextBacked::Cidr => {

@@ -6,6 +6,7 @@ use crate::system::text_search;
 use crate::system::{declared_oid, type_oid};
 use orrery_types::catalog::Catalog;
 use orrery_types::record::RecordValue;
+use orrery_types::text_backed::positions::{PgLsn, Snapshot, Tid};
 
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::array::ArrayValue;
@@ -15,7 +16,7 @@ use orrery_types::numeric::Numeric;
 use orrery_types::text::{self, FormatSettings};
 use orrery_types::text_backed::network::Address;
 use orrery_types::text_backed::ranges::{self, Range};
-use orrery_types::text_backed::{Span, TextBacked, money, timetz};
+use orrery_types::text_backed::{Span, TextBacked, money, timetz, xml};
 use orrery_types::{Element, Reg, SqlType};
 
 /// Appends a value after its length, or -1 for NULL. Errors: those of [`send`]; 54000.
@@ -170,7 +171,7 @@ fn text_backed(
 ) -> Result<()> {
     let damaged = || Error::corrupt(format!("a value of type {} is not in its normal form", ty.name()));
     match ty {
-        TextBacked::JsonPath => {
+        TextBacked::JsonPath | TextBacked::Ltree | TextBacked::Lquery | TextBacked::Ltxtquery => {
             out.push(JSON_VERSION);
             out.extend_from_slice(&charset.encode(text)?);
         }
@@ -187,12 +188,28 @@ fn text_backed(
         TextBacked::Tsvector => send_vector(out, text, charset)?,
         TextBacked::Tsquery => send_query(out, text, charset)?,
         TextBacked::Hstore => send_hstore(out, text, charset)?,
-        TextBacked::Citext | TextBacked::Refcursor | TextBacked::Void => {
-            out.extend_from_slice(&charset.encode(text)?)
-        }
+        TextBacked::Citext
+        | TextBacked::Refcursor
+        | TextBacked::Void
+        | TextBacked::Cstring
+        | TextBacked::QueryInt => out.extend_from_slice(&charset.encode(text)?),
         TextBacked::Regconfig | TextBacked::Regdictionary => {
             let number = text_search::find(catalog.unwrap_or(&Catalog::default()), ty, text)?.number;
             out.extend((number as u32).to_be_bytes());
+        }
+        TextBacked::Point | TextBacked::Box | TextBacked::Circle | TextBacked::Polygon | TextBacked::Cube => {
+            super::geometry::send(out, text, ty)?
+        }
+        TextBacked::Xml => out.extend_from_slice(&charset.encode(&xml::shown(text))?),
+        TextBacked::Tid => out.extend(text.parse::<Tid>()?.to_be_bytes()),
+        TextBacked::PgLsn => {
+            let PgLsn(position) = text.parse()?;
+            out.extend(position.to_be_bytes());
+        }
+        TextBacked::PgSnapshot | TextBacked::TxidSnapshot => {
+            let Snapshot { xmin, xmax, in_progress } = text.parse()?;
+            out.extend((in_progress.len() as u32).to_be_bytes());
+            out.extend([xmin, xmax].into_iter().chain(in_progress).flat_map(u64::to_be_bytes));
         }
         TextBacked::Money => out.extend(money::cents(text).ok_or_else(damaged)?.to_be_bytes()),
         TextBacked::Inet | TextBacked::Cidr => {

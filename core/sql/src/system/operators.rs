@@ -117,7 +117,7 @@ fn operators(catalog: &Catalog) -> Vec<Vec<Datum>> {
         };
         let schema =
             extension.map_or(oids::PG_CATALOG, |extension| extension.schema.map_or(oids::PUBLIC, oids::of));
-        let is_equality = Datum::Bool(function.name == "=");
+        let is_equality = Datum::Bool(function.is_equality());
         let mut row = vec![oid(number), text(function.name), oid(schema)];
         row.extend([oid(oids::ROLE), text(kind), is_equality.clone(), is_equality]);
         row.extend([left, right, result, 0, 0, 0, 0, 0].map(oid));

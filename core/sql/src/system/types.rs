@@ -73,9 +73,8 @@ const BUILTIN: &[Builtin] = &[
 pub const VOID_OID: i64 = 2278;
 
 /// Types that no value has here, with their lengths. Signatures have some, and programs compare with the numbers of others.
-const PSEUDO: [(i64, &str, i16); 20] = [
+const PSEUDO: [(i64, &str, i16); 19] = [
     (705, "unknown", -2),
-    (2275, "cstring", -2),
     (2276, "any", 4),
     (2277, "anyarray", -1),
     (VOID_OID, "void", 4),
@@ -236,9 +235,13 @@ pub fn type_of_oid(catalog: &Catalog, oid: u32) -> Result<SqlType> {
 /// `typlen`: bytes of a value in PostgreSQL; -1: as many as it takes.
 pub fn type_length(ty: SqlType) -> i16 {
     match ty {
-        SqlType::TextBacked(TextBacked::Money) => 8,
+        SqlType::TextBacked(TextBacked::Money | TextBacked::PgLsn) => 8,
         SqlType::TextBacked(TextBacked::Timetz(_)) => 12,
-        SqlType::TextBacked(TextBacked::Macaddr) => 6,
+        SqlType::TextBacked(TextBacked::Macaddr | TextBacked::Tid) => 6,
+        SqlType::TextBacked(TextBacked::Point) => 16,
+        SqlType::TextBacked(TextBacked::Circle) => 24,
+        SqlType::TextBacked(TextBacked::Box) => 32,
+        SqlType::TextBacked(TextBacked::Cstring) => -2,
         SqlType::Enum(_) => 4,
         _ => describe(ty).length,
     }
@@ -384,11 +387,17 @@ pub(super) fn io_stems() -> impl Iterator<Item = (i64, String, SqlType)> {
         if PLAIN.contains(&name) || name.starts_with("reg") { name.to_owned() } else { format!("{name}_") }
     };
     let own = BUILTIN.iter().map(move |it| (it.number, stem(it.name), it.ty));
-    let extras = orrery_types::text_backed::ABOUT.iter().filter(|it| !matches!(it.category, "R" | "P"));
+    let extras =
+        orrery_types::text_backed::ABOUT.iter().filter(|it| it.category != "R" && it.own != TextBacked::Void);
     let extras = extras.map(|it| {
         (
             it.oid,
-            if it.short == "money" { "cash_".to_owned() } else { format!("{}_", it.short) },
+            match it.own {
+                TextBacked::Money => "cash_".to_owned(),
+                TextBacked::Polygon => "poly_".to_owned(),
+                TextBacked::Tid => "tid".to_owned(),
+                _ => format!("{}_", it.short),
+            },
             SqlType::TextBacked(it.own),
         )
     });
@@ -465,7 +474,7 @@ fn row(row: Row<'_>) -> Vec<Datum> {
         text(row.category),
         Datum::Bool(matches!(row.number, 16 | 25 | 701 | 1184 | 1186)),
         Datum::Bool(true),
-        text(","),
+        text(if [row.number, row.element].contains(&TextBacked::Box.about().oid) { ";" } else { "," }),
         oid(row.relation),
         oid(row.element),
         oid(row.array),
@@ -581,6 +590,7 @@ fn kind_letter(ty: TextBacked) -> &'static str {
     match ty {
         TextBacked::Range(_) => "r",
         TextBacked::Multirange(_) => "m",
+        TextBacked::Cstring => "p",
         _ => "b",
     }
 }

@@ -46,8 +46,7 @@ pub fn document(text: &str) -> Result<Document<'_>> {
 /// A client gets the text in its own encoding, so the declaration loses the encoding's name. It is left out if it then says nothing.
 pub fn shown(text: &str) -> Cow<'_, str> {
     let (declaration, body) = split_declaration(text);
-    let value = |name: &str| declaration.split(name).nth(1)?.split(['"', '\'']).nth(1);
-    match (value("version"), value("standalone")) {
+    match (declared(declaration, "version"), declared(declaration, "standalone")) {
         (None, _) => text.into(),
         (Some("1.0"), None) => body.strip_prefix('\n').unwrap_or(body).into(),
         (Some(version), None) => format!("<?xml version=\"{version}\"?>{body}").into(),
@@ -58,6 +57,10 @@ pub fn shown(text: &str) -> Cow<'_, str> {
 }
 
 fn parse(text: &str) -> std::result::Result<Document<'_>, roxmltree::Error> {
+    let (declaration, _) = split_declaration(text);
+    if !matches!(declared(declaration, "standalone"), None | Some("yes" | "no")) {
+        return Err(roxmltree::Error::InvalidString("yes or no", roxmltree::TextPos::new(1, 1)));
+    }
     let options = ParsingOptions {
         allow_dtd: true,
         entity_resolver: Some(&|_, _| Ok(Some(""))),
@@ -91,6 +94,10 @@ fn is_well_formed_inside_element(text: &str, form: Form) -> bool {
 fn split_declaration(text: &str) -> (&str, &str) {
     let is_declared = text.strip_prefix("<?xml").is_some_and(|rest| rest.starts_with(char::is_whitespace));
     text.split_at(if is_declared { text.find("?>").map_or(0, |end| end + 2) } else { 0 })
+}
+
+fn declared<'a>(declaration: &'a str, name: &str) -> Option<&'a str> {
+    declaration.split(name).nth(1)?.split(['"', '\'']).nth(1)
 }
 
 fn malformed(form: Form, error: &roxmltree::Error) -> Error {

@@ -1,13 +1,22 @@
 //! `citext`: the string functions that ignore case. The binder rewrites LIKE and regular expressions.
 
+use super::{Availability, Extension, Member};
 use crate::eval::sizes::reserve;
 use crate::functions::arrays::{array_of, int4_of, text_of};
 use crate::functions::extras::{TEXTS, plain, text, text_array};
 use crate::functions::{Scalar, TypedCall, Value, kernel, typed_entry};
 use orrery_base::Result;
 use orrery_types::SqlType::{self, Int4, Text};
+use orrery_types::catalog::CatalogFormat;
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::{TextBacked, lowercase};
+
+pub(super) static EXTENSION: Extension = Extension {
+    availability: Availability::Created(CatalogFormat::V4),
+    members: &[Member::Type(TextBacked::Citext)],
+    scalars: &[ENTRIES],
+    ..Extension::new("citext", "1.6", "text that compares without regard to case")
+};
 
 pub const CITEXT: SqlType = SqlType::TextBacked(TextBacked::Citext);
 
@@ -78,7 +87,7 @@ fn translate(values: &[Datum]) -> Result<Datum> {
     Ok(text(String::from_iter(whole.chars().zip(lowercase(whole).chars()).filter_map(translated))))
 }
 
-pub(super) static ENTRIES: &[Scalar] = &[
+static ENTRIES: &[Scalar] = &[
     typed_entry("replace", &[CITEXT, CITEXT, CITEXT], Text, true, replace),
     plain!("split_part", [CITEXT, CITEXT, Int4] => Text, split_part),
     plain!("strpos", [CITEXT, CITEXT] => Int4, position),

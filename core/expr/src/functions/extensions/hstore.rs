@@ -1,5 +1,6 @@
 //! The functions and operators of `hstore`. The binder makes `populate_record` and `#=` from `json_populate_record`.
 
+use super::{Availability, Extension, Member};
 use crate::functions::arrays::{array_of, text_of};
 use crate::functions::extras::{TEXTS, plain, text, text_array, text_set};
 use crate::functions::sets::{SetFunction, column, set};
@@ -7,10 +8,20 @@ use crate::functions::{ResultType, Scalar, TypedCall, Value, typed_entry};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType::{self, Bool, Json, Jsonb, Text};
 use orrery_types::array::{ArrayValue, Dimension, subscript_error};
+use orrery_types::catalog::CatalogFormat;
 use orrery_types::datum::Datum;
 use orrery_types::json::{self, Value as JsonValue};
 use orrery_types::text_backed::TextBacked;
 use orrery_types::text_backed::hstore::{self, Pair};
+
+pub(super) static EXTENSION: Extension = Extension {
+    availability: Availability::Created(CatalogFormat::V4),
+    members: &[Member::Type(TextBacked::Hstore)],
+    scalars: &[ENTRIES],
+    sets: SETS,
+    bound_elsewhere: "populate_record",
+    ..Extension::new("hstore", "1.8", "sets of keys and values in one column")
+};
 
 pub const HSTORE: SqlType = SqlType::TextBacked(TextBacked::Hstore);
 
@@ -187,7 +198,7 @@ fn to_array(values: &[Datum], is_matrix: bool) -> Result<Datum> {
 /// The constructors, and each other function under all its names.
 macro_rules! entries {
     ($($($name:literal)|+, $args:tt => $result:expr, $body:expr;)*) => {
-        pub(super) static ENTRIES: &[Scalar] = &[
+        static ENTRIES: &[Scalar] = &[
             typed_entry("hstore", &[Text, Text], HSTORE, false, construct),
             typed_entry("hstore", &[TEXTS, TEXTS], HSTORE, false, construct),
             typed_entry("hstore", &[SqlType::Record(0)], HSTORE, true, from_record),
@@ -221,7 +232,7 @@ entries! {
     "hstore_to_jsonb_loose", [HSTORE] => Jsonb, |values| to_json(&values[0], Jsonb, true);
 }
 
-pub(in crate::functions) static SETS: &[SetFunction] = &[
+static SETS: &[SetFunction] = &[
     set("skeys", &[HSTORE], ResultType::Fixed(Text), true, |values, _| all_keys(values)),
     set("svals", &[HSTORE], ResultType::Fixed(Text), true, |values, _| all_values(values)),
     column("each", &[HSTORE], "key", Text, |values, _| all_keys(values)),

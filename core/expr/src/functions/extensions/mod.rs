@@ -1,35 +1,123 @@
-//! Functions and operators that exist only after CREATE EXTENSION. They are kept apart from the others, so that in a database without
+//! The registry of extensions. Each describes itself in its module, and is listed in [`registry`].
+//!
+//! The functions that exist only after CREATE EXTENSION are kept apart from the others, so that in a database without
 //! the extension they make no call ambiguous and compete with no user's function.
 
+mod built_in;
 pub mod citext;
+mod cube;
+mod earthdistance;
+mod fuzzystrmatch;
 pub mod hstore;
+mod intarray;
+mod ltree;
+mod members;
+pub mod system_rows;
+pub mod tablefunc;
 pub mod time_series;
 mod trigrams;
+mod unaccent;
 pub mod vectors;
 
-use super::extras::{plain, text};
-use super::text_search::DICTIONARY;
-use super::{Scalar, arrays::text_of};
-use orrery_base::Result;
-use orrery_text::{Dictionary, Lexized, unaccent::unaccent};
-use orrery_types::SqlType::Text;
-use orrery_types::datum::Datum;
+pub use members::{Member, Members};
+
+use super::Scalar;
+use super::sets::SetFunction;
+use orrery_types::SqlType;
+use orrery_types::catalog::CatalogFormat;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
+
+pub struct Extension {
+    pub name: &'static str,
+    /// That of PostgreSQL 15, if it ships with it.
+    pub version: &'static str,
+    pub comment: &'static str,
+    pub availability: Availability,
+    /// All that must be created before it, in the order in which CASCADE creates them.
+    pub requires: &'static [&'static Extension],
+    /// What CREATE EXTENSION puts into the catalog.
+    pub members: &'static [Member],
+    scalars: &'static [&'static [Scalar]],
+    sets: &'static [SetFunction],
+    /// The names of its functions that the binder rewrites, or that are written in SQL, with blanks between them.
+    bound_elsewhere: &'static str,
+    /// Likewise, the names of its functions that give 0A000.
+    unbuilt: &'static str,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Availability {
+    /// It exists once the catalog has recorded it, which needs this format.
+    Created(CatalogFormat),
+    /// It works without being created, so a CREATE EXTENSION that cannot be recorded only gives a notice.
+    BuiltIn,
+    /// Dumps and frameworks ask for it, but it is neither listed nor recorded.
+    Unlisted,
+}
+
+impl Extension {
+    const fn new(name: &'static str, version: &'static str, comment: &'static str) -> Extension {
+        Extension {
+            name,
+            version,
+            comment,
+            availability: Availability::Created(CatalogFormat::V12),
+            requires: &[],
+            members: &[],
+            scalars: &[],
+            sets: &[],
+            bound_elsewhere: "",
+            unbuilt: "",
+        }
+    }
+
+    pub fn must_be_created(&self) -> bool {
+        matches!(self.availability, Availability::Created(_))
+    }
+
+    /// Whether it has this function only in PostgreSQL.
+    pub fn lacks(&self, function: &str) -> bool {
+        self.unbuilt.split_whitespace().any(|name| name == function)
+    }
+
+    fn scalars(&self) -> impl Iterator<Item = &'static Scalar> + use<> {
+        self.scalars.iter().copied().flatten()
+    }
+}
+
+/// The numbers of functions and operators follow this order, so a new extension goes to the end.
+pub fn registry() -> impl Iterator<Item = &'static Extension> {
+    static MODULES: &[&Extension] = &[
+        &citext::EXTENSION,
+        &hstore::EXTENSION,
+        &trigrams::EXTENSION,
+        &unaccent::EXTENSION,
+        &vectors::EXTENSION,
+        &time_series::EXTENSION,
+        &cube::EXTENSION,
+        &earthdistance::EXTENSION,
+        &fuzzystrmatch::EXTENSION,
+        &intarray::EXTENSION,
+        &ltree::EXTENSION,
+        &system_rows::EXTENSION,
+        &tablefunc::EXTENSION,
+    ];
+    MODULES.iter().copied().chain(built_in::EXTENSIONS)
+}
+
+pub fn named(name: &str) -> Option<&'static Extension> {
+    registry().find(|extension| extension.name == name)
+}
 
 /// An extension's name, and one of its functions.
 type Entry = (&'static str, &'static Scalar);
 
-/// In an order that does not change while the program runs.
+/// The functions and operators that exist only after CREATE EXTENSION.
 pub fn all() -> impl Iterator<Item = Entry> {
-    let tables = [
-        ("citext", citext::ENTRIES),
-        ("hstore", hstore::ENTRIES),
-        ("pg_trgm", trigrams::ENTRIES),
-        ("unaccent", UNACCENT),
-    ];
-    let tables = tables.into_iter().chain(vectors::ENTRIES.map(|entries| ("vector", entries)));
-    tables.flat_map(|(extension, entries)| entries.iter().map(move |function| (extension, function)))
+    registry()
+        .filter(|extension| extension.must_be_created())
+        .flat_map(|extension| extension.scalars().map(move |function| (extension.name, function)))
 }
 
 /// The overloads of a function or operator.
@@ -44,23 +132,54 @@ pub fn scalars(name: &str) -> &'static [Entry] {
     INDEX.get(name).map_or(&[], Vec::as_slice)
 }
 
-/// Whether only extensions have functions of this name.
-pub(super) fn own_name(name: &str) -> bool {
-    !scalars(name).is_empty() && super::scalars(name).is_empty()
-        || name == "populate_record"
-        || hstore::SETS.iter().any(|it| it.signature.name == name)
+/// The extension in whose schema PostgreSQL has all functions of this name.
+pub fn of_function(name: &str) -> Option<&'static Extension> {
+    static INDEX: LazyLock<BTreeMap<&str, &Extension>> = LazyLock::new(|| {
+        let mut index = BTreeMap::new();
+        for extension in registry() {
+            // An overload of a built-in function, such as `replace` of `citext`, does not make the name the extension's.
+            let is_own = |name: &&str| !extension.must_be_created() || super::scalars(name).is_empty();
+            let signatures = extension.scalars().chain(extension.sets.iter().map(|set| &set.signature));
+            let others =
+                [extension.bound_elsewhere, extension.unbuilt].into_iter().flat_map(str::split_whitespace);
+            index.extend(
+                signatures
+                    .map(|function| function.name)
+                    .filter(is_own)
+                    .chain(others)
+                    .map(|name| (name, extension)),
+            );
+        }
+        index
+    });
+    INDEX.get(name).copied()
 }
 
-fn through_dictionary(values: &[Datum]) -> Result<Datum> {
-    Ok(match Dictionary::read(text_of(&values[0])?)?.lexize(text_of(&values[1])?) {
-        Lexized::Unknown | Lexized::StopWord => values[1].clone(),
-        Lexized::Lexeme(lexeme) => text(lexeme),
-        Lexized::Filtered(lexeme) => text(lexeme),
-    })
+pub fn of_type(ty: SqlType) -> Option<&'static Extension> {
+    registry().find(|extension| extension.members.iter().any(|member| member.ty() == Some(ty.base())))
 }
 
-/// Immutable, unlike PostgreSQL's, since no file can change the rules.
-static UNACCENT: &[Scalar] = &[
-    plain!("unaccent", [Text] => Text, |values| Ok(text(unaccent(text_of(&values[0])?)))),
-    plain!("unaccent", [DICTIONARY, Text] => Text, through_dictionary),
-];
+/// The name of the extension whose operator an operand of this type selects.
+pub fn of_operator(op: &str, operand: SqlType) -> Option<&'static str> {
+    let mut overloads = scalars(op).iter();
+    if let Some(extension) = of_type(operand) {
+        // The built-in `||` takes a value of any type beside a text.
+        let is_own = op != "||" || overloads.any(|(_, function)| function.args.contains(&operand.base()));
+        return is_own.then_some(extension.name);
+    }
+    // An operator of all arrays is found without a schema, too.
+    if operand.element().is_some()
+        && super::scalars(op).iter().any(|function| function.args.contains(&SqlType::ANY_ARRAY))
+    {
+        return None;
+    }
+    // If another operand has a type of the extension, that one selects the operator.
+    let is_selected = |function: &Scalar| {
+        function.args.first() == Some(&operand) && function.args.iter().all(|ty| of_type(*ty).is_none())
+    };
+    overloads.find(|(_, function)| is_selected(function)).map(|(extension, _)| *extension)
+}
+
+pub(super) fn sets() -> impl Iterator<Item = &'static SetFunction> {
+    registry().flat_map(|extension| extension.sets)
+}

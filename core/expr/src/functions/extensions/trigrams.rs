@@ -1,13 +1,22 @@
 //! `pg_trgm`: similarities, distances, and the operators that compare a similarity with its threshold.
 
+use super::{Availability, Extension};
 use crate::functions::extras::{TEXTS, text, text_array};
 use crate::functions::text_search::Cached;
 use crate::functions::{Scalar, TypedCall, TypedEval, Value, Volatility, kernel, typed_entry};
 use orrery_base::Result;
 use orrery_text::trigram;
 use orrery_types::SqlType::{Bool, Float4, Text};
+use orrery_types::catalog::CatalogFormat;
 use orrery_types::datum::Datum;
 use orrery_types::text::Similarity::{self, StrictWord, Whole, Word};
+
+pub(super) static EXTENSION: Extension = Extension {
+    availability: Availability::Created(CatalogFormat::V4),
+    scalars: &[ENTRIES],
+    bound_elsewhere: "set_limit",
+    ..Extension::new("pg_trgm", "1.6", "similarity of texts by their trigrams")
+};
 
 /// The memory for each byte of a text while its trigrams are compared or listed.
 const BYTES_PER_BYTE: usize = 64;
@@ -59,7 +68,7 @@ const fn test(name: &'static str, eval: TypedEval) -> Scalar {
     typed_entry(name, &[Text, Text], Bool, true, eval).changing(Volatility::Stable)
 }
 
-pub(super) static ENTRIES: &[Scalar] = &[
+static ENTRIES: &[Scalar] = &[
     number("similarity", |call| measure(call, Whole, 0, &Datum::Float4)),
     number("word_similarity", |call| measure(call, Word, 0, &Datum::Float4)),
     number("strict_word_similarity", |call| measure(call, StrictWord, 0, &Datum::Float4)),

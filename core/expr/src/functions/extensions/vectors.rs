@@ -1,5 +1,6 @@
 //! pgvector's functions and operators.
 
+use super::{Availability, Extension, Member};
 use crate::functions::aggregates::vectors::Mean;
 use crate::functions::arithmetic::{float_overflow, float_underflow};
 use crate::functions::compare::{Comparison, compare_as};
@@ -10,10 +11,22 @@ use crate::functions::{Scalar, TypedCall, TypedEval, Value, typed_entry};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType::{self, Bool, Bytea, Float4, Float8, Int4, Numeric};
 use orrery_types::array::ArrayValue;
+use orrery_types::catalog::CatalogFormat;
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::TextBacked;
 use orrery_types::vector::{VectorKind, encode_sparse, invalid, sparse_entries};
 use orrery_vector::{Encoding, Metric, Space};
+
+pub(super) static EXTENSION: Extension = Extension {
+    availability: Availability::Created(CatalogFormat::V4),
+    members: &[
+        Member::Vector(VectorKind::Full),
+        Member::Vector(VectorKind::Half),
+        Member::Vector(VectorKind::Sparse),
+    ],
+    scalars: &ENTRIES,
+    ..Extension::new("vector", "0.8.1", "pgvector's types, distances and nearest-neighbor indexes")
+};
 
 pub const FULL: SqlType = VectorKind::Full.ty();
 pub const HALF: SqlType = VectorKind::Half.ty();
@@ -280,7 +293,7 @@ macro_rules! of_dense {
     };
 }
 
-pub(super) static ENTRIES: [&[Scalar]; 6] = [
+static ENTRIES: [&[Scalar]; 6] = [
     of_any!(FULL, "vector"),
     of_any!(HALF, "halfvec"),
     of_any!(SPARSE, "sparsevec"),

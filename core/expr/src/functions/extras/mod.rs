@@ -2,13 +2,17 @@
 //! ordered; functions of ranges, which take any range, are found by the binder ([`ranges::found`]).
 
 mod bits;
+pub(super) mod declare;
+pub mod geometry;
 mod money;
 mod names;
 mod network;
 mod paths;
+mod positions;
 pub mod ranges;
 mod timetz;
 mod unicode;
+mod xml;
 
 use super::compare::{Comparison, compare_as};
 use super::sets::SetFunction;
@@ -41,12 +45,21 @@ pub(super) fn entries() -> impl Iterator<Item = &'static Scalar> {
         timetz::ENTRIES,
         unicode::ENTRIES,
     ];
-    all.into_iter().flatten().chain(money::scaled())
+    all.into_iter().flatten().chain(money::scaled()).chain(of_format_12())
+}
+
+/// Whether earlier releases left the name of a built-in function, such as `area`, to users.
+pub fn yields_to_users(name: &str) -> bool {
+    of_format_12().any(|function| function.name == name)
+}
+
+fn of_format_12() -> impl Iterator<Item = &'static Scalar> {
+    [geometry::ENTRIES, positions::ENTRIES, xml::ENTRIES].into_iter().flatten().copied().flatten()
 }
 
 /// Those that give rows.
 pub(super) fn sets() -> impl Iterator<Item = &'static SetFunction> {
-    paths::SETS.iter()
+    paths::SETS.iter().chain(positions::SETS)
 }
 
 pub(super) const TEXTS: SqlType = array_type(SqlType::Text);
@@ -98,7 +111,7 @@ pub fn comparison(op: &str) -> Option<&'static Scalar> {
 /// The type in which two of them compare; `None`: they do not.
 pub fn common(a: TextBacked, b: TextBacked) -> Option<TextBacked> {
     match (a.base(), b.base()) {
-        (TextBacked::JsonPath, _) => None,
+        (a, _) if !a.has_order() => None,
         (a, b) if a == b => Some(a),
         (TextBacked::Bit(_), TextBacked::Varbit(_)) | (TextBacked::Varbit(_), TextBacked::Bit(_)) => {
             Some(TextBacked::Varbit(None))

@@ -20,7 +20,7 @@ fn moved(time: &Datum, by: &Datum, sign: i64) -> Result<Datum> {
     let ((micros, east), Datum::Interval(by)) = (parts(time)?, by) else {
         return Err(Error::internal("a time moves by an interval"));
     };
-    Ok(text(timetz::shown((micros + sign * (by.micros % DAY)).rem_euclid(DAY), east)))
+    Ok(text(timetz::shown((micros + sign * orrery_types::civil::time_part(*by)?).rem_euclid(DAY), east)))
 }
 
 fn in_zone(time: &Datum, east: i32) -> Result<Datum> {

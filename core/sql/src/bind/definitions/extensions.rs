@@ -4,24 +4,17 @@
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::schemas::{is_schema, no_schema};
 use crate::ddl::{Ddl, ExtensionChange};
-use crate::system::extensions::{ALWAYS_RECORDED, AVAILABLE};
 use orrery_base::{Error, Result, SqlState};
+use orrery_expr::functions::extensions::{self, Availability, Members};
 use orrery_parse::ast::{ExtensionStatement, Name};
 use orrery_types::catalog::access::{DATABASE, ObjectKind, PUBLIC_SCHEMA, Privileges};
-
-/// Dumps and frameworks ask for these, but they are not there to be listed.
-const NEVER_RECORDED: [&str; 2] = ["auto_explain", "plpgsql"];
-
-fn is_known(name: &str) -> bool {
-    NEVER_RECORDED.contains(&name) || AVAILABLE.iter().any(|it| it.0 == name)
-}
 
 impl DdlBinder<'_, '_> {
     /// Errors: 42710, 42704, 3F000; 0A000 for an extension that is not built.
     pub(crate) fn extension(&self, statement: &ExtensionStatement) -> Result<Ddl> {
         match statement {
-            ExtensionStatement::Create { name, if_not_exists, schema } => {
-                self.create_extension(name, *if_not_exists, schema.as_ref())
+            ExtensionStatement::Create { name, if_not_exists, schema, cascade } => {
+                self.create_extension(name, *if_not_exists, schema.as_ref(), *cascade)
             }
             ExtensionStatement::Drop { names, if_exists, cascade } => {
                 self.drop_extensions(names, *if_exists, *cascade)
@@ -34,14 +27,20 @@ impl DdlBinder<'_, '_> {
         self.catalog.require(user, DATABASE, ObjectKind::Database, Privileges::CREATE).is_ok()
     }
 
-    fn create_extension(&self, name: &Name, if_not_exists: bool, schema: Option<&Name>) -> Result<Ddl> {
+    fn create_extension(
+        &self,
+        name: &Name,
+        if_not_exists: bool,
+        schema: Option<&Name>,
+        cascade: bool,
+    ) -> Result<Ddl> {
         let own = name.text.as_str();
-        if !is_known(own) {
+        let Some(extension) = extensions::named(own) else {
             let message = format!("extension \"{own}\" is not available");
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
                 .with_hint("Leave the statement out if nothing uses what the extension brings.")
                 .at(name.at));
-        }
+        };
         let (exists, message) =
             (self.catalog.extensions.contains_key(own), format!("extension \"{own}\" already exists"));
         if if_not_exists && (exists || own == "plpgsql") {
@@ -50,17 +49,29 @@ impl DdlBinder<'_, '_> {
         if exists {
             return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
         }
-        if NEVER_RECORDED.contains(&own) || !self.may_record_extensions() && !ALWAYS_RECORDED.contains(&own) {
+        if extension.availability == Availability::Unlisted
+            || !self.may_record_extensions() && !extension.must_be_created()
+        {
             return Ok(Ddl::Nothing(format!(
                 "extension \"{own}\" is not recorded: what there is of it is built in"
             )));
+        }
+        if !cascade
+            && let Some(missing) = extension
+                .requires
+                .iter()
+                .find(|required| !self.catalog.extensions.contains_key(required.name))
+        {
+            let message = format!("required extension \"{}\" is not installed", missing.name);
+            return Err(Error::new(SqlState::UNDEFINED_OBJECT, message)
+                .with_hint("Add CASCADE to create the required extensions too."));
         }
         let schema = match schema {
             Some(name) if !is_schema(self.catalog, &name.text) => return Err(no_schema(&name.text, name.at)),
             Some(name) => self.catalog.schema(&name.text),
             None => self.names.path().and_then(|path| *path.first()?),
         };
-        if ALWAYS_RECORDED.contains(&own) {
+        if extension.must_be_created() {
             self.catalog.require(
                 self.catalog.viewer.current,
                 schema.unwrap_or(PUBLIC_SCHEMA),
@@ -74,7 +85,7 @@ impl DdlBinder<'_, '_> {
     fn drop_extensions(&self, names: &[Name], if_exists: bool, cascade: bool) -> Result<Ddl> {
         let missing = |name: &Name| format!("extension \"{}\" does not exist", name.text);
         // An older release recorded none, so a known one may have been created all the same.
-        if let Some(name) = names.iter().find(|name| !is_known(&name.text) && !if_exists) {
+        if let Some(name) = names.iter().find(|name| extensions::named(&name.text).is_none() && !if_exists) {
             return Err(Error::new(SqlState::UNDEFINED_OBJECT, missing(name)));
         }
         let recorded = names.iter().filter(|name| self.catalog.extensions.contains_key(&name.text));

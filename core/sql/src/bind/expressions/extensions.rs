@@ -13,14 +13,16 @@ use orrery_types::datum::Datum;
 use std::borrow::Cow;
 
 impl Binder<'_> {
-    /// The built-in overloads, and those of the created extensions. A stored definition keeps a function whose extension was dropped.
+    /// A stored definition keeps what it uses of an extension that was dropped.
+    pub(crate) fn has_extension(&self, name: &str) -> bool {
+        self.catalog.extensions.contains_key(name) || self.reading.is_stored || !self.views.is_empty()
+    }
+
+    /// The built-in overloads, and those of the created extensions.
     pub(super) fn overloads(&self, name: &str) -> Cow<'static, [&'static Scalar]> {
         let mut all = Cow::Borrowed(functions::scalars(name));
         for (extension, function) in functions::extensions::scalars(name) {
-            if self.catalog.extensions.contains_key(*extension)
-                || self.reading.is_stored
-                || !self.views.is_empty()
-            {
+            if self.has_extension(extension) {
                 all.to_mut().push(function);
             }
         }
@@ -29,6 +31,20 @@ impl Binder<'_> {
 
     /// `None`: the call needs no rewriting.
     pub(super) fn extension_call(&mut self, name: &str, args: &[Located], at: u32) -> Result<Option<Expr>> {
+        if let Some(extension) = functions::extensions::of_function(name)
+            && extension.lacks(name)
+            && self.catalog.extensions.contains_key(extension.name)
+        {
+            return Err(Error::function_not_built(format!(
+                "function {name} of extension {}",
+                extension.name
+            ))
+            .at(at));
+        }
+        if let Some(operator) = self.exact_operator(name, args) {
+            self.shared.parameters.record_beside(operator, args);
+            return self.call(operator, args.to_vec(), at).map(Some);
+        }
         match (name, args) {
             ("populate_record" | "#=", [row, (pairs, _)])
                 if matches!(row.0.ty(), SqlType::Record(_))
@@ -46,6 +62,22 @@ impl Binder<'_> {
             }
             _ => Ok(None),
         }
+    }
+
+    /// An operator of a created extension for exactly these operands. It comes before those that take any array, or anything beside a text.
+    fn exact_operator(&self, op: &str, args: &[Located]) -> Option<&'static Scalar> {
+        let [(left, _), (right, _)] = args else { return None };
+        if op.contains(char::is_alphabetic) {
+            return None;
+        }
+        // A literal has the type of the other operand.
+        let types = match [left.ty().base(), right.ty().base()] {
+            [SqlType::Unknown, known] | [known, SqlType::Unknown] => [known; 2],
+            types => types,
+        };
+        let (extension, operator) =
+            *functions::extensions::scalars(op).iter().find(|(_, operator)| operator.args == types)?;
+        self.catalog.extensions.contains_key(extension).then_some(operator)
     }
 
     /// Pattern matching on `citext` ignores case.

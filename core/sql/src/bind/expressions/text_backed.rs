@@ -5,14 +5,25 @@ use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::{ExprBinder, Located};
 use crate::bind::expressions::resolve::no_function;
 use crate::bind::names::NameResolver;
-use orrery_base::Result;
+use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, Scalar, extras};
-use orrery_parse::ast::{FunctionCall, Name};
+use orrery_parse::ast::{FunctionCall, Name, Subscript};
 use orrery_types::SqlType;
 use orrery_types::catalog::UserTypeKind;
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::{Span, TextBacked};
+
+const LSN: SqlType = SqlType::TextBacked(TextBacked::PgLsn);
+
+/// What a subscript of a point or a box gives.
+pub(crate) fn shape_part(ty: SqlType) -> Option<SqlType> {
+    match own(ty)? {
+        TextBacked::Point => Some(SqlType::Float8),
+        TextBacked::Box => Some(SqlType::TextBacked(TextBacked::Point)),
+        _ => None,
+    }
+}
 
 fn own(ty: SqlType) -> Option<TextBacked> {
     match ty {
@@ -43,6 +54,16 @@ impl Binder<'_> {
         if !args.iter().any(|it| own(it.0.ty()).is_some()) {
             return Ok(None);
         }
+        // The system's functions and views give positions in the log as texts.
+        if let [(a, _), (b, _)] = args
+            && matches!((a.ty(), b.ty()), (LSN, SqlType::Text) | (SqlType::Text, LSN))
+            && (name == "-" || extras::comparison(name).is_some())
+        {
+            let as_position =
+                |(arg, at): Located| Ok((self.coerce(arg, LSN, CastContext::Explicit, at)?, at));
+            let positions = args.iter().cloned().map(as_position).collect::<Result<_>>()?;
+            return self.operator(name, positions, at).map(Some);
+        }
         if let (Some(function), [(a, at_a), (b, at_b)]) = (extras::comparison(name), args) {
             let common = match (own(a.ty()), own(b.ty())) {
                 (Some(a), Some(b)) => extras::common(a, b),
@@ -50,7 +71,7 @@ impl Binder<'_> {
                 (None, Some(own)) if a.ty() == SqlType::Unknown => Some(own.base()),
                 _ => None,
             };
-            let Some(ty) = common.filter(|it| *it != TextBacked::JsonPath).map(SqlType::TextBacked) else {
+            let Some(ty) = common.filter(|kind| kind.has_order()).map(SqlType::TextBacked) else {
                 return Ok(None);
             };
             let a = self.coerce(a.clone(), ty, CastContext::Implicit, *at_a)?;
@@ -137,6 +158,30 @@ impl NameResolver<'_> {
 }
 
 impl ExprBinder<'_, '_> {
+    /// `shape[subscript]`, or the shape after that is assigned `part`. Errors: 0A000.
+    pub(crate) fn shape_subscript(
+        &mut self,
+        shape: Expr,
+        subscripts: &[Subscript],
+        part: Option<Expr>,
+        at: u32,
+    ) -> Result<Expr> {
+        if !matches!(subscripts, [Subscript { slice: false, .. }]) {
+            return Err(Error::unsupported("a slice or several subscripts of a point or a box").at(at));
+        }
+        let (bounds, _) = self.subscript_bounds(subscripts, at)?;
+        let unchanged = part.is_some().then(|| shape.clone());
+        let args = [shape].into_iter().chain(bounds).chain(part).map(|arg| (arg, 0)).collect();
+        let overloads = Vec::from_iter(extras::geometry::SUBSCRIPTS.iter().copied().flatten());
+        let (function, args, ty) = self.binder.resolved("subscript", &overloads, args, at)?;
+        let value = self.binder.own_result(function, args, ty, at)?;
+        Ok(match unchanged {
+            // A shape cannot hold a NULL, so assigning one changes nothing.
+            Some(shape) => Expr::Coalesce { args: vec![value, shape], ty },
+            None => value,
+        })
+    }
+
     /// Calls about ranges that are no plain ones: the aggregates of them, and a multirange of an array. `None`: it is another call.
     pub(crate) fn ranges_call(&mut self, call: &FunctionCall, at: u32) -> Result<Option<Expr>> {
         let name = call.name.text.as_str();

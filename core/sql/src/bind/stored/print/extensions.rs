@@ -1,19 +1,18 @@
 //! Qualifies what extensions bring. PostgreSQL, which may read a dump, finds it only in the extension's schema.
 
 use super::Printer;
-use crate::bind::stored::annotate::operator_extension;
-use orrery_expr::functions;
+use orrery_expr::functions::extensions;
 use orrery_parse::ast::{Expr, ExprKind};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Ref, UserTypeKind};
 use orrery_types::names::quoted;
+use orrery_types::text_backed::TextBacked;
 
 impl Printer<'_> {
     pub(super) fn extension_schema(&mut self, function: &str) {
-        let owner =
-            functions::extensions::scalars(function).first().filter(|_| functions::is_of_extension(function));
-        let owner = owner.map(|(extension, _)| *extension).or_else(|| functions::extension_of(function));
-        if let Some(schema) = owner.and_then(|extension| unsearched_schema(self.catalog, extension)) {
+        if let Some(schema) = extensions::of_function(function)
+            .and_then(|extension| unsearched_schema(self.catalog, extension.name))
+        {
             self.push(&format!("{schema}."));
         }
     }
@@ -24,7 +23,7 @@ impl Printer<'_> {
         let extension = operands
             .iter()
             .filter(|_| is_symbol)
-            .find_map(|it| operator_extension(op, self.implicit_type(it)?));
+            .find_map(|it| extensions::of_operator(op, self.implicit_type(it)?));
         // Bit strings are not marked, but only one extension has these.
         extension
             .or((is_symbol && matches!(op, "<~>" | "<%>")).then_some("vector"))
@@ -32,10 +31,15 @@ impl Printer<'_> {
             .map_or_else(|| op.to_owned(), |schema| format!("OPERATOR({schema}.{op})"))
     }
 
-    /// Whether an implicit cast only marks an extension's operator. Nothing but a literal is implicitly cast to an extension's type.
+    /// Whether an implicit cast only marks an extension's operator. Nothing but a literal is implicitly cast to an extension's type,
+    /// to `point` or to `integer[]`.
     pub(super) fn is_operator_mark(&self, expr: &Expr) -> bool {
         matches!(&expr.kind, ExprKind::Coerced { input, .. } if !matches!(input.kind, ExprKind::String(_) | ExprKind::Null))
-            && self.implicit_type(expr).is_some_and(|ty| operator_extension("=", ty).is_some())
+            && self.implicit_type(expr).is_some_and(|ty| {
+                extensions::of_type(ty.element().unwrap_or(ty)).is_some()
+                    || ty == SqlType::TextBacked(TextBacked::Point)
+                    || ty.element() == Some(SqlType::Int4)
+            })
     }
 
     fn implicit_type(&self, expr: &Expr) -> Option<SqlType> {
@@ -44,6 +48,7 @@ impl Printer<'_> {
         let Ref::Object(id) = Ref::of(&named.name.text)? else { return None };
         match self.catalog.types.get(&id)?.kind {
             UserTypeKind::Backed(own) if !named.is_array => Some(SqlType::TextBacked(own)),
+            UserTypeKind::Backed(own) => SqlType::TextBacked(own).array(),
             UserTypeKind::Vector(kind) if !named.is_array => Some(kind.ty()),
             _ => None,
         }
