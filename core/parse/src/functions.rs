@@ -9,8 +9,8 @@ use super::lexer::Kind;
 use super::parser::Parser;
 use crate::ast::{FunctionSetting, NamedType, RoutineKind, SetValue, TYPE_OF_COLUMN};
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::catalog::ParameterMode;
 use orrery_types::catalog::Volatility;
+use orrery_types::catalog::{Parallel, ParameterMode};
 
 impl Parser<'_> {
     /// What follows CREATE [OR REPLACE] FUNCTION, or PROCEDURE.
@@ -245,7 +245,7 @@ impl Parser<'_> {
         Ok(Some(FunctionBody { text, offset: Some(at - 1), is_standard }))
     }
 
-    /// Takes an option of a function; whether there was one. Some say nothing here: what it costs, for one.
+    /// Takes an option of a function; whether there was one. LEAKPROOF says nothing here.
     fn function_option(&mut self, options: &mut FunctionOptions) -> Result<bool> {
         for (word, volatility) in [
             ("immutable", Volatility::Immutable),
@@ -273,14 +273,18 @@ impl Parser<'_> {
                 return Ok(true);
             }
         }
-        for word in ["cost", "rows"] {
+        for (word, estimate) in [("cost", &mut options.cost), ("rows", &mut options.rows)] {
             if self.accept(word)? {
-                self.positive_estimate(word)?;
+                *estimate = Some(self.positive_estimate(word)?);
                 return Ok(true);
             }
         }
         if self.accept("parallel")? {
-            self.label()?;
+            let name = self.label()?;
+            let found = Parallel::ALL.into_iter().find(|parallel| parallel.word() == name.text);
+            let message = "parameter \"parallel\" must be SAFE, RESTRICTED, or UNSAFE";
+            options.parallel =
+                Some(found.ok_or_else(|| Error::new(SqlState::SYNTAX_ERROR, message).at(name.at))?);
             return Ok(true);
         }
         if self.accept("leakproof")? || self.accept_all(&["not", "leakproof"])? {
@@ -296,11 +300,13 @@ impl Parser<'_> {
     }
 
     /// The number after COST or ROWS. Errors: 22023.
-    fn positive_estimate(&mut self, word: &str) -> Result<()> {
+    fn positive_estimate(&mut self, word: &str) -> Result<f32> {
         let is_negative = self.accept_operator("-")?;
         let token = self.take()?;
-        match self.slice(token).parse::<f64>() {
-            Ok(number) if token.kind == Kind::Number && number > 0.0 && !is_negative => Ok(()),
+        match self.slice(token).parse::<f32>() {
+            Ok(number) if token.kind == Kind::Number && number > 0.0 && !is_negative => {
+                Ok(number.min(f32::MAX))
+            }
             Ok(_) if token.kind == Kind::Number => {
                 let message = format!("{} must be positive", word.to_ascii_uppercase());
                 Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message).at(token.at))

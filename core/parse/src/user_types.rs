@@ -165,6 +165,10 @@ impl Parser<'_> {
         }
         if self.accept("add")? {
             let name = if self.accept("constraint")? { Some(self.name()?) } else { None };
+            // A domain's NOT NULL has no name here.
+            if self.accept_all(&["not", "null"])? {
+                return Ok(DomainChange::SetNotNull(true));
+            }
             self.expect("check")?;
             self.expect_punct(b'(')?;
             let (text, expr) = self.expr_with_text()?;

@@ -9,17 +9,25 @@ pub(crate) const SMALL_BYTES_MAX: usize = 10_000;
 
 pub(crate) enum Message<'a> {
     Query(&'a [u8]),
-    Parse { name: &'a [u8], text: &'a [u8], oids: Vec<u32> },
+    Parse {
+        name: &'a [u8],
+        text: &'a [u8],
+        oids: Vec<u32>,
+    },
     Bind(Bind<'a>),
     Describe(Target, &'a [u8]),
-    Execute { portal: &'a [u8], row_count_max: Option<u64> },
+    Execute {
+        portal: &'a [u8],
+        row_count_max: Option<u64>,
+    },
     Close(Target, &'a [u8]),
     Flush,
     Sync,
     CopyData(&'a [u8]),
     CopyDone,
     CopyFail(&'a [u8]),
-    FunctionCall,
+    /// Its body, which [`FunctionCall::decode`] reads.
+    FunctionCall(&'a [u8]),
     Terminate,
 }
 
@@ -29,6 +37,13 @@ pub(crate) struct Bind<'a> {
     pub(crate) formats: Formats,
     pub(crate) values: Vec<Option<&'a [u8]>>,
     pub(crate) result_formats: Formats,
+}
+
+pub(crate) struct FunctionCall<'a> {
+    pub(crate) oid: u32,
+    pub(crate) formats: Formats,
+    pub(crate) values: Vec<Option<&'a [u8]>>,
+    pub(crate) result_format: Formats,
 }
 
 #[derive(Clone, Copy)]
@@ -84,11 +99,25 @@ impl<'a> Message<'a> {
             b'd' => Message::CopyData(reader.rest()),
             b'c' => Message::CopyDone,
             b'f' => Message::CopyFail(reader.string()?),
-            b'F' => return Ok(Message::FunctionCall),
+            b'F' => Message::FunctionCall(reader.rest()),
             b'X' => Message::Terminate,
             _ => return Err(violation(format!("invalid frontend message type {tag}"))),
         };
         if reader.0.is_empty() { Ok(message) } else { Err(violation("invalid message format")) }
+    }
+}
+
+impl<'a> FunctionCall<'a> {
+    /// Errors: 08P01.
+    pub(crate) fn decode(body: &'a [u8]) -> Result<Self> {
+        let reader = &mut Reader(body);
+        let call = FunctionCall {
+            oid: reader.u32()?,
+            formats: Formats::decode(reader)?,
+            values: list(reader, Reader::field)?,
+            result_format: Formats::All(reader.u16()?),
+        };
+        if reader.rest().is_empty() { Ok(call) } else { Err(violation("invalid message format")) }
     }
 }
 

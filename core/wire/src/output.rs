@@ -179,6 +179,13 @@ impl Output {
         written.inspect_err(|_| self.bytes.truncate(start))
     }
 
+    /// FunctionCallResponse. After an error nothing is written.
+    pub(crate) fn function_result(&mut self, layout: RowLayout<'_>, value: &Datum) -> Result<()> {
+        let start = self.bytes.len();
+        let written = self.message(b'V', |out| out.value(value, 0, layout));
+        written.inspect_err(|_| self.bytes.truncate(start))
+    }
+
     fn value(&mut self, value: &Datum, index: usize, layout: RowLayout<'_>) -> Result<()> {
         let ty = layout.fields[index].ty;
         if value.is_null() || layout.formats.is_binary(index) {

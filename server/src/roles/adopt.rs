@@ -7,7 +7,7 @@
 use super::{Draft, Roles};
 use orrery_base::Result;
 use orrery_types::catalog::access::server::{ListedDatabase, ListedRole, RoleList};
-use orrery_types::catalog::access::{Access, Attribute, DATABASE, Role, RoleId};
+use orrery_types::catalog::access::{Access, Attribute, DATABASE, MembershipOptions, Role, RoleId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -30,10 +30,10 @@ pub(super) struct Arrival {
 struct Definition {
     /// Without its id and its memberships.
     role: Role,
-    /// The predefined roles that it is in, and its own members: each name with its ADMIN OPTION. A membership belongs to its group,
+    /// The predefined roles that it is in, and its own members: each name with its options. A membership belongs to its group,
     /// because that decides who gets the group's rights.
-    predefined_groups: BTreeSet<(String, bool)>,
-    members: BTreeSet<(String, bool)>,
+    predefined_groups: BTreeSet<(String, MembershipOptions)>,
+    members: BTreeSet<(String, MembershipOptions)>,
 }
 
 /// A role in a file.
@@ -182,11 +182,11 @@ impl Definition {
         let member = |other: &Role| {
             let membership =
                 other.memberships.iter().find(|it| it.group == role.id && role.id.is_created())?;
-            Some((other.name.clone(), membership.is_admin))
+            Some((other.name.clone(), membership.options))
         };
         Definition {
             role: Role { id: RoleId::PUBLIC, memberships: Vec::new(), ..role.of_all_databases() },
-            predefined_groups: predefined.filter_map(|it| Some((name_of(it.group)?, it.is_admin))).collect(),
+            predefined_groups: predefined.filter_map(|it| Some((name_of(it.group)?, it.options))).collect(),
             members: all.filter_map(member).collect(),
         }
     }

@@ -8,12 +8,14 @@ use crate::state::session::SessionState;
 use crate::state::settings::Settings;
 use crate::state::settings::values::on_off;
 use orrery_base::{Error, Result, SqlState};
+use orrery_parse::ast::DATABASE_LOCALE;
 use orrery_types::catalog::Catalog;
-use orrery_types::catalog::access::{Access, RoleId, Viewer, no_role};
+use orrery_types::catalog::access::{Access, PostgresVersion, RoleId, Viewer, no_role};
 use std::sync::Arc;
 
 /// The settings whose values depend on the catalog.
-pub(crate) const DERIVED: [&str; 3] = ["is_superuser", "role", "session_authorization"];
+pub(crate) const DERIVED: [&str; 6] =
+    ["is_superuser", "role", "session_authorization", "lc_collate", "lc_ctype", DATABASE_LOCALE];
 
 /// Everything that the privilege checks of a plan depend on.
 #[derive(Clone, Default, PartialEq)]
@@ -33,13 +35,15 @@ pub(crate) struct Login {
     pub(crate) id: Option<RoleId>,
 }
 
-/// The settings that binding depends on: `session_authorization`, `role`, `row_security` and `default_text_search_config`.
+/// The settings that binding depends on: `session_authorization`, `role`, `row_security`, `default_text_search_config` and
+/// `orrery.postgres_version`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Assumed {
     pub(crate) authorization: Option<Arc<str>>,
     pub(crate) role: Option<Arc<str>>,
     pub(crate) refuses_policies: bool,
     pub(crate) text_search: Option<Arc<str>>,
+    pub(crate) postgres_version: PostgresVersion,
 }
 
 impl Login {
@@ -74,12 +78,20 @@ impl Identity {
             return Err(Error::denied("permission denied to set session authorization"));
         }
         let role = self.assumed.role.as_deref().map_or(Ok(session), named)?;
-        if !access.is_member(session, role) {
+        if !access.can_set_role(session, role) {
             return Err(Error::denied(format!("permission denied to set role \"{}\"", access.name_of(role))));
         }
         let (current, refuses_policies) = (self.definer.unwrap_or(role), self.assumed.refuses_policies);
         let text_search = self.assumed.text_search.clone();
-        Ok(Viewer { login, session, current, refuses_policies, text_search, ..Viewer::default() })
+        Ok(Viewer {
+            login,
+            session,
+            current,
+            refuses_policies,
+            text_search,
+            postgres_version: self.assumed.postgres_version,
+            ..Viewer::default()
+        })
     }
 }
 
@@ -113,7 +125,11 @@ impl SessionState {
 
 /// The value of one of [`DERIVED`].
 pub(crate) fn shown(catalog: &Catalog, settings: &Settings, name: &str) -> String {
+    let [collate, ctype] = catalog.locale.libc_names();
     match name {
+        "lc_collate" => collate.to_owned(),
+        "lc_ctype" => ctype.to_owned(),
+        DATABASE_LOCALE => catalog.locale.to_string(),
         "is_superuser" => on_off(catalog.access.is_superuser(catalog.viewer.current)),
         "role" => settings.assumed.role.as_deref().unwrap_or("none").to_owned(),
         _ => catalog.access.name_of(catalog.viewer.session).to_owned(),

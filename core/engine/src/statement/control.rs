@@ -142,7 +142,8 @@ async fn run_immediate(
         Control::Show(Some(name)) if identity::DERIVED.contains(&name.as_str()) => {
             return show::show_derived(session, cx, state, name).await;
         }
-        Control::Show(name) => return show::show(session, state, name.as_deref()),
+        Control::Show(Some(name)) => return show::show(session, state, name),
+        Control::Show(None) => return Box::pin(show::show_all(session, cx, state)).await,
         Control::AlterShards(action) => show::alter_shards(session, cx, state, action).await?,
         Control::AlterSystem { name, value } => show::alter_system(session, cx, state, name, value).await?,
         Control::Tuning(command) => {

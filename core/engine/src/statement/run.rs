@@ -4,7 +4,7 @@ use crate::state::custom_plans::PlanCacheMode;
 use crate::state::params::Params;
 use crate::state::prepared::Planning;
 use crate::state::tuning_hooks::Steering;
-use crate::statement::rebind;
+use crate::statement::{rebind, schema_elements};
 
 use crate::state::prepared::{Prepared, Ready, fields_of};
 use crate::state::server::SHORT_TEXT_BYTES;
@@ -469,6 +469,8 @@ impl Running<'_> {
         let values = params.values();
         match &*ready.bound {
             Bound::Dml(Statement::Query(plan)) if let Some(command) = prepared.procedure_tag() => {
+                // ALTER LARGE OBJECT runs as a DO block.
+                let command = orrery_parse::written_tag(prepared.text()).unwrap_or(command);
                 Box::pin(self.run_procedure(plan, ready, values, command)).await
             }
             Bound::Dml(Statement::Query(plan))
@@ -479,6 +481,9 @@ impl Running<'_> {
             }
             Bound::Dml(statement) => {
                 self.dml(statement, ready, values).await.map_err(|error| with_schema(error, &ready.catalog))
+            }
+            Bound::Ddl(ddl) if !schema_elements::of(prepared).is_empty() => {
+                Box::pin(schema_elements::create(self, ddl, prepared, ready)).await
             }
             Bound::Ddl(ddl) => self.ddl(ddl, ready).await.map(|done| match done {
                 Execution::Done(tag) if !tag.command.is_empty() => {
@@ -728,9 +733,13 @@ impl Running<'_> {
         self.fire_truncate_triggers(&triggers, Timing::Before, ready).await?;
         self.change_schema(ddl, &ready.catalog).await?;
         self.fire_truncate_triggers(&triggers, Timing::After, ready).await?;
+        let of_placeholder = || orrery_sql::ddl::placeholder_notice(ddl, self.scope.own.catalog.as_ref()?);
         let of_features =
             || hooks::schema_changed(&self.session.db, &ready.catalog, self.scope.own.catalog.as_ref()?);
-        Ok(Execution::Done(Tag { notice: ddl.notice().or_else(of_features), ..Tag::command(ddl.tag()) }))
+        Ok(Execution::Done(Tag {
+            notice: ddl.notice().or_else(of_placeholder).or_else(of_features),
+            ..Tag::command(ddl.tag())
+        }))
     }
 
     /// Applies DDL that was bound under `catalog`. Errors: 55006 if a changed table has deferred checks

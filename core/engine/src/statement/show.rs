@@ -153,23 +153,34 @@ pub(crate) fn fields(name: Option<&str>) -> Vec<Field> {
 }
 
 /// SHOW. Errors: 42704.
-pub(crate) fn show(session: &SessionHandle, state: &StateGuard, name: Option<&str>) -> Result<Execution> {
+pub(crate) fn show(session: &SessionHandle, state: &StateGuard, name: &str) -> Result<Execution> {
     let link = Link::detached(session, state.settings.format);
-    let Some(name) = name else {
-        let names = Settings::names();
-        let shown = |name: &&str| state.settings.show_in(Some(&session.db), name);
-        let values = names.iter().map(shown).collect::<Result<Vec<_>>>()?;
-        let row_count = names.len();
-        let columns: Vec<ArrayRef> =
-            vec![Arc::new(StringArray::from(names)), Arc::new(StringArray::from(values))];
-        let batches = vec![Batch { columns, row_count }];
-        return Ok(Execution::Rows(Rows::of_batches(batches, fields(None), Tag::command("SHOW"), link)));
-    };
     if name == "memory" {
         return Ok(Execution::Rows(show_memory(session, state, link)));
     }
     let value = shown(session, state, name)?;
     Ok(Execution::Rows(Rows::of_lines(&fields(Some(name))[0].name, vec![value], "SHOW", link)))
+}
+
+/// SHOW ALL
+pub(crate) async fn show_all(
+    session: &SessionHandle,
+    cx: &Cx,
+    state: &mut SessionState,
+) -> Result<Execution> {
+    let catalog = privileges::newest_catalog(session, cx, state).await?;
+    let names = Settings::names();
+    let shown = |name: &&str| match identity::DERIVED.contains(name) {
+        true => Ok(identity::shown(&catalog, &state.settings, name)),
+        false => state.settings.show_in(Some(&session.db), name),
+    };
+    let values = names.iter().map(shown).collect::<Result<Vec<_>>>()?;
+    let row_count = names.len();
+    let columns: Vec<ArrayRef> =
+        vec![Arc::new(StringArray::from(names)), Arc::new(StringArray::from(values))];
+    let batches = vec![Batch { columns, row_count }];
+    let link = Link::detached(session, state.settings.format);
+    Ok(Execution::Rows(Rows::of_batches(batches, fields(None), Tag::command("SHOW"), link)))
 }
 
 /// The value of one setting. Errors: 42704.

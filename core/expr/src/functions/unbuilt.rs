@@ -6,13 +6,10 @@ const NAMES: &[&str] = &[
     "box",
     "circle",
     "convert",
-    "erf",
-    "erfc",
     "float4send",
     "float8send",
     "json_to_record",
     "json_to_recordset",
-    "jsonb_path_query_tz",
     "jsonb_to_record",
     "jsonb_to_recordset",
     "line",
@@ -46,9 +43,9 @@ const NAMES: &[&str] = &[
 const SPECIALISED: &str = "
     brin_desummarize_range brin_summarize_new_values brin_summarize_range cursor_to_xml
     cursor_to_xmlschema database_to_xml database_to_xml_and_xmlschema database_to_xmlschema
-    has_parameter_privilege lo_close lo_creat lo_create lo_export
-    lo_from_bytea lo_get lo_import lo_lseek lo_lseek64 lo_open lo_put lo_tell lo_tell64 lo_truncate
-    lo_truncate64 lo_unlink loread lowrite makeaclitem pg_available_extension_versions pg_backup_*
+    has_parameter_privilege lo_export
+    lo_import
+    makeaclitem pg_available_extension_versions pg_backup_*
     pg_collation_actual_version pg_collation_for pg_column_compression pg_column_is_updatable
     pg_conf_load_time pg_config pg_control_* pg_copy_* pg_create_* pg_current_logfile pg_cursor
     pg_database_collation_actual_version pg_encoding_max_length pg_event_trigger_*
@@ -56,13 +53,13 @@ const SPECIALISED: &str = "
     pg_get_catalog_foreign_keys pg_get_function_arg_default pg_get_multixact_members pg_get_object_address
     pg_get_replication_slots pg_get_shmem_allocations
     pg_get_statisticsobjdef pg_get_statisticsobjdef_expressions pg_get_wal_resource_managers pg_hba_file_rules
-    pg_ident_file_mappings pg_identify_object pg_identify_object_as_address pg_import_system_collations
+    pg_ident_file_mappings pg_identify_object_as_address pg_import_system_collations
     pg_index_has_property pg_indexam_has_property pg_indexam_progress_phasename
     pg_isolation_test_session_is_blocked pg_jit_available pg_last_committed_xact pg_lock_status
     pg_log_backend_memory_contexts pg_logical_* pg_ls_* pg_mcv_list_items pg_nextoid
     pg_notification_queue_usage pg_prepared_statement pg_prepared_xact pg_promote pg_read_*
     pg_relation_filepath pg_replication_* pg_rotate_logfile pg_rotate_logfile_old
-    pg_safe_snapshot_blocking_pids pg_sequence_last_value pg_settings_get_flags pg_show_all_file_settings
+    pg_safe_snapshot_blocking_pids pg_settings_get_flags pg_show_all_file_settings
     pg_show_replication_origin_status pg_stat_* pg_stop_making_pinned_objects pg_switch_wal
     pg_tablespace_databases pg_tablespace_size pg_terminate_backend pg_timezone_abbrevs pg_timezone_names
     pg_wal_replay_* pg_xact_* query_to_xml query_to_xml_and_xmlschema query_to_xmlschema schema_to_xml

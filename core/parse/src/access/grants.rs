@@ -1,6 +1,8 @@
 //! GRANT, REVOKE and ALTER DEFAULT PRIVILEGES.
 
-use crate::ast::{AccessStatement, DefaultPrivileges, Granting, Objects, PrivilegeName, RoleName};
+use crate::ast::{
+    AccessStatement, DefaultPrivileges, Granting, MembershipOption, Objects, PrivilegeName, RoleName,
+};
 use crate::lexer::Kind;
 use crate::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
@@ -20,19 +22,20 @@ const PLURALS: [(&str, ObjectKind, Option<bool>); 7] = [
 impl Parser<'_> {
     /// What follows GRANT or REVOKE.
     pub(super) fn grant(&mut self, is_revoke: bool) -> Result<AccessStatement> {
-        let of_admin = is_revoke && self.accept_all(&["admin", "option", "for"])?;
-        let of_grant = is_revoke && !of_admin && self.accept_all(&["grant", "option", "for"])?;
+        let of_grant = is_revoke && self.accept_all(&["grant", "option", "for"])?;
+        let mut revoked = None;
+        if is_revoke && !of_grant && self.is_word_at(1, "option")? {
+            revoked = Some((self.membership_option()?, false));
+            self.expect("option")?;
+            self.expect("for")?;
+        }
         let names = self.list(Self::privilege_name)?;
-        if of_grant || !of_admin && self.is_word("on")? {
+        if of_grant || revoked.is_none() && self.is_word("on")? {
             self.expect("on")?;
             let Some(objects) = self.granted_objects()? else {
                 return self.of_other_kind(if is_revoke { "REVOKE" } else { "GRANT" });
             };
-            return Ok(AccessStatement::Privileges(
-                names,
-                objects,
-                self.granting(is_revoke, of_grant, "grant")?,
-            ));
+            return Ok(AccessStatement::Privileges(names, objects, self.granting(is_revoke, of_grant)?));
         }
         let next = self.peek()?;
         let role = |it: PrivilegeName| match it.name {
@@ -44,7 +47,15 @@ impl Parser<'_> {
             None => Err(self.unexpected(next)),
         };
         let groups = names.into_iter().map(role).collect::<Result<_>>()?;
-        Ok(AccessStatement::Membership(groups, self.granting(is_revoke, of_admin, "admin")?))
+        let grantees = self.grantees(is_revoke)?;
+        let membership = match !is_revoke && self.accept("with")? {
+            true => self.list(Self::membership_value)?,
+            false => Vec::from_iter(revoked),
+        };
+        Ok(AccessStatement::Membership(
+            groups,
+            Granting { grantees, membership, ..self.granting_end(is_revoke)? },
+        ))
     }
 
     /// What follows ALTER DEFAULT PRIVILEGES.
@@ -65,7 +76,7 @@ impl Parser<'_> {
         let privileges = self.list(Self::privilege_name)?;
         self.expect("on")?;
         let (kind, _) = self.plural()?;
-        let granting = self.granting(is_revoke, option, "grant")?;
+        let granting = self.granting(is_revoke, option)?;
         Ok(AccessStatement::DefaultPrivileges(DefaultPrivileges {
             roles,
             schemas,
@@ -112,6 +123,11 @@ impl Parser<'_> {
             let functions = self.list(|parser| parser.named_function(kind))?;
             return Ok(Some(Objects::Functions(functions)));
         }
+        // Every role may name every tablespace, so the statement has no object to change.
+        if self.accept("tablespace")? {
+            self.list(Self::name)?;
+            return Ok(Some(Objects::Named(ObjectKind::Database, Vec::new())));
+        }
         for kind in ObjectKind::ALL {
             if self.accept(kind.word())? || kind == ObjectKind::Type && self.accept("domain")? {
                 return Ok(Some(Objects::Named(kind, self.list(Self::table_name)?)));
@@ -120,15 +136,44 @@ impl Parser<'_> {
         Ok(None)
     }
 
-    /// From TO or FROM on; `word` is the one before OPTION.
-    fn granting(&mut self, is_revoke: bool, option: bool, word: &str) -> Result<Granting> {
+    /// From TO or FROM on, of privileges.
+    fn granting(&mut self, is_revoke: bool, option: bool) -> Result<Granting> {
+        let grantees = self.grantees(is_revoke)?;
+        let option = option || !is_revoke && self.accept_all(&["with", "grant", "option"])?;
+        Ok(Granting { grantees, option, ..self.granting_end(is_revoke)? })
+    }
+
+    fn grantees(&mut self, is_revoke: bool) -> Result<Vec<RoleName>> {
         self.expect(if is_revoke { "from" } else { "to" })?;
+        self.list(|parser| parser.accept("group").and_then(|_| parser.role_name()))
+    }
+
+    fn granting_end(&mut self, is_revoke: bool) -> Result<Granting> {
         Ok(Granting {
             is_revoke,
-            grantees: self.list(|parser| parser.accept("group").and_then(|_| parser.role_name()))?,
-            option: option || !is_revoke && self.accept_all(&["with", word, "option"])?,
             granted_by: if self.accept_all(&["granted", "by"])? { Some(self.role_name()?) } else { None },
             cascade: is_revoke && self.drop_behavior()?,
+            ..Granting::default()
         })
+    }
+
+    fn membership_option(&mut self) -> Result<MembershipOption> {
+        let name = self.label()?;
+        match name.text.as_str() {
+            "admin" => Ok(MembershipOption::Admin),
+            "inherit" => Ok(MembershipOption::Inherit),
+            "set" => Ok(MembershipOption::Set),
+            other => Err(Error::new(SqlState::SYNTAX_ERROR, format!("unrecognized role option \"{other}\""))
+                .at(name.at)),
+        }
+    }
+
+    fn membership_value(&mut self) -> Result<(MembershipOption, bool)> {
+        let option = self.membership_option()?;
+        let is_on = self.accept("option")? || self.accept("true")?;
+        if !is_on {
+            self.expect("false")?;
+        }
+        Ok((option, is_on))
     }
 }

@@ -5,8 +5,8 @@ mod publications;
 mod roles;
 
 use crate::ast::{
-    AccessStatement, Expr, FunctionSecurity, Objects, PolicyChange, PolicyClauses, SetValue, Statement,
-    TableAccess,
+    AccessStatement, Expr, FunctionBody, FunctionSecurity, Objects, PolicyChange, PolicyClauses, RoleName,
+    SetValue, Statement, TableAccess,
 };
 use crate::lexer::{Kind, Lexer};
 use crate::parser::Parser;
@@ -49,7 +49,9 @@ impl Parser<'_> {
                 cascade: self.drop_behavior()?,
             },
             "alter" if self.accept_all(&["default", "privileges"])? => self.default_privileges()?,
-            "alter" if !self.is_word("table")? && self.gives_owner()? => self.owner()?,
+            "alter" if !self.is_word("table")? && !self.is_word("large")? && self.gives_owner()? => {
+                self.owner()?
+            }
             "alter"
                 if self.is_word("database")?
                     && (self.is_word_at(2, "set")? || self.is_word_at(2, "reset")?) =>
@@ -60,6 +62,21 @@ impl Parser<'_> {
             }
             _ => return Ok(None),
         }))
+    }
+
+    /// What follows ALTER LARGE OBJECT. The owner is a value in a row, so a function changes it.
+    pub(crate) fn alter_large_object(&mut self) -> Result<Statement> {
+        let object = self.integer()?;
+        self.expect("owner")?;
+        self.expect("to")?;
+        let owner = match self.role_name()? {
+            RoleName::Named(name) => format!("'{}'", name.text.replace('\'', "''")),
+            RoleName::Public => "'public'".to_owned(),
+            RoleName::CurrentUser => "current_user".to_owned(),
+            RoleName::SessionUser => "session_user".to_owned(),
+        };
+        let text = format!("BEGIN PERFORM pg_catalog.pg_lo_set_owner('{object}', {owner}); END");
+        Ok(Statement::Do { language: None, body: FunctionBody { text, offset: None, is_standard: false } })
     }
 
     /// An action of ALTER TABLE that is about access. `None`: it is another.

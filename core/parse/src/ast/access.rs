@@ -144,10 +144,19 @@ pub struct StoredSetting {
 pub struct Granting {
     pub is_revoke: bool,
     pub grantees: Vec<RoleName>,
-    /// WITH GRANT OPTION, GRANT OPTION FOR, and the same of ADMIN.
+    /// WITH GRANT OPTION, or GRANT OPTION FOR.
     pub option: bool,
+    /// Of roles: the options after WITH. REVOKE … OPTION FOR makes one false.
+    pub membership: Vec<(MembershipOption, bool)>,
     pub granted_by: Option<RoleName>,
     pub cascade: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum MembershipOption {
+    Admin,
+    Inherit,
+    Set,
 }
 
 /// A privilege as it is written.

@@ -1,8 +1,9 @@
 //! The syntax tree of functions' definitions.
 
 use super::{Expr, Name, TypeName};
-use orrery_types::catalog::ParameterMode;
+use orrery_types::CastContext;
 use orrery_types::catalog::Volatility;
+use orrery_types::catalog::{Parallel, ParameterMode};
 
 /// CREATE FUNCTION
 #[derive(Clone, Debug)]
@@ -43,6 +44,9 @@ pub struct FunctionOptions {
     pub volatility: Option<Volatility>,
     /// STRICT; `Some(false)`: CALLED ON NULL INPUT.
     pub strict: Option<bool>,
+    pub parallel: Option<Parallel>,
+    pub cost: Option<f32>,
+    pub rows: Option<f32>,
     pub security: super::FunctionSecurity,
     /// SET and RESET, in their order. `search_path` is here only with FROM CURRENT.
     pub settings: Vec<FunctionSetting>,
@@ -156,4 +160,27 @@ pub enum OperatorLookup {
     Path,
     /// Those of this schema, or else a built-in one: dumps name an extension's operators with its schema.
     Schema(Box<str>),
+}
+
+/// CREATE CAST and DROP CAST.
+#[derive(Clone, Debug)]
+pub enum CastStatement {
+    /// Without a function it says WITH INOUT.
+    Create {
+        types: CastTypes,
+        function: Option<FunctionName>,
+        context: CastContext,
+    },
+    Drop {
+        types: CastTypes,
+        if_exists: bool,
+        cascade: bool,
+    },
+}
+
+/// `(source AS target)`
+#[derive(Clone, Debug)]
+pub struct CastTypes {
+    pub source: TypeName,
+    pub target: TypeName,
 }

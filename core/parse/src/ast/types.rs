@@ -3,6 +3,7 @@
 use super::{Expr, FunctionName, Name};
 use orrery_types::SqlType;
 use orrery_types::catalog::CheckOption;
+use std::sync::Arc;
 
 /// A type as it is written: one of ours, or a user's by its name.
 #[derive(Clone, Debug)]
@@ -168,6 +169,8 @@ pub enum SchemaStatement {
         name: Option<Name>,
         if_not_exists: bool,
         owner: super::RoleName,
+        /// The definitions inside, in the order in which they run.
+        elements: Vec<Arc<super::Statement>>,
     },
     Rename {
         name: Name,
@@ -204,6 +207,7 @@ pub enum Commented {
     Constraint { name: Name, table: Name, of_domain: bool },
     MaterializedView(Name),
     Function(FunctionName),
+    Cast(super::CastTypes),
 }
 
 impl Name {

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The functions of [`Binder::catalog_call`].
-pub(super) const FUNCTIONS: [&str; 33] = [
+pub(super) const FUNCTIONS: [&str; 35] = [
     "col_description",
     "current_setting",
     "format_type",
@@ -48,6 +48,8 @@ pub(super) const FUNCTIONS: [&str; 33] = [
     "pg_get_viewdef",
     "pg_is_other_temp_schema",
     "pg_my_temp_schema",
+    "pg_restore_attribute_stats",
+    "pg_restore_relation_stats",
     "pg_table_is_visible",
     "pg_type_is_visible",
     "shobj_description",
@@ -414,7 +416,9 @@ impl Binder<'_> {
         let mut args = args.into_iter();
         let Some((first, at_first)) = args.next() else {
             return match name.text.as_str() {
-                "version" => Ok(text(concat!("PostgreSQL 15.0 (Orrery ", env!("CARGO_PKG_VERSION"), ")"))),
+                "version" => {
+                    Ok(text(&format!("PostgreSQL {}", self.catalog.viewer.postgres_version.server_version())))
+                }
                 "pg_my_temp_schema" => self.coerce_reg(text("0"), Reg::Oid, at),
                 _ => Err(wrong()),
             };
@@ -452,6 +456,8 @@ impl Binder<'_> {
                 None => return Ok(null(SqlType::Text)),
             },
             ("col_description", 1) => return self.column_comment((first, at_first), rest, at),
+            // Statistics come from the rows here, and the result says that none were restored.
+            ("pg_restore_attribute_stats" | "pg_restore_relation_stats", _) => return Ok(Expr::bool(false)),
             ("pg_is_other_temp_schema", 0) => return Ok(Expr::bool(false)),
             ("format_type", 1) => {
                 let number = self.coerce(first, SqlType::Int8, CastContext::Implicit, at_first)?;

@@ -5,16 +5,20 @@ use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::Located;
 use crate::bind::expressions::object_names::number_arguments;
 use crate::bind::names::NameResolver;
-use crate::bind::queries::from::named;
+use orrery_plan::Field;
+use orrery_types::catalog::access::RoleId;
+
 use crate::bind::queries::scope::{Scope, StoredTable};
 use crate::bind::system::text;
-use crate::system::{self, Written, dictionary, lookups as functions};
+use crate::system::{self, Written, dictionary, large_objects, lookups as functions};
 use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, Volatility};
 use orrery_parse::ast::{self, Name};
-use orrery_plan::logical::{ColumnId, Logical};
-use orrery_types::catalog::{Catalog, Definition, Function, FunctionParameter, Language, Pseudo, ValueType};
+use orrery_plan::logical::{ColumnId, Logical, Query};
+use orrery_types::catalog::{
+    Catalog, Definition, Function, FunctionParameter, Language, PlannerHints, Pseudo, ValueType,
+};
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType, names};
 use std::sync::Arc;
@@ -38,6 +42,14 @@ impl Binder<'_> {
         };
         let schema = match schema {
             _ if is_of_extension() => own,
+            "pg_catalog" if system::written_relation(large_objects::SCHEMA, own).is_some() => {
+                self.record_catalog_read();
+                if self.catalog.schema(large_objects::SCHEMA).is_some() {
+                    large_objects::SCHEMA
+                } else {
+                    schema
+                }
+            }
             "pg_stat_statements" => return Ok(None),
             "timescaledb_information" if !self.catalog.has_time_series() => return Ok(None),
             schema => schema,
@@ -47,7 +59,8 @@ impl Binder<'_> {
             return Ok(None);
         }
         let Some(query) = found.query() else {
-            return self.without_rows(found, shown, renamed).map(Some);
+            let query = self.without_rows(found)?;
+            return self.in_version(query, shown, renamed);
         };
         let parse = || {
             orrery_parse::stored::system_statements(query)?
@@ -56,19 +69,56 @@ impl Binder<'_> {
         };
         // Uses of a WITH query are counted by where its tree is, so each use of such a text has a tree of its own.
         let parsed = if query.contains("WITH") { parse()? } else { self.catalog.memoized(found, parse)? };
-        let query = self.query_of_text(found.id, parsed, name.at)?;
-        self.derived(query, shown, renamed).map(Some)
+        let mut actor = self.actor.clone();
+        if own == large_objects::METADATA {
+            actor.reader = RoleId::BUILT_IN;
+        }
+        let query = self.acting_as(&actor).query_of_text(found.id, parsed, name.at)?;
+        self.in_version(query, shown, renamed)
     }
 
-    fn without_rows(&mut self, found: Written, shown: &Name, renamed: &[Name]) -> Result<(Logical, Scope)> {
+    /// Keeps the columns that the session's version has (see `catalog.sql`). `None`: it has none, and so lacks the relation.
+    fn in_version(
+        &mut self,
+        query: Query,
+        shown: &Name,
+        renamed: &[Name],
+    ) -> Result<Option<(Logical, Scope)>> {
+        let version = self.catalog.viewer.postgres_version.name();
+        let mut kept: Vec<(Field, ColumnId)> = Vec::new();
+        let mut others: Vec<(Field, ColumnId)> = Vec::new();
+        for (Field { name, ty }, id) in query.fields.into_iter().zip(query.output) {
+            let (only_in, own) = name.split_once(':').unwrap_or((version, name.as_str()));
+            let list = if only_in == version { &mut kept } else { &mut others };
+            list.push((Field { name: own.to_owned(), ty }, id));
+        }
+        // A user's view keeps the columns that it names, under whichever version it was made.
+        if let Some(view) = self.views.last().and_then(|id| self.catalog.view_by_id(*id)) {
+            others.retain(|(other, _)| {
+                view.query.code().contains(other.name.as_str())
+                    && kept.iter().all(|(field, _)| field.name != other.name)
+            });
+            kept.append(&mut others);
+        }
+        if kept.is_empty() {
+            return Ok(None);
+        }
+        let (fields, output) = kept.into_iter().unzip();
+        self.derived(Query { root: query.root, output, fields }, shown, renamed).map(Some)
+    }
+
+    fn without_rows(&mut self, found: Written) -> Result<Query> {
         let parsed = orrery_parse::statements(found.statement)?;
         let Some(ast::Statement::CreateTable(table)) = parsed.last().map(|it| &*it.statement) else {
             return Err(Error::internal("a relation without columns"));
         };
         let ids: Vec<ColumnId> = table.columns.iter().map(|it| self.column(it.ty.ty)).collect();
-        let columns = table.columns.iter().zip(&ids).map(|(it, id)| (it.name.text.as_str(), *id, it.ty.ty));
-        let scope = named(shown, columns, renamed)?;
-        Ok((Logical::Values { columns: ids, rows: Vec::new() }, scope))
+        let fields = table
+            .columns
+            .iter()
+            .map(|column| Field { name: column.name.text.clone(), ty: column.ty.ty })
+            .collect();
+        Ok(Query { root: Logical::Values { columns: ids.clone(), rows: Vec::new() }, output: ids, fields })
     }
 
     /// A relation of the system with its `tableoid`.
@@ -164,6 +214,7 @@ impl NameResolver<'_> {
             language: create.language.as_ref().map_or(Ok(Language::Sql), super::routines::language)?,
             settings: Vec::new(),
             kind: Default::default(),
+            hints: PlannerHints::DEFAULT,
         })
     }
 }

@@ -10,14 +10,15 @@ use super::codec;
 use super::drop::has_object;
 use super::locks::CatalogWriter;
 use crate::bind::Edit;
+use crate::system::large_objects;
 use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_parse::ast::{AccessStatement, AlterAction};
-use orrery_types::catalog::Table;
 use orrery_types::catalog::access::PUBLIC_SCHEMA;
 use orrery_types::catalog::access::server::Copies;
 use orrery_types::catalog::access::{Access, Acl, DATABASE, ObjectKind, RoleId, schema_id};
 use orrery_types::catalog::trees::{ROLES, SECURITY};
 use orrery_types::catalog::triggers::Firing;
+use orrery_types::catalog::{CatalogFormat, Table};
 use orrery_types::shared_map::SharedMap;
 use orrery_types::text::FormatSettings;
 use std::sync::Arc;
@@ -121,7 +122,10 @@ impl Change {
         let mut acl = role.default_acl(None, kind);
         role.default_acl(schema, kind).0.into_iter().for_each(|grant| acl.add(grant));
         acl.0.sort_by_key(|it| it.grantee);
-        let acl = (acl != Acl::initial(kind, owner)).then_some(acl);
+        // Default privileges must not open the storage of large objects.
+        let is_storage =
+            self.catalog.schemas.get(&schema.unwrap_or(id)).is_some_and(|name| name == large_objects::SCHEMA);
+        let acl = (!is_storage && acl != Acl::initial(kind, owner)).then_some(acl);
         self.catalog.access.update(id, |it| (it.owner, it.acl) = (owner, acl));
         Ok(())
     }
@@ -132,6 +136,11 @@ impl Change {
             self.forget_dropped();
         }
         let (mut before, mut now) = (self.before.access.clone(), self.catalog.access.clone());
+        if now.roles.difference(&before.roles).any(|(_, role)| role.needs_format_12())
+            || now.objects.difference(&before.objects).any(|(_, security)| security.needs_format_12())
+        {
+            self.catalog.format.require(CatalogFormat::V12, "this privilege, role or membership")?;
+        }
         if let Some((had, has)) = self.catalog.record(&before)? {
             (before, now) = (as_stored(before, had), as_stored(now, has));
         }

@@ -6,13 +6,16 @@ use super::{FUNCTIONS, FunctionChange, codec};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::FunctionSecurity;
 use orrery_types::catalog::access::ObjectKind;
-use orrery_types::catalog::{Function, FunctionKind, ValueType};
+use orrery_types::catalog::{CatalogFormat, Function, FunctionKind, PlannerHints, ValueType};
 use orrery_types::names;
 use std::sync::Arc;
 
 impl Change {
     pub(super) async fn change_function(&mut self, at: At<'_>, change: FunctionChange) -> Result<()> {
         match change {
+            FunctionChange::Create { function, .. } if function.cast().is_some() => {
+                self.create_cast(function)
+            }
             FunctionChange::Create { function, replace, security } => {
                 self.create_function(function, replace, security)
             }
@@ -29,7 +32,11 @@ impl Change {
         }
     }
 
-    pub(super) fn put_function(&mut self, function: Function) -> Result<()> {
+    pub(super) fn put_function(&mut self, mut function: Function) -> Result<()> {
+        // A cluster's older members accept the hints, but cannot store them.
+        if self.catalog.format < CatalogFormat::V12 {
+            function.hints = PlannerHints::DEFAULT;
+        }
         if function.language != orrery_types::catalog::Language::Sql || !function.settings.is_empty() {
             self.catalog.format.require_v4("a function in PL/pgSQL or with SET")?;
         }
@@ -39,6 +46,19 @@ impl Change {
         self.txn.put(FUNCTIONS, &function.id.to_be_bytes(), &codec::encode_function(&function))?;
         self.catalog.functions.insert(function.id, Arc::new(function));
         Ok(())
+    }
+
+    /// Errors: 42710, 55000.
+    fn create_cast(&mut self, entry: Function) -> Result<()> {
+        self.catalog.format.require(CatalogFormat::V12, "a cast")?;
+        if let Some((_, known)) =
+            entry.cast().and_then(|cast| self.catalog.cast_between(cast.source, cast.target))
+        {
+            let shown = self.catalog.describe_cast(known.source, known.target);
+            return Err(Error::new(SqlState::DUPLICATE_OBJECT, format!("{shown} already exists")));
+        }
+        let id = self.next_id()?;
+        self.put_function(Function { id, ..entry })
     }
 
     /// The function of the same name and arguments.

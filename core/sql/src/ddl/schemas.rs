@@ -110,7 +110,8 @@ impl Change {
         for (object, name) in old.text_objects.values().filter_map(|it| Some((it, moved(&it.name)?))) {
             self.put_text_object(TextObject { name, ..(**object).clone() })?;
         }
-        for (function, name) in old.functions.values().filter_map(|it| Some((it, moved(&it.name)?))) {
+        let named = old.functions.values().filter(|function| function.cast().is_none());
+        for (function, name) in named.filter_map(|it| Some((it, moved(&it.name)?))) {
             self.put_function(Function { name, ..(**function).clone() })?;
         }
         self.edit_publications_of(from, |it| {

@@ -8,7 +8,8 @@ use orrery_types::array::ArrayValue;
 use orrery_types::catalog::Catalog;
 use orrery_types::catalog::CheckOption;
 use orrery_types::catalog::access::{
-    Acl, Grant, ObjectKind, Policy, Privileges, Role, RoleId, Security, StoredSettings,
+    Acl, Grant, Membership, ObjectKind, Policy, PostgresVersion, Privileges, Role, RoleId, Security,
+    StoredSettings,
 };
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, names};
@@ -39,7 +40,15 @@ pub(super) const VIEWS: &[CatalogView] = &[
     view("pg_roles", ROLE_COLUMNS, |catalog| roles(catalog, |_| text("********"))),
     view(
         "pg_auth_members",
-        &[("roleid", OID), ("member", OID), ("grantor", OID), ("admin_option", BOOL)],
+        &[
+            ("roleid", OID),
+            ("member", OID),
+            ("grantor", OID),
+            ("admin_option", BOOL),
+            ("inherit_option", BOOL),
+            ("set_option", BOOL),
+            ("oid", OID),
+        ],
         members,
     ),
     view("pg_db_role_setting", &[("setdatabase", OID), ("setrole", OID), ("setconfig", TEXTS)], settings),
@@ -109,6 +118,21 @@ pub(super) fn acl(catalog: &Catalog, object: u32) -> Datum {
     items(catalog, catalog.access.of(object).acl.as_ref())
 }
 
+/// The list of a table or a view as the session's version has it. `owner` has MAINTAIN without a grant.
+pub(super) fn table_items(catalog: &Catalog, acl: Option<&Acl>, owner: Option<RoleId>) -> Datum {
+    let Some(stored) = acl else { return Datum::Null };
+    let mut shown = stored.clone();
+    if catalog.viewer.postgres_version < PostgresVersion::V18 {
+        stored
+            .0
+            .iter()
+            .for_each(|grant| shown.remove(Grant::plain(grant.grantee, grant.grantor, Privileges::MAINTAIN)));
+    } else if let Some(owner) = owner {
+        shown.add(Grant::plain(owner, owner, Privileges::MAINTAIN));
+    }
+    items(catalog, Some(&shown))
+}
+
 /// An `aclitem[]`.
 pub(super) fn items(catalog: &Catalog, acl: Option<&Acl>) -> Datum {
     let name = |role| match catalog.access.name_of(role) {
@@ -173,16 +197,48 @@ fn roles(catalog: &Catalog, password: fn(&Role) -> Datum) -> Rows {
         row.extend([role.valid_until.map_or(Datum::Null, Datum::Timestamptz), config(&role.settings)]);
         row
     };
-    catalog.access.all_roles().map(row).collect()
+    // Version 15 lists the further predefined roles only once something names them.
+    let mut named = catalog.used_roles();
+    for role in catalog.access.roles.values() {
+        named.extend(role.memberships.iter().map(|membership| membership.group).chain([role.id]));
+    }
+    let lists_all = catalog.viewer.postgres_version >= PostgresVersion::V18;
+    catalog
+        .access
+        .all_roles()
+        .filter(|role| lists_all || !role.id.needs_format_12() || named.contains(&role.id))
+        .map(row)
+        .collect()
 }
 
 fn members(catalog: &Catalog) -> Rows {
-    let number = |role| oid(oids::role(role));
-    let all = catalog.access.all_roles().flat_map(|role| role.memberships.iter().map(|it| (role.id, it)));
-    all.map(|(member, it)| {
-        vec![number(it.group), number(member), number(it.grantor), Datum::Bool(it.is_admin)]
-    })
-    .collect()
+    let mut rows = Vec::new();
+    for member in catalog.access.all_roles() {
+        for (place, membership) in member.memberships.iter().enumerate() {
+            let options = membership.options;
+            let roles = [membership.group, member.id, shown_grantor(catalog, membership)];
+            let mut row = Vec::from(roles.map(|role| oid(oids::role(role))));
+            row.extend([options.is_admin, options.inherits(member), !options.refuses_set].map(Datum::Bool));
+            row.push(oid(oids::part(member.id.0, place)));
+            rows.push(row);
+        }
+    }
+    rows
+}
+
+/// pg_dumpall 18 fails unless a chain of ADMIN options leads from the built-in superuser to each grantor.
+fn shown_grantor(catalog: &Catalog, membership: &Membership) -> RoleId {
+    let access = &catalog.access;
+    let mut held = access.role(membership.grantor).into_iter().flat_map(|grantor| &grantor.memberships);
+    let is_admin = !access.is_superuser(membership.grantor)
+        && held.any(|own| {
+            own.group == membership.group && own.options.is_admin && access.is_superuser(own.grantor)
+        });
+    if is_admin || catalog.viewer.postgres_version < PostgresVersion::V18 {
+        membership.grantor
+    } else {
+        RoleId::BUILT_IN
+    }
 }
 
 fn settings(catalog: &Catalog) -> Rows {
@@ -207,7 +263,14 @@ fn default_acls(catalog: &Catalog) -> Rows {
             let numbers =
                 [oids::part(role.id.0, place), oids::role(role.id), it.schema.map_or(0, oids::object)];
             let kind = text(["r", "S", "f", "T", "n", "d"][it.kind as usize]);
-            rows.push(numbers.into_iter().map(oid).chain([kind, items(catalog, Some(&it.acl))]).collect());
+            let owner = (it.kind == ObjectKind::Table && it.schema.is_none()).then_some(role.id);
+            rows.push(
+                numbers
+                    .into_iter()
+                    .map(oid)
+                    .chain([kind, table_items(catalog, Some(&it.acl), owner)])
+                    .collect(),
+            );
         }
     }
     rows
@@ -245,7 +308,8 @@ fn grants(catalog: &Catalog) -> Rows {
             columns.filter_map(|(ordinal, name)| Some((Some(name), security.columns.get(&ordinal)?)));
         for (column, acl) in [(None, &whole)].into_iter().chain(columns) {
             for grant in acl.0.iter().filter(is_own) {
-                rows.extend(grant.privileges.each().map(|it| {
+                // The standard does not know MAINTAIN.
+                rows.extend((grant.privileges - Privileges::MAINTAIN).each().map(|it| {
                     vec![
                         text(object.word),
                         oid(oids::object(object.id)),

@@ -3,39 +3,49 @@
 -- * By the name of a relation that the engine makes itself, that relation's own text means the engine's: the text gives it the columns
 --   that PostgreSQL's has, in that order.
 -- * CREATE TABLE: there is nothing of the kind here. The relation is there without rows, because programs ask for it.
+-- * A column called "18:name" or "15:name" exists only under that `orrery.postgres_version`, and a relation only where it has a column.
 -- * Statements begin with a line and end with a semicolon at a line's end. Functions are found by the words that their names begin
 --   with (`texts::FUNCTION_WORDS`).
 
-CREATE VIEW pg_catalog.pg_attribute AS SELECT attrelid, attname, atttypid, attstattarget, attlen, attnum, attndims, -1 AS attcacheoff,
-    atttypmod, attbyval, attalign, attstorage, attcompression, attnotnull, atthasdef, atthasmissing, attidentity, attgenerated,
-    attisdropped, attislocal, attinhcount, attcollation, attacl, attoptions, attfdwoptions, NULL::text[] AS attmissingval
+CREATE VIEW pg_catalog.pg_attribute AS SELECT attrelid, attname, atttypid, attstattarget AS "15:attstattarget", attlen, attnum,
+    attndims AS "15:attndims", -1 AS "15:attcacheoff", atttypmod, attndims AS "18:attndims", attbyval, attalign, attstorage, attcompression,
+    attnotnull, atthasdef, atthasmissing, attidentity, attgenerated, attisdropped, attislocal, attinhcount, attcollation,
+    nullif(attstattarget, -1) AS "18:attstattarget", attacl, attoptions, attfdwoptions, NULL::text[] AS attmissingval
     FROM pg_catalog.pg_attribute;
+CREATE VIEW pg_catalog.pg_auth_members AS SELECT oid AS "18:oid", roleid, member, grantor, admin_option,
+    inherit_option AS "18:inherit_option", set_option AS "18:set_option" FROM pg_catalog.pg_auth_members;
 CREATE VIEW pg_catalog.pg_class AS SELECT oid, relname, relnamespace, reltype, reloftype, relowner, relam, relfilenode, reltablespace,
-    relpages, reltuples, relallvisible, reltoastrelid, relhasindex, relisshared, relpersistence, relkind, relnatts, relchecks, relhasrules,
+    relpages, reltuples, relallvisible, 0 AS "18:relallfrozen",
+    reltoastrelid, relhasindex, relisshared, relpersistence, relkind, relnatts, relchecks, relhasrules,
     relhastriggers, relhassubclass, relrowsecurity, relforcerowsecurity, relispopulated, relreplident, relispartition, 0::oid AS relrewrite,
     0::bigint AS relfrozenxid, 0::bigint AS relminmxid, relacl, reloptions, relpartbound FROM pg_catalog.pg_class;
 CREATE VIEW pg_catalog.pg_collation AS SELECT oid, collname, collnamespace, collowner, collprovider,
-    true AS collisdeterministic, -1 AS collencoding, CASE collprovider WHEN 'c' THEN locale END AS collcollate,
-    CASE collprovider WHEN 'c' THEN locale END AS collctype, CASE collprovider WHEN 'i' THEN locale END AS colliculocale,
+    collisdeterministic, -1 AS collencoding, CASE collprovider WHEN 'c' THEN locale END AS collcollate,
+    CASE collprovider WHEN 'c' THEN ctype END AS collctype, CASE WHEN collprovider IN ('i', 'b') THEN locale END AS "15:colliculocale",
+    CASE WHEN collprovider IN ('i', 'b') THEN locale END AS "18:colllocale", NULL::text AS "18:collicurules",
     collversion FROM pg_catalog.pg_collation;
-CREATE VIEW pg_catalog.pg_constraint AS SELECT oid, conname, connamespace, contype, condeferrable, condeferred, convalidated, conrelid,
-    contypid, conindid, conparentid, confrelid, confupdtype, confdeltype, confmatchtype, conislocal, coninhcount, connoinherit, conkey,
+CREATE VIEW pg_catalog.pg_constraint AS SELECT oid, conname, connamespace, contype, condeferrable, condeferred,
+    conenforced AS "18:conenforced", convalidated, conrelid, contypid, conindid, conparentid, confrelid, confupdtype, confdeltype,
+    confmatchtype, conislocal, coninhcount, connoinherit, conperiod AS "18:conperiod", conkey,
     confkey, NULL::bigint[] AS conpfeqop, NULL::bigint[] AS conppeqop, NULL::bigint[] AS conffeqop, NULL::smallint[] AS confdelsetcols,
     NULL::bigint[] AS conexclop, conbin FROM pg_catalog.pg_constraint;
 CREATE VIEW pg_catalog.pg_database AS SELECT oid, datname, datdba, encoding, datlocprovider, datistemplate, datallowconn,
-    datconnlimit, 0::bigint AS datfrozenxid, 0::bigint AS datminmxid, 1663::oid AS dattablespace, datcollate, datctype,
-    daticulocale, NULL::text AS datcollversion, datacl FROM pg_catalog.pg_database;
+    false AS "18:dathasloginevt", datconnlimit, 0::bigint AS datfrozenxid, 0::bigint AS datminmxid, 1663::oid AS dattablespace,
+    datcollate, datctype, daticulocale AS "15:daticulocale", daticulocale AS "18:datlocale", NULL::text AS "18:daticurules",
+    NULL::text AS datcollversion, datacl FROM pg_catalog.pg_database;
 CREATE VIEW pg_catalog.pg_partitioned_table AS SELECT partrelid, partstrat, partnatts, partdefid, partattrs, NULL::bigint[] AS partclass,
     NULL::bigint[] AS partcollation, partexprs FROM pg_catalog.pg_partitioned_table;
-CREATE VIEW pg_catalog.pg_proc AS SELECT oid, proname, pronamespace, proowner, coalesce(prolang, 12)::oid
-    AS prolang, CASE WHEN oid::bigint < 2000000000 THEN 100 ELSE 1 END::real AS procost, CASE WHEN proretset THEN 1000 ELSE 0 END::real
-    AS prorows, 0::oid AS provariadic, 0::regproc AS prosupport, prokind, prosecdef, proleakproof, proisstrict, proretset, provolatile,
+CREATE VIEW pg_catalog.pg_proc AS SELECT oid, proname, pronamespace, proowner, coalesce(prolang, 12)::oid AS prolang, procost,
+    prorows, 0::oid AS provariadic, 0::regproc AS prosupport, prokind, prosecdef, proleakproof, proisstrict, proretset, provolatile,
     proparallel, pronargs, pronargdefaults, prorettype, proargtypes, proallargtypes, proargmodes, proargnames, proargdefaults,
     NULL::bigint[] AS protrftypes, prosrc, NULL::text AS probin, NULL::text AS prosqlbody, proconfig, proacl FROM pg_catalog.pg_proc;
+CREATE VIEW pg_catalog.pg_publication AS SELECT *, 'n'::"char" AS "18:pubgencols" FROM pg_catalog.pg_publication;
 CREATE VIEW pg_catalog.pg_range AS SELECT rngtypid, rngsubtype, rngmultitypid, rngcollation, rngsubtype::bigint + 2147483648 AS rngsubopc,
     0::regproc AS rngcanonical, 0::regproc AS rngsubdiff FROM pg_catalog.pg_range;
 CREATE VIEW pg_catalog.pg_roles AS SELECT rolname, rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication,
     rolconnlimit, rolpassword, rolvaliduntil, rolbypassrls, rolconfig, oid FROM pg_catalog.pg_roles;
+CREATE VIEW pg_catalog.pg_stats AS SELECT *, NULL::text[] AS "18:range_length_histogram", NULL::real AS "18:range_empty_frac",
+    NULL::text[] AS "18:range_bounds_histogram" FROM pg_catalog.pg_stats;
 CREATE VIEW pg_catalog.pg_type AS SELECT oid, typname, typnamespace, typowner, typlen, typbyval, typtype, typcategory, typispreferred,
     typisdefined, typdelim, typrelid, 0::regproc AS typsubscript, typelem, typarray, (2010000000 + 4 * own)::regproc AS typinput,
     (2010000001 + 4 * out)::regproc AS typoutput, (2010000002 + 4 * own)::regproc AS typreceive,
@@ -129,8 +139,9 @@ CREATE TABLE pg_catalog.pg_stat_user_functions (funcid oid, schemaname name, fun
 CREATE TABLE pg_catalog.pg_statistic_ext (oid oid, stxrelid oid, stxname name, stxnamespace oid, stxowner oid, stxstattarget integer,
     stxkeys smallint[], stxkind text[], stxexprs text);
 CREATE TABLE pg_catalog.pg_subscription (oid oid, subdbid oid, subskiplsn text, subname name, subowner oid, subenabled boolean,
-    subbinary boolean, substream boolean, subtwophasestate text, subdisableonerr boolean, subconninfo text, subslotname name,
-    subsynccommit text, subpublications text[]);
+    subbinary boolean, "15:substream" boolean, "18:substream" text, subtwophasestate text, subdisableonerr boolean,
+    "18:subpasswordrequired" boolean, "18:subrunasowner" boolean, "18:subfailover" boolean, subconninfo text, subslotname name,
+    subsynccommit text, subpublications text[], "18:suborigin" text);
 CREATE TABLE pg_catalog.pg_subscription_rel (srsubid oid, srrelid oid, srsubstate text, srsublsn text);
 CREATE TABLE pg_catalog.pg_transform (oid oid, trftype oid, trflang oid, trffromsql regproc, trftosql regproc);
 CREATE TABLE pg_catalog.pg_user_mapping (oid oid, umuser oid, umserver oid, umoptions text[]);
@@ -294,7 +305,8 @@ CREATE FUNCTION information_schema._pg_numeric_scale(type bigint, modifier integ
 
 CREATE FUNCTION pg_catalog.acldefault(kind text, owner bigint) RETURNS text[] LANGUAGE sql STABLE STRICT
     AS $$SELECT array_remove(ARRAY['=' || CASE kind WHEN 'f' THEN 'X' WHEN 'T' THEN 'U' WHEN 'l' THEN 'U' WHEN 'd' THEN 'Tc' END || '/' || r,
-    r || '=' || CASE kind WHEN 'r' THEN 'arwdDxt' WHEN 's' THEN 'rwU' WHEN 'f' THEN 'X' WHEN 'n' THEN 'UC' WHEN 'd' THEN 'CTc' WHEN 't' THEN 'C'
+    r || '=' || CASE kind WHEN 'r' THEN CASE WHEN version() LIKE 'PostgreSQL 15.%' THEN 'arwdDxt' ELSE 'arwdDxtm' END
+    WHEN 'L' THEN 'rw' WHEN 's' THEN 'rwU' WHEN 'f' THEN 'X' WHEN 'n' THEN 'UC' WHEN 'd' THEN 'CTc' WHEN 't' THEN 'C'
     WHEN 'c' THEN NULL ELSE 'U' END || '/' || r], NULL) FROM (SELECT quote_ident(pg_get_userbyid(owner)) AS r) AS named$$;
 CREATE FUNCTION pg_catalog.getdatabaseencoding() RETURNS name LANGUAGE sql STABLE AS 'SELECT ''UTF8''::name';
 CREATE FUNCTION pg_catalog.pg_char_to_encoding(text) RETURNS integer LANGUAGE sql IMMUTABLE STRICT
@@ -357,8 +369,8 @@ CREATE FUNCTION pg_catalog.aclexplode(text[], OUT grantor oid, OUT grantee oid, 
         FROM unnest($1) WITH ORDINALITY AS a (item, place),
             regexp_match(regexp_replace(regexp_replace(item, '^(\w+)=', '"\1"='), '/(\w+)$', '/"\1"'), '^((?:"[^"]*")*)=([a-zA-Z*]*)/(.*)$') AS m,
             (VALUES (1, 'a', 'INSERT'), (2, 'r', 'SELECT'), (3, 'w', 'UPDATE'), (4, 'd', 'DELETE'), (5, 'D', 'TRUNCATE'), (6, 'x', 'REFERENCES'),
-                (7, 't', 'TRIGGER'), (8, 'X', 'EXECUTE'), (9, 'U', 'USAGE'), (10, 'C', 'CREATE'), (11, 'T', 'TEMPORARY'), (12, 'c', 'CONNECT'))
-                AS p (place, letter, name)
+                (7, 't', 'TRIGGER'), (8, 'X', 'EXECUTE'), (9, 'U', 'USAGE'), (10, 'C', 'CREATE'), (11, 'T', 'TEMPORARY'), (12, 'c', 'CONNECT'),
+                (13, 'm', 'MAINTAIN')) AS p (place, letter, name)
         WHERE strpos(m[2], p.letter) > 0 ORDER BY a.place, p.place$$;
 
 CREATE FUNCTION pg_catalog.pg_relation_is_updatable(regclass, boolean) RETURNS integer LANGUAGE sql STABLE STRICT

@@ -67,6 +67,9 @@ fn place(catalog: &Catalog, on: &Commented) -> Option<(i64, i64, i64)> {
         CommentedPart::Whole if catalog.functions.get(object).is_some_and(|it| it.is_operator()) => {
             (oids::of(*object), super::operators::CLASS, 0)
         }
+        CommentedPart::Whole if catalog.functions.get(object).is_some_and(|entry| entry.cast().is_some()) => {
+            (oids::of(*object), super::casts::CLASS, 0)
+        }
         CommentedPart::Whole if catalog.functions.contains_key(object) => (oids::of(*object), FUNCTION, 0),
         // They have no rows in `pg_proc`.
         CommentedPart::Function(_) => return None,

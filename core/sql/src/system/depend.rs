@@ -130,6 +130,9 @@ fn address(catalog: &Catalog, node: &Node) -> Option<Address> {
         Node::Object(_) if catalog.functions.get(&id).is_some_and(|it| it.is_operator()) => {
             (super::operators::CLASS, oids::of(id))
         }
+        Node::Object(_) if catalog.functions.get(&id).is_some_and(|entry| entry.cast().is_some()) => {
+            (super::casts::CLASS, oids::of(id))
+        }
         Node::Object(_) if catalog.functions.contains_key(&id) => (FUNCTION, oids::of(id)),
         Node::Object(_) if catalog.name_by_id(id).is_none() => (SCHEMA, oids::object(id)),
         Node::Object(_) => (CLASS, oids::of(id)),

@@ -41,12 +41,14 @@ pub(super) const VIEWS: &[CatalogView] = &[CatalogView {
         ("proconfig", TEXTS),
         ("proacl", TEXTS),
         ("prolang", OID),
+        ("procost", SqlType::Float4),
+        ("prorows", SqlType::Float4),
     ],
     rows: functions,
 }];
 
 fn seen(catalog: &Catalog) -> impl Iterator<Item = &Arc<Function>> {
-    catalog.functions.values().filter(|it| !it.is_operator() && relations::is_seen(catalog, &it.name))
+    catalog.functions.values().filter(|it| it.is_routine() && relations::is_seen(catalog, &it.name))
 }
 
 pub(super) fn number_of(catalog: &Catalog, ty: ValueType) -> i64 {
@@ -102,7 +104,7 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             Datum::Bool(function.strict),
             Datum::Bool(function.is_set),
             text(letter(function.volatility)),
-            text("u"),
+            text(&function.hints.parallel.word()[..1]),
             int2(inputs.len()),
             int2(inputs.iter().filter(|it| it.default.is_some()).count()),
             oid(number_of(catalog, result(function))),
@@ -115,9 +117,17 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             access::function_settings(catalog.access.of(function.id), &function.settings),
             access::acl(catalog, function.id),
             oid(if function.language == orrery_types::catalog::Language::Sql { 14 } else { 13563 }),
+            Datum::Float4(function.hints.cost),
+            Datum::Float4(if function.is_set { function.hints.rows } else { 0.0 }),
         ]
     };
-    seen(catalog).map(row).chain(system_rows(catalog).map(|row| [row, vec![Datum::Null]].concat())).collect()
+    seen(catalog)
+        .map(row)
+        .chain(
+            system_rows(catalog)
+                .map(|row| [row, vec![Datum::Null, Datum::Float4(1.0), Datum::Float4(0.0)]].concat()),
+        )
+        .collect()
 }
 
 /// A function that is there from the start. The numbers are not PostgreSQL's.
@@ -186,7 +196,21 @@ pub(super) fn of_system(catalog: &Catalog) -> impl Iterator<Item = SystemFunctio
             volatility,
         })
     });
-    called.chain(of_types())
+    called.chain(of_types()).chain(of_large_objects())
+}
+
+/// Drivers look up their numbers, to call them by those.
+fn of_large_objects() -> impl Iterator<Item = SystemFunction> {
+    super::large_objects::FUNCTIONS.iter().map(|function| SystemFunction {
+        extension: None,
+        number: function.oid.into(),
+        name: function.name.to_owned(),
+        kind: "f",
+        args: function.args.iter().copied().map(value_type).collect(),
+        result: value_type(function.result),
+        strict: true,
+        volatility: Volatility::Volatile,
+    })
 }
 
 /// Whether a created extension has a function of this name, with so many arguments if that is given.

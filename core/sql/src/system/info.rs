@@ -5,7 +5,7 @@ use super::definitions::{Constraint, constraints, domain_checks, view_text};
 use super::{CatalogView, INT4, NAME, TEXT, int4, opt_text, relations, text, types, yes_no};
 use crate::bind::print::{self, Style};
 use orrery_types::SqlType;
-use orrery_types::catalog::access::PUBLIC_SCHEMA;
+use orrery_types::catalog::access::{PUBLIC_SCHEMA, PostgresVersion};
 use orrery_types::catalog::{
     Action, Catalog, CheckOption, Column, ForeignKey, Sequence, Table, is_temporary,
 };
@@ -183,6 +183,10 @@ pub(super) const VIEWS: &[CatalogView] = &[
     },
 ];
 
+fn is_version_18(catalog: &Catalog) -> bool {
+    catalog.viewer.postgres_version >= PostgresVersion::V18
+}
+
 fn seen(catalog: &Catalog) -> impl Iterator<Item = &Arc<Table>> {
     let is_table = |table: &Table| !catalog.materialized.contains_key(&table.id.0);
     catalog.tables.values().filter(move |it| relations::is_seen(catalog, &it.name) && is_table(it))
@@ -305,13 +309,13 @@ fn column_row(
     };
     let number = |value: Option<i64>| value.map_or(Datum::Null, int4);
     let (data_type, mut udt_schema, mut udt_name) = type_words(catalog, ty);
-    let mut refuses_null = false;
+    let mut refuses_null = is_version_18(catalog) && column.refuses_nulls();
     if let Some(domain) = column.domain.and_then(|id| catalog.types.get(&id)) {
         if catalog.is_array_of_domain(ty, domain.id) {
             udt_schema = catalog.schema_name(&domain.name).to_owned();
             udt_name = format!("_{}", names::last(&domain.name));
         } else {
-            refuses_null =
+            refuses_null |=
                 matches!(&domain.kind, orrery_types::catalog::UserTypeKind::Domain(own) if own.not_null);
         }
     }
@@ -443,7 +447,10 @@ fn table_constraints(catalog: &Catalog) -> Vec<Vec<Datum>> {
             }),
             yes_no(constraint.timing.0),
             yes_no(constraint.timing.1),
-            yes_no(true),
+            yes_no(
+                !constraint.check.is_some_and(|check| check.not_enforced)
+                    && !constraint.key.is_some_and(|key| key.not_enforced),
+            ),
         ]);
         rows.push(row);
     }
@@ -454,8 +461,11 @@ fn table_constraints(catalog: &Catalog) -> Vec<Vec<Datum>> {
 fn check_constraints(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let clause = |definition: &str| {
         let own = definition.strip_suffix(" NOT VALID").unwrap_or(definition);
+        let own = own.strip_suffix(" NOT ENFORCED").unwrap_or(own);
         let own = own.strip_suffix(" NO INHERIT").unwrap_or(own);
-        text(own.strip_prefix("CHECK ").unwrap_or(own))
+        let own = own.strip_prefix("CHECK ").unwrap_or(own);
+        let bare = own.strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
+        text(bare.filter(|_| is_version_18(catalog)).unwrap_or(own))
     };
     let mut rows = Vec::new();
     for (table, constraint) in all(catalog).filter(|it| it.1.kind == "c") {
@@ -463,7 +473,12 @@ fn check_constraints(catalog: &Catalog) -> Vec<Vec<Datum>> {
         row.push(clause(&constraint.definition(catalog, Style::Catalog)));
         rows.push(row);
     }
-    for table in seen(catalog) {
+    for (table, constraint) in all(catalog).filter(|(_, constraint)| constraint.kind == "n") {
+        let mut row = named(catalog, table, &constraint.name);
+        row.push(text(format!("{} IS NOT NULL", table.columns[constraint.columns[0]].name)));
+        rows.push(row);
+    }
+    for table in seen(catalog).filter(|_| !is_version_18(catalog)) {
         for (ordinal, column) in table.visible().filter(|it| it.1.not_null) {
             let mut row = named(catalog, table, &not_null_name(catalog, table, ordinal));
             row.push(text(format!("{} IS NOT NULL", column.name)));
@@ -487,10 +502,10 @@ fn not_null_name(catalog: &Catalog, table: &Table, ordinal: usize) -> String {
     format!("{schema}_{}_{}_not_null", super::oids::of(table.id.0), table.column_number(ordinal))
 }
 
-/// NOT NULL counts as a check there, under a name of numbers.
+/// In version 15, NOT NULL counts as a check under a name of numbers.
 fn not_nulls(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
-    for table in seen(catalog) {
+    for table in seen(catalog).filter(|_| !is_version_18(catalog)) {
         for (ordinal, _) in table.visible().filter(|it| it.1.not_null) {
             let mut row = named(catalog, table, &not_null_name(catalog, table, ordinal));
             row.extend(full(catalog, &table.name));
@@ -503,7 +518,7 @@ fn not_nulls(catalog: &Catalog) -> Vec<Vec<Datum>> {
 
 fn key_columns(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
-    for (table, constraint) in all(catalog).filter(|it| it.1.kind != "c") {
+    for (table, constraint) in all(catalog).filter(|(_, constraint)| !matches!(constraint.kind, "c" | "n")) {
         for (place, &ordinal) in constraint.columns.iter().enumerate() {
             let mut row = named(catalog, table, &constraint.name);
             row.extend(full(catalog, &table.name));

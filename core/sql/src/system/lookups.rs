@@ -182,10 +182,7 @@ fn text_at(texts: &Datum, key: &[u8]) -> Option<Datum> {
 /// A setting's value, which must be there: the value, the name.
 pub static SETTING: Scalar = typed_entry("setting", &[Text, Text], Text, false, |call| {
     call.rows(false, |values| match values {
-        [Datum::Null, Datum::Text(name)] => {
-            let message = format!("unrecognized configuration parameter \"{name}\"");
-            Err(Error::new(SqlState::UNDEFINED_OBJECT, message))
-        }
+        [Datum::Null, Datum::Text(name)] => Err(super::missing_setting(name)),
         values => Ok(values[0].clone()),
     })
 });

@@ -8,6 +8,7 @@
 mod access;
 mod activity;
 mod audit;
+mod casts;
 pub mod collations;
 mod comments;
 mod constraints;
@@ -18,6 +19,7 @@ pub mod extensions;
 mod functions;
 mod info;
 mod jobs;
+pub mod large_objects;
 pub mod lookups;
 mod named;
 pub mod oids;
@@ -29,6 +31,7 @@ mod placeholder_indexes;
 mod publications;
 mod relations;
 mod routines;
+mod settings;
 mod statistics;
 mod support_functions;
 mod system_views;
@@ -41,6 +44,7 @@ mod tuning;
 mod types;
 
 pub use access::AUTHID;
+pub use casts::cast_identity;
 pub use definitions::{
     COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, exclusion_text, lookup, primary_key_columns,
 };
@@ -58,10 +62,14 @@ pub use partition_rules::constraint_text;
 pub use partitions::{bound_text, edges, key_definition, key_list};
 pub use placeholder_indexes::unbuilt_gin;
 pub use routines::{function_definition, path, type_text};
+pub use settings::missing_setting;
 use std::sync::Arc;
 pub use support_functions::{operator_identity, operator_name};
 pub use system_views::{SEQUENCE_POSITIONS, SYSTEM_VIEW_SCHEMA, system_view, system_views};
-pub use texts::{Written, is_written, runs_as_table_owner, written_functions, written_relation};
+pub use texts::{
+    Written, handles_large_objects, is_written, runs_as_superuser, runs_as_table_owner, written_functions,
+    written_relation, yields_to_users,
+};
 pub use time_series::shows_chunks;
 pub use types::{
     VOID_OID, column_modifier, declared_oid, format_type, modifier as type_modifier, pseudo_type,

@@ -6,20 +6,42 @@ CREATE VIEW pg_catalog.pg_stat_archiver AS SELECT NULL::bigint AS archived_count
     NULL::timestamptz AS last_failed_time, opened AS stats_reset FROM pg_catalog.pg_process;
 
 -- No timer starts a checkpoint, there is no background writer, and the write time includes the fsyncs. Exporters fail on a NULL here.
-CREATE VIEW pg_catalog.pg_stat_bgwriter AS SELECT 0::bigint AS checkpoints_timed, checkpoints AS checkpoints_req,
-    (checkpoint_micros / 1000)::float8 AS checkpoint_write_time, 0::float8 AS checkpoint_sync_time, checkpoint_bytes / 8192 AS buffers_checkpoint,
-    0::bigint AS buffers_clean, 0::bigint AS maxwritten_clean, 0::bigint AS buffers_backend, 0::bigint AS buffers_backend_fsync,
-    0::bigint AS buffers_alloc, opened AS stats_reset FROM pg_catalog.pg_process;
+CREATE VIEW pg_catalog.pg_stat_bgwriter AS SELECT 0::bigint AS "15:checkpoints_timed", checkpoints AS "15:checkpoints_req",
+    (checkpoint_micros / 1000)::float8 AS "15:checkpoint_write_time", 0::float8 AS "15:checkpoint_sync_time",
+    checkpoint_bytes / 8192 AS "15:buffers_checkpoint", 0::bigint AS buffers_clean, 0::bigint AS maxwritten_clean,
+    0::bigint AS "15:buffers_backend", 0::bigint AS "15:buffers_backend_fsync", 0::bigint AS buffers_alloc, opened AS stats_reset
+    FROM pg_catalog.pg_process;
+
+CREATE VIEW pg_catalog.pg_stat_checkpointer AS SELECT 0::bigint AS "18:num_timed", checkpoints AS "18:num_requested",
+    checkpoints AS "18:num_done", 0::bigint AS "18:restartpoints_timed", 0::bigint AS "18:restartpoints_req",
+    0::bigint AS "18:restartpoints_done", (checkpoint_micros / 1000)::float8 AS "18:write_time", 0::float8 AS "18:sync_time",
+    checkpoint_bytes / 8192 AS "18:buffers_written", 0::bigint AS "18:slru_written", opened AS "18:stats_reset" FROM pg_catalog.pg_process;
+
+CREATE VIEW pg_catalog.pg_stat_all_tables AS SELECT *, NULL::timestamptz AS "18:last_seq_scan", NULL::timestamptz AS "18:last_idx_scan",
+    NULL::bigint AS "18:n_tup_newpage_upd", NULL::float8 AS "18:total_vacuum_time", NULL::float8 AS "18:total_autovacuum_time",
+    NULL::float8 AS "18:total_analyze_time", NULL::float8 AS "18:total_autoanalyze_time" FROM pg_catalog.pg_stat_all_tables;
+
+CREATE VIEW pg_catalog.pg_stat_user_tables AS SELECT *, NULL::timestamptz AS "18:last_seq_scan", NULL::timestamptz AS "18:last_idx_scan",
+    NULL::bigint AS "18:n_tup_newpage_upd", NULL::float8 AS "18:total_vacuum_time", NULL::float8 AS "18:total_autovacuum_time",
+    NULL::float8 AS "18:total_analyze_time", NULL::float8 AS "18:total_autoanalyze_time" FROM pg_catalog.pg_stat_user_tables;
+
+CREATE VIEW pg_catalog.pg_stat_all_indexes AS SELECT *, NULL::timestamptz AS "18:last_idx_scan" FROM pg_catalog.pg_stat_all_indexes;
+
+CREATE VIEW pg_catalog.pg_stat_user_indexes AS SELECT *, NULL::timestamptz AS "18:last_idx_scan" FROM pg_catalog.pg_stat_user_indexes;
+
+CREATE VIEW pg_catalog.pg_stat_database AS SELECT *, NULL::bigint AS "18:parallel_workers_to_launch",
+    NULL::bigint AS "18:parallel_workers_launched" FROM pg_catalog.pg_stat_database;
 
 CREATE VIEW pg_catalog.pg_stat_database_conflicts AS SELECT datid, datname, 0::bigint AS confl_tablespace, 0::bigint AS confl_lock,
-    0::bigint AS confl_snapshot, 0::bigint AS confl_bufferpin, 0::bigint AS confl_deadlock FROM pg_catalog.pg_stat_database;
+    0::bigint AS confl_snapshot, 0::bigint AS confl_bufferpin, 0::bigint AS confl_deadlock, 0::bigint AS "18:confl_active_logicalslot"
+    FROM pg_catalog.pg_stat_database;
 
-CREATE VIEW pg_catalog.pg_stat_gssapi AS SELECT pid, false AS gss_authenticated, NULL::text AS principal, false AS encrypted
-    FROM pg_catalog.pg_stat_activity WHERE backend_type = 'client backend';
+CREATE VIEW pg_catalog.pg_stat_gssapi AS SELECT pid, false AS gss_authenticated, NULL::text AS principal, false AS encrypted,
+    false AS "18:credentials_delegated" FROM pg_catalog.pg_stat_activity WHERE backend_type = 'client backend';
 
 CREATE VIEW pg_catalog.pg_stat_wal AS SELECT NULL::bigint AS wal_records, NULL::bigint AS wal_fpi, NULL::numeric AS wal_bytes,
-    NULL::bigint AS wal_buffers_full, NULL::bigint AS wal_write, NULL::bigint AS wal_sync, NULL::float8 AS wal_write_time,
-    NULL::float8 AS wal_sync_time, opened AS stats_reset FROM pg_catalog.pg_process;
+    NULL::bigint AS wal_buffers_full, NULL::bigint AS "15:wal_write", NULL::bigint AS "15:wal_sync", NULL::float8 AS "15:wal_write_time",
+    NULL::float8 AS "15:wal_sync_time", opened AS stats_reset FROM pg_catalog.pg_process;
 
 CREATE VIEW pg_catalog.pg_statio_all_sequences AS SELECT c.oid AS relid, nspname AS schemaname, relname, NULL::bigint AS blks_read,
     NULL::bigint AS blks_hit FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace WHERE relkind = 'S';
@@ -27,10 +49,12 @@ CREATE VIEW pg_catalog.pg_statio_all_sequences AS SELECT c.oid AS relid, nspname
 CREATE VIEW pg_catalog.pg_statio_user_sequences AS SELECT * FROM pg_catalog.pg_statio_all_sequences;
 
 CREATE TABLE pg_catalog.pg_stat_progress_vacuum (pid integer, datid oid, datname name, relid oid, phase text, heap_blks_total bigint,
-    heap_blks_scanned bigint, heap_blks_vacuumed bigint, index_vacuum_count bigint, max_dead_tuples bigint, num_dead_tuples bigint);
+    heap_blks_scanned bigint, heap_blks_vacuumed bigint, index_vacuum_count bigint, "15:max_dead_tuples" bigint, "15:num_dead_tuples" bigint,
+    "18:max_dead_tuple_bytes" bigint, "18:dead_tuple_bytes" bigint, "18:num_dead_item_ids" bigint, "18:indexes_total" bigint,
+    "18:indexes_processed" bigint, "18:delay_time" float8);
 
-CREATE TABLE pg_catalog.pg_stat_subscription (subid oid, subname name, pid integer, relid oid, received_lsn text,
-    last_msg_send_time timestamptz, last_msg_receipt_time timestamptz, latest_end_lsn text, latest_end_time timestamptz);
+CREATE TABLE pg_catalog.pg_stat_subscription (subid oid, subname name, "18:worker_type" text, pid integer, "18:leader_pid" integer, relid oid,
+    received_lsn text, last_msg_send_time timestamptz, last_msg_receipt_time timestamptz, latest_end_lsn text, latest_end_time timestamptz);
 
 CREATE TABLE pg_catalog.pg_stat_wal_receiver (pid integer, status text, receive_start_lsn text, receive_start_tli integer, written_lsn text,
     flushed_lsn text, received_tli integer, last_msg_send_time timestamptz, last_msg_receipt_time timestamptz, latest_end_lsn text,

@@ -7,8 +7,9 @@ use super::{
 };
 use crate::bind::print::{self, Style};
 use orrery_types::SqlType;
-use orrery_types::catalog::access::{PUBLIC_SCHEMA, Security};
+use orrery_types::catalog::access::{DATABASE, PUBLIC_SCHEMA, PostgresVersion, Security};
 use orrery_types::catalog::declared::ReplicaIdentity;
+use orrery_types::catalog::locale::Locale;
 use orrery_types::catalog::{Catalog, Column, Index, IndexColumn, Table, View, is_temporary};
 use orrery_types::datum::Datum;
 use orrery_types::names;
@@ -336,7 +337,11 @@ fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum
         ),
         text(char::from(replica_identity.unwrap_or(&ReplicaIdentity::Nothing).letter()).to_string()),
         Datum::Bool(is_partition),
-        access::items(catalog, security.acl.as_ref().filter(|_| kind != "c")),
+        access::table_items(
+            catalog,
+            security.acl.as_ref().filter(|_| kind != "c"),
+            (kind != "S").then_some(security.owner),
+        ),
         match options.is_empty() {
             true => access::options(security, catalog.views.get(name).and_then(|view| view.check_option)),
             false => access::texts(options.iter().cloned()),
@@ -478,6 +483,7 @@ fn attribute(
 ) -> Vec<Datum> {
     let no = || Datum::Bool(false);
     let dropped = column.is_some_and(|it| it.hidden);
+    let is_version_18 = catalog.viewer.postgres_version >= PostgresVersion::V18;
     let (length, declared) = (types::type_length(ty), column.map(|it| &it.declared));
     let has_default = column.is_some_and(|it| it.default.is_some() || it.generated.is_some());
     let identity = column.and_then(|it| it.identity).map_or("", |it| if it.always { "a" } else { "d" });
@@ -504,11 +510,17 @@ fn attribute(
         }),
         text(""),
         text("i"),
-        Datum::Bool(column.is_some_and(|it| it.not_null)),
+        Datum::Bool(
+            column.is_some_and(|column| if is_version_18 { column.refuses_nulls() } else { column.not_null }),
+        ),
         Datum::Bool(has_default),
         no(),
         text(identity),
-        text(if column.is_some_and(|it| it.generated.is_some()) { "s" } else { "" }),
+        text(match column.filter(|column| column.generated.is_some()) {
+            Some(column) if column.declared.is_virtual && is_version_18 => "v",
+            Some(_) => "s",
+            None => "",
+        }),
         Datum::Bool(dropped),
         Datum::Bool(true),
         int4(0),
@@ -555,7 +567,7 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
             );
         }
         for index in &table.indexes {
-            let keys = definitions::key_columns(index).iter().map(|it| it.ordinal);
+            let keys = table.declared_keys(index).into_iter();
             let ordinals: Vec<usize> = keys.chain(index.include.iter().copied()).collect();
             of_index(oids::of(index.id()), &ordinals, &mut rows);
         }
@@ -605,7 +617,7 @@ fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
         let mut add = |number: i64, of: Option<&Index>, keys: &[IndexColumn]| {
             let printed = |it| print::expression(catalog, it, Style::Catalog);
             let (unique, predicate) =
-                of.map_or((true, None), |index| (index.unique, index.predicate.as_ref().map(printed)));
+                of.map_or((true, None), |index| (index.is_key(), index.predicate.as_ref().map(printed)));
             let include: &[usize] = of.map_or(&table.declared.key_include, |index| &index.include);
             // A column that is an expression's has no number.
             let shown =
@@ -624,7 +636,7 @@ fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 int2(keys.len()),
                 Datum::Bool(unique),
                 Datum::Bool(of.is_some_and(|index| index.nulls_equal)),
-                Datum::Bool(of.is_none()),
+                Datum::Bool(of.is_none_or(|index| index.declared.is_primary)),
                 Datum::Bool(of.is_some_and(|it| it.kind.is_exclusion())),
                 Datum::Bool(of.is_none_or(|index| !index.timing.0)),
                 no(),
@@ -661,7 +673,9 @@ fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
             add(oids::primary_key(table), None, &keys);
         }
         for index in &table.indexes {
-            add(oids::of(index.id()), Some(index), definitions::key_columns(index));
+            let mut keys = definitions::key_columns(index).to_vec();
+            keys.iter_mut().for_each(|key| key.ordinal = table.declared_column(key.ordinal));
+            add(oids::of(index.id()), Some(index), &keys);
         }
         rows.extend(placeholder_indexes::of(table).map(|placeholder| placeholder.index_row(catalog, table)));
     }
@@ -753,18 +767,21 @@ fn index_texts(catalog: &Catalog) -> Vec<Vec<Datum>> {
 fn databases(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let row = |(id, name): (u32, &str)| {
         let flags = catalog.access.of(id).database;
+        let listed = catalog.access.of(id).locale.as_deref().and_then(|name| Locale::parse(name).ok());
+        let locale = if id == DATABASE { Locale::clone(&catalog.locale) } else { listed.unwrap_or_default() };
+        let [collate, ctype] = locale.libc_names();
         vec![
             oid(oids::object(id)),
             text(name),
             access::owner(catalog, id),
             int4(6),
-            text("c"),
+            text(locale.provider.letter()),
             Datum::Bool(flags.is_template),
             Datum::Bool(!flags.refuses_connections),
             int4(flags.connection_limit.map_or(-1, i64::from)),
-            text("C"),
-            text("C"),
-            Datum::Null,
+            text(collate),
+            text(ctype),
+            opt_text(locale.provider_name()),
             access::acl(catalog, id),
         ]
     };

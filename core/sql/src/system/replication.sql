@@ -23,7 +23,9 @@ CREATE FUNCTION pg_catalog.pg_lsn_text(bigint) RETURNS text LANGUAGE sql IMMUTAB
 CREATE VIEW pg_catalog.pg_replication_slots AS SELECT slot_name, 'pgoutput'::name AS plugin, 'logical'::text AS slot_type,
     (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database()) AS datoid, current_database()::name AS database,
     is_temporary AS temporary, pid IS NOT NULL AS active, pid AS active_pid, NULL::bigint AS xmin, NULL::bigint AS catalog_xmin,
-    pg_lsn_text(restart) AS restart_lsn, pg_lsn_text(confirmed) AS confirmed_flush_lsn, wal_status, safe_wal_size, false AS two_phase
+    pg_lsn_text(restart) AS restart_lsn, pg_lsn_text(confirmed) AS confirmed_flush_lsn, wal_status, safe_wal_size, false AS two_phase,
+    NULL::text AS "18:two_phase_at", NULL::timestamptz AS "18:inactive_since", false AS "18:conflicting",
+    CASE wal_status WHEN 'lost' THEN 'wal_removed' END AS "18:invalidation_reason", false AS "18:failover", false AS "18:synced"
     FROM pg_catalog.pg_slots;
 
 -- These have effects, which inlining a body in SQL would repeat or leave out.

@@ -4,8 +4,8 @@
 use super::definitions::Lookup;
 use super::{oids, support_functions};
 use crate::bind::print::{self, Style};
-use orrery_types::catalog::Volatility;
 use orrery_types::catalog::{Catalog, Function, FunctionKind, FunctionParameter, ParameterMode, ValueType};
+use orrery_types::catalog::{PlannerHints, Volatility};
 use orrery_types::catalog::{full_name, is_visible};
 use orrery_types::names;
 use orrery_types::names::quoted;
@@ -101,6 +101,7 @@ pub fn function_definition(catalog: &Catalog, function: &Function, style: Style)
             return support_functions::aggregate_definition(catalog, function, it, &arguments);
         }
         FunctionKind::Operator(it) => return support_functions::operator_definition(catalog, function, it),
+        FunctionKind::Cast(cast) => return super::casts::definition(catalog, cast),
         FunctionKind::Plain => {}
     }
     let mut text = format!("CREATE OR REPLACE {} {name}({arguments})\n", word.to_ascii_uppercase());
@@ -115,7 +116,16 @@ pub fn function_definition(catalog: &Catalog, function: &Function, style: Style)
     };
     let strict = if function.strict { " STRICT" } else { "" };
     let security = catalog.access.of(function.id);
-    let options = [volatility, strict, if security.is_definer { " SECURITY DEFINER" } else { "" }].concat();
+    let definer = if security.is_definer { " SECURITY DEFINER" } else { "" };
+    let PlannerHints { parallel, cost, rows } = function.hints;
+    let mut options = volatility.to_owned();
+    options.extend(
+        (parallel != PlannerHints::DEFAULT.parallel)
+            .then(|| format!(" PARALLEL {}", parallel.word().to_ascii_uppercase())),
+    );
+    options.extend([strict, definer]);
+    options.extend((cost != PlannerHints::DEFAULT.cost).then(|| format!(" COST {cost}")));
+    options.extend((rows != PlannerHints::DEFAULT.rows).then(|| format!(" ROWS {rows}")));
     if !options.is_empty() {
         text.push_str(&format!("{options}\n"));
     }
@@ -165,7 +175,7 @@ pub(super) fn all(catalog: &Catalog) -> Vec<Routine> {
     let of_users = catalog
         .functions
         .values()
-        .filter(|it| !it.is_operator() && super::relations::is_seen(catalog, &it.name));
+        .filter(|it| it.is_routine() && super::relations::is_seen(catalog, &it.name));
     let of_users = of_users.map(|function| {
         let inputs = function.inputs();
         Routine {

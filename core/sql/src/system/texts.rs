@@ -4,7 +4,13 @@ use orrery_types::catalog::hypertable::EXTENSION;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+/// Where the first two files end in [`TEXT`].
+const LARGE_OBJECTS_END: u32 = include_str!("large_objects.sql").len() as u32;
+const INSPECTION_END: u32 = LARGE_OBJECTS_END + include_str!("inspection.sql").len() as u32;
+
 const TEXT: &str = concat!(
+    include_str!("large_objects.sql"),
+    include_str!("inspection.sql"),
     include_str!("catalog.sql"),
     include_str!("monitoring.sql"),
     include_str!("replication.sql"),
@@ -41,6 +47,25 @@ pub fn is_written(id: u32) -> bool {
 /// Whether this is a built-in function that is declared SECURITY DEFINER. Having no owner, it runs as the owner of the table whose OID is
 /// its argument.
 pub fn runs_as_table_owner(id: u32) -> bool {
+    is_definer(id) && !handles_large_objects(id)
+}
+
+/// Whether this is the function that creates the storage of large objects.
+pub fn runs_as_superuser(id: u32) -> bool {
+    handles_large_objects(id) && is_definer(id)
+}
+
+/// Whether it is in `large_objects.sql`, whose statements reach relations with a superuser's privileges.
+pub fn handles_large_objects(id: u32) -> bool {
+    (FIRST..FIRST + LARGE_OBJECTS_END).contains(&id)
+}
+
+/// Whether release 0.1 lacked this function. Users may have written their own, which their calls go on meaning.
+pub fn yields_to_users(id: u32) -> bool {
+    (FIRST..FIRST + INSPECTION_END).contains(&id)
+}
+
+fn is_definer(id: u32) -> bool {
     let statement = id.checked_sub(FIRST).and_then(|start| TEXT.get(start as usize..));
     statement.and_then(|text| text.lines().next()).is_some_and(|head| head.contains(" SECURITY DEFINER "))
 }

@@ -228,14 +228,20 @@ impl Edges<'_> {
 
     fn of_function(&mut self, function: &Function) {
         let whole = Node::Object(function.id);
-        self.on_schema(function.id, &function.name);
+        match function.cast() {
+            Some(cast) => cast.function.iter().for_each(|id| self.add(&whole, Node::Object(*id), false)),
+            None => self.on_schema(function.id, &function.name),
+        }
         for support in function.support_functions() {
             if let super::SupportFunction::User(id) = support {
                 self.add(&whole, Node::Object(*id), false);
             }
         }
         let state = function.aggregate().map(|it| it.state);
-        for ty in function.parameters.iter().map(|it| it.ty).chain([function.result]).chain(state) {
+        let source = function.cast().map(|cast| cast.source);
+        for ty in
+            function.parameters.iter().map(|it| it.ty).chain([function.result]).chain(state).chain(source)
+        {
             match ty {
                 ValueType::Plain(ty) => self.on_type(&whole, ty, None),
                 ValueType::Domain(ty, id) => self.on_type(&whole, ty, Some(id)),
@@ -422,6 +428,9 @@ impl Catalog {
 
     fn describe_object(&self, id: u32) -> String {
         if let Some(function) = self.functions.get(&id) {
+            if let Some(cast) = function.cast() {
+                return self.describe_cast(cast.source, cast.target);
+            }
             let word = if function.is_operator() { "operator" } else { "function" };
             return format!("{word} {}", self.signature(function));
         }

@@ -1,8 +1,8 @@
-//! Aggregates and operators that users define.
+//! Aggregates, operators and casts that users define.
 //!
 //! The catalog keeps each as a [`Function`] without a body, so names, owners, comments and dependencies work as for functions.
 
-use super::{Function, ValueType};
+use super::{Function, UserCast, ValueType};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum FunctionKind {
@@ -12,6 +12,8 @@ pub enum FunctionKind {
     Aggregate(Box<UserAggregate>),
     /// Its name is the symbol. A prefix operator has one parameter.
     Operator(SupportFunction),
+    /// It has neither a name, a schema nor an owner.
+    Cast(Box<UserCast>),
 }
 
 /// A function that an aggregate or an operator calls.
@@ -37,6 +39,15 @@ impl Function {
         if let FunctionKind::Aggregate(aggregate) = &self.kind { Some(aggregate) } else { None }
     }
 
+    pub fn cast(&self) -> Option<&UserCast> {
+        if let FunctionKind::Cast(cast) = &self.kind { Some(cast) } else { None }
+    }
+
+    /// Whether it is called by a name, and so is in `pg_proc`.
+    pub fn is_routine(&self) -> bool {
+        matches!(self.kind, FunctionKind::Plain | FunctionKind::Aggregate(_))
+    }
+
     pub fn is_operator(&self) -> bool {
         matches!(self.kind, FunctionKind::Operator(_))
     }
@@ -44,7 +55,7 @@ impl Function {
     /// An operator's function, or an aggregate's transition function and then its final function.
     pub fn support_functions(&self) -> Vec<&SupportFunction> {
         match &self.kind {
-            FunctionKind::Plain => Vec::new(),
+            FunctionKind::Plain | FunctionKind::Cast(_) => Vec::new(),
             FunctionKind::Aggregate(it) => [&it.transition].into_iter().chain(&it.finish).collect(),
             FunctionKind::Operator(function) => vec![function],
         }
@@ -55,6 +66,7 @@ impl Function {
         match self.kind {
             FunctionKind::Aggregate(_) => "aggregate",
             FunctionKind::Operator(_) => "operator",
+            FunctionKind::Cast(_) => "cast",
             FunctionKind::Plain if self.is_procedure => "procedure",
             FunctionKind::Plain => "function",
         }

@@ -31,6 +31,36 @@ pub struct Function {
     /// The settings that it runs under, other than `search_path`: names and values.
     pub settings: Vec<(String, String)>,
     pub kind: super::FunctionKind,
+    pub hints: PlannerHints,
+}
+
+/// PARALLEL, COST and ROWS. They are kept for PostgreSQL's planner, and change nothing here.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct PlannerHints {
+    pub parallel: Parallel,
+    pub cost: f32,
+    /// It counts only for a function that returns a set.
+    pub rows: f32,
+}
+
+impl PlannerHints {
+    pub const DEFAULT: PlannerHints = PlannerHints { parallel: Parallel::Unsafe, cost: 100.0, rows: 1000.0 };
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Parallel {
+    Unsafe,
+    Restricted,
+    Safe,
+}
+
+impl Parallel {
+    /// The places are their numbers in stored bytes.
+    pub const ALL: [Parallel; 3] = [Parallel::Unsafe, Parallel::Restricted, Parallel::Safe];
+
+    pub fn word(self) -> &'static str {
+        ["unsafe", "restricted", "safe"][self as usize]
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -215,6 +245,7 @@ impl Function {
             language,
             settings: Vec::new(),
             kind: Default::default(),
+            hints: PlannerHints::DEFAULT,
         }
     }
 

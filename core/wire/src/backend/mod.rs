@@ -8,6 +8,7 @@ mod attached;
 mod copy;
 mod extended;
 mod forward;
+mod function_call;
 mod portals;
 mod replication;
 mod results;
@@ -20,6 +21,7 @@ use crate::served::{IdleTimeout, ServedSession, check_may_stay};
 use forward::Routed;
 pub use forward::{Router, Upstream};
 pub(crate) use forward::{leader_changed, pinned_state_lost, take_message, unknown_outcome};
+use orrery_types::catalog::access::PostgresVersion;
 use portals::Portal;
 
 use orrery_base::{Error, Result};
@@ -203,7 +205,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 continue;
             }
             let message = Message::decode(tag, &body)?;
-            let ends_round = matches!(message, Message::Query(_) | Message::Sync | Message::FunctionCall);
+            let ends_round = matches!(message, Message::Query(_) | Message::Sync | Message::FunctionCall(_));
             match message {
                 Message::Terminate => return Ok(()),
                 Message::Sync => {}
@@ -275,7 +277,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 self.close(target, &self.text(name)?);
                 Ok(())
             }
-            _ => Err(Error::unsupported("the fast-path function call").into()),
+            Message::FunctionCall(body) => Box::pin(self.function_call(body)).await,
+            _ => Err(Error::internal("a message that is no request").into()),
         }
     }
 
@@ -390,8 +393,13 @@ impl<T: Transport, H: Host> Backend<T, H> {
             }
         }
         for name in REPORTED {
-            let before = known.as_ref().and_then(|known| known.show(name).ok());
-            if let Some(value) = self.settings.show(name).ok().filter(|now| Some(now) != before.as_ref()) {
+            // A subscriber chooses its options and queries by the version, and logical replication here is that of version 15.
+            let is_fixed = name == "server_version" && self.replication.is_some();
+            let shown = |settings: &Settings| {
+                if is_fixed { Some(PostgresVersion::V15.server_version()) } else { settings.show(name).ok() }
+            };
+            let before = known.as_deref().and_then(shown);
+            if let Some(value) = shown(&self.settings).filter(|now| Some(now) != before.as_ref()) {
                 self.channel.output.parameter_status(name, &value);
             }
         }

@@ -12,6 +12,7 @@ use orrery_base::time::Micros;
 use orrery_base::{Error, SqlState};
 use orrery_engine::{Field, PortalRows, Rows, Tag};
 use orrery_types::columns::{Batch, datum_at};
+use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
 
 /// A result, and how far it was sent.
@@ -61,6 +62,18 @@ impl Cursor {
         if let Some(rows) = &mut self.rest {
             rows.resume(deadline);
         }
+    }
+
+    /// Reads a result of one value to its end.
+    pub(super) async fn only_value(&mut self, host: &mut impl Host) -> Result<Datum, Error> {
+        let mut value = Datum::Null;
+        while self.rest.is_some() {
+            self.pull(host).await;
+            if let Some(batch) = self.batch.take().filter(|batch| batch.row_count > 0) {
+                value = datum_at(&*batch.columns[0], self.fields[0].ty, 0)?;
+            }
+        }
+        self.error.take().map_or(Ok(value), Err)
     }
 
     /// Takes the next batch, if there is one.

@@ -21,7 +21,7 @@ impl Settings {
     pub(crate) fn image(&self) -> SettingsImage {
         let shown = |it: &Setting| Some((it.name.to_owned(), it.value(self, None).map(Value::shown)?));
         SettingsImage {
-            shown: table::TABLE.iter().filter(|it| it.system.is_none()).filter_map(shown).collect(),
+            shown: table::all().filter(|it| it.system.is_none()).filter_map(shown).collect(),
             custom: self.custom.clone(),
             authorization: self.assumed.authorization.as_deref().map(str::to_owned),
             role: self.assumed.role.as_deref().map(str::to_owned),
@@ -50,6 +50,10 @@ impl Settings {
         }
         (self.custom, self.tuning) = (image.custom.clone(), image.tuning);
         self.assumed.authorization = image.authorization.as_deref().map(Into::into);
+        // SET cannot change it, and the image of an older node lacks it.
+        if let Some(user) = image.shown.get(Settings::SYSTEM_USER).filter(|user| !user.is_empty()) {
+            self.system_user.clone_from(user);
+        }
         self.assumed.role = image.role.as_deref().map(Into::into);
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! A session's settings. [`Settings`] holds the values, and [`table`] has one row per setting, from which
 //! SET, RESET, SHOW, ALTER SYSTEM and `pg_settings` work.
 
+mod accepted;
 pub(crate) mod image;
 mod sandbox;
 pub(crate) mod setting;
@@ -83,6 +84,8 @@ pub struct Settings {
     pub trusts_bodies: bool,
     /// Set if the session logged in with a token.
     pub(crate) token: Option<Arc<VerifiedToken>>,
+    /// `method:role` if the client has proved who it is, and otherwise empty.
+    pub(crate) system_user: String,
     /// The roles that the session has asked for.
     pub(crate) assumed: Assumed,
     /// The session belongs to a server's client. Only then do `charset`, the idle timeouts and
@@ -146,6 +149,7 @@ impl Default for Settings {
             path: None,
             trusts_bodies: false,
             token: None,
+            system_user: String::new(),
             assumed: Default::default(),
             is_served: false,
             is_attached: false,
@@ -166,6 +170,7 @@ impl Default for Settings {
 
 impl Settings {
     pub(crate) const AUDIT_AFTER: &str = "orrery.audit_after";
+    const SYSTEM_USER: &str = "orrery.system_user";
     /// Whether `client_min_messages` lets a notice through.
     pub fn sends(&self, severity: Severity) -> bool {
         severity
@@ -332,6 +337,7 @@ impl Settings {
         let defaults = self.defaults.clone();
         *self = Settings {
             token: self.token.take(),
+            system_user: std::mem::take(&mut self.system_user),
             is_served: self.is_served,
             is_attached: self.is_attached,
             durability: self.durability,

@@ -195,6 +195,19 @@ impl Setting {
         row.about(PLANNER, "Accepted for compatibility with PostgreSQL; it has no effect.")
     }
 
+    /// An [`ignored`](Setting::ignored) text.
+    pub(super) const fn any_text(name: &'static str, default: &'static str) -> Setting {
+        Setting::ignored(name, default).set(|settings, to| {
+            settings.store_text(to.setting, to.value().to_owned());
+            Ok(())
+        })
+    }
+
+    /// One of PostgreSQL's settings whose other values are not built.
+    pub(super) const fn only(name: &'static str, value: &'static str) -> Setting {
+        Setting::ignored(name, value).set(set_only).about(CLIENT, "It has one value here.")
+    }
+
     /// An [`ignored`](Setting::ignored) number with PostgreSQL's bounds.
     pub(super) const fn number(
         name: &'static str,
@@ -288,10 +301,16 @@ pub(super) fn stored_text(it: Reading<'_>) -> Option<Value> {
 /// Errors: 55P02 for any value but the default. Case, hyphens and spaces do not count.
 pub(super) fn set_fixed(_: &mut Settings, to: Assignment<'_>) -> Result<()> {
     let plain = |text: &str| text.to_ascii_lowercase().replace(['-', ' '], "");
-    if plain(to.value()) == plain(to.setting.default) {
+    let is_same_switch = parse_bool(to.value()).is_some_and(|is_on| on_off(is_on) == to.setting.default);
+    if is_same_switch || plain(to.value()) == plain(to.setting.default) {
         return Ok(());
     }
     Err(unchangeable(to).with_detail(format!("It is {}.", to.setting.default)))
+}
+
+/// Errors: 0A000 for any value but the default.
+fn set_only(settings: &mut Settings, to: Assignment<'_>) -> Result<()> {
+    set_fixed(settings, to).map_err(|_| Error::unsupported(format!("{} = {}", to.setting.name, to.value())))
 }
 
 pub(super) fn unchangeable(to: Assignment<'_>) -> Error {

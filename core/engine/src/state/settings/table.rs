@@ -18,6 +18,7 @@ use orrery_base::Result;
 use orrery_exec::row::ExecutorChoice;
 use orrery_sql::system::text_search;
 use orrery_store::Store;
+use orrery_types::catalog::access::PostgresVersion;
 use orrery_types::civil::Zone;
 use orrery_types::encodings::Charset;
 use orrery_types::text::Similarity;
@@ -28,12 +29,16 @@ const PLAN_CACHE_MODES: &[&str] = &["auto", "force_generic_plan", "force_custom_
 
 /// Returns the setting with exactly this name.
 pub(crate) fn find(name: &str) -> Option<&'static Setting> {
-    TABLE.iter().find(|it| it.name == name)
+    all().find(|setting| setting.name == name)
+}
+
+pub(crate) fn all() -> impl Iterator<Item = &'static Setting> {
+    TABLE.iter().chain(super::accepted::TABLE)
 }
 
 /// The settings of `pg_settings` and SHOW ALL, sorted by name.
 pub(crate) fn listed() -> Vec<&'static Setting> {
-    let mut listed: Vec<_> = TABLE.iter().filter(|it| it.context != Unlisted).collect();
+    let mut listed: Vec<_> = all().filter(|it| it.context != Unlisted).collect();
     listed.sort_by_key(|it| it.name);
     listed
 }
@@ -55,7 +60,7 @@ const INT_MAX: f64 = i32::MAX as f64;
 /// The default of `search_path`.
 pub(super) const SEARCH_PATH: &str = "\"$user\", public";
 
-pub(super) static TABLE: &[Setting] = &[
+static TABLE: &[Setting] = &[
     // Transactions and limits.
     Setting::new("default_transaction_isolation", "read committed", Enum(LEVELS))
         .about(CLIENT, "The isolation level of new transactions.")
@@ -159,6 +164,17 @@ pub(super) static TABLE: &[Setting] = &[
         .about(CLIENT, "Whether CREATE FUNCTION checks the function's body.")
         .set(|s, to| to.parse(boolean).map(|on| s.trusts_bodies = !on))
         .show(|it| switch(!it.session.trusts_bodies)),
+    Setting::new("orrery.postgres_version", "15", Enum(PostgresVersion::NAMES))
+        .about(VERSIONS, "The version that the session reports, and whose system catalog it shows.")
+        .set(|settings, to| {
+            to.one_of(PostgresVersion::NAMES)
+                .map(|at| settings.assumed.postgres_version = PostgresVersion::ALL[at])
+        })
+        .show(|reading| text(reading.session.assumed.postgres_version.name())),
+    Setting::preset(Settings::SYSTEM_USER, "")
+        .about(PRESET, "How the client has proved who it is, and as whom.")
+        .set(|_, to| Err(super::setting::unchangeable(to)))
+        .show(|reading| text(&reading.session.system_user)),
     // Text search.
     Setting::new("default_text_search_config", "pg_catalog.english", Text)
         .about(LOCALE, "The configuration of text search functions that are given none.")
@@ -373,8 +389,12 @@ pub(super) static TABLE: &[Setting] = &[
         }),
     Setting::preset("server_encoding", "UTF8").about(PRESET, "The database's encoding."),
     Setting::preset("server_version", concat!("15.0 (Orrery ", env!("CARGO_PKG_VERSION"), ")"))
-        .about(PRESET, "The version."),
-    Setting::preset("server_version_num", "150000").kind(Integer).about(PRESET, "The version as a number."),
+        .about(PRESET, "The version.")
+        .show(|reading| text(reading.session.assumed.postgres_version.server_version())),
+    Setting::preset("server_version_num", "150000")
+        .kind(Integer)
+        .about(PRESET, "The version as a number.")
+        .show(|reading| text(format!("{}0000", reading.session.assumed.postgres_version.name()))),
     Setting::fixed("standard_conforming_strings", "on")
         .kind(Bool)
         .context(Session)
@@ -382,7 +402,11 @@ pub(super) static TABLE: &[Setting] = &[
     Setting::fixed("is_superuser", "on"),
     Setting::preset("lc_collate", "C"),
     Setting::preset("lc_ctype", "C"),
-    Setting::fixed("lc_messages", "C"),
+    Setting::preset(orrery_parse::ast::DATABASE_LOCALE, "C").about(PRESET, "The database's locale."),
+    Setting::preset("block_size", "8192")
+        .kind(Integer)
+        .about(PRESET, "The unit of the statistics that count blocks."),
+    Setting::any_text("lc_messages", "C"),
     Setting::fixed("lc_monetary", "C"),
     Setting::fixed("lc_numeric", "C"),
     Setting::fixed("lc_time", "C"),
@@ -404,7 +428,7 @@ pub(super) static TABLE: &[Setting] = &[
     // Settings without an effect, which clients and dumps send.
     Setting::word("constraint_exclusion", &["partition", "on", "off"]),
     Setting::word("default_table_access_method", &["heap"]),
-    Setting::word("default_tablespace", &["", "pg_default"]),
+    Setting::any_text("default_tablespace", ""),
     Setting::word("default_toast_compression", &["pglz", "lz4"]),
     Setting::word("log_statement", &["none", "ddl", "mod", "all"]),
     // The database's option `durability` decides when a commit returns.

@@ -2,7 +2,7 @@
 
 use super::Settings;
 use super::setting::Context;
-use super::table::TABLE;
+use super::table;
 use orrery_base::SqlState;
 use std::collections::BTreeSet;
 
@@ -49,7 +49,7 @@ fn connection_settings_apply_to_a_servers_client() {
 #[test]
 fn names_are_unique_and_lower_case() {
     let mut names = BTreeSet::new();
-    for setting in TABLE {
+    for setting in table::all() {
         assert!(names.insert(setting.name), "{} has two rows", setting.name);
         assert_eq!(setting.name, setting.name.to_ascii_lowercase());
     }
@@ -58,7 +58,7 @@ fn names_are_unique_and_lower_case() {
 #[test]
 fn a_rows_default_is_the_initial_value_and_what_reset_restores() {
     for initial in [Settings::default(), Settings::of_client()] {
-        for setting in TABLE.iter().filter(|it| it.context != Context::Database && it.name != "durability") {
+        for setting in table::all().filter(|it| it.context != Context::Database && it.name != "durability") {
             assert_eq!(initial.show(setting.name).unwrap(), setting.default, "{}", setting.name);
             if setting.name != "transaction_isolation" {
                 let mut reset = initial.clone();
@@ -75,7 +75,7 @@ fn a_rows_default_is_the_initial_value_and_what_reset_restores() {
 #[test]
 fn the_configuration_page_has_every_setting_with_its_default() {
     let page = include_str!("../../../../../docs/reference/configuration.md");
-    for setting in TABLE {
+    for setting in table::all() {
         let start = match setting.default {
             "" => format!("| `{}` |", setting.name),
             default => format!("| `{}` | `{default}` |", setting.name),

@@ -7,6 +7,8 @@ use orrery_types::blanks::TrimBlanks;
 use orrery_types::civil::{DateOrder, DateStyle, IntervalStyle, Zone, posix_zone};
 use orrery_types::text::FormatSettings;
 
+pub(crate) use orrery_sql::system::missing_setting as unknown;
+
 /// A list of identifiers with commas between; `None` when it is none.
 pub(crate) fn identifiers(text: &str) -> Option<Vec<String>> {
     let mut names = Vec::new();
@@ -84,10 +86,6 @@ pub(crate) fn in_units(mut quantity: u64, units: &[(&str, u64)]) -> String {
 
 pub(crate) fn on_off(value: bool) -> String {
     (if value { "on" } else { "off" }).to_owned()
-}
-
-pub(crate) fn unknown(name: &str) -> Error {
-    Error::new(SqlState::UNDEFINED_OBJECT, format!("unrecognized configuration parameter \"{name}\""))
 }
 
 pub(crate) fn invalid(name: &str, value: &str) -> Error {

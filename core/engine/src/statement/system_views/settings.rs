@@ -1,7 +1,7 @@
 //! The rows of `pg_settings`, and the values of `current_setting()`.
 
 use crate::state::identity;
-use crate::state::settings::setting::{Kind, Setting, Value};
+use crate::state::settings::setting::{Context, Kind, Setting, Value};
 use crate::state::settings::{Settings, table};
 use crate::statement::environment::StatementEnvironment;
 use crate::statement::system_views::{ViewRows, array, opt, text};
@@ -11,15 +11,16 @@ use orrery_types::catalog::access::SUPERUSER_SETTINGS;
 use orrery_types::datum::Datum;
 
 pub(crate) fn shown_settings(environment: &StatementEnvironment) -> Result<ViewRows> {
-    let row =
-        |name: &str| Ok(vec![text(name), text(environment.settings.show_in(Some(&environment.db), name)?)]);
+    let row = |setting: &Setting| {
+        let value = setting.value(&environment.settings, Some(&environment.db));
+        Ok(vec![text(setting.name), opt(value.map(Value::shown))])
+    };
     let custom = environment.settings.custom_values().map(|(name, value)| Ok(vec![text(name), text(value)]));
     let derived = identity::DERIVED.map(|name| {
         Ok(vec![text(name), text(identity::shown(&environment.catalog, &environment.settings, name))])
     });
-    Settings::names()
-        .into_iter()
-        .filter(|name| !identity::DERIVED.contains(name))
+    table::all()
+        .filter(|setting| setting.context != Context::Unlisted && !identity::DERIVED.contains(&setting.name))
         .map(row)
         .chain(derived)
         .chain(environment.modes.shown().map(|(name, value)| Ok(vec![text(name), text(value)])))
@@ -30,7 +31,10 @@ pub(crate) fn shown_settings(environment: &StatementEnvironment) -> Result<ViewR
 pub(crate) fn setting_rows(environment: &StatementEnvironment) -> ViewRows {
     let defaults = Settings::default();
     let row = |setting: &Setting| {
-        let value = |settings| {
+        let value = |settings: &Settings| {
+            if identity::DERIVED.contains(&setting.name) {
+                return identity::shown(&environment.catalog, settings, setting.name);
+            }
             setting.value(settings, Some(&environment.db)).map(Value::in_base_unit).unwrap_or_default()
         };
         let (now, default) = (value(&environment.settings), value(&defaults));

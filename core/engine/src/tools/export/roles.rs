@@ -3,7 +3,7 @@
 use super::syntax::{list, literal, name};
 use crate::state::settings::values::identifiers;
 use orrery_types::SqlType;
-use orrery_types::catalog::access::{Access, Attribute, Role, RoleId, StoredSettings};
+use orrery_types::catalog::access::{Access, Attribute, MembershipOptions, Role, RoleId, StoredSettings};
 use orrery_types::datum::Datum;
 use orrery_types::text::{self, FormatSettings};
 
@@ -17,10 +17,10 @@ pub(crate) fn statements(access: &Access) -> Vec<String> {
     }
     for role in access.roles.values() {
         for it in &role.memberships {
-            let admin = if it.is_admin { " WITH ADMIN OPTION" } else { "" };
+            let with = with_clause(it.options);
             let grantor = access.role(it.grantor).map(|it| format!(" GRANTED BY {}", name(&it.name)));
             let (group, member) = (name(access.name_of(it.group)), name(&role.name));
-            all.push(format!("GRANT {group} TO {member}{admin}{}", grantor.unwrap_or_default()));
+            all.push(format!("GRANT {group} TO {member}{with}{}", grantor.unwrap_or_default()));
         }
     }
     all
@@ -45,4 +45,11 @@ fn options(role: &Role) -> Vec<String> {
     words.extend(role.verifier.as_ref().map(|it| format!("PASSWORD {}", literal(it))));
     words.extend(role.valid_until.map(|it| format!("VALID UNTIL {}", literal(&timestamp(it)))));
     words
+}
+
+fn with_clause(options: MembershipOptions) -> String {
+    let mut words = Vec::from_iter(options.is_admin.then_some("ADMIN OPTION"));
+    words.extend(options.inherit.map(|inherits| if inherits { "INHERIT TRUE" } else { "INHERIT FALSE" }));
+    words.extend(options.refuses_set.then_some("SET FALSE"));
+    if words.is_empty() { String::new() } else { format!(" WITH {}", words.join(", ")) }
 }

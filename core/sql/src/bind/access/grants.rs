@@ -4,7 +4,7 @@ use crate::bind::access::Edit;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{DefaultPrivileges, Granting, Name, Objects, PrivilegeName};
 use orrery_types::catalog::access::{
-    Acl, DefaultAcl, Grant, Object, ObjectKind, Privileges, RoleId, Security,
+    Acl, DefaultAcl, Grant, Object, ObjectKind, PostgresVersion, Privileges, RoleId, Security,
 };
 use orrery_types::names;
 
@@ -27,7 +27,7 @@ impl Edit<'_> {
             _ => objects,
         };
         for object in self.objects(objects)? {
-            for (column, wanted) in self.wanted(&object, names)? {
+            for (column, wanted) in self.wanted(&object, names, granting)? {
                 let (grantor, held) = self.grantor(&object, column, wanted)?;
                 if held.is_empty() || held != wanted && names.iter().all(|it| it.name.is_some()) {
                     let which = if held.is_empty() { "no" } else { "not all" };
@@ -64,17 +64,24 @@ impl Edit<'_> {
         if *kind == ObjectKind::Schema && !schemas.is_empty() {
             return Err(invalid("cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS"));
         }
-        let (grantees, wanted) = (self.checked_grantees(granting)?, of_whole(privileges, *kind)?);
+        let (grantees, wanted) =
+            (self.checked_grantees(granting)?, self.of_whole(privileges, *kind, granting)?);
         let mut schemas = schemas.iter().map(|it| self.schema(it).map(Some)).collect::<Result<Vec<_>>>()?;
         if schemas.is_empty() {
             schemas.push(None);
         }
         for id in self.roles(roles)? {
-            self.catalog.require_member(id)?;
+            if !self.access.inherits(self.user, id) {
+                self.catalog.require_member(id)?;
+            }
             for &schema in &schemas {
                 self.access.update_role(id, |role| {
                     let mut acl = role.default_acl(schema, *kind);
                     apply(&mut acl, granting, &grantees, id, wanted);
+                    if schema.is_none() {
+                        // An owner needs no grant of it, and the list may be the initial one again.
+                        acl.remove(Grant::plain(id, id, Privileges::MAINTAIN));
+                    }
                     acl.0.sort_by_key(|it| it.grantee);
                     role.default_acls.retain(|it| (it.schema, it.kind) != (schema, *kind));
                     if acl != role.default_acl(schema, *kind) {
@@ -104,9 +111,10 @@ impl Edit<'_> {
         &self,
         object: &Object<'_>,
         names: &[PrivilegeName],
+        granting: &Granting,
     ) -> Result<Vec<(Option<usize>, Privileges)>> {
         let columns = self.catalog.columns_of(object);
-        let mut all = vec![(None, of_whole(names, object.kind)?)];
+        let mut all = vec![(None, self.of_whole(names, object.kind, granting)?)];
         for name in names {
             for column in &name.columns {
                 if object.kind != ObjectKind::Table {
@@ -121,6 +129,19 @@ impl Edit<'_> {
             }
         }
         all.retain(|it| !it.1.is_empty());
+        Ok(all)
+    }
+
+    /// The privileges that are named without columns.
+    fn of_whole(&self, names: &[PrivilegeName], kind: ObjectKind, granting: &Granting) -> Result<Privileges> {
+        // GRANT ALL gives no more than in the version that the session reports.
+        let is_of_version_15 =
+            !granting.is_revoke && self.catalog.viewer.postgres_version < PostgresVersion::V18;
+        let mut all = Privileges::NONE;
+        for PrivilegeName { name, .. } in names.iter().filter(|named| named.columns.is_empty()) {
+            let possible = if name.is_none() && is_of_version_15 { kind.all() } else { kind.grantable() };
+            all = all | privilege(name.as_ref(), possible, kind.word())?;
+        }
         Ok(all)
     }
 
@@ -141,7 +162,7 @@ impl Edit<'_> {
         let roles = access.inherited(self.user);
         let best =
             roles.iter().map(|it| (*it, acl.options_of(*it) & wanted)).min_by_key(|it| it.1.0.count_zeros());
-        best.filter(|it| !it.1.is_empty() || acl.allows(&roles, object.kind.all()))
+        best.filter(|it| !it.1.is_empty() || acl.allows(&roles, object.kind.grantable()))
             .ok_or_else(|| self.catalog.denied(object.id))
     }
 }
@@ -156,13 +177,6 @@ fn apply(acl: &mut Acl, granting: &Granting, grantees: &[RoleId], grantor: RoleI
             (true, true) => acl.remove(Grant { privileges: Privileges::NONE, options: privileges, ..plain }),
         }
     }
-}
-
-/// The privileges that are named without columns.
-fn of_whole(names: &[PrivilegeName], kind: ObjectKind) -> Result<Privileges> {
-    let mut names = names.iter().filter(|it| it.columns.is_empty());
-    names
-        .try_fold(Privileges::NONE, |all, it| Ok(all | privilege(it.name.as_ref(), kind.all(), kind.word())?))
 }
 
 /// The one of `all` that has this name; without a name, all. Errors: 42601, 0LP01.

@@ -197,9 +197,10 @@ impl Subject {
 
     fn privileges(self) -> Privileges {
         match self {
-            Subject::Object(kind) => kind.all(),
+            Subject::Object(kind) => kind.grantable(),
             Subject::Column | Subject::AnyColumn => Privileges::OF_COLUMNS,
-            Subject::Role | Subject::Other => Privileges::USAGE | MEMBER,
+            Subject::Role => Privileges::USAGE | MEMBER | Privileges::SET,
+            Subject::Other => Privileges::USAGE | MEMBER,
         }
     }
 
@@ -263,15 +264,19 @@ fn column_number(catalog: &Catalog, relation: u32, ordinal: usize) -> usize {
 
 /// What a role is to each of its groups, as grants on those.
 fn memberships(catalog: &Catalog, role: RoleId) -> impl Iterator<Item = [i64; 4]> {
-    let (access, both) = (&catalog.access, MEMBER | Privileges::USAGE);
+    let access = &catalog.access;
     let (groups, is_superuser) = (access.groups(role), access.is_superuser(role));
     let inherited = std::collections::BTreeSet::from_iter(access.inherited(role));
+    let settable = std::collections::BTreeSet::from_iter(access.settable(role));
     let all = groups.iter().filter_map(|id| access.role(*id)).flat_map(|it| &it.memberships);
     let administered: std::collections::BTreeSet<RoleId> =
-        all.filter(|it| it.is_admin).map(|it| it.group).collect();
+        all.filter(|it| it.options.is_admin).map(|it| it.group).collect();
     groups.into_iter().map(move |group| {
-        let held = if is_superuser || inherited.contains(&group) { both } else { MEMBER };
-        let options = if is_superuser || administered.contains(&group) { both } else { Privileges::NONE };
+        let given = |privileges, groups: &std::collections::BTreeSet<RoleId>| {
+            if is_superuser || groups.contains(&group) { privileges } else { Privileges::NONE }
+        };
+        let held = MEMBER | given(Privileges::USAGE, &inherited) | given(Privileges::SET, &settable);
+        let options = given(Subject::Role.privileges(), &administered);
         [oids::role(group), 0, oids::role(role), bits(held, options)]
     })
 }

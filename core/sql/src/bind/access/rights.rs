@@ -93,7 +93,8 @@ impl AccessChecker<'_> {
 
     pub(crate) fn actor_in_function(&self, function: &Function) -> Actor {
         let (security, actor) = (self.catalog.access.of(function.id), self.actor);
-        let user = if security.is_definer { security.owner } else { actor.user };
+        let is_definer = security.is_definer || crate::system::runs_as_superuser(function.id);
+        let user = if is_definer { security.owner } else { actor.user };
         // Its callers have no say in what the names of a standard body mean, also where it could not be resolved.
         let is_fixed = function.is_standard
             && !function.body.is_resolved()

@@ -4,10 +4,11 @@ use crate::bind::access::Edit;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::scram;
 use orrery_parse::ast::{
-    AccessStatement, DatabaseOption, Granting, Name, RoleName, RoleOption, StoredSetting,
+    AccessStatement, DatabaseOption, Granting, MembershipOption, Name, RoleName, RoleOption, StoredSetting,
 };
 use orrery_types::catalog::access::{
-    Attribute, DATABASE, DatabaseFlags, Membership, Role, RoleId, SUPERUSER_SETTINGS, StoredSettings,
+    Attribute, DATABASE, DatabaseFlags, Membership, MembershipOptions, Role, RoleId, SUPERUSER_SETTINGS,
+    StoredSettings,
 };
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, text};
@@ -140,8 +141,8 @@ impl Edit<'_> {
         for group in self.roles(groups)? {
             for member in self.roles(&granting.grantees)? {
                 match granting.is_revoke {
-                    true => self.leave(member, group, granting.option)?,
-                    false => self.join(member, Membership { group, grantor, is_admin: granting.option })?,
+                    true => self.leave(member, group, &granting.membership)?,
+                    false => self.join(member, group, grantor, &granting.membership)?,
                 }
             }
         }
@@ -232,45 +233,69 @@ impl Edit<'_> {
             }
             RoleOption::Groups(groups) => {
                 for group in self.roles(groups)? {
-                    self.join(id, Membership { group, grantor, is_admin: false })?;
+                    self.join(id, group, grantor, &[])?;
                 }
             }
             RoleOption::Members(members) | RoleOption::Admins(members) => {
-                let is_admin = matches!(option, RoleOption::Admins(_));
+                let admin =
+                    matches!(option, RoleOption::Admins(_)).then_some((MembershipOption::Admin, true));
                 for member in self.roles(members)? {
-                    self.join(member, Membership { group: id, grantor, is_admin })?;
+                    self.join(member, id, grantor, admin.as_slice())?;
                 }
             }
         }
         Ok(())
     }
 
-    fn join(&mut self, member: RoleId, new: Membership) -> Result<()> {
-        self.require_admin(new.group)?;
-        let (own, group) = (self.access.name_of(member), self.access.name_of(new.group));
+    fn join(
+        &mut self,
+        member: RoleId,
+        group: RoleId,
+        grantor: RoleId,
+        said: &[(MembershipOption, bool)],
+    ) -> Result<()> {
+        self.require_admin(group)?;
+        let role = self.access.role(member).ok_or_else(|| Error::internal("a member that is no role"))?;
+        let group_name = self.access.name_of(group);
         let refuse = |message: &str| Err(Error::new(SqlState::INVALID_GRANT_OPERATION, message));
-        if [member, new.group].contains(&RoleId::DATABASE_OWNER) {
+        if [member, group].contains(&RoleId::DATABASE_OWNER) {
             return refuse("role \"pg_database_owner\" cannot have explicit members, nor be a member");
         }
-        if self.access.groups(new.group).contains(&member) {
-            return refuse(&format!("role \"{group}\" is a member of role \"{own}\""));
+        if self.access.groups(group).contains(&member) {
+            return refuse(&format!("role \"{group_name}\" is a member of role \"{}\"", role.name));
         }
-        match self.membership(member, new.group) {
-            Some(known) if known.is_admin || !new.is_admin => {
-                self.notices.push(format!("role \"{own}\" is already a member of role \"{group}\""));
-            }
-            _ => self.set_membership(member, new.group, Some(new)),
+        // PostgreSQL records what any superuser grants under one grantor.
+        let is_grantor = |other: RoleId| {
+            other == grantor || self.access.is_superuser(other) && self.access.is_superuser(grantor)
+        };
+        let known = self.membership(member, group);
+        let new = with_options(MembershipOptions::default(), said);
+        let options = match known {
+            None => new,
+            Some(known) if is_grantor(known.grantor) => with_options(known.options, said),
+            // There, the grants of several grantors stand side by side, and the member has what any of them gives.
+            Some(Membership { options: old, .. }) => MembershipOptions {
+                is_admin: old.is_admin || new.is_admin,
+                inherit: if old.inherits(role) { old.inherit } else { new.inherit },
+                refuses_set: old.refuses_set && new.refuses_set,
+            },
+        };
+        if known.is_some_and(|known| known.options == options) {
+            self.notices.push(format!("role \"{}\" is already a member of role \"{group_name}\"", role.name));
+        } else {
+            self.set_membership(member, group, Some(Membership { group, grantor, options }));
         }
         Ok(())
     }
 
-    fn leave(&mut self, member: RoleId, group: RoleId, only_option: bool) -> Result<()> {
+    fn leave(&mut self, member: RoleId, group: RoleId, said: &[(MembershipOption, bool)]) -> Result<()> {
         self.require_admin(group)?;
         match self.membership(member, group) {
             Some(known) => self.set_membership(
                 member,
                 group,
-                only_option.then_some(Membership { is_admin: false, ..known }),
+                (!said.is_empty())
+                    .then(|| Membership { options: with_options(known.options, said), ..known }),
             ),
             None => {
                 let (own, group) = (self.access.name_of(member), self.access.name_of(group));
@@ -336,6 +361,17 @@ impl Edit<'_> {
             None => Ok(()),
         }
     }
+}
+
+fn with_options(mut options: MembershipOptions, said: &[(MembershipOption, bool)]) -> MembershipOptions {
+    for &(option, is_on) in said {
+        match option {
+            MembershipOption::Admin => options.is_admin = is_on,
+            MembershipOption::Inherit => options.inherit = Some(is_on),
+            MembershipOption::Set => options.refuses_set = !is_on,
+        }
+    }
+    options
 }
 
 /// Whether only superusers give and take it.

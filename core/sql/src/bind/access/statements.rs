@@ -10,7 +10,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_parse::Parsed;
 use orrery_parse::ast::{AlterAction, Name, Reindexed, Statement};
 use orrery_types::catalog::access::{DATABASE, ObjectKind, PUBLIC_SCHEMA, Privileges, RoleId};
-use orrery_types::catalog::{Catalog, CommentedPart, Table};
+use orrery_types::catalog::{Catalog, CommentedPart, Table, Use};
 use std::sync::Arc;
 
 /// What holds before any name is looked up. Errors: 42501 for a session that is nobody; 0A000 for names in other databases.
@@ -41,8 +41,11 @@ pub(crate) fn authorize(catalog: &Catalog, statement: &Statement, mut bound: Bou
         Bound::Dml(_) => {}
         Bound::Ddl(Ddl::Reindex { indexes, .. }) if let Statement::Reindex { kind, name, .. } = statement => {
             authorizer.authorize_reindex(*kind, name)?;
-            // An index's functions would run with this user's rights, so the tables of others are skipped.
-            indexes.retain(|(table, _)| catalog.access.owns(catalog.viewer.current, table.id.0));
+            // An index's functions would run with this user's rights, so others' tables that have any are skipped.
+            indexes.retain(|(table, _)| {
+                catalog.access.owns(catalog.viewer.current, table.id.0)
+                    || catalog.may_maintain(table.id.0) && !computes_by_users_functions(catalog, table)
+            });
         }
         Bound::Ddl(ddl) => authorizer.authorize_ddl(ddl)?,
         Bound::Control(control) => authorizer.authorize_control(statement, control)?,
@@ -65,7 +68,8 @@ impl Authorizer<'_> {
             }
             // As in PostgreSQL, the tables of others are skipped.
             Control::Analyze(tables) | Control::Vacuum { tables, .. } => {
-                tables.retain(|it| catalog.access.owns(user, it.id.0) || catalog.access.owns(user, DATABASE));
+                tables
+                    .retain(|table| catalog.may_maintain(table.id.0) || catalog.access.owns(user, DATABASE));
                 Ok(())
             }
             Control::Audit(command, _) => catalog.require_superuser(&format!("execute {}", command.tag())),
@@ -179,7 +183,9 @@ impl Authorizer<'_> {
             Ddl::DropIndex(indexes) | Ddl::DropIndexCascade(indexes) | Ddl::Reindex { indexes, .. } => {
                 indexes.iter().try_for_each(|it| may_drop(it.0.id.0))
             }
-            Ddl::Truncate { tables, refreshes: Some(_), .. } => topmost(tables).try_for_each(own),
+            Ddl::Truncate { tables, refreshes: Some(_), .. } => {
+                topmost(tables).try_for_each(|id| catalog.require_maintainer(id))
+            }
             Ddl::Truncate { tables, restart_identity, refreshes: None } => {
                 topmost(tables)
                     .try_for_each(|id| catalog.require(user, id, ObjectKind::Table, Privileges::TRUNCATE))?;
@@ -232,7 +238,7 @@ impl Authorizer<'_> {
             TableLock::AccessShare => Privileges::SELECT,
             TableLock::RowExclusive => writes | Privileges::INSERT,
             _ => writes,
-        };
+        } | Privileges::MAINTAIN;
         if let Some(table) = self.catalog.table(stored) {
             self.catalog.require(role, table.id.0, ObjectKind::Table, wanted)?;
             allowed.extend(descendants(self.catalog, table).iter().chain([table]).map(|it| it.id.0));
@@ -250,14 +256,32 @@ impl Authorizer<'_> {
         let has_it = |it: &&Arc<Table>| {
             it.index_names().chain(&it.primary_key_name).chain([&it.name]).any(|it| *it == stored)
         };
-        self.require_own(match kind {
-            Reindexed::Database => DATABASE,
-            Reindexed::Schema => self.catalog.schema(&name.text).unwrap_or(PUBLIC_SCHEMA),
-            Reindexed::Table | Reindexed::Index => {
-                self.catalog.tables.values().find(has_it).map_or(DATABASE, |it| it.id.0)
+        let whole = match kind {
+            Reindexed::Table | Reindexed::Index
+                if let Some(table) = self.catalog.tables.values().find(has_it) =>
+            {
+                self.names.access.require_usage(&table.name)?;
+                return self.catalog.require_maintainer(table.id.0);
             }
-        })
+            Reindexed::Schema => self.catalog.schema(&name.text).unwrap_or(PUBLIC_SCHEMA),
+            Reindexed::Database | Reindexed::Table | Reindexed::Index => DATABASE,
+        };
+        if self.catalog.access.inherits(self.catalog.viewer.current, RoleId::MAINTAIN) {
+            return Ok(());
+        }
+        self.require_own(whole)
     }
+}
+
+/// Whether a generated column, or an expression of an index, may call a user's function.
+fn computes_by_users_functions(catalog: &Catalog, table: &Table) -> bool {
+    // The check of a domain may call one too.
+    let is_callable = |id: u32| catalog.functions.contains_key(&id) || !catalog.domains(id).is_empty();
+    let may_call = |used: Use| matches!(used, Use::Object(id) if is_callable(id));
+    let mut computed = table.columns.iter().filter_map(|column| column.generated.as_ref());
+    // The expressions of an index that was never built are not resolved either.
+    !table.placeholder_indexes.is_empty()
+        || computed.any(|expression| !expression.is_resolved() || expression.uses().any(may_call))
 }
 
 /// The ids of those that inherit from none of the others: rights on a table reach its children.

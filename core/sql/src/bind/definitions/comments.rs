@@ -64,6 +64,7 @@ impl DdlBinder<'_, '_> {
                 }
                 Commented { object, part: CommentedPart::Constraint(name.text.clone()) }
             }
+            ast::Commented::Cast(types) => whole(self.named_cast(types)?.id),
             ast::Commented::Function(function) => self.commented_function(function)?,
             ast::Commented::MaterializedView(name) => {
                 let found = self.catalog.table(&self.commented(name)?).map(|it| it.id.0);

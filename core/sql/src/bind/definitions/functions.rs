@@ -5,10 +5,10 @@ use crate::bind::stored::Place;
 use crate::ddl::{Ddl, FunctionChange};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{self, Name};
-use orrery_types::catalog::Language;
 use orrery_types::catalog::{
     Catalog, Column, Definition, Function, FunctionParameter, ParameterMode, Pseudo, ValueType, Volatility,
 };
+use orrery_types::catalog::{Language, PlannerHints};
 use orrery_types::{SqlType, names};
 use std::sync::Arc;
 
@@ -141,9 +141,11 @@ impl DdlBinder<'_, '_> {
             language,
             settings: Vec::new(),
             kind: Default::default(),
+            hints: PlannerHints::DEFAULT,
         };
         let security = self.apply_settings(&mut function, options)?;
         check_language(&function)?;
+        apply_hints(&mut function, options)?;
         if body.is_standard || !self.binder.reading.trusts_bodies {
             function.body = self.checked_body(&function, body, options)?;
         }
@@ -229,6 +231,7 @@ impl DdlBinder<'_, '_> {
             }
             ast::FunctionChange::Options(options @ ast::FunctionOptions { volatility, strict, .. }) => {
                 security = self.apply_settings(&mut function, options)?;
+                apply_hints(&mut function, options)?;
                 function.volatility = volatility.unwrap_or(function.volatility);
                 function.strict = strict.unwrap_or(function.strict);
             }
@@ -299,4 +302,22 @@ fn check_language(function: &Function) -> Result<()> {
         }
         _ => return Ok(()),
     }))
+}
+
+/// Errors: 22023.
+fn apply_hints(function: &mut Function, options: &ast::FunctionOptions) -> Result<()> {
+    if options.rows.is_some() && !function.is_set {
+        let message = "ROWS is not applicable when function does not return a set";
+        return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+    }
+    // PostgreSQL could not load a procedure that has them.
+    if !function.is_procedure {
+        let PlannerHints { parallel, cost, rows } = function.hints;
+        function.hints = PlannerHints {
+            parallel: options.parallel.unwrap_or(parallel),
+            cost: options.cost.unwrap_or(cost),
+            rows: options.rows.unwrap_or(rows),
+        };
+    }
+    Ok(())
 }

@@ -2,6 +2,7 @@
 
 use crate::bind::definitions::DdlBinder;
 use crate::ddl::{Ddl, SchemaChange};
+use crate::system::large_objects;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{Name, SchemaStatement};
 use orrery_types::catalog::Catalog;
@@ -34,7 +35,7 @@ impl DdlBinder<'_, '_> {
     /// CREATE, ALTER, DROP SCHEMA. Errors: 42P06, 42939, 3F000.
     pub(crate) fn schema_statement(&self, statement: &SchemaStatement) -> Result<Ddl> {
         match statement {
-            SchemaStatement::Create { name, if_not_exists, owner } => {
+            SchemaStatement::Create { name, if_not_exists, owner, elements } => {
                 let owner = crate::bind::Edit::new(self.catalog, self.binder.reading.format).role(owner)?;
                 let of_owner = Name { text: self.catalog.access.name_of(owner).to_owned(), at: 0 };
                 let name = name.as_ref().unwrap_or(&of_owner);
@@ -42,6 +43,9 @@ impl DdlBinder<'_, '_> {
                     return Ok(Ddl::Nothing(format!("schema \"{}\" already exists, skipping", name.text)));
                 }
                 self.check_new_schema(name)?;
+                for (_, relation) in elements.iter().filter_map(|element| element.schema_element()) {
+                    relation.map_or(Ok(()), |relation| check_element(&name.text, relation))?;
+                }
                 Ok(Ddl::Schema(SchemaChange::Create(name.text.clone(), owner)))
             }
             SchemaStatement::Rename { name, to } => {
@@ -73,7 +77,10 @@ impl DdlBinder<'_, '_> {
             let message = format!("schema \"{}\" already exists", name.text);
             return Err(Error::new(SqlState::DUPLICATE_SCHEMA, message));
         }
-        if name.text.starts_with("pg_") {
+        // The first large object creates it, and so does an export that has any.
+        let is_storage = name.text == large_objects::SCHEMA
+            && self.catalog.access.is_superuser(self.catalog.viewer.current);
+        if name.text.starts_with("pg_") && !is_storage {
             let message = format!("unacceptable schema name \"{}\"", name.text);
             return Err(Error::new(SqlState::RESERVED_NAME, message)
                 .with_detail("The prefix \"pg_\" is reserved for system schemas."));
@@ -94,5 +101,18 @@ pub(crate) fn schema_to_change(catalog: &Catalog, name: &Name) -> Result<u32> {
             Err(Error::unsupported(format!("change of schema \"{}\"", name.text)).at(name.at))
         }
         None => Err(no_schema(&name.text, 0)),
+    }
+}
+
+/// Errors: 42P15 if a definition inside CREATE SCHEMA names another schema.
+fn check_element(schema: &str, relation: &Name) -> Result<()> {
+    match orrery_types::names::split_written(&relation.text) {
+        Some((other, _)) if other != schema => {
+            let message = format!(
+                "CREATE specifies a schema ({other}) different from the one being created ({schema})"
+            );
+            Err(Error::new(SqlState(*b"42P15"), message).at(relation.at))
+        }
+        _ => Ok(()),
     }
 }

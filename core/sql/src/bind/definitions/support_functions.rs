@@ -196,7 +196,7 @@ impl DdlBinder<'_, '_> {
 }
 
 /// Whether a value of one type is a value of the other without a conversion.
-fn is_alike(a: ValueType, b: ValueType) -> bool {
+pub(super) fn is_alike(a: ValueType, b: ValueType) -> bool {
     match (a.plain(), b.plain()) {
         (Some(SqlType::Record(a)), Some(SqlType::Record(b))) => a == b,
         (Some(a), Some(b)) => a.base() == b.base(),

@@ -1,5 +1,6 @@
 //! Casts that nobody wrote, and those somebody did (PostgreSQL documentation, chapter 10).
 
+use super::user_casts;
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::Located;
 use crate::bind::stored::record::Constant;
@@ -104,7 +105,7 @@ impl Binder<'_> {
     /// a literal gives.
     pub(crate) fn coerce(
         &mut self,
-        expr: Expr,
+        mut expr: Expr,
         target: SqlType,
         context: CastContext,
         at: u32,
@@ -112,6 +113,7 @@ impl Binder<'_> {
         let parameter = self.shared.parameters.untyped(&expr);
         if context != CastContext::Explicit {
             self.record_cast(at, || expr.ty(), target);
+            expr = self.with_users_cast(expr, target, context, at)?;
         }
         let coerced = self.convert(expr, target, context, at)?;
         if let Some(index) = parameter {
@@ -255,7 +257,8 @@ impl Binder<'_> {
             || from.base() == target.base()
             || self.shared.parameters.is_read_as(&expr, target)
             || functions::cast_context(from.base(), target.base())
-                .is_some_and(|it| it <= CastContext::Assignment);
+                .is_some_and(|it| it <= CastContext::Assignment)
+            || user_casts::find(self.catalog, from, target, CastContext::Assignment).is_some();
         if !allowed {
             let message = format!(
                 "column \"{column}\" is of type {} but expression is of type {}",
@@ -273,6 +276,7 @@ impl Binder<'_> {
 
     /// A condition. Errors: 42804.
     pub(crate) fn coerce_bool(&mut self, expr: Expr, clause: &str, at: u32) -> Result<Expr> {
+        let expr = self.with_users_cast(expr, SqlType::Bool, CastContext::Assignment, at)?;
         let from = expr.ty();
         if !matches!(from, SqlType::Bool | SqlType::Unknown) {
             let message = format!(

@@ -4,7 +4,7 @@ use crate::bind::definitions::schemas::is_schema;
 use crate::bind::expressions::expr::ExprBinder;
 use crate::bind::expressions::resolve::no_function;
 use crate::bind::names::NameResolver;
-use orrery_base::Result;
+use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name};
 use orrery_types::SqlType;
@@ -12,6 +12,14 @@ use orrery_types::array::ArrayValue;
 use orrery_types::datum::Datum;
 
 impl ExprBinder<'_, '_> {
+    /// `system_user` is no reserved word here: it means the function only where no column has that name. Errors: `error` for other names.
+    pub(crate) fn system_user_or(&mut self, error: Error, table: Option<&Name>, name: &Name) -> Result<Expr> {
+        if table.is_some() || name.text != "system_user" || error.code() != SqlState::UNDEFINED_COLUMN {
+            return Err(error);
+        }
+        self.binder.written_call(&name.text, Vec::new(), name.at)
+    }
+
     /// What says who and where the session is. Errors: 42883.
     pub(crate) fn session_call(&mut self, name: &Name, args: &[ast::Expr], at: u32) -> Result<Expr> {
         let mut bound = Vec::with_capacity(args.len());

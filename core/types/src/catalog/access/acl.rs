@@ -8,7 +8,7 @@ use std::ops::{BitAnd, BitOr, Sub};
 pub struct Privileges(pub u32);
 
 /// Names and letters, by bit.
-const NAMES: [(&str, char); 12] = [
+const NAMES: [(&str, char); 15] = [
     ("INSERT", 'a'),
     ("SELECT", 'r'),
     ("UPDATE", 'w'),
@@ -21,6 +21,10 @@ const NAMES: [(&str, char); 12] = [
     ("CREATE", 'C'),
     ("TEMPORARY", 'T'),
     ("CONNECT", 'c'),
+    // Nothing is granted on settings here.
+    ("SET", 's'),
+    ("ALTER SYSTEM", 'A'),
+    ("MAINTAIN", 'm'),
 ];
 
 impl Privileges {
@@ -37,6 +41,10 @@ impl Privileges {
     pub const CREATE: Self = Self(1 << 9);
     pub const TEMPORARY: Self = Self(1 << 10);
     pub const CONNECT: Self = Self(1 << 11);
+    /// On a role: becoming it.
+    pub const SET: Self = Self(1 << 12);
+    /// An owner has it without a grant, so the lists of older files mean what they meant.
+    pub const MAINTAIN: Self = Self(1 << 14);
     /// All that there are on a column.
     pub const OF_COLUMNS: Self = Self(Self::INSERT.0 | Self::SELECT.0 | Self::UPDATE.0 | Self::REFERENCES.0);
 
@@ -154,6 +162,12 @@ impl Acl {
     /// The grant options that were given to this very role.
     pub fn options_of(&self, role: RoleId) -> Privileges {
         self.0.iter().filter(|it| it.grantee == role).fold(Privileges::NONE, |all, it| all | it.options)
+    }
+
+    pub(super) fn needs_format_12(&self) -> bool {
+        self.0
+            .iter()
+            .any(|grant| grant.privileges.intersects(Privileges::MAINTAIN) || grant.grantee.needs_format_12())
     }
 
     /// Whether a role is a grantee or a grantor in it.

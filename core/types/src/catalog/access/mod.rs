@@ -12,7 +12,9 @@ use super::SearchPath;
 use crate::shared_map::SharedMap;
 pub use acl::{Acl, Grant, Privileges};
 pub use objects::{DATABASE, Object, ObjectKind, PUBLIC_SCHEMA, schema_id};
-pub use roles::{Attribute, DefaultAcl, Membership, Role, RoleId, has_dependents, no_role};
+pub use roles::{
+    Attribute, DefaultAcl, Membership, MembershipOptions, Role, RoleId, has_dependents, no_role,
+};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
@@ -79,6 +81,8 @@ pub struct Security {
     /// ALTER DATABASE … SET
     pub settings: StoredSettings,
     pub database: DatabaseFlags,
+    /// Of a database: the name of its locale, so that other databases can list it.
+    pub locale: Option<String>,
 }
 
 /// A row security policy.
@@ -119,6 +123,30 @@ pub struct Viewer {
     pub text_search: Option<Arc<str>>,
     pub host_functions: HostFunctions,
     pub frames: Frames,
+    pub postgres_version: PostgresVersion,
+}
+
+/// The major version of PostgreSQL that a session is told, and whose system catalog it sees.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PostgresVersion {
+    #[default]
+    V15,
+    V18,
+}
+
+impl PostgresVersion {
+    pub const ALL: [Self; 2] = [Self::V15, Self::V18];
+    /// The numbers of [`PostgresVersion::ALL`].
+    pub const NAMES: &[&str] = &["15", "18"];
+
+    pub fn name(self) -> &'static str {
+        Self::NAMES[self as usize]
+    }
+
+    /// The setting `server_version`.
+    pub fn server_version(self) -> String {
+        format!("{}.0 (Orrery {})", self.name(), env!("CARGO_PKG_VERSION"))
+    }
 }
 
 /// The signatures of the functions that a session's program has registered.
@@ -200,6 +228,11 @@ impl Security {
         grants.flat_map(|it| [it.grantee, it.grantor]).chain(of_policies).chain([self.owner])
     }
 
+    /// Whether it names a privilege or a role that releases before format 12 lack.
+    pub fn needs_format_12(&self) -> bool {
+        self.acl.iter().any(Acl::needs_format_12) || self.roles().any(RoleId::needs_format_12)
+    }
+
     /// That of a database, with other ids for its roles.
     pub fn renumbered(&self, new: impl Fn(RoleId) -> RoleId) -> Security {
         let acl = self.acl.as_ref().map(|old| {
@@ -260,7 +293,9 @@ impl Access {
             ObjectKind::Schema => (Privileges::USAGE, Privileges::USAGE),
             _ => (Privileges::SELECT & kind.all(), writes & kind.all()),
         };
-        acl.0.push(Grant { options: kind.all(), ..Grant::plain(owner, owner, Privileges::NONE) });
+        let maintain = kind.grantable() & Privileges::MAINTAIN;
+        acl.0.push(Grant { options: kind.grantable(), ..Grant::plain(owner, owner, maintain) });
+        acl.0.push(Grant::plain(RoleId::MAINTAIN, owner, maintain));
         acl.0.push(Grant::plain(RoleId::READ_ALL_DATA, owner, read));
         acl.0.push(Grant::plain(RoleId::WRITE_ALL_DATA, owner, write));
         acl

@@ -26,7 +26,7 @@ impl ObjectKind {
     pub const ALL: [Self; 6] =
         [Self::Table, Self::Sequence, Self::Function, Self::Type, Self::Schema, Self::Database];
 
-    /// ALL PRIVILEGES
+    /// ALL PRIVILEGES, as of PostgreSQL 15.
     pub fn all(self) -> Privileges {
         match self {
             Self::Table => {
@@ -38,6 +38,11 @@ impl ObjectKind {
             Self::Schema => Privileges::USAGE | Privileges::CREATE,
             Self::Database => Privileges::CREATE | Privileges::TEMPORARY | Privileges::CONNECT,
         }
+    }
+
+    /// ALL PRIVILEGES, as of PostgreSQL 18.
+    pub fn grantable(self) -> Privileges {
+        if self == Self::Table { self.all() | Privileges::MAINTAIN } else { self.all() }
     }
 
     pub fn word(self) -> &'static str {
@@ -95,6 +100,7 @@ impl Catalog {
         let functions = self
             .functions
             .values()
+            .filter(|function| function.cast().is_none())
             .map(move |it| Object { word: it.word(), ..new(it.id, ObjectKind::Function, &it.name) });
         let others = self.access.other_databases.iter();
         fixed
@@ -179,10 +185,23 @@ impl Catalog {
 
     /// Errors: 42501 unless the current user has the rights of the object's owner.
     pub fn require_owner(&self, object: u32) -> Result<()> {
+        if let Some(cast) = self.functions.get(&object).and_then(|function| function.cast()) {
+            return self.require_cast_owner(cast);
+        }
         match self.access.owns(self.viewer.current, object) {
             true => Ok(()),
             false => Err(Error::denied(format!("must be owner of {}", self.described(object)))),
         }
+    }
+
+    /// Whether the current user may vacuum, analyze, reindex, refresh and lock a relation.
+    pub fn may_maintain(&self, relation: u32) -> bool {
+        self.access.allows(self.viewer.current, relation, ObjectKind::Table, Privileges::MAINTAIN)
+    }
+
+    /// Errors: 42501 unless [`Catalog::may_maintain`].
+    pub fn require_maintainer(&self, relation: u32) -> Result<()> {
+        if self.may_maintain(relation) { Ok(()) } else { self.require_owner(relation) }
     }
 
     /// Errors: 42501 unless the current user is a superuser.
@@ -203,7 +222,7 @@ impl Catalog {
 
     /// Errors: 42501 unless the current user may become this role.
     pub fn require_member(&self, role: RoleId) -> Result<()> {
-        match self.access.is_member(self.viewer.current, role) {
+        match self.access.can_set_role(self.viewer.current, role) {
             true => Ok(()),
             false => Err(Error::denied(format!("must be member of role \"{}\"", self.access.name_of(role)))),
         }

@@ -22,6 +22,12 @@ impl RoleId {
     pub const READ_ALL_STATS: Self = Self(14);
     pub const MONITOR: Self = Self(15);
     pub const SIGNAL_BACKEND: Self = Self(16);
+    pub const MAINTAIN: Self = Self(17);
+
+    /// Whether it is a predefined role that releases before format 12 lack.
+    pub fn needs_format_12(self) -> bool {
+        self >= Self::MAINTAIN && !self.is_created()
+    }
 
     /// Whether CREATE ROLE made it.
     pub fn is_created(self) -> bool {
@@ -87,8 +93,29 @@ pub struct Role {
 pub struct Membership {
     pub group: RoleId,
     pub grantor: RoleId,
+    pub options: MembershipOptions,
+}
+
+/// What a member may do. The default is that of a GRANT without options.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MembershipOptions {
     /// WITH ADMIN OPTION
     pub is_admin: bool,
+    /// WITH INHERIT. `None`: the member's attribute INHERIT decides, as in PostgreSQL 15.
+    pub inherit: Option<bool>,
+    /// WITH SET FALSE
+    pub refuses_set: bool,
+}
+
+impl MembershipOptions {
+    /// Whether the member has the group's privileges without SET ROLE.
+    pub fn inherits(self, member: &Role) -> bool {
+        self.inherit.unwrap_or(member.has(Attribute::Inherit))
+    }
+
+    pub fn needs_format_12(self) -> bool {
+        self.inherit.is_some() || self.refuses_set
+    }
 }
 
 /// What is granted on the objects that a role will make.
@@ -129,6 +156,16 @@ impl Role {
         self
     }
 
+    /// Whether releases before format 12 would misread its row.
+    pub fn needs_format_12(&self) -> bool {
+        let is_new = |membership: &Membership| {
+            membership.group.needs_format_12() || membership.options.needs_format_12()
+        };
+        self.id.needs_format_12()
+            || self.memberships.iter().any(is_new)
+            || self.default_acls.iter().any(|default| default.acl.needs_format_12())
+    }
+
     pub fn has(&self, attribute: Attribute) -> bool {
         self.attributes[attribute as usize]
     }
@@ -143,8 +180,12 @@ impl Role {
     }
 }
 
-static PREDEFINED: LazyLock<[Role; 7]> = LazyLock::new(|| {
-    let statistics = Membership { group: RoleId::READ_ALL_STATS, grantor: RoleId::BUILT_IN, is_admin: false };
+static PREDEFINED: LazyLock<[Role; 17]> = LazyLock::new(|| {
+    let statistics = Membership {
+        group: RoleId::READ_ALL_STATS,
+        grantor: RoleId::BUILT_IN,
+        options: MembershipOptions::default(),
+    };
     [
         Role { attributes: [true; 7], ..Role::new(RoleId::BUILT_IN, ROLE_NAME) },
         Role::new(RoleId::DATABASE_OWNER, "pg_database_owner"),
@@ -153,6 +194,17 @@ static PREDEFINED: LazyLock<[Role; 7]> = LazyLock::new(|| {
         Role::new(RoleId::READ_ALL_STATS, "pg_read_all_stats"),
         Role { memberships: vec![statistics], ..Role::new(RoleId::MONITOR, "pg_monitor") },
         Role::new(RoleId::SIGNAL_BACKEND, "pg_signal_backend"),
+        Role::new(RoleId::MAINTAIN, "pg_maintain"),
+        // The rest give no rights here. They exist so that dumps can grant them.
+        Role::new(RoleId(18), "pg_checkpoint"),
+        Role::new(RoleId(19), "pg_create_subscription"),
+        Role::new(RoleId(20), "pg_execute_server_program"),
+        Role::new(RoleId(21), "pg_read_all_settings"),
+        Role::new(RoleId(22), "pg_read_server_files"),
+        Role::new(RoleId(23), "pg_signal_autovacuum_worker"),
+        Role::new(RoleId(24), "pg_stat_scan_tables"),
+        Role::new(RoleId(25), "pg_use_reserved_connections"),
+        Role::new(RoleId(26), "pg_write_server_files"),
     ]
 });
 
@@ -220,14 +272,19 @@ impl Access {
 
     /// The roles whose privileges a role has without SET ROLE: itself first, PUBLIC last.
     pub fn inherited(&self, role: RoleId) -> Vec<RoleId> {
-        let mut all = self.reached(role, |it| it.has(Attribute::Inherit));
+        let mut all = self.reached(role, MembershipOptions::inherits);
         all.push(RoleId::PUBLIC);
         all
     }
 
     /// A role, and those that it is a member of, directly or not.
     pub fn groups(&self, role: RoleId) -> Vec<RoleId> {
-        self.reached(role, |_| true)
+        self.reached(role, |_, _| true)
+    }
+
+    /// A role, and those that its memberships let it become.
+    pub fn settable(&self, role: RoleId) -> Vec<RoleId> {
+        self.reached(role, |options, _| !options.refuses_set)
     }
 
     /// Whether a role has the privileges of another.
@@ -236,24 +293,27 @@ impl Access {
     }
 
     /// Whether a role may become another.
-    pub fn is_member(&self, role: RoleId, group: RoleId) -> bool {
-        self.is_superuser(role) || self.groups(role).contains(&group)
+    pub fn can_set_role(&self, role: RoleId, group: RoleId) -> bool {
+        self.is_superuser(role) || self.settable(role).contains(&group)
     }
 
     /// Whether a role has the ADMIN OPTION on another.
     pub fn is_admin(&self, role: RoleId, group: RoleId) -> bool {
         let mut all =
             self.groups(role).into_iter().filter_map(|id| self.role(id)).flat_map(|it| &it.memberships);
-        self.is_superuser(role) || all.any(|it| it.group == group && it.is_admin)
+        self.is_superuser(role) || all.any(|it| it.group == group && it.options.is_admin)
     }
 
-    fn reached(&self, role: RoleId, goes_on: fn(&Role) -> bool) -> Vec<RoleId> {
+    fn reached(&self, role: RoleId, goes_on: fn(MembershipOptions, &Role) -> bool) -> Vec<RoleId> {
         let (mut all, mut seen, mut next) = (vec![role], std::collections::BTreeSet::new(), 0);
         while let Some(&id) = all.get(next) {
             next += 1;
-            let Some(role) = self.role(id).filter(|it| goes_on(it)) else { continue };
-            let implied = (id == self.of(DATABASE).owner).then_some(RoleId::DATABASE_OWNER);
-            for group in role.memberships.iter().map(|it| it.group).chain(implied) {
+            let Some(role) = self.role(id) else { continue };
+            let owns_database = id == self.of(DATABASE).owner;
+            let implied = (owns_database && goes_on(MembershipOptions::default(), role))
+                .then_some(RoleId::DATABASE_OWNER);
+            let followed = role.memberships.iter().filter(|membership| goes_on(membership.options, role));
+            for group in followed.map(|membership| membership.group).chain(implied) {
                 if group != all[0] && seen.insert(group) {
                     all.push(group);
                 }

@@ -3,7 +3,8 @@
 //! ```text
 //! role      u8 version = 1, u32 id, str name, bits of `Attribute::ALL`, opt u32 connection limit, opt str verifier, opt i64 valid until,
 //!           list (u32 group, u32 grantor, bool admin), settings, settings in this database,
-//!           list (opt u32 schema, u8 place in `ObjectKind::ALL`, acl)
+//!           list (opt u32 schema, u8 place in `ObjectKind::ALL`, acl); in format 12, if a membership has such options,
+//!           for each membership: opt bool inherit, bool refuses SET ROLE
 //! security  u8 version = 1, u32 owner, opt acl, list (u32 ordinal, acl), bits row security, forced, invoker, barrier and definer,
 //!           list policy, opt list str search path, settings; in format 4, for a database that has any:
 //!           opt u32 connection limit, bits refuses connections and is a template
@@ -14,8 +15,8 @@
 
 use super::{Reader, VERSION, Writer, damaged};
 use crate::catalog::access::{
-    Acl, DatabaseFlags, DefaultAcl, Grant, Membership, ObjectKind, Policy, Privileges, Role, RoleId,
-    Security, StoredSettings,
+    Acl, DatabaseFlags, DefaultAcl, Grant, Membership, MembershipOptions, ObjectKind, Policy, Privileges,
+    Role, RoleId, Security, StoredSettings,
 };
 use orrery_base::Result;
 use std::collections::BTreeMap;
@@ -32,7 +33,7 @@ pub fn encode_role(role: &Role) -> Vec<u8> {
     out.list(&role.memberships, |out, it| {
         out.u32(it.group.0);
         out.u32(it.grantor.0);
-        out.bool(it.is_admin);
+        out.bool(it.options.is_admin);
     });
     out.settings(&role.settings);
     out.settings(&role.database_settings);
@@ -41,21 +42,32 @@ pub fn encode_role(role: &Role) -> Vec<u8> {
         out.0.push(it.kind as u8);
         out.acl(&it.acl);
     });
+    if role.memberships.iter().any(|membership| membership.options.needs_format_12()) {
+        for Membership { options, .. } in &role.memberships {
+            out.opt(options.inherit.as_ref(), |out, inherits| out.bool(*inherits));
+            out.bool(options.refuses_set);
+        }
+    }
     out.0
 }
 
 /// The other way round; XX001 for bytes that are no role.
 pub fn decode_role(bytes: &[u8]) -> Result<Role> {
     let mut input = Reader::new(bytes)?;
-    let role = Role {
+    let mut role = Role {
         id: input.role()?,
         name: input.str()?,
         attributes: input.bits()?,
         connection_limit: input.opt(Reader::u32)?,
         verifier: input.opt(Reader::str)?,
         valid_until: input.opt(Reader::i64)?,
-        memberships: input
-            .list(|it| Ok(Membership { group: it.role()?, grantor: it.role()?, is_admin: it.bool()? }))?,
+        memberships: input.list(|input| {
+            Ok(Membership {
+                group: input.role()?,
+                grantor: input.role()?,
+                options: MembershipOptions { is_admin: input.bool()?, ..MembershipOptions::default() },
+            })
+        })?,
         settings: input.settings()?,
         database_settings: input.settings()?,
         default_acls: input.list(|it| {
@@ -64,6 +76,12 @@ pub fn decode_role(bytes: &[u8]) -> Result<Role> {
             Ok(DefaultAcl { schema, kind, acl: it.acl()? })
         })?,
     };
+    if !input.0.is_empty() {
+        for Membership { options, .. } in &mut role.memberships {
+            options.inherit = input.opt(Reader::bool)?;
+            options.refuses_set = input.bool()?;
+        }
+    }
     input.end().map(|()| role)
 }
 
@@ -80,12 +98,15 @@ pub fn encode_security(it: &Security) -> Vec<u8> {
     out.list(&it.policies, Writer::policy);
     out.opt(it.path.as_ref(), |out, path| out.list(path, |out, name| out.str(name)));
     out.settings(&it.settings);
-    if it.database != DatabaseFlags::default() || !it.triggers.is_empty() {
+    if it.database != DatabaseFlags::default() || !it.triggers.is_empty() || it.locale.is_some() {
         out.opt(it.database.connection_limit.as_ref(), |out, limit| out.u32(*limit));
         out.bits(&[it.database.refuses_connections, it.database.is_template]);
     }
-    if !it.triggers.is_empty() {
+    if !it.triggers.is_empty() || it.locale.is_some() {
         out.list(&it.triggers, Writer::trigger);
+    }
+    if it.locale.is_some() {
+        out.opt(it.locale.as_ref(), |out, name| out.str(name));
     }
     out.0
 }
@@ -105,8 +126,10 @@ pub fn decode_security(bytes: &[u8]) -> Result<Security> {
         [database.refuses_connections, database.is_template] = input.bits()?;
     }
     let triggers = if input.0.is_empty() { Vec::new() } else { input.list(Reader::trigger)? };
+    let locale = if input.0.is_empty() { None } else { input.opt(Reader::str)? };
     input.end()?;
     Ok(Security {
+        locale,
         triggers,
         database,
         owner,

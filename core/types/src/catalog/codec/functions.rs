@@ -1,10 +1,11 @@
 //! Functions. The layout is in the head of [`super`].
 
 use super::{Reader, VERSION, Writer, damaged};
-use crate::catalog::Language;
+use crate::CastContext;
 use crate::catalog::Volatility;
 use crate::catalog::{Definition, Function, FunctionParameter, PSEUDO_TYPES, ParameterMode, ValueType};
 use crate::catalog::{FunctionKind, SupportFunction, UserAggregate};
+use crate::catalog::{Language, Parallel, PlannerHints, UserCast};
 use orrery_base::Result;
 
 const MODES: [ParameterMode; 5] = [
@@ -15,6 +16,7 @@ const MODES: [ParameterMode; 5] = [
     ParameterMode::Table,
 ];
 
+const CONTEXTS: [CastContext; 3] = [CastContext::Implicit, CastContext::Assignment, CastContext::Explicit];
 const LANGUAGES: [Language; 2] = [Language::Sql, Language::Plpgsql];
 const VOLATILITIES: [Volatility; 3] = [Volatility::Immutable, Volatility::Stable, Volatility::Volatile];
 
@@ -34,6 +36,7 @@ pub fn encode_function(function: &Function) -> Vec<u8> {
         language,
         settings,
         kind,
+        hints,
     } = function;
     let mut out = Writer(vec![VERSION]);
     out.u32(*id);
@@ -50,14 +53,24 @@ pub fn encode_function(function: &Function) -> Vec<u8> {
     out.bits(&[*is_standard, *is_procedure]);
     out.place(&VOLATILITIES, volatility);
     out.bool(*strict);
+    let has_hints = *hints != PlannerHints::DEFAULT;
+    let has_kind = has_hints || *kind != FunctionKind::Plain;
     // Format 3 ends here.
-    if *language != Language::Sql || !settings.is_empty() || *kind != FunctionKind::Plain {
+    if *language != Language::Sql || !settings.is_empty() || has_kind {
         out.place(&LANGUAGES, language);
         out.list(settings, |out, (name, value)| {
             out.str(name);
             out.str(value);
         });
+    }
+    if has_kind {
         out.function_kind(kind);
+    }
+    // Format 11 ends here.
+    if has_hints {
+        out.place(&Parallel::ALL, &hints.parallel);
+        out.u32(hints.cost.to_bits());
+        out.u32(hints.rows.to_bits());
     }
     out.0
 }
@@ -86,6 +99,7 @@ pub fn decode_function(bytes: &[u8]) -> Result<Function> {
         language: Language::Sql,
         settings: Vec::new(),
         kind: Default::default(),
+        hints: PlannerHints::DEFAULT,
     };
     [function.is_standard, function.is_procedure] = input.bits()?;
     if !function.is_standard {
@@ -101,6 +115,13 @@ pub fn decode_function(bytes: &[u8]) -> Result<Function> {
     if !input.0.is_empty() {
         function.kind = input.function_kind()?;
     }
+    if !input.0.is_empty() {
+        function.hints = PlannerHints {
+            parallel: input.item(&Parallel::ALL)?,
+            cost: f32::from_bits(input.u32()?),
+            rows: f32::from_bits(input.u32()?),
+        };
+    }
     input.end()?;
     Ok(function)
 }
@@ -113,7 +134,7 @@ impl Writer {
 
     fn function_kind(&mut self, kind: &FunctionKind) {
         match kind {
-            FunctionKind::Plain => {}
+            FunctionKind::Plain => self.0.push(0),
             FunctionKind::Aggregate(it) => {
                 self.0.push(1);
                 self.support_function(&it.transition);
@@ -125,6 +146,13 @@ impl Writer {
             FunctionKind::Operator(function) => {
                 self.0.push(2);
                 self.support_function(function);
+            }
+            FunctionKind::Cast(cast) => {
+                self.0.push(3);
+                self.value_type(cast.source);
+                self.value_type(cast.target);
+                self.opt(cast.function.as_ref(), |out, id| out.u32(*id));
+                self.place(&CONTEXTS, &cast.context);
             }
         }
     }
@@ -163,6 +191,7 @@ impl Reader<'_> {
 
     fn function_kind(&mut self) -> Result<FunctionKind> {
         Ok(match self.u8()? {
+            0 => FunctionKind::Plain,
             1 => FunctionKind::Aggregate(Box::new(UserAggregate {
                 transition: self.support_function()?,
                 state: self.value_type()?,
@@ -171,6 +200,12 @@ impl Reader<'_> {
                 finish_takes_arguments: self.bool()?,
             })),
             2 => FunctionKind::Operator(self.support_function()?),
+            3 => FunctionKind::Cast(Box::new(UserCast {
+                source: self.value_type()?,
+                target: self.value_type()?,
+                function: self.opt(Reader::u32)?,
+                context: self.item(&CONTEXTS)?,
+            })),
             _ => return Err(damaged()),
         })
     }
@@ -223,6 +258,7 @@ mod tests {
             language: Language::Sql,
             settings: Vec::new(),
             kind: Default::default(),
+            hints: PlannerHints::DEFAULT,
         };
         let bytes = encode_function(&function);
         assert_eq!(decode_function(&bytes).unwrap(), function);
@@ -247,6 +283,7 @@ mod tests {
             language: Language::Sql,
             settings: Vec::new(),
             kind: Default::default(),
+            hints: PlannerHints::DEFAULT,
         };
         let hex: String = encode_function(&function).iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, "01e8030000010000006600000000000300010000007300".to_owned() + "0200");

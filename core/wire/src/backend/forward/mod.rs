@@ -241,6 +241,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
                         .off_thread(text.len(), || self.served.session.prepare_script(&text))?;
                     script.into_iter().map(|it| it.0.prepared).collect()
                 }
+                Message::FunctionCall(body) => {
+                    vec![self.prepare_function(crate::frontend::FunctionCall::decode(body)?.oid)?]
+                }
                 Message::Parse { text, .. } => {
                     Vec::from_iter(self.served.session.prepare_unless_blank(&self.text(text)?)?)
                 }

@@ -72,7 +72,7 @@ impl Round {
             _ => {}
         }
         self.is_begun = true;
-        self.executes |= matches!(tag, b'Q' | b'E');
+        self.executes |= matches!(tag, b'Q' | b'E' | b'F');
         if !self.is_answered {
             push_message(&mut self.unanswered, tag, body);
         }

@@ -53,7 +53,7 @@ impl Catalog {
     }
 
     /// The roles that something in this database names.
-    pub(super) fn used_roles(&self) -> BTreeSet<RoleId> {
+    pub fn used_roles(&self) -> BTreeSet<RoleId> {
         let (access, mut used) = (&self.access, BTreeSet::new());
         let is_own = |id: u32| !access.other_databases.contains_key(&id);
         for object in self.objects().filter(|it| is_own(it.id) && !is_temporary(it.name)) {

@@ -1,0 +1,47 @@
+//! The settings of PostgreSQL 15 to 18 that have no counterpart here. Most configure its processes and files.
+
+use orrery_base::{Error, SqlState};
+
+const UNSUPPORTED: &str = "
+    allow_alter_system archive_cleanup_command archive_command archive_library archive_mode archive_timeout authentication_timeout
+    autovacuum_freeze_max_age autovacuum_max_workers autovacuum_multixact_freeze_max_age autovacuum_vacuum_cost_delay
+    autovacuum_vacuum_cost_limit autovacuum_vacuum_insert_scale_factor autovacuum_vacuum_insert_threshold
+    autovacuum_vacuum_max_threshold autovacuum_work_mem autovacuum_worker_slots bgwriter_delay bgwriter_flush_after
+    bgwriter_lru_maxpages bgwriter_lru_multiplier bonjour bonjour_name checkpoint_completion_target checkpoint_flush_after
+    checkpoint_timeout checkpoint_warning cluster_name commit_timestamp_buffers config_file data_checksums data_directory
+    data_sync_retry db_user_namespace debug_assertions debug_io_direct dynamic_library_path dynamic_shared_memory_type event_source
+    extension_control_path external_pid_file file_extend_method fsync full_page_writes gss_accept_delegation hba_file hot_standby
+    hot_standby_feedback huge_page_size huge_pages huge_pages_status ident_file idle_replication_slot_timeout ignore_invalid_pages
+    ignore_system_indexes io_max_combine_limit io_max_concurrency io_method io_workers jit_debugging_support jit_profiling_support
+    jit_provider krb_caseins_users krb_server_keyfile listen_addresses log_autovacuum_min_duration log_checkpoints log_connections
+    log_destination log_directory log_disconnections log_file_mode log_filename log_hostname log_line_prefix
+    log_recovery_conflict_waits log_rotation_age log_rotation_size log_startup_progress_interval log_timezone log_truncate_on_rotation
+    logging_collector max_active_replication_origins max_files_per_process max_locks_per_transaction max_logical_replication_workers
+    max_notify_queue_pages max_parallel_apply_workers_per_subscription max_pred_locks_per_page max_pred_locks_per_relation
+    max_pred_locks_per_transaction max_standby_archive_delay max_standby_streaming_delay max_sync_workers_per_subscription max_wal_size
+    max_worker_processes min_dynamic_shared_memory min_wal_size multixact_member_buffers multixact_offset_buffers notify_buffers
+    num_os_semaphores oauth_validator_libraries old_snapshot_threshold output_plugin_libraries port post_auth_delay pre_auth_delay
+    primary_conninfo primary_slot_name promote_trigger_file recovery_end_command recovery_init_sync_method recovery_min_apply_delay
+    recovery_prefetch recovery_target recovery_target_action recovery_target_inclusive recovery_target_lsn recovery_target_name
+    recovery_target_time recovery_target_timeline recovery_target_xid remove_temp_files_after_crash reserved_connections
+    restart_after_crash restore_command restrict_nonsystem_relation_kind seed segment_size send_abort_for_crash send_abort_for_kill
+    serializable_buffers shared_buffers shared_memory_size shared_memory_size_in_huge_pages shared_memory_type shared_preload_libraries
+    ssl ssl_ca_file ssl_cert_file ssl_ciphers ssl_crl_dir ssl_crl_file ssl_dh_params_file ssl_ecdh_curve ssl_groups ssl_key_file
+    ssl_library ssl_max_protocol_version ssl_min_protocol_version ssl_passphrase_command ssl_passphrase_command_supports_reload
+    ssl_prefer_server_ciphers ssl_tls13_ciphers subtransaction_buffers summarize_wal superuser_reserved_connections
+    sync_replication_slots synchronized_standby_slots synchronous_standby_names syslog_facility syslog_ident syslog_sequence_numbers
+    syslog_split_messages trace_connection_negotiation trace_recovery_messages track_activity_query_size track_commit_timestamp
+    transaction_buffers unix_socket_directories unix_socket_group unix_socket_permissions vacuum_defer_cleanup_age wal_block_size
+    wal_buffers wal_decode_buffer_size wal_keep_size wal_log_hints wal_receiver_create_temp_slot wal_receiver_status_interval
+    wal_receiver_timeout wal_retrieve_retry_interval wal_segment_size wal_summary_keep_time wal_sync_method wal_writer_delay
+    wal_writer_flush_after";
+
+/// 0A000 for one of those; 42704 for any other name.
+pub fn missing_setting(name: &str) -> Error {
+    match UNSUPPORTED.split_whitespace().any(|known| known.eq_ignore_ascii_case(name)) {
+        true => Error::unsupported(format!("configuration parameter \"{name}\"")),
+        false => {
+            Error::new(SqlState::UNDEFINED_OBJECT, format!("unrecognized configuration parameter \"{name}\""))
+        }
+    }
+}
