@@ -5,9 +5,6 @@ use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::Located;
 use crate::bind::expressions::object_names::number_arguments;
 use crate::bind::names::NameResolver;
-use orrery_plan::Field;
-use orrery_types::catalog::access::RoleId;
-
 use crate::bind::queries::scope::{Scope, StoredTable};
 use crate::bind::system::text;
 use crate::system::{self, Written, dictionary, large_objects, lookups as functions};
@@ -15,7 +12,9 @@ use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, Volatility};
 use orrery_parse::ast::{self, Name};
+use orrery_plan::Field;
 use orrery_plan::logical::{ColumnId, Logical, Query};
+use orrery_types::catalog::access::RoleId;
 use orrery_types::catalog::{
     Catalog, Definition, Function, FunctionParameter, Language, PlannerHints, Pseudo, ValueType,
 };
