@@ -1,6 +1,6 @@
 //! MERGE.
 
-use super::ast::{CommonTable, Merge, MergeAction, MergeClause};
+use super::ast::{CommonTable, MatchKind, Merge, MergeAction, MergeClause};
 use super::parser::Parser;
 use orrery_base::Result;
 
@@ -18,20 +18,19 @@ impl Parser<'_> {
         while self.is_word("when")? {
             clauses.push(self.merge_clause()?);
         }
-        Ok(Merge { with, table, only, alias, source, on, clauses })
+        Ok(Merge { with, table, only, alias, source, on, clauses, returning: self.returning()? })
     }
 
     fn merge_clause(&mut self) -> Result<MergeClause> {
         let at = self.at()?;
         self.expect("when")?;
-        let matched = !self.accept("not")?;
-        self.expect("matched")?;
+        let kind = self.match_kind()?;
         let condition = if self.accept("and")? { Some(self.expr()?) } else { None };
         self.expect("then")?;
         let action = if self.accept("do")? {
             self.expect("nothing")?;
             MergeAction::Nothing
-        } else if !matched {
+        } else if kind == MatchKind::NotMatchedByTarget {
             self.merge_insert()?
         } else if self.accept("delete")? {
             MergeAction::Delete
@@ -41,7 +40,20 @@ impl Parser<'_> {
             let assignments = self.list(|parser| parser.assignments())?;
             MergeAction::Update(assignments.into_iter().flatten().collect())
         };
-        Ok(MergeClause { matched, condition, action, at })
+        Ok(MergeClause { kind, condition, action, at })
+    }
+
+    fn match_kind(&mut self) -> Result<MatchKind> {
+        if self.accept("matched")? {
+            return Ok(MatchKind::Matched);
+        }
+        self.expect("not")?;
+        self.expect("matched")?;
+        if self.accept_all(&["by", "source"])? {
+            return Ok(MatchKind::NotMatchedBySource);
+        }
+        self.accept_all(&["by", "target"])?;
+        Ok(MatchKind::NotMatchedByTarget)
     }
 
     fn merge_insert(&mut self) -> Result<MergeAction> {

@@ -1,8 +1,8 @@
 //! SELECT and what it is made of.
 
 use super::ast::{
-    Alias, CommonTable, Expr, ExprKind, FunctionCall, JoinCondition, JoinKind, Locking, MergedColumn, Name,
-    OrderItem, Query, Sample, Select, SelectItem, SetExpr, SetKind, TableExpr,
+    Alias, CommonTable, Expr, ExprKind, FunctionCall, GroupItem, JoinCondition, JoinKind, Locking,
+    MergedColumn, Name, OrderItem, Query, Sample, Select, SelectItem, SetExpr, SetKind, TableExpr,
 };
 use super::lexer::Kind;
 use super::parser::Parser;
@@ -323,9 +323,9 @@ impl Parser<'_> {
             group_distinct = self.accept("distinct")?;
             let at = self.at()?;
             group_by = if !group_distinct && self.accept("all")? && self.ends_group_by()? {
-                vec![crate::ast::GroupItem::All { at }]
+                vec![GroupItem::All { at }]
             } else {
-                self.list(|parser| parser.group_item())?
+                self.list(|parser| parser.group_item())?.into_iter().flat_map(without_parentheses).collect()
             };
         }
         let having = if self.accept("having")? { Some(self.expr()?) } else { None };
@@ -693,9 +693,10 @@ fn null(at: u32) -> Expr {
     Expr { kind: ExprKind::Null, at }
 }
 
-/// A derived table must be named (PostgreSQL before 16).
-pub fn unnamed_subquery(at: u32) -> Error {
-    Error::new(SqlState::SYNTAX_ERROR, "subquery in FROM must have an alias")
-        .with_hint("For example, FROM (SELECT ...) [AS] foo.")
-        .at(at)
+/// At the top of GROUP BY, `(a, b)` is `a, b` and no grouping set.
+fn without_parentheses(item: GroupItem) -> Vec<GroupItem> {
+    match item {
+        GroupItem::List(exprs) if !exprs.is_empty() => exprs.into_iter().map(GroupItem::Expr).collect(),
+        item => vec![item],
+    }
 }

@@ -3,8 +3,8 @@
 use super::Parsed;
 use super::ast::{
     Assignment, CommonTable, CopyValue, Delete, Discard, ExplainFormat, ExplainOptions, Expr, ExprKind,
-    Inspection, Level, Name, PartStep, Query, Select, SelectItem, SetExpr, SetValue, Statement,
-    TransactionModes, Update,
+    Inspection, Level, Name, PartStep, Query, Returning, RowAlias, Select, SelectItem, SetExpr, SetValue,
+    Statement, TransactionModes, Update,
 };
 use super::lexer::Kind;
 use super::parser::{self, Parser};
@@ -27,6 +27,9 @@ impl Parser<'_> {
         }
         let word = self.slice(token).to_ascii_lowercase();
         self.take()?;
+        if let Some(statement) = self.inert_statement(&word)? {
+            return Ok(statement);
+        }
         if let Some(statement) = self.access_statement(&word)? {
             return Ok(Statement::Access(Arc::new(statement)));
         }
@@ -129,7 +132,6 @@ impl Parser<'_> {
 
     /// A change of rows in WITH, if one begins here; `with` stands before it.
     pub(super) fn change(&mut self, with: Vec<CommonTable>) -> Result<Result<Statement, Vec<CommonTable>>> {
-        self.refuse_word("merge", "MERGE in WITH or COPY")?;
         self.nested(|parser| {
             Ok(if parser.accept("insert")? {
                 Ok(Statement::Insert(parser.insert(with)?))
@@ -137,6 +139,8 @@ impl Parser<'_> {
                 Ok(Statement::Update(parser.update(with)?))
             } else if parser.accept("delete")? {
                 Ok(Statement::Delete(parser.delete(with)?))
+            } else if parser.accept("merge")? {
+                Ok(Statement::Merge(parser.merge(with)?))
             } else {
                 Err(with)
             })
@@ -156,8 +160,30 @@ impl Parser<'_> {
         Ok(self.peek_at(1)?.kind == Kind::Punct(b'('))
     }
 
-    pub(super) fn returning(&mut self) -> Result<Option<Vec<super::ast::SelectItem>>> {
-        Ok(if self.accept("returning")? { Some(self.select_items()?) } else { None })
+    pub(super) fn returning(&mut self) -> Result<Option<Returning>> {
+        let at = self.at()?;
+        if !self.accept("returning")? {
+            return Ok(None);
+        }
+        let mut rows = RowAlias::DEFAULTS
+            .map(|text| RowAlias { name: Name { text: text.to_owned(), at }, is_written: false });
+        if self.accept("with")? {
+            self.expect_punct(b'(')?;
+            self.list(|parser| {
+                let at = parser.at()?;
+                let side = usize::from(parser.is_word("new")?);
+                parser.expect(RowAlias::DEFAULTS[side])?;
+                parser.expect("as")?;
+                if rows[side].is_written {
+                    let message = format!("{} cannot be specified multiple times", ["OLD", "NEW"][side]);
+                    return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(at));
+                }
+                rows[side] = RowAlias { name: parser.name()?, is_written: true };
+                Ok(())
+            })?;
+            self.expect_punct(b')')?;
+        }
+        Ok(Some(Returning { rows, items: self.select_items()? }))
     }
 
     fn update(&mut self, with: Vec<CommonTable>) -> Result<Update> {
@@ -552,6 +578,7 @@ impl Parser<'_> {
     fn explain(&mut self) -> Result<Statement> {
         let mut options = ExplainOptions { costs: true, ..ExplainOptions::default() };
         let mut summary = None;
+        let mut is_generic = false;
         if self.is_punct(b'(')? && !self.is_query_in_parens()? {
             self.take()?;
             for (name, value) in self.list(|parser| parser.copy_option())? {
@@ -574,7 +601,9 @@ impl Parser<'_> {
                     ("format", "yaml") => options.format = ExplainFormat::Yaml,
                     // No node has a time of its own.
                     ("timing", _) => {}
-                    ("wal" | "settings", _) if !on => {}
+                    // These ask for further lines, which no plan has here.
+                    ("wal" | "settings" | "memory" | "serialize", _) => {}
+                    ("generic_plan", _) => is_generic = on,
                     (other, _) => {
                         let what = format!("EXPLAIN option {other} {word}");
                         return Err(Error::unsupported(what).at(name.at));
@@ -587,9 +616,14 @@ impl Parser<'_> {
             options.verbose = self.accept("verbose")?;
             options.why = self.accept("why")?;
         }
+        if is_generic && options.analyze {
+            let message = "EXPLAIN options ANALYZE and GENERIC_PLAN cannot be used together";
+            return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+        }
         options.summary = summary.unwrap_or(options.analyze);
         let statement = self.inner_statement()?;
-        self.param_count = statement.param_count;
+        // A generic plan needs no values for its parameters.
+        self.param_count = if is_generic { 0 } else { statement.param_count };
         Ok(Statement::Explain { options, statement })
     }
 

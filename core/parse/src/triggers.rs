@@ -54,7 +54,11 @@ impl Parser<'_> {
         Ok(None)
     }
 
-    fn expect_phrase<T: Copy>(&mut self, choices: &[T], words: fn(T) -> &'static str) -> Result<T> {
+    pub(super) fn expect_phrase<T: Copy>(
+        &mut self,
+        choices: &[T],
+        words: fn(T) -> &'static str,
+    ) -> Result<T> {
         let next = self.peek()?;
         self.accept_phrase(choices, words)?.ok_or_else(|| self.unexpected(next))
     }
@@ -174,6 +178,11 @@ impl Parser<'_> {
     }
 
     pub(super) fn trigger_firing(&mut self) -> Result<Option<AlterAction>> {
+        if let Some(firing) =
+            self.accept_phrase(&Firing::ALL, |firing| format!("{} rule", firing.clause()))?
+        {
+            return Ok(Some(AlterAction::RuleFiring(self.name()?, firing)));
+        }
         let Some(firing) = self.accept_phrase(&Firing::ALL, |it| format!("{} trigger", it.clause()))? else {
             return Ok(None);
         };

@@ -2,8 +2,8 @@
 
 use super::ast::{
     Assignment, CommonTable, ConflictTarget, Expr, ExprKind, FrameEdge, FunctionCall, GroupItem, IndexKey,
-    InsertSource, JoinCondition, MergeAction, OrderItem, Over, PartStep, Query, Select, SelectItem, SetExpr,
-    Statement, Subscript, TableExpr, WindowSpec,
+    InsertSource, JoinCondition, MergeAction, OrderItem, Over, PartStep, Query, Returning, Select,
+    SelectItem, SetExpr, Statement, Subscript, TableExpr, WindowSpec,
 };
 use std::sync::Arc;
 
@@ -78,6 +78,10 @@ impl<'a> Children<'a> {
         }
     }
 
+    fn returning(&mut self, clause: &'a mut Option<Returning>) {
+        self.items(clause.iter_mut().flat_map(|clause| &mut clause.items));
+    }
+
     fn subscripts(&mut self, subscripts: &'a mut [Subscript]) {
         self.exprs(subscripts.iter_mut().flat_map(|it| it.lower.iter_mut().chain(&mut it.upper)));
     }
@@ -132,20 +136,20 @@ impl<'a> Children<'a> {
                         self.exprs(&mut update.filter);
                     }
                 }
-                self.items(insert.returning.iter_mut().flatten());
+                self.returning(&mut insert.returning);
             }
             Statement::Update(update) => {
                 self.with(&mut update.with);
                 self.assignments(&mut update.assignments);
                 self.0.extend(update.from.iter_mut().map(Node::From));
                 self.exprs(&mut update.filter);
-                self.items(update.returning.iter_mut().flatten());
+                self.returning(&mut update.returning);
             }
             Statement::Delete(delete) | Statement::Erase(delete) => {
                 self.with(&mut delete.with);
                 self.0.extend(delete.using.iter_mut().map(Node::From));
                 self.exprs(&mut delete.filter);
-                self.items(delete.returning.iter_mut().flatten());
+                self.returning(&mut delete.returning);
             }
             Statement::Merge(merge) => {
                 self.with(&mut merge.with);
@@ -158,6 +162,7 @@ impl<'a> Children<'a> {
                         MergeAction::Nothing | MergeAction::Delete => {}
                     }
                 }
+                self.returning(&mut merge.returning);
             }
             _ => {}
         }

@@ -522,7 +522,8 @@ impl Statement {
     /// RETURNING.
     pub fn returning(&self) -> Option<&Returning> {
         match self {
-            Statement::Query(_) | Statement::Merge(_) => None,
+            Statement::Query(_) => None,
+            Statement::Merge(merge) => merge.returning.as_ref(),
             Statement::Insert(insert) => insert.returning.as_ref(),
             Statement::Update(update) => update.returning.as_ref(),
             Statement::Delete(delete) => delete.returning.as_ref(),
@@ -556,7 +557,7 @@ pub struct Insert {
     pub conflict_update: Option<ConflictUpdate>,
     /// Foreign keys, if there are any.
     pub relations: Option<Arc<Relations>>,
-    /// RETURNING over the table's columns.
+    /// RETURNING over the table's columns. With DO UPDATE, `xmax` and the columns of the old row follow them.
     pub returning: Option<Returning>,
     /// The tables that have the rows, where the named one has not all of them.
     pub members: Option<Arc<PartitionedChange>>,
@@ -682,6 +683,8 @@ pub struct Merge {
     pub relations: Option<Arc<Relations>>,
     /// The tables that have the rows, where the named one has not all of them.
     pub members: Option<Arc<PartitionedChange>>,
+    /// Over the row that was written or deleted, and what the source gives after the number of the action.
+    pub returning: Option<Returning>,
 }
 
 /// What a clause of MERGE does; over the table's columns, then those that the source gives after the action's number.

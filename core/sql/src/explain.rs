@@ -2,7 +2,7 @@
 //! pre-order, then each subquery's tree.
 //!
 //! Projections have no line of their own (their columns print as what they compute), and a filter on top of a join or an
-//! aggregation is a line of that node. A lookup join prints as a nested loop over an index scan. There are no widths.
+//! aggregation is a line of that node. A lookup join prints as a nested loop over an index scan.
 
 mod bounds;
 mod expression;
@@ -24,6 +24,7 @@ use orrery_plan::nodes::each_expr;
 use orrery_plan::nodes::node_count;
 use orrery_plan::virtual_table::VirtualTable;
 use orrery_plan::{Change, JoinKind, KeyBounds, Op, Plan, PlanNode, RuntimeFilter, Statement};
+use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use shown::{Shown, numbered_inputs, take_in};
 use std::collections::BTreeMap;
@@ -91,7 +92,7 @@ fn statement_lines(
         None => printer.tree(&plan.root, 0, 0, Some(plan)),
         Some((word, table)) => {
             let cost = plan.root.cost_estimate;
-            let figures = Figures { start: cost, total: cost, rows: 0.0, actual: None };
+            let figures = Figures { start: cost, total: cost, rows: 0.0, width: 0, actual: None };
             let properties = vec![
                 ("Node Type", "ModifyTable".to_owned()),
                 ("Operation", word.to_owned()),
@@ -239,7 +240,7 @@ impl<'a> Printer<'a> {
         let (total, rows) = (shown.outer.cost_estimate, shown.outer.row_estimate.round().max(0.0));
         let start = start_cost(shown.node).min(total);
         let actual = self.metrics.map(|metrics| (rows_given(metrics, shown.outer_number), 1));
-        Figures { start, total, rows, actual }
+        Figures { start, total, rows, width: row_width(&shown.outer.fields), actual }
     }
 
     /// What PostgreSQL's JSON calls the node.
@@ -554,7 +555,8 @@ impl<'a> Printer<'a> {
             ((looked_up_rows + lookups / 2) / lookups.max(1), lookups)
         });
         let properties = self.index_properties("Index Scan", table, *index, false, shown.number);
-        self.node(depth, head, properties, Figures { start: 0.0, total: each, rows, actual });
+        let width = row_width(&shown.node.fields).saturating_sub(row_width(&outer.fields));
+        self.node(depth, head, properties, Figures { start: 0.0, total: each, rows, width, actual });
         let names = self.key_columns(table, *index, shown.number);
         let outer_names = self.names(outer, shown.number + 1);
         let texts: Vec<String> = names
@@ -655,6 +657,16 @@ impl<'a> Printer<'a> {
 /// The rows a node gave; none when it never ran.
 fn rows_given(metrics: &RunMetrics, number: usize) -> u64 {
     metrics.node(number).rows
+}
+
+/// Estimates the bytes of a row from its types. As in PostgreSQL without statistics, a value of variable length counts as 32.
+fn row_width(fields: &[orrery_plan::Field]) -> usize {
+    let width = |ty: SqlType| match ty {
+        SqlType::Bool => 1,
+        SqlType::Uuid => 16,
+        _ => ty.arrow().primitive_width().unwrap_or(32),
+    };
+    fields.iter().map(|field| width(field.ty)).sum()
 }
 
 /// The cost before the first row comes.

@@ -63,7 +63,7 @@ pub(crate) async fn from_file(
     };
     let outcome = running.serve_calls(&context, Box::pin(load)).await;
     close(cx, file);
-    Ok(Execution::Done(Tag { notice, ..Tag::rows("COPY", outcome?) }))
+    Ok(Execution::Done(Tag { notice: notice.or_else(|| into.notices()), ..Tag::rows("COPY", outcome?) }))
 }
 
 /// An open file in one of PostgreSQL's formats.
@@ -376,7 +376,7 @@ impl CopyIn {
         let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel().clone());
         Task::with_cancel(hooks, cancel, move |cx| async move {
             let count = self.step(&cx, Step::Finish).await?;
-            self.into = None;
+            let notice = self.into.take().and_then(|into| into.notices());
             match self.state.explicit.as_mut().filter(|_| !self.is_implicit) {
                 Some(explicit) => explicit.own = self.scope.own.clone(),
                 None => {
@@ -389,7 +389,7 @@ impl CopyIn {
             self.state.mark_succeeded();
             self.run.rows(count);
             self.scope.end_audit(Ok(Some(count)));
-            Ok(Tag::rows("COPY", count))
+            Ok(Tag { notice, ..Tag::rows("COPY", count) })
         })
     }
 

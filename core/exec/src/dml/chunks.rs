@@ -36,7 +36,7 @@ struct Chunk {
 }
 
 impl ChunkWriter {
-    /// `beside`: what RETURNING reads after a single row that an update moves. Errors: those of INSERT; 23502 for a row without a time.
+    /// `beside`: what RETURNING reads after a single row that an update moves or MERGE inserts. Errors: those of INSERT; 23502 for a row without a time.
     pub(super) async fn insert(
         &mut self,
         cx: &Cx,
@@ -135,7 +135,7 @@ impl Chunk {
         upsert.iter_mut().for_each(|it| std::mem::swap(&mut it.touched, &mut self.touched));
         let inserted = insert_batch(cx, &target, change, batch, writer, upsert.as_mut()).await?;
         upsert.iter_mut().for_each(|it| std::mem::swap(&mut it.touched, &mut self.touched));
-        let beside = [beside, inserted.changed_by(context).as_slice()].concat();
+        let beside = [beside, inserted.beside(&target)?.as_slice()].concat();
         let rows =
             returned(cx, change.returning, &inserted.rows, &target.types, &beside, writer.runtime).await?;
         Ok(Changed { row_count: inserted.row_count, returning: rows.into_iter().collect() })

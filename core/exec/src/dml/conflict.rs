@@ -25,8 +25,8 @@ use std::collections::BTreeSet;
 pub(super) enum Outcome {
     /// It went in.
     New(Vec<Datum>),
-    /// The row that it met has changed to this.
-    Changed(Vec<Datum>),
+    /// The row that it met has changed.
+    Changed { old: Vec<Datum>, new: Vec<Datum> },
     /// The row that it met did not qualify.
     Left,
 }
@@ -91,7 +91,11 @@ impl<'a> Upsert<'a> {
         writer.before_change(cx, target, &mut found, Some(&mut new_rows)).await?;
         new_rows.iter().try_for_each(|row| target.check_chunk(row))?;
         self.touched.extend(writer.update(cx, target, self.rules, &found, &mut new_rows).await?);
-        Ok(new_rows.pop().map_or(Outcome::Left, Outcome::Changed))
+        Ok(found
+            .rows
+            .pop()
+            .zip(new_rows.pop())
+            .map_or(Outcome::Left, |(old, new)| Outcome::Changed { old, new }))
     }
 
     /// The met row with the assignments made; `None` when it does not pass the filter.

@@ -62,7 +62,7 @@ pub(super) async fn run_many(
             let mask = runtime.mask(cx, predicate, &batch.columns, part_count).await?;
             batch = select(&batch, &mask)?;
         }
-        row_count += tables.insert(cx, &mut writer, &batch).await?.row_count;
+        row_count += tables.insert(cx, &mut writer, &batch, &[]).await?.row_count;
     }
     writer.end_operation(cx, occasion).await?;
     writer.settle(cx).await?;
@@ -98,15 +98,23 @@ pub(super) struct Inserted {
     pub(super) rows: Vec<Vec<Datum>>,
     /// Of ON CONFLICT DO UPDATE: whether each of these was not there before.
     are_new: Vec<bool>,
+    /// What each was before, if RETURNING reads that. For a new row it is all NULL.
+    old_rows: Vec<Vec<Datum>>,
 }
 
 impl Inserted {
-    /// What `xmax` is after the rows' columns: the transaction that changed a row that was there, or 0.
-    pub(super) fn changed_by(&self, context: &ExecContext) -> Option<ArrayRef> {
-        let txn = context.txn.id().0 as i64;
-        let by = |is_new: &bool| if *is_new { 0 } else { txn };
-        let has_any = !self.are_new.is_empty();
-        has_any.then(|| columns::primitive::<Int64Type>(self.are_new.iter().map(by).collect(), None))
+    /// What RETURNING reads after the rows of an upsert: `xmax`, which is 0 for a new row, and the old row.
+    pub(super) fn beside(&self, target: &Target<'_>) -> Result<Vec<ArrayRef>> {
+        if self.are_new.is_empty() {
+            return Ok(Vec::new());
+        }
+        let txn = target.context.txn.id().0.max(1) as i64;
+        let changed_by = self.are_new.iter().map(|is_new| if *is_new { 0 } else { txn });
+        let mut beside = vec![columns::primitive::<Int64Type>(changed_by.collect(), None)];
+        if !self.old_rows.is_empty() {
+            beside.extend(super::columns_of(&self.old_rows, &target.types)?);
+        }
+        Ok(beside)
     }
 }
 
@@ -142,6 +150,12 @@ pub(super) async fn insert_batch(
             .await?;
     }
     let mut inserted = Inserted::default();
+    let width = target.types.len();
+    let reads_old = statement
+        .returning
+        .iter()
+        .flat_map(|returning| &returning.exprs)
+        .any(|expr| !expr.columns_all(|position| position <= width));
     let (mut key, mut scratch) = (Vec::new(), Vec::new());
     for (at, row) in rows.into_iter().enumerate() {
         cx.charge(256).await?;
@@ -156,14 +170,18 @@ pub(super) async fn insert_batch(
             // The rows that it updates may be far longer than those of the batch.
             target.context.spill_writes(cx).await?;
             let proposed = (key.as_slice(), row, row_id);
-            let outcome = upsert.put(cx, target, proposed, writer, &mut scratch).await?;
-            let is_new = matches!(outcome, Outcome::New(_));
-            if let Outcome::New(row) | Outcome::Changed(row) = outcome {
-                inserted.row_count += 1;
-                if statement.returning.is_some() {
-                    inserted.rows.push(row);
-                    inserted.are_new.push(is_new);
-                }
+            let (old, new) = match upsert.put(cx, target, proposed, writer, &mut scratch).await? {
+                Outcome::New(new) => (None, new),
+                Outcome::Changed { old, new } => (Some(old), new),
+                Outcome::Left => continue,
+            };
+            inserted.row_count += 1;
+            if statement.returning.is_some() {
+                inserted.rows.push(new);
+                inserted.are_new.push(old.is_none());
+            }
+            if reads_old {
+                inserted.old_rows.push(old.unwrap_or_else(|| vec![Datum::Null; width]));
             }
             continue;
         }

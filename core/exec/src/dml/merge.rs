@@ -3,7 +3,7 @@
 //!
 //! Invariant MRG1: no row is changed twice by one statement (21000).
 
-use super::tables::{Changed, Tables};
+use super::tables::{Changed, TableChange, Tables};
 use super::writer::RowWriter;
 use crate::Batch;
 use crate::partition::take;
@@ -15,6 +15,8 @@ use orrery_base::kv::RowLock;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_plan::MergeAction;
+use orrery_plan::triggers::TableTriggers;
+use orrery_types::catalog::triggers::Operation;
 use std::collections::BTreeSet;
 
 /// The places and keys of the rows that were changed (MRG1).
@@ -83,6 +85,39 @@ pub(super) async fn apply(
     Ok(Some(changed))
 }
 
+/// Gives one row of the join to the INSTEAD OF triggers of a view.
+pub(super) async fn apply_to_view(
+    cx: &Cx,
+    tables: &Tables<'_>,
+    writer: &mut RowWriter<'_>,
+    triggers: &TableTriggers,
+    row: &Batch,
+) -> Result<Changed> {
+    let mut change: TableChange<'_> = tables.change(0);
+    // Without the number of its action, the row is laid out as that of an UPDATE.
+    let mut source = row.clone();
+    let number = source.columns.remove(tables.key_column() + 1).as_primitive::<Int32Type>().value(0);
+    let actions = change.actions;
+    let operation = match (number as usize).checked_sub(1).map(|place| &actions[place]) {
+        None | Some(MergeAction::Nothing) => return Ok(Changed::default()),
+        Some(MergeAction::Delete) => {
+            // A row that goes need not pass the check options of the views above.
+            change.rules = (&[], &[]);
+            Operation::Delete
+        }
+        Some(MergeAction::Update(assignments)) => {
+            change.assignments = assignments;
+            Operation::Update
+        }
+        Some(MergeAction::Insert(values)) => {
+            let new = crate::project::computed(cx, writer.runtime, values, &tables.inputs(row)).await?;
+            source.columns[..new.len()].clone_from_slice(&new);
+            Operation::Insert
+        }
+    };
+    super::triggers::run_instead(cx, writer, triggers, (change, operation), &source).await
+}
+
 /// Inserts `row` for each row of the source in `chosen`.
 async fn insert(
     cx: &Cx,
@@ -92,7 +127,9 @@ async fn insert(
     chosen: &Batch,
 ) -> Result<Changed> {
     let columns = crate::project::computed(cx, writer.runtime, row, &tables.inputs(chosen)).await?;
-    tables.insert(cx, writer, &Batch { columns, row_count: chosen.row_count }).await
+    // With RETURNING, rows come one by one.
+    let beside = if chosen.row_count == 1 { tables.beside(chosen) } else { &[] };
+    tables.insert(cx, writer, &Batch { columns, row_count: chosen.row_count }, beside).await
 }
 
 /// 21000

@@ -104,12 +104,15 @@ async fn run(cx: &Cx, context: &ExecContext, statement: &Statement) -> Result<Dm
         .and_then(|it| Some((writer.row_triggers(named.table, Timing::InsteadOf, it.0)?, it.0)));
     while let Some(batch) = source.next(cx).await? {
         match statement {
+            Statement::Merge(_) if let Some((triggers, _)) = instead => {
+                changed.add(Box::pin(merge::apply_to_view(cx, &tables, &mut writer, triggers, &batch)).await?)
+            }
             _ if let Some((triggers, operation)) = instead => changed.add(
                 Box::pin(triggers::run_instead(cx, &mut writer, triggers, (named, operation), &batch))
                     .await?,
             ),
             Statement::Insert(_) => {
-                changed.add(tables.insert(cx, &mut writer, &batch).await?);
+                changed.add(tables.insert(cx, &mut writer, &batch, &[]).await?);
                 // The queue of a large load stays short.
                 if statement.members().is_none()
                     && !context.has_nested_writes()

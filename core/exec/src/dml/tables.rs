@@ -112,6 +112,8 @@ impl<'a> TableChange<'a> {
             _ => false,
         };
         relations.is_some_and(|it| it.all_triggers().any(sees_order))
+// MERGE takes the rows of a batch action by action, but returns them in order (PRT1).
+|| !self.actions.is_empty() && self.returning.is_some()
             || self.returning.iter().flat_map(|it| &it.exprs).any(|it| it.effect_count() > 0)
             || self.computed().any(|expr| expr.any(&mut may_hide_effects))
             || self.computed().chain(self.rules.1.iter().map(|it| &it.1)).any(Expr::needs_single_rows)
@@ -232,20 +234,31 @@ impl<'a> Tables<'a> {
         Ok(runs.into_iter().map(|(place, batch)| TableRows { place, batch }).collect())
     }
 
-    /// Inserts rows with the columns of the named table where they belong.
+    /// Inserts rows with the columns of the named table where they belong. RETURNING reads `beside` after a single row.
     pub(super) async fn insert(
         &mut self,
         cx: &Cx,
         writer: &mut RowWriter<'_>,
         batch: &Batch,
+        beside: &[ArrayRef],
     ) -> Result<Changed> {
+        assert!(
+            beside.is_empty() || batch.row_count == 1,
+            "routing and triggers would part rows from what is beside them"
+        );
         if self.named.table.is_hypertable() {
-            return Box::pin(self.chunks.insert(cx, (self.context, self.named), writer, batch, &[])).await;
+            // MERGE has members, and its own RETURNING expects the number of the row's table.
+            let whole = self.members.and_then(|members| members.later_chunks.as_ref());
+            let named = TableChange {
+                returning: whole.map_or(self.named.returning, |whole| whole.insert.returning.as_ref()),
+                ..self.named
+            };
+            return Box::pin(self.chunks.insert(cx, (self.context, named), writer, batch, beside)).await;
         }
         let mut changed = Changed::default();
         for rows in self.route(batch, writer)? {
             let mut upsert = self.upserts.remove(&rows.place).or_else(|| Upsert::of(self.change(rows.place)));
-            changed.add(self.insert_into(cx, writer, &rows, upsert.as_mut(), &[]).await?);
+            changed.add(self.insert_into(cx, writer, &rows, upsert.as_mut(), beside).await?);
             self.upserts.extend(upsert.map(|it| (rows.place, it)));
         }
         Ok(changed)
@@ -299,7 +312,7 @@ impl<'a> Tables<'a> {
         };
         let batch = after_triggers.as_ref().unwrap_or(&rows.batch);
         let inserted = insert_batch(cx, target, self.change(rows.place), batch, writer, upsert).await?;
-        let beside = [beside, inserted.changed_by(self.context).as_slice()].concat();
+        let beside = [beside, inserted.beside(target)?.as_slice()].concat();
         Ok(Changed {
             row_count: inserted.row_count,
             ..self.returned(cx, writer, rows.place, &inserted.rows, &beside).await?
@@ -337,7 +350,7 @@ impl<'a> Tables<'a> {
     }
 
     /// What the source computed beside the rows. It follows their keys, and under MERGE the numbers of their actions.
-    fn beside<'b>(&self, batch: &'b Batch) -> &'b [ArrayRef] {
+    pub(super) fn beside<'b>(&self, batch: &'b Batch) -> &'b [ArrayRef] {
         &batch.columns[self.key_column() + 1 + usize::from(!self.named.actions.is_empty())..]
     }
 

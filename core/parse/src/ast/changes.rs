@@ -22,7 +22,7 @@ pub struct Insert {
     /// ON CONFLICT
     pub on_conflict: Option<OnConflict>,
     /// RETURNING
-    pub returning: Option<Vec<SelectItem>>,
+    pub returning: Option<Returning>,
     /// It is the second half of CREATE TABLE AS. Its values are not checked again: an outer join gives NULLs of any domain.
     pub fills_new_table: bool,
 }
@@ -110,7 +110,7 @@ pub struct Update {
     /// WHERE
     pub filter: Option<Expr>,
     /// RETURNING
-    pub returning: Option<Vec<SelectItem>>,
+    pub returning: Option<Returning>,
 }
 
 /// A step from a column to the part of it that is assigned to: `a[1].f` has two.
@@ -149,7 +149,7 @@ pub struct Delete {
     /// WHERE
     pub filter: Option<Expr>,
     /// RETURNING
-    pub returning: Option<Vec<SelectItem>>,
+    pub returning: Option<Returning>,
 }
 
 /// MERGE
@@ -168,19 +168,47 @@ pub struct Merge {
     pub on: Expr,
     /// WHEN …
     pub clauses: Vec<MergeClause>,
+    pub returning: Option<Returning>,
 }
 
 /// WHEN [NOT] MATCHED
 #[derive(Clone, Debug)]
 pub struct MergeClause {
-    /// MATCHED
-    pub matched: bool,
+    pub kind: MatchKind,
     /// AND
     pub condition: Option<Expr>,
     /// THEN
     pub action: MergeAction,
     /// Where it stands.
     pub at: u32,
+}
+
+/// Which rows of the join a clause of MERGE is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MatchKind {
+    Matched,
+    NotMatchedByTarget,
+    NotMatchedBySource,
+}
+
+/// RETURNING
+#[derive(Clone, Debug)]
+pub struct Returning {
+    /// The names of the old row and of the new one.
+    pub rows: [RowAlias; 2],
+    pub items: Vec<SelectItem>,
+}
+
+/// What RETURNING calls the old or the new row.
+#[derive(Clone, Debug)]
+pub struct RowAlias {
+    pub name: Name,
+    /// It stands in `WITH (…)`. A default name gives way to anything else that has it.
+    pub is_written: bool,
+}
+
+impl RowAlias {
+    pub const DEFAULTS: [&str; 2] = ["old", "new"];
 }
 
 /// What a clause of MERGE does.

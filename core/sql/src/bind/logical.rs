@@ -4,6 +4,7 @@ use crate::bind::binder::Binder;
 use crate::bind::writes::changes::with_changes;
 use crate::bind::writes::dml::{BoundChange, BoundInsert};
 use crate::bind::writes::merge::BoundMerge;
+use crate::bind::writes::rules::RuleActions;
 use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_plan as plan;
@@ -26,6 +27,8 @@ pub(super) struct LogicalPlan {
     reads_ctid: bool,
     /// It is a change in another statement's WITH.
     is_part: bool,
+    /// What runs beside it, or in its place.
+    pub(super) rules: Option<RuleActions>,
 }
 
 /// What a statement does with the rows of its query.
@@ -81,6 +84,7 @@ impl LogicalPlan {
             changes: std::mem::take(&mut binder.shared.with.changes),
             is_part: binder.shared.with.is_part,
             reads_ctid: !binder.shared.keys.ctids.is_empty(),
+            rules: None,
         })
     }
 
@@ -93,10 +97,10 @@ impl LogicalPlan {
             }
             Action::Insert(BoundInsert { returning, .. })
             | Action::Update(BoundChange { returning, .. })
-            | Action::Delete(BoundChange { returning, .. }) => {
+            | Action::Delete(BoundChange { returning, .. })
+            | Action::Merge(BoundMerge { returning, .. }) => {
                 returning.as_ref().map(|returning| (returning.fields.clone(), returning.types.clone()))
             }
-            Action::Merge(_) => None,
         }
     }
 
@@ -126,6 +130,18 @@ impl LogicalPlan {
             },
             query,
         ))
+    }
+
+    /// Whether it shares its snapshot with other parts of a WITH.
+    pub(super) fn has_other_parts(&self) -> bool {
+        self.is_part || !self.changes.is_empty()
+    }
+
+    /// Makes it a statement that changes no row and fires no trigger. It still locks its table.
+    pub(super) fn drop_rows(&mut self) {
+        let source = self.action.source_mut();
+        source.root = logical::Logical::no_row(source.root.columns());
+        self.relations = None;
     }
 
     /// Gives each locking clause its recheck, and returns that of the rows that the statement changes.
@@ -163,6 +179,9 @@ impl LogicalPlan {
         guide: Guide,
         governor: &Arc<orrery_base::Governor>,
     ) -> Result<plan::Statement> {
+        if self.rules.is_some() {
+            return RuleActions::optimize(self, methods, governor);
+        }
         let row_recheck = self.add_rechecks();
         let carried = match &mut self.action {
             Action::Update(change) | Action::Delete(change) if self.changes.is_empty() && !self.is_part => {
@@ -230,6 +249,7 @@ impl LogicalPlan {
                 source: optimize::plan(input, it.source)?,
                 row_recheck,
                 actions: it.actions,
+                returning: it.returning,
                 generated: it.generated,
                 checks: it.checks,
                 relations,

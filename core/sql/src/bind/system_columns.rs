@@ -1,16 +1,20 @@
-//! System columns: `tableoid`, the number of the table that a row is stored in, and `ctid`, which tells its rows apart: their keys here.
+//! System columns: `tableoid`, the number of the table that a row is stored in; `ctid`, which is its key here; and `xmin`.
+
+mod ctid;
+mod xmin;
+
+pub(super) use ctid::Ctid;
+pub(super) use xmin::{age_of_xmin, check_xmin_operator};
 
 use crate::bind::expressions::expr::ExprBinder;
 use crate::bind::queries::scope::StoredTable;
-use crate::bind::state::KeyRequests;
 use crate::bind::stored::record::Meaning;
 use crate::system::oids;
-use orrery_base::{Error, Result, SqlState, limits};
+use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::Name;
-use orrery_types::blanks::TrimBlanks;
 use orrery_types::datum::Datum;
-use orrery_types::{Reg, SqlType, encode};
+use orrery_types::{Reg, SqlType};
 
 /// Those that PostgreSQL has.
 const NAMES: [&str; 6] = ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"];
@@ -39,42 +43,6 @@ pub(super) fn number_of(id: u32) -> Expr {
     Expr::Literal { value: Datum::Int8(oids::of(id)), ty: SqlType::Reg(Reg::Oid) }
 }
 
-impl KeyRequests {
-    /// A literal beside `ctid`: a row's key as it is shown, or `(block,place)`, which stands for the row that came as number so and so into
-    /// a table without a primary key. Errors: 22P02; 0A000 for such a place in another table.
-    pub(super) fn beside_ctid(&self, ctid: &Expr, (literal, at): (Expr, u32)) -> Result<Expr> {
-        let (Expr::Column { id, .. }, Expr::Literal { value: Datum::Text(text), ty: SqlType::Unknown }) =
-            (ctid, &literal)
-        else {
-            return Ok(literal);
-        };
-        let Some((_, is_counted)) = self.ctids.iter().find(|it| it.0 == *id) else { return Ok(literal) };
-        if text.starts_with("\\x") {
-            return Ok(literal);
-        }
-        let parts = text.trim_blanks().strip_prefix('(').and_then(|it| it.strip_suffix(')'));
-        let parts = parts.and_then(|it| it.split_once(','));
-        let place = parts.and_then(|(block, place)| {
-            Some((block.trim_blanks().parse::<u32>().ok()?, place.trim_blanks().parse::<u16>().ok()?))
-        });
-        let Some((block, place)) = place else {
-            let message = format!("invalid input syntax for type tid: \"{text}\"");
-            return Err(Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message).at(at));
-        };
-        // Programs read a whole table as the range of all places.
-        if let (0, 0) | (u32::MAX, _) = (block, place) {
-            let key = vec![u8::MAX; if block == 0 { 0 } else { limits::KEY_BYTES_MAX + 1 }];
-            return Ok(Expr::Literal { value: Datum::Bytea(key.into()), ty: SqlType::Bytea });
-        }
-        if !is_counted {
-            return Err(Error::unsupported("a place as ctid of a table with a primary key").at(at));
-        }
-        let mut key = Vec::new();
-        encode::row_id_key(i64::from(block) << 16 | i64::from(place), &mut key);
-        Ok(Expr::Literal { value: Datum::Bytea(key.into()), ty: SqlType::Bytea })
-    }
-}
-
 impl ExprBinder<'_, '_> {
     /// `tableoid`; `None`: the name is another, or no table in scope has one. Errors: 42702; 0A000 for other system columns.
     pub(super) fn system_column(&mut self, table: Option<&Name>, name: &Name) -> Result<Option<Expr>> {
@@ -100,12 +68,15 @@ impl ExprBinder<'_, '_> {
             }));
         }
         let key = found.key.filter(|_| name.text == "ctid");
-        if name.text != NAMES[0] && key.is_none() {
+        if !matches!(name.text.as_str(), "tableoid" | "xmin") && key.is_none() {
             return Err(Error::unsupported(format!("system column \"{}\"", name.text)).at(name.at));
         }
         if meant.next().is_some() {
             let message = format!("column reference \"{}\" is ambiguous", name.text);
             return Err(Error::new(SqlState::AMBIGUOUS_COLUMN, message).at(name.at));
+        }
+        if name.text == "xmin" {
+            return self.row_version(found, name).map(Some);
         }
         // No privilege can be granted on a system column alone, and `ctid` is the primary key in another form.
         // The relations of the system catalog have the id 0, and were checked when they were opened.
@@ -115,7 +86,13 @@ impl ExprBinder<'_, '_> {
         if let Some(key) = key {
             self.binder.read_column(key)?;
             let table = self.binder.catalog.table_by_id(found.id);
-            self.binder.shared.keys.ctids.push((key, table.is_none_or(|table| table.primary_key.is_empty())));
+            let has_row_ids = table.is_none_or(|table| table.primary_key.is_empty());
+            self.binder.shared.keys.ctids.push(Ctid {
+                key,
+                table: found.id,
+                row_table: found.row_table,
+                has_row_ids,
+            });
         }
         let value = number_of(found.id);
         let value = match (found.row_table, &found.nullable) {

@@ -34,6 +34,11 @@ impl Cells {
         }
     }
 
+    /// Whether a value is written as exactly this marker, without quotes.
+    pub(super) fn is_marker(&self, record: &str, at: usize, marker: &str) -> bool {
+        matches!(self.cells[at], Cell::InRecord(start, end) if record[start..end] == *marker)
+    }
+
     /// Errors: 22021 for escapes that make no UTF-8.
     pub(super) fn split(&mut self, record: &str, format: &CopyFormat) -> Result<()> {
         self.cells.clear();
@@ -81,6 +86,9 @@ impl Cells {
         }
         if record[at..end] == format.null {
             self.cells.push(Cell::Null);
+        } else if format.rows.default.as_deref() == Some(&record[at..end]) {
+            // The marker is recognized as it is written.
+            self.cells.push(Cell::InRecord(at, end));
         } else {
             let start = self.unescaped.len();
             self.unescaped.push_str(&unescape(&record[at..end])?);

@@ -4,6 +4,7 @@ mod cells;
 mod out;
 mod parser;
 mod records;
+mod single_rows;
 mod tuples;
 
 use crate::binary;
@@ -47,6 +48,7 @@ pub struct CopyIn {
     line: u64,
     row_count: u64,
     skip_header: bool,
+    single_rows: single_rows::SingleRows,
 }
 
 impl CopyIn {
@@ -66,7 +68,8 @@ impl CopyIn {
         }
         let (records, skip_header) = (Records::new(copy.format.clone()), copy.format.header);
         CopyIn {
-            insert: insert_of(&copy),
+            insert: insert_of(&copy, &[]),
+            single_rows: Default::default(),
             columns: builders_of(&copy),
             parser: Arc::new(Parser::new(&copy, context.settings(), context.governor.clone())),
             tuples: Tuples::default(),
@@ -178,6 +181,9 @@ impl CopyIn {
     /// Parses all whole records, and inserts the batches that they fill. Batches are parsed by sub-tasks and inserted in order, so the
     /// error is that of the first bad one.
     async fn take_records(&mut self, cx: &Cx) -> Result<()> {
+        if self.copy.format.rows.default.is_some() || self.copy.format.rows.skips_bad_rows {
+            return Box::pin(self.take_single_records(cx)).await;
+        }
         let mut parsing = SubTaskQueue::default();
         loop {
             let mut lines = Lines::default();
@@ -269,13 +275,13 @@ fn text_types(copy: &CopyFrom) -> impl Iterator<Item = SqlType> {
     copy.columns.iter().enumerate().map(column)
 }
 
-/// The INSERT that takes the text's values as parameters, in the text's order.
-fn insert_of(copy: &CopyFrom) -> Insert {
+/// The INSERT that takes the text's values as parameters, in the text's order. The places in `defaulted` get defaults instead.
+fn insert_of(copy: &CopyFrom, defaulted: &[usize]) -> Insert {
     let table = copy.table.clone();
     let fields: Vec<Field> =
         table.columns.iter().map(|column| Field { name: column.name.clone(), ty: column.ty }).collect();
     let mut row = copy.defaults.clone();
-    for (index, &ordinal) in copy.columns.iter().enumerate() {
+    for (index, &ordinal) in copy.columns.iter().enumerate().filter(|(index, _)| !defaulted.contains(index)) {
         let param = || Expr::Param { index, ty: table.columns[ordinal].ty };
         row[ordinal] = copy.read.get(&index).cloned().unwrap_or_else(param);
     }

@@ -6,6 +6,7 @@ use crate::bind::{CopyFormat, CopyFrom};
 use orrery_base::{Error, Governor, Result, Subject, limits};
 use orrery_types::SqlType;
 use orrery_types::columns::ColumnBuilder;
+use orrery_types::datum::Datum;
 use orrery_types::parsing_size::parsing_bytes;
 use orrery_types::text::{self, FormatSettings};
 use std::sync::Arc;
@@ -79,6 +80,21 @@ impl Parser {
     }
 
     fn parse_row(&self, record: &[u8], cells: &mut Cells, columns: &mut [ColumnBuilder]) -> Result<()> {
+        let record = self.split(record, cells)?;
+        for (at, (input, builder)) in self.columns.iter().zip(columns).enumerate() {
+            match self.forced(input, cells.get(record, at)) {
+                None => builder.push_null(),
+                Some(cell) => self
+                    .check_size(cell.as_bytes(), input.ty)
+                    .and_then(|()| builder.push_parsed(cell, &input.ty, &self.settings))
+                    .map_err(|error| in_column(error, &input.name, cell))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Cuts a record into one value for each column, and returns its text. Errors: 22021, 22P04.
+    pub(super) fn split<'r>(&self, record: &'r [u8], cells: &mut Cells) -> Result<&'r str> {
         let record = text::from_utf8(record)?;
         cells.split(record, &self.format)?;
         // The row of a table without columns is an empty line.
@@ -89,22 +105,25 @@ impl Parser {
         if let Some(Input { name, .. }) = self.columns.get(cells.len()) {
             return Err(bad_file(format!("missing data for column \"{name}\"")));
         }
+        Ok(record)
+    }
+
+    /// Applies FORCE_NULL and FORCE_NOT_NULL.
+    fn forced<'c>(&'c self, input: &Input, cell: Option<&'c str>) -> Option<&'c str> {
         let null = self.format.null.as_str();
-        for (at, (input, builder)) in self.columns.iter().zip(columns).enumerate() {
-            let cell = match cells.get(record, at) {
-                Some(cell) if input.force_null && cell == null => None,
-                None if input.force_not_null => Some(null),
-                cell => cell,
-            };
-            match cell {
-                None => builder.push_null(),
-                Some(cell) => self
-                    .check_size(cell.as_bytes(), input.ty)
-                    .and_then(|()| builder.push_parsed(cell, &input.ty, &self.settings))
-                    .map_err(|error| in_column(error, &input.name, cell))?,
-            }
+        match cell {
+            Some(cell) if input.force_null && cell == null => None,
+            None if input.force_not_null => Some(null),
+            cell => cell,
         }
-        Ok(())
+    }
+
+    /// Reads one value of the column at this place in the text.
+    pub(super) fn value(&self, place: usize, cell: Option<&str>) -> Result<Datum> {
+        let input = &self.columns[place];
+        let Some(cell) = self.forced(input, cell) else { return Ok(Datum::Null) };
+        self.check_size(cell.as_bytes(), input.ty)?;
+        text::parse_with(cell, input.ty, self.settings).map_err(|error| in_column(error, &input.name, cell))
     }
 
     /// Errors: 53200 if reading the value would take too much memory.
@@ -157,7 +176,7 @@ impl Parser {
 /// How the place of a value begins.
 const COLUMN: &str = "column ";
 /// Bytes of a value that an error shows.
-const SHOWN_BYTES_MAX: usize = 100;
+pub(super) const SHOWN_BYTES_MAX: usize = 100;
 
 /// An error of one value says which, unless it has more to say.
 fn in_column(error: Error, column: &str, cell: &str) -> Error {

@@ -187,6 +187,7 @@ mod tests {
             encoding: None,
             binary: false,
             parquet: None,
+            rows: Default::default(),
         }
     }
 

@@ -26,6 +26,8 @@ pub(super) struct Figures {
     pub(super) start: f64,
     pub(super) total: f64,
     pub(super) rows: f64,
+    /// The bytes of a row.
+    pub(super) width: usize,
     /// Rows of a loop, and loops.
     pub(super) actual: Option<(u64, u64)>,
 }
@@ -51,7 +53,10 @@ impl Figures {
     fn text(&self, with_costs: bool) -> String {
         let mut text = String::new();
         if with_costs {
-            text.push_str(&format!("  (cost={:.2}..{:.2} rows={:.0})", self.start, self.total, self.rows));
+            text.push_str(&format!(
+                "  (cost={:.2}..{:.2} rows={:.0} width={})",
+                self.start, self.total, self.rows, self.width
+            ));
         }
         if let Some((rows, loops)) = self.actual {
             let gap = if with_costs { " " } else { "  " };
@@ -69,6 +74,7 @@ impl Figures {
             push("Startup Cost", format!("{:.2}", self.start));
             push("Total Cost", format!("{:.2}", self.total));
             push("Plan Rows", format!("{:.0}", self.rows));
+            push("Plan Width", self.width.to_string());
         }
         if let Some((rows, loops)) = self.actual {
             push("Actual Rows", rows.to_string());

@@ -31,7 +31,7 @@ impl ExprBinder<'_, '_> {
                     _ => Privileges::USAGE | Privileges::SELECT,
                 };
                 match self.sequence_argument(arg, wanted)? {
-                    Some(id @ Expr::Literal { .. }) => id,
+                    Some(id @ Expr::Literal { ty: SqlType::Int8, .. }) => id,
                     Some(computed) => {
                         return self.computed_sequence_call(function, computed, &args[1..], at).map(Some);
                     }
@@ -71,10 +71,12 @@ impl ExprBinder<'_, '_> {
     /// The sequence that an argument names: its id. `None`: it is NULL. Errors: 0A000 where that is not known before the statement runs.
     fn sequence_argument(&mut self, arg: &ast::Expr, wanted: Privileges) -> Result<Option<Expr>> {
         let mut literal = arg;
+        let mut is_text = false;
         while let ExprKind::Cast { input, ty } = &literal.kind
             && (ty.base() == SqlType::Text || *ty == SqlType::Reg(Reg::Class))
         {
             literal = input;
+            is_text |= ty.base() == SqlType::Text;
         }
         let bound;
         let text = match &literal.kind {
@@ -113,6 +115,10 @@ impl ExprBinder<'_, '_> {
                 if found.is_none() && is_taken(self.binder.catalog, &self.binder.names().stored(&name.text)) {
                     let message = format!("\"{}\" is not a sequence", name.text);
                     return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message));
+                }
+                if found.is_none() && is_text {
+                    // A text is looked up when it is used, so the sequence may be created later.
+                    return Ok(Some(Expr::Literal { value: Datum::Text(text.into()), ty: SqlType::Text }));
                 }
                 if found.is_none() {
                     return Err(no_table(&name));

@@ -3,12 +3,13 @@
 use crate::bind::binder::Binder;
 use crate::bind::expressions::coerce::common_type;
 use crate::bind::expressions::logical_types::common_domain;
-use crate::bind::queries::qualifier::SYSTEM_RELATION;
+use crate::bind::queries::qualifier::{self, SYSTEM_RELATION};
 use crate::bind::queries::sampled::{SampledBy, sample};
 use crate::bind::queries::scope::{Scope, ScopeColumn, Source, SourceColumn, StoredTable};
 use crate::bind::state::Level;
 use crate::bind::stored::record::{ColumnUse, Expansion, FIRST_NODE, Meaning};
 use crate::bind::system::system_view;
+use crate::bind::writes::rules::EVENT_ROWS;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Alias, JoinCondition, MergedColumn, Name, TableExpr};
@@ -16,6 +17,9 @@ use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::{JoinKind, ROW_KEY};
 use orrery_types::{CastContext, Reg, SqlType};
 use std::rc::Rc;
+
+/// What messages and printed definitions call a subquery without an alias.
+pub(crate) const UNNAMED_SUBQUERY: &str = "unnamed_subquery";
 
 /// An item of FROM, or several joined.
 struct Item {
@@ -147,7 +151,10 @@ impl FromBinder<'_, '_> {
                 Ok(self.bind_versions(name, time, alias.as_ref())?.into())
             }
             TableExpr::Subquery { query, lateral, alias, at } => {
-                let Some(alias) = alias else { return Err(orrery_parse::unnamed_subquery(*at)) };
+                // Without an alias it gets a name that no text can spell, and that no other item has.
+                let name = Name { text: qualifier::of_relation(*at, UNNAMED_SUBQUERY), at: *at };
+                let unnamed = Alias { name, columns: Vec::new() };
+                let alias = alias.as_ref().unwrap_or(&unnamed);
                 self.binder.count_relation(*at)?;
                 let mut level = Level::default();
                 let child = &mut self.binder.at_level(&mut level);
@@ -199,6 +206,9 @@ impl FromBinder<'_, '_> {
         sampled: Option<SampledBy>,
     ) -> Result<(Logical, Scope)> {
         self.binder.count_relation(name.at)?;
+        if name.text == EVENT_ROWS {
+            return self.binder.event_rows();
+        }
         let shown = &alias.map_or_else(|| name.own(), |alias| alias.name.clone());
         let renamed: &[Name] = alias.map_or(&[], |alias| &alias.columns);
         if self.binder.ctes.iter().all(|it| it.definition.name.text != name.text)

@@ -47,6 +47,9 @@ impl Source {
     pub(crate) const OWN: u32 = 0;
     /// The range of ON CONFLICT's `excluded`.
     pub(crate) const EXCLUDED: u32 = 1;
+    /// The ranges of a rule's `old` and `new`.
+    pub(crate) const OLD: u32 = 2;
+    pub(crate) const NEW: u32 = 3;
     /// A column of that row, by its name.
     pub(crate) const NAMED: Source = Source { range: Source::OWN, column: SourceColumn::Named };
 }
@@ -67,6 +70,10 @@ pub(crate) struct Scope {
     pub(crate) row_names: Vec<(Rc<str>, Vec<String>)>,
     /// The positions of its FROM items, while a definition is resolved.
     pub(crate) ranges: Vec<(Rc<str>, u32)>,
+    /// The columns that hold `old` and `new` as whole rows, by the names of those.
+    pub(crate) row_values: Vec<(Rc<str>, ColumnId)>,
+    /// What `merge_action()` is, in RETURNING of MERGE.
+    pub(crate) merge_action: Option<ColumnId>,
 }
 
 /// A table of the database in scope: what its system columns are made of.
@@ -150,6 +157,7 @@ impl Scope {
         self.values.extend(other.values);
         self.row_names.extend(other.row_names);
         self.ranges.extend(other.ranges);
+        self.row_values.extend(other.row_values);
     }
 
     /// Where both have a relation of the same name, as `a.t` and `b.t`, each is known only by its id from now on.

@@ -4,7 +4,7 @@
 //! the place where an expression begins is the expression's own.
 
 use super::record::FIRST_NODE;
-use crate::bind::queries::from::range_of;
+use crate::bind::queries::from::{UNNAMED_SUBQUERY, range_of};
 use orrery_parse::ast::{Alias, ExprKind, Name, SelectItem, SetExpr, Statement, TableExpr};
 use orrery_parse::walk::{Node, walk};
 use orrery_types::catalog::Ref;
@@ -76,6 +76,10 @@ impl Numbers {
                 self.give(&mut call.name.at);
                 alias.as_mut()
             }
+            TableExpr::Subquery { alias: None, at, .. } => {
+                self.give(at);
+                return self.range(*at, UNNAMED_SUBQUERY);
+            }
             TableExpr::Subquery { alias, .. } => alias.as_mut(),
             TableExpr::Aliased { alias, .. } => Some(alias),
             // These two stand where their first part does, which has no number yet.
@@ -106,12 +110,17 @@ impl Numbers {
             Statement::Delete(it) | Statement::Erase(it) => {
                 (&mut it.table, &mut it.alias, it.returning.as_mut())
             }
-            Statement::Merge(it) => (&mut it.table, &mut it.alias, None),
+            Statement::Merge(merge) => (&mut merge.table, &mut merge.alias, merge.returning.as_mut()),
             _ => return,
         };
         self.names([&mut *table].into_iter().chain(alias.as_mut()));
         self.range(alias.as_ref().unwrap_or(table).at, alias.as_ref().map_or("", |it| &it.text));
-        returning.into_iter().for_each(|items| self.stars(items));
+        let Some(returning) = returning else { return };
+        for row in &mut returning.rows {
+            self.give(&mut row.name.at);
+            self.range(row.name.at, &row.name.text);
+        }
+        self.stars(&mut returning.items);
     }
 }
 

@@ -11,7 +11,7 @@ use crate::bind::queries::scope::{Source, SourceColumn};
 use orrery_base::{Error, Result};
 use orrery_parse::ast::{
     Alias, Callee, Expr, ExprKind, FunctionCall, GroupItem, JoinCondition, MergedColumn, Name, NamedType,
-    Query, Select, SelectItem, SetExpr, TableExpr,
+    Query, Returning, RowAlias, Select, SelectItem, SetExpr, TableExpr,
 };
 use orrery_parse::walk::{Node, walk};
 use orrery_types::catalog::Ref;
@@ -69,6 +69,7 @@ pub(super) fn rewrite(
             rewriter.group_by_all(&mut select.group_by);
         }
         Node::Body(SetExpr::Values { rows, .. }) => {
+            rows.iter_mut().for_each(|row| rewriter.expand_stars(row));
             rows.iter_mut().flatten().for_each(|it| annotate::literal(recorder, it));
         }
         Node::Body(_) => {}
@@ -137,6 +138,8 @@ impl Rewriter<'_> {
                 Some(name(Ref::Range { number: 0, alias: "" }.name()))
             }
             Source::EXCLUDED => Some(name("excluded".to_owned())),
+            Source::OLD => Some(name("old".to_owned())),
+            Source::NEW => Some(name("new".to_owned())),
             _ => self.ranges.get(&at).cloned().map(name),
         }
     }
@@ -181,15 +184,7 @@ impl Rewriter<'_> {
             ExprKind::String(_) | ExprKind::Regclass(_) => self.constant(expr),
             ExprKind::NamedCast { named, .. } => self.named_type(named),
             ExprKind::Function(call) => self.call(call),
-            ExprKind::Row(parts) => {
-                let expanded = |part: Expr| match &part.kind {
-                    ExprKind::AllFields(input) if self.recorder.stars.contains_key(&input.at) => {
-                        self.expansion(input.at, Some(input)).into_iter().map(|it| it.1).collect()
-                    }
-                    _ => vec![part],
-                };
-                *parts = std::mem::take(parts).into_iter().flat_map(expanded).collect();
-            }
+            ExprKind::Row(parts) => self.expand_stars(parts),
             _ => {}
         }
         annotate::operands(self.recorder, expr);
@@ -232,8 +227,11 @@ impl Rewriter<'_> {
     fn call(&mut self, call: &mut FunctionCall) {
         if let Some(Meaning::Object(id)) = self.recorder.meanings.get(&call.name.at) {
             call.name.text = Ref::Object(*id).name();
+            call.json = None;
             return;
         }
+        let types = call.json.iter_mut().flat_map(|json| json.types_mut());
+        types.filter_map(|ty| ty.named.as_deref_mut()).for_each(|named| self.named_type(named));
         if let Some(id) = self
             .names
             .range_named(&call.name.text)
@@ -320,6 +318,28 @@ impl Rewriter<'_> {
             let number = |place: &usize| GroupItem::Expr(node(ExprKind::Number((place + 1).to_string())));
             *items = places.iter().map(number).collect();
         }
+    }
+
+    /// Replaces each `row.*` of a list by its fields.
+    fn expand_stars(&self, parts: &mut Vec<Expr>) {
+        let expanded = |part: Expr| match &part.kind {
+            ExprKind::AllFields(input) if self.recorder.stars.contains_key(&input.at) => {
+                self.expansion(input.at, Some(input)).into_iter().map(|it| it.1).collect()
+            }
+            _ => vec![part],
+        };
+        *parts = std::mem::take(parts).into_iter().flat_map(expanded).collect();
+    }
+
+    /// The old and the new row get their references only if they are used, so that other definitions keep their stored form.
+    pub(super) fn returning(&self, Returning { rows, items }: &mut Returning) {
+        for row in rows {
+            let is_used = row.is_written || self.recorder.ranges.contains_key(&row.name.at);
+            if let Some(name) = self.range(row.name.at).filter(|_| is_used) {
+                *row = RowAlias { name, is_written: true };
+            }
+        }
+        self.items(items);
     }
 
     /// Expands stars, and gives every output column its name of now.

@@ -1,4 +1,4 @@
-//! INSERT, UPDATE and DELETE in WITH. Each is a statement of its own, run once; all see the rows as they were before, and of each
+//! INSERT, UPDATE, DELETE and MERGE in WITH. Each is a statement of its own, run once; all see the rows as they were before, and of each
 //! other what RETURNING gives. So is a query in WITH that is used twice, if it is volatile or too large; the others are put in place of their names.
 
 use crate::bind::binder::{BindContext, Binder};
@@ -44,6 +44,7 @@ impl<'a> Binder<'a> {
             ast::Statement::Insert(insert) => DmlBinder::new(binder).insert(insert)?,
             ast::Statement::Update(update) => DmlBinder::new(binder).update(update)?,
             ast::Statement::Delete(delete) => DmlBinder::new(binder).delete(delete)?,
+            ast::Statement::Merge(merge) => DmlBinder::new(binder).merge(merge)?,
             _ => return Err(Error::internal("a change in WITH of another kind")),
         };
         self.add_part(definition, plan)?;
@@ -63,7 +64,7 @@ impl<'a> Binder<'a> {
     }
 
     /// A context for a part of WITH, which has columns and subqueries of its own.
-    fn part(&self) -> BindContext<'a> {
+    pub(super) fn part(&self) -> BindContext<'a> {
         let mut part = BindContext::new(self.catalog, &self.shared.parameters.types, 0);
         part.shared.parameters.read.clone_from(&self.shared.parameters.read);
         part.shared.limits = self.shared.limits.clone();
@@ -137,7 +138,7 @@ pub(crate) fn with_changes(changes: Vec<Change>, main: Statement) -> Statement {
     let mut changes: Vec<Option<Change>> = changes.into_iter().map(Some).collect();
     let mut before: Vec<Change> = order.places.iter().filter_map(|place| changes[*place].take()).collect();
     let after = before.split_off(before_count);
-    Statement::With(Box::new(With { before, main, after, shares_tables }))
+    Statement::With(Box::new(With { before, main, after, shares_tables, rewritten: None }))
 }
 
 /// In which order changes run.

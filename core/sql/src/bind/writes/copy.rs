@@ -43,10 +43,11 @@ impl DmlBinder<'_, '_> {
         let table = self.binder.names().table(name)?;
         refuse_change(self.catalog, &table, name)?;
         let targets = copied_columns(&table, columns)?;
+        let format = file_format(file.as_deref(), options, false)?;
         let mut defaults = Vec::with_capacity(table.columns.len());
         for (ordinal, column) in table.columns.iter().enumerate() {
-            // A column that the text gives needs no default; NULL stands there and is never used.
-            defaults.push(if targets.contains(&ordinal) {
+            // A column that the text gives needs its default only if the text can ask for it.
+            defaults.push(if targets.contains(&ordinal) && format.rows.default.is_none() {
                 Expr::Literal { value: Datum::Null, ty: column.ty }
             } else {
                 self.binder.default_alone(column)?
@@ -63,7 +64,7 @@ impl DmlBinder<'_, '_> {
         let generated = self.binder.for_table(&table).generated(&scope)?;
         let checks = self.binder.for_table(&table).checks(&scope)?;
         let filter = filter.as_ref().map(|it| self.copied_rows(&table, &scope, it)).transpose()?;
-        let format = file_format(file.as_deref(), options, false)?;
+
         let forced = forced(&table, &targets, options)?;
         let members = match table.is_partitioned() && !table.is_hypertable() {
             true => Some(self.members(&table, &crate::bind::writes::partitioned::Change::default())?),
@@ -116,14 +117,12 @@ impl DmlBinder<'_, '_> {
                     ast::Statement::Insert(it) => Some(&it.returning),
                     ast::Statement::Update(it) => Some(&it.returning),
                     ast::Statement::Delete(it) => Some(&it.returning),
+                    ast::Statement::Merge(merge) => Some(&merge.returning),
                     _ => None,
                 };
                 // A client would read the key's bytes as a `tid`, and then change other rows than it means.
                 if format.binary && selects_ctid(statement) {
                     return Err(Error::unsupported("ctid in a binary COPY"));
-                }
-                if matches!(**statement, ast::Statement::Merge(_)) {
-                    return Err(Error::unsupported("MERGE in COPY"));
                 }
                 if returning.is_some_and(Option::is_none) {
                     let message = "COPY query must have a RETURNING clause";
@@ -224,13 +223,24 @@ fn forced(
 ) -> Result<BTreeMap<usize, ForcedNull>> {
     let mut forced = BTreeMap::<usize, ForcedNull>::new();
     for (option, value) in options {
-        let CopyValue::Names(names) = value else { continue };
-        for (name, ordinal) in names.iter().zip(target_columns(table, names)?) {
-            let Some(place) = targets.iter().position(|it| *it == ordinal) else {
-                let option = option.text.to_ascii_uppercase();
-                let message = format!("{option} column \"{}\" not referenced by COPY", name.text);
-                return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(name.at));
-            };
+        let place_of = |(name, ordinal): (&Name, usize)| {
+            targets.iter().position(|target| *target == ordinal).ok_or_else(|| {
+                let message = format!(
+                    "{} column \"{}\" not referenced by COPY",
+                    option.text.to_ascii_uppercase(),
+                    name.text
+                );
+                Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(name.at)
+            })
+        };
+        let places: Vec<usize> = match value {
+            CopyValue::Star => (0..targets.len()).collect(),
+            CopyValue::Names(names) => {
+                names.iter().zip(target_columns(table, names)?).map(place_of).collect::<Result<_>>()?
+            }
+            _ => continue,
+        };
+        for place in places {
             let column = forced.entry(place).or_default();
             column.null |= option.text == "force_null";
             column.not_null |= option.text == "force_not_null";
@@ -326,6 +336,7 @@ pub(crate) fn copy_format(options: &[(Name, CopyValue)], to: bool) -> Result<Cop
         force_quote: ForceQuote::Never,
         encoding: None,
         parquet: None,
+        rows: Default::default(),
     };
     let mut escape = None;
     for (name, value) in options {
@@ -333,6 +344,7 @@ pub(crate) fn copy_format(options: &[(Name, CopyValue)], to: bool) -> Result<Cop
     }
     format.escape = escape.unwrap_or(format.quote);
     check_characters(&format)?;
+    format.rows.check(&format)?;
     Ok(format)
 }
 
@@ -415,7 +427,7 @@ fn option(
         "force_null" | "force_not_null" if !format.csv => {
             return refused(format!("COPY {} available only in CSV mode", name.text.replace('_', " ")));
         }
-        "force_null" | "force_not_null" if matches!(value, CopyValue::Names(_)) => {}
+        "force_null" | "force_not_null" if matches!(value, CopyValue::Names(_) | CopyValue::Star) => {}
         "encoding" => {
             let charset = Charset::named(text()?).ok_or_else(|| {
                 let message = "argument to option \"encoding\" must be a valid encoding name";
@@ -423,7 +435,8 @@ fn option(
             })?;
             format.encoding = Some(charset);
         }
-        "force_not_null" | "force_null" | "default" | "on_error" => {
+        "default" | "on_error" | "reject_limit" | "log_verbosity" => format.rows.set(name, text()?, to)?,
+        "force_not_null" | "force_null" => {
             return Err(Error::unsupported(format!("COPY option {}", name.text)).at(name.at));
         }
         other => return Err(bad(name, format!("option \"{other}\" not recognized"))),

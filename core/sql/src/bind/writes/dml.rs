@@ -8,9 +8,11 @@ use crate::bind::state::Level;
 use crate::bind::writes::DmlBinder;
 use crate::bind::writes::partitioned::Change;
 use crate::bind::writes::parts::{Targets, insert_columns};
+use crate::bind::writes::returning::Versions;
+use crate::bind::writes::rules::Purpose;
 pub(crate) use crate::bind::writes::table_scope::TableScope;
 use crate::bind::writes::updatable::{Changed, Through, Verb};
-use crate::bind::writes::update_from::{ExtraColumns, FromClause};
+use crate::bind::writes::update_from::FromClause;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind, InsertSource, Name, SelectItem, SetExpr};
@@ -71,21 +73,13 @@ impl DmlBinder<'_, '_> {
                 &[Operation::Insert]
             },
         )?;
-        LogicalPlan::new(self.binder, Action::Insert(bound), relations)
+        let table = bound.table.clone();
+        let plan = LogicalPlan::new(self.binder, Action::Insert(bound), relations)?;
+        self.with_rules(plan, &table, Operation::Insert, || ast::Statement::Insert(insert.clone()))
     }
 
-    fn insert_body(&mut self, insert: &ast::Insert) -> Result<BoundInsert> {
-        let ast::Insert {
-            table: name,
-            alias,
-            columns,
-            parts,
-            source,
-            overriding,
-            on_conflict,
-            returning,
-            ..
-        } = insert;
+    pub(super) fn insert_body(&mut self, insert: &ast::Insert) -> Result<BoundInsert> {
+        let ast::Insert { table: name, alias, columns, parts, source, on_conflict, returning, .. } = insert;
         let Changed { table, scope, through, target } = match source {
             InsertSource::Materialized => {
                 let table = self.binder.names().table(name)?;
@@ -103,27 +97,8 @@ impl DmlBinder<'_, '_> {
         let targets = insert_columns(&table, below.as_ref().unwrap_or(columns), parts)?;
         let given = targets.ordinals.iter().copied().take(source_width(source));
         self.binder.access().require_change(&target, Privileges::INSERT, given)?;
-        let mut source = match source {
-            InsertSource::Materialized => {
-                let rows = self.materialized_query(&table, name)?;
-                self.insert_rows(&table, &targets, rows, (*overriding, true, name.at))?
-            }
-            InsertSource::Defaults => {
-                let none = Targets { ordinals: Vec::new(), parts: &[] };
-                self.insert_values(&table, &none, &[Vec::new()], *overriding)?
-            }
-            InsertSource::Query(query) => match plain_values(query) {
-                Some([row]) if row.iter().any(is_series) => {
-                    let query = select_of(row, query.at);
-                    self.insert_query(&table, &targets, &query, *overriding, !columns.is_empty())?
-                }
-                Some(rows) => {
-                    check_width(&rows, targets.ordinals.len(), !columns.is_empty(), columns)?;
-                    self.insert_values(&table, &targets, rows, *overriding)?
-                }
-                None => self.insert_query(&table, &targets, query, *overriding, !columns.is_empty())?,
-            },
-        };
+        let mut source = self.inserted_rows(insert, source, &table, &targets)?;
+        self.keep_inserted(&table, &mut source, on_conflict.as_ref())?;
         let generated = self.binder.for_table(&table).generated(&scope)?;
         let mut checks =
             if insert.fills_new_table { Vec::new() } else { self.binder.for_table(&table).checks(&scope)? };
@@ -138,8 +113,11 @@ impl DmlBinder<'_, '_> {
             (skip, conflict_update) = self.on_conflict(&table, &scope, on_conflict, &mut source.root)?;
         }
         let is_several = scope.is_of_several(&table);
-        let scope = scope.with_changed_by(&table, conflict_update.is_some());
-        let returning = self.returning(&table, &scope, returning.as_deref())?;
+        let returning = returning
+            .as_ref()
+            .filter(|_| self.purpose == Purpose::Change)
+            .map(|clause| self.returning_of_insert(&table, &scope, clause, conflict_update.is_some()))
+            .transpose()?;
         if let Some(update) = &conflict_update {
             self.binder.access().require_change(
                 &target,
@@ -171,6 +149,38 @@ impl DmlBinder<'_, '_> {
             members = Some(self.members(&table, &change)?);
         }
         Ok(BoundInsert { table, source, generated, checks, skip, conflict_update, returning, members })
+    }
+
+    /// The rows of an INSERT, with a value for each column of the table.
+    fn inserted_rows(
+        &mut self,
+        insert: &ast::Insert,
+        source: &InsertSource,
+        table: &Arc<Table>,
+        targets: &Targets<'_>,
+    ) -> Result<Query> {
+        let ast::Insert { table: name, columns, overriding, .. } = insert;
+        Ok(match source {
+            InsertSource::Materialized => {
+                let rows = self.materialized_query(table, name)?;
+                self.insert_rows(table, targets, rows, (*overriding, true, name.at))?
+            }
+            InsertSource::Defaults => {
+                let none = Targets { ordinals: Vec::new(), parts: &[] };
+                self.insert_values(table, &none, &[Vec::new()], *overriding)?
+            }
+            InsertSource::Query(query) => match plain_values(query) {
+                Some([row]) if row.iter().any(is_series) => {
+                    let query = select_of(row, query.at);
+                    self.insert_query(table, targets, &query, *overriding, !columns.is_empty())?
+                }
+                Some(rows) => {
+                    check_width(&rows, targets.ordinals.len(), !columns.is_empty(), columns)?;
+                    self.insert_values(table, targets, rows, *overriding)?
+                }
+                None => self.insert_query(table, targets, query, *overriding, !columns.is_empty())?,
+            },
+        })
     }
 
     /// Rows of VALUES: each cell is cast to its column by itself.
@@ -317,47 +327,49 @@ impl DmlBinder<'_, '_> {
         Ok(Query { root: source.root, output, fields: table_fields(table) })
     }
 
-    fn returning(
-        &mut self,
-        table: &Arc<Table>,
-        scope: &TableScope,
-        items: Option<&[SelectItem]>,
-    ) -> Result<Option<Returning>> {
-        let Some(items) = items else { return Ok(None) };
-        let Returning { exprs, fields, types } = self.returning_items(&scope.scope, items)?;
-        let exprs = exprs.into_iter().map(|expr| scope.by_ordinal(expr, table)).collect();
-        Ok(Some(Returning { exprs, fields, types }))
-    }
-
     pub(crate) fn update(&mut self, update: &ast::Update) -> Result<LogicalPlan> {
         let bound = self.binder.with(&update.with, |binder| DmlBinder::new(binder).update_body(update))?;
         let relations =
             self.relations_of_change(&bound.table, bound.members.as_deref(), &[Operation::Update])?;
-        LogicalPlan::new(self.binder, Action::Update(bound), relations)
+        let table = bound.table.clone();
+        let plan = LogicalPlan::new(self.binder, Action::Update(bound), relations)?;
+        self.with_rules(plan, &table, Operation::Update, || ast::Statement::Update(update.clone()))
     }
 
-    fn update_body(&mut self, update: &ast::Update) -> Result<BoundChange> {
+    pub(super) fn update_body(&mut self, update: &ast::Update) -> Result<BoundChange> {
         let ast::Update { with: _, table: name, only, alias, assignments, from, filter, returning } = update;
         let changed = self.changed((name, *only), alias.as_ref(), Verb::Update)?;
         let Changed { table, scope, through, .. } = &changed;
         let from_clause = self.joined_tables(scope, from)?;
         let below = through.as_ref().map(|it| it.assignments(table, assignments)).transpose()?;
         let assignments = below.as_ref().unwrap_or(assignments);
-        self.change(changed, from_clause, filter.as_ref(), assignments, returning.as_deref())
+        self.change(changed, from_clause, filter.as_ref(), assignments, returning.as_ref())
     }
 
     pub(crate) fn delete(&mut self, delete: &ast::Delete) -> Result<LogicalPlan> {
         let bound = self.binder.with(&delete.with, |binder| DmlBinder::new(binder).delete_body(delete))?;
         let relations =
             self.relations_of_change(&bound.table, bound.members.as_deref(), &[Operation::Delete])?;
+        let table = bound.table.clone();
+        let plan = LogicalPlan::new(self.binder, Action::Delete(bound), relations)?;
+        self.with_rules(plan, &table, Operation::Delete, || ast::Statement::Delete(delete.clone()))
+    }
+
+    /// The DELETE that an ERASE begins with. No rule can keep a row from it.
+    pub(crate) fn erase(&mut self, erase: &ast::Delete) -> Result<LogicalPlan> {
+        let bound = self.binder.with(&erase.with, |binder| {
+            DmlBinder { purpose: Purpose::Erase, ..DmlBinder::new(binder) }.delete_body(erase)
+        })?;
+        let relations =
+            self.relations_of_change(&bound.table, bound.members.as_deref(), &[Operation::Delete])?;
         LogicalPlan::new(self.binder, Action::Delete(bound), relations)
     }
 
-    fn delete_body(&mut self, delete: &ast::Delete) -> Result<BoundChange> {
+    pub(super) fn delete_body(&mut self, delete: &ast::Delete) -> Result<BoundChange> {
         let ast::Delete { with: _, table: name, only, alias, using, filter, returning } = delete;
         let changed = self.changed((name, *only), alias.as_ref(), Verb::Delete)?;
         let from_clause = self.joined_tables(&changed.scope, using)?;
-        self.change(changed, from_clause, filter.as_ref(), &[], returning.as_deref())
+        self.change(changed, from_clause, filter.as_ref(), &[], returning.as_ref())
     }
 
     /// WHERE: what finds the row of a cursor, or a condition over what `seen` shows.
@@ -372,7 +384,8 @@ impl DmlBinder<'_, '_> {
         let ExprKind::CurrentOf { cursor, keys } = &filter.kind else {
             self.binder.level.forbidden = Some("WHERE");
             let seen = if through.is_none() { scope.with_key(seen.clone(), key) } else { seen.clone() };
-            return Ok((Vec::new(), Some(self.binder.condition(&seen, filter, "WHERE")?)));
+            let condition = self.binder.condition(&seen, filter, "WHERE")?;
+            return Ok((self.binder.implied_by_ctid(table, scope, key, &condition)?, Some(condition)));
         };
         if through.is_some() {
             return Err(Error::unsupported("WHERE CURRENT OF on a view").at(cursor.at));
@@ -385,7 +398,7 @@ impl DmlBinder<'_, '_> {
     }
 
     /// The rows that are there for UPDATE or DELETE, with their keys and a view's computed columns.
-    fn rows_to_change(
+    pub(super) fn rows_to_change(
         &mut self,
         (table, scope, through): (&Arc<Table>, &TableScope, Option<&Through>),
         key: ColumnId,
@@ -424,13 +437,43 @@ impl DmlBinder<'_, '_> {
         Ok(Logical::Scan { table: table.clone(), columns })
     }
 
+    /// What views and policies ask of the rows that an UPDATE writes.
+    fn view_checks(
+        &mut self,
+        (table, scope, through): (&Arc<Table>, &TableScope, Option<&Through>),
+        secured: Option<&Secured>,
+    ) -> Result<Vec<(Rule, Expr)>> {
+        let mut checks = through.map_or(Ok(Vec::new()), |through| through.checks(table, scope))?;
+        if let Some(secured) = secured {
+            checks.push(self.binder.for_policies(secured).policy_check(
+                scope,
+                Privileges::UPDATE,
+                Written::Any,
+            )?);
+        }
+        Ok(checks)
+    }
+
+    fn returning_of_change(
+        &mut self,
+        scope: &TableScope,
+        seen: &Scope,
+        clause: Option<&ast::Returning>,
+        is_update: bool,
+    ) -> Result<Option<(Returning, Versions)>> {
+        let Some(clause) = clause.filter(|_| self.purpose == Purpose::Change) else { return Ok(None) };
+        let old = if is_update { self.old_columns(scope) } else { scope.ids.clone() };
+        let versions = Versions { old, has_old: Expr::bool(true), has_new: Expr::bool(is_update) };
+        Ok(Some((self.returning(scope, seen, clause, &versions)?, versions)))
+    }
+
     fn change(
         &mut self,
         Changed { table, scope, through, target }: Changed,
         from_clause: Option<FromClause>,
         filter: Option<&ast::Expr>,
         assignments: &[ast::Assignment],
-        returning: Option<&[SelectItem]>,
+        returning: Option<&ast::Returning>,
     ) -> Result<BoundChange> {
         let seen =
             from_clause.as_ref().map_or_else(|| scope.scope.clone(), |from_clause| from_clause.scope.clone());
@@ -442,7 +485,8 @@ impl DmlBinder<'_, '_> {
         self.binder.level.forbidden = Some("UPDATE");
         let assignments = self.assignments(&table, &seen, &scope.ids, assignments)?;
         self.binder.access().require_change(&target, command, assignments.iter().map(|it| it.0))?;
-        let given = returning.map(|items| self.returning_items(&seen, items)).transpose()?;
+        let mut returning = self.returning_of_change(&scope, &seen, returning, !assignments.is_empty())?;
+        predicate = self.keep_changed(&table, &scope, &assignments, predicate)?;
         let secured = self.secured(&target, &table, &scope, Some(key));
         let has_barrier = secured.is_some() || through.as_ref().is_some_and(|it| it.is_barrier);
         if let Some(through) = through.as_ref().filter(|it| !it.is_barrier) {
@@ -450,24 +494,21 @@ impl DmlBinder<'_, '_> {
             predicate = Expr::conjunction(through.conditions().chain(predicate).collect());
         }
         let mut output = [&scope.ids[..], &[key]].concat();
-        let mut fields = keyed_fields(&table, &scope);
+        let first_extra = output.len();
         let mut root = self.rows_to_change(changed, key, secured.as_ref(), command)?;
+        root = self.rows_for_purpose(
+            root,
+            predicate.as_ref(),
+            secured.is_some(),
+            has_barrier || !current.is_empty(),
+        )?;
         let (mut generated, mut checks, mut view_checks) = (Vec::new(), Vec::new(), Vec::new());
         if !assignments.is_empty() || table.columns.iter().any(|it| it.is_virtual) {
             generated = self.binder.for_table(&table).generated(&scope)?;
         }
         if !assignments.is_empty() {
             checks = self.binder.for_table(&table).checks_of_update(&scope, &assignments)?;
-            if let Some(through) = &through {
-                view_checks = through.checks(&table, &scope)?;
-            }
-            if let Some(secured) = &secured {
-                view_checks.push(self.binder.for_policies(secured).policy_check(
-                    &scope,
-                    command,
-                    Written::Any,
-                )?);
-            }
+            view_checks = self.view_checks(changed, secured.as_ref())?;
             checks.extend(view_checks.iter().cloned());
         }
         let mut predicates = current;
@@ -485,23 +526,21 @@ impl DmlBinder<'_, '_> {
                 assignments.into_iter().map(by_ordinal).collect()
             }
             Some(from_clause) => {
-                // What RETURNING reads of the other tables follows the row, too.
-                (root, columns.partner_count) = self.once_each(
-                    root,
-                    from_clause.root,
-                    predicates,
-                    self.catalog.view(&table.name).is_none().then(|| scope.row_sign(&table, key)),
-                )?;
-                let mut extras = ExtraColumns { output: &mut output, fields: &mut fields };
-                let (below, placed) = self.append_new_values(root, &table, assignments, &mut extras);
+                let is_once = self.catalog.view(&table.name).is_none() && self.purpose == Purpose::Change;
+                let row_sign = is_once.then(|| scope.row_sign(&table, key));
+                (root, columns.partner_count) =
+                    self.once_each(root, from_clause.root, predicates, row_sign)?;
+                let (below, placed) = self.append_new_values(root, assignments, &mut output);
                 root = below;
-                if let Some(Returning { exprs, .. }) = &given {
-                    self.append_returning_inputs(exprs, &scope, &mut extras);
-                }
                 placed
             }
         };
-        let returning = given.map(|given| self.returning_over_extras(given, &scope, &output));
+        if let Some(returning) = &mut returning {
+            root = self.place_returning(returning, &scope, root, &mut output, first_extra);
+        }
+        let returning = returning.map(|(returning, _)| returning);
+        // Copies of old values would be stale after the row executor's recheck.
+        let is_alone = is_alone && output.len() == first_extra;
         // Over one relation without subqueries and barriers, the condition alone judges a row that changed meanwhile.
         let recheck = (is_alone && !has_barrier && self.binder.shared.statement.subqueries.is_empty())
             .then_some(recheck);
@@ -511,7 +550,7 @@ impl DmlBinder<'_, '_> {
             let change = Change { assignments: &assignments, returning, view_checks, ..Change::default() };
             members = Some(self.members(&table, &change)?);
         }
-        let source = Query { root, output, fields };
+        let source = self.source_query(root, output, keyed_fields(&table, &scope));
         Ok(BoundChange {
             table,
             source,
@@ -587,7 +626,7 @@ pub(crate) fn check_width(
 }
 
 /// A row of VALUES as a SELECT list, in which set-returning functions are allowed.
-fn select_of(row: &[ast::Expr], at: u32) -> ast::Query {
+pub(super) fn select_of(row: &[ast::Expr], at: u32) -> ast::Query {
     let item = |expr: &ast::Expr| SelectItem::Expr { expr: expr.clone(), alias: None };
     let select = ast::Select { items: row.iter().map(item).collect(), ..ast::Select::empty(at) };
     ast::Query { body: SetExpr::Select(Box::new(select)), ..ast::Query::empty(at) }
@@ -614,7 +653,7 @@ fn is_series(expr: &ast::Expr) -> bool {
 }
 
 /// A query that is nothing but VALUES.
-fn plain_values(query: &ast::Query) -> Option<&[Vec<ast::Expr>]> {
+pub(super) fn plain_values(query: &ast::Query) -> Option<&[Vec<ast::Expr>]> {
     let ast::Query { with, body, order_by, limit, offset, with_ties: _, locks, at: _ } = query;
     match body {
         SetExpr::Values { rows, .. }

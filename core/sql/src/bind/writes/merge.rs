@@ -2,7 +2,6 @@
 //! they apply to.
 
 use crate::bind::access::{Secured, Target, in_order};
-use crate::bind::definitions::materialized::refuse_change;
 use crate::bind::expressions::expr::location;
 use crate::bind::logical::{self, LogicalPlan};
 use crate::bind::queries::scope::Scope;
@@ -10,29 +9,22 @@ use crate::bind::state::Level;
 use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::{TableScope, check_width, refuse_always, target_columns};
 use crate::bind::writes::partitioned::Change;
+use crate::bind::writes::returning::Versions;
+use crate::bind::writes::updatable::{Changed, Through, Verb};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
-use orrery_parse::ast::{self, ExprKind, MergeAction, MergeClause, Name};
+use orrery_parse::ast::{self, ExprKind, MatchKind, MergeAction, MergeClause, Name};
 use orrery_plan as plan;
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::recheck::SourceColumns;
-use orrery_plan::{Field, JoinKind, Rule, Written};
+use orrery_plan::{JoinKind, MergeAction as Action, Returning, Rule, Written};
+use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use orrery_types::catalog::access::Privileges;
 use orrery_types::catalog::triggers::Operation;
 use orrery_types::datum::Datum;
-use orrery_types::{Reg, SqlType};
-use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
-
-/// A clause's action over the statement's columns.
-enum Action {
-    Nothing,
-    Delete,
-    Update(Vec<(usize, Expr)>),
-    Insert(Vec<Expr>),
-}
 
 /// The two sides, as the clauses see them.
 struct Sides {
@@ -41,6 +33,9 @@ struct Sides {
     source: Rc<Scope>,
     both: Rc<Scope>,
     target: Target,
+    through: Option<Through>,
+    /// The table or view that the statement names.
+    relation: u32,
 }
 
 /// MERGE before planning.
@@ -51,123 +46,174 @@ pub(crate) struct BoundMerge {
     pub(crate) actions: Vec<plan::MergeAction>,
     pub(crate) generated: Vec<(usize, Expr)>,
     pub(crate) checks: Vec<(Rule, Expr)>,
+    pub(crate) returning: Option<Returning>,
     pub(crate) members: Option<Arc<plan::PartitionedChange>>,
-}
-
-/// The join and the WHEN clauses of a MERGE.
-struct MergeBody {
-    table: Arc<Table>,
-    source: Query,
-    key: ColumnId,
-    actions: Vec<plan::MergeAction>,
-    /// The rows are stored in several tables.
-    is_several: bool,
-    /// What row security asks of new rows.
-    policies: Vec<(Rule, Expr)>,
 }
 
 impl DmlBinder<'_, '_> {
     pub(crate) fn merge(&mut self, merge: &ast::Merge) -> Result<LogicalPlan> {
-        let MergeBody { table, source, key, actions, is_several, policies } =
-            self.binder.with(&merge.with, |binder| DmlBinder::new(binder).merge_body(merge))?;
-        let own = TableScope::new(self.binder, &table, &table.name);
-        let generated = self.binder.for_table(&table).generated(&own)?;
-        let checks = [self.binder.for_table(&table).checks(&own)?, policies.clone()].concat();
-        let members = match is_several {
-            true => Some(self.members(
-                &table,
-                &Change { actions: &actions, view_checks: &policies, ..Change::default() },
-            )?),
-            false => None,
-        };
-        // A row that goes to another partition is inserted there, and would be held to the policies of INSERT.
-        let partition_key =
-            members.as_ref().and_then(|it| it.router.as_ref()).map_or(&[][..], |it| &it.columns);
-        let moves = |it: &plan::MergeAction| matches!(it, plan::MergeAction::Update(set) if set.iter().any(|it| partition_key.contains(&it.0)));
-        if !policies.is_empty() && actions.iter().any(moves) {
-            return Err(Error::unsupported("MERGE that updates a partition key under row-level security"));
-        }
-        let relations = self.relations_of_change(
-            &table,
-            members.as_deref(),
-            &[Operation::Insert, Operation::Delete, Operation::Update],
-        )?;
-        let columns = SourceColumns { key, partner_count: None };
-        let bound = BoundMerge { table, source, columns, actions, generated, checks, members };
+        let bound = self.binder.with(&merge.with, |binder| DmlBinder::new(binder).merge_body(merge))?;
+        let operations = [Operation::Insert, Operation::Delete, Operation::Update];
+        self.refuse_rules(&bound.table, &operations, "MERGE", merge.table.at)?;
+        let relations = self.relations_of_change(&bound.table, bound.members.as_deref(), &operations)?;
         LogicalPlan::new(self.binder, logical::Action::Merge(bound), relations)
     }
 
-    fn merge_body(&mut self, merge: &ast::Merge) -> Result<MergeBody> {
-        let ast::Merge { with: _, table: name, only, alias, source, on, clauses } = merge;
-        check_reachable(clauses)?;
-        let stored = self.binder.names().stored(&name.text);
-        if self.catalog.view(&stored).is_some() {
-            let message = format!("cannot execute MERGE on relation \"{}\"", name.own().text);
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
-                .with_detail("This operation is not supported for views."));
-        }
-        let table = self.binder.names().table(name)?;
-        refuse_change(self.catalog, &table, name)?;
-        let shown = alias.clone().unwrap_or_else(|| name.own());
-        let is_several = table.is_partitioned() || !only && self.catalog.has_children(&table);
-        let own = if is_several {
-            TableScope::of_several(self.binder, &table, &shown.text)
-        } else {
-            TableScope::new(self.binder, &table, &shown.text)
-        };
-        let own = own.at(shown.at);
-        let target = self.target(table.id.0, &own.ids);
-        let (source_root, source) = self.binder.bind_from_list(std::slice::from_ref(source))?;
-        if source.tables.contains(&Rc::from(shown.text.as_str())) {
-            let message = format!("name \"{}\" specified more than once", shown.text);
+    /// Also returns the rows of the source.
+    fn merge_sides(&mut self, merge: &ast::Merge) -> Result<(Sides, Logical)> {
+        let ast::Merge { table: name, only, alias, source, clauses, .. } = merge;
+        let Changed { table, scope: own, through, target } =
+            self.changed((name, *only), alias.as_ref(), verb_of(clauses))?;
+        let relation =
+            self.catalog.view(&self.binder.names().stored(&name.text)).map_or(table.id.0, |view| view.id);
+        let (rows, source) = self.binder.bind_from_list(std::slice::from_ref(source))?;
+        if let Some(shown) = own.scope.tables.iter().find(|shown| source.tables.contains(shown)) {
+            let message = format!("name \"{shown}\" specified more than once");
             return Err(Error::new(SqlState::DUPLICATE_ALIAS, message)
                 .with_detail("The name is used both as MERGE target table and data source.")
                 .at(name.at));
         }
         let both = Rc::new((*source).clone().join((*own.scope).clone(), name.at)?);
-        let sides = Sides { table, own, source, both, target };
+        Ok((Sides { table, own, source, both, target, through, relation }, rows))
+    }
+
+    fn merge_body(&mut self, merge: &ast::Merge) -> Result<BoundMerge> {
+        check_reachable(&merge.clauses)?;
+        let (sides, source_rows) = self.merge_sides(merge)?;
+        let Sides { table, own, through, .. } = &sides;
+        self.binder.inlines_rows = !super::update_from::has_outer_join(&merge.source);
         self.binder.level.forbidden = Some("JOIN conditions");
-        let mut join = Vec::new();
-        self.binder.condition(&sides.both, on, "JOIN/ON")?.into_conjuncts(&mut join);
-        let key = self.binder.column(SqlType::Bytea);
-        let mut rows = self.keyed_rows(&sides.table, &sides.own, key)?;
+        let mut on = Vec::new();
+        self.binder.condition(&sides.both, &merge.on, "JOIN/ON")?.into_conjuncts(&mut on);
         // Clause by clause, as PostgreSQL: a parameter has the type that its first use gives it.
-        let (mut conditions, mut actions) = (Vec::new(), Vec::new());
-        for clause in clauses {
-            conditions.push((clause.matched, self.merge_condition(&sides, clause)?));
+        let mut conditions = Vec::new();
+        let mut actions = Vec::new();
+        for clause in &merge.clauses {
+            conditions.push((clause.kind, self.merge_condition(&sides, clause)?));
             actions.push(self.merge_action(&sides, clause)?);
         }
-        let mut policies = Vec::new();
-        if let Some(secured) = self.secured(&sides.target, &sides.table, &sides.own, None) {
-            rows = self.binder.for_policies(&secured).visible_rows(Privileges::SELECT, rows)?;
+        let key = self.binder.column(SqlType::Bytea);
+        let choice = self.binder.column(SqlType::Int4);
+        let mut returning = merge
+            .returning
+            .as_ref()
+            .map(|clause| self.merge_returning(&sides, clause, choice, &actions))
+            .transpose()?;
+        self.binder.inlines_rows = false;
+
+        let secured = self.secured(&sides.target, table, own, None);
+        let mut view_checks =
+            through.as_ref().map_or(Ok(Vec::new()), |through| through.checks(table, own))?;
+        if let Some(secured) = &secured {
             for ((_, condition), action) in conditions.iter_mut().zip(&actions) {
-                policies.extend(self.secure_clause(&secured, &sides.own, condition, action)?);
+                view_checks.extend(self.secure_clause(
+                    secured,
+                    own,
+                    condition,
+                    action,
+                    returning.is_some(),
+                )?);
             }
         }
-        let kind =
-            if clauses.iter().any(|clause| !clause.matched) { JoinKind::Left } else { JoinKind::Inner };
-        let mut root = Logical::Join { left: Box::new(source_root), right: Box::new(rows), kind, on: join };
-        let choice = self.binder.column(SqlType::Int4);
-        let chosen = self.merge_choice(key, conditions);
-        root = Logical::Extend { input: Box::new(root), exprs: vec![(choice, chosen)] };
-        let mut output = sides.own.ids.clone();
-        output.extend([key, choice]);
-        let actions = placed(&sides, actions, &mut output);
-        let fields = output.iter().map(|&id| {
-            let Expr::Column { ty, .. } = self.binder.column_expr(id) else {
-                unreachable!("it makes columns")
-            };
-            Field { name: String::new(), ty }
-        });
-        let fields = fields.collect();
-        Ok(MergeBody {
-            table: sides.table,
-            source: Query { root, output, fields },
-            key,
+        let mut rows =
+            self.rows_to_change((table, own, through.as_ref()), key, secured.as_ref(), Privileges::SELECT)?;
+        let mut predicates = Vec::new();
+        for condition in through.iter().filter(|through| !through.is_barrier).flat_map(Through::conditions) {
+            condition.into_conjuncts(&mut predicates);
+        }
+        if !predicates.is_empty() {
+            rows = Logical::Filter { input: Box::new(rows), predicates };
+        }
+        let (joined, chosen) = self.merge_join(source_rows, rows, on, key, &conditions);
+        let mut root = Logical::Extend { input: Box::new(joined), exprs: vec![(choice, chosen)] };
+
+        let mut output = [&own.ids[..], &[key, choice]].concat();
+        let first_extra = output.len();
+        let mut place = |value: &mut Expr| self.place(value, own, &mut output, first_extra);
+        for action in &mut actions {
+            match action {
+                Action::Update(assignments) => assignments.iter_mut().for_each(|(_, value)| place(value)),
+                Action::Insert(row) => row.iter_mut().for_each(&mut place),
+                Action::Nothing | Action::Delete => {}
+            }
+        }
+        if let Some(returning) = &mut returning {
+            root = self.place_returning(returning, own, root, &mut output, first_extra);
+        }
+        let returning = returning.map(|(returning, _)| returning);
+        let change = Change {
+            actions: &actions,
+            view_checks: &view_checks,
+            returning: returning.as_ref(),
+            ..Change::default()
+        };
+        let members = own
+            .is_of_several(table)
+            .then(|| self.merge_members(table, &change, secured.is_some()))
+            .transpose()?;
+        Ok(BoundMerge {
+            table: table.clone(),
+            source: self.source_query(root, output, Vec::new()),
+            columns: SourceColumns { key, partner_count: None },
             actions,
-            is_several,
-            policies,
+            generated: self.binder.for_table(table).generated(own)?,
+            checks: [self.binder.for_table(table).checks(own)?, view_checks].concat(),
+            returning,
+            members,
         })
+    }
+
+    fn merge_members(
+        &mut self,
+        table: &Arc<Table>,
+        change: &Change<'_>,
+        is_secured: bool,
+    ) -> Result<Arc<plan::PartitionedChange>> {
+        let members = self.members(table, change)?;
+        // A row that goes to another partition is inserted there, and would be held to the policies of INSERT.
+        let key = members.router.as_ref().map_or(&[][..], |router| &router.columns);
+        let moves = |action: &Action| matches!(action, Action::Update(set) if set.iter().any(|(ordinal, _)| key.contains(ordinal)));
+        if is_secured && change.actions.iter().any(moves) {
+            return Err(Error::unsupported("MERGE that updates a partition key under row-level security"));
+        }
+        Ok(members)
+    }
+
+    /// `choice` has the number of each row's action.
+    fn merge_returning(
+        &mut self,
+        sides: &Sides,
+        clause: &ast::Returning,
+        choice: ColumnId,
+        actions: &[Action],
+    ) -> Result<(Returning, Versions)> {
+        let does = |is_such: fn(&Action) -> bool| {
+            let list = Vec::from_iter(
+                (1..)
+                    .zip(actions)
+                    .filter_map(|(number, action)| is_such(action).then_some(Datum::Int4(number))),
+            );
+            if list.is_empty() {
+                Expr::bool(false)
+            } else {
+                Expr::InList { input: Box::new(self.binder.column_expr(choice)), list }
+            }
+        };
+        let has_old = does(|action| !matches!(action, Action::Insert(_)));
+        let has_new = does(|action| !matches!(action, Action::Delete));
+        let word = |word: &str| Expr::Literal { value: Datum::Text(word.into()), ty: SqlType::Text };
+        let branches = vec![
+            (does(|action| matches!(action, Action::Update(_))), word("UPDATE")),
+            (has_old.clone(), word("DELETE")),
+        ];
+        let action_name = Expr::Case { branches, otherwise: Box::new(word("INSERT")), ty: SqlType::Text };
+        let seen =
+            Scope { merge_action: Some(self.binder.column(SqlType::Text)), ..Scope::clone(&sides.both) };
+        let versions = Versions { old: self.old_columns(&sides.own), has_old, has_new };
+        let mut returning = self.returning(&sides.own, &seen, clause, &versions)?;
+        let resolve = |id| (seen.merge_action == Some(id)).then(|| action_name.clone());
+        returning.exprs = returning.exprs.into_iter().map(|expr| expr.replace_columns(&resolve)).collect();
+        Ok((returning, versions))
     }
 
     /// Under row security a row that a clause applies to and may not change is an error. Gives the check of the rows that it writes.
@@ -177,13 +223,16 @@ impl DmlBinder<'_, '_> {
         own: &TableScope,
         condition: &mut Expr,
         action: &Action,
+        has_returning: bool,
     ) -> Result<Option<(Rule, Expr)>> {
         let (command, written) = match action {
             Action::Nothing => return Ok(None),
             Action::Insert(_) => {
+                // A new row must be visible only if it is returned.
+                let secured = if has_returning { secured.clone() } else { secured.unread() };
                 return self
                     .binder
-                    .for_policies(&secured.unread())
+                    .for_policies(&secured)
                     .policy_check(own, Privileges::INSERT, Written::Inserted)
                     .map(Some);
             }
@@ -200,7 +249,7 @@ impl DmlBinder<'_, '_> {
     }
 
     fn merge_condition(&mut self, sides: &Sides, clause: &MergeClause) -> Result<Expr> {
-        let seen = if clause.matched { &sides.both } else { &sides.source };
+        let seen = sides.seen_by(clause.kind);
         self.binder.level.forbidden = Some("MERGE WHEN conditions");
         match &clause.condition {
             Some(condition) => self.binder.condition(seen, condition, "WHEN"),
@@ -208,31 +257,57 @@ impl DmlBinder<'_, '_> {
         }
     }
 
-    /// The number of the first clause that applies, from 1; 0 for none. Of each clause: whether it is of matched rows, and its condition.
-    fn merge_choice(&self, key: ColumnId, clauses: Vec<(bool, Expr)>) -> Expr {
-        let number = |value: usize| Expr::Literal { value: Datum::Int4(value as i32), ty: SqlType::Int4 };
-        let mut sided = [Vec::new(), Vec::new()];
-        for (at, (is_matched, condition)) in clauses.into_iter().enumerate() {
-            sided[usize::from(is_matched)].push((condition, number(at + 1)));
-        }
-        let case = |branches: Vec<(Expr, Expr)>| match branches.is_empty() {
-            true => number(0),
-            false => Expr::Case { branches, otherwise: Box::new(number(0)), ty: SqlType::Int4 },
+    /// Joins the two sides, and keeps the unmatched rows that some clause is for. Also returns the number of the first clause that applies
+    /// to a row, from 1; 0 for none.
+    fn merge_join(
+        &mut self,
+        mut source: Logical,
+        target: Logical,
+        on: Vec<Expr>,
+        key: ColumnId,
+        clauses: &[(MatchKind, Expr)],
+    ) -> (Logical, Expr) {
+        let number = |value| Expr::Literal { value: Datum::Int4(value), ty: SqlType::Int4 };
+        let has = |wanted: MatchKind| clauses.iter().any(|(kind, _)| *kind == wanted);
+        let first_of = |wanted: MatchKind| {
+            let own = (1..).zip(clauses).filter(|(_, (kind, _))| *kind == wanted);
+            let branches =
+                Vec::from_iter(own.map(|(place, (_, condition))| (condition.clone(), number(place))));
+            if branches.is_empty() {
+                number(0)
+            } else {
+                Expr::Case { branches, otherwise: Box::new(number(0)), ty: SqlType::Int4 }
+            }
         };
-        let [unmatched, matched] = sided;
-        let is_unmatched = Expr::IsNull(Box::new(self.binder.column_expr(key)));
-        let (unmatched, matched) = (case(unmatched), case(matched));
-        Expr::Case {
-            branches: vec![(is_unmatched, unmatched)],
-            otherwise: Box::new(matched),
-            ty: SqlType::Int4,
+        let mut branches = vec![(
+            Expr::IsNull(Box::new(self.binder.column_expr(key))),
+            first_of(MatchKind::NotMatchedByTarget),
+        )];
+        if has(MatchKind::NotMatchedBySource) {
+            // The marker is NULL where the join has made up the source's row.
+            let marker = self.binder.column(SqlType::Bool);
+            source = Logical::Extend { input: Box::new(source), exprs: vec![(marker, Expr::bool(true))] };
+            branches.push((
+                Expr::IsNull(Box::new(self.binder.column_expr(marker))),
+                first_of(MatchKind::NotMatchedBySource),
+            ));
         }
+        let (left, right, kind) =
+            match (has(MatchKind::NotMatchedByTarget), has(MatchKind::NotMatchedBySource)) {
+                (false, false) => (source, target, JoinKind::Inner),
+                (true, false) => (source, target, JoinKind::Left),
+                (false, true) => (target, source, JoinKind::Left),
+                (true, true) => (source, target, JoinKind::Full),
+            };
+        let chosen =
+            Expr::Case { branches, otherwise: Box::new(first_of(MatchKind::Matched)), ty: SqlType::Int4 };
+        (Logical::Join { left: Box::new(left), right: Box::new(right), kind, on }, chosen)
     }
 
     fn merge_action(&mut self, sides: &Sides, clause: &MergeClause) -> Result<Action> {
         Ok(match &clause.action {
             MergeAction::Nothing => {
-                self.binder.access().open_relation(sides.table.id.0, false).map(|()| Action::Nothing)?
+                self.binder.access().open_relation(sides.relation, false).map(|()| Action::Nothing)?
             }
             MergeAction::Delete => {
                 self.binder.access().require_change(&sides.target, Privileges::DELETE, std::iter::empty())?;
@@ -240,8 +315,17 @@ impl DmlBinder<'_, '_> {
             }
             MergeAction::Update(assignments) => {
                 self.binder.level.forbidden = Some("UPDATE");
-                let (table, both) = (sides.table.clone(), sides.both.clone());
-                let assignments = self.assignments(&table, &both, &sides.own.ids, assignments)?;
+                let below = sides
+                    .through
+                    .as_ref()
+                    .map(|through| through.assignments(&sides.table, assignments))
+                    .transpose()?;
+                let assignments = self.assignments(
+                    &sides.table,
+                    sides.seen_by(clause.kind),
+                    &sides.own.ids,
+                    below.as_ref().unwrap_or(assignments),
+                )?;
                 self.binder.access().require_change(
                     &sides.target,
                     Privileges::UPDATE,
@@ -263,7 +347,12 @@ impl DmlBinder<'_, '_> {
         overriding: ast::Overriding,
         values: &[ast::Expr],
     ) -> Result<Vec<Expr>> {
-        let targets = target_columns(&sides.table, names)?;
+        let below = sides
+            .through
+            .as_ref()
+            .map(|through| through.targets(&sides.table, names, values.len()))
+            .transpose()?;
+        let targets = target_columns(&sides.table, below.as_deref().unwrap_or(names))?;
         self.binder.access().require_change(
             &sides.target,
             Privileges::INSERT,
@@ -291,48 +380,30 @@ impl DmlBinder<'_, '_> {
     }
 }
 
-/// The actions over the columns of the source: the table's, then those that are added to `output` here.
-fn placed(sides: &Sides, actions: Vec<Action>, output: &mut Vec<ColumnId>) -> Vec<plan::MergeAction> {
-    let width = sides.own.ids.len();
-    let beside: RefCell<Vec<ColumnId>> = RefCell::default();
-    let place = |expr: Expr| {
-        expr.replace_columns(&|id| {
-            let seen = sides.both.columns.iter().find(|column| column.id == id);
-            let own = sides.own.ids.iter().position(|it| *it == id);
-            let place = own.or_else(|| {
-                seen?;
-                let mut beside = beside.borrow_mut();
-                let known = beside.iter().position(|it| *it == id);
-                Some(
-                    width
-                        + known.unwrap_or_else(|| {
-                            beside.push(id);
-                            beside.len() - 1
-                        }),
-                )
-            })?;
-            let own = || sides.table.columns.get(place).map_or(SqlType::Reg(Reg::Oid), |column| column.ty);
-            let ty = seen.map_or_else(own, |column| column.ty);
-            Some(Expr::Column { id: place, ty })
-        })
-    };
-    let actions = actions.into_iter().map(|action| match action {
-        Action::Nothing => plan::MergeAction::Nothing,
-        Action::Delete => plan::MergeAction::Delete,
-        Action::Update(assignments) => {
-            plan::MergeAction::Update(assignments.into_iter().map(|(at, value)| (at, place(value))).collect())
+fn verb_of(clauses: &[MergeClause]) -> Verb {
+    let has = |is_such: fn(&MergeAction) -> bool| clauses.iter().any(|clause| is_such(&clause.action));
+    Verb::Merge {
+        inserts: has(|action| matches!(action, MergeAction::Insert { .. })),
+        updates: has(|action| matches!(action, MergeAction::Update(_))),
+        deletes: has(|action| matches!(action, MergeAction::Delete)),
+    }
+}
+
+impl Sides {
+    /// What a clause of this kind may name.
+    fn seen_by(&self, kind: MatchKind) -> &Rc<Scope> {
+        match kind {
+            MatchKind::Matched => &self.both,
+            MatchKind::NotMatchedByTarget => &self.source,
+            MatchKind::NotMatchedBySource => &self.own.scope,
         }
-        Action::Insert(row) => plan::MergeAction::Insert(row.into_iter().map(place).collect()),
-    });
-    let actions = actions.collect();
-    output.extend(beside.take());
-    actions
+    }
 }
 
 /// Errors: 42601 for a clause after one of its kind without a condition.
 fn check_reachable(clauses: &[MergeClause]) -> Result<()> {
     for (at, clause) in clauses.iter().enumerate() {
-        if clauses[..at].iter().any(|it| it.matched == clause.matched && it.condition.is_none()) {
+        if clauses[..at].iter().any(|earlier| earlier.kind == clause.kind && earlier.condition.is_none()) {
             let message = "unreachable WHEN clause specified after unconditional WHEN clause";
             return Err(Error::new(SqlState::SYNTAX_ERROR, message));
         }

@@ -5,11 +5,15 @@ mod carried;
 pub(crate) mod changes;
 pub(crate) mod conflict;
 pub(crate) mod copy;
+pub(crate) mod copy_input;
 pub(crate) mod dml;
 pub(crate) mod foreign_keys;
 pub(crate) mod merge;
 pub(crate) mod partitioned;
 pub(crate) mod parts;
+mod returning;
+mod row_aliases;
+pub(crate) mod rules;
 pub(crate) mod table_scope;
 pub(crate) mod triggers;
 pub(crate) mod updatable;
@@ -23,10 +27,11 @@ pub(crate) struct DmlBinder<'b, 'a> {
     pub(super) catalog: &'a Catalog,
     /// Binds the statement's queries and expressions.
     pub(super) binder: &'b mut Binder<'a>,
+    purpose: rules::Purpose,
 }
 
 impl<'b, 'a> DmlBinder<'b, 'a> {
     pub(crate) fn new(binder: &'b mut Binder<'a>) -> Self {
-        DmlBinder { catalog: binder.catalog, binder }
+        DmlBinder { catalog: binder.catalog, binder, purpose: rules::Purpose::Change }
     }
 }

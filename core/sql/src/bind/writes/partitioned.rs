@@ -206,8 +206,20 @@ impl DmlBinder<'_, '_> {
         };
         let assignments = assigned(change.assignments, false)?;
 
+        // After an upsert's row and its number come `xmax` and the old row.
+        let of_upsert = |id: usize| {
+            Some(match id.checked_sub(width + 1) {
+                None => column(id, 0),
+                Some(0) => Expr::Column { id: own_width, ty: SqlType::Reg(Reg::Oid) },
+                Some(extra) => column(extra - 1, own_width + 1),
+            })
+        };
+        let returned = |expr: &Expr| match conflict_update {
+            Some(_) => expr.clone().replace_columns(&of_upsert),
+            None => placed(expr, false),
+        };
         let returning = change.returning.map(|it| Returning {
-            exprs: it.exprs.iter().map(|it| placed(it, false)).collect(),
+            exprs: it.exprs.iter().map(returned).collect(),
             fields: it.fields.clone(),
             types: it.types.clone(),
         });

@@ -6,7 +6,6 @@ use crate::bind::stored::record::FIRST_NODE;
 use orrery_expr::Expr;
 use orrery_plan::logical::ColumnId;
 use orrery_types::catalog::Table;
-use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType, names};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -70,23 +69,6 @@ impl TableScope {
     /// What tells a row from all others: rows of several tables may have the same key.
     pub(crate) fn row_sign(&self, table: &Table, key: ColumnId) -> Vec<ColumnId> {
         self.ids.get(table.columns.len()).copied().into_iter().chain([key]).collect()
-    }
-
-    /// What RETURNING of INSERT sees: `xmax`, too, by which people tell new rows (0) from those that were there. Where ON CONFLICT may
-    /// change some, it follows the table's columns.
-    pub(crate) fn with_changed_by(mut self, table: &Table, may_change: bool) -> TableScope {
-        let ty = SqlType::Reg(Reg::Oid);
-        let value = match (may_change, self.ids.first()) {
-            (false, _) => Some(Expr::Literal { value: Datum::Int8(0), ty }),
-            (true, Some(first)) if !self.is_of_several(table) => {
-                Some(Expr::Column { id: first + table.columns.len(), ty })
-            }
-            _ => None,
-        };
-        if let Some(own) = Rc::make_mut(&mut self.scope).stored.first_mut() {
-            own.changed_by = value;
-        }
-        self
     }
 
     /// What the statement's condition sees: the table's `ctid`, too.

@@ -13,6 +13,7 @@ use orrery_parse::ast::{self, Name};
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_plan::triggers::{BoundTrigger, TableTriggers};
 use orrery_plan::{PartitionedChange, Relations};
+use orrery_types::catalog::rules::RewriteRule;
 use orrery_types::catalog::triggers::{AppliedTrigger, Firing, Operation, Timing, TriggerFunction};
 use orrery_types::catalog::{Catalog, Column, Function, Language, Pseudo, Table, Use, ValueType, View};
 use orrery_types::datum::Datum;
@@ -107,15 +108,39 @@ impl DmlBinder<'_, '_> {
         Ok(relations)
     }
 
-    /// The view as a table, if triggers carry out this operation on it.
-    pub(crate) fn view_with_triggers(&self, view: &View, operation: Operation) -> Option<Arc<Table>> {
-        let mut kinds = self.catalog.access.of(view.id).triggers.iter().map(|it| &it.kind);
-        kinds
-            .any(|it| it.timing == Timing::InsteadOf && it.operations.contains(&operation))
-            .then(|| relation_as_table(self.catalog, view.id))?
+    /// The view as a table, if triggers or rules carry out these operations on it. Errors: 0A000 if they carry out only a part.
+    pub(crate) fn view_as_target(
+        &self,
+        view: &View,
+        operations: &[Operation],
+        at: u32,
+    ) -> Result<Option<Arc<Table>>> {
+        let is_replaced = |operation: &Operation| {
+            let mut kinds = self.catalog.access.of(view.id).triggers.iter().map(|trigger| &trigger.kind);
+            kinds.any(|kind| kind.timing == Timing::InsteadOf && kind.operations.contains(operation))
+                || self.catalog.rules_for(view.id, *operation).any(RewriteRule::replaces_statement)
+        };
+        // A new rule may write to a view whose own rules come later.
+        let defines_rule = self.binder.shared.rule_event.as_ref().is_some_and(|event| event.origin.is_none());
+        if defines_rule || operations.iter().all(is_replaced) {
+            return Ok(relation_as_table(self.catalog, view.id));
+        }
+        if operations.iter().any(|operation| self.catalog.rules_for(view.id, *operation).next().is_some()) {
+            return Err(Error::unsupported(
+                "a change through a view that has rules, but no unconditional INSTEAD rule",
+            )
+            .at(at));
+        }
+        if operations.iter().any(is_replaced) {
+            return Err(Error::unsupported(
+                "MERGE into a view with INSTEAD OF triggers for only some actions",
+            )
+            .at(at));
+        }
+        Ok(None)
     }
 
-    /// The rows of such a view. They have no keys.
+    /// The rows of such a view. Their keys are empty, and only tell MERGE that there is a row.
     pub(crate) fn rows_of_view(
         &mut self,
         view: &Arc<View>,
@@ -127,7 +152,9 @@ impl DmlBinder<'_, '_> {
         let columns =
             scope.ids.iter().zip(&query.output).map(|(id, given)| (*id, self.binder.column_expr(*given)));
         Ok(Logical::Extend {
-            exprs: columns.chain([(key, crate::bind::null(SqlType::Bytea))]).collect(),
+            exprs: columns
+                .chain([(key, Expr::Literal { value: Vec::<u8>::new().into(), ty: SqlType::Bytea })])
+                .collect(),
             input: Box::new(query.root),
         })
     }

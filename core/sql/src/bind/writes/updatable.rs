@@ -28,6 +28,12 @@ pub(crate) enum Verb {
     Insert,
     Update,
     Delete,
+    /// MERGE, with what its clauses do.
+    Merge {
+        inserts: bool,
+        updates: bool,
+        deletes: bool,
+    },
 }
 
 /// The table that a statement changes, and what the statement sees of it.
@@ -59,11 +65,17 @@ struct Condition {
 }
 
 impl Verb {
-    fn operation(self) -> Operation {
+    fn operations(self) -> Vec<Operation> {
         match self {
-            Verb::Insert => Operation::Insert,
-            Verb::Update => Operation::Update,
-            Verb::Delete => Operation::Delete,
+            Verb::Insert => vec![Operation::Insert],
+            Verb::Update => vec![Operation::Update],
+            Verb::Delete => vec![Operation::Delete],
+            Verb::Merge { inserts, updates, deletes } => {
+                [(inserts, Operation::Insert), (updates, Operation::Update), (deletes, Operation::Delete)]
+                    .into_iter()
+                    .filter_map(|(is_done, operation)| is_done.then_some(operation))
+                    .collect()
+            }
         }
     }
 
@@ -73,14 +85,15 @@ impl Verb {
             Verb::Insert => ("insert into", "insert into"),
             Verb::Update => ("update", "update"),
             Verb::Delete => ("delete from", "delete from"),
+            Verb::Merge { .. } => ("merge into", "merge into"),
         }
     }
 
     fn not_updatable(self, view: &str, why: &str) -> Error {
         let (doing, event) = match self {
-            Verb::Insert => ("inserting into", "INSERT"),
-            Verb::Update => ("updating", "UPDATE"),
-            Verb::Delete => ("deleting from", "DELETE"),
+            Verb::Insert | Verb::Merge { inserts: true, .. } => ("inserting into", "INSERT"),
+            Verb::Update | Verb::Merge { updates: true, .. } => ("updating", "UPDATE"),
+            Verb::Delete | Verb::Merge { .. } => ("deleting from", "DELETE"),
         };
         let hint = format!(
             "To enable {doing} the view, provide an INSTEAD OF {event} trigger or an unconditional ON {event} DO INSTEAD rule."
@@ -106,12 +119,11 @@ impl DmlBinder<'_, '_> {
             let table = self.binder.names().table(name)?;
             refuse_change(self.catalog, &table, name)?;
             // Only a partitioned table's new rows go elsewhere than into it. A hypertable's are routed without a plan for each chunk.
-            let is_several = !only
-                && if verb == Verb::Insert {
-                    table.is_partitioned() && !table.is_hypertable()
-                } else {
-                    self.catalog.has_children(&table)
-                };
+            let is_several = match verb {
+                Verb::Insert => table.is_partitioned() && !table.is_hypertable(),
+                Verb::Merge { .. } if table.is_partitioned() => true,
+                _ => !only && self.catalog.has_children(&table),
+            };
             let scope = if is_several {
                 TableScope::of_several(self.binder, &table, &shown)
             } else {
@@ -121,7 +133,7 @@ impl DmlBinder<'_, '_> {
             return Ok(Changed { table, scope: scope.at(at), through: None, target });
         };
         self.binder.access().require_usage(&view.name)?;
-        if let Some(table) = self.view_with_triggers(&view, verb.operation()) {
+        if let Some(table) = self.view_as_target(&view, &verb.operations(), name.at)? {
             let scope = TableScope::new(self.binder, &table, &shown).at(at);
             return Ok(Changed { target: self.target(view.id, &scope.ids), table, scope, through: None });
         }

@@ -7,10 +7,9 @@ use crate::bind::writes::dml::TableScope;
 use orrery_base::Result;
 use orrery_expr::{Expr, WindowFunction};
 use orrery_parse::ast;
-use orrery_plan::logical::{ColumnId, Logical};
-use orrery_plan::{Field, JoinKind, Returning};
+use orrery_plan::logical::{ColumnId, Logical, Query};
+use orrery_plan::{Field, JoinKind};
 use orrery_types::SqlType;
-use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
 use std::rc::Rc;
 
@@ -20,12 +19,6 @@ pub(crate) struct FromClause {
     /// The columns of the table that changes, then these.
     pub(crate) scope: Rc<Scope>,
     pub(crate) has_outer_join: bool,
-}
-
-/// What the source of a change gives: the table's row, its key, then what the change reads of the other tables.
-pub(crate) struct ExtraColumns<'a> {
-    pub(crate) output: &'a mut Vec<ColumnId>,
-    pub(crate) fields: &'a mut Vec<Field>,
 }
 
 impl DmlBinder<'_, '_> {
@@ -78,18 +71,16 @@ impl DmlBinder<'_, '_> {
     pub(crate) fn append_new_values(
         &mut self,
         root: Logical,
-        table: &Table,
         assignments: Vec<(usize, Expr)>,
-        extras: &mut ExtraColumns<'_>,
+        output: &mut Vec<ColumnId>,
     ) -> (Logical, Vec<(usize, Expr)>) {
         let mut exprs = Vec::with_capacity(assignments.len());
         let mut placed = Vec::with_capacity(assignments.len());
         for (ordinal, value) in assignments {
             let (id, ty) = (self.binder.column_of(&value), value.ty());
             // The row's key is no column of the values' input.
-            placed.push((ordinal, Expr::Column { id: extras.output.len() - 1, ty }));
-            extras.fields.push(Field { name: table.columns[ordinal].name.clone(), ty });
-            extras.output.push(id);
+            placed.push((ordinal, Expr::Column { id: output.len() - 1, ty }));
+            output.push(id);
             exprs.push((id, value));
         }
         if exprs.is_empty() {
@@ -98,46 +89,40 @@ impl DmlBinder<'_, '_> {
         (Logical::Extend { input: Box::new(root), exprs }, placed)
     }
 
-    /// Has the source give what RETURNING reads of the other tables.
-    pub(crate) fn append_returning_inputs(
+    /// Makes an expression read by position: the table's row, then the columns of `output` from `first_extra` on. It adds those that
+    /// are missing there.
+    pub(super) fn place(
         &self,
-        returning: &[Expr],
+        expr: &mut Expr,
         scope: &TableScope,
-        extras: &mut ExtraColumns<'_>,
+        output: &mut Vec<ColumnId>,
+        first_extra: usize,
     ) {
-        let others = scope.ids.len() + 1;
-        for expr in returning {
-            let mut read = Vec::new();
-            scope.expanded(expr.clone()).each_column(&mut |id| read.push(id));
-            for id in read {
-                if !scope.ids.contains(&id) && !extras.output[others..].contains(&id) {
-                    let ty = self.binder.shared.statement.columns[id].ty;
-                    extras.fields.push(Field { name: String::new(), ty });
-                    extras.output.push(id);
-                }
+        let expanded = scope.expanded(std::mem::replace(expr, Expr::bool(true)));
+        expanded.each_column(&mut |id| {
+            if !scope.ids.contains(&id) && !output[first_extra..].contains(&id) {
+                output.push(id);
             }
-        }
+        });
+        *expr = expanded.replace_columns(&|id| {
+            let position = scope.ids.iter().chain(&output[first_extra..]).position(|known| *known == id)?;
+            Some(Expr::Column { id: position, ty: self.binder.shared.statement.columns[id].ty })
+        });
     }
 
-    /// RETURNING over the changed row, with what follows it in the source.
-    pub(crate) fn returning_over_extras(
-        &self,
-        Returning { exprs, fields, types }: Returning,
-        scope: &TableScope,
-        output: &[ColumnId],
-    ) -> Returning {
-        let width = scope.ids.len();
-        let placed = |id: ColumnId| {
-            let own = scope.ids.iter().position(|it| *it == id);
-            let place = own.or_else(|| Some(width + output[width + 1..].iter().position(|it| *it == id)?));
-            Some(Expr::Column { id: place?, ty: self.binder.shared.statement.columns[id].ty })
-        };
-        let exprs = exprs.into_iter().map(|it| scope.expanded(it).replace_columns(&placed)).collect();
-        Returning { exprs, fields, types }
+    /// The source of a change. `fields` are those of its first columns, and the others have no names.
+    pub(super) fn source_query(&self, root: Logical, output: Vec<ColumnId>, mut fields: Vec<Field>) -> Query {
+        let unnamed = &output[fields.len()..];
+        fields.extend(
+            unnamed
+                .iter()
+                .map(|id| Field { name: String::new(), ty: self.binder.shared.statement.columns[*id].ty }),
+        );
+        Query { root, output, fields }
     }
 }
 
-fn has_outer_join(item: &ast::TableExpr) -> bool {
+pub(super) fn has_outer_join(item: &ast::TableExpr) -> bool {
     match item {
         ast::TableExpr::Join { left, right, kind, .. } => {
             !matches!(kind, ast::JoinKind::Inner | ast::JoinKind::Cross)

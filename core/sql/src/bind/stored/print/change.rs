@@ -1,10 +1,11 @@
 //! Prints INSERT, UPDATE, DELETE and MERGE, which the bodies of functions may hold.
 
-use super::Printer;
+use super::{Printer, Style};
 use orrery_parse::ast::{
-    Assignment, ConflictTarget, ExprKind, IndexKey, Insert, InsertSource, Merge, MergeAction, Name,
-    OnConflict, Overriding, PartStep, SelectItem, Statement,
+    Assignment, ConflictTarget, ExprKind, IndexKey, Insert, InsertSource, MatchKind, Merge, MergeAction,
+    Name, OnConflict, Overriding, PartStep, Returning, RowAlias, Statement,
 };
+use orrery_types::catalog::Ref;
 
 impl<'t> Printer<'t> {
     pub(super) fn statement(&mut self, statement: &'t Statement) {
@@ -17,14 +18,14 @@ impl<'t> Printer<'t> {
                 printer.assignments(&update.assignments);
                 printer.items_of_from("FROM ", &update.from);
                 printer.clause("WHERE ", -6, update.filter.as_ref());
-                printer.returning(update.returning.as_deref());
+                printer.returning(update.returning.as_ref());
             }),
             Statement::Delete(delete) => self.in_scope(&delete.using, |printer| {
                 printer.with(&delete.with);
                 printer.target("DELETE FROM ", &delete.table, delete.only, delete.alias.as_ref());
                 printer.items_of_from("USING ", &delete.using);
                 printer.clause("WHERE ", -6, delete.filter.as_ref());
-                printer.returning(delete.returning.as_deref());
+                printer.returning(delete.returning.as_ref());
             }),
             Statement::Erase(erase) => self.in_scope(&[], |printer| {
                 printer.target("ERASE FROM ", &erase.table, erase.only, erase.alias.as_ref());
@@ -47,11 +48,22 @@ impl<'t> Printer<'t> {
         }
     }
 
-    fn returning(&mut self, items: Option<&'t [SelectItem]>) {
-        if let Some(items) = items {
-            self.line("RETURNING", -6);
-            self.items(items, &[]);
+    fn returning(&mut self, clause: Option<&'t Returning>) {
+        let Some(Returning { rows, items }) = clause else { return };
+        self.line("RETURNING", -6);
+        let mut has_aliases = false;
+        for (row, default) in rows.iter().zip(RowAlias::DEFAULTS) {
+            let Some(Ref::Range { number, .. }) = Ref::of(&row.name.text) else { continue };
+            self.declare_as(Some(&row.name), None);
+            if self.style == Style::Stored || self.range_name(number) != default {
+                self.push(if has_aliases { ", " } else { " WITH (" });
+                self.push(&format!("{} AS ", default.to_ascii_uppercase()));
+                self.name(&row.name);
+                has_aliases = true;
+            }
         }
+        self.push_if(has_aliases, ")");
+        self.items(items, &[]);
     }
 
     fn assigned(&mut self, column: &Name, steps: &'t [PartStep]) {
@@ -121,7 +133,7 @@ impl<'t> Printer<'t> {
             InsertSource::Defaults | InsertSource::Materialized => self.push(" DEFAULT VALUES"),
         }
         on_conflict.iter().for_each(|it| self.on_conflict(it));
-        self.returning(returning.as_deref());
+        self.returning(returning.as_ref());
     }
 
     fn on_conflict(&mut self, OnConflict { target, update, at: _ }: &'t OnConflict) {
@@ -159,7 +171,12 @@ impl<'t> Printer<'t> {
         self.item_of_from(&merge.source, true);
         self.clause("ON ", -5, Some(&merge.on));
         for clause in &merge.clauses {
-            self.line(if clause.matched { "WHEN MATCHED" } else { "WHEN NOT MATCHED" }, -5);
+            let words = match clause.kind {
+                MatchKind::Matched => "WHEN MATCHED",
+                MatchKind::NotMatchedByTarget => "WHEN NOT MATCHED",
+                MatchKind::NotMatchedBySource => "WHEN NOT MATCHED BY SOURCE",
+            };
+            self.line(words, -5);
             self.clause("AND ", -4, clause.condition.as_ref());
             self.line("THEN ", -4);
             match &clause.action {
@@ -179,5 +196,6 @@ impl<'t> Printer<'t> {
                 }
             }
         }
+        self.returning(merge.returning.as_ref());
     }
 }
