@@ -4,7 +4,7 @@
     python3 tests/verify_on_postgres.py [--port 5432] [--write] [FILE.slt ...]
 
 Without files it runs every .slt below tests/slt, and fails if too few records were checked. Without `--port` it starts a
-scratch server. Each file gets a fresh database with the C locale. `--write` replaces the expected results by the server's.
+scratch server. Each file gets a fresh database with the C locale, unless it sets another. `--write` replaces the expected results by the server's.
 tests/README.md describes the marks that leave a record or a file out.
 """
 
@@ -61,10 +61,17 @@ class Counts:
     lacking: Counter[str] = field(default_factory=Counter)
 
 
+def locale_clause(path: Path) -> str:
+    """PostgreSQL ignores the statement by which a file sets the locale, so the database is created with it."""
+    found = re.search(r"SET orrery.database_locale TO '(.*?)(-x-icu)?'", path.read_text())
+    locale, is_icu = found.groups() if found else ("C", None)
+    return f"locale 'C' locale_provider icu icu_locale '{locale}'" if is_icu else f"locale '{locale}'"
+
+
 @contextmanager
-def fresh_database(control: Connection) -> Iterator[str]:
+def fresh_database(control: Connection, path: Path) -> Iterator[str]:
     name = f"slt_{os.getpid()}"
-    control.run(f"create database {name} template template0 encoding 'UTF8' lc_collate 'C' lc_ctype 'C'")
+    control.run(f"create database {name} template template0 encoding 'UTF8' {locale_clause(path)}")
     try:
         yield name
     finally:
@@ -86,7 +93,7 @@ def differences(control: Connection, address: Address, path: Path, checked: list
     found = {}
     with ExitStack() as stack:
         stack.callback(drop_new_roles, control, path, roles(control))
-        database = stack.enter_context(fresh_database(control))
+        database = stack.enter_context(fresh_database(control, path))
         # COPY reads and writes here as the server's user.
         temp = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         temp.chmod(0o777)

@@ -154,7 +154,8 @@ fn intervals(values: &[Datum], months: MonthIntervals) -> Option<ArrayRef> {
     if let Some(durations) = durations {
         return Some(Arc::new(durations));
     }
-    if months == MonthIntervals::Native {
+    // The conversion to Arrow's own type refuses an infinity.
+if months == MonthIntervals::Native || all().flatten().any(|interval| !interval.is_finite()) {
         return None;
     }
     let parts: [(&str, ArrayRef); 3] = [

@@ -63,13 +63,14 @@ pub(crate) struct Open {
 /// `autocommit`: each statement commits by itself. Off, as DB-API wants it, the first statement begins a transaction, which
 /// `commit` or `rollback` ends. `memory`: bytes that the database may count on, or a text such as "512MB". `seed` and `now` (microseconds since 1970) make a run that comes out the same everywhere.
 /// `read_only`: nothing can be changed, and another process may have the file open. `gpu`: vector search may use the GPU.
+/// `locale`: that of a new database, such as "en_US.UTF-8".
 ///
 /// A file that this process has open already is shared, with the options of its first connection. Other processes can open it too,
 /// unless it is `exclusive`.
 ///
 /// >>> con = orrerydb.connect("shop.orrery")    # doctest: +SKIP
 #[pyfunction]
-#[pyo3(signature = (database=None, *, autocommit=false, create=true, read_only=false, durability="full", memory=None, seed=None, now=None, gpu=false, key=None, key_file=None, key_command=None, passphrase=None, exclusive=false))]
+#[pyo3(signature = (database=None, *, autocommit=false, create=true, read_only=false, durability="full", memory=None, seed=None, now=None, gpu=false, key=None, key_file=None, key_command=None, passphrase=None, exclusive=false, locale=None))]
 #[allow(clippy::too_many_arguments, reason = "they are named in Python")]
 pub(crate) fn connect(
     py: Python<'_>,
@@ -86,14 +87,14 @@ pub(crate) fn connect(
     key_file: Option<PathBuf>,
     key_command: Option<&str>,
     passphrase: Option<&str>,
-    exclusive: bool,
+    exclusive: bool, locale: Option<&str>,
 ) -> PyResult<Connection> {
     let path = database.unwrap_or_else(|| PathBuf::from(":memory:"));
     if let Some(url) =
         path.to_str().filter(|it| it.starts_with("postgresql://") || it.starts_with("postgres://"))
     {
         let has_key = key.is_some() || key_file.is_some() || key_command.or(passphrase).is_some();
-        if has_key || exclusive || gpu || durability != "full" || memory.is_some() || seed.or(now).is_some() {
+        if has_key || exclusive || gpu || durability != "full" || locale.is_some() || memory.is_some() || seed.or(now).is_some() {
             return Err(error::misuse(
                 py,
                 SqlState::INVALID_PARAMETER_VALUE,
@@ -116,6 +117,7 @@ pub(crate) fn connect(
         let key = given_key(key, key_file, key_command, passphrase)?;
         let options = Options { create, read_only, seed, now, ..options };
         let lease = orrerydb::Database::lease(&path, &options, key.as_ref(), exclusive)?;
+if let Some(locale) = locale { lease.database().set_initial_locale(locale)?; }
         if gpu {
             lease.database().use_gpu()?;
         }

@@ -101,7 +101,7 @@ impl Server {
         let databases = Databases::new(
             platform.clone(),
             storage.into(),
-            config.database_options()?,
+            config.database_options()?, config.locale()?,
             config.gpu()?,
             config.max_connections,
             cluster.clone(),

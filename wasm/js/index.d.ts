@@ -43,6 +43,8 @@ export interface OpenOptions extends KeyOptions {
   create?: boolean;
   /** When a commit answers. Default: "full". */
   durability?: "full" | "none" | "interval" | `interval:${number}`;
+  /** The locale of a new database, such as `"C.UTF-8"` or `"en_US.UTF-8"`. */
+  locale?: string;
   /** Bytes of memory to count on. Default: 256 MiB. */
   memory?: number;
   /** Bytes of the buffer pool. Default: a quarter of `memory`. */

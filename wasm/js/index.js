@@ -11,7 +11,7 @@ export { OrreryError };
 
 /**
  * Opens a database: "memory"; "opfs:NAME" in a browser; a path in Node. It is made when it is absent.
- * Options: `seed`, `now`, `create`, `durability`, `memory`, `pool`, `memtable`, `import` (the bytes of a database file),
+ * Options: `seed`, `now`, `create`, `locale`, `durability`, `memory`, `pool`, `memtable`, `import` (the bytes of a database file),
  * `worker` (false: in this thread, where a page would start a worker; for databases in memory), `shared` (among tabs), `preload`.
  */
 export async function open(target, options = {}) {

@@ -40,7 +40,7 @@ fn the_rows_of_a_packed_file_are_estimated_from_a_sample() {
     let (home, file) = (tempfile::tempdir().unwrap(), data("flights-2013-01.csv.gz"));
     let sql = format!("EXPLAIN SELECT * FROM read_csv('{file}', sample_size = 10000)");
     let plan = run(home.path(), &[":memory:", "--csv", "-c", &sql], "").ok();
-    let estimate: u32 = plan.split("rows=").nth(1).unwrap().split(')').next().unwrap().parse().unwrap();
+    let estimate: u32 = plan.split("rows=").nth(1).unwrap().split(' ').next().unwrap().parse().unwrap();
     assert!((20_000..34_000).contains(&estimate), "27,004 rows: {plan}");
 }
 

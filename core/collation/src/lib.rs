@@ -1,6 +1,6 @@
 //! ICU4X's sort keys. It is a crate of its own so that the npm package can load its tables apart, and still make the same keys.
 
-use icu_collator::options::{AlternateHandling, CollatorOptions, Strength};
+use icu_collator::options::{CaseLevel, AlternateHandling, CollatorOptions, Strength};
 
 /// What makes the key of a text, for a BCP 47 language tag. `None` if the tag is malformed, or has an option that is not supported.
 pub fn sort_key_for(tag: &str) -> Option<impl Fn(&str) -> Vec<u8> + use<>> {
@@ -8,9 +8,10 @@ pub fn sort_key_for(tag: &str) -> Option<impl Fn(&str) -> Vec<u8> + use<>> {
     let mut options = CollatorOptions::default();
     for (key, value) in locale.extensions.unicode.keywords.iter() {
         match (key.as_str(), value.to_string().as_str()) {
-            ("co" | "kf" | "kn", _) | ("ks", "level3") | ("ka", "noignore") => {}
+            ("co" | "kf" | "kk" | "kn", _) | ("kc", "false") | ("ks", "level3") | ("ka", "noignore") => {}
             ("ks", "level1") => options.strength = Some(Strength::Primary),
             ("ks", "level2") => options.strength = Some(Strength::Secondary),
+("ks", "level4") => options.strength = Some(Strength::Quaternary), ("ks", "identic") => options.strength = Some(Strength::Identical), ("kc", "" | "true") => options.case_level = Some(CaseLevel::On),
             ("ka", "shifted") => options.alternate_handling = Some(AlternateHandling::Shifted),
             _ => return None,
         }

@@ -1,6 +1,6 @@
 //! ALTER.
 
-use super::ast::{
+use super::ast::{ConstraintAttributes, 
     AlterAction, AlterTable, ColumnDef, Constraint, CreateTable, IdentityDef, InheritanceClauses, Name,
     OnCommit, SequenceOptions, Statement,
 };
@@ -33,6 +33,7 @@ impl Parser<'_> {
             let action = match self.rename_action()? {
                 Some(action) => action,
                 None if self.accept_all(&["set", "schema"])? => AlterAction::SetSchema(self.name()?),
+None if let Some(action) = self.storage_action()? => action,
                 None => return self.refuse("ALTER MATERIALIZED VIEW of this kind"),
             };
             return Ok(Statement::AlterTable(AlterTable {
@@ -57,6 +58,7 @@ impl Parser<'_> {
             if self.accept_all(&["attach", "partition"])? {
                 return Ok(Statement::AttachIndex { name, part: self.table_name()? });
             }
+if let Some(statement) = self.inert_index_action((!if_exists).then_some(&name))? { return Ok(statement); }
             let is_set = self.is_word("set")?;
             if (is_set || self.is_word("reset")?) && self.peek_at(1)?.kind == Kind::Punct(b'(') {
                 self.take()?;
@@ -139,7 +141,9 @@ impl Parser<'_> {
         if self.accept("alter")? {
             if self.accept("constraint")? {
                 let name = self.name()?;
-                return Ok(AlterAction::AlterConstraint(name, self.timing(true)?.0));
+                let attributes = match self.accept("inherit")? { true => ConstraintAttributes { is_inherited: Some(true), ..Default::default() }, false => self.constraint_attributes()? };
+if attributes.not_valid { return self.refuse("ALTER CONSTRAINT … NOT VALID"); }
+return Ok(AlterAction::AlterConstraint(name, attributes));
             }
             self.accept("column")?;
             return self.column_action();
@@ -225,6 +229,7 @@ impl Parser<'_> {
         if self.accept_all(&["drop", "not", "null"])? {
             return Ok(AlterAction::SetNotNull { name, on: false });
         }
+if self.accept_all(&["set", "expression", "as"])? { self.expect_punct(b'(')?; let expression = self.expr()?; self.expect_punct(b')')?; return Ok(AlterAction::SetExpression { name, expression }); }
         if self.accept_all(&["drop", "expression"])? {
             let if_exists = self.accept_all(&["if", "exists"])?;
             return Ok(AlterAction::DropExpression { name, if_exists });

@@ -4,6 +4,8 @@
 //! The tree holds what the grammar accepts and nothing else: what it has no place for is refused while parsing (L6),
 //! so no later stage can overlook a clause. Names are folded already.
 
+mod rules;
+mod sql_json;
 mod access;
 mod audit;
 mod changes;
@@ -30,7 +32,8 @@ pub use functions::*;
 pub use graphs::*;
 pub use partitions::*;
 pub use publications::*;
-pub use server::*;
+pub use rules::{CreateRule, RuleChange};
+pub use server::*; pub use sql_json::*;
 pub use text_objects::{TextAction, TextAlteration, TextOptions, TextStatement};
 pub use triggers::{CreateTrigger, TriggerChange};
 pub use tuning::*;
@@ -101,7 +104,7 @@ pub enum Statement {
     },
     CreateFunction(Box<CreateFunction>),
     CreateAggregate(Box<CreateAggregate>),
-    CreateOperator(Box<CreateOperator>),
+    CreateOperator(Box<CreateOperator>), Cast(Box<CastStatement>),
     AlterFunction(AlterFunction),
     /// CALL
     Call(Box<FunctionCall>),
@@ -249,6 +252,9 @@ pub enum Statement {
     AlterShards(orrery_base::sharding::ShardAction),
     /// LOCK TABLE
     LockTable(LockTable),
+Inert(InertStatement),
+/// `SET orrery.database_locale`. It has the form of a setting so that PostgreSQL can load an export that says it.
+SetLocale(orrery_types::catalog::locale::Locale),
 }
 
 /// An isolation level as it was named.

@@ -26,7 +26,7 @@ impl Parser<'_> {
             Commented::Domain(self.table_name()?)
         } else if let Some(kind) = self.text_kind()? {
             Commented::Text(kind, self.table_name()?)
-        } else if self.accept("publication")? {
+        } else if self.accept("cast")? { Commented::Cast(self.cast_types()?) } else if self.accept("publication")? {
             Commented::Publication(self.name()?)
         } else if self.accept("schema")? {
             Commented::Schema(self.name()?)
@@ -70,11 +70,11 @@ impl Parser<'_> {
         }
         if matches!(
             kind.as_str(),
-            "database" | "extension" | "language" | "procedural" | "role" | "tablespace"
+            "database" | "extension" | "language" | "large" | "procedural" | "role" | "tablespace"
         ) {
             return Ok(Statement::Nothing(format!("the comment on {what} is not kept")));
         }
-        if !keywords::is_object(&kind) && kind != "large" {
+        if !keywords::is_object(&kind)  {
             return Err(self.unexpected(start));
         }
         Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("{what} does not exist")))

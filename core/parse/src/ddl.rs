@@ -201,8 +201,7 @@ impl Parser<'_> {
     pub(super) fn table_element(&mut self, table: &mut CreateTable) -> Result<()> {
         let at = self.at()?;
         let name = if self.accept("constraint")? { Some(self.name()?) } else { None };
-        if let Some(kind) = self.table_constraint()? {
-            table.constraints.push(self.constraint_end(name, kind, at)?);
+        if let Some(constraint) = self.table_constraint(name.clone(), at)? { table.constraints.push(constraint);
             return Ok(());
         }
 
@@ -251,44 +250,12 @@ impl Parser<'_> {
         }
     }
 
-    fn table_constraint(&mut self) -> Result<Option<ConstraintKind>> {
-        if let Some(index) = self.exclusion()? {
-            return Ok(Some(ConstraintKind::Exclude(Box::new(index))));
-        }
-        if self.accept_all(&["primary", "key"])? {
-            if let Some(index) = self.using_index()? {
-                return Ok(Some(ConstraintKind::UsingIndex(index, true)));
-            }
-            let columns = self.name_list()?;
-            let include = if self.accept("include")? { self.name_list()? } else { Vec::new() };
-            return Ok(Some(ConstraintKind::PrimaryKey(columns, include)));
-        }
-        if self.accept("unique")? {
-            if let Some(index) = self.using_index()? {
-                return Ok(Some(ConstraintKind::UsingIndex(index, false)));
-            }
-            let nulls_equal = self.unique_nulls()?;
-            let columns = self.name_list()?;
-            let include = if self.accept("include")? { self.name_list()? } else { Vec::new() };
-            return Ok(Some(ConstraintKind::Unique(UniqueKey { columns, nulls_equal, include })));
-        }
-        if self.accept("check")? {
-            return Ok(Some(self.check_expr()?));
-        }
-        if self.accept_all(&["foreign", "key"])? {
-            let columns = self.name_list()?;
-            self.expect("references")?;
-            return Ok(Some(ConstraintKind::ForeignKey(self.references(columns)?)));
-        }
-        Ok(None)
-    }
 
-    fn using_index(&mut self) -> Result<Option<Name>> {
-        if self.accept_all(&["using", "index"])? { self.name().map(Some) } else { Ok(None) }
-    }
+
+
 
     /// NULLS [NOT] DISTINCT: whether NULLs are equal to each other.
-    fn unique_nulls(&mut self) -> Result<bool> {
+    pub(super) fn unique_nulls(&mut self) -> Result<bool> {
         let nulls_equal = self.accept_all(&["nulls", "not", "distinct"])?;
         if !nulls_equal {
             self.accept_all(&["nulls", "distinct"])?;
@@ -296,21 +263,9 @@ impl Parser<'_> {
         Ok(nulls_equal)
     }
 
-    fn check_expr(&mut self) -> Result<ConstraintKind> {
-        self.expect_punct(b'(')?;
-        let (text, expr) = self.expr_with_text()?;
-        self.expect_punct(b')')?;
-        Ok(ConstraintKind::Check(text, expr))
-    }
 
-    /// NO INHERIT after a CHECK.
-    fn no_inherit(&mut self, kind: &ConstraintKind) -> Result<bool> {
-        if matches!(kind, ConstraintKind::Check(..)) {
-            self.accept_all(&["no", "inherit"])
-        } else {
-            Ok(false)
-        }
-    }
+
+
 
     pub(super) fn expr_with_text(&mut self) -> Result<(String, Expr)> {
         let start = self.peek()?.start;
@@ -318,113 +273,13 @@ impl Parser<'_> {
         Ok((self.since(start).to_owned(), expr))
     }
 
-    /// A constraint with what may follow it.
-    fn constraint_end(&mut self, name: Option<Name>, kind: ConstraintKind, at: u32) -> Result<Constraint> {
-        let (no_inherit, mut options) = (self.no_inherit(&kind)?, StorageOptions::default());
-        if matches!(kind, ConstraintKind::PrimaryKey(..) | ConstraintKind::Unique(_)) {
-            self.index_storage(&mut options)?;
-        }
-        let may_wait = matches!(
-            kind,
-            ConstraintKind::ForeignKey(_)
-                | ConstraintKind::Unique(_)
-                | ConstraintKind::UsingIndex(_, false)
-                | ConstraintKind::Exclude(_)
-        );
-        let (deferrable, not_valid) = self.timing(may_wait)?;
-        Ok(Constraint { name, kind, deferrable, not_valid, no_inherit, options, at })
-    }
 
-    /// Whether a constraint is deferrable and deferred at first; whether it says NOT VALID.
-    pub(super) fn timing(&mut self, may_be_deferred: bool) -> Result<((bool, bool), bool)> {
-        let (mut deferrable, mut deferred, mut not_valid) = (None, None, false);
-        loop {
-            let at = self.at()?;
-            let is_deferrable = self.is_word("deferrable")?;
-            if (is_deferrable || self.is_word("initially")? && self.is_word_at(1, "deferred")?)
-                && !may_be_deferred
-            {
-                return self.refuse("DEFERRABLE");
-            }
-            let again = if is_deferrable {
-                self.take()?;
-                deferrable.replace(true).is_some()
-            } else if self.accept_all(&["not", "deferrable"])? {
-                deferrable.replace(false).is_some()
-            } else if self.accept_all(&["initially", "deferred"])? {
-                deferred.replace(true).is_some()
-            } else if self.accept_all(&["initially", "immediate"])? {
-                deferred.replace(false).is_some()
-            } else if self.accept_all(&["not", "valid"])? {
-                not_valid = true;
-                continue;
-            } else {
-                break;
-            };
-            let message = if again {
-                "multiple DEFERRABLE/NOT DEFERRABLE clauses not allowed"
-            } else if deferred == Some(true) && deferrable == Some(false) {
-                "constraint declared INITIALLY DEFERRED must be DEFERRABLE"
-            } else {
-                continue;
-            };
-            return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(at));
-        }
-        let deferred = deferred == Some(true);
-        Ok(((deferrable == Some(true) || deferred, deferred), not_valid))
-    }
 
-    /// What follows REFERENCES.
-    fn references(&mut self, columns: Vec<Name>) -> Result<References> {
-        let table = self.table_name()?;
-        let target_columns = if self.is_punct(b'(')? { self.name_list()? } else { Vec::new() };
-        let mut references = References {
-            columns,
-            table,
-            target_columns,
-            match_full: false,
-            on_delete: Action::NoAction,
-            delete_columns: Vec::new(),
-            on_update: Action::NoAction,
-        };
-        if self.accept("match")? {
-            self.refuse_word("partial", "MATCH PARTIAL")?;
-            references.match_full = self.accept("full")?;
-            if !references.match_full {
-                self.expect("simple")?;
-            }
-        }
-        while self.accept("on")? {
-            if self.accept("delete")? {
-                (references.on_delete, references.delete_columns) = self.reference_action(true)?;
-            } else {
-                self.expect("update")?;
-                references.on_update = self.reference_action(false)?.0;
-            }
-        }
-        Ok(references)
-    }
 
-    fn reference_action(&mut self, is_delete: bool) -> Result<(Action, Vec<Name>)> {
-        if self.accept_all(&["no", "action"])? {
-            return Ok((Action::NoAction, Vec::new()));
-        }
-        if self.accept("restrict")? {
-            return Ok((Action::Restrict, Vec::new()));
-        }
-        if self.accept("cascade")? {
-            return Ok((Action::Cascade, Vec::new()));
-        }
-        self.expect("set")?;
-        let action = if self.accept("null")? {
-            Action::SetNull
-        } else {
-            self.expect("default")?;
-            Action::SetDefault
-        };
-        let has_columns = is_delete && self.is_punct(b'(')?;
-        Ok((action, if has_columns { self.name_list()? } else { Vec::new() }))
-    }
+
+
+
+
 
     pub(super) fn column(&mut self, table: &mut CreateTable) -> Result<()> {
         let name = self.name()?;
@@ -449,8 +304,9 @@ impl Parser<'_> {
         loop {
             let at = self.at()?;
             let constraint_name = if self.accept("constraint")? { Some(self.name()?) } else { None };
-            if self.accept_all(&["not", "null"])? {
-                column.not_null = true;
+            if self.accept_all(&["not", "null"])? { column.not_null = true;
+column.declared.not_null.name = constraint_name.map(|name| name.text).or(column.declared.not_null.name);
+column.declared.not_null.no_inherit = self.accept_all(&["no", "inherit"])?;
             } else if self.accept("null")? {
                 column.null = true;
             } else if self.accept("default")? {
@@ -479,6 +335,7 @@ impl Parser<'_> {
                 if self.accept_collation(&mut column.declared.collation)? {
                     continue;
                 }
+if self.accept("storage")? { column.declared.storage = self.storage_mode()?; continue; }
                 if self.accept("compression")? {
                     self.compression()?;
                     continue;
@@ -502,23 +359,7 @@ impl Parser<'_> {
         Ok((self.since(start).to_owned(), expr))
     }
 
-    fn column_constraint(&mut self, column: &Name) -> Result<Option<ConstraintKind>> {
-        if self.accept_all(&["primary", "key"])? {
-            return Ok(Some(ConstraintKind::PrimaryKey(vec![column.clone()], Vec::new())));
-        }
-        if self.accept("unique")? {
-            let (nulls_equal, include) = (self.unique_nulls()?, Vec::new());
-            let columns = vec![column.clone()];
-            return Ok(Some(ConstraintKind::Unique(UniqueKey { columns, nulls_equal, include })));
-        }
-        if self.accept("check")? {
-            return Ok(Some(self.check_expr()?));
-        }
-        if self.accept("references")? {
-            return Ok(Some(ConstraintKind::ForeignKey(self.references(vec![column.clone()])?)));
-        }
-        Ok(None)
-    }
+
 
     fn generated(&mut self, column: &mut ColumnDef, at: u32) -> Result<()> {
         let always = self.always_or_default()?;
@@ -551,7 +392,7 @@ impl Parser<'_> {
         self.expect_punct(b'(')?;
         let generated = self.expr_with_text()?;
         self.expect_punct(b')')?;
-        self.expect("stored")?;
+        column.declared.is_virtual = self.accept("virtual")? || !self.accept("stored")?;
         if !always {
             let message = "for a generated column, GENERATED ALWAYS must be specified";
             return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(at));

@@ -119,7 +119,7 @@ impl Parser<'_> {
 
     /// A table's alias without AS, unless the next word begins a QUALIFY clause.
     pub(super) fn bare_table_alias(&mut self) -> Result<Option<Name>> {
-        if self.is_word("qualify")? && !self.can_follow_alias()? {
+        if self.is_word("qualify")? && !self.can_follow_alias()? || self.at_json_format()? {
             return Ok(None);
         }
         self.accept_name()

@@ -7,6 +7,12 @@
 //!
 //! Errors: 42601 for what PostgreSQL would refuse too, 0A000 for what it would take; both with a position.
 
+mod rules;
+mod casts;
+mod xml;
+mod sql_json;
+mod constraints;
+mod inert;
 mod access;
 mod aggregates;
 mod alter;
@@ -78,12 +84,12 @@ pub use erase::VERSION_ID;
 pub use expr::plain_call as call;
 pub use files::FILE_FUNCTIONS;
 pub use generic::generic_text;
-pub use normal::normal_text;
+pub use normal::normal_text; pub use sql_json::is_sql_json_name;
 use orrery_base::{Error, Governor, Result, SqlState, limits};
 pub use orrery_types::keywords::{is_keyword, keywords};
 pub use placeholder_index::placeholder_index;
 pub use placeholders::{has_arithmetic, number_named_placeholders, number_percent_placeholders};
-pub use query::unnamed_subquery;
+
 pub use shape::{Plain, Shape, place_with_literals, shape};
 use std::sync::Arc;
 pub use tags::written_tag;

@@ -5,6 +5,7 @@
 //! 2. No tree is higher than `CHAIN_LENGTH_MAX`, also where loops build it (`1+1+1+…`): later stages recurse
 //!    over it, and so does dropping it.
 
+use orrery_types::numeric::spelling::plain_decimal;
 use super::Parsed;
 use super::as_of::AsOf;
 use super::ast::{Expr, Name, Statement};
@@ -396,6 +397,7 @@ impl<'a> Parser<'a> {
 
     /// A column alias without AS, if one is next.
     pub(super) fn accept_bare_alias(&mut self) -> Result<Option<Name>> {
+if self.at_json_format()? { return Ok(None); }
         self.name_if(keywords::is_bare_alias)
     }
 
@@ -495,7 +497,7 @@ impl<'a> Parser<'a> {
             return Err(self.unexpected(token));
         }
         let digits = format!("{}{}", if negative { "-" } else { "" }, self.slice(token));
-        let value = digits.parse().map_err(|_| self.unexpected(token))?;
+        let value = plain_decimal(&digits)?.parse().map_err(|_| self.unexpected(token))?;
         self.take()?;
         Ok(value)
     }

@@ -122,9 +122,10 @@ impl Parser<'_> {
             }
         };
         self.expect_punct(b'(')?;
+let mut has_collate = false;
         let keys = self.list(|parser| {
             let key = parser.index_key()?;
-            parser.accept_byte_collation("a partition key")?;
+            has_collate |= parser.accept_byte_collation("a partition key")?;
             if !parser.is_punct(b',')? && !parser.is_punct(b')')? {
                 let name = parser.name()?;
                 if !name.text.ends_with("_ops") {
@@ -134,7 +135,7 @@ impl Parser<'_> {
             Ok(key)
         })?;
         self.expect_punct(b')')?;
-        Ok(Some(PartitionBy { strategy, keys, at }))
+        Ok(Some(PartitionBy { strategy, keys, has_collate, at }))
     }
 
     /// What ALTER TABLE does to the ties between tables, if that comes next.

@@ -566,7 +566,9 @@ impl Parser<'_> {
         if !self.accept("tablesample")? {
             return Ok(table);
         }
-        let method = self.name()?;
+        let first = self.name()?;
+// Dumps name the schema of an extension's method.
+let method = if self.accept_punct(b'.')? { self.label()? } else { first };
         self.expect_punct(b'(')?;
         let args = self.list(Self::expr)?;
         self.expect_punct(b')')?;

@@ -33,15 +33,14 @@ impl Parser<'_> {
                 return Ok(is_normalized(*input, Some(form), negated, at));
             }
         }
+if self.accept("document")? { return Ok(super::xml::is_document(*input, negated, at)); }
         if self.accept("normalized")? {
             return Ok(is_normalized(*input, None, negated, at));
         }
         if self.accept("json")? {
             return self.json_predicate(*input, negated, at);
         }
-        for word in ["document", "of"] {
-            self.refuse_word(word, &format!("IS {}", word.to_ascii_uppercase()))?;
-        }
+        self.refuse_word("of", "IS OF")?;
         let next = self.peek()?;
         Err(self.unexpected(next))
     }
@@ -130,6 +129,7 @@ impl Parser<'_> {
                 }
                 call(Name { text: "normalize".to_owned(), at }, args, None)
             }
+"xmlparse" | "xmlserialize" if self.has_xml_form()? => { self.open()?; self.xml_args(word, at)? }
             "treat" | "xmlelement" => {
                 return self.refuse(word);
             }

@@ -51,6 +51,8 @@ impl Parser<'_> {
             "delete" => self.delete(Vec::new()).map(Statement::Delete),
             "erase" => self.erase(),
             "merge" => self.merge(Vec::new()).map(Statement::Merge),
+"create" if self.accept("cast")? => self.create_cast(), "drop" if self.accept("cast")? => self.drop_cast(),
+"alter" if self.accept_all(&["large", "object"])? => self.alter_large_object(),
             "create" => self.create(token.at),
             "drop" => self.drop(token.at),
             "alter" => self.alter(token.at),

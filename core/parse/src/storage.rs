@@ -12,7 +12,7 @@ use orrery_types::catalog::options::{
 };
 
 /// Numbers, with the least and the greatest that they may be.
-const NUMBERS: [(&str, i64, i64); 23] = [
+const NUMBERS: &[(&str, i64, i64)] = &[
     ("autovacuum_analyze_threshold", 0, i32::MAX as i64),
     ("autovacuum_freeze_max_age", 100_000, 2_000_000_000),
     ("autovacuum_freeze_min_age", 0, 1_000_000_000),
@@ -24,7 +24,7 @@ const NUMBERS: [(&str, i64, i64); 23] = [
     ("autovacuum_vacuum_insert_threshold", -1, i32::MAX as i64),
     ("autovacuum_vacuum_threshold", 0, i32::MAX as i64),
     ("ef_construction", 4, 1000),
-    ("fillfactor", 10, 100),
+    ("fillfactor", 10, 100), ("pages_per_range", 1, 131_072),
     ("lists", 1, 32_768),
     ("m", 2, 100),
     ("gin_pending_list_limit", 64, i32::MAX as i64),
@@ -35,26 +35,27 @@ const NUMBERS: [(&str, i64, i64); 23] = [
     ("autovacuum_vacuum_cost_delay", 0, 100),
     ("autovacuum_vacuum_insert_scale_factor", 0, 100),
     ("autovacuum_vacuum_scale_factor", 0, 100),
-    ("n_distinct", -1, i64::MAX),
+    ("n_distinct", -1, i64::MAX), ("n_distinct_inherited", -1, i64::MAX), ("autovacuum_vacuum_max_threshold", -1, i32::MAX as i64), ("vacuum_max_eager_freeze_failure_rate", 0, 1),
 ];
 
 /// Those that are one of some words, with the words as an error lists them.
-const ENUMS: [(&str, &[&str], &str); 3] = [
+const ENUMS: [(&str, &[&str], &str); 4] = [
     ("layout", &["auto", "row", "column"], "\"auto\", \"row\", and \"column\""),
     (
         "tier",
         &["memory", "cached", "uncached", "object"],
         "\"memory\", \"cached\", \"uncached\", and \"object\"",
     ),
+("buffering", &["on", "off", "auto"], "\"on\", \"off\", and \"auto\""),
     ("quantizer", &["rabitq", "pq"], "\"rabitq\" and \"pq\""),
 ];
 
 /// Those that are on or off (or `auto`).
-const SWITCHES: [&str; 8] = [
+const SWITCHES: [&str; 9] = [
     "incremental",
     "autovacuum_enabled",
     "deduplicate_items",
-    "fastupdate",
+    "fastupdate", "autosummarize",
     "oids",
     "user_catalog_table",
     "vacuum_index_cleanup",
@@ -70,7 +71,7 @@ impl Parser<'_> {
                 options.change(&self.storage_parameters(true)?);
             } else if self.accept_all(&["without", "oids"])? {
             } else if self.accept("tablespace")? {
-                self.tablespace()?;
+                self.name()?;
             } else if self.accept("using")? {
                 let method = self.name()?;
                 if method.text != "heap" {
@@ -89,20 +90,12 @@ impl Parser<'_> {
             options.change(&self.storage_parameters(true)?);
         }
         if self.accept_all(&["using", "index", "tablespace"])? {
-            self.tablespace()?;
+            self.name()?;
         }
         Ok(())
     }
 
-    /// Errors: 42704 but for PostgreSQL's default one.
-    fn tablespace(&mut self) -> Result<()> {
-        let name = self.name()?;
-        if name.text == "pg_default" {
-            return Ok(());
-        }
-        let message = format!("tablespace \"{}\" does not exist", name.text);
-        Err(Error::new(SqlState::UNDEFINED_OBJECT, message))
-    }
+
 
     /// `(name = value, …)`; without `has_values` names alone, too. Errors: 22023.
     pub(super) fn storage_parameters(&mut self, has_values: bool) -> Result<OptionChanges> {
@@ -191,12 +184,12 @@ impl Parser<'_> {
                 }
             }
             if self.accept_all(&["set", "without", "oids"])?
-                || self.accept_all(&["set", "without", "cluster"])?
+                || self.accept_all(&["set", "without", "cluster"])? || self.accept_all(&["set", "access", "method", "heap"])? || self.accept_all(&["set", "access", "method", "default"])?
             {
                 return of_table(StorageChange::Nothing);
             }
             if self.accept_all(&["set", "tablespace"])? {
-                self.tablespace()?;
+                self.name()?;
                 return of_table(StorageChange::Nothing);
             }
         }
@@ -213,22 +206,19 @@ impl Parser<'_> {
         if next.kind == Kind::Punct(b'(') {
             self.take()?;
             self.storage_parameters(is_set)?;
-        } else if self.accept_all(&["set", "statistics"])? {
+        } else if self.accept_all(&["set", "statistics", "default"])? { change = StorageChange::Statistics(None); } else if self.accept_all(&["set", "statistics"])? {
             change = StorageChange::Statistics(u32::try_from(self.integer()?.min(10_000)).ok());
         } else if self.accept_all(&["set", "storage"])? {
-            let word = self.label()?;
-            if !matches!(word.text.as_str(), "plain" | "external" | "extended" | "main") {
-                let message = format!("invalid storage type \"{}\"", word.text);
-                return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
-            }
-            change = StorageChange::Storage(word.text);
-        } else if self.accept_all(&["set", "compression"])? {
+            change = StorageChange::Storage(self.storage_mode()?);} else if self.accept_all(&["set", "compression"])? {
             self.compression()?;
         } else {
             return Ok(None);
         }
         Ok(Some(AlterAction::Storage(Some(column.clone()), change)))
     }
+
+/// After STORAGE. `None`: DEFAULT.
+pub(super) fn storage_mode(&mut self) -> Result<Option<String>> { let word = self.label()?.text; match word.as_str() { "default" => Ok(None), "plain" | "external" | "extended" | "main" => Ok(Some(word)), _ => Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid storage type \"{word}\""))) } }
 
     /// What follows COMPRESSION.
     pub(super) fn compression(&mut self) -> Result<()> {

@@ -2,11 +2,11 @@
 
 use super::parser::Parser;
 
-const TAGS: [&str; 19] = [
+const TAGS: &[&str] = &["ALTER DATABASE", "ALTER STATISTICS", "ALTER TABLESPACE", "CLUSTER", "CREATE STATISTICS", "CREATE TABLESPACE", "DROP STATISTICS", "DROP TABLESPACE",
     "ALTER AGGREGATE",
     "ALTER DOMAIN",
     "ALTER FUNCTION",
-    "ALTER INDEX",
+    "ALTER INDEX", "ALTER LARGE OBJECT",
     "ALTER MATERIALIZED VIEW",
     "ALTER OPERATOR",
     "ALTER PROCEDURE",
@@ -15,9 +15,9 @@ const TAGS: [&str; 19] = [
     "ALTER SEQUENCE",
     "ALTER TABLE",
     "ALTER TYPE",
-    "ALTER VIEW",
+    "ALTER VIEW", "CREATE CAST",
     "CREATE PROPERTY GRAPH",
-    "DROP AGGREGATE",
+    "DROP AGGREGATE", "DROP CAST",
     "DROP MATERIALIZED VIEW",
     "DROP OPERATOR",
     "DROP PROPERTY GRAPH",
@@ -35,5 +35,5 @@ pub fn written_tag(text: &str) -> Option<&'static str> {
         0 => parser.slice(verb).eq_ignore_ascii_case(word),
         _ => parser.is_word_at(place - 1, word).unwrap_or(false),
     };
-    TAGS.into_iter().find(|tag| tag.split(' ').enumerate().all(&mut is_at))
+    TAGS.iter().copied().find(|tag| tag.split(' ').enumerate().all(&mut is_at))
 }

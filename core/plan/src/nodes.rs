@@ -25,7 +25,7 @@ pub fn own_exprs(node: &PlanNode, f: &mut dyn FnMut(&Expr)) {
     match &node.op {
         Op::Values { rows } => rows.iter().flatten().for_each(&mut *f),
         Op::TableScan { bounds, filter, .. } | Op::IndexScan { bounds, filter, .. } => {
-            bounds.searches.iter().for_each(|it| f(&it.value));
+            bounds.searches.iter().for_each(|search| search.condition.each_expr(f));
             bounds.nearest.iter().for_each(|it| f(&it.distance));
             bounds.each_expr(f);
             filter.iter().for_each(&mut *f);

@@ -17,6 +17,10 @@ pub fn original(key: &str) -> &str {
     key.split_once(SEPARATOR).map_or(key, |it| it.1)
 }
 
+/// A key without its text. Under a nondeterministic collation, texts are equal if these are.
+pub fn without_original(key: &str) -> &str { key.split_once(SEPARATOR).map_or(key, |(weights, _)| weights) }
+
+
 /// For a BCP 47 language tag. Errors: 0A000.
 pub fn collator(tag: &str) -> Result<Collator> {
     #[cfg(not(target_family = "wasm"))]

@@ -15,6 +15,7 @@ mod view;
 
 pub use view::ArrayView;
 
+use crate::text_backed::array_delimiter;
 use crate::SqlType;
 use crate::blanks::{TrimBlanks, is_blank};
 use crate::datum::Datum;
@@ -161,7 +162,7 @@ impl ArrayValue {
         into.push('{');
         for index in 0..self.dimensions[level].length {
             if index > 0 {
-                into.push(',');
+                into.push(array_delimiter(self.element));
             }
             if level + 1 < self.dimensions.len() {
                 self.format_level(into, level + 1, items, settings);
@@ -169,7 +170,7 @@ impl ArrayValue {
             }
             match items.next() {
                 None | Some(Datum::Null) => into.push_str("NULL"),
-                Some(item) => quote_into(into, &text::format(item, self.element, settings)),
+                Some(item) => quote_item(into, &text::format(item, self.element, settings), array_delimiter(self.element)),
             }
         }
         into.push('}');
@@ -178,7 +179,7 @@ impl ArrayValue {
     /// Reads an array's text. Errors: 22P02, 54000, and what an element's text gives.
     pub fn parse(text: &str, element: SqlType, settings: FormatSettings) -> Result<ArrayValue> {
         let mut reader =
-            Reader { text, rest: text.trim_blanks_start(), items: Vec::new(), lengths: Vec::new() };
+            Reader { text, delimiter: array_delimiter(element), rest: text.trim_blanks_start(), items: Vec::new(), lengths: Vec::new() };
         let bounds = reader.bounds()?;
         reader.level(0)?;
         if !reader.rest.trim_blanks_start().is_empty() {
@@ -218,8 +219,10 @@ pub fn element_count(bytes: &[u8]) -> usize {
 }
 
 /// An element's text, quoted where PostgreSQL quotes it.
-pub fn quote_into(into: &mut String, text: &str) {
-    let special = |c: char| matches!(c, '{' | '}' | '"' | '\\' | ',') || is_blank(c);
+pub fn quote_into(into: &mut String, text: &str) { quote_item(into, text, ','); }
+
+fn quote_item(into: &mut String, text: &str, delimiter: char) {
+    let special = |c: char| matches!(c, '{' | '}' | '"' | '\\' ) || c == delimiter || is_blank(c);
     if !text.is_empty() && !text.contains(special) && !text.eq_ignore_ascii_case("null") {
         into.push_str(text);
         return;
@@ -244,7 +247,7 @@ pub fn too_large(message: impl Into<String>) -> Error {
     Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message)
 }
 
-struct Reader<'a> {
+struct Reader<'a> { delimiter: char,
     text: &'a str,
     rest: &'a str,
     items: Vec<Option<String>>,
@@ -334,7 +337,7 @@ impl Reader<'_> {
                 if self.accept('}') {
                     break;
                 }
-                if !self.accept(',') {
+                if !self.accept(self.delimiter) {
                     return Err(self.malformed("Unexpected end of input."));
                 }
             }
@@ -380,7 +383,7 @@ impl Reader<'_> {
         let end = loop {
             match chars.next() {
                 None => return Err(self.malformed("Unexpected end of input.")),
-                Some((at, ',' | '}')) => break at,
+                Some((at, c)) if c == self.delimiter || c == '}' => break at,
                 Some((_, '{')) => return Err(self.malformed("Unexpected \"{\" character.")),
                 Some((_, '"')) => return Err(self.malformed("Unexpected array element.")),
                 Some((_, '\\')) => match chars.next() {

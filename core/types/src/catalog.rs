@@ -2,6 +2,10 @@
 //! all statements that were bound under one version of the schema. Its rows are stored in the catalog trees (`ddl`
 //! reads and writes them); schemas are versioned because those are rows like any others.
 
+pub mod rules;
+mod casts;
+mod keys;
+pub mod locale;
 pub mod access;
 mod backed_types;
 pub mod codec;
@@ -34,13 +38,14 @@ use crate::{SqlType, Typmod};
 pub use definition::{ConstantType, Definition, Ref, Use, quoted_end};
 pub use dependencies::{Cascade, Dependency, Node};
 pub use format::CatalogFormat;
+pub use casts::UserCast;
 pub use function_kind::{FunctionKind, SupportFunction, UserAggregate};
-pub use functions::{
+pub use functions::{ Parallel, PlannerHints,
     Function, FunctionParameter, Language, PSEUDO_TYPES, ParameterMode, Pseudo, ValueType, Volatility,
 };
 pub use index_kind::{DISTANCES, IndexKind, IndexOrigin};
-pub use inheritance::{Bound, Edge, Inheritance, PartitionKey, Partitioning, Strategy, range_key};
-pub use lineage::Lineage;
+pub use inheritance::{Bound, Edge, HashVersion, Inheritance, PartitionKey, Partitioning, Strategy, range_key};
+pub use lineage::Lineage; pub use keys::{COLLATION_KEY, KeyComparison};
 use orrery_base::{Error, SqlState, TreeId};
 pub use statistics::{ColumnGroup, ColumnStatistics, LiveRows, TableStatistics};
 use std::sync::Arc;
@@ -58,6 +63,8 @@ pub struct Catalog {
     /// An earlier release made its first change. Its users may rely on how that behaved, as in restarting statements.
     pub predates_format_10: bool,
     pub lineage: Lineage,
+/// The default collation.
+pub locale: Arc<locale::Locale>,
     /// It is a snapshot's catalog plus changes of temporary objects, and may lack what others have committed since (DDL5).
     pub is_private: bool,
     /// See [`Catalog::memoized`].
@@ -163,12 +170,12 @@ pub struct Table {
     pub statistics: Option<Arc<TableStatistics>>,
     /// How many rows it had when somebody last looked.
     pub live_rows: LiveRows,
-    /// Indexes of methods that are not built.
+    /// Indexes without entries.
     pub placeholder_indexes: Vec<PlaceholderIndex>,
     pub declared: declared::DeclaredTable,
 }
 
-/// An index that is only there to be fast, of a method that is not built (`gist`, `brin`, …; `gin` in older files): no entries, only what it was said to be.
+/// An index that is only there to be fast, and that no operator class serves or an earlier release has recorded: no entries, only what it was said to be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlaceholderIndex {
     /// Its number: no tree has it.
@@ -420,6 +427,9 @@ pub struct ForeignKey {
     pub skips_check: bool,
     /// The same of the referenced table: nothing happens when its rows go or get other keys.
     pub skips_actions: bool,
+/// NOT ENFORCED. Such a key is also `unchecked`, and skips its check and its actions.
+pub not_enforced: bool,
+pub comparison: KeyComparison,
 }
 
 /// What a foreign key does when the referenced row goes or gets another key.
@@ -453,12 +463,14 @@ pub struct Check {
     pub no_inherit: bool,
     /// The table has it of a parent only.
     pub inherited: bool,
+/// NOT ENFORCED. Such a constraint is also `unchecked`.
+pub not_enforced: bool,
 }
 
 impl Check {
     /// One that holds for all rows, and that nobody inherited.
     pub fn new(name: String, expression: Definition) -> Check {
-        Check { name, expression, unchecked: false, no_inherit: false, inherited: false }
+        Check { name, expression, unchecked: false, no_inherit: false, inherited: false, not_enforced: false }
     }
 }
 

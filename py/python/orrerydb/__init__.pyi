@@ -78,6 +78,7 @@ def connect(
     now: int | None = None,
     gpu: bool = False,
     exclusive: bool = False,
+    locale: str | None = None,
     key: bytes | None = None,
     key_file: str | PathLike[str] | None = None,
     key_command: str | None = None,

@@ -1,5 +1,6 @@
 //! CREATE DATABASE, DROP DATABASE and ALTER DATABASE … RENAME. `caller` is the catalog as the session that runs the command sees it.
 
+use orrery_types::catalog::locale::{LocaleOptions, Locale};
 use super::{Databases, TEMPLATE};
 use crate::best_effort::best_effort;
 use crate::clients::{Clients, Entry};
@@ -8,7 +9,7 @@ use crate::roles::Draft;
 use orrery_base::{Duty, Error, Result, SqlState};
 use orrery_engine::{DatabaseCommand, Mailbox, Tag};
 use orrery_store::Cluster;
-use orrery_types::catalog::Catalog;
+use orrery_types::catalog::{CatalogFormat, Catalog};
 use orrery_types::catalog::access::server::{ListedDatabase, ListedRole};
 use orrery_types::catalog::access::{Attribute, DatabaseFlags, RoleId, no_role};
 use std::sync::Arc;
@@ -29,6 +30,7 @@ struct New<'a> {
     template: Option<&'a str>,
     /// The database in which the command runs.
     origin: Option<&'a str>,
+locale: Locale,
 }
 
 impl Databases {
@@ -57,8 +59,8 @@ impl Databases {
             DatabaseCommand::TransferLeadership { .. } | DatabaseCommand::RemoveNode { .. } => {
                 return Err(Error::internal("ALTER CLUSTER is the node's to run"));
             }
-            DatabaseCommand::Create { name, owner, template, flags } => {
-                self.create(caller, name, (owner.as_deref(), template.as_deref()), *flags).await?;
+            DatabaseCommand::Create { name, owner, template, flags, locale } => {
+                self.create(caller, name, (owner.as_deref(), template.as_deref()), *flags, locale).await?;
                 tracing::info!(database = name, user, "created a database");
             }
             DatabaseCommand::Drop { name, if_exists, force } => {
@@ -91,7 +93,7 @@ impl Databases {
             return Ok(());
         }
         let flags = DatabaseFlags { is_template: name == TEMPLATE, ..DatabaseFlags::default() };
-        self.make(New { name, owner: RoleId::BUILT_IN, flags, template: None, origin: None }).await
+        self.make(New { name, owner: RoleId::BUILT_IN, flags, locale: self.locale.clone().unwrap_or_default(), template: None, origin: None }).await
     }
 
     async fn create(
@@ -99,8 +101,7 @@ impl Databases {
         caller: &Catalog,
         name: &str,
         (owner, template): (Option<&str>, Option<&str>),
-        flags: DatabaseFlags,
-    ) -> Result<()> {
+        flags: DatabaseFlags, locale: &LocaleOptions) -> Result<()> {
         require_createdb(caller, "create database")?;
         let named = |name| caller.access.role_named(name).map(|it| it.id).ok_or_else(|| no_role(name));
         let owner = owner.map_or(Ok(caller.viewer.current), named)?;
@@ -111,15 +112,22 @@ impl Databases {
             TEMPLATE if !self.names()?.iter().any(|it| it == TEMPLATE) => None,
             template => self.is_worth_copying(caller, template).await?.then_some(template),
         };
-        self.make(New {
-            name,
-            owner: caller.access.key_of(owner),
+        let locale = locale.over(&self.inherited_locale(template).await?)?;
+if let Some(replicated) = self.replicated.as_ref().filter(|_| !locale.is_plain()) { let node = &replicated.records.node; let first = self.find_while_changing(&node.first.name).await?;
+caller.format.max(node.common_format(&first.member().status())).require(CatalogFormat::V12, "a locale")?; }
+self.make(New { name, locale, owner: caller.access.key_of(owner),
             flags,
             template,
             origin: Some(caller.database_name()),
         })
         .await
     }
+
+/// The locale of a new database that names none: that of the template which it copies, or the server's option, or that of `template1`.
+async fn inherited_locale(&self, copied: Option<&str>) -> Result<Locale> { match (copied, &self.locale) {
+(Some(template), _) => { let database = self.find_while_changing(template).await?; Ok((*database.runner().run(database.engine.committed_catalog()).await?.locale).clone()) }
+(None, Some(locale)) => Ok(locale.clone()),
+(None, None) => Locale::parse(self.roles.list().database_named(TEMPLATE).and_then(|(_, listed)| listed.security.locale.clone()).as_deref().unwrap_or("C")) } }
 
     /// Errors: 3D000; 42501 unless it is the caller's, or is marked as a template.
     async fn is_worth_copying(&self, caller: &Catalog, template: &str) -> Result<bool> {
@@ -160,9 +168,7 @@ impl Databases {
         }
         let database = self.open_file(new.name, Cluster::None).await?;
         // A copy has the settings of its template.
-        if new.template.is_none()
-            && let Err(error) = database.runner().run(database.engine.enable_auto_tuning()).await
-        {
+        if let Err(error) = new.initialize(&database).await {
             best_effort("close a database", database.close().await);
             return Err(error);
         }
@@ -274,6 +280,11 @@ impl Databases {
 }
 
 impl New<'_> {
+async fn initialize(&self, database: &Database) -> Result<()> { let mut runner = database.runner();
+if self.template.is_none() { runner.run(database.engine.enable_auto_tuning()).await?; }
+if runner.run(database.engine.committed_catalog()).await?.locale.rules != self.locale.rules { runner.run(database.engine.set_locale(&self.locale)).await?; }
+Ok(()) }
+
     /// Fills in its entry in the list. Local roles that it needs exist in it too: its template's, its owner, and
     /// those of its origin whose names would otherwise mean nobody.
     fn describe(&self, draft: &mut Draft, key: u32, entry: &mut ListedDatabase) -> Result<()> {
@@ -299,7 +310,7 @@ impl New<'_> {
                 draft.add_home(role, key);
             }
         }
-        (entry.security.owner, entry.security.database) = (owner.role.id, self.flags);
+        (entry.security.owner, entry.security.database) = (owner.role.id, self.flags); entry.security.locale = (!self.locale.is_plain()).then(|| self.locale.to_string());
         Ok(())
     }
 }

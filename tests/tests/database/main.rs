@@ -21,6 +21,7 @@ mod flights;
 mod graphs;
 mod hypertables;
 mod index_entries;
+mod gist_and_brin;
 mod index_methods;
 mod input;
 mod jobs;

@@ -1,5 +1,6 @@
 //! The handle of an open database: its sessions, its background task, checkpoints and closing.
 
+use orrery_types::catalog::locale::Locale;
 use super::change_upkeep::{FoldViews, RenewBaselines, TrimChangeLog};
 use super::retention_policies::RunPolicies;
 use crate::session::Session;
@@ -166,6 +167,14 @@ impl Database {
             })
         })
     }
+
+/// Errors: 55000 if the database has tables and another locale.
+pub fn set_locale(&self, locale: &Locale) -> Task<Result<()>> { let session = self.session(); let statement = locale.statement();
+Task::new(self.0.hooks.clone(), move |cx| async move { cx.run(session.execute(&session.prepare(&statement)?, Vec::new())).await.map(drop) }) }
+
+/// Sets the locale if the database is new, which it is until its catalog first changes.
+pub fn set_initial_locale(&self, locale: &Locale) -> Task<Result<()>> { let catalog = self.committed_catalog(); let change = self.set_locale(locale);
+Task::new(self.0.hooks.clone(), move |cx| async move { if cx.run(catalog).await?.version == 0 { cx.run(change).await } else { Ok(()) } }) }
 
     /// Does what `ALTER SYSTEM SET orrery.tuning = auto` does.
     pub fn enable_auto_tuning(&self) -> Task<Result<()>> {

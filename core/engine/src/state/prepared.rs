@@ -481,11 +481,11 @@ impl Prepared {
         Prepared { format: Some(format), ..self }
     }
 
-    /// Whether it is an UPDATE or DELETE with RETURNING.
+    /// Whether it is an UPDATE, DELETE or MERGE with RETURNING.
     pub fn has_returning(&self) -> bool {
         match &*self.parsed.statement {
             ast::Statement::Update(it) => it.returning.is_some(),
-            ast::Statement::Delete(it) => it.returning.is_some(),
+            ast::Statement::Delete(it) => it.returning.is_some(), ast::Statement::Merge(merge) => merge.returning.is_some(),
             _ => false,
         }
     }

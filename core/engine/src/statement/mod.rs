@@ -4,6 +4,7 @@
 //! tables, and starts the executor or the module of a utility statement. [`fast_path`] runs plans of few rows without a task.
 //! Features join both through [`hooks`].
 
+mod schema_elements;
 pub(crate) mod audit;
 pub(crate) mod bind;
 mod chunks;

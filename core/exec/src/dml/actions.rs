@@ -104,7 +104,7 @@ impl RowWriter<'_> {
         self.begin_operation(cx, child.table.id.0, occasion).await?;
         self.set_assigned(columns.iter().copied());
         let lock = if deletes { RowLock::Update } else { RowLock::NoKeyUpdate };
-        let mut referrers = Referrers::new(&target, &key.columns, &wanted, lock);
+        let mut referrers = Referrers::new(&target, key, &wanted, lock);
         while let Some(ReferringRow { key: row_key, row, is_newer }) = referrers.next(cx).await? {
             // The snapshot has another version of it (FK3).
             if is_newer && context.txn.isolation() != Isolation::ReadCommitted {

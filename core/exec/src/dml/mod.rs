@@ -9,6 +9,7 @@
 //!   lock holds until the end of the transaction.
 //! - DML4: constraints are checked on the newest versions (`Current` reads), never on the snapshot.
 
+mod inexact_keys;
 mod actions;
 mod change;
 mod check;

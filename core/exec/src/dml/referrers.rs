@@ -1,6 +1,8 @@
 //! Finds and locks the rows that refer to a key which is going away.
 
-use super::foreign::{has_values, referring};
+use super::inexact_keys::{referring_rows, refers_to};
+use orrery_types::catalog::{KeyComparison, ForeignKey};
+use super::foreign::{ referring};
 use super::target::{Newest, Target};
 use orrery_base::kv::{ReadMode, RowLock};
 use orrery_base::{Cx, Result};
@@ -9,7 +11,7 @@ use std::collections::BTreeSet;
 
 pub(super) struct Referrers<'a> {
     target: &'a Target<'a>,
-    columns: &'a [usize],
+    foreign_key: &'a ForeignKey,
     values: &'a [Datum],
     lock: RowLock,
     /// The keys that searches have found, of which the first `visited_count` are done.
@@ -28,19 +30,19 @@ pub(super) struct ReferringRow {
 impl<'a> Referrers<'a> {
     pub(super) fn new(
         target: &'a Target<'a>,
-        columns: &'a [usize],
+        foreign_key: &'a ForeignKey,
         values: &'a [Datum],
         lock: RowLock,
     ) -> Self {
-        Referrers { target, columns, values, lock, keys: Vec::new(), visited_count: 0, needs_search: true }
+        Referrers { target, foreign_key, values, lock, keys: Vec::new(), visited_count: 0, needs_search: true }
     }
 
     pub(super) async fn next(&mut self, cx: &Cx) -> Result<Option<ReferringRow>> {
-        let Referrers { target, columns, values, lock, .. } = *self;
+        let Referrers { target, foreign_key, values, lock, .. } = *self;
         let table = target.table;
         loop {
             if self.visited_count == self.keys.len() && std::mem::take(&mut self.needs_search) {
-                let mut found = referring(cx, target.context, table, columns, values).await?;
+                let mut found = match foreign_key.comparison { KeyComparison::Exact => referring(cx, target.context, table, &foreign_key.columns, values).await?, _ => Box::pin(referring_rows(cx, target, foreign_key, values)).await? };
                 let visited = BTreeSet::from_iter(&self.keys);
                 found.retain(|key| !visited.contains(key));
                 self.keys.extend(found);
@@ -58,7 +60,7 @@ impl<'a> Referrers<'a> {
             };
             self.needs_search |= is_newer;
             let row = target.decode(&bytes)?;
-            if has_values(table, &row, columns, values) {
+            if refers_to(table, foreign_key, &row, values)? {
                 return Ok(Some(ReferringRow { key: key.clone(), row, is_newer }));
             }
         }

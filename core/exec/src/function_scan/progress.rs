@@ -52,7 +52,7 @@ impl Progress {
             let types: Vec<SqlType> = call.args.iter().map(Expr::ty).collect();
             let governor = &*context.governor;
             args.iter().zip(&types).try_for_each(|(arg, ty)| check_datum(arg, *ty, governor))?;
-            return (function.rows)(args, &SetCall { types: &types, governor })
+            return (function.rows)(args, &SetCall { types: &types, governor, settings: context.settings() })
                 .map(|items| Some(Progress::Items(items.into_iter())));
         }
         let integer = |value: &Datum| match value {
@@ -72,6 +72,7 @@ impl Progress {
             (Datum::Timestamp(start), Datum::Timestamp(stop))
             | (Datum::Timestamptz(start), Datum::Timestamptz(stop)) => {
                 let Some(Datum::Interval(step)) = step else { return Err(wrong_types()) };
+if !step.is_finite() { return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "step size cannot be infinite")); }
                 let span = civil::interval_key(*step);
                 not_zero(span == 0)?;
                 // A timestamp's days have 24 hours; a timestamptz's those of the session's zone.

@@ -6,7 +6,7 @@ use orrery_base::TreeId;
 use orrery_base::kv::{KeyRange, ReadMode, RowLock, ScanStep};
 use orrery_base::long_values::ColumnSet;
 use orrery_plan::Relations;
-use orrery_types::catalog::Table;
+use orrery_types::catalog::{KeyComparison, Table};
 
 use super::cell::{Cell, fits, have_same_form, is_integer};
 use super::frame::{Frame, Slot, Step, Stop, require};
@@ -42,7 +42,7 @@ impl ForeignKeys {
         }
         let (mut references, mut referrers) = (Vec::new(), Vec::new());
         for (position, key) in own_keys.iter().enumerate().filter(|it| it.1.columns.iter().any(may_change)) {
-            let probe = relations.tables.get(&key.target).filter(|_| !key.skips_check).and_then(|parent| {
+            let probe = relations.tables.get(&key.target).filter(|_| !key.skips_check && key.comparison == KeyComparison::Exact).and_then(|parent| {
                 Probe::new(
                     (table, &key.columns),
                     (&parent.table, &key.target_columns),
@@ -53,7 +53,7 @@ impl ForeignKeys {
         }
         for referrer in referring_keys.iter().filter(|it| it.key.target_columns.iter().any(may_change)) {
             let key = &referrer.key;
-            let probe = relations.tables.get(&referrer.table).filter(|_| !key.deferrable).and_then(|child| {
+            let probe = relations.tables.get(&referrer.table).filter(|_| !key.deferrable && key.comparison == KeyComparison::Exact).and_then(|child| {
                 Probe::new(
                     (table, &key.target_columns),
                     (&child.table, &key.columns),

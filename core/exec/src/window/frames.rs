@@ -272,7 +272,7 @@ fn distance<'a>(
     }
     let limit = &limits[row];
     // Infinitely far before infinity: as PostgreSQL's `in_range`, on the far side of all numbers.
-    let is_endless = is_nan(limit) && !is_nan(&values[row]);
+    let is_endless = limit.is_null() || is_nan(limit) && !is_nan(&values[row]);
     let before = move |other: usize, at_too: bool| {
         if is_endless {
             let is_nan = is_nan(&values[other]);

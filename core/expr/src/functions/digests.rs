@@ -67,7 +67,7 @@ fn latin(bytes: &[u8]) -> String {
 
 fn like(governor: &orrery_base::Governor, args: &[Value], count: usize, negated: bool) -> Result<Value> {
     super::kernel::predicate(args, count, |row| {
-        let pattern = Pattern::new(&latin(row.bytes(1)?), Some('\\'), false);
+        let pattern = Pattern::new(&latin(row.bytes(1)?), Some('\\'), None);
         Ok(pattern.matches(&latin(row.bytes(0)?), governor)? != negated)
     })
 }

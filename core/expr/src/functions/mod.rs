@@ -7,6 +7,7 @@
 pub use dates::interval_over;
 pub use orrery_types::CastContext;
 pub use orrery_types::catalog::Volatility;
+pub mod row_identity;
 mod advisory;
 pub mod aggregates;
 mod arithmetic;
@@ -559,17 +560,10 @@ static AGGREGATES: LazyLock<Index<Aggregate>> = LazyLock::new(|| {
 
 /// Whether PostgreSQL has a function in an extension, and thus in a schema, which is built in here.
 pub fn is_of_extension(name: &str) -> bool {
-    name == "gen_random_uuid" || extensions::own_name(name) || extension_of(name).is_some()
+    name == "gen_random_uuid" || extensions::of_function(name).is_some()
 }
 
-/// The extension that has a function in PostgreSQL, where here it is there from the start.
-pub fn extension_of(name: &str) -> Option<&'static str> {
-    let has_it = |entries: &[Scalar]| entries.iter().any(|entry| entry.name == name);
-    if [crypto::ENTRIES, ciphers::ENTRIES, armor::ENTRIES, &passwords::ENTRIES].into_iter().any(has_it) {
-        return Some("pgcrypto");
-    }
-    has_it(crypto::UUID_ENTRIES).then_some("uuid-ossp")
-}
+
 
 /// All overloads of a function or operator; none when there is no such function.
 pub fn scalars(name: &str) -> &'static [&'static Scalar] {

@@ -1,13 +1,14 @@
 //! Which partition a row belongs to: a function of the partition key, which the binder writes into plans, and PostgreSQL's hashes of values,
 //! so that rows are stored in the partitions in which they are stored there.
 
-use super::hashes;
+mod hash;
+
 use super::{Scalar, TypedCall, Value, Volatility, typed_entry};
 use crate::Expr;
 use orrery_base::{Error, Result};
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
-use orrery_types::catalog::{Bound, Partitioning, Strategy, range_key};
+use orrery_types::catalog::{HashVersion, Bound, Partitioning, Strategy, range_key};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
 
@@ -16,8 +17,7 @@ use orrery_types::encode;
 pub static PARTITION: Scalar =
     Scalar { variadic: true, ..typed_entry("partition", &[SqlType::Unknown], SqlType::Int4, false, place) };
 
-/// `satisfies_hash_partition` in PostgreSQL mixes this into each value's hash.
-const HASH_SEED: u64 = 0x7A5B_2236_7996_DCFD;
+
 
 /// Most remainders that are told apart.
 pub const MODULUS_MAX: u32 = 1 << 20;
@@ -56,9 +56,8 @@ fn place(call: &TypedCall<'_>) -> Result<Value> {
                 0 => 0,
                 after => number(after + 1)?,
             },
-            _ => {
-                let modulus = number(2)?;
-                number(3 + (hash_of(key, types)? % modulus as u64) as usize)?
+            strategy => { let version = if strategy == 2 { HashVersion::First } else { HashVersion::Postgres }; let modulus = number(2)?;
+                number(3 + (hash::of_key(key, types, version)? % modulus as u64) as usize)?
             }
         };
         let found = if found == 0 { number(1)? } else { found };
@@ -92,7 +91,7 @@ pub fn call(partitioning: &Partitioning, bounds: &[(u32, &Bound)], key: Vec<Expr
     let strategy = match partitioning.strategy {
         Strategy::List => 0,
         Strategy::Range => 1,
-        Strategy::Hash => 2,
+        Strategy::Hash if partitioning.hash == HashVersion::First => 2, Strategy::Hash => 3,
     };
     let mut numbers = vec![strategy, default];
     if partitioning.strategy == Strategy::Hash {
@@ -115,43 +114,12 @@ pub fn call(partitioning: &Partitioning, bounds: &[(u32, &Bound)], key: Vec<Expr
     Ok(Expr::Call { function: &PARTITION, args, ty: SqlType::Int4, position: 0 })
 }
 
-/// The hash of a partition key; NULLs say nothing.
-fn hash_of(key: &[Datum], types: &[SqlType]) -> Result<u64> {
-    let mut all = 0_u64;
-    for (value, &ty) in key.iter().zip(types).filter(|it| !it.0.is_null()) {
-        let own = hash(value, ty)?;
-        all ^= own.wrapping_add(0x49a0_f4dd_15e5_a8e3).wrapping_add(all << 54).wrapping_add(all >> 7);
-    }
-    Ok(all)
-}
 
-/// Microseconds from 1970 to 2000, from where PostgreSQL counts.
-const EPOCH_MICROS: i64 = 946_684_800_000_000;
-/// The same in days.
-const EPOCH_DAYS: i32 = 10_957;
 
-fn hash(value: &Datum, ty: SqlType) -> Result<u64> {
-    let hash_u32 = |value| hashes::of_u32(value, HASH_SEED);
-    let hash_bytes = |bytes: &[u8]| hashes::of_bytes(bytes, HASH_SEED);
-    let long = |value| hashes::of_i64(value, HASH_SEED);
-    Ok(match value {
-        Datum::Bool(value) => hash_u32(u32::from(*value)),
-        Datum::Int2(value) => hash_u32(i32::from(*value) as u32),
-        Datum::Int4(value) => hash_u32(*value as u32),
-        Datum::Date(value) => hash_u32((*value - EPOCH_DAYS) as u32),
-        Datum::Int8(value) | Datum::Time(value) => long(*value),
-        Datum::Timestamp(value) | Datum::Timestamptz(value) => long(value.wrapping_sub(EPOCH_MICROS)),
-        Datum::Text(value) if matches!(ty.base(), SqlType::Text) => hash_bytes(value.as_bytes()),
-        Datum::Bytea(value) if ty.vector().is_none() => hash_bytes(value),
-        Datum::Uuid(value) => hash_bytes(value),
-        // Of these PostgreSQL hashes its own representation: any hash that equal values share tells partitions apart.
-        other => {
-            let mut bytes = Vec::new();
-            encode::push_key(&mut bytes, other, ty, false)?;
-            hash_bytes(&bytes)
-        }
-    })
-}
+
+
+
+
 
 /// Whether the volatile part of an expression forbids it as a partition key.
 pub fn is_immutable(expr: &Expr) -> bool {

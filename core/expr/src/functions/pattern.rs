@@ -1,6 +1,7 @@
 //! LIKE and ILIKE. `%` matches any run of characters, `_` one character, the escape character (a backslash, unless ESCAPE
 //! names another) the next one literally.
 
+use orrery_types::catalog::locale::CaseMapping;
 use super::kernel::{Arg, Shape, bools, predicate};
 use super::{Scalar, Value, scalar};
 use arrow_array::{Array, StringArray};
@@ -20,13 +21,13 @@ enum Segment {
 #[derive(Debug)]
 pub struct Pattern {
     pieces: Vec<Segment>,
-    fold: bool,
+    fold: Option<CaseMapping>,
 }
 
 impl Pattern {
     /// Takes a pattern apart.
-    pub fn new(pattern: &str, escape: Option<char>, fold: bool) -> Pattern {
-        let pattern = if fold { pattern.to_ascii_lowercase() } else { pattern.to_owned() };
+    pub fn new(pattern: &str, escape: Option<char>, fold: Option<CaseMapping>) -> Pattern {
+        let pattern = fold.map_or_else(|| pattern.to_owned(), |case| case.lower(pattern));
         let mut pieces = Vec::new();
         let mut run = String::new();
         let mut chars = pattern.chars();
@@ -63,7 +64,7 @@ impl Pattern {
     fn candidates(&self, texts: &StringArray) -> Vec<bool> {
         let literals =
             self.pieces.iter().filter_map(|it| if let Segment::Text(run) = it { Some(run) } else { None });
-        let pays = !self.fold && texts.len() >= 16 && self.pieces.last() != Some(&Segment::Dangling);
+        let pays = self.fold.is_none() && texts.len() >= 16 && self.pieces.last() != Some(&Segment::Dangling);
         let Some(literal) = literals.max_by_key(|it| it.len()).filter(|_| pays) else { return Vec::new() };
         orrery_text::substring::begins_in(literal, texts.value_offsets(), texts.value_data())
     }
@@ -71,8 +72,7 @@ impl Pattern {
     /// Whether the whole text matches. Errors: 22025 when the pattern ends in its escape character and the match comes
     /// to it with text left.
     pub fn matches(&self, text: &str, governor: &Governor) -> Result<bool> {
-        if self.fold {
-            matches(&self.pieces, &text.to_ascii_lowercase(), governor)
+        if let Some(case) = self.fold { matches(&self.pieces, &case.lower(text), governor)
         } else {
             matches(&self.pieces, text, governor)
         }
@@ -132,7 +132,7 @@ fn matches(pieces: &[Segment], text: &str, governor: &Governor) -> Result<bool> 
     }
 }
 
-fn like(governor: &Governor, args: &[Value], rows: usize, fold: bool, negated: bool) -> Result<Value> {
+pub(super) fn like(governor: &Governor, args: &[Value], rows: usize, fold: Option<CaseMapping>, negated: bool) -> Result<Value> {
     governor.check_value(size_of::<Segment>() * crate::eval::sizes::longest(args[1].array()).len())?;
     if let (Value::Constant(pattern), Arg::Text(texts, mask), Arg::Text(pattern_text, _)) =
         (&args[1], Arg::new(&args[0])?, Arg::new(&args[1])?)
@@ -189,25 +189,25 @@ pub(super) fn like_escape(pattern: &str, escape: &str, out: &mut String) -> Resu
 const PADDED: &[SqlType] = &[SqlType::Char(None), SqlType::Text];
 
 pub(super) static ENTRIES: &[Scalar] = &[
-    scalar!("~~", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, false, false)),
-    scalar!("!~~", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, false, true)),
-    scalar!("~~*", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, true, false)),
-    scalar!("!~~*", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, true, true)),
+    scalar!("~~", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, None, false)),
+    scalar!("!~~", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, None, true)),
+    scalar!("~~*", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, Some(CaseMapping::Ascii), false)),
+    scalar!("!~~*", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, Some(CaseMapping::Ascii), true)),
     Scalar {
         args: PADDED,
-        ..scalar!("~~", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, false, false))
+        ..scalar!("~~", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, None, false))
     },
     Scalar {
         args: PADDED,
-        ..scalar!("!~~", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, false, true))
+        ..scalar!("!~~", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, None, true))
     },
     Scalar {
         args: PADDED,
-        ..scalar!("~~*", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, true, false))
+        ..scalar!("~~*", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, Some(CaseMapping::Ascii), false))
     },
     Scalar {
         args: PADDED,
-        ..scalar!("!~~*", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, true, true))
+        ..scalar!("!~~*", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, Some(CaseMapping::Ascii), true))
     },
     scalar!("like_escape", [Text, Text] => Text, |_, args, rows| {
         super::kernel::texts(args, rows, |row, out| like_escape(row.text(0)?, row.text(1)?, out))

@@ -67,16 +67,18 @@ impl Search<'_> {
 }
 
 /// The last expression of a batch: most batches have one.
-struct Cache<'a>(Option<(String, Options, Regex)>, &'a Governor);
+struct Cache<'a> { last: Option<(String, Options, Regex)>, governor: &'a Governor, is_unicode: bool }
 
-impl Cache<'_> {
+impl<'a> Cache<'a> { fn new(governor: &'a Governor, is_unicode: bool) -> Self { Cache { last: None, governor, is_unicode } }
+
+
     fn get(&mut self, pattern: &str, options: Options) -> Result<Search<'_>> {
-        let known = matches!(&self.0, Some((text, own, _)) if text == pattern && *own == options);
+        let known = matches!(&self.last, Some((text, own, _)) if text == pattern && *own == options);
         if !known {
-            self.1.spend(100 * pattern.len())?;
-            self.0 = Some((pattern.to_owned(), options, Regex::new(pattern, options)?));
+            self.governor.spend(100 * pattern.len())?;
+            self.last = Some((pattern.to_owned(), options, Regex::new(pattern, Options { is_unicode: self.is_unicode, ..options })?));
         }
-        let found = self.0.as_ref().map(|it| Search { regex: &it.2, governor: self.1 });
+        let found = self.last.as_ref().map(|it| Search { regex: &it.2, governor: self.governor });
         found.ok_or_else(|| Error::internal("a regular expression was not kept"))
     }
 }
@@ -140,9 +142,9 @@ fn nth(regex: Search<'_>, text: &[char], from: usize, count: usize) -> Result<Op
 }
 
 /// `~` and the like.
-fn matches(call: &TypedCall<'_>, fold_case: bool, negated: bool) -> Result<Value> {
+fn matches(call: &TypedCall<'_>, is_unicode: bool, fold_case: bool, negated: bool) -> Result<Value> {
     let options = Options { fold_case, ..Options::default() };
-    let mut cache = Cache(None, call.context.governor);
+    let mut cache = Cache::new(call.context.governor, is_unicode);
     let mut chars = Vec::new();
     call.rows(true, |values| {
         read_chars(&mut chars, &values[0], call.context.governor)?;
@@ -151,10 +153,10 @@ fn matches(call: &TypedCall<'_>, fold_case: bool, negated: bool) -> Result<Value
 }
 
 fn with_regex(
-    call: &TypedCall<'_>,
+    call: &TypedCall<'_>, is_unicode: bool,
     f: impl Fn(&mut Cache<'_>, &[char], &[Datum]) -> Result<Datum>,
 ) -> Result<Value> {
-    let mut cache = Cache(None, call.context.governor);
+    let mut cache = Cache::new(call.context.governor, is_unicode);
     let mut chars = Vec::new();
     call.rows(true, |values| {
         read_chars(&mut chars, &values[0], call.context.governor)?;
@@ -163,8 +165,8 @@ fn with_regex(
 }
 
 /// `substring(text from pattern)`: the first group, or the whole match where there is none.
-fn substring(call: &TypedCall<'_>) -> Result<Value> {
-    with_regex(call, |cache, chars, values| {
+fn substring(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
+    with_regex(call, is_unicode, |cache, chars, values| {
         let regex = cache.get(text_of(&values[1])?, Options::default())?;
         first_group(regex, chars)
     })
@@ -176,8 +178,8 @@ fn first_group(regex: Search<'_>, chars: &[char]) -> Result<Datum> {
     Ok(span.map_or(Datum::Null, |(begin, end)| text(&chars[begin..end])))
 }
 
-fn substring_similar(call: &TypedCall<'_>) -> Result<Value> {
-    with_regex(call, |cache, chars, values| {
+fn substring_similar(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
+    with_regex(call, is_unicode, |cache, chars, values| {
         let pattern = similar(text_of(&values[1])?, Some(text_of(&values[2])?))?;
         first_group(cache.get(&pattern, Options::default())?, chars)
     })
@@ -191,19 +193,19 @@ fn groups(spans: &Spans, chars: &[char]) -> Datum {
     Datum::Array(ArrayValue::of(SqlType::Text, own.iter().map(item).collect()).into())
 }
 
-fn regexp_match(call: &TypedCall<'_>) -> Result<Value> {
-    with_regex(call, |cache, chars, values| {
+fn regexp_match(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
+    with_regex(call, is_unicode, |cache, chars, values| {
         let options = not_global(letters(values, 2)?, "regexp_match", "regexp_matches")?;
         let found = cache.get(text_of(&values[1])?, options)?.find(chars, 0)?;
         Ok(found.map_or(Datum::Null, |spans| groups(&spans, chars)))
     })
 }
 
-fn regexp_matches(values: &[Datum], call: &SetCall<'_>) -> Result<Vec<Datum>> {
+fn regexp_matches(values: &[Datum], call: &SetCall<'_>, is_unicode: bool) -> Result<Vec<Datum>> {
     let (options, global) = options(letters(values, 2)?)?;
     let (mut chars, mut all, mut bytes) = (Vec::new(), Vec::new(), 0);
     read_chars(&mut chars, &values[0], call.governor)?;
-    each(Cache(None, call.governor).get(text_of(&values[1])?, options)?, &chars, 0, |spans| {
+    each(Cache::new(call.governor, is_unicode).get(text_of(&values[1])?, options)?, &chars, 0, |spans| {
         let length = |span: &Option<(usize, usize)>| span.map_or(0, |(begin, end)| end - begin);
         bytes += ITEM_BYTES + spans.iter().map(|span| ITEM_BYTES + length(span)).sum::<usize>();
         call.governor.check_growing(bytes)?;
@@ -214,11 +216,11 @@ fn regexp_matches(values: &[Datum], call: &SetCall<'_>) -> Result<Vec<Datum>> {
 }
 
 /// The parts between matches; empty matches at the ends or right after another one do not count.
-fn split(values: &[Datum], function: &str, governor: &Governor) -> Result<Vec<Datum>> {
+fn split(values: &[Datum], function: &str, governor: &Governor, is_unicode: bool) -> Result<Vec<Datum>> {
     let options = not_global(letters(values, 2)?, function, "")?;
     let (mut chars, mut parts, mut last) = (Vec::new(), Vec::new(), 0);
     read_chars(&mut chars, &values[0], governor)?;
-    each(Cache(None, governor).get(text_of(&values[1])?, options)?, &chars, 0, |spans| {
+    each(Cache::new(governor, is_unicode).get(text_of(&values[1])?, options)?, &chars, 0, |spans| {
         if let Some((begin, end)) = spans[0]
             && begin < chars.len()
             && end > last
@@ -234,9 +236,9 @@ fn split(values: &[Datum], function: &str, governor: &Governor) -> Result<Vec<Da
     Ok(parts)
 }
 
-fn split_to_array(call: &TypedCall<'_>) -> Result<Value> {
+fn split_to_array(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
     call.rows(true, |values| {
-        let parts = split(values, "regexp_split_to_array", call.context.governor)?;
+        let parts = split(values, "regexp_split_to_array", call.context.governor, is_unicode)?;
         Ok(Datum::Array(ArrayValue::of(SqlType::Text, parts).into()))
     })
 }
@@ -294,8 +296,8 @@ fn replace(regex: Search<'_>, chars: &[char], with: &str, from: usize, count: us
     Ok(Datum::Text(out.into()))
 }
 
-fn regexp_replace(call: &TypedCall<'_>) -> Result<Value> {
-    with_regex(call, |cache, chars, values| {
+fn regexp_replace(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
+    with_regex(call, is_unicode, |cache, chars, values| {
         let with = text_of(&values[2])?;
         let letters = letters(values, 3)?;
         if letters.starts_with(|c: char| c.is_ascii_digit()) {
@@ -310,8 +312,8 @@ fn regexp_replace(call: &TypedCall<'_>) -> Result<Value> {
 }
 
 /// With a start, and maybe a number and options.
-fn regexp_replace_from(call: &TypedCall<'_>) -> Result<Value> {
-    with_regex(call, |cache, chars, values| {
+fn regexp_replace_from(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
+    with_regex(call, is_unicode, |cache, chars, values| {
         let start = number(values, 3, "start", 1, 1)?;
         let count = number(values, 4, "n", 0, 1)?;
         let (options, global) = options(letters(values, 5)?)?;
@@ -322,8 +324,8 @@ fn regexp_replace_from(call: &TypedCall<'_>) -> Result<Value> {
     })
 }
 
-fn regexp_count(call: &TypedCall<'_>) -> Result<Value> {
-    with_regex(call, |cache, chars, values| {
+fn regexp_count(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
+    with_regex(call, is_unicode, |cache, chars, values| {
         let start = number(values, 2, "start", 1, 1)?;
         let options = not_global(letters(values, 3)?, "regexp_count", "")?;
         let mut count = 0;
@@ -335,15 +337,15 @@ fn regexp_count(call: &TypedCall<'_>) -> Result<Value> {
     })
 }
 
-fn regexp_like(call: &TypedCall<'_>) -> Result<Value> {
-    with_regex(call, |cache, chars, values| {
+fn regexp_like(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
+    with_regex(call, is_unicode, |cache, chars, values| {
         let options = not_global(letters(values, 2)?, "regexp_like", "")?;
         Ok(Datum::Bool(cache.get(text_of(&values[1])?, options)?.is_match(chars)?))
     })
 }
 
-fn regexp_instr(call: &TypedCall<'_>) -> Result<Value> {
-    with_regex(call, |cache, chars, values| {
+fn regexp_instr(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
+    with_regex(call, is_unicode, |cache, chars, values| {
         let start = number(values, 2, "start", 1, 1)?;
         let count = number(values, 3, "n", 1, 1)?;
         let side = number(values, 4, "endoption", 0, 0)?;
@@ -358,8 +360,8 @@ fn regexp_instr(call: &TypedCall<'_>) -> Result<Value> {
     })
 }
 
-fn regexp_substr(call: &TypedCall<'_>) -> Result<Value> {
-    with_regex(call, |cache, chars, values| {
+fn regexp_substr(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
+    with_regex(call, is_unicode, |cache, chars, values| {
         let start = number(values, 2, "start", 1, 1)?;
         let count = number(values, 3, "n", 1, 1)?;
         let options = not_global(letters(values, 4)?, "regexp_substr", "")?;
@@ -439,53 +441,59 @@ const fn entry(name: &'static str, args: &'static [SqlType], result: SqlType, ty
 
 const CHAR: SqlType = SqlType::Char(None);
 
-pub(super) static ENTRIES: &[Scalar] = &[
-    entry("~", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, false, false)),
-    entry("~*", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, true, false)),
-    entry("!~", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, false, true)),
-    entry("!~*", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, true, true)),
-    entry("~", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, false, false)),
-    entry("~*", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, true, false)),
-    entry("!~", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, false, true)),
-    entry("!~*", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, true, true)),
-    entry("substring", &[TEXT, TEXT], TEXT, substring),
-    entry("substring", &[TEXT, TEXT, TEXT], TEXT, substring_similar),
+pub(super) static ENTRIES: &[Scalar] = &entries::<false>();
+
+/// The same functions under a locale that has Unicode's classes.
+pub(super) static UNICODE_ENTRIES: &[Scalar] = &entries::<true>();
+
+const fn entries<const UNICODE: bool>() -> [Scalar; 37] { [
+    entry("~", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, UNICODE, false, false)),
+    entry("~*", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, UNICODE, true, false)),
+    entry("!~", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, UNICODE, false, true)),
+    entry("!~*", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, UNICODE, true, true)),
+    entry("~", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, UNICODE, false, false)),
+    entry("~*", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, UNICODE, true, false)),
+    entry("!~", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, UNICODE, false, true)),
+    entry("!~*", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, UNICODE, true, true)),
+    entry("substring", &[TEXT, TEXT], TEXT, |call| substring(call, UNICODE)),
+    entry("substring", &[TEXT, TEXT, TEXT], TEXT, |call| substring_similar(call, UNICODE)),
     entry("similar_to_escape", &[TEXT], TEXT, similar_to_escape),
     entry("similar_to_escape", &[TEXT, TEXT], TEXT, similar_to_escape),
-    entry("regexp_match", &[TEXT, TEXT], TEXT_ARRAY, regexp_match),
-    entry("regexp_match", &[TEXT, TEXT, TEXT], TEXT_ARRAY, regexp_match),
-    entry("regexp_split_to_array", &[TEXT, TEXT], TEXT_ARRAY, split_to_array),
-    entry("regexp_split_to_array", &[TEXT, TEXT, TEXT], TEXT_ARRAY, split_to_array),
-    entry("regexp_replace", &[TEXT, TEXT, TEXT], TEXT, regexp_replace),
-    entry("regexp_replace", &[TEXT, TEXT, TEXT, TEXT], TEXT, regexp_replace),
-    entry("regexp_replace", &[TEXT, TEXT, TEXT, INT4], TEXT, regexp_replace_from),
-    entry("regexp_replace", &[TEXT, TEXT, TEXT, INT4, INT4], TEXT, regexp_replace_from),
-    entry("regexp_replace", &[TEXT, TEXT, TEXT, INT4, INT4, TEXT], TEXT, regexp_replace_from),
-    entry("regexp_count", &[TEXT, TEXT], INT4, regexp_count),
-    entry("regexp_count", &[TEXT, TEXT, INT4], INT4, regexp_count),
-    entry("regexp_count", &[TEXT, TEXT, INT4, TEXT], INT4, regexp_count),
-    entry("regexp_like", &[TEXT, TEXT], SqlType::Bool, regexp_like),
-    entry("regexp_like", &[TEXT, TEXT, TEXT], SqlType::Bool, regexp_like),
-    entry("regexp_instr", &[TEXT, TEXT], INT4, regexp_instr),
-    entry("regexp_instr", &[TEXT, TEXT, INT4], INT4, regexp_instr),
-    entry("regexp_instr", &[TEXT, TEXT, INT4, INT4], INT4, regexp_instr),
-    entry("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4], INT4, regexp_instr),
-    entry("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4, TEXT], INT4, regexp_instr),
-    entry("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4, TEXT, INT4], INT4, regexp_instr),
-    entry("regexp_substr", &[TEXT, TEXT], TEXT, regexp_substr),
-    entry("regexp_substr", &[TEXT, TEXT, INT4], TEXT, regexp_substr),
-    entry("regexp_substr", &[TEXT, TEXT, INT4, INT4], TEXT, regexp_substr),
-    entry("regexp_substr", &[TEXT, TEXT, INT4, INT4, TEXT], TEXT, regexp_substr),
-    entry("regexp_substr", &[TEXT, TEXT, INT4, INT4, TEXT, INT4], TEXT, regexp_substr),
-];
+    entry("regexp_match", &[TEXT, TEXT], TEXT_ARRAY, |call| regexp_match(call, UNICODE)),
+    entry("regexp_match", &[TEXT, TEXT, TEXT], TEXT_ARRAY, |call| regexp_match(call, UNICODE)),
+    entry("regexp_split_to_array", &[TEXT, TEXT], TEXT_ARRAY, |call| split_to_array(call, UNICODE)),
+    entry("regexp_split_to_array", &[TEXT, TEXT, TEXT], TEXT_ARRAY, |call| split_to_array(call, UNICODE)),
+    entry("regexp_replace", &[TEXT, TEXT, TEXT], TEXT, |call| regexp_replace(call, UNICODE)),
+    entry("regexp_replace", &[TEXT, TEXT, TEXT, TEXT], TEXT, |call| regexp_replace(call, UNICODE)),
+    entry("regexp_replace", &[TEXT, TEXT, TEXT, INT4], TEXT, |call| regexp_replace_from(call, UNICODE)),
+    entry("regexp_replace", &[TEXT, TEXT, TEXT, INT4, INT4], TEXT, |call| regexp_replace_from(call, UNICODE)),
+    entry("regexp_replace", &[TEXT, TEXT, TEXT, INT4, INT4, TEXT], TEXT, |call| regexp_replace_from(call, UNICODE)),
+    entry("regexp_count", &[TEXT, TEXT], INT4, |call| regexp_count(call, UNICODE)),
+    entry("regexp_count", &[TEXT, TEXT, INT4], INT4, |call| regexp_count(call, UNICODE)),
+    entry("regexp_count", &[TEXT, TEXT, INT4, TEXT], INT4, |call| regexp_count(call, UNICODE)),
+    entry("regexp_like", &[TEXT, TEXT], SqlType::Bool, |call| regexp_like(call, UNICODE)),
+    entry("regexp_like", &[TEXT, TEXT, TEXT], SqlType::Bool, |call| regexp_like(call, UNICODE)),
+    entry("regexp_instr", &[TEXT, TEXT], INT4, |call| regexp_instr(call, UNICODE)),
+    entry("regexp_instr", &[TEXT, TEXT, INT4], INT4, |call| regexp_instr(call, UNICODE)),
+    entry("regexp_instr", &[TEXT, TEXT, INT4, INT4], INT4, |call| regexp_instr(call, UNICODE)),
+    entry("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4], INT4, |call| regexp_instr(call, UNICODE)),
+    entry("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4, TEXT], INT4, |call| regexp_instr(call, UNICODE)),
+    entry("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4, TEXT, INT4], INT4, |call| regexp_instr(call, UNICODE)),
+    entry("regexp_substr", &[TEXT, TEXT], TEXT, |call| regexp_substr(call, UNICODE)),
+    entry("regexp_substr", &[TEXT, TEXT, INT4], TEXT, |call| regexp_substr(call, UNICODE)),
+    entry("regexp_substr", &[TEXT, TEXT, INT4, INT4], TEXT, |call| regexp_substr(call, UNICODE)),
+    entry("regexp_substr", &[TEXT, TEXT, INT4, INT4, TEXT], TEXT, |call| regexp_substr(call, UNICODE)),
+    entry("regexp_substr", &[TEXT, TEXT, INT4, INT4, TEXT, INT4], TEXT, |call| regexp_substr(call, UNICODE)),] }
 
-pub(super) static SETS: &[SetFunction] = &[
-    set("regexp_matches", &[TEXT, TEXT], ResultType::Fixed(TEXT_ARRAY), true, regexp_matches),
-    set("regexp_matches", &[TEXT, TEXT, TEXT], ResultType::Fixed(TEXT_ARRAY), true, regexp_matches),
+pub(super) static SETS: &[SetFunction] = &sets::<false>();
+pub(super) static UNICODE_SETS: &[SetFunction] = &sets::<true>();
+
+const fn sets<const UNICODE: bool>() -> [SetFunction; 4] { [
+    set("regexp_matches", &[TEXT, TEXT], ResultType::Fixed(TEXT_ARRAY), true, |values, call| regexp_matches(values, call, UNICODE)),
+    set("regexp_matches", &[TEXT, TEXT, TEXT], ResultType::Fixed(TEXT_ARRAY), true, |values, call| regexp_matches(values, call, UNICODE)),
     set("regexp_split_to_table", &[TEXT, TEXT], ResultType::Fixed(TEXT), true, |values, call| {
-        split(values, "regexp_split_to_table", call.governor)
+        split(values, "regexp_split_to_table", call.governor, UNICODE)
     }),
     set("regexp_split_to_table", &[TEXT, TEXT, TEXT], ResultType::Fixed(TEXT), true, |values, call| {
-        split(values, "regexp_split_to_table", call.governor)
-    }),
-];
+        split(values, "regexp_split_to_table", call.governor, UNICODE)
+    }),] }

@@ -3,7 +3,7 @@
 //! functions do (see `sequence.rs`), in the order of the rows.
 
 use super::{Effect, EvalContext, Scalar, Value, volatile};
-use orrery_base::{Error, Result};
+use orrery_base::{SqlState, Error, Result};
 use orrery_types::columns::{array_of, datum_at};
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
@@ -23,6 +23,8 @@ pub enum Signal {
     ExportSnapshot,
     /// The pending entries of the GIN index with this OID are merged. The answer is how many pages they took.
     MergePending(i64),
+/// The same for a BRIN index. The answer is how many zones it has gained.
+SummarizeZones(i64),
     /// About the replication slot of this name. The answer is its position.
     Slot(String, SlotAction),
 }
@@ -44,12 +46,13 @@ pub struct SlotRead {
     pub consumes: bool,
 }
 
+const INDEX_AND_BLOCK: &[SqlType] = &[SqlType::Reg(Reg::Class), SqlType::Int8];
 const SLOT_CREATE: &[SqlType] = &[SqlType::Text, SqlType::Text, SqlType::Bool, SqlType::Bool];
 const SLOT_DECODE: &[SqlType] = &[SqlType::Text, SqlType::Text, SqlType::Int4, TEXTS, SqlType::Bool];
 const TEXTS: SqlType =
     SqlType::Array(orrery_types::Element::new(SqlType::Text).expect("there are arrays of text"));
 
-pub(super) static ENTRIES: [Scalar; 10] = [
+pub(super) static ENTRIES: [Scalar; 13] = [
     volatile("pg_slot_decode", SLOT_DECODE, SqlType::Int8, change_slots),
     volatile("pg_slot_create", SLOT_CREATE, SqlType::Int8, change_slots),
     volatile("pg_slot_advance", &[SqlType::Text, SqlType::Text], SqlType::Int8, change_slots),
@@ -57,7 +60,12 @@ pub(super) static ENTRIES: [Scalar; 10] = [
         change_slots(context, args, row_count)?;
         array_of(&vec![Datum::Text("".into()); row_count], SqlType::Text).map(Value::Array)
     }),
-    volatile("gin_clean_pending_list", &[SqlType::Reg(Reg::Class)], SqlType::Int8, merge_pending),
+    volatile("gin_clean_pending_list", &[SqlType::Reg(Reg::Class)], SqlType::Int8, merge_pending), volatile("brin_summarize_new_values", &[SqlType::Reg(Reg::Class)], SqlType::Int4, summarize_zones),
+volatile("brin_summarize_range", INDEX_AND_BLOCK, SqlType::Int4, summarize_zones),
+volatile("brin_desummarize_range", INDEX_AND_BLOCK, SqlType::Text, |context, args, row_count| {
+    summarize_zones(context, args, row_count)?;
+    array_of(&vec![Datum::Text("".into()); row_count], SqlType::Text).map(Value::Array)
+}),
     Scalar { strict: false, ..volatile("pg_notify", &[SqlType::Text, SqlType::Text], SqlType::Text, notify) },
     volatile("pg_cancel_backend", &[SqlType::Int4], SqlType::Bool, |context, args, row_count| {
         signal_sessions(context, &args[0], row_count, Signal::Cancel)
@@ -121,6 +129,26 @@ fn merge_pending(context: &EvalContext<'_>, args: &[Value], row_count: usize) ->
     rows.iter_mut().filter(|row| !row.is_null()).zip(answers).for_each(|(row, count)| *row = count.into());
     array_of(&rows, SqlType::Int8).map(Value::Array)
 }
+
+/// Zones have no block numbers, so that argument is only checked. Errors: 22003.
+fn summarize_zones(context: &EvalContext<'_>, args: &[Value], row_count: usize) -> Result<Value> {
+    let mut rows = values(&args[0], SqlType::Int8, row_count)?;
+    let blocks = args.get(1).map_or(Ok(Vec::new()), |blocks| values(blocks, SqlType::Int8, row_count))?;
+    for (row, block) in rows.iter_mut().zip(blocks) {
+        match block {
+            Datum::Null => *row = Datum::Null,
+            Datum::Int8(number) if u32::try_from(number).is_err() => {
+                return Err(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("block number out of range: {number}")));
+            }
+            _ => {}
+        }
+    }
+    let signals = rows.iter().filter_map(|row| if let Datum::Int8(oid) = row { Some(Signal::SummarizeZones(*oid)) } else { None });
+    let counts = send(context, signals.collect())?;
+    rows.iter_mut().filter(|row| !row.is_null()).zip(counts).for_each(|(row, count)| *row = Datum::Int4(count as i32));
+    array_of(&rows, SqlType::Int4).map(Value::Array)
+}
+
 
 /// The functions of slots differ in the number of their arguments.
 fn change_slots(context: &EvalContext<'_>, args: &[Value], row_count: usize) -> Result<Value> {

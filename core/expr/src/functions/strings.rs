@@ -1,6 +1,7 @@
 //! String functions. Lengths and positions count characters; case mapping and collation are those of
 //! PostgreSQL's locale C: only ASCII letters have a case.
 
+use orrery_types::catalog::locale::CaseMapping;
 use super::kernel::{self, Row, texts};
 use super::{ResultType, Scalar, TypedCall, TypedEval, Value, Volatility, scalar};
 use crate::eval::sizes;
@@ -150,13 +151,7 @@ fn split_part<'a>(text: &'a str, delimiter: &str, field: i32) -> Result<&'a str>
         .unwrap_or(""))
 }
 
-fn initcap(out: &mut String, text: &str) {
-    let mut inside = false;
-    for c in text.chars() {
-        out.push(if inside { c.to_ascii_lowercase() } else { c.to_ascii_uppercase() });
-        inside = c.is_ascii_alphanumeric();
-    }
-}
+
 
 fn translate(out: &mut String, text: &str, (from, to): (&str, &str), governor: &Governor) -> Result<()> {
     for c in text.chars() {
@@ -286,7 +281,8 @@ pub(super) static ENTRIES: &[Scalar] = &[
     scalar!("bit_length", [Text] => Int4, |_, args, rows| int4(args, rows, |row| Ok(row.text(0)?.len() as i32 * 8))),
     text_fn!("lower", [Text], |row, out| out.push_str(&row.text(0)?.to_ascii_lowercase())),
     text_fn!("upper", [Text], |row, out| out.push_str(&row.text(0)?.to_ascii_uppercase())),
-    text_fn!("initcap", [Text], |row, out| initcap(out, row.text(0)?)),
+    text_fn!("initcap", [Text], |row, out| out.push_str(&CaseMapping::Ascii.capitalize(row.text(0)?))),
+    text_fn!("casefold", [Text], |row, out| out.push_str(&CaseMapping::Ascii.fold(row.text(0)?))),
     text_fn!("substr", [Text, Int4], |row, out| out.push_str(substring(row.text(0)?, row.i32(1)?, None)?)),
     text_fn!("substr", [Text, Int4, Int4], |row, out| {
         out.push_str(substring(row.text(0)?, row.i32(1)?, Some(row.i32(2)?))?)

@@ -3,8 +3,6 @@
 
 /// Sorted.
 const NAMES: &[&str] = &[
-    "box",
-    "circle",
     "convert",
     "float4send",
     "float8send",
@@ -16,27 +14,15 @@ const NAMES: &[&str] = &[
     "lseg",
     "path",
     "pg_current_snapshot",
-    "pg_snapshot_xip",
-    "pg_snapshot_xmax",
-    "pg_snapshot_xmin",
-    "pg_visible_in_snapshot",
     "pgp_armor_headers",
     "pgp_key_id",
     "pgp_pub_decrypt",
     "pgp_pub_decrypt_bytea",
     "pgp_pub_encrypt",
     "pgp_pub_encrypt_bytea",
-    "point",
-    "polygon",
     "to_ascii",
     "txid_current_snapshot",
-    "txid_snapshot_xip",
-    "txid_snapshot_xmax",
-    "txid_snapshot_xmin",
-    "txid_visible_in_snapshot",
     "xmlagg",
-    "xpath",
-    "xpath_exists",
 ];
 
 /// Functions for administration, large objects and XML. A final `*` stands for a family.
@@ -63,8 +49,7 @@ const SPECIALISED: &str = "
     pg_show_replication_origin_status pg_stat_* pg_stop_making_pinned_objects pg_switch_wal
     pg_tablespace_databases pg_tablespace_size pg_terminate_backend pg_timezone_abbrevs pg_timezone_names
     pg_wal_replay_* pg_xact_* query_to_xml query_to_xml_and_xmlschema query_to_xmlschema schema_to_xml
-    schema_to_xml_and_xmlschema schema_to_xmlschema table_to_xml table_to_xml_and_xmlschema table_to_xmlschema txid_status xml xml_is_well_formed xml_is_well_formed_content
-    xml_is_well_formed_document xmlcomment";
+    schema_to_xml_and_xmlschema schema_to_xmlschema table_to_xml table_to_xml_and_xmlschema table_to_xmlschema txid_status xmlcomment";
 
 /// Whether a call that fits no function here probably means one of PostgreSQL's. Unlike those of [`is_known`], these names take no part
 /// in the choice among overloads, and some have overloads that are built.
@@ -89,7 +74,7 @@ pub fn is_known_aggregate(name: &str, first_type: &str) -> bool {
 
 /// Whether PostgreSQL has a type of this name that Orrery lacks. A user's type may have the name, so the parser cannot refuse it.
 pub fn is_known_type(name: &str) -> bool {
-    matches!(name, "pg_node_tree" | "pg_snapshot" | "tid" | "regcollation" | "regoper" | "txid_snapshot")
+    matches!(name, "pg_node_tree" | "regcollation" | "regoper")
 }
 
 #[cfg(test)]

@@ -196,6 +196,9 @@ pub struct Constraint {
     pub options: StorageOptions,
     /// Where it stands.
     pub at: u32,
+pub not_enforced: bool,
+/// Its last column says WITHOUT OVERLAPS or PERIOD.
+pub has_period: bool,
 }
 
 impl Constraint {
@@ -218,6 +221,27 @@ pub struct AlterTable {
     pub if_exists: bool,
     pub actions: Vec<AlterAction>,
 }
+
+/// What follows a constraint, or ALTER CONSTRAINT, as far as it is said.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ConstraintAttributes {
+/// DEFERRABLE, and INITIALLY DEFERRED.
+pub timing: Option<(bool, bool)>,
+pub not_valid: bool,
+pub is_enforced: Option<bool>,
+pub is_inherited: Option<bool>,
+}
+
+/// A statement about how PostgreSQL stores rows or estimates their number. It changes no answer, and does nothing here.
+#[derive(Clone, Debug)]
+pub struct InertStatement {
+pub tag: &'static str,
+/// A table or an index that must exist.
+pub relation: Option<Name>,
+/// Why nothing is done.
+pub reason: &'static str,
+}
+
 
 /// One action of ALTER TABLE.
 #[derive(Clone, Debug)]
@@ -279,7 +303,9 @@ pub enum AlterAction {
     SetSchema(Name),
     ValidateConstraint(Name),
     /// ALTER CONSTRAINT: whether it is deferrable, and deferred at first.
-    AlterConstraint(Name, (bool, bool)),
+    AlterConstraint(Name, ConstraintAttributes),
+/// ALTER COLUMN … SET EXPRESSION AS
+SetExpression { name: Name, expression: Expr },
     DropExpression {
         name: Name,
         if_exists: bool,
@@ -290,6 +316,8 @@ pub enum AlterAction {
     EnableTriggers(bool),
     /// ENABLE or DISABLE TRIGGER with a name, or USER.
     TriggerFiring(Option<Name>, orrery_types::catalog::triggers::Firing),
+/// ENABLE or DISABLE RULE
+RuleFiring(Name, orrery_types::catalog::triggers::Firing),
     /// OWNER TO, ROW LEVEL SECURITY
     Access(super::TableAccess),
     /// INHERIT, NO INHERIT
@@ -335,7 +363,7 @@ pub enum StorageChange {
     /// REPLICA IDENTITY USING INDEX
     IdentityIndex(String),
     /// SET STORAGE
-    Storage(String),
+    Storage(Option<String>),
     /// SET STATISTICS
     Statistics(Option<u32>),
 }
@@ -343,7 +371,7 @@ pub enum StorageChange {
 /// CREATE, DROP EXTENSION
 #[derive(Clone, Debug)]
 pub enum ExtensionStatement {
-    Create { name: Name, if_not_exists: bool, schema: Option<Name> },
+    Create { name: Name, if_not_exists: bool, schema: Option<Name>, cascade: bool },
     Drop { names: Vec<Name>, if_exists: bool, cascade: bool },
 }
 
@@ -381,6 +409,8 @@ pub enum ConstraintKind {
     ForeignKey(References),
     /// USING INDEX, of a primary key or not.
     UsingIndex(Name, bool),
+/// `NOT NULL column`
+NotNull(Name),
 }
 
 /// A column of an index.
@@ -435,7 +465,9 @@ pub struct CreateIndex {
     pub kind: orrery_types::catalog::IndexKind,
     /// WITH
     pub options: StorageOptions,
-    /// It is of a method that is not built.
+    /// For each key of GiST or BRIN, the parameters of its operator class.
+pub class_parameters: Vec<StorageOptions>,
+/// All from USING on, for GiST, SP-GiST and BRIN: see [`CreateIndex::without_placeholder`].
     pub placeholder: Option<PlaceholderDefinition>,
 }
 
@@ -456,7 +488,7 @@ impl CreateIndex {
             predicate: None,
             kind: Default::default(),
             options: StorageOptions::default(),
-            placeholder: None,
+            placeholder: None, class_parameters: Vec::new(),
         }
     }
 }

@@ -1,9 +1,13 @@
 //! Statements that reach beyond one session: notifications, API keys, and the databases of a server.
 
+use orrery_types::catalog::locale::LocaleOptions;
 use orrery_types::catalog::access::DatabaseFlags;
 
 /// SET TRANSACTION SNAPSHOT is a SET of this name.
 pub const TRANSACTION_SNAPSHOT: &str = "transaction snapshot";
+
+
+
 
 /// LISTEN, UNLISTEN, NOTIFY.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +61,7 @@ impl ApiKeyCommand {
 /// What the server runs itself: CREATE DATABASE, DROP DATABASE, ALTER DATABASE … RENAME and ALTER CLUSTER.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DatabaseCommand {
-    Create { name: String, owner: Option<String>, template: Option<String>, flags: DatabaseFlags },
+    Create { name: String, owner: Option<String>, template: Option<String>, flags: DatabaseFlags, locale: Box<LocaleOptions> },
     Drop { name: String, if_exists: bool, force: bool },
     Rename { name: String, to: String },
     TransferLeadership { to: Option<u16> },

@@ -40,6 +40,7 @@ mod rules;
 mod runtime_filters;
 mod search;
 mod simplify;
+mod spatial;
 mod statistics;
 mod steering;
 mod union;

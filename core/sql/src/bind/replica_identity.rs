@@ -1,5 +1,6 @@
 //! Refuses an UPDATE or a DELETE of a published table that subscribers could not apply.
 
+use orrery_types::catalog::triggers::Operation;
 use crate::bind::logical::Action;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
@@ -15,9 +16,10 @@ enum Write<'a> {
     Update(Vec<&'a str>),
 }
 
-/// Checks the statement's tables, and those that its foreign keys change. Errors: 55000, 42P10.
+/// Checks the statement's tables, and those that its foreign keys change. Errors: 55000, 42P10; 0A000 for rules of the latter.
 pub(super) fn check(catalog: &Catalog, action: &Action, relations: Option<&Relations>) -> Result<()> {
-    if catalog.publications.is_empty() {
+    let mut related = relations.into_iter().flat_map(|relations| relations.tables.keys());
+if catalog.publications.is_empty() && related.all(|id| catalog.access.of(*id).rules.is_empty()) {
         return Ok(());
     }
     let (mut open, mut seen) = (own_writes(action), BTreeSet::new());
@@ -39,15 +41,13 @@ pub(super) fn check(catalog: &Catalog, action: &Action, relations: Option<&Relat
                 }
                 Write::Update(_) => continue,
             };
-            match reaction {
-                catalog::Action::NoAction | catalog::Action::Restrict => {}
-                catalog::Action::Cascade if write == Write::Delete => open.push((other, Write::Delete)),
-                _ => open.push((
-                    other,
-                    Write::Update(key.columns.iter().map(|it| &*other.columns[*it].name).collect()),
-                )),
-            }
-        }
+            let (operation, write) = match reaction {
+catalog::Action::NoAction | catalog::Action::Restrict => continue,
+catalog::Action::Cascade if write == Write::Delete => (Operation::Delete, Write::Delete),
+_ => (Operation::Update, Write::Update(key.columns.iter().map(|ordinal| &*other.columns[*ordinal].name).collect())) };
+super::writes::rules::refuse_cascade(catalog, other, operation)?;
+open.push((other, write));
+}
     }
     Ok(())
 }

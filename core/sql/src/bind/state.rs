@@ -19,7 +19,7 @@ pub(super) struct Shared {
     pub(super) statement: orrery_plan::logical::Statement,
     pub(super) parameters: Parameters,
     /// The statement has met a collation that does not order by bytes. Until then none is derived through an expression.
-    pub(super) has_language: bool,
+    pub(super) has_collation: bool,
     pub(super) with: With,
     pub(super) limits: super::limits::Limits,
     /// Set while a definition is resolved.
@@ -28,6 +28,8 @@ pub(super) struct Shared {
     /// For a column with the rows of a table, the columns that it is made of.
     pub(super) row_parts: Vec<(ColumnId, Vec<ColumnId>)>,
     pub(super) keys: KeyRequests,
+/// Set while the action of a rule is bound.
+pub(super) rule_event: Option<Rc<super::writes::rules::RuleEvent>>,
     pub(super) rights: crate::bind::access::ColumnRights,
     /// What a served session tells its client. The parts of WITH add to it, too.
     pub(super) signature: Option<Rc<RefCell<super::Signature>>>,
@@ -131,8 +133,8 @@ pub(super) struct KeyRequests {
     pub(super) marks: crate::bind::queries::row_marks::RowMarks,
     /// The statement's text says `ctid`: tables give their rows' keys.
     pub(super) are_wanted: bool,
-    /// Columns that are `ctid`, and whether their tables' rows are counted as they come.
-    pub(super) ctids: Vec<(ColumnId, bool)>,
+    /// Columns that are `ctid`.
+    pub(super) ctids: Vec<super::system_columns::Ctid>,
 }
 
 /// Outer columns that a subquery refers to: the parameter for each, its value one scope further out, and its name there.

@@ -49,7 +49,7 @@ impl Binder<'_> {
                     schema
                 }
             }
-            "pg_stat_statements" => return Ok(None),
+            _ if orrery_expr::functions::extensions::named(schema).is_some() => return Ok(None),
             "timescaledb_information" if !self.catalog.has_time_series() => return Ok(None),
             schema => schema,
         };
@@ -166,7 +166,7 @@ impl NameResolver<'_> {
         let of_extensions = self.catalog.extensions.keys().flat_map(|it| system::written_functions(it, own));
         let found = system::written_functions(schema, own)
             .iter()
-            .filter(|_| !matches!(schema, "pg_trgm" | "timescaledb"))
+            .filter(|_| orrery_expr::functions::extensions::named(schema).is_none())
             .chain(of_extensions)
             .copied();
         // That they can be read is tested.

@@ -121,7 +121,7 @@ impl Change {
         for index in &parent.indexes {
             // Each gets a name that those before it have left free.
             self.catalog.insert_table(chunk.clone());
-            let name = index_name(&self.catalog, &chunk, &index_words(parent, index)?, index.is_constraint);
+            let name = index_name(&self.catalog, &chunk, &index_words(parent, index)?, index);
             if parent.identity_index() == Some(&index.name) {
                 chunk.declared.replica_identity = ReplicaIdentity::Index(name.clone());
             }

@@ -1,20 +1,18 @@
 //! Changes of what the catalog only keeps ([`orrery_types::catalog::declared`]), and switching foreign keys off.
 
+use orrery_expr::functions::extensions::Members;
 use super::alter::At;
 use super::change::Change;
-use super::{ExtensionChange, codec};
+use super::ExtensionChange;
 use crate::bind::Alter;
-use crate::system::extensions::ALWAYS_RECORDED;
 use crate::system::type_length;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{Name, StorageChange};
 use orrery_types::catalog::declared::Extension;
 use orrery_types::catalog::options::{Parameter, ParameterScope};
-use orrery_types::catalog::text_objects::{TextKind, TextObject};
 use orrery_types::catalog::trees::EXTENSIONS;
 use orrery_types::catalog::triggers::Firing;
-use orrery_types::catalog::{CatalogFormat, Table, UserType};
-use orrery_types::names;
+use orrery_types::catalog::Table;
 use std::sync::Arc;
 
 impl Change {
@@ -44,7 +42,7 @@ impl Change {
             }
             // PostgreSQL has one way to store a value of fixed length.
             (StorageChange::Storage(word), Some(column)) if type_length(column.ty) < 0 => {
-                column.declared.storage = Some(word.clone());
+                column.declared.storage.clone_from(word);
             }
             (StorageChange::Statistics(target), Some(column)) => column.declared.statistics_target = *target,
             _ => return Ok(()),
@@ -63,7 +61,7 @@ impl Change {
             self.catalog.require_superuser("enable or disable the triggers of foreign keys")?;
             self.catalog.format.require_v4("ENABLE or DISABLE TRIGGER")?;
             let mut new = (*other).clone();
-            for key in &mut new.foreign_keys {
+            for key in new.foreign_keys.iter_mut().filter(|key| !key.not_enforced) {
                 if other.id.0 == id {
                     key.skips_check = !is_on;
                 }
@@ -78,32 +76,8 @@ impl Change {
 
     pub(super) async fn change_extension(&mut self, at: At<'_>, change: ExtensionChange) -> Result<()> {
         match change {
-            ExtensionChange::Create { name, .. } if self.catalog.format < CatalogFormat::V4 => {
-                if ALWAYS_RECORDED.contains(&&*name) {
-                    self.catalog.format.require_v4("this extension")
-                } else {
-                    Ok(())
-                }
-            }
-            ExtensionChange::Create { name, schema } => {
-                let extension = Extension { id: self.next_id()?, name: name.clone(), schema };
-                self.txn.put(EXTENSIONS, name.as_bytes(), &codec::encode_extension(&extension))?;
-                let stored =
-                    |name: &str| schema.map_or_else(|| name.to_owned(), |id| names::stored_in(id, name));
-                for (name, kind) in extension.own_types() {
-                    self.create_type(UserType { id: 0, name: stored(name), kind })?;
-                }
-                if name == "unaccent" {
-                    self.create_text_object(TextObject::new(
-                        TextKind::Dictionary,
-                        &stored(&name),
-                        &[("template", &name), ("rules", &name)],
-                    ))?;
-                }
-                self.catalog.extensions.insert(name, extension);
-                Ok(())
-            }
-            ExtensionChange::Drop { names, cascade } => {
+            ExtensionChange::Create { name, schema } => self.create_extension(&name, schema),
+ExtensionChange::Drop { names, cascade } => {
                 let members = names
                     .iter()
                     .filter_map(|it| self.catalog.extensions.get(it))

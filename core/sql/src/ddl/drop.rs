@@ -71,8 +71,8 @@ impl Change {
         if let Some(ty) = self.catalog.types.get(&id).cloned() {
             return self.remove_part_of_type((*ty).clone(), node);
         }
-        if let Node::Trigger(_, name) = node {
-            self.catalog.access.update(id, |it| it.triggers.retain(|it| it.name != *name));
+        if let Node::Trigger(_, name) | Node::Rule(_, name) = node { self.catalog.access.update(id, |security| match node {
+Node::Rule(..) => security.rules.retain(|rule| rule.name != *name), _ => security.triggers.retain(|trigger| trigger.name != *name) });
             if self.catalog.table_by_id(id).is_none() {
                 return Ok(());
             }
@@ -88,7 +88,7 @@ impl Change {
             Node::Default(_, ordinal) => new.columns[*ordinal].default = None,
             Node::Check(_, name) => new.checks.retain(|it| it.name != *name),
             Node::ForeignKey(_, name) => new.foreign_keys.retain(|it| it.name != *name),
-            Node::Object(_) | Node::Trigger(..) | Node::Published(..) => {}
+            Node::Object(_) | Node::Trigger(..) | Node::Rule(..) | Node::Published(..) => {}
         }
         self.put_altered(new)
     }

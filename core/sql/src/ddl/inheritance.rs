@@ -7,6 +7,7 @@
 
 mod attach;
 
+use orrery_types::catalog::access::PostgresVersion;
 use super::alter::At;
 use super::change::Change;
 use super::rewrite::validate;
@@ -183,10 +184,10 @@ impl Change {
             }
             AlterAction::SetType { .. }
             | AlterAction::SetDefault { .. }
-            | AlterAction::SetNotNull { .. }
-            | AlterAction::RenameColumn { .. } => Some(action.clone()),
+            | AlterAction::SetNotNull { .. } | AlterAction::SetExpression { .. } | AlterAction::DropExpression { .. } | AlterAction::RenameColumn { .. } => Some(action.clone()),
+AlterAction::AlterConstraint(name, attributes) => self.constraint_like(before, child, &name.text).map(|text| AlterAction::AlterConstraint(Name { text, at: 0 }, *attributes)),
             AlterAction::AddConstraint(constraint) => {
-                let is_check = matches!(constraint.kind, ConstraintKind::Check(..));
+                let is_check = matches!(constraint.kind, ConstraintKind::Check(..) | ConstraintKind::NotNull(_));
                 if constraint.no_inherit || !is_check && !is_partition {
                     return Ok(None);
                 }
@@ -295,9 +296,10 @@ impl Change {
             AlterAction::RenameColumn { from, .. } if column(from) => {
                 refuse(format!("cannot rename inherited column \"{}\"", from.text))
             }
-            AlterAction::SetNotNull { name, on: false } if table.inheritance.bound.is_some() => {
+            AlterAction::DropExpression { name, .. } if column(name) => refuse("cannot drop generation expression from inherited column".to_owned()),
+AlterAction::SetNotNull { name, on: false } if table.inheritance.bound.is_some() || self.catalog.viewer.postgres_version >= PostgresVersion::V18 => {
                 let is_not_null = |it: &&Arc<Table>| {
-                    it.column(&name.text).is_some_and(|ordinal| it.columns[ordinal].not_null)
+                    it.column(&name.text).is_some_and(|ordinal| it.columns[ordinal].passes_on_not_null())
                 };
                 match parents().find(is_not_null) {
                     Some(_) => refuse(format!("column \"{}\" is marked NOT NULL in parent table", name.text)),
@@ -432,7 +434,7 @@ impl Change {
         self.put_altered(new)?;
         let child = self.newest(child.id.0)?;
         let message = format!("partition constraint of relation \"{shown}\" is violated by some row");
-        self.check_partition(at, &child, &message).await?;
+        if let Err(error) = self.check_partition(at, &child, &message).await { Box::pin(self.attach_by_first_hash(at, parent, error)).await?; }
         let mut all = vec![child.clone()];
         all.extend(self.catalog.descendants(&child));
         for part in all {
@@ -674,7 +676,7 @@ impl Change {
         }
         made.include = table.columns_like(parent, &index.include).ok_or_else(lost)?;
         let words = index_words(parent, index)?;
-        made.name = index_name(&self.catalog, table, &words, index.is_constraint);
+        made.name = index_name(&self.catalog, table, &words, index);
         made.tree = TreeId(self.next_id()?);
         Ok(made)
     }

@@ -27,9 +27,14 @@ use orrery_types::catalog::trees::{
 pub use orrery_types::catalog::trees::{SEQUENCE_VALUES, STATE_TREES};
 pub use text_objects::TextChange;
 pub use type_values::{TypeRewrite, ValueChange};
+mod extensions;
+mod recent_functions;
+mod generated;
+mod not_null;
+mod locale;
 mod access;
 mod alter;
-mod apply;
+mod apply; mod placeholders;
 mod capture;
 mod change;
 mod chunks;
@@ -67,6 +72,7 @@ pub use change::DdlHost;
 pub use chunks::{add_chunk, wait_to_add_chunk};
 pub use inheritance::locks_of_new;
 pub use load::{load_catalog, newest_for_snapshot};
+pub use placeholders::{buildable_placeholders, placeholder_notice};
 pub use sequences::apply_options;
 pub use state::{IdAllocator, canonical_state_row, prepare_commit};
 pub use virtual_columns::virtual_columns;
@@ -226,6 +232,8 @@ pub enum Ddl {
     },
     /// IF [NOT] EXISTS found nothing to do: the text of the notice.
     Nothing(String),
+/// Sets the locale of a database that has no definitions yet.
+SetLocale(orrery_types::catalog::locale::Locale),
 }
 
 impl Ddl {
@@ -303,6 +311,8 @@ impl NewTable {
             comments: Vec::new(),
         }
     }
+
+pub fn has_primary_key(&self) -> bool { self.primary_key_name.is_some() || self.indexes.iter().any(|index| index.declared.is_primary) }
 
     /// Whether a constraint of the table has this name.
     pub fn has_constraint(&self, name: &str) -> bool {

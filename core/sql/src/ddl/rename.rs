@@ -19,8 +19,7 @@ impl Change {
             let message = format!("column \"{}\" of relation \"{}\" already exists", to.text, table.name);
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, message));
         }
-        let mut new = (**table).clone();
-        new.definitions_mut().for_each(|it| it.rename_column(&from.text, &to.text));
+        let mut new = self.with_not_null_names(table); new.definitions_mut().for_each(|it| it.rename_column(&from.text, &to.text));
         for column in new.columns.iter_mut().filter(|it| it.hidden) {
             if let Some(expression) = &column.generated {
                 column.name = print::expression(&self.catalog, expression, print::Style::Script);
@@ -35,7 +34,7 @@ impl Change {
 
     pub(super) fn rename_table(&mut self, table: &Arc<Table>, to: &Name) -> Result<()> {
         self.check_free(&to.text)?;
-        self.put_altered(Table { name: to.text.clone(), ..(**table).clone() })
+        self.put_altered(Table { name: to.text.clone(), ..self.with_not_null_names(table) })
     }
 
     /// Gives a table, its indexes and the sequences of its columns the names that they have in another schema.

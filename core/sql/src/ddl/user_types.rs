@@ -53,8 +53,8 @@ impl Change {
     }
 
     /// An older member of the cluster could not read a row that names a newer built-in type, and would ignore a collation. Errors: 55000.
-    pub(super) fn check_new_types(&self) -> Result<()> {
-        let Err(refusal) = self.catalog.format.require(CatalogFormat::V10, "this type or collation") else {
+    pub(super) fn check_new_types(&self) -> Result<()> { if self.catalog.format < CatalogFormat::V12 { for id in self.txn.redefined() { super::recent_functions::check(&self.catalog, id)?; } }
+        let Err(refusal) = self.catalog.format.require(CatalogFormat::V12, "this type or collation") else {
             return Ok(());
         };
         let (catalog, mut used) = (&self.catalog, Vec::new());
@@ -74,7 +74,7 @@ impl Change {
             let queries = catalog.view_by_id(id).map(|view| &view.query).into_iter().chain(materialized);
             let bodies = catalog.functions.get(&id).map(|function| &function.body);
             if queries.chain(bodies).any(orrery_parse::has_duckdb_forms) {
-                return catalog.format.require(CatalogFormat::V10, "QUALIFY or median in a definition");
+                catalog.format.require(CatalogFormat::V10, "QUALIFY or median in a definition")?;
             }
             used.extend(catalog.table_by_id(id).iter().flat_map(|it| &it.columns).map(|it| it.ty));
             used.extend(catalog.view_by_id(id).iter().flat_map(|it| &it.columns).map(|it| it.ty));
@@ -94,8 +94,8 @@ impl Change {
                 _ => {}
             }
         }
-        let is_new = |ty: &SqlType| matches!(ty.element().unwrap_or(*ty), SqlType::TextBacked(own) if own.needs_format_4());
-        if used.iter().any(|ty| ty.named_objects().is_some() || is_format_3 && is_new(ty)) {
+        let is_new = |ty: &SqlType| matches!(ty.element().unwrap_or(*ty), SqlType::TextBacked(own) if own.needs_format_12() || is_format_3 && own.needs_format_4());
+        if used.iter().any(|ty| ty.named_objects().is_some() && catalog.format < CatalogFormat::V10 || is_new(ty)) {
             Err(refusal)
         } else {
             Ok(())

@@ -3,13 +3,14 @@
 //! Invariant VRT1: a virtual column's expression always gives the same value for the same row, because that is how its index entry is found
 //! again. A user's function can be replaced, and may be declared IMMUTABLE falsely, so its values are stored in the rows.
 
+use orrery_expr::functions::extensions::Members;
 use std::sync::Arc;
 
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_exec::VirtualColumns;
 use orrery_expr::Expr;
 use orrery_expr::functions::Volatility;
-use orrery_expr::functions::collations::SORT_KEY;
+use orrery_expr::functions::collations::{EQUALITY_KEY, SORT_KEY};
 use orrery_expr::functions::enums::{CHECKED, RANK};
 use orrery_expr::functions::text_search::{CONFIGURATION, DICTIONARY};
 use orrery_types::SqlType;
@@ -88,7 +89,7 @@ fn may_change(expr: &Expr) -> bool {
             args.iter().any(is_configurable)
                 || prints
                 || function.volatility != Volatility::Immutable
-                || [&CHECKED, &RANK, &SORT_KEY].iter().any(|it| std::ptr::eq(*it, *function))
+                || [&CHECKED, &RANK, &SORT_KEY, &EQUALITY_KEY].iter().any(|it| std::ptr::eq(*it, *function))
         }
         Expr::Cast { input, ty, .. } => match (input.ty().base(), ty.base()) {
             (Date | Timestamp, Date | Timestamp | Time) | (_, Float4 | Float8) => false,

@@ -91,7 +91,8 @@ CREATE VIEW pg_catalog.pg_opfamily AS SELECT opcfamily AS oid, opcmethod AS opfm
     opcowner AS opfowner FROM pg_catalog.pg_opclass;
 CREATE VIEW pg_catalog.pg_rewrite AS SELECT (oid::bigint + 4)::oid AS oid, '_RETURN'::name AS rulename, oid AS ev_class, '1' AS ev_type,
     'O' AS ev_enabled, true AS is_instead, '<>' AS ev_qual, pg_get_viewdef(oid) AS ev_action
-    FROM pg_catalog.pg_class WHERE relkind IN ('v', 'm');
+    FROM pg_catalog.pg_class WHERE relkind IN ('v', 'm')
+    UNION ALL SELECT oid, rulename, ev_class, ev_type, ev_enabled, is_instead, ev_qual, ev_action FROM pg_catalog.pg_stored_rules;
 CREATE VIEW pg_catalog.pg_policies AS SELECT nspname AS schemaname, relname AS tablename, polname AS policyname,
     CASE WHEN polpermissive THEN 'PERMISSIVE' ELSE 'RESTRICTIVE' END AS permissive,
     ARRAY(SELECT coalesce(pg_get_userbyid(r), 'public') FROM unnest(polroles) AS r ORDER BY 1) AS roles,
@@ -127,7 +128,7 @@ CREATE TABLE pg_catalog.pg_largeobject (loid oid, pageno integer, data bytea);
 CREATE TABLE pg_catalog.pg_largeobject_metadata (oid oid, lomowner oid, lomacl text[]);
 CREATE TABLE pg_catalog.pg_parameter_acl (oid oid, parname text, paracl text[]);
 CREATE TABLE pg_catalog.pg_replication_origin (roident oid, roname text);
-CREATE TABLE pg_catalog.pg_rules (schemaname name, tablename name, rulename name, definition text);
+CREATE VIEW pg_catalog.pg_rules AS SELECT schemaname, tablename, rulename, definition FROM pg_catalog.pg_stored_rules;
 CREATE TABLE pg_catalog.pg_seclabel (objoid oid, classoid oid, objsubid integer, provider text, label text);
 CREATE TABLE pg_catalog.pg_seclabels (objoid oid, classoid oid, objsubid integer, objtype text, objnamespace oid, objname text,
     provider text, label text);
@@ -318,15 +319,17 @@ CREATE FUNCTION pg_catalog.pg_describe_object(classid bigint, objid bigint, objs
             ELSE ''table '' END FROM pg_catalog.pg_class WHERE oid = objid) || objid::regclass::text
         WHEN 1247 THEN ''type '' || objid::regtype::text WHEN 1255 THEN ''function '' || objid::regprocedure::text
         WHEN 2615 THEN ''schema '' || objid::regnamespace::text
-        WHEN 2618 THEN ''rule _RETURN on view '' || (SELECT ev_class::regclass::text FROM pg_catalog.pg_rewrite WHERE oid = objid) END';
+        WHEN 2618 THEN (SELECT ''rule '' || rulename || CASE WHEN relkind IN (''v'', ''m'') THEN '' on view '' ELSE '' on table '' END || ev_class::regclass::text
+            FROM pg_catalog.pg_rewrite r JOIN pg_catalog.pg_class c ON c.oid = ev_class WHERE r.oid = objid) END';
 CREATE FUNCTION pg_catalog.pg_get_function_sqlbody(bigint) RETURNS text LANGUAGE sql STABLE STRICT
     AS $$ SELECT substring(pg_get_functiondef(oid) FROM '\n((?:BEGIN ATOMIC\n|RETURN ).*)\n') FROM pg_catalog.pg_proc WHERE oid = $1 AND prosrc = '' $$;
 CREATE FUNCTION pg_catalog.pg_get_keywords(OUT word text, OUT catcode text, OUT barelabel boolean, OUT catdesc text, OUT baredesc text)
     RETURNS SETOF record LANGUAGE sql STABLE AS 'SELECT * FROM pg_catalog.keywords';
-CREATE FUNCTION pg_catalog.pg_get_ruledef(bigint) RETURNS text LANGUAGE sql STABLE STRICT
+CREATE FUNCTION pg_catalog.pg_get_ruledef(bigint, boolean) RETURNS text LANGUAGE sql STABLE STRICT
     AS 'SELECT ''CREATE RULE "_RETURN" AS ON SELECT TO '' || ev_class::regclass::text || '' DO INSTEAD '' || ev_action
-        FROM pg_catalog.pg_rewrite WHERE oid = $1';
-CREATE FUNCTION pg_catalog.pg_get_ruledef(bigint, boolean) RETURNS text LANGUAGE sql STABLE STRICT AS 'SELECT pg_get_ruledef($1)';
+        FROM pg_catalog.pg_rewrite WHERE oid = $1 AND ev_type = ''1''
+        UNION ALL SELECT CASE WHEN $2 THEN pretty_definition ELSE definition END FROM pg_catalog.pg_stored_rules WHERE oid = $1';
+CREATE FUNCTION pg_catalog.pg_get_ruledef(bigint) RETURNS text LANGUAGE sql STABLE STRICT AS 'SELECT pg_get_ruledef($1, false)';
 CREATE FUNCTION pg_catalog.pg_name_character(whole text, place integer) RETURNS text LANGUAGE sql IMMUTABLE STRICT
     AS $$ SELECT CASE WHEN place BETWEEN 0 AND 63 THEN substr(whole, place + 1, 1) END $$;
 CREATE FUNCTION pg_catalog.pg_opclass_is_visible(bigint) RETURNS boolean LANGUAGE sql STABLE STRICT AS 'SELECT true';
@@ -393,3 +396,6 @@ CREATE FUNCTION pg_catalog.pg_index_column_has_property(regclass, integer, text)
             WHEN 'distance_orderable' THEN false END END
     FROM (SELECT c.relam = 403 AS is_btree, $2 <= i.indnkeyatts AS is_key, i.indoption[$2 - 1]::integer AS bits
         FROM pg_catalog.pg_index i JOIN pg_catalog.pg_class c ON c.oid = i.indexrelid WHERE i.indexrelid = $1 AND $2 BETWEEN 1 AND i.indnatts) k$$;
+
+CREATE FUNCTION pg_catalog.xml_is_well_formed(text) RETURNS boolean LANGUAGE sql STABLE STRICT AS $$SELECT CASE current_setting('xmloption')
+    WHEN 'document' THEN pg_catalog.xml_is_well_formed_document($1) ELSE pg_catalog.xml_is_well_formed_content($1) END$$;

@@ -1,27 +1,52 @@
 //! What the name of a collation means, and `pg_collation`. Any name of the form `de-AT-x-icu` or `de_AT.UTF-8` is built in.
 
+use orrery_types::catalog::access::PostgresVersion;
+use orrery_types::catalog::locale::{is_language, TextRules, Provider, Locale, ICU_SUFFIX, CaseMapping};
 use super::text_search::{self, Named};
-use super::{CatalogView, NAME, OID, TEXT, oid, oids, opt_text, text};
+use super::{BOOL, CatalogView, NAME, OID, TEXT, oid, oids, opt_text, text};
 use orrery_base::{Error, Result, SqlState};
 use orrery_text::collation::{VERSION, collator};
 use orrery_types::SqlType;
-use orrery_types::catalog::Catalog;
+use orrery_types::catalog::{Column, Catalog};
 use orrery_types::catalog::declared::COLLATIONS;
 use orrery_types::catalog::text_objects::{TextKind, TextObject};
 use orrery_types::datum::Datum;
 use std::collections::BTreeSet;
 
 /// The function of an index's definition that takes a text and the version of its collation. It is printed as the text alone.
-pub(crate) const INDEX_KEY: &str = "pg_collation_key";
+pub(crate) use orrery_types::catalog::COLLATION_KEY as INDEX_KEY;
 
 /// `pg_collation` lists these, and those that tables use.
 const LISTED: [&str; 6] = ["default", "und-x-icu", "en-x-icu", "en-US-x-icu", "en_US", "en_US.utf8"];
-const ICU_SUFFIX: &str = "-x-icu";
+/// Those that PostgreSQL has had since version 16 or later.
+const NEWER: [&str; 3] = ["unicode", "pg_c_utf8", "pg_unicode_fast"];
+
+/// What a collation does. Errors: 42704.
+pub fn rules(catalog: &Catalog, name: &str) -> Result<TextRules> {
+let object = definition(catalog, name)?;
+let Locale { provider, mut rules, .. } = locale_of(&object)?;
+rules.is_nondeterministic = !is_deterministic(&object)?;
+// Without a locale, the collations of releases before format 12 keep their rules, since indexes and stored columns hold results.
+if catalog.locale.is_plain() && provider != Provider::Builtin && !NEWER.contains(&name) {
+rules.case = if rules.language.is_some() { CaseMapping::Full } else { CaseMapping::Ascii };
+rules.has_unicode_classes = false;
+}
+Ok(rules) }
 
 /// The language tag of a collation. `None`: it orders by bytes. Errors: 42704.
-pub fn language_tag(catalog: &Catalog, name: &str) -> Result<Option<String>> {
-    tag_of(&definition(catalog, name)?)
-}
+pub fn language_tag(catalog: &Catalog, name: &str) -> Result<Option<String>> { Ok(rules(catalog, name)?.language) }
+
+/// The language tag of a column's collation, if that is nondeterministic. Errors: 42704.
+pub fn equality_language(catalog: &Catalog, column: &Column) -> Result<Option<String>> {
+let rules = column.declared.collation.as_ref().map(|name| rules(catalog, name)).transpose()?;
+Ok(rules.filter(|rules| rules.is_nondeterministic).and_then(|rules| rules.language)) }
+
+/// Whether releases before format 12 would misread a user's collation.
+pub fn needs_format_12(object: &TextObject) -> bool {
+object.option("deterministic").is_some() || object.option("provider") == Some(Provider::Builtin.name()) || object.option("locale").is_some_and(|locale| locale.contains('@')) }
+
+/// Errors: 0A000 if ICU4X cannot order texts so.
+pub fn check_order(locale: &Locale) -> Result<()> { locale.rules.language.iter().try_for_each(|tag| collator(tag).map(drop)) }
 
 /// A collation that a column of this type is to have. Errors: 42704, 0A000.
 pub fn check_declared(catalog: &Catalog, name: Option<&str>, ty: SqlType) -> Result<()> {
@@ -38,36 +63,29 @@ pub fn normalized(catalog: &Catalog, given: TextObject) -> Result<TextObject> {
     const OPTIONS: [&str; 7] =
         ["from", "provider", "locale", "lc_collate", "lc_ctype", "deterministic", "version"];
     let invalid = |message: &str| Error::new(SqlState::INVALID_OBJECT_DEFINITION, message.to_owned());
+if given.option("rules").is_some() { return Err(Error::unsupported("a collation with RULES")); }
     if let Some((name, _)) = given.options.iter().find(|it| !OPTIONS.contains(&&*it.0)) {
         return Err(Error::new(
             SqlState::SYNTAX_ERROR,
             format!("collation attribute \"{name}\" not recognized"),
         ));
     }
-    if orrery_types::text::parse(given.option("deterministic").unwrap_or("true"), SqlType::Bool)?
-        != Datum::Bool(true)
-    {
-        return Err(Error::unsupported("a nondeterministic collation")
-            .with_hint("The type citext compares without regard to case."));
+    let options = match given.option("from").map(orrery_types::names::last) {
+Some("default") => return Err(invalid("collation \"default\" cannot be copied")),
+Some(source) => definition(catalog, source)?.options,
+None if given.option("locale").or(given.option("lc_collate")).is_none() => return Err(invalid("parameter \"locale\" must be specified")),
+None => { let locale = locale_of(&given)?; let mut options = of_locale(&locale).options;
+if !is_deterministic(&given)? {
+if locale.provider != Provider::Icu { return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "nondeterministic collations not supported with this provider")); }
+options.push(("deterministic".to_owned(), "false".to_owned())); }
+options } };
+let object = TextObject { options, ..given };
+let locale = locale_of(&object)?;
+let name = orrery_types::names::last(&object.name);
+let differs = |known: Locale| known.rules.language != locale.rules.language || object.option("deterministic").is_some();
+if !NEWER.contains(&name) && built_in(catalog, name).is_some_and(differs) {return Err(Error::unsupported("another order under the name of a built-in collation"));
     }
-    let options =
-        match (given.option("from"), &*given.option("provider").unwrap_or("libc").to_ascii_lowercase()) {
-            (Some(source), _) => definition(catalog, orrery_types::names::last(source))?.options,
-            (_, provider @ ("icu" | "libc")) => {
-                let locale = given.option("locale").or(given.option("lc_collate"));
-                of_locale(provider, locale.ok_or_else(|| invalid("parameter \"locale\" must be specified"))?)
-                    .options
-            }
-            (_, other) => return Err(invalid(&format!("unrecognized collation provider: {other}"))),
-        };
-    let object = TextObject { options, ..given };
-    let tag = tag_of(&object)?;
-    if built_in(orrery_types::names::last(&object.name))
-        .is_some_and(|it| tag_of(&it).ok().as_ref() != Some(&tag))
-    {
-        return Err(Error::unsupported("another order under the name of a built-in collation"));
-    }
-    tag.map(|it| collator(&it)).transpose().map(|_| object)
+    check_order(&locale).map(|()| object)
 }
 
 pub(super) fn number(catalog: &Catalog, name: &str) -> i64 {
@@ -77,18 +95,15 @@ pub(super) fn number(catalog: &Catalog, name: &str) -> i64 {
     catalog.collation(name).map(|it| oids::of(it.id)).or(fixed).unwrap_or_else(by_name)
 }
 
-fn of_locale(provider: &str, locale: &str) -> TextObject {
-    TextObject::new(TextKind::Collation, "", &[("provider", provider), ("locale", locale)])
-}
+fn of_locale(locale: &Locale) -> TextObject {
+let mut object = TextObject::new(TextKind::Collation, "", &[("provider", locale.provider.name()), ("locale", &locale.collate)]);
+if locale.ctype != locale.collate { object.options.push(("lc_ctype".to_owned(), locale.ctype.clone())); }
+object }
 
-fn built_in(name: &str) -> Option<TextObject> {
-    let object = match (name, name.strip_suffix(ICU_SUFFIX)) {
-        ("default" | "ucs_basic", _) => of_locale("libc", "C"),
-        (_, Some(tag)) if tag.split('-').next().is_some_and(is_language) => of_locale("icu", tag),
-        _ => of_locale("libc", name),
-    };
-    tag_of(&object).is_ok().then_some(object)
-}
+fn built_in(catalog: &Catalog, name: &str) -> Option<Locale> { match name {
+"default" => Some((*catalog.locale).clone()), "ucs_basic" => Some(Locale::default()), "unicode" => Locale::parse("und-x-icu").ok(),
+_ if name.ends_with(ICU_SUFFIX) && !name.split('-').next().is_some_and(is_language) => None,
+_ => Locale::parse(name).ok() } }
 
 fn definition(catalog: &Catalog, name: &str) -> Result<TextObject> {
     let missing = || {
@@ -97,34 +112,14 @@ fn definition(catalog: &Catalog, name: &str) -> Result<TextObject> {
             format!("collation \"{name}\" for encoding \"UTF8\" does not exist"),
         )
     };
-    catalog.collation(name).map(|it| (**it).clone()).or_else(|| built_in(name)).ok_or_else(missing)
+    catalog.collation(name).map(|it| (**it).clone()).or_else(|| built_in(catalog, name).as_ref().map(of_locale)).ok_or_else(missing)
 }
 
-fn is_language(code: &str) -> bool {
-    (2..=3).contains(&code.len()) && code.bytes().all(|it| it.is_ascii_lowercase())
-}
+fn is_deterministic(object: &TextObject) -> Result<bool> { Ok(orrery_types::text::parse(object.option("deterministic").unwrap_or("true"), SqlType::Bool)? == Datum::Bool(true)) }
 
-fn tag_of(object: &TextObject) -> Result<Option<String>> {
-    let locale = object.option("locale").unwrap_or_default();
-    let plain = [".UTF-8", ".utf-8", ".UTF8", ".utf8"]
-        .iter()
-        .find_map(|it| locale.strip_suffix(it))
-        .unwrap_or(locale);
-    let is_region = |code: &str| code.len() == 2 && code.bytes().all(|it| it.is_ascii_uppercase());
-    match (object.option("provider") == Some("icu"), plain) {
-        (false, "C" | "POSIX") => Ok(None),
-        (true, "") => Ok(Some("und".to_owned())),
-        (is_icu, _)
-            if is_icu || plain.split_once('_').is_some_and(|it| is_language(it.0) && is_region(it.1)) =>
-        {
-            Ok(Some(plain.replace('_', "-")))
-        }
-        _ => Err(Error::new(
-            SqlState::INVALID_PARAMETER_VALUE,
-            format!("could not create locale \"{locale}\""),
-        )),
-    }
-}
+fn locale_of(object: &TextObject) -> Result<Locale> {
+let collate = object.option("locale").or(object.option("lc_collate")).unwrap_or_default();
+Locale::new(Provider::named(object.option("provider").unwrap_or("libc"))?, collate, object.option("lc_ctype").unwrap_or(collate)) }
 
 pub(super) const VIEWS: &[CatalogView] = &[CatalogView {
     schema: "pg_catalog",
@@ -136,22 +131,16 @@ pub(super) const VIEWS: &[CatalogView] = &[CatalogView {
         ("collowner", OID),
         ("collprovider", TEXT),
         ("locale", TEXT),
-        ("collversion", TEXT),
+        ("collversion", TEXT), ("collisdeterministic", BOOL), ("ctype", TEXT),
     ],
     rows,
 }];
 
 fn rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let rest = |name: &str, object: &TextObject| {
-        let provider = if object.option("provider") == Some("icu") { "i" } else { "c" };
-        let version = tag_of(object).ok().flatten().map(|_| VERSION);
-        vec![
-            text(if name == "default" { "d" } else { provider }),
-            opt_text(object.option("locale")),
-            opt_text(version),
-        ]
-    };
-    let mut names = BTreeSet::from_iter(LISTED.into_iter().chain(COLLATIONS.map(|it| it.0)));
+        let locale = locale_of(object).unwrap_or_default();
+vec![text(if name == "default" { "d" } else { locale.provider.letter() }), text(&locale.collate), opt_text(locale.rules.language.map(|_| VERSION)), Datum::Bool(object.option("deterministic").is_none()), text(&locale.ctype)] };let mut names = BTreeSet::from_iter(LISTED.into_iter().chain(COLLATIONS.map(|it| it.0)));
+if catalog.viewer.postgres_version >= PostgresVersion::V18 { names.extend(NEWER); }
     for table in catalog.tables.values() {
         names.extend(table.columns.iter().filter_map(|it| it.declared.collation.as_deref()));
         names.extend(
@@ -160,7 +149,7 @@ fn rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
     }
     let system = names.into_iter().filter(|it| catalog.collation(it).is_none()).filter_map(|name| {
         let head = vec![oid(number(catalog, name)), text(name), oid(oids::PG_CATALOG), oid(oids::ROLE)];
-        Some([head, rest(name, &built_in(name)?)].concat())
+        Some([head, rest(name, &of_locale(&built_in(catalog, name)?))].concat())
     });
     let users = catalog.text_objects_of(TextKind::Collation);
     system.chain(users.map(|it| text_search::row(catalog, &Named::of(catalog, it), rest("", it)))).collect()

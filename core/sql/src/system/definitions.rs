@@ -1,8 +1,9 @@
 //! Definitions as text, and what functions answer about an object by its number.
 
+use orrery_types::catalog::access::PostgresVersion;
 use super::{comments, oids, routines, types};
 use crate::bind::print::{self, Style};
-use orrery_types::catalog::{
+use orrery_types::catalog::{Column, KeyComparison, 
     Action, Catalog, Check, ForeignKey, Index, IndexColumn, Table, UserType, UserTypeKind, View, timing_words,
 };
 use orrery_types::catalog::{full_name, is_visible, visible_name};
@@ -260,9 +261,7 @@ fn key_words(catalog: &Catalog, index: &Index, place: usize) -> String {
     let class = index.declared.keys.get(place).and_then(|it| it.class.as_deref()).unwrap_or_default();
     let extension = match class {
         "" => None,
-        "gin_trgm_ops" => Some("pg_trgm"),
-        "citext_pattern_ops" => Some("citext"),
-        _ => index.kind.is_vector().then_some("vector"),
+        _ if index.kind.is_vector() => Some("vector"), _ => super::operator_classes::extension_of(class),
     };
     match extension.and_then(|it| print::extensions::unsearched_schema(catalog, it)) {
         Some(schema) => index.key_words(place).replace(class, &format!("{schema}.{class}")),
@@ -272,8 +271,7 @@ fn key_words(catalog: &Catalog, index: &Index, place: usize) -> String {
 
 /// The same for the text of a placeholder index.
 fn with_qualified_classes(catalog: &Catalog, text: &str) -> String {
-    let classes = [("gist_trgm_ops", "pg_trgm"), ("gin_trgm_ops", "pg_trgm"), ("gist_hstore_ops", "hstore")];
-    classes.into_iter().fold(text.to_owned(), |text, (class, extension)| {
+    super::operator_classes::OF_EXTENSIONS.into_iter().fold(text.to_owned(), |text, (class, extension)| {
         match print::extensions::unsearched_schema(catalog, extension) {
             Some(schema) => text.replace(&format!(" {class}"), &format!(" {schema}.{class}")),
             None => text,
@@ -305,7 +303,7 @@ pub fn index_texts(catalog: &Catalog, table: &Table, style: Style) -> Vec<(i64, 
             .map(|(place, it)| key_text(catalog, table, it, style) + &key_words(catalog, index, place))
             .collect();
         let method = index.kind.name();
-        let mut shown = text(&index.name, index.unique, &format!("USING {method} ({})", keys.join(", ")));
+        let mut shown = text(&index.name, index.is_key(), &format!("USING {method} ({})", keys.join(", ")));
         if !index.include.is_empty() {
             shown.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include)));
         }
@@ -332,7 +330,7 @@ pub fn index_texts(catalog: &Catalog, table: &Table, style: Style) -> Vec<(i64, 
 
 /// One key column of an index, without its order.
 fn key_text(catalog: &Catalog, table: &Table, column: &IndexColumn, style: Style) -> String {
-    let of = &table.columns[column.ordinal];
+    let of = &table.columns[table.declared_column(column.ordinal)];
     match &of.generated {
         Some(expression) if of.hidden => print::key(catalog, expression, style),
         _ => quoted(&of.name),
@@ -384,11 +382,11 @@ impl Constraint<'_> {
 
 fn check_text(check: &Check, condition: &str) -> String {
     let no_inherit = if check.no_inherit { " NO INHERIT" } else { "" };
-    format!("CHECK ({condition}){no_inherit}{}", if check.unchecked { " NOT VALID" } else { "" })
+    format!("CHECK ({condition}){no_inherit}{}", check.validity_words())
 }
 
 /// The constraints of a table, those of columns' domains left out.
-pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a>> {
+pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a>> { let is_version_18 = catalog.viewer.postgres_version >= PostgresVersion::V18;
     let mut all = Vec::new();
     if let Some(name) = &table.primary_key_name {
         let number = oids::primary_key(table);
@@ -405,16 +403,17 @@ pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a
         });
     }
     for index in table.indexes.iter().filter(|it| it.is_constraint) {
-        let columns: Vec<usize> = key_columns(index).iter().map(|it| it.ordinal).collect();
+        let columns = table.declared_keys(index);
+// The tools of version 15 would take a key WITHOUT OVERLAPS for a plain one.
+let exclusion = exclusion_text(catalog, table, index, Style::Catalog).filter(|_| !(is_version_18 && index.is_key()));
         let number = oids::of(index.id());
         all.push(Constraint {
             number,
             name: index.name.clone(),
-            kind: if index.unique { "u" } else { "x" },
+            kind: match exclusion { Some(_) => "x", None if index.declared.is_primary => "p", None => "u" },
             index: number,
             check: None,
-            text: exclusion_text(catalog, table, index, Style::Catalog)
-                .unwrap_or_else(|| unique_text(table, index)),
+            text: exclusion.unwrap_or_else(|| key_constraint_text(table, index) + timing_words(index.timing)),
             columns,
             timing: index.timing,
             key: None,
@@ -433,6 +432,8 @@ pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a
             key: None,
         });
     }
+for (ordinal, name) in crate::bind::not_null::constraints(table).filter(|_| is_version_18) {
+all.push(Constraint { number: oids::not_null(table, ordinal), name, kind: "n", index: 0, columns: vec![ordinal], check: None, text: not_null_text(&table.columns[ordinal]), timing: (false, false), key: None }); }
     for (place, key) in table.foreign_keys.iter().enumerate() {
         all.push(Constraint {
             number: oids::foreign_key(table, place),
@@ -495,14 +496,21 @@ pub fn exclusion_text(catalog: &Catalog, table: &Table, index: &Index, style: St
     Some(text + timing_words(index.timing))
 }
 
-fn unique_text(table: &Table, index: &Index) -> String {
-    let ordinals: Vec<usize> = index.columns.iter().map(|it| it.ordinal).collect();
-    let mut text = format!("UNIQUE{} ({})", index.nulls_words(), column_list(table, &ordinals));
-    if !index.include.is_empty() {
-        text.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include)));
-    }
-    text + timing_words(index.timing)
-}
+/// The PRIMARY KEY or UNIQUE constraint of an index, up to its options.
+pub fn key_constraint_text(table: &Table, index: &Index) -> String {
+let kind = if index.declared.is_primary { "PRIMARY KEY" } else { "UNIQUE" };
+let period = if index.declared.has_period { " WITHOUT OVERLAPS" } else { "" };
+let mut text = format!("{kind}{} ({}{period})", index.nulls_words(), column_list(table, &table.declared_keys(index)));
+if !index.include.is_empty() { text.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include))); }
+text }
+
+/// NOT NULL as the constraint of a table.
+pub fn not_null_text(column: &Column) -> String { let declared = &column.declared.not_null;
+format!("NOT NULL {}{}{}", quoted(&column.name), if declared.no_inherit { " NO INHERIT" } else { "" }, if declared.unchecked { " NOT VALID" } else { "" }) }
+
+/// The columns on one side of a foreign key.
+pub fn foreign_key_columns(table: &Table, key: &ForeignKey, ordinals: &[usize]) -> String { match ordinals.split_last() {
+Some((period, others)) if key.comparison == KeyComparison::Period => format!("{}, PERIOD {}", column_list(table, others), column_list(table, &[*period])), _ => column_list(table, ordinals) } }
 
 fn referenced_index(catalog: &Catalog, key: &ForeignKey) -> i64 {
     let Some(target) = catalog.table_by_id(key.target) else { return 0 };
@@ -513,17 +521,15 @@ fn referenced_index(catalog: &Catalog, key: &ForeignKey) -> i64 {
     if same(&target.primary_key) {
         return oids::primary_key(target);
     }
-    let is_it = |index: &&Index| {
-        index.unique && same(&key_columns(index).iter().map(|it| it.ordinal).collect::<Vec<_>>())
-    };
+    let is_it = |index: &&Index| index.is_key() && same(&target.declared_keys(index));
     target.indexes.iter().find(is_it).map_or(0, |index| oids::of(index.id()))
 }
 
 fn foreign_key_text(catalog: &Catalog, table: &Table, key: &ForeignKey) -> String {
     let target = catalog.table_by_id(key.target);
     let name = target.map_or_else(String::new, |it| visible_name(catalog, &it.name));
-    let columns = target.map_or_else(String::new, |it| column_list(it, &key.target_columns));
-    let mut text = format!("FOREIGN KEY ({}) REFERENCES {name}({columns})", column_list(table, &key.columns));
+    let columns = target.map_or_else(String::new, |target| foreign_key_columns(target, key, &key.target_columns));
+    let mut text = format!("FOREIGN KEY ({}) REFERENCES {name}({columns})", foreign_key_columns(table, key, &key.columns));
     if key.match_full {
         text.push_str(" MATCH FULL");
     }
@@ -541,8 +547,5 @@ fn foreign_key_text(catalog: &Catalog, table: &Table, key: &ForeignKey) -> Strin
         }
     }
     text.push_str(timing_words((key.deferrable, key.deferred)));
-    if key.unchecked {
-        text.push_str(" NOT VALID");
-    }
-    text
+    text + key.validity_words()
 }

@@ -3,6 +3,9 @@
 CREATE FUNCTION pg_trgm.set_limit(real) RETURNS real LANGUAGE sql STRICT
     AS $$SELECT pg_catalog.set_config('pg_trgm.similarity_threshold', $1::text, false)::real$$;
 
+-- It gives 0A000, as its function does.
+CREATE VIEW pg_buffercache.pg_buffercache AS SELECT pg_buffercache_pages();
+
 -- What is not counted here is 0.
 CREATE VIEW pg_stat_statements.pg_stat_statements AS SELECT
     10::oid AS userid, (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database()) AS dbid, true AS toplevel,

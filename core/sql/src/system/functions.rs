@@ -177,7 +177,7 @@ pub(super) fn of_system(catalog: &Catalog) -> impl Iterator<Item = SystemFunctio
         let extension = match needed {
             Some(extension) => Some(catalog.extensions.get(extension)?.clone()),
             None => {
-                functions::extension_of(name).and_then(|extension| catalog.extensions.get(extension)).cloned()
+                functions::extensions::of_function(name).and_then(|extension| catalog.extensions.get(extension.name)).cloned()
             }
         };
         let result = match result {

@@ -5,6 +5,7 @@
 //! What can be said in SQL over the rest is said in `catalog.sql`, and so is what this database has none of (rules,
 //! subscriptions): it is there without rows, because programs ask for it.
 
+mod rules;
 mod access;
 mod activity;
 mod audit;
@@ -46,7 +47,7 @@ mod types;
 pub use access::AUTHID;
 pub use casts::cast_identity;
 pub use definitions::{
-    COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, exclusion_text, lookup, primary_key_columns,
+    COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, exclusion_text, foreign_key_columns, key_constraint_text, not_null_text, lookup, primary_key_columns,
 };
 pub(crate) use functions::is_extension_function;
 pub use lookups::PRETTY_EXPRESSION;
@@ -99,7 +100,7 @@ fn all() -> impl Iterator<Item = &'static CatalogView> {
         constraints::VIEWS,
         depend::VIEWS,
         publications::VIEWS,
-        triggers::VIEWS,
+        triggers::VIEWS, rules::VIEWS,
         functions::VIEWS,
         info::VIEWS,
         KEYWORDS,

@@ -93,6 +93,8 @@ CREATE FUNCTION pg_catalog.pg_last_xact_replay_timestamp() RETURNS timestamptz L
 
 CREATE FUNCTION pg_catalog.pg_lsn(text) RETURNS text LANGUAGE sql IMMUTABLE STRICT AS 'SELECT $1';
 
+CREATE FUNCTION pg_catalog.pg_lsn(numeric) RETURNS pg_lsn LANGUAGE sql IMMUTABLE STRICT AS $$SELECT '0/0'::pg_lsn + $1$$;
+
 CREATE FUNCTION pg_catalog.pg_lsn_number(text) RETURNS numeric LANGUAGE sql IMMUTABLE STRICT
     AS $$SELECT ('x' || lpad(split_part($1, '/', 1), 16, '0'))::bit(64)::bigint * 4294967296::numeric
         + ('x' || lpad(split_part($1, '/', 2), 16, '0'))::bit(64)::bigint$$;

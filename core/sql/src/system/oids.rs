@@ -168,6 +168,10 @@ pub fn foreign_key(table: &Table, number: usize) -> i64 {
     part(table.id.0, 2_048 + number)
 }
 
+/// That of the NOT NULL constraint of a column. Those count down, towards the foreign keys.
+pub fn not_null(table: &Table, ordinal: usize) -> i64 { part(table.id.0, 4_095 - ordinal) }
+
+
 /// That of a label of an enum type.
 pub fn label(ty: u32, place: usize) -> i64 {
     part(ty, place)

@@ -52,7 +52,7 @@ const ALL: &[CatalogView] = &[
 /// Only programs that connect ask for them.
 pub(super) const VIEWS: &[CatalogView] = ALL;
 
-fn casts(_: &Catalog) -> Vec<Vec<Datum>> {
+fn casts(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let all = types::plain_types();
     let mut rows = Vec::new();
     for (source, from) in &all {
@@ -69,7 +69,8 @@ fn casts(_: &Catalog) -> Vec<Vec<Datum>> {
             rows.push(vec![number, oid(*source), oid(*target), oid(0), text(context), method]);
         }
     }
-    rows
+    rows.extend(super::casts::rows(catalog));
+rows
 }
 
 /// An operator that no user has created.

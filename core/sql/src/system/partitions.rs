@@ -155,11 +155,15 @@ pub fn edges(partitioning: &Partitioning, edges: &[Edge]) -> String {
     let one = |(edge, key): (&Edge, &PartitionKey)| match edge {
         Edge::Min => "MINVALUE".to_owned(),
         Edge::Max => "MAXVALUE".to_owned(),
-        Edge::Value(it) => value(it, key.ty),
+        Edge::Value(stored) => value(&written_edge(key, stored), key.ty),
     };
     let all: Vec<String> = edges.iter().zip(&partitioning.keys).map(one).collect();
     format!("({})", all.join(", "))
 }
+
+/// The value in the bound of a range partition, as its user wrote it.
+pub(super) fn written_edge(key: &PartitionKey, stored: &Datum) -> Datum { if key.language.is_some() { orrery_expr::functions::collations::original(stored) } else { stored.clone() } }
+
 
 /// A partition's bound as text; `None` for a table that is none.
 pub fn bound_text(catalog: &Catalog, table: &Table) -> Option<String> {

@@ -323,7 +323,7 @@ fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum
         text(kind),
         int2(column_count),
         int2(check_count),
-        Datum::Bool(kind == "v"),
+        Datum::Bool(kind == "v" || !security.rules.is_empty()),
         Datum::Bool(has_triggers || !security.triggers.is_empty()),
         Datum::Bool(has_children),
         Datum::Bool(security.row_security),
@@ -727,8 +727,7 @@ fn tables(catalog: &Catalog) -> Vec<Vec<Datum>> {
             text(names::last(&table.name)),
             text(catalog.access.owner_name(table.id.0)),
             Datum::Null,
-            Datum::Bool(has_indexes(table)),
-            Datum::Bool(false),
+            Datum::Bool(has_indexes(table)), Datum::Bool(!catalog.access.of(table.id.0).rules.is_empty()),
             Datum::Bool(!table.foreign_keys.is_empty()),
             Datum::Bool(catalog.access.of(table.id.0).row_security),
         ]

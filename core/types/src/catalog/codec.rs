@@ -14,7 +14,10 @@
 //!             version 3 ends here, version 4 has: list (u32 id, str name, str text) of indexes without entries;
 //!             version 4 ends here, version 5 has: list str options, bool unlogged, opt str replica identity, list u32 columns that
 //!             the primary key includes, list str its options, then a declared column, a declared index and the bits "skips the
-//!             check" and "skips actions" for each column, index and foreign key
+//!             check" and "skips actions" for each column, index and foreign key; versions 5 and 6 end here, version 7 has:
+//!             bool captured; for each column bits virtual, NOT NULL NO INHERIT and NOT NULL NOT VALID, opt str name of its NOT NULL;
+//!             for each index bits primary and WITHOUT OVERLAPS; for each check bool not enforced; for each foreign key bits not
+//!             enforced and PERIOD, list opt str language; if it is partitioned, bool PostgreSQL's hash, and opt str language for each key
 //! decl. col.  opt str collation, bool precision 6, opt str storage, opt u32 statistics target
 //! decl. index list (opt str collation, opt str operator class), list str options
 //! extension   u8 version = 1, u32 id, str name, opt u32 schema
@@ -62,6 +65,8 @@ use crate::numeric::Numeric;
 use crate::{Reg, SqlType, Typmod};
 use orrery_base::{Error, Result, TreeId};
 
+mod rules;
+mod format_12;
 mod access;
 mod comments;
 mod constraints;
@@ -96,6 +101,8 @@ const VERSION_4: u8 = 4;
 const VERSION_5: u8 = 5;
 /// The fields of version 5, of a captured table. An earlier release would write to it without logging the changes.
 const VERSION_6: u8 = 6;
+/// Of tables that [need format 12](Table::needs_format_12).
+const VERSION_7: u8 = 7;
 /// Comes before the kind of an index whose name implies another origin.
 const STATES_ORIGIN: u8 = 6;
 /// Comes before that, in an index that has been built anew.
@@ -128,6 +135,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
         declared: _,
     } = table;
     let version = match () {
+() if table.needs_format_12() => VERSION_7,
         () if table.declared.is_captured => VERSION_6,
         () if declared::is_needed(table) => VERSION_5,
         () if !placeholder_indexes.is_empty() => VERSION_4,
@@ -185,7 +193,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
     }
     if version >= VERSION_5 {
         declared::encode(&mut out, table);
-    }
+    } if version >= VERSION_7 { format_12::encode(&mut out, table); }
     out.0
 }
 
@@ -226,7 +234,7 @@ fn encode_index(out: &mut Writer, index: &Index) {
         IndexKind::BTree | IndexKind::Hash => out.bool(*unique),
         IndexKind::Gin => out.0.push(2),
         IndexKind::Hnsw => out.0.push(4),
-        IndexKind::IvfFlat => out.0.push(5),
+        IndexKind::IvfFlat => out.0.push(5), IndexKind::Gist => out.0.push(8), IndexKind::SpGist => out.0.push(9), IndexKind::Brin => out.0.push(10),
         IndexKind::Exclusion { method, operators } => {
             out.0.push(3);
             out.str(method);
@@ -251,7 +259,7 @@ fn encode_index(out: &mut Writer, index: &Index) {
 /// The other way round; XX001 for bytes that are no table.
 pub fn decode_table(bytes: &[u8]) -> Result<Table> {
     let (mut input, version) = match bytes.split_first() {
-        Some((&version @ (VERSION_3..=VERSION_6), rest)) => (Reader(rest), version),
+        Some((&version @ (VERSION_3..=VERSION_7), rest)) => (Reader(rest), version),
         _ => Reader::versioned(bytes)?,
     };
     let mut table = Table {
@@ -299,7 +307,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
     if version >= VERSION_5 {
         declared::decode(&mut input, &mut table)?;
         table.declared.is_captured = version == VERSION_6;
-    }
+    } if version >= VERSION_7 { format_12::decode(&mut input, &mut table)?; }
     input.end()?;
     if table.primary_key.is_empty() {
         // Their entries were always made in one way.
@@ -317,7 +325,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
 }
 
 fn encode_check(out: &mut Writer, check: &Check) {
-    let Check { name, expression, unchecked, no_inherit, inherited } = check;
+    let Check { name, expression, unchecked, no_inherit, inherited, not_enforced: _ } = check;
     // Marks that no name begins with.
     let marks = [(*unchecked, UNCHECKED), (*no_inherit, NO_INHERIT), (*inherited, INHERITED)];
     let mut marked: String = marks.iter().filter(|it| it.0).map(|it| it.1).collect();
@@ -349,7 +357,7 @@ fn decode_index(input: &mut Reader<'_>) -> Result<Index> {
         2 => (false, IndexKind::Gin),
         3 => (false, IndexKind::Exclusion { method: input.str()?, operators: input.list(Reader::str)? }),
         4 => (false, IndexKind::Hnsw),
-        5 => (false, IndexKind::IvfFlat),
+        5 => (false, IndexKind::IvfFlat), 8 => (false, IndexKind::Gist), 9 => (false, IndexKind::SpGist), 10 => (false, IndexKind::Brin),
         _ => return Err(damaged()),
     };
     let [is_constraint, nulls_equal, deferrable, deferred, is_marked, is_repeated, hash, is_sparse] =
@@ -393,7 +401,7 @@ fn decode_check(input: &mut Reader<'_>) -> Result<Check> {
     };
     let (unchecked, no_inherit) = (is_marked(UNCHECKED), is_marked(NO_INHERIT));
     let inherited = is_marked(INHERITED);
-    Ok(Check { name: names::decoded(own.to_owned()), expression, unchecked, no_inherit, inherited })
+    Ok(Check { name: names::decoded(own.to_owned()), expression, unchecked, no_inherit, inherited, not_enforced: false })
 }
 
 /// What the stored name of a CHECK begins with that is NOT VALID.

@@ -35,6 +35,7 @@ pub struct Automaton {
     start: usize,
     /// The most work that one state takes for one character.
     step_work: usize,
+is_unicode: bool,
 }
 
 /// Makes automata of the parts of one expression.
@@ -44,6 +45,7 @@ pub struct Compiler<'a> {
     visit_count: usize,
     /// Whether what a back reference stands for is being added.
     is_repeating_group: bool,
+is_unicode: bool,
 }
 
 impl<'a> Compiler<'a> {
@@ -51,7 +53,7 @@ impl<'a> Compiler<'a> {
     pub fn new(parsed: &'a Parsed) -> Self {
         let mut groups = vec![None; parsed.group_count + 1];
         collect(&parsed.node, &mut groups);
-        Compiler { groups, state_count: 0, visit_count: 0, is_repeating_group: false }
+        Compiler { groups, state_count: 0, visit_count: 0, is_repeating_group: false, is_unicode: parsed.is_unicode }
     }
 
     /// The automaton of a part. Errors: 2201B when it grows too large.
@@ -68,7 +70,7 @@ impl<'a> Compiler<'a> {
         }
         let work = |state: &State| if let State::One(set, _) = state { set.range_count() } else { 0 };
         let step_work = 4 + states.iter().map(work).max().unwrap_or(0);
-        Ok(Automaton { states, start: next, step_work })
+        Ok(Automaton { states, start: next, step_work, is_unicode: self.is_unicode })
     }
 
     fn push(&mut self, states: &mut Vec<State>, state: State) -> Result<usize> {
@@ -165,12 +167,9 @@ fn collect<'a>(node: &'a Node, groups: &mut [Option<&'a Node>]) {
     }
 }
 
-fn is_word(c: Option<&char>) -> bool {
-    c.is_some_and(|c| c.is_ascii_alphanumeric() || *c == '_')
-}
 
-fn holds(place: Place, text: &[char], at: usize) -> bool {
-    let before = at.checked_sub(1).and_then(|at| text.get(at));
+
+fn holds(place: Place, text: &[char], at: usize, is_unicode: bool) -> bool { let is_word = |c: Option<&char>| c.is_some_and(|c| c.is_ascii_alphanumeric() || *c == '_' || is_unicode && c.is_alphabetic()); let before = at.checked_sub(1).and_then(|at| text.get(at));
     let after = text.get(at);
     match place {
         Place::Begin(lines) => at == 0 || lines && before == Some(&'\n'),
@@ -215,7 +214,7 @@ impl Automaton {
                 State::One(..) => active.list.push(state),
                 State::Fork(a, b) => stack.extend([*b, *a]),
                 State::Place(place, next) => {
-                    if holds(*place, text.chars, at) {
+                    if holds(*place, text.chars, at, self.is_unicode) {
                         stack.push(*next);
                     }
                 }

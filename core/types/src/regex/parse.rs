@@ -1,5 +1,7 @@
 //! The syntax of advanced regular expressions (PostgreSQL documentation, 9.7.3).
 
+use crate::case::{upper_char, lower_char};
+use super::unicode::Class;
 use super::{Options, invalid};
 use orrery_base::{Error, Result};
 
@@ -8,17 +10,24 @@ use orrery_base::{Error, Result};
 pub struct Set {
     ranges: Vec<(char, char)>,
     negated: bool,
+/// The classes that it has beyond ASCII, each with whether it is negated.
+classes: Vec<(Class, bool)>,
+/// A letter beyond ASCII is in it if its other case is.
+folds_unicode: bool,
 }
 
 impl Set {
     /// Whether a character is in it.
     #[inline]
     pub fn contains(&self, c: char) -> bool {
-        self.ranges.iter().any(|&(low, high)| low <= c && c <= high) != self.negated
+        let is_listed = |c: char| self.ranges.iter().any(|&(low, high)| low <= c && c <= high);
+let is_implied = || self.classes.iter().any(|&(class, is_negated)| class.contains(c) != is_negated)
+|| self.folds_unicode && [lower_char(c), upper_char(c)].into_iter().any(|other| !other.is_ascii() && is_listed(other));
+(is_listed(c) || !c.is_ascii() && is_implied()) != self.negated
     }
 
     pub fn range_count(&self) -> usize {
-        self.ranges.len()
+        self.ranges.len() + self.classes.len()
     }
 
     fn add(&mut self, low: char, high: char) {
@@ -30,7 +39,7 @@ impl Set {
     }
 
     /// The letters' other cases, too.
-    fn fold(&mut self) {
+    fn fold(&mut self, is_unicode: bool) { self.folds_unicode = is_unicode;
         let mut more = Vec::new();
         for &(low, high) in &self.ranges {
             for (first, last, shift) in [('a', 'z', -32i32), ('A', 'Z', 32)] {
@@ -97,6 +106,8 @@ pub enum Preference {
 pub struct Parsed {
     pub node: Node,
     pub group_count: usize,
+/// See [`Options::is_unicode`].
+pub is_unicode: bool,
 }
 
 const SPACE: &[(char, char)] = &[('\t', '\r'), (' ', ' ')];
@@ -142,13 +153,13 @@ pub fn parse(pattern: &str, options: Options) -> Result<Parsed> {
     if options.literal {
         let chars = std::mem::take(&mut parser.chars);
         let node = Node::Sequence(chars.into_iter().map(|c| parser.one(c)).collect());
-        return Ok(Parsed { node, group_count: 0 });
+        return Ok(Parsed { is_unicode: options.is_unicode, node, group_count: 0 });
     }
     let node = parser.alternatives()?;
     if parser.at < parser.chars.len() {
         return Err(invalid("parentheses () not balanced"));
     }
-    Ok(Parsed { node, group_count: parser.group_count })
+    Ok(Parsed { is_unicode: options.is_unicode, node, group_count: parser.group_count })
 }
 
 /// Options in front, as in `(?i)`.
@@ -186,12 +197,12 @@ impl Parser {
 
     /// A character, in both cases where that is asked for.
     fn one(&self, c: char) -> Node {
-        self.set(Set { ranges: vec![(c, c)], negated: false })
+        self.set(Set { ranges: vec![(c, c)], negated: false, ..Set::default() })
     }
 
     fn set(&self, mut set: Set) -> Node {
         if self.options.fold_case {
-            set.fold();
+            set.fold(self.options.is_unicode);
         }
         Node::One(set)
     }
@@ -310,9 +321,9 @@ impl Parser {
             '(' => self.parentheses(),
             '[' => self.brackets(),
             '.' if self.options.stops_at_newline => {
-                Ok(Node::One(Set { ranges: vec![('\n', '\n')], negated: true }))
+                Ok(Node::One(Set { ranges: vec![('\n', '\n')], negated: true, ..Set::default() }))
             }
-            '.' => Ok(Node::One(Set { ranges: Vec::new(), negated: true })),
+            '.' => Ok(Node::One(Set { ranges: Vec::new(), negated: true, ..Set::default() })),
             '^' => Ok(Node::Place(Place::Begin(self.options.anchors_at_newline))),
             '$' => Ok(Node::Place(Place::End(self.options.anchors_at_newline))),
             '\\' => self.escape(),
@@ -371,7 +382,7 @@ impl Parser {
             '1'..='9' => self.back_reference(c),
             c if class_escape(c).is_some() => {
                 let (ranges, negated) = class_escape(c).unwrap_or_default();
-                Ok(Node::One(Set { ranges: ranges.to_vec(), negated }))
+                let classes = Vec::from_iter(self.unicode_class(Class::of_escape(c), false)); Ok(Node::One(Set { ranges: ranges.to_vec(), negated, classes, folds_unicode: false }))
             }
             c => {
                 let c = self.character_escape(c)?;
@@ -457,7 +468,7 @@ impl Parser {
         if self.accept("[:>:]]") {
             return Ok(Node::Place(Place::WordEnd));
         }
-        let mut set = Set { ranges: Vec::new(), negated: self.accept("^") };
+        let mut set = Set { ranges: Vec::new(), negated: self.accept("^"), ..Set::default() };
         let mut first = true;
         loop {
             let c = self.peek().ok_or_else(|| invalid("brackets [] not balanced"))?;
@@ -485,7 +496,7 @@ impl Parser {
             set.add(low, high);
         }
         if self.options.fold_case {
-            set.fold();
+            set.fold(self.options.is_unicode);
         }
         if set.negated && self.options.stops_at_newline {
             set.add('\n', '\n');
@@ -506,17 +517,21 @@ impl Parser {
         let escaped = self.peek().ok_or_else(|| invalid("brackets [] not balanced"))?;
         self.at += 1;
         match class_escape(escaped) {
-            Some((ranges, false)) => {
+            Some((ranges, false)) => { set.classes.extend(self.unicode_class(Class::of_escape(escaped), false));
                 set.add_all(ranges);
                 Ok(None)
             }
             Some((ranges, true)) => {
-                set.add_all(&complement(ranges));
+                let class = self.unicode_class(Class::of_escape(escaped), true);
+set.add_all(&complement(ranges, if class.is_some() { '\u{7f}' } else { char::MAX })); set.classes.extend(class);
                 Ok(None)
             }
             None => self.character_escape(escaped).map(Some),
         }
     }
+
+/// What a set gains by a class under these options.
+fn unicode_class(&self, class: Option<Class>, is_negated: bool) -> Option<(Class, bool)> { class.filter(|_| self.options.is_unicode).map(|class| (class, is_negated)) }
 
     fn bracket_class(&mut self, set: &mut Set) -> Result<Option<char>> {
         let mark = self.chars[self.at + 1];
@@ -529,8 +544,9 @@ impl Parser {
         if mark == ':' {
             let ranges = class(&name).ok_or_else(|| invalid("invalid character class"))?;
             set.add_all(ranges);
+set.classes.extend(self.unicode_class(Class::named(&name), false));
             if self.options.fold_case && matches!(name.as_str(), "upper" | "lower") {
-                set.add_all(class("alpha").unwrap_or_default());
+                set.add_all(class("alpha").unwrap_or_default()); set.classes.extend(self.unicode_class(Some(Class::Letter), false));
             }
             return Ok(None);
         }
@@ -542,7 +558,7 @@ impl Parser {
     }
 }
 
-fn complement(ranges: &[(char, char)]) -> Vec<(char, char)> {
+fn complement(ranges: &[(char, char)], last: char) -> Vec<(char, char)> {
     let after = |c: char| char::from_u32(c as u32 + 1).unwrap_or('\u{e000}');
     let before = |c: char| char::from_u32((c as u32).wrapping_sub(1)).unwrap_or('\u{d7ff}');
     let mut next = '\0';
@@ -553,7 +569,7 @@ fn complement(ranges: &[(char, char)]) -> Vec<(char, char)> {
         }
         next = after(high);
     }
-    out.push((next, char::MAX));
+    out.push((next, last));
     out
 }
 

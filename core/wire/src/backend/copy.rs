@@ -67,8 +67,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             }
         }
         self.check_not_ended()?;
-        let tag = self.served.host.run(until(deadline, copy.finish())).await?;
-        self.channel.output.command_complete(tag);
+        let tag = self.served.host.run(until(deadline, copy.finish())).await?; self.complete(prepared, &tag);
         Ok(())
     }
 

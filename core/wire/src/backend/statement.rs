@@ -189,7 +189,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
     }
 
     /// Sends a statement's notices, and CommandComplete.
-    fn complete(&mut self, prepared: &Prepared, tag: &Tag) {
+    pub(super) fn complete(&mut self, prepared: &Prepared, tag: &Tag) {
         self.send_notices();
         for notice in tag.notices().filter(|it| self.settings.sends(it.severity)) {
             self.channel.output.report(Severity::Notice(notice.severity), &notice.report);

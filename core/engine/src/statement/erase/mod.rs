@@ -28,7 +28,7 @@ use orrery_sql::ddl::{Ddl, online};
 use orrery_store::{ErasedRows, Erasure};
 use orrery_types::SqlType;
 use orrery_types::catalog::trees::STATISTICS;
-use orrery_types::catalog::{Catalog, Index, IndexKind, Table};
+use orrery_types::catalog::{Catalog, Index, Table};
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
 use std::collections::{BTreeMap, BTreeSet};
@@ -353,7 +353,7 @@ fn new_erasure(running: &Running<'_>, catalog: &Catalog, table: &Table) -> Erasu
 
 /// Whether a deletion only marks the index's entries.
 fn keeps_deleted_values(index: &Index) -> bool {
-    matches!(index.kind, IndexKind::Gin) || index.kind.is_vector()
+    index.kind.has_pending_list() || index.kind.is_vector()
 }
 
 pub(super) async fn current_catalog(running: &mut Running<'_>) -> Result<Arc<Catalog>> {

@@ -103,7 +103,7 @@ impl Splitter<'_> {
                 let statement = format!(
                     "ALTER TABLE {shown} ADD {}{}",
                     relations::check(catalog, check),
-                    validity(check)
+                    check.validity_words()
                 );
                 self.defer(id, check.expression.objects(), statement);
             }
@@ -133,16 +133,14 @@ impl Splitter<'_> {
         domain.checks = early;
         for check in late {
             let statement =
-                format!("{alter} ADD {}{}", routines::domain_check(catalog, &check), validity(&check));
+                format!("{alter} ADD {}{}", routines::domain_check(catalog, &check), check.validity_words());
             self.defer(whole.id, check.expression.objects(), statement);
         }
         ty
     }
 }
 
-fn validity(check: &Check) -> &'static str {
-    if check.unchecked { " NOT VALID" } else { "" }
-}
+
 
 fn index_needs(table: &Table, index: &Index) -> Vec<u32> {
     let hidden = index.columns.iter().map(|it| &table.columns[it.ordinal]).filter(|it| it.hidden);

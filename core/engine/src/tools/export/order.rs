@@ -1,5 +1,6 @@
 //! Creates each object after those that it depends on.
 
+use orrery_expr::functions::extensions::Members;
 use super::syntax::{self, path};
 use super::{Script, relations, routines};
 use orrery_types::catalog::{Catalog, Node, View, is_temporary};
@@ -12,7 +13,7 @@ pub(super) fn prerequisites(catalog: &Catalog) -> BTreeMap<u32, BTreeSet<u32>> {
     for dependency in catalog.dependencies() {
         let (id, on) = (dependency.dependent.object(), dependency.on.object());
         let is_separate = match dependency.dependent {
-            Node::ForeignKey(..) | Node::Policy(..) | Node::Trigger(..) => true,
+            Node::ForeignKey(..) | Node::Policy(..) | Node::Trigger(..) | Node::Rule(..) => true,
             Node::Object(_) => dependency.is_automatic && !is_identity(catalog, id),
             _ => false,
         };

@@ -27,7 +27,7 @@ pub(crate) struct Edit<'c> {
     pub(crate) takes_id: bool,
     /// The objects that DROP OWNED or DROP PUBLICATION drops.
     pub(crate) dropped: Vec<u32>,
-    /// The relations whose triggers change.
+    /// The relations whose triggers or rules change.
     pub(crate) redefined: Vec<u32>,
     /// The publication that it creates or alters.
     pub(crate) publication: Option<orrery_types::catalog::publications::Publication>,
@@ -112,6 +112,7 @@ impl<'c> Edit<'c> {
             },
             AccessStatement::ReassignOwned(roles, to) => self.reassign_owned(roles, to),
             AccessStatement::DropOwned { roles, cascade: _ } => self.drop_owned(roles),
+AccessStatement::Rule { name, table, change } => self.rule(name, table, change),
             AccessStatement::Trigger { name, table, change } => self.trigger(name, table, change),
             AccessStatement::Policy { name, table, change } => self.policy(name, table, change),
             AccessStatement::Publication(statement) => self.publication(statement),

@@ -3,6 +3,7 @@
 //! Everything is decided while a statement is bound. A plan belongs to one version of the catalog as one role sees it, so a plan that
 //! is kept needs no further check, and REVOKE reaches it as any change of the schema does.
 
+mod rules;
 mod edit;
 mod grants;
 mod inquiry;

@@ -1,5 +1,6 @@
 //! ALTER TYPE, ALTER DOMAIN and ALTER VIEW: what the thing is then.
 
+use orrery_expr::functions::extensions::Members;
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::is_taken;
 use crate::bind::definitions::temporary::refuse_temporary;

@@ -77,11 +77,13 @@ impl DdlBinder<'_, '_> {
         if let Some(by) = &inheritance.partition_by {
             table.inheritance.partitioning = Some(self.partitioning(&table, by)?);
         }
-        for ordinal in table.primary_key.clone() {
-            table.columns[ordinal].not_null = true;
-        }
+        
         Ok(Ddl::CreateTable(Box::new(table)))
     }
+
+/// Errors: 42P01.
+pub(crate) fn inert_statement(&self, ast::InertStatement { tag, relation, reason }: &ast::InertStatement) -> Result<Ddl> {
+match relation { Some(name) if !is_taken(self.catalog, &self.names.stored(&name.text)) => Err(crate::bind::queries::scope::no_table(name)), _ => Ok(Ddl::Nothing(format!("{tag} does nothing here: {reason}"))) } }
 
     /// Errors 42P07 unless IF NOT EXISTS was said; then the notice.
     pub(crate) fn check_new_name(&self, name: &Name, if_not_exists: bool) -> Result<Option<Ddl>> {
@@ -127,35 +129,13 @@ impl DdlBinder<'_, '_> {
     }
 
     pub(crate) fn constraint(&mut self, table: &mut NewTable, constraint: &ast::Constraint) -> Result<()> {
-        let ast::Constraint { name, kind, deferrable, not_valid: _, no_inherit, options, at } = constraint;
-        let given = name.as_ref().map(|name| name.text.clone());
-        match kind {
-            ConstraintKind::PrimaryKey(columns, include) => {
-                if table.primary_key_name.is_some() {
-                    let message =
-                        format!("multiple primary keys for table \"{}\" are not allowed", table.name);
-                    return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message).at(*at));
-                }
-                table.primary_key = key_columns(table, columns, "primary key")?;
-                table.declared.key_include = key_columns(table, include, "primary key")?;
-                table.declared.key_options = options.clone();
-                table.primary_key_name = Some(self.relation_name(table, given, &[], "pkey", *at)?);
-            }
-            ConstraintKind::Unique(ast::UniqueKey { columns, nulls_equal, include }) => {
-                let ordinals = key_columns(table, columns, "unique")?;
-                let names = columns.iter().chain(include).map(|column| column.text.as_str());
-                let names: Vec<&str> = names.collect();
-                let name = self.relation_name(table, given, &names, "key", *at)?;
-                let columns = ordinals.into_iter().map(IndexColumn::new).collect();
-                let (include, nulls_equal) = (key_columns(table, include, "unique")?, *nulls_equal);
-                if nulls_equal && deferrable.0 {
-                    return Err(Error::unsupported("NULLS NOT DISTINCT of a deferrable constraint").at(*at));
-                }
-                let mut index = NewIndex::plain(name, columns, true, true);
-                index.declared.options = options.clone();
-                table.indexes.push(NewIndex { nulls_equal, include, timing: *deferrable, ..index });
-            }
-            ConstraintKind::Check(_, tree) => {
+        let ast::Constraint { name, kind, no_inherit, not_enforced, at, .. } = constraint;
+let given = name.as_ref().map(|name| name.text.clone());
+match kind {
+ConstraintKind::PrimaryKey(columns, include) => { let key = ast::UniqueKey { columns: columns.clone(), nulls_equal: false, include: include.clone() }; self.key_constraint(table, constraint, &key)?; }
+ConstraintKind::Unique(key) => self.key_constraint(table, constraint, key)?,
+ConstraintKind::NotNull(column) => super::not_null::add(table, constraint, column)?,
+ConstraintKind::Check(_, tree) => {
                 let (expression, about) = self.check(table, tree)?;
                 let columns: Vec<&str> = about.iter().map(|&it| table.columns[it].name.as_str()).collect();
                 let taken = |name: &str| table.has_constraint(name);
@@ -168,7 +148,7 @@ impl DdlBinder<'_, '_> {
                     Some(name) => name,
                     None => free_name(&table.name, &columns, "check", taken),
                 };
-                table.checks.push(Check { no_inherit: *no_inherit, ..Check::new(name, expression) });
+                table.checks.push(Check { no_inherit: *no_inherit, not_enforced: *not_enforced, unchecked: *not_enforced, ..Check::new(name, expression) });
             }
             ConstraintKind::Exclude(index) => self.exclusion(table, index, constraint)?,
             ConstraintKind::UsingIndex(index, _) => {
@@ -176,7 +156,7 @@ impl DdlBinder<'_, '_> {
                 return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(index.at));
             }
             ConstraintKind::ForeignKey(references) => {
-                self.foreign_key(table, references, given, *deferrable)?;
+                self.foreign_key(table, references, constraint)?;
             }
         }
         Ok(())

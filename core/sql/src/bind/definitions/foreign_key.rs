@@ -5,10 +5,10 @@ use crate::bind::definitions::ddl::free_name;
 use crate::bind::definitions::materialized::is_materialized;
 use crate::bind::queries::scope::no_table;
 use crate::ddl::NewTable;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{TreeId, Error, Result, SqlState};
 use orrery_expr::functions::extras;
-use orrery_parse::ast::{Name, References};
-use orrery_types::catalog::{Action, Catalog, Column, ForeignKey, Index, Table, is_temporary};
+use orrery_parse::ast::{Constraint, Name, References};
+use orrery_types::catalog::{KeyComparison, CatalogFormat, Action, Catalog, Column, ForeignKey, Index, Table, is_temporary};
 use orrery_types::{SqlType, names};
 use std::sync::Arc;
 
@@ -34,10 +34,7 @@ impl DdlBinder<'_, '_> {
     fn check_parts(&self, table: &NewTable, target: &Table, key: &[usize], name: &Name) -> Result<()> {
         let same =
             |columns: &[usize]| columns.len() == key.len() && columns.iter().all(|it| key.contains(it));
-        let is_it = |index: &&Index| {
-            let ordinals: Vec<usize> = index.columns.iter().map(|it| it.ordinal).collect();
-            index.is_always_unique() && index.predicate.is_none() && same(&ordinals)
-        };
+        let is_it = |index: &&Index| index.is_referable() && same(&target.declared_keys(index));
         let is_complete = same(&target.primary_key) && self.catalog.is_complete(target, None)
             || target.indexes.iter().filter(is_it).any(|index| self.catalog.is_complete(target, Some(index)));
         if !is_complete {
@@ -62,9 +59,7 @@ impl DdlBinder<'_, '_> {
         &mut self,
         table: &mut NewTable,
         references: &References,
-        given: Option<String>,
-        (deferrable, deferred): (bool, bool),
-    ) -> Result<()> {
+        constraint: &Constraint) -> Result<()> { let &Constraint { deferrable: (deferrable, deferred), has_period, not_enforced, .. } = constraint;
         let References {
             columns,
             table: target_name,
@@ -75,21 +70,8 @@ impl DdlBinder<'_, '_> {
             on_update,
         } = references;
         let own = referenced(&table.columns, columns)?;
-        let sets = |action: &Action| matches!(action, Action::SetNull | Action::SetDefault);
-        if own.iter().any(|&ordinal| table.columns[ordinal].generated.is_some()) {
-            let (on, refused) = if sets(on_update) || *on_update == Action::Cascade {
-                ("UPDATE", true)
-            } else {
-                ("DELETE", sets(on_delete))
-            };
-            if refused {
-                let message =
-                    format!("invalid ON {on} action for foreign key constraint containing generated column");
-                return Err(Error::new(SqlState::SYNTAX_ERROR, message));
-            }
-        }
-        let names: Vec<&str> = columns.iter().map(|column| column.text.as_str()).collect();
-        let name = match given {
+        check_actions(&Vec::from_iter(own.iter().map(|&ordinal| &table.columns[ordinal])), references, has_period)?;let names: Vec<&str> = columns.iter().map(|column| column.text.as_str()).collect();
+        let name = match constraint.name.as_ref().map(|name| name.text.clone()) {
             Some(name) if table.has_constraint(&name) => {
                 let message = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
                 return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
@@ -106,19 +88,13 @@ impl DdlBinder<'_, '_> {
             return Err(Error::unsupported("partitioned table that refers to itself").at(target_name.at));
         }
         let (target, target_columns) = if is_itself {
-            let keys: Vec<Vec<usize>> = table
-                .indexes
-                .iter()
-                .filter(|index| index.unique && !index.timing.0)
-                .map(|index| index.columns.iter().map(|column| column.ordinal).collect())
-                .collect();
-            let found = key(&table.name, &table.columns, &table.primary_key, &keys, target_columns)?;
-            (table.id, found)
-        } else {
+            let indexes = table.indexes.iter().map(|index| index.clone().into_index(TreeId(table.id), CatalogFormat::NEWEST)).collect();
+let itself = Table { name: table.name.clone(), columns: table.columns.clone(), primary_key: table.primary_key.clone(), indexes, ..Table::default() };
+(table.id, key_of(&itself, target_columns, has_period)?)} else {
             let stored = self.names.stored(&target_name.text);
             let target = self.catalog.table(&stored).ok_or_else(|| no_table(target_name))?;
             self.check_referable(&table.name, target, target_name)?;
-            let found = key_of(target, target_columns)?;
+            let found = key_of(target, target_columns, has_period)?;
             self.names.access.require_references(target, &found)?;
             self.check_parts(table, target, &found, target_name)?;
             table.referred.extend(self.catalog.leaves(target));
@@ -129,11 +105,9 @@ impl DdlBinder<'_, '_> {
             return Err(Error::new(SqlState::INVALID_FOREIGN_KEY, message));
         }
         let other = self.catalog.table_by_id(target).filter(|_| target != table.id);
-        for (&from, &to) in own.iter().zip(&target_columns) {
-            let to = other.map_or_else(|| &table.columns[to], |other| &other.columns[to]);
-            comparable(&name, &table.columns[from], to)?;
-        }
-        let delete_columns = referenced(&table.columns, delete_columns)?;
+        let columns_of_target = other.map_or(&table.columns, |other| &other.columns);
+let pairs = own.iter().zip(&target_columns).map(|(&from, &to)| (&table.columns[from], &columns_of_target[to]));
+let comparison = key_comparison(self.catalog, &name, pairs, has_period)?;let delete_columns = referenced(&table.columns, delete_columns)?;
         if let Some(stray) = delete_columns.iter().find(|column| !own.contains(column)) {
             let message = format!(
                 "column \"{}\" referenced in ON DELETE SET action must be part of foreign key",
@@ -152,9 +126,7 @@ impl DdlBinder<'_, '_> {
             delete_columns,
             deferrable,
             deferred,
-            unchecked: false,
-            skips_check: false,
-            skips_actions: false,
+            unchecked: not_enforced, skips_check: not_enforced, skips_actions: not_enforced, not_enforced, comparison,
         });
         Ok(())
     }
@@ -232,53 +204,35 @@ fn referenced(columns: &[Column], names: &[Name]) -> Result<Vec<usize>> {
     names.iter().map(ordinal).collect()
 }
 
-fn key_of(target: &Table, names: &[Name]) -> Result<Vec<usize>> {
-    let unique = target.indexes.iter().filter(|it| it.is_always_unique() && it.predicate.is_none());
-    let keys: Vec<Vec<usize>> =
-        unique.map(|index| index.columns.iter().map(|column| column.ordinal).collect()).collect();
-    let found = key(&target.name, &target.columns, &target.primary_key, &keys, names);
-    let waits = |index: &Index| {
-        let ordinals = index.columns.iter().map(|column| column.ordinal);
-        index.timing.0
-            && index.columns.len() == names.len()
-            && ordinals.into_iter().all(|it| names.iter().any(|name| name.text == target.columns[it].name))
-    };
-    if found.is_err() && target.indexes.iter().any(waits) {
-        let shown = names::last(&target.name);
-        let message = format!("cannot use a deferrable unique constraint for referenced table \"{shown}\"");
-        return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-    }
-    found
-}
+/// The ordinals of the referenced columns, or without names those of the primary key.
+fn key_of(target: &Table, names: &[Name], has_period: bool) -> Result<Vec<usize>> {
+let refuse = |state, what: &str| Err(Error::new(state, format!("{what} for referenced table \"{}\"", names::last(&target.name))));
+let wanted = match target.primary_index() { _ if !names.is_empty() => referenced(&target.columns, names)?, Some(index) => target.declared_keys(index), None => target.primary_key.clone() };
+if wanted.is_empty() { return refuse(SqlState::UNDEFINED_OBJECT, "there is no primary key"); }
+let same = |key: &[usize]| key.len() == wanted.len() && key.iter().all(|column| wanted.contains(column)) && (!has_period || key.last() == wanted.last());
+let mut fitting = target.indexes.iter().filter(|index| index.is_key() && index.predicate.is_none() && index.declared.has_period == has_period && same(&target.declared_keys(index)));
+if !has_period && same(&target.primary_key) || fitting.clone().any(Index::is_referable) { return Ok(wanted); }
+match fitting.next() { Some(_) => refuse(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "cannot use a deferrable unique constraint"), None => refuse(SqlState::INVALID_FOREIGN_KEY, "there is no unique constraint matching given keys") } }
 
-/// The referenced columns: those named, which must be a key, or the primary key.
-fn key(
-    table: &str,
-    columns: &[Column],
-    primary: &[usize],
-    unique: &[Vec<usize>],
-    names: &[Name],
-) -> Result<Vec<usize>> {
-    if names.is_empty() {
-        if primary.is_empty() {
-            let message = format!("there is no primary key for referenced table \"{table}\"");
-            return Err(Error::new(SqlState::UNDEFINED_OBJECT, message));
-        }
-        return Ok(primary.to_vec());
-    }
-    let wanted = referenced(columns, names)?;
-    let same = |key: &[usize]| key.len() == wanted.len() && key.iter().all(|column| wanted.contains(column));
-    let mut distinct = wanted.clone();
-    distinct.sort();
-    distinct.dedup();
-    let is_key = distinct.len() == wanted.len() && (same(primary) || unique.iter().any(|key| same(key)));
-    if !is_key {
-        let message =
-            format!("there is no unique constraint matching given keys for referenced table \"{table}\"");
-        return Err(Error::new(SqlState::INVALID_FOREIGN_KEY, message));
-    }
-    Ok(wanted)
-}
+/// Refuses an action that would write to a generated column or cut a period.
+fn check_actions(columns: &[&Column], references: &References, has_period: bool) -> Result<()> {
+super::keys::refuse_virtual(columns.iter().copied(), "foreign key constraints")?;
+let is_generated = columns.iter().any(|column| column.generated.is_some());
+for (event, action) in [("UPDATE", references.on_update), ("DELETE", references.on_delete)] {
+if has_period && action != Action::NoAction { return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("unsupported ON {event} action for foreign key constraint using PERIOD"))); }
+if is_generated && matches!((event, action), (_, Action::SetNull | Action::SetDefault) | ("UPDATE", Action::Cascade)) { return Err(Error::new(SqlState::SYNTAX_ERROR, format!("invalid ON {event} action for foreign key constraint containing generated column"))); } }
+Ok(()) }
+
+/// How a foreign key compares each referencing column with its referenced one. Errors: 42804, 0A000.
+pub(crate) fn key_comparison<'c>(catalog: &Catalog, constraint: &str, pairs: impl Iterator<Item = (&'c Column, &'c Column)>, has_period: bool) -> Result<KeyComparison> {
+let mut languages = Vec::new();
+for (from, to) in pairs { comparable(constraint, from, to)?;
+let language = crate::system::collations::equality_language(catalog, to)?;
+if language.is_some() && (has_period || matches!(to.ty.element().unwrap_or(to.ty), SqlType::Char(_))) { return Err(Error::unsupported("a nondeterministic collation in a foreign key with PERIOD or char(n)")); }
+languages.push(language); }
+Ok(if has_period { KeyComparison::Period } else if languages.iter().any(Option::is_some) { KeyComparison::Collated(languages) } else { KeyComparison::Exact }) }
+
+
 
 /// Whether both are integers, both texts, or of one type.
 pub(crate) fn is_of_one_family(a: SqlType, b: SqlType) -> bool {
@@ -289,7 +243,7 @@ pub(crate) fn is_of_one_family(a: SqlType, b: SqlType) -> bool {
 
 /// Errors: 42804 unless values of the two columns can be compared; 0A000 if one value may equal several of the other column, or if
 /// the time zone has a say.
-pub(crate) fn comparable(constraint: &str, from: &Column, to: &Column) -> Result<()> {
+fn comparable(constraint: &str, from: &Column, to: &Column) -> Result<()> {
     use SqlType::{Date, Float4, Float8, Int2, Int4, Int8, Numeric, Timestamp, Timestamptz};
     let is_exact = match (from.ty.base(), to.ty.base()) {
         _ if is_of_one_family(from.ty, to.ty) => Some(true),

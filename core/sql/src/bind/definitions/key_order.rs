@@ -23,8 +23,8 @@ pub(super) fn in_order(constraints: &[Constraint]) -> Vec<Constraint> {
     kept
 }
 
-/// Its columns, those that it includes, whether NULLs are equal, and when it is checked.
-type Key<'a> = (Vec<&'a str>, Vec<&'a str>, bool, (bool, bool));
+/// Its columns, those that it includes, whether NULLs are equal, when it is checked, and whether it has a period.
+type Key<'a> = (Vec<&'a str>, Vec<&'a str>, bool, (bool, bool), bool);
 
 fn key_of(constraint: &Constraint) -> Option<Key<'_>> {
     fn texts(names: &[Name]) -> Vec<&str> {
@@ -32,10 +32,10 @@ fn key_of(constraint: &Constraint) -> Option<Key<'_>> {
     }
     match &constraint.kind {
         ConstraintKind::PrimaryKey(columns, include) => {
-            Some((texts(columns), texts(include), false, constraint.deferrable))
+            Some((texts(columns), texts(include), false, constraint.deferrable, constraint.has_period))
         }
         ConstraintKind::Unique(key) => {
-            Some((texts(&key.columns), texts(&key.include), key.nulls_equal, constraint.deferrable))
+            Some((texts(&key.columns), texts(&key.include), key.nulls_equal, constraint.deferrable, constraint.has_period))
         }
         _ => None,
     }

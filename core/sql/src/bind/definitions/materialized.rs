@@ -55,7 +55,7 @@ impl DdlBinder<'_, '_> {
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         };
         if table.is_maintained() {
-            self.catalog.require_owner(table.id.0)?;
+            self.catalog.require_maintainer(table.id.0)?;
             if !with_data {
                 return Err(Error::unsupported("REFRESH of a maintained view WITH NO DATA"));
             }

@@ -1,5 +1,8 @@
 //! Statements that define things: tables, views, types, functions and what belongs to them.
 
+mod casts;
+pub(crate) mod not_null;
+pub(crate) mod keys;
 pub(crate) mod alter;
 pub(crate) mod alter_types;
 pub(crate) mod comments;

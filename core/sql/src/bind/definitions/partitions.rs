@@ -1,5 +1,6 @@
 //! PARTITION BY, the bounds of partitions, and what they ask of rows.
 
+use orrery_expr::functions::collations::{key_of, Ties};
 use crate::bind::definitions::DdlBinder;
 use crate::bind::expressions::expr::location;
 use crate::bind::state::Level;
@@ -9,7 +10,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, partitions};
 use orrery_parse::ast::{self, BoundValues, ExprKind, IndexKey, Name};
-use orrery_types::catalog::{
+use orrery_types::catalog::{IndexKind, HashVersion, 
     Bound, Catalog, Column, Definition, Edge, PartitionKey, Partitioning, Strategy, Table,
 };
 use orrery_types::datum::Datum;
@@ -24,7 +25,7 @@ fn wrong(state: SqlState, message: impl Into<String>) -> Error {
 impl DdlBinder<'_, '_> {
     /// PARTITION BY of a table that is being made. Errors: 42P17, 42703, 42P16, 0A000.
     pub(crate) fn partitioning(&mut self, table: &NewTable, by: &ast::PartitionBy) -> Result<Partitioning> {
-        let ast::PartitionBy { strategy, keys, at } = by;
+        let ast::PartitionBy { strategy, keys, has_collate, at } = by;
         if *strategy == Strategy::List && keys.len() > 1 {
             let message = "cannot use \"list\" partition strategy with more than one column";
             return Err(wrong(SqlState::INVALID_OBJECT_DEFINITION, message));
@@ -38,7 +39,7 @@ impl DdlBinder<'_, '_> {
         }
         let mut made = Vec::with_capacity(keys.len());
         for (place, key) in keys.iter().enumerate() {
-            let key = match key {
+            let mut key = match key {
                 IndexKey::Column(name) => partition_column(&table.columns, name)?,
                 IndexKey::Expr(_, tree) => match &tree.kind {
                     // A column in parentheses is a column.
@@ -51,21 +52,15 @@ impl DdlBinder<'_, '_> {
             {
                 return Err(Error::unsupported(format!("partition key of type {}", key.ty.name())).at(*at));
             }
-            for column in table.columns.iter().filter(|it| key.expression.reads(&it.name)) {
-                if let Some(name) = &column.declared.collation
-                    && crate::system::collations::language_tag(self.catalog, name)?.is_some()
-                {
-                    return Err(Error::unsupported(format!("COLLATE \"{name}\" in a partition key")).at(*at));
-                }
-            }
-            if key.expression.code().contains(" COLLATE ")
-                && !key.expression.code().contains(" COLLATE \"C\"")
-            {
-                return Err(Error::unsupported("this COLLATE in a partition key").at(*at));
-            }
-            made.push(key);
+            let scope = self.binder.row_scope(&table.name, &table.columns);
+let value = self.binder.for_stored_text().expr(&scope, &orrery_parse::stored::expression(&key.expression)?)?;
+let rules = self.binder.rules_of([&value])?;
+if rules.is_nondeterministic { return Err(Error::unsupported("a nondeterministic collation in a partition key").at(*at)); }
+key.language = rules.language.filter(|_| *strategy == Strategy::Range);
+if key.language.is_some() && (*has_collate || matches!(key.ty, SqlType::Char(_))) { return Err(Error::unsupported("COLLATE or char(n) in a range key that a language orders").with_hint("Give the column itself COLLATE \"C\".").at(*at)); }
+made.push(key);
         }
-        let partitioning = Partitioning { strategy: *strategy, keys: made };
+        let hash = if *strategy == Strategy::Hash { HashVersion::Postgres } else { HashVersion::default() }; let partitioning = Partitioning { strategy: *strategy, keys: made, hash };
         check_keys(table, &partitioning)?;
         if table.foreign_keys.iter().any(|key| key.target == crate::bind::ITSELF) {
             return Err(Error::unsupported("partitioned table that refers to itself").at(*at));
@@ -93,7 +88,7 @@ impl DdlBinder<'_, '_> {
             return refuse("cannot use constant expression as partition key");
         }
         let expression = self.binder.resolve_expression(tree, Place::Row(&table.name, &table.columns))?;
-        Ok(PartitionKey { expression, is_column: false, ty: bound.ty().layout() })
+        Ok(PartitionKey { expression, is_column: false, ty: bound.ty().layout(), language: None })
     }
 
     /// FOR VALUES of a partition. Errors: 42P16, 42P17, 42804; 0A000 for what is no constant.
@@ -171,6 +166,7 @@ impl DdlBinder<'_, '_> {
                         let message = "cannot specify NULL in range bound";
                         return Err(wrong(SqlState::INVALID_TABLE_DEFINITION, message));
                     }
+value if let Some(language) = &key.language => Edge::Value(key_of(&value, language, Ties::ByBytes)?),
                     value => Edge::Value(value),
                 },
             };
@@ -243,14 +239,15 @@ fn partition_column(columns: &[Column], name: &Name) -> Result<PartitionKey> {
         let detail = format!("Column \"{}\" is a generated column.", column.name);
         return Err(wrong(SqlState::INVALID_OBJECT_DEFINITION, message).with_detail(detail).at(name.at));
     }
-    Ok(PartitionKey { expression: Definition::column(&column.name), is_column: true, ty: column.ty })
+    Ok(PartitionKey { expression: Definition::column(&column.name), is_column: true, ty: column.ty, language: None })
 }
 
 /// Errors: 0A000 for keys that do not have all columns of the partition key: no partition alone could hold them.
 pub(crate) fn check_keys(table: &NewTable, partitioning: &Partitioning) -> Result<()> {
     let primary = table.primary_key_name.iter().map(|_| ("PRIMARY KEY", table.primary_key.clone()));
-    let unique = table.indexes.iter().filter(|index| index.unique);
+    let unique = table.indexes.iter().filter(|index| index.unique || index.kind.is_exclusion());
     let unique = unique.map(|index| {
+if let IndexKind::Exclusion { operators, .. } = &index.kind { let equal = index.columns.iter().zip(operators).filter(|(_, operator)| *operator == "="); return ("EXCLUDE", equal.map(|(key, _)| key.ordinal).collect()); }
         let word = if index.is_constraint { "UNIQUE" } else { "UNIQUE INDEX" };
         (word, index.columns.iter().map(|it| it.ordinal).collect())
     });

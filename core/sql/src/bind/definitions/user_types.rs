@@ -3,6 +3,7 @@
 //! The values of an enum are its labels' texts, which are equal as texts are. Their order is the catalog's, so the binder writes it
 //! into the plan: what is compared or sorted is a label's place.
 
+use orrery_expr::functions::extensions::Members;
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::is_taken;
 use crate::bind::queries::scope::{Scope, ScopeColumn, Source};
@@ -131,6 +132,7 @@ impl DdlBinder<'_, '_> {
     /// Errors: 0A000 for a type whose values cannot be stored.
     pub(crate) fn refuse_row_type(&self, ty: SqlType, at: u32) -> Result<()> {
         match ty.element().unwrap_or(ty) {
+SqlType::TextBacked(TextBacked::Cstring) => Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, "a column cannot have the pseudo-type cstring").at(at)),
             _ if ty.is_vector() => Err(Error::unsupported(format!("column of type {}", ty.name())).at(at)),
             SqlType::Record(id)
                 if self

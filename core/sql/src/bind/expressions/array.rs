@@ -12,7 +12,7 @@ use crate::bind::expressions::expr::{ExprBinder, Located, location};
 use crate::bind::expressions::logical_types::{Typed, common_domain, element_domain};
 use crate::bind::expressions::subquery::compared_type;
 use orrery_base::{Error, Result, SqlState};
-use orrery_expr::functions::collations::{LOWER, SORT_KEY};
+use orrery_expr::functions::collations::depends_on_case;
 use orrery_expr::functions::extensions::citext::{FOLD, FOLD_ALL};
 use orrery_expr::functions::extensions::hstore::HSTORE;
 use orrery_expr::functions::text_search::{QUERY, VECTOR};
@@ -95,22 +95,8 @@ impl ExprBinder<'_, '_> {
         let ty = ty.ok_or_else(|| Error::unsupported("array of this type").at(at))?;
         // The order is the aggregate's own, so that no rewriting loses it.
         let mut call_args = vec![Expr::Column { id: *output, ty: element }];
-        let mut order_by = Vec::new();
-        let mut node = &query.root;
-        while let Logical::Limit { input, .. } = node {
-            node = input;
-        }
-        if let Logical::Sort { keys, .. } = node {
-            for key in keys {
-                order_by.push(ArgumentOrder {
-                    arg: call_args.len(),
-                    descending: key.descending,
-                    nulls_first: key.nulls_first,
-                });
-                call_args.push(self.binder.ranked(self.binder.column_expr(key.column))?);
-            }
-        }
-        let call = AggregateCall {
+        let order_by = self.order_of_rows(&query.root, &mut call_args)?;
+let call = AggregateCall {
             function,
             args: call_args,
             order_by,
@@ -137,6 +123,26 @@ impl ExprBinder<'_, '_> {
         Ok(Expr::Coalesce { args: vec![rows, none], ty })
     }
 
+/// The order of a query's rows as that of an aggregate over them. Its keys are appended to the aggregate's arguments.
+pub(super) fn order_of_rows(&mut self, root: &Logical, call_args: &mut Vec<Expr>) -> Result<Vec<ArgumentOrder>> {
+let mut order_by = Vec::new();
+        let mut node = root;
+        while let Logical::Limit { input, .. } = node {
+            node = input;
+        }
+        if let Logical::Sort { keys, .. } = node {
+            for key in keys {
+                order_by.push(ArgumentOrder {
+                    arg: call_args.len(),
+                    descending: key.descending,
+                    nulls_first: key.nulls_first,
+                });
+                call_args.push(self.binder.ranked(self.binder.column_expr(key.column))?);
+            }
+        }
+        Ok(order_by) }
+
+
     /// `a[1]`, `a[1:2]`; of a jsonb, its members.
     pub(crate) fn subscript(
         &mut self,
@@ -155,6 +161,7 @@ impl ExprBinder<'_, '_> {
         subscripts: &[Subscript],
         at: u32,
     ) -> Result<Expr> {
+if super::text_backed::shape_part(bound.ty()).is_some() { return self.shape_subscript(bound, subscripts, None, at); }
         if bound.ty() == HSTORE {
             let key = self.hstore_key(subscripts, at)?;
             return self.binder.operator("->", vec![(bound, at_input), (key, at)], at);
@@ -339,18 +346,13 @@ impl Binder<'_> {
         else {
             return Ok(None);
         };
-        if !quantified::can_compare(function.name, input.ty(), side.ty()) {
+        if !quantified::can_compare(function.name, input.ty(), side.ty()) || self.has_collation() && depends_on_case(function) {
             return Ok(None);
         }
         let array = match side {
             Expr::Column { .. } => array.clone(),
             // A sort key or a folded text, which no cast makes of an array.
-            Expr::Call { function, .. }
-                if [&SORT_KEY, &LOWER].iter().any(|known| std::ptr::eq(*known, *function)) =>
-            {
-                return Ok(None);
-            }
-            Expr::Call { function, .. } if std::ptr::eq(*function, &FOLD) => {
+            _ if super::collations::is_key(side) => return Ok(None),Expr::Call { function, .. } if std::ptr::eq(*function, &FOLD) => {
                 self.call(&FOLD_ALL, vec![(array.clone(), at_array)], at)?
             }
             other => {

@@ -64,6 +64,7 @@ impl ExprBinder<'_, '_> {
             return Ok(None);
         }
         let FunctionCall { name, args, star, distinct, order_by, filter, within, over, .. } = call;
+if let (Some(cast), [arg]) = (all[0].cast(), args.as_slice()) { let value = self.expr(arg)?; return self.binder.apply_cast(cast, (value, at)).map(|value| Some(value.into())); }
         // A stored definition has a user's operator as a call.
         if all[0].is_operator() {
             let args = self.located(args)?;
@@ -271,15 +272,15 @@ impl Binder<'_> {
                     .collect::<Result<_>>()?,
             );
         }
-        let (mut root, mut columns) = self.rows_of(&call)?;
+        let gives_texts = call.gives_texts_of_columns(); let (mut root, mut columns) = if gives_texts { self.columns_of_texts(&call, definitions)? } else { self.rows_of(&call)? };
         if is_open {
             (root, columns) = self.defined_columns(root, columns, definitions, name.at)?;
-        } else if let Some((first, _)) = definitions.first() {
+        } else if !gives_texts && let Some((first, _)) = definitions.first() {
             let message = "a column definition list is only allowed for functions returning \"record\"";
             return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(first.at));
         }
         // The one column of a value is called as the alias, if there is one.
-        let is_row = matches!(call.result, SqlType::Record(_));
+        let is_row = gives_texts || matches!(call.result, SqlType::Record(_));
         if let ([column], false) = (columns.as_mut_slice(), is_row) {
             let output = call.function.outputs().first().and_then(|it| it.name.clone());
             let own = || orrery_types::names::last(&call.function.name).to_owned();

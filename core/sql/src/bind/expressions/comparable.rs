@@ -6,12 +6,7 @@ use orrery_expr::Expr;
 use orrery_plan::logical::{ColumnId, ColumnInfo, Logical, Query};
 use orrery_types::SqlType;
 
-fn has_order(ty: SqlType) -> bool {
-    !matches!(
-        ty.element().unwrap_or(ty),
-        SqlType::Json | SqlType::TextBacked(orrery_types::text_backed::TextBacked::JsonPath)
-    )
-}
+fn has_order(ty: SqlType) -> bool { match ty.element().unwrap_or(ty) { SqlType::TextBacked(kind) => kind.has_order(), other => other != SqlType::Json } }
 
 fn missing(what: &str, ty: SqlType) -> Error {
     let message = format!("could not identify {what} operator for type {}", ty.base_name());
@@ -65,7 +60,7 @@ impl Binder<'_> {
         let mut subqueries = std::mem::take(&mut self.shared.statement.subqueries);
         for query in subqueries.iter_mut().chain([query]) {
             check(&self.shared.statement.columns, &query.root)?;
-            self.order_enums(&mut query.root)?;
+            self.order_enums(&mut query.root)?; if self.shared.has_collation { self.gather_by_keys(&mut query.root)?; }
         }
         self.shared.statement.subqueries = subqueries;
         Ok(())
@@ -78,7 +73,7 @@ impl Binder<'_> {
             for key in order {
                 let rank = self.ranked(self.column_expr(key.column))?;
                 if !matches!(rank, Expr::Column { .. }) {
-                    key.column = self.column(rank.ty());
+                    key.column = self.column_of(&rank);
                     ranks.push((key.column, rank));
                 }
             }
@@ -87,6 +82,8 @@ impl Binder<'_> {
                 **input = Logical::Extend { input: below, exprs: ranks };
             }
         }
+// The columns know their collations by now. Without the clause, an index gives the order of `x COLLATE "C"`.
+if let Logical::Extend { exprs, .. } = root && self.has_collation() { exprs.iter_mut().for_each(|(_, value)| *value = super::collations::without_collate(value.clone())); }
         root.inputs_mut().into_iter().try_for_each(|input| self.order_enums(input))
     }
 }

@@ -130,7 +130,7 @@ impl ExprBinder<'_, '_> {
             .is_some_and(|ty| ty.base() == SqlType::Text);
         let is_function = !functions::scalars(&name.text).is_empty()
             || crate::bind::queries::set_returning::is_series(&name.text);
-        if !may_be_row || is_function && !makes_text {
+        if !may_be_row || is_function && !makes_text && !functions::extras::yields_to_users(&name.text) {
             return Ok(None);
         }
         let value = self.expr(row)?;
@@ -238,6 +238,7 @@ impl Binder<'_> {
             parts.push(column.id);
             shape.push((column.name.to_string(), column.ty));
         }
+if let Some((_, id)) = scope.row_values.iter().find(|(row, _)| **row == *name.text) { return Ok(self.column_expr(*id)); }
         if let Some((_, names)) = scope.row_names.iter().find(|it| *it.0 == *name.text) {
             shape.iter_mut().zip(names).for_each(|(field, name)| field.0.clone_from(name));
         }
@@ -578,7 +579,7 @@ pub(crate) fn read_text(catalog: &Catalog, text: Expr, ty: SqlType, at: u32) -> 
 }
 
 /// See [`records::READ`].
-fn made_of(catalog: &Catalog, ty: SqlType, field_count: &mut usize) -> Result<Datum> {
+pub(super) fn made_of(catalog: &Catalog, ty: SqlType, field_count: &mut usize) -> Result<Datum> {
     Ok(match ty {
         SqlType::Array(element) => {
             row_of(vec![(String::new(), made_of(catalog, element.ty(), field_count)?)])

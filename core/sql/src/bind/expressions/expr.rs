@@ -221,6 +221,7 @@ impl ExprBinder<'_, '_> {
         if let (Some(index), SqlType::Varchar(_)) = (self.binder.shared.parameters.untyped(&inner), ty) {
             self.binder.shared.parameters.types[index] = SqlType::Varchar(None);
         }
+let inner = self.binder.with_users_cast(inner, ty, CastContext::Explicit, at_input)?;
         self.binder.coerce(inner, ty, CastContext::Explicit, at)
     }
 
@@ -350,7 +351,7 @@ impl ExprBinder<'_, '_> {
             Some(variable) => self.binder.variable_or_column(variable, name, |binder| {
                 binder.in_scope(self.scope).column_ref(table, name)
             }),
-            None => self.column_ref(table, name),
+            None => self.column_ref(table, name).or_else(|error| self.system_user_or(error, table, name)),
         }
     }
 
@@ -400,7 +401,9 @@ impl ExprBinder<'_, '_> {
             if let Some(value) = self.binder.in_scope(&outer).system_column(table, name)? {
                 return match value {
                     Expr::Column { id, ty } => Ok(self.binder.capture(depth, id, ty, name)),
-                    value => Ok(value),
+mut value => {
+// `xmin` is a call over the row's columns.
+value.children_mut(|part| if let Expr::Column { id, ty } = *part { *part = self.binder.capture(depth, id, ty, name); }); Ok(value) }
                 };
             }
             // The nearest table of that name is meant, whatever is further outside.
@@ -481,7 +484,7 @@ impl ExprBinder<'_, '_> {
         let ty = compared_type(left.ty(), right.ty()).unwrap_or(ty);
         let left = self.binder.coerce(left, ty, CastContext::Implicit, at_left)?;
         let right = self.binder.coerce(right, ty, CastContext::Implicit, at_right)?;
-        Ok((left, right))
+        self.binder.equality_keys([left, right]).map(Into::into)
     }
 
     fn between(
@@ -616,7 +619,7 @@ impl ExprBinder<'_, '_> {
         self.binder.operator("<", vec![(first.clone(), at), (second.clone(), at)], at)?;
         if let Some(args) = self.binder.collation_keys(&args)? {
             let function = if greatest { &extremes::GREATEST } else { &extremes::LEAST };
-            let key = Expr::Call { function, args, ty: SqlType::Text, position: at };
+            let key = Expr::Call { function, ty: args[0].ty(), args, position: at };
             return Ok(Typed { expr: Binder::text_of_key(key), domain });
         }
         let keys = args.iter().map(|arg| self.binder.ranked(arg.clone())).collect::<Result<Vec<_>>>()?;
@@ -670,8 +673,8 @@ impl ExprBinder<'_, '_> {
             filter,
             within,
             over,
-            label: _,
-        } = function;
+            label: _, json: _, } = function;
+if let Some(bound) = self.sql_json_call(function, at)? { return Ok(bound); }
         if let Some(name) = names.iter().flatten().next() {
             return Err(Error::unsupported("named argument").at(name.at));
         }
@@ -716,6 +719,7 @@ impl ExprBinder<'_, '_> {
             let message = format!("window function {} requires an OVER clause", name.text);
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
+if name.text == "merge_action" && args.is_empty() { return self.merge_action(name).map(Typed::from); }
         if name.text == "grouping" {
             return self.grouping_call(args, at).map(Typed::from);
         }

@@ -60,7 +60,7 @@ impl Binder<'_> {
         Ok(args)
     }
 
-    fn with_oids_as_text(&mut self, mut value: Expr) -> Result<Expr> {
+    pub(super) fn with_oids_as_text(&mut self, mut value: Expr) -> Result<Expr> {
         if let Some(ty) = text_type(value.ty()) {
             return self.coerce(value, ty, CastContext::Explicit, 0);
         }

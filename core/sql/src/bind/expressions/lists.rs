@@ -76,8 +76,7 @@ impl Binder<'_> {
         let mut types = vec![(input.ty(), at_input)];
         types.extend(items.iter().map(|(item, at)| (item.ty(), *at)));
         let Ok(common) = common_type(self.catalog, "IN", &types) else { return Ok(None) };
-        if matches!(input.ty(), SqlType::Reg(_))
-            || compared_type(input.ty(), common).is_some_and(|ty| ty != common.base())
+        if matches!(input.ty(), SqlType::Reg(_)) || matches!(common, SqlType::TextBacked(kind) if !kind.has_order()) || self.has_nondeterministic([input]) || compared_type(input.ty(), common).is_some_and(|ty| ty != common.base())
         {
             return Ok(None);
         }
@@ -87,7 +86,7 @@ impl Binder<'_> {
         for (item, at) in items {
             // Without the modifier: `'abcd'` is not cut to varchar(3), nor 1.25 rounded to numeric(5,1). Names are cut, as identifiers.
             let plain = if target == SqlType::Name { target } else { target.base() };
-            let item = self.shared.keys.beside_ctid(&input, (item.clone(), *at))?;
+            let item = self.beside_ctid(&input, (item.clone(), *at))?;
             let item = self.coerce(item, plain, CastContext::Implicit, *at)?;
             let Expr::Literal { value, .. } = item else { return Ok(None) };
             match (&value, target) {

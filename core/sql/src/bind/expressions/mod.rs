@@ -1,5 +1,9 @@
 //! Expressions: names to columns, calls to functions, types to types.
 
+mod user_casts;
+mod sql_json;
+mod recent;
+mod nondeterministic;
 pub(crate) mod aggregates;
 pub(crate) mod array;
 pub(crate) mod bodies;

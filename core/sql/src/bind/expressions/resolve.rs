@@ -6,8 +6,6 @@ use crate::bind::expressions::plain_calls::cast_function;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::extensions::citext::CITEXT;
-use orrery_expr::functions::extensions::hstore::HSTORE;
-use orrery_expr::functions::extensions::vectors::{FULL, HALF};
 use orrery_expr::functions::text_search::{QUERY, VECTOR};
 use orrery_expr::functions::{self, Aggregate, CastContext, ResultType, Scalar};
 use orrery_types::SqlType;
@@ -101,7 +99,7 @@ pub(crate) fn best_fit<'c, T: Signature>(all: &[&'c T], types: &[SqlType]) -> Ch
     narrow(left, types)
 }
 
-fn narrow<'c, T: Signature>(mut left: Vec<&'c T>, types: &[SqlType]) -> Choice<'c, T> {
+pub(super) fn narrow<'c, T: Signature>(mut left: Vec<&'c T>, types: &[SqlType]) -> Choice<'c, T> {
     if let Some(done) = settled(&left) {
         return done;
     }
@@ -220,6 +218,7 @@ impl Binder<'_> {
     pub(crate) fn operator(&mut self, op: &str, args: Vec<(Expr, u32)>, at: u32) -> Result<Expr> {
         let args =
             args.into_iter().map(|(arg, at)| Ok((self.settled(arg, at)?, at))).collect::<Result<Vec<_>>>()?;
+crate::bind::system_columns::check_xmin_operator(op, &args)?;
         let args = if is_comparison(op) { self.beside_oid(args)? } else { args };
         let args = self.beside_names(op, args)?;
         // Rows have the same image if they have the same text: 1.0 differs from 1.00, and fields need no equality.
@@ -248,7 +247,7 @@ impl Binder<'_> {
         let mut types: Vec<SqlType> = args.iter().map(|(expr, _)| expr.ty().base()).collect();
         widen_real(&mut types);
         as_char(&args, &mut types);
-        match choose(&self.overloads(op), &types, true) {
+        let choice = self.choose_with_casts(&self.overloads(op), args.iter().map(|(arg, _)| arg.ty()), &types, true); match choice {
             Choice::One(function) => {
                 self.shared.parameters.record_beside(function, &args);
                 self.call(function, args, at)
@@ -291,8 +290,8 @@ impl Binder<'_> {
     /// A literal that is compared with a `name` is one, too: cut to 63 bytes; one beside `ctid` is a row's place.
     fn beside_names(&mut self, op: &str, mut args: Vec<(Expr, u32)>) -> Result<Vec<(Expr, u32)>> {
         if let ([left, right], false) = (args.as_mut_slice(), self.shared.keys.ctids.is_empty()) {
-            right.0 = self.shared.keys.beside_ctid(&left.0, right.clone())?;
-            left.0 = self.shared.keys.beside_ctid(&right.0, left.clone())?;
+            right.0 = self.beside_ctid(&left.0, right.clone())?;
+            left.0 = self.beside_ctid(&right.0, left.clone())?;
         }
         // A name has 63 bytes at most, and so has what takes its type.
         let may_be_longer = |arg: &Expr| match arg {
@@ -317,8 +316,8 @@ impl Binder<'_> {
             .collect();
         let other = match types.as_slice() {
             [SqlType::Text | SqlType::Unknown, SqlType::Text | SqlType::Unknown] => return Ok(args),
-            [SqlType::Unknown, SqlType::Bytea | FULL | HALF | SqlType::Jsonb | VECTOR | QUERY | HSTORE]
-            | [SqlType::Bytea | FULL | HALF | SqlType::Jsonb | VECTOR | QUERY | HSTORE, SqlType::Unknown] => {
+            [SqlType::Unknown, SqlType::Bytea | SqlType::Jsonb | VECTOR | QUERY]
+            | [SqlType::Bytea | SqlType::Jsonb | VECTOR | QUERY, SqlType::Unknown] => {
                 return Ok(args);
             }
             [SqlType::Char(_), SqlType::Text | SqlType::Unknown | SqlType::Char(_)] => return Ok(args),
@@ -344,8 +343,7 @@ impl Binder<'_> {
             return self.call_as_is(function, args, at).map(Some);
         }
         let types: Vec<SqlType> = args.iter().map(|(expr, _)| expr.ty().base()).collect();
-        match choose(all, &types, false) {
-            Choice::One(function) => self.call(function, args, at).map(Some),
+        let choice = self.choose_with_casts(all, args.iter().map(|(arg, _)| arg.ty()), &types, false); match choice { Choice::One(function) => self.call(function, args, at).map(Some),
             Choice::None => Err(no_function(name, &types, at)),
             Choice::Ambiguous => Err(ambiguous(name, &types, at)),
         }
@@ -383,7 +381,7 @@ impl Binder<'_> {
     fn call_as_is(&mut self, function: &'static Scalar, args: Vec<(Expr, u32)>, at: u32) -> Result<Expr> {
         let args: Vec<Expr> = args.into_iter().map(|it| it.0).collect();
         let ty = result_type(function.result, &args);
-        self.fold(Expr::Call { function, args, ty, position: at })
+        self.fold(self.collated_call(function, args, ty, at)?)
     }
 
     /// Casts the arguments and folds.
@@ -399,40 +397,10 @@ impl Binder<'_> {
         }
         let ty = if function.is_void() { self.void_type() } else { result_type(function.result, &cast) };
         self.configure_text_search(function, &mut cast)?;
-        self.fold(Expr::Call { function, args: cast, ty, position: at })
+        self.fold(self.collated_call(function, cast, ty, at)?)
     }
 
-    /// The arguments of `json_agg` and the like as json, which is written in the session's settings.
-    fn as_json<'n>(
-        &mut self,
-        name: &'n str,
-        mut args: Vec<(Expr, u32)>,
-    ) -> Result<(&'n str, Vec<(Expr, u32)>)> {
-        let (convert, count) = match name {
-            "json_agg" => ("to_json", 1),
-            "jsonb_agg" => ("to_jsonb", 1),
-            "json_object_agg" => ("to_json", 2),
-            "jsonb_object_agg" => ("to_jsonb", 2),
-            _ => return Ok((name, args)),
-        };
-        if args.len() != count {
-            return Ok((name, args));
-        }
-        let Some((value, at)) = args.pop() else { return Ok((name, args)) };
-        let name = match value.ty() {
-            SqlType::Array(_) | SqlType::Record(_) if name == "json_agg" => "json_agg array",
-            _ => name,
-        };
-        let value = self.known(value, at)?;
-        if let Some(value) = self.function(convert, vec![(value, at)], at)? {
-            args.push((value, at));
-        }
-        if let (2, Some((key, at))) = (count, args.first().cloned()) {
-            let key = self.known(key, at)?;
-            args[0] = (self.coerce(key, SqlType::Text, CastContext::Explicit, at)?, at);
-        }
-        Ok((name, args))
-    }
+
 
     /// An aggregate by name, its arguments cast, and its result type. Errors: 42883, 42725.
     pub(crate) fn aggregate(

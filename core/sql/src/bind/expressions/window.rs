@@ -1,5 +1,6 @@
 //! Window functions: OVER, the WINDOW clause, frames.
 
+use orrery_types::civil::infinite_interval;
 use crate::bind::binder::Binder;
 use crate::bind::expressions::coerce::{Category, category, common_type_of};
 use crate::bind::expressions::expr::{ExprBinder, location};
@@ -532,10 +533,20 @@ impl Binder<'_> {
             let unit = Expr::Literal { value: Datum::Text("day".into()), ty: SqlType::Text };
             let name = Name { text: String::from("date_trunc"), at };
             let days = self.plain_call(&name, vec![(unit, at), (distance.clone(), at)], at)?;
-            distance = self.operator("-", vec![(distance, at), (days, at)], at)?;
+            let within_day = self.operator("-", vec![(distance.clone(), at), (days, at)], at)?;
+let list = [true, false].map(|is_positive| Datum::Interval(infinite_interval(is_positive))).into();
+let branches = vec![(Expr::InList { input: Box::new(distance.clone()), list }, distance)];
+distance = Expr::Case { branches, otherwise: Box::new(within_day), ty: far };
         }
         let op = if subtract { "-" } else { "+" };
-        let limit = self.operator(op, vec![(value.clone(), at), (distance.clone(), at)], at)?;
+        let mut limit = self.operator(op, vec![(value.clone(), at), (distance.clone(), at)], at)?;
+if far == SqlType::Interval && !matches!(&distance, Expr::Literal { value: Datum::Interval(length), .. } if length.is_finite()) {
+// Opposite infinities have no sum. A limit of NULL says that all rows are in range.
+let equals = |input: &Expr, value| Expr::InList { input: Box::new(input.clone()), list: vec![value] };
+let opposite = orrery_types::text::parse(if subtract { "infinity" } else { "-infinity" }, ty)?;
+let cancels = Expr::And(vec![equals(&distance, Datum::Interval(infinite_interval(true))), equals(&value, opposite)]);
+limit = Expr::Case { branches: vec![(cancels, crate::bind::null(ty))], otherwise: Box::new(limit), ty };
+}
         Ok(FrameBound::Distance {
             distance: Box::new(distance),
             value: Box::new(value),

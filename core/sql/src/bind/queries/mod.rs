@@ -1,5 +1,6 @@
 //! Queries: from their clauses to a logical plan.
 
+mod tablefunc;
 pub(crate) mod common_tables;
 pub(crate) mod declared;
 mod duckdb;

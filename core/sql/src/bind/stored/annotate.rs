@@ -75,24 +75,13 @@ fn mark_extension_operator(recorder: &Recorder, expr: &mut Expr) {
         // A pattern is matched against folded texts.
         let keeps_type =
             recorder.casts.get(&operand.at).is_none_or(|it| *it == ty) || place == 0 && op.contains('~');
-        if keeps_type && !(has_literal && ty == SqlType::Text) && operator_extension(&op, ty).is_some() {
+        if keeps_type && !(has_literal && ty == SqlType::Text) && functions::extensions::of_operator(&op, ty).is_some() {
             coerce(operand, ty);
         }
     }
 }
 
-/// The extension that has this operator for an operand of this type.
-pub(super) fn operator_extension(op: &str, operand: SqlType) -> Option<&'static str> {
-    match operand {
-        SqlType::TextBacked(own @ (TextBacked::Citext | TextBacked::Hstore)) => Some(own.about().short),
-        SqlType::Vector(..) => Some("vector"),
-        SqlType::Text => functions::extensions::scalars(op)
-            .iter()
-            .find(|it| it.1.args == [SqlType::Text; 2])
-            .map(|it| it.0),
-        _ => None,
-    }
-}
+
 
 /// The literals of `ARRAY[…]` that is cast to an array of a user's type.
 fn elements(array: &mut Expr, element: &Name) {

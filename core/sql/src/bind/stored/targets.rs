@@ -38,12 +38,12 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, statement: &mut Statement) {
                     MergeAction::Nothing | MergeAction::Delete => {}
                 }
             }
-            (&mut merge.table, &mut merge.alias, None)
+            (&mut merge.table, &mut merge.alias, merge.returning.as_mut())
         }
         _ => return,
     };
     *alias = rewriter.range(alias.as_ref().unwrap_or(table).at);
-    returning.into_iter().for_each(|items| rewriter.items(items));
+    returning.into_iter().for_each(|clause| rewriter.returning(clause));
     let Some(of) = rewriter.relation(table) else { return };
     let attributes = rewriter.names.catalog.attributes(of);
     for column in columns {

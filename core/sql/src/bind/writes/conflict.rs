@@ -1,5 +1,6 @@
 //! ON CONFLICT.
 
+use orrery_expr::functions::collations::EQUALITY_KEY;
 use crate::bind::access::{Secured, in_order};
 use crate::bind::queries::scope::no_column;
 use crate::bind::writes::DmlBinder;
@@ -150,9 +151,10 @@ impl DmlBinder<'_, '_> {
                 *guarded = value;
             }
         }
+// ON CONFLICT names a text, and not its collation key.
+for (_, stored) in &mut hidden { if let Expr::Call { function, args, .. } = stored && std::ptr::eq(*function, &EQUALITY_KEY) { *stored = args.swap_remove(0); } }
         // Several indexes may have one expression, each in a column of its own.
-        let first_column =
-            |expr: &Expr| hidden.iter().find(|(_, own)| own.same(expr)).map(|(ordinal, _)| *ordinal);
+        let first_column = |expr: &Expr| match expr { Expr::Column { id, .. } => Some(*id), _ => hidden.iter().find(|(_, own)| own.same(expr)).map(|(ordinal, _)| *ordinal) };
         let mut wanted = Vec::with_capacity(keys.len());
         for key in keys {
             wanted.push(match key {

@@ -27,7 +27,7 @@ pub(super) fn encode(out: &mut Writer, table: &Table) {
     word(out, &identity_word(&declared.replica_identity));
     out.ordinals(&declared.key_include);
     options(out, &declared.key_options);
-    for DeclaredColumn { collation, has_full_precision, storage, statistics_target } in
+    for DeclaredColumn { collation, has_full_precision, storage, statistics_target, .. } in
         table.columns.iter().map(|it| &it.declared)
     {
         word(out, collation);
@@ -38,7 +38,7 @@ pub(super) fn encode(out: &mut Writer, table: &Table) {
     for index in &table.indexes {
         out.list(&index.declared.keys, |out, key| {
             word(out, &key.collation);
-            word(out, &key.class);
+            word(out, &key.class); if index.kind.is_gist_or_brin() { options(out, &key.parameters); }
         });
         options(out, &index.declared.options);
     }
@@ -62,14 +62,14 @@ pub(super) fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
             collation: input.opt(Reader::str)?,
             has_full_precision: input.bool()?,
             storage: input.opt(Reader::str)?,
-            statistics_target: input.opt(Reader::u32)?,
+            statistics_target: input.opt(Reader::u32)?, ..DeclaredColumn::default()
         };
     }
     for index in &mut table.indexes {
         let keys = input.list(|input| {
-            Ok(DeclaredKey { collation: input.opt(Reader::str)?, class: input.opt(Reader::str)? })
+            Ok(DeclaredKey { collation: input.opt(Reader::str)?, class: input.opt(Reader::str)?, parameters: if index.kind.is_gist_or_brin() { options(input)? } else { StorageOptions::default() } })
         })?;
-        index.declared = DeclaredIndex { keys, options: options(input)? };
+        index.declared = DeclaredIndex { keys, options: options(input)?, ..DeclaredIndex::default() };
     }
     for key in &mut table.foreign_keys {
         [key.skips_check, key.skips_actions] = input.bits()?;

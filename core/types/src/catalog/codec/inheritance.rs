@@ -9,13 +9,13 @@ pub fn encode(out: &mut Writer, inheritance: &Inheritance) {
     out.list(parents, |out, parent| out.u32(*parent));
     out.opt(bound.as_ref(), encode_bound);
     out.opt(partitioning.as_ref(), |out, partitioning| {
-        let Partitioning { strategy, keys } = partitioning;
+        let Partitioning { strategy, keys, hash: _ } = partitioning;
         out.0.push(match strategy {
             Strategy::List => 0,
             Strategy::Range => 1,
             Strategy::Hash => 2,
         });
-        out.list(keys, |out, PartitionKey { expression, is_column, ty }| {
+        out.list(keys, |out, PartitionKey { expression, is_column, ty, language: _ }| {
             out.definition(expression);
             out.bool(*is_column);
             out.ty(*ty);
@@ -67,10 +67,10 @@ pub fn decode(input: &mut Reader<'_>) -> Result<Inheritance> {
                 Ok(PartitionKey {
                     expression: input.definition()?,
                     is_column: input.bool()?,
-                    ty: input.ty()?,
+                    ty: input.ty()?, language: None,
                 })
             };
-            Ok(Partitioning { strategy, keys: input.list(key)? })
+            Ok(Partitioning { strategy, keys: input.list(key)?, hash: Default::default() })
         })?,
         local_columns: input.ordinals()?,
     })

@@ -1,0 +1,67 @@
+//! Changes of NOT NULL constraints.
+
+use super::alter::At;
+use super::change::Change;
+use super::rewrite::validate;
+use crate::bind::{Alter, not_null};
+use orrery_base::{Error, Result, SqlState};
+use orrery_parse::ast::{AlterAction, Name};
+use orrery_types::catalog::Table;
+use orrery_types::catalog::access::PostgresVersion;
+use orrery_types::names;
+use std::sync::Arc;
+
+impl Change {
+    /// Words the actions that name such a constraint as actions on its column, by which it is found in a child table too.
+    pub(super) fn with_not_null_columns(&self, table: &Table, actions: &[AlterAction]) -> Vec<AlterAction> {
+        let set = |constraint: &Name, on| {
+            let column = &table.columns[not_null::named(table, &constraint.text)?];
+            Some(AlterAction::SetNotNull { name: Name { text: column.name.clone(), at: constraint.at }, on })
+        };
+        let mut worded = Vec::with_capacity(actions.len());
+        for action in actions {
+            let of_column = match action {
+                // Under version 15 it means a CHECK that is gone already: migrations give those such names.
+                AlterAction::DropConstraint { if_exists: true, .. } if self.catalog.viewer.postgres_version < PostgresVersion::V18 => None,
+                AlterAction::DropConstraint { name, .. } => set(name, false),
+                AlterAction::ValidateConstraint(name) => set(name, true),
+                AlterAction::AlterConstraint(name, attributes) if attributes.is_inherited == Some(true) => {
+                    worded.extend(set(name, true));
+                    None
+                }
+                _ => None,
+            };
+            worded.push(of_column.unwrap_or_else(|| action.clone()));
+        }
+        worded
+    }
+
+    /// Errors: 23502 for a row that is NULL; 42601 or 42P16 if an identity or a key needs the constraint.
+    pub(super) async fn set_not_null(&mut self, at: At<'_>, table: &Arc<Table>, name: &Name, on: bool) -> Result<()> {
+        let ordinal = Alter::new(&self.catalog, table).column(name)?;
+        let mut new = (**table).clone();
+        let column = &mut new.columns[ordinal];
+        if on {
+            validate(at.cx, at.ctx, table, &[ordinal], &[]).await?;
+            column.declared.not_null.unchecked = false;
+        } else if column.identity.is_some() {
+            let message = format!("column \"{}\" of relation \"{}\" is an identity column", column.name, table.name);
+            return Err(Error::new(SqlState::SYNTAX_ERROR, message));
+        } else if table.primary_key.contains(&ordinal) || table.primary_index().is_some_and(|index| table.declared_keys(index).contains(&ordinal)) {
+            return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, format!("column \"{}\" is in a primary key", column.name)));
+        } else {
+            column.declared.not_null = Default::default();
+        }
+        column.not_null = on;
+        self.put_altered(new)
+    }
+
+    /// The table with the names of its constraints stated, so that they outlast a renaming where a session can see them.
+    pub(super) fn with_not_null_names(&self, table: &Table) -> Table {
+        let mut new = table.clone();
+        for (ordinal, name) in not_null::constraints(table).filter(|_| self.catalog.viewer.postgres_version >= PostgresVersion::V18) {
+            new.columns[ordinal].declared.not_null.name = Some(names::last(&name).to_owned());
+        }
+        new
+    }
+}
