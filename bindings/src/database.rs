@@ -1,6 +1,5 @@
 //! Opening and closing.
 
-use orrery_types::catalog::locale::Locale;
 use crate::Key;
 #[cfg(unix)]
 use crate::attached::Server;
@@ -21,6 +20,7 @@ use orrery_drivers::{CooperativeDriver, Driver, MemoryDriver};
 use orrery_engine::{DatabaseOptions, Task};
 use orrery_store::pages::ObjectStore;
 use orrery_store::{CheckFinding, CheckSummary, Encryption, StoreOptions, StoreStats};
+use orrery_types::catalog::locale::Locale;
 #[cfg(unix)]
 use orrery_wire::attach::sharing::Request;
 use std::path::Path;
@@ -286,7 +286,7 @@ impl Database {
     /// Opens a database with the options of the shell and of C: those of [`Options`], `gpu=on` and `exclusive=on`. No part of the interface.
     #[doc(hidden)]
     pub fn open_with_words(path: impl AsRef<Path>, words: &str, key: Option<&Key>) -> Result<Database> {
-let (locale, words) = Locale::split_option(words)?;
+        let (locale, words) = Locale::split_option(words)?;
         let (exclusive, others): (Vec<_>, Vec<_>) =
             words.split_whitespace().partition(|word| matches!(*word, "exclusive=on" | "exclusive=off"));
         let (options, uses_gpu) = Options::parse_with_gpu(&others.join(" "))?;
@@ -296,7 +296,9 @@ let (locale, words) = Locale::split_option(words)?;
             Database::open_with_key
         };
         let database = open(path, &options, key)?;
-if let Some(locale) = locale { database.set_initial_locale(&locale.to_string())?; }
+        if let Some(locale) = locale {
+            database.set_initial_locale(&locale.to_string())?;
+        }
         if uses_gpu {
             database.use_gpu()?;
         }
@@ -431,17 +433,24 @@ if let Some(locale) = locale { database.set_initial_locale(&locale.to_string())?
         })))
     }
 
-/// Gives a new database a locale, such as `C.UTF-8` or `en_US.UTF-8`, which orders its texts and maps their case. A database in which
-/// anything was ever defined keeps the locale that it has. Errors: 22023 for a malformed name.
-///
-/// ```
-/// let database = orrerydb::Database::open(":memory:")?;
-/// database.set_initial_locale("C.UTF-8")?;
-/// # orrerydb::Result::Ok(())
-/// ```
-pub fn set_initial_locale(&self, locale: &str) -> Result<()> { let locale = Locale::parse(locale)?; let shared = self.nearest(); shared.check_open()?;
-// A database that another process has open is not new.
-match shared.embedded().filter(|_| !shared.is_read_only) { Some(engine) => orrery_drivers::run(&*shared.driver, engine.set_initial_locale(&locale)), None => Ok(()) } }
+    /// Gives a new database a locale, such as `C.UTF-8` or `en_US.UTF-8`, which orders its texts and maps their case. A database in which
+    /// anything was ever defined keeps the locale that it has. Errors: 22023 for a malformed name.
+    ///
+    /// ```
+    /// let database = orrerydb::Database::open(":memory:")?;
+    /// database.set_initial_locale("C.UTF-8")?;
+    /// # orrerydb::Result::Ok(())
+    /// ```
+    pub fn set_initial_locale(&self, locale: &str) -> Result<()> {
+        let locale = Locale::parse(locale)?;
+        let shared = self.nearest();
+        shared.check_open()?;
+        // A database that another process has open is not new.
+        match shared.embedded().filter(|_| !shared.is_read_only) {
+            Some(engine) => orrery_drivers::run(&*shared.driver, engine.set_initial_locale(&locale)),
+            None => Ok(()),
+        }
+    }
 
     /// Does the housekeeping that is due, where there are no threads; answers when it wants the next turn although no statement
     /// runs, in microseconds since the Unix epoch. With threads: nothing, never.

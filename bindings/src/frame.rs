@@ -155,7 +155,7 @@ fn intervals(values: &[Datum], months: MonthIntervals) -> Option<ArrayRef> {
         return Some(Arc::new(durations));
     }
     // The conversion to Arrow's own type refuses an infinity.
-if months == MonthIntervals::Native || all().flatten().any(|interval| !interval.is_finite()) {
+    if months == MonthIntervals::Native || all().flatten().any(|interval| !interval.is_finite()) {
         return None;
     }
     let parts: [(&str, ArrayRef); 3] = [

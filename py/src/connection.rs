@@ -87,14 +87,22 @@ pub(crate) fn connect(
     key_file: Option<PathBuf>,
     key_command: Option<&str>,
     passphrase: Option<&str>,
-    exclusive: bool, locale: Option<&str>,
+    exclusive: bool,
+    locale: Option<&str>,
 ) -> PyResult<Connection> {
     let path = database.unwrap_or_else(|| PathBuf::from(":memory:"));
     if let Some(url) =
         path.to_str().filter(|it| it.starts_with("postgresql://") || it.starts_with("postgres://"))
     {
         let has_key = key.is_some() || key_file.is_some() || key_command.or(passphrase).is_some();
-        if has_key || exclusive || gpu || durability != "full" || locale.is_some() || memory.is_some() || seed.or(now).is_some() {
+        if has_key
+            || exclusive
+            || gpu
+            || durability != "full"
+            || locale.is_some()
+            || memory.is_some()
+            || seed.or(now).is_some()
+        {
             return Err(error::misuse(
                 py,
                 SqlState::INVALID_PARAMETER_VALUE,
@@ -117,7 +125,9 @@ pub(crate) fn connect(
         let key = given_key(key, key_file, key_command, passphrase)?;
         let options = Options { create, read_only, seed, now, ..options };
         let lease = orrerydb::Database::lease(&path, &options, key.as_ref(), exclusive)?;
-if let Some(locale) = locale { lease.database().set_initial_locale(locale)?; }
+        if let Some(locale) = locale {
+            lease.database().set_initial_locale(locale)?;
+        }
         if gpu {
             lease.database().use_gpu()?;
         }

@@ -307,7 +307,13 @@ pub(crate) fn to_python<'py>(py: Python<'py>, value: ValueRef<'_>) -> PyResult<B
         }
         ValueRef::Timestamp(micros) => instant(py, &classes(py)?.epoch, micros)?,
         ValueRef::Timestamptz(micros) => instant(py, &classes(py)?.epoch_utc, micros)?,
-ValueRef::Interval(interval) if !interval.is_finite() => { return Err(error::misuse(py, SqlState::DATETIME_FIELD_OVERFLOW, "Python has no infinite intervals: cast it to text")); }
+        ValueRef::Interval(interval) if !interval.is_finite() => {
+            return Err(error::misuse(
+                py,
+                SqlState::DATETIME_FIELD_OVERFLOW,
+                "Python has no infinite intervals: cast it to text",
+            ));
+        }
         ValueRef::Interval(Interval { months: 0, days, micros }) => {
             classes(py)?.timedelta.bind(py).call1((days, 0, micros))?
         }

@@ -1,11 +1,11 @@
 //! What can be said of a server, as its TOML file has it. `docs/operating/server.md` has the same for users.
 
-use orrery_types::catalog::locale::Locale;
 use crate::assist::mcp;
 use crate::http::Token;
 use crate::rules::Rule;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::Settings;
+use orrery_types::catalog::locale::Locale;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -300,12 +300,16 @@ impl Config {
         self.parsed_options()?.1.then(orrerydb::shared_gpu).transpose()
     }
 
-/// The locale of new databases, if the options name one. Errors: 22023.
-pub(crate) fn locale(&self) -> Result<Option<Locale>> { let (_, options) = orrerydb::KeySource::split(&self.options)?; Locale::split_option(&options).map(|(locale, _)| locale) }
+    /// The locale of new databases, if the options name one. Errors: 22023.
+    pub(crate) fn locale(&self) -> Result<Option<Locale>> {
+        let (_, options) = orrerydb::KeySource::split(&self.options)?;
+        Locale::split_option(&options).map(|(locale, _)| locale)
+    }
 
     fn parsed_options(&self) -> Result<(orrerydb::Options, bool)> {
         // Released configurations of a cluster have this word, which changes nothing.
-        let (_, options) = orrerydb::KeySource::split(&self.options)?; let (_, options) = Locale::split_option(&options)?;
+        let (_, options) = orrerydb::KeySource::split(&self.options)?;
+        let (_, options) = Locale::split_option(&options)?;
         let words = options.split_whitespace().filter(|it| *it != "format=preview");
         orrerydb::Options::parse_with_gpu(&words.collect::<Vec<_>>().join(" "))
     }

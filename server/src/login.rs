@@ -65,10 +65,12 @@ impl Server {
                 (found?, None)
             }
         };
-let role = user.to_owned();
+        let role = user.to_owned();
         let (session, client) =
             self.let_in(found, login, (peer, secured.map(|it| it.encryption)), grant).await?;
-if method != Method::Trust { session.set_system_user(method.name(), &role)?; }
+        if method != Method::Trust {
+            session.set_system_user(method.name(), &role)?;
+        }
         if method == Method::Token {
             client.refuse_if_expired()?;
         }

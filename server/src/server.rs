@@ -101,7 +101,8 @@ impl Server {
         let databases = Databases::new(
             platform.clone(),
             storage.into(),
-            config.database_options()?, config.locale()?,
+            config.database_options()?,
+            config.locale()?,
             config.gpu()?,
             config.max_connections,
             cluster.clone(),

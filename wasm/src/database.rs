@@ -19,8 +19,8 @@ pub struct Database {
     /// An export opens the database again, and its first key may have been removed by then.
     added_keys: Vec<Key>,
     open: Option<orrerydb::Database>,
-/// That of a new database.
-locale: Option<String>,
+    /// That of a new database.
+    locale: Option<String>,
 }
 
 #[wasm_bindgen]
@@ -32,9 +32,18 @@ impl Database {
             0 => HostDriver::Memory(MemoryDriver::new()),
             disk => HostDriver::Disk(disk),
         };
-        let (locales, others): (Vec<_>, Vec<_>) = options.split_whitespace().partition(|word| word.starts_with("locale="));
-let locale = locales.last().and_then(|word| word.strip_prefix("locale=")).map(str::to_owned); let options = others.join(" ").parse().map_err(thrown)?;
-        Ok(Database { driver: Arc::new(driver), options, locale, key: None, added_keys: Vec::new(), open: None })
+        let (locales, others): (Vec<_>, Vec<_>) =
+            options.split_whitespace().partition(|word| word.starts_with("locale="));
+        let locale = locales.last().and_then(|word| word.strip_prefix("locale=")).map(str::to_owned);
+        let options = others.join(" ").parse().map_err(thrown)?;
+        Ok(Database {
+            driver: Arc::new(driver),
+            options,
+            locale,
+            key: None,
+            added_keys: Vec::new(),
+            open: None,
+        })
     }
 
     /// Sets the key with which it is opened. `kind` is the name of the option that gave the bytes.
@@ -79,7 +88,11 @@ let locale = locales.last().and_then(|word| word.strip_prefix("locale=")).map(st
             self.key = Some(key);
             return self.open();
         }
-        let database = opened.map_err(thrown)?; if let Some(locale) = &self.locale { database.set_initial_locale(locale).map_err(thrown)?; } self.open = Some(database);
+        let database = opened.map_err(thrown)?;
+        if let Some(locale) = &self.locale {
+            database.set_initial_locale(locale).map_err(thrown)?;
+        }
+        self.open = Some(database);
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! ICU4X's sort keys. It is a crate of its own so that the npm package can load its tables apart, and still make the same keys.
 
-use icu_collator::options::{CaseLevel, AlternateHandling, CollatorOptions, Strength};
+use icu_collator::options::{AlternateHandling, CaseLevel, CollatorOptions, Strength};
 
 /// What makes the key of a text, for a BCP 47 language tag. `None` if the tag is malformed, or has an option that is not supported.
 pub fn sort_key_for(tag: &str) -> Option<impl Fn(&str) -> Vec<u8> + use<>> {
@@ -11,7 +11,9 @@ pub fn sort_key_for(tag: &str) -> Option<impl Fn(&str) -> Vec<u8> + use<>> {
             ("co" | "kf" | "kk" | "kn", _) | ("kc", "false") | ("ks", "level3") | ("ka", "noignore") => {}
             ("ks", "level1") => options.strength = Some(Strength::Primary),
             ("ks", "level2") => options.strength = Some(Strength::Secondary),
-("ks", "level4") => options.strength = Some(Strength::Quaternary), ("ks", "identic") => options.strength = Some(Strength::Identical), ("kc", "" | "true") => options.case_level = Some(CaseLevel::On),
+            ("ks", "level4") => options.strength = Some(Strength::Quaternary),
+            ("ks", "identic") => options.strength = Some(Strength::Identical),
+            ("kc", "" | "true") => options.case_level = Some(CaseLevel::On),
             ("ka", "shifted") => options.alternate_handling = Some(AlternateHandling::Shifted),
             _ => return None,
         }

@@ -546,9 +546,11 @@ impl TableScan {
         TableScan { cost, ..self }
     }
 
-/// Reads these ranges of keys, which are in order, in place of those of its bounds.
-pub(crate) fn within(mut self, ranges: Vec<KeyRange>) -> Self { self.ranges.set(ranges); self }
-
+    /// Reads these ranges of keys, which are in order, in place of those of its bounds.
+    pub(crate) fn within(mut self, ranges: Vec<KeyRange>) -> Self {
+        self.ranges.set(ranges);
+        self
+    }
 
     /// Says what the operator above does with the rows.
     #[must_use]

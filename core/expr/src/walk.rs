@@ -142,7 +142,8 @@ impl Expr {
     pub fn uses_shared_state(&self) -> bool {
         let Expr::Call { function, .. } = self else { return false };
         match function.name {
-            "nextval" | "setval" | "currval" | "lastval" | "pg_notify" | "gin_clean_pending_list" => true, "brin_summarize_new_values" | "brin_summarize_range" | "brin_desummarize_range" => true,
+            "nextval" | "setval" | "currval" | "lastval" | "pg_notify" | "gin_clean_pending_list" => true,
+            "brin_summarize_new_values" | "brin_summarize_range" | "brin_desummarize_range" => true,
             "pg_slot_create" | "pg_slot_advance" | "pg_slot_decode" | "pg_drop_replication_slot" => true,
             // Pools call it at each reset. A session that holds no lock can do so anywhere.
             "pg_advisory_unlock_all" => false,

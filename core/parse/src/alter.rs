@@ -1,8 +1,8 @@
 //! ALTER.
 
-use super::ast::{ConstraintAttributes, 
-    AlterAction, AlterTable, ColumnDef, Constraint, CreateTable, IdentityDef, InheritanceClauses, Name,
-    OnCommit, SequenceOptions, Statement,
+use super::ast::{
+    AlterAction, AlterTable, ColumnDef, Constraint, ConstraintAttributes, CreateTable, IdentityDef,
+    InheritanceClauses, Name, OnCommit, SequenceOptions, Statement,
 };
 use super::lexer::Kind;
 use super::parser::Parser;
@@ -33,7 +33,7 @@ impl Parser<'_> {
             let action = match self.rename_action()? {
                 Some(action) => action,
                 None if self.accept_all(&["set", "schema"])? => AlterAction::SetSchema(self.name()?),
-None if let Some(action) = self.storage_action()? => action,
+                None if let Some(action) = self.storage_action()? => action,
                 None => return self.refuse("ALTER MATERIALIZED VIEW of this kind"),
             };
             return Ok(Statement::AlterTable(AlterTable {
@@ -58,7 +58,9 @@ None if let Some(action) = self.storage_action()? => action,
             if self.accept_all(&["attach", "partition"])? {
                 return Ok(Statement::AttachIndex { name, part: self.table_name()? });
             }
-if let Some(statement) = self.inert_index_action((!if_exists).then_some(&name))? { return Ok(statement); }
+            if let Some(statement) = self.inert_index_action((!if_exists).then_some(&name))? {
+                return Ok(statement);
+            }
             let is_set = self.is_word("set")?;
             if (is_set || self.is_word("reset")?) && self.peek_at(1)?.kind == Kind::Punct(b'(') {
                 self.take()?;
@@ -141,9 +143,14 @@ if let Some(statement) = self.inert_index_action((!if_exists).then_some(&name))?
         if self.accept("alter")? {
             if self.accept("constraint")? {
                 let name = self.name()?;
-                let attributes = match self.accept("inherit")? { true => ConstraintAttributes { is_inherited: Some(true), ..Default::default() }, false => self.constraint_attributes()? };
-if attributes.not_valid { return self.refuse("ALTER CONSTRAINT … NOT VALID"); }
-return Ok(AlterAction::AlterConstraint(name, attributes));
+                let attributes = match self.accept("inherit")? {
+                    true => ConstraintAttributes { is_inherited: Some(true), ..Default::default() },
+                    false => self.constraint_attributes()?,
+                };
+                if attributes.not_valid {
+                    return self.refuse("ALTER CONSTRAINT … NOT VALID");
+                }
+                return Ok(AlterAction::AlterConstraint(name, attributes));
             }
             self.accept("column")?;
             return self.column_action();
@@ -229,7 +236,12 @@ return Ok(AlterAction::AlterConstraint(name, attributes));
         if self.accept_all(&["drop", "not", "null"])? {
             return Ok(AlterAction::SetNotNull { name, on: false });
         }
-if self.accept_all(&["set", "expression", "as"])? { self.expect_punct(b'(')?; let expression = self.expr()?; self.expect_punct(b')')?; return Ok(AlterAction::SetExpression { name, expression }); }
+        if self.accept_all(&["set", "expression", "as"])? {
+            self.expect_punct(b'(')?;
+            let expression = self.expr()?;
+            self.expect_punct(b')')?;
+            return Ok(AlterAction::SetExpression { name, expression });
+        }
         if self.accept_all(&["drop", "expression"])? {
             let if_exists = self.accept_all(&["if", "exists"])?;
             return Ok(AlterAction::DropExpression { name, if_exists });

@@ -4,8 +4,6 @@
 //! The tree holds what the grammar accepts and nothing else: what it has no place for is refused while parsing (L6),
 //! so no later stage can overlook a clause. Names are folded already.
 
-mod rules;
-mod sql_json;
 mod access;
 mod audit;
 mod changes;
@@ -16,7 +14,9 @@ mod functions;
 mod graphs;
 mod partitions;
 mod publications;
+mod rules;
 mod server;
+mod sql_json;
 mod text_objects;
 mod triggers;
 mod tuning;
@@ -33,7 +33,8 @@ pub use graphs::*;
 pub use partitions::*;
 pub use publications::*;
 pub use rules::{CreateRule, RuleChange};
-pub use server::*; pub use sql_json::*;
+pub use server::*;
+pub use sql_json::*;
 pub use text_objects::{TextAction, TextAlteration, TextOptions, TextStatement};
 pub use triggers::{CreateTrigger, TriggerChange};
 pub use tuning::*;
@@ -104,7 +105,8 @@ pub enum Statement {
     },
     CreateFunction(Box<CreateFunction>),
     CreateAggregate(Box<CreateAggregate>),
-    CreateOperator(Box<CreateOperator>), Cast(Box<CastStatement>),
+    CreateOperator(Box<CreateOperator>),
+    Cast(Box<CastStatement>),
     AlterFunction(AlterFunction),
     /// CALL
     Call(Box<FunctionCall>),
@@ -252,9 +254,9 @@ pub enum Statement {
     AlterShards(orrery_base::sharding::ShardAction),
     /// LOCK TABLE
     LockTable(LockTable),
-Inert(InertStatement),
-/// `SET orrery.database_locale`. It has the form of a setting so that PostgreSQL can load an export that says it.
-SetLocale(orrery_types::catalog::locale::Locale),
+    Inert(InertStatement),
+    /// `SET orrery.database_locale`. It has the form of a setting so that PostgreSQL can load an export that says it.
+    SetLocale(orrery_types::catalog::locale::Locale),
 }
 
 /// An isolation level as it was named.

@@ -20,8 +20,8 @@ pub struct Called {
     /// The names of a trigger's OLD TABLE and NEW TABLE, with their row type.
     pub transition_tables: [Option<(String, SqlType)>; 2],
     pub evaluation: Evaluation,
-/// The id of the PL/pgSQL function.
-pub function_id: Option<u32>,
+    /// The id of the PL/pgSQL function.
+    pub function_id: Option<u32>,
 }
 
 /// What the value of an expression is converted to. [`SqlType::Unknown`] leaves it as it is.

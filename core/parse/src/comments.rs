@@ -26,7 +26,9 @@ impl Parser<'_> {
             Commented::Domain(self.table_name()?)
         } else if let Some(kind) = self.text_kind()? {
             Commented::Text(kind, self.table_name()?)
-        } else if self.accept("cast")? { Commented::Cast(self.cast_types()?) } else if self.accept("publication")? {
+        } else if self.accept("cast")? {
+            Commented::Cast(self.cast_types()?)
+        } else if self.accept("publication")? {
             Commented::Publication(self.name()?)
         } else if self.accept("schema")? {
             Commented::Schema(self.name()?)
@@ -74,7 +76,7 @@ impl Parser<'_> {
         ) {
             return Ok(Statement::Nothing(format!("the comment on {what} is not kept")));
         }
-        if !keywords::is_object(&kind)  {
+        if !keywords::is_object(&kind) {
             return Err(self.unexpected(start));
         }
         Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("{what} does not exist")))

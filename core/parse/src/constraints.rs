@@ -35,7 +35,11 @@ impl Parser<'_> {
         Ok(Some(if self.accept_all(&["primary", "key"])? {
             ConstraintKind::PrimaryKey(columns(), Vec::new())
         } else if self.accept("unique")? {
-            ConstraintKind::Unique(UniqueKey { columns: columns(), nulls_equal: self.unique_nulls()?, include: Vec::new() })
+            ConstraintKind::Unique(UniqueKey {
+                columns: columns(),
+                nulls_equal: self.unique_nulls()?,
+                include: Vec::new(),
+            })
         } else if self.accept("check")? {
             self.check_expr()?
         } else if self.accept("references")? {
@@ -46,26 +50,49 @@ impl Parser<'_> {
     }
 
     /// Reads what follows the body of a constraint. Errors: 0A000 for an attribute that its kind cannot have.
-    pub(super) fn constraint_end(&mut self, name: Option<Name>, kind: ConstraintKind, at: u32) -> Result<Constraint> {
+    pub(super) fn constraint_end(
+        &mut self,
+        name: Option<Name>,
+        kind: ConstraintKind,
+        at: u32,
+    ) -> Result<Constraint> {
         let mut options = StorageOptions::default();
         if matches!(kind, ConstraintKind::PrimaryKey(..) | ConstraintKind::Unique(_)) {
             self.index_storage(&mut options)?;
         }
         let attributes_at = self.at()?;
-        let ConstraintAttributes { timing, not_valid, is_enforced, is_inherited } = self.constraint_attributes()?;
+        let ConstraintAttributes { timing, not_valid, is_enforced, is_inherited } =
+            self.constraint_attributes()?;
         let is_of_one_row = matches!(kind, ConstraintKind::Check(..) | ConstraintKind::NotNull(_));
-        let refuse = |what| Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("such constraints cannot be marked {what}")).at(attributes_at));
+        let refuse = |what| {
+            Err(Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                format!("such constraints cannot be marked {what}"),
+            )
+            .at(attributes_at))
+        };
         if is_of_one_row && matches!(timing, Some((true, _))) {
             return refuse("DEFERRABLE");
         }
         if !is_of_one_row && is_inherited.is_some() {
             return refuse("NO INHERIT");
         }
-        if is_enforced.is_some() && !matches!(kind, ConstraintKind::Check(..) | ConstraintKind::ForeignKey(_)) {
+        if is_enforced.is_some() && !matches!(kind, ConstraintKind::Check(..) | ConstraintKind::ForeignKey(_))
+        {
             return refuse("ENFORCED or NOT ENFORCED");
         }
         let not_enforced = is_enforced == Some(false);
-        Ok(Constraint { name, kind, deferrable: timing.unwrap_or_default(), not_valid: not_valid || not_enforced, no_inherit: is_inherited == Some(false), not_enforced, has_period: false, options, at })
+        Ok(Constraint {
+            name,
+            kind,
+            deferrable: timing.unwrap_or_default(),
+            not_valid: not_valid || not_enforced,
+            no_inherit: is_inherited == Some(false),
+            not_enforced,
+            has_period: false,
+            options,
+            at,
+        })
     }
 
     /// They may come in any order.
@@ -105,7 +132,8 @@ impl Parser<'_> {
             return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(at));
         }
         // INITIALLY DEFERRED implies DEFERRABLE.
-        attributes.timing = deferrable.or(deferred).map(|is_deferrable| (is_deferrable, deferred == Some(true)));
+        attributes.timing =
+            deferrable.or(deferred).map(|is_deferrable| (is_deferrable, deferred == Some(true)));
         Ok(attributes)
     }
 
@@ -120,7 +148,11 @@ impl Parser<'_> {
         let has_period = self.accept_all(&["without", "overlaps"])?;
         self.expect_punct(b')')?;
         let include = if self.accept("include")? { self.name_list()? } else { Vec::new() };
-        let kind = if is_primary { ConstraintKind::PrimaryKey(columns, include) } else { ConstraintKind::Unique(UniqueKey { columns, nulls_equal, include }) };
+        let kind = if is_primary {
+            ConstraintKind::PrimaryKey(columns, include)
+        } else {
+            ConstraintKind::Unique(UniqueKey { columns, nulls_equal, include })
+        };
         Ok((kind, has_period))
     }
 
@@ -148,15 +180,30 @@ impl Parser<'_> {
     /// After REFERENCES.
     fn references(&mut self, columns: Vec<Name>, has_period: bool) -> Result<ConstraintKind> {
         let table = self.table_name()?;
-        let (target_columns, target_has_period) = if self.is_punct(b'(')? { self.columns_with_period()? } else { (Vec::new(), has_period) };
+        let (target_columns, target_has_period) =
+            if self.is_punct(b'(')? { self.columns_with_period()? } else { (Vec::new(), has_period) };
         if has_period != target_has_period {
-            return Err(Error::new(SqlState::INVALID_FOREIGN_KEY, "foreign key uses PERIOD on only one of its tables").at(table.at));
+            return Err(Error::new(
+                SqlState::INVALID_FOREIGN_KEY,
+                "foreign key uses PERIOD on only one of its tables",
+            )
+            .at(table.at));
         }
-        let mut references = References { columns, table, target_columns, match_full: false, on_delete: Action::NoAction, delete_columns: Vec::new(), on_update: Action::NoAction };
+        let mut references = References {
+            columns,
+            table,
+            target_columns,
+            match_full: false,
+            on_delete: Action::NoAction,
+            delete_columns: Vec::new(),
+            on_update: Action::NoAction,
+        };
         if self.accept("match")? {
             self.refuse_word("partial", "MATCH PARTIAL")?;
             references.match_full = self.accept("full")?;
-            if !references.match_full { self.expect("simple")?; }
+            if !references.match_full {
+                self.expect("simple")?;
+            }
         }
         while self.accept("on")? {
             if self.accept("delete")? {

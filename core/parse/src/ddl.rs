@@ -1,18 +1,15 @@
 //! CREATE and DROP of tables and indexes.
 
 use super::ast::{
-    ColumnDef, Constraint, ConstraintKind, CreateIndex, CreateSequence, CreateTable, CreateView, Expr,
-    IdentityDef, IndexItem, IndexKey, InheritanceClauses, Like, Name, OnCommit, References, SequenceOptions,
-    Statement, UniqueKey,
+    ColumnDef, CreateIndex, CreateSequence, CreateTable, CreateView, Expr, IdentityDef, IndexItem, IndexKey,
+    InheritanceClauses, Like, OnCommit, SequenceOptions, Statement,
 };
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::catalog::Action;
 use orrery_types::catalog::IndexKind;
 use orrery_types::catalog::IndexOrigin;
 use orrery_types::catalog::declared::DeclaredTable;
-use orrery_types::catalog::options::StorageOptions;
 use orrery_types::keywords;
 
 impl Parser<'_> {
@@ -201,7 +198,8 @@ impl Parser<'_> {
     pub(super) fn table_element(&mut self, table: &mut CreateTable) -> Result<()> {
         let at = self.at()?;
         let name = if self.accept("constraint")? { Some(self.name()?) } else { None };
-        if let Some(constraint) = self.table_constraint(name.clone(), at)? { table.constraints.push(constraint);
+        if let Some(constraint) = self.table_constraint(name.clone(), at)? {
+            table.constraints.push(constraint);
             return Ok(());
         }
 
@@ -250,10 +248,6 @@ impl Parser<'_> {
         }
     }
 
-
-
-
-
     /// NULLS [NOT] DISTINCT: whether NULLs are equal to each other.
     pub(super) fn unique_nulls(&mut self) -> Result<bool> {
         let nulls_equal = self.accept_all(&["nulls", "not", "distinct"])?;
@@ -263,23 +257,11 @@ impl Parser<'_> {
         Ok(nulls_equal)
     }
 
-
-
-
-
     pub(super) fn expr_with_text(&mut self) -> Result<(String, Expr)> {
         let start = self.peek()?.start;
         let expr = self.expr()?;
         Ok((self.since(start).to_owned(), expr))
     }
-
-
-
-
-
-
-
-
 
     pub(super) fn column(&mut self, table: &mut CreateTable) -> Result<()> {
         let name = self.name()?;
@@ -304,9 +286,11 @@ impl Parser<'_> {
         loop {
             let at = self.at()?;
             let constraint_name = if self.accept("constraint")? { Some(self.name()?) } else { None };
-            if self.accept_all(&["not", "null"])? { column.not_null = true;
-column.declared.not_null.name = constraint_name.map(|name| name.text).or(column.declared.not_null.name);
-column.declared.not_null.no_inherit = self.accept_all(&["no", "inherit"])?;
+            if self.accept_all(&["not", "null"])? {
+                column.not_null = true;
+                column.declared.not_null.name =
+                    constraint_name.map(|name| name.text).or(column.declared.not_null.name);
+                column.declared.not_null.no_inherit = self.accept_all(&["no", "inherit"])?;
             } else if self.accept("null")? {
                 column.null = true;
             } else if self.accept("default")? {
@@ -335,7 +319,10 @@ column.declared.not_null.no_inherit = self.accept_all(&["no", "inherit"])?;
                 if self.accept_collation(&mut column.declared.collation)? {
                     continue;
                 }
-if self.accept("storage")? { column.declared.storage = self.storage_mode()?; continue; }
+                if self.accept("storage")? {
+                    column.declared.storage = self.storage_mode()?;
+                    continue;
+                }
                 if self.accept("compression")? {
                     self.compression()?;
                     continue;
@@ -358,8 +345,6 @@ if self.accept("storage")? { column.declared.storage = self.storage_mode()?; con
         let expr = self.bounded_expr()?;
         Ok((self.since(start).to_owned(), expr))
     }
-
-
 
     fn generated(&mut self, column: &mut ColumnDef, at: u32) -> Result<()> {
         let always = self.always_or_default()?;

@@ -7,12 +7,6 @@
 //!
 //! Errors: 42601 for what PostgreSQL would refuse too, 0A000 for what it would take; both with a position.
 
-mod rules;
-mod casts;
-mod xml;
-mod sql_json;
-mod constraints;
-mod inert;
 mod access;
 mod aggregates;
 mod alter;
@@ -22,7 +16,9 @@ mod as_of;
 pub mod ast;
 mod audit;
 mod called;
+mod casts;
 mod comments;
+mod constraints;
 mod copy;
 mod create_as;
 mod cursor;
@@ -36,6 +32,7 @@ mod functions;
 mod generic;
 mod graphs;
 mod index_methods;
+mod inert;
 mod insert;
 mod lexer;
 mod literal;
@@ -50,6 +47,7 @@ mod placeholders;
 pub mod plpgsql;
 mod query;
 mod reg_arrays;
+mod rules;
 mod schemas;
 mod search_cycle;
 mod sequence;
@@ -57,6 +55,7 @@ mod server;
 mod shape;
 mod shards;
 mod special;
+mod sql_json;
 mod statement;
 mod storage;
 pub mod stored;
@@ -72,6 +71,7 @@ mod views;
 pub mod walk;
 mod window;
 mod with_order;
+mod xml;
 
 #[cfg(test)]
 mod tests;
@@ -84,11 +84,12 @@ pub use erase::VERSION_ID;
 pub use expr::plain_call as call;
 pub use files::FILE_FUNCTIONS;
 pub use generic::generic_text;
-pub use normal::normal_text; pub use sql_json::is_sql_json_name;
+pub use normal::normal_text;
 use orrery_base::{Error, Governor, Result, SqlState, limits};
 pub use orrery_types::keywords::{is_keyword, keywords};
 pub use placeholder_index::placeholder_index;
 pub use placeholders::{has_arithmetic, number_named_placeholders, number_percent_placeholders};
+pub use sql_json::is_sql_json_name;
 
 pub use shape::{Plain, Shape, place_with_literals, shape};
 use std::sync::Arc;

@@ -5,7 +5,6 @@
 //! 2. No tree is higher than `CHAIN_LENGTH_MAX`, also where loops build it (`1+1+1+…`): later stages recurse
 //!    over it, and so does dropping it.
 
-use orrery_types::numeric::spelling::plain_decimal;
 use super::Parsed;
 use super::as_of::AsOf;
 use super::ast::{Expr, Name, Statement};
@@ -14,6 +13,7 @@ use super::literal;
 use orrery_base::{Error, Governor, Result, SqlState, limits};
 use orrery_types::keywords;
 use orrery_types::names;
+use orrery_types::numeric::spelling::plain_decimal;
 use std::sync::Arc;
 
 /// What a level of nesting adds to a tree's height, where a link of a chain adds one: the binder takes chains in a loop, and what recurses
@@ -397,7 +397,9 @@ impl<'a> Parser<'a> {
 
     /// A column alias without AS, if one is next.
     pub(super) fn accept_bare_alias(&mut self) -> Result<Option<Name>> {
-if self.at_json_format()? { return Ok(None); }
+        if self.at_json_format()? {
+            return Ok(None);
+        }
         self.name_if(keywords::is_bare_alias)
     }
 

@@ -122,7 +122,7 @@ impl Parser<'_> {
             }
         };
         self.expect_punct(b'(')?;
-let mut has_collate = false;
+        let mut has_collate = false;
         let keys = self.list(|parser| {
             let key = parser.index_key()?;
             has_collate |= parser.accept_byte_collation("a partition key")?;

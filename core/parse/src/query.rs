@@ -567,8 +567,8 @@ impl Parser<'_> {
             return Ok(table);
         }
         let first = self.name()?;
-// Dumps name the schema of an extension's method.
-let method = if self.accept_punct(b'.')? { self.label()? } else { first };
+        // Dumps name the schema of an extension's method.
+        let method = if self.accept_punct(b'.')? { self.label()? } else { first };
         self.expect_punct(b'(')?;
         let args = self.list(Self::expr)?;
         self.expect_punct(b')')?;

@@ -1,11 +1,11 @@
 //! LISTEN, UNLISTEN, NOTIFY; CREATE, ALTER and DROP DATABASE; ALTER CLUSTER.
 
-use orrery_types::catalog::locale::{Locale, Provider, LocaleOptions};
 use super::ast::{AccessStatement, ChannelCommand, DatabaseCommand, DatabaseOption, Name, Statement};
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::access::DatabaseFlags;
+use orrery_types::catalog::locale::{Locale, LocaleOptions, Provider};
 use orrery_types::encodings::Charset;
 
 impl Parser<'_> {
@@ -26,20 +26,28 @@ impl Parser<'_> {
             "drop" if self.accept("database")? => Statement::Database(self.drop_database()?),
             "alter" if self.accept("database")? => self.alter_database()?,
             "alter" if self.accept("cluster")? => Statement::Database(self.alter_cluster()?),
-            "set" => return self.database_locale(), _ => return Ok(None), }))
+            "set" => return self.database_locale(),
+            _ => return Ok(None),
+        }))
     }
 
-/// After SET. `None`: it is another setting.
-fn database_locale(&mut self) -> Result<Option<Statement>> {
-if !self.is_word("orrery")? || !self.is_word_at(2, "database_locale")? { return Ok(None); }
-self.take()?;
-self.expect_punct(b'.')?;
-self.take()?;
-if !self.accept_operator("=")? { self.expect("to")?; }
-let at = self.at()?;
-let name = self.database_option_value()?;
-Ok(Some(Statement::SetLocale(Locale::parse(name.as_deref().unwrap_or("C")).map_err(|error| error.at(at))?)))
-}
+    /// After SET. `None`: it is another setting.
+    fn database_locale(&mut self) -> Result<Option<Statement>> {
+        if !self.is_word("orrery")? || !self.is_word_at(2, "database_locale")? {
+            return Ok(None);
+        }
+        self.take()?;
+        self.expect_punct(b'.')?;
+        self.take()?;
+        if !self.accept_operator("=")? {
+            self.expect("to")?;
+        }
+        let at = self.at()?;
+        let name = self.database_option_value()?;
+        Ok(Some(Statement::SetLocale(
+            Locale::parse(name.as_deref().unwrap_or("C")).map_err(|error| error.at(at))?,
+        )))
+    }
 
     fn alter_cluster(&mut self) -> Result<DatabaseCommand> {
         if self.accept("remove")? {
@@ -66,7 +74,13 @@ Ok(Some(Statement::SetLocale(Locale::parse(name.as_deref().unwrap_or("C")).map_e
                 to: self.name()?.text,
             }));
         }
-        if self.accept_all(&["refresh", "collation", "version"])? { return Ok(super::inert::statement("ALTER DATABASE", None, "each index records the version of its collation")); }
+        if self.accept_all(&["refresh", "collation", "version"])? {
+            return Ok(super::inert::statement(
+                "ALTER DATABASE",
+                None,
+                "each index records the version of its collation",
+            ));
+        }
         self.accept("with")?;
         let mut options = Vec::new();
         while let Some((option, value)) = self.database_option()? {
@@ -91,7 +105,8 @@ Ok(Some(Statement::SetLocale(Locale::parse(name.as_deref().unwrap_or("C")).map_e
     fn create_database(&mut self) -> Result<DatabaseCommand> {
         let (name, mut owner, mut template) = (self.name()?.text, None, None);
         self.accept("with")?;
-        let mut flags = DatabaseFlags::default(); let mut locale = Box::<LocaleOptions>::default();
+        let mut flags = DatabaseFlags::default();
+        let mut locale = Box::<LocaleOptions>::default();
         while let Some((option, value)) = self.database_option()? {
             let Some(value) = value else { continue };
             let holds = match option.text.as_str() {
@@ -99,14 +114,14 @@ Ok(Some(Statement::SetLocale(Locale::parse(name.as_deref().unwrap_or("C")).map_e
                 "template" => template.replace(value.clone()).is_none(),
                 "encoding" => Charset::named(&value) == Some(Charset::Utf8),
                 "locale" => locale.locale.replace(value.clone()).is_none(),
-"lc_collate" => locale.lc_collate.replace(value.clone()).is_none(),
-"lc_ctype" => locale.lc_ctype.replace(value.clone()).is_none(),
-"locale_provider" => locale.provider.replace(Provider::named(&value)?).is_none(),
-"icu_locale" => locale.of_provider.replace((Provider::Icu, value.clone())).is_none(),
-"builtin_locale" => locale.of_provider.replace((Provider::Builtin, value.clone())).is_none(),
-"icu_rules" => false,
-"tablespace" | "strategy" | "collation_version" => true,
-_ => {
+                "lc_collate" => locale.lc_collate.replace(value.clone()).is_none(),
+                "lc_ctype" => locale.lc_ctype.replace(value.clone()).is_none(),
+                "locale_provider" => locale.provider.replace(Provider::named(&value)?).is_none(),
+                "icu_locale" => locale.of_provider.replace((Provider::Icu, value.clone())).is_none(),
+                "builtin_locale" => locale.of_provider.replace((Provider::Builtin, value.clone())).is_none(),
+                "icu_rules" => false,
+                "tablespace" | "strategy" | "collation_version" => true,
+                _ => {
                     flag(&option, Some(&value))?.apply(&mut flags);
                     true
                 }

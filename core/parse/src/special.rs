@@ -33,7 +33,9 @@ impl Parser<'_> {
                 return Ok(is_normalized(*input, Some(form), negated, at));
             }
         }
-if self.accept("document")? { return Ok(super::xml::is_document(*input, negated, at)); }
+        if self.accept("document")? {
+            return Ok(super::xml::is_document(*input, negated, at));
+        }
         if self.accept("normalized")? {
             return Ok(is_normalized(*input, None, negated, at));
         }
@@ -129,7 +131,10 @@ if self.accept("document")? { return Ok(super::xml::is_document(*input, negated,
                 }
                 call(Name { text: "normalize".to_owned(), at }, args, None)
             }
-"xmlparse" | "xmlserialize" if self.has_xml_form()? => { self.open()?; self.xml_args(word, at)? }
+            "xmlparse" | "xmlserialize" if self.has_xml_form()? => {
+                self.open()?;
+                self.xml_args(word, at)?
+            }
             "treat" | "xmlelement" => {
                 return self.refuse(word);
             }

@@ -24,7 +24,8 @@ const NUMBERS: &[(&str, i64, i64)] = &[
     ("autovacuum_vacuum_insert_threshold", -1, i32::MAX as i64),
     ("autovacuum_vacuum_threshold", 0, i32::MAX as i64),
     ("ef_construction", 4, 1000),
-    ("fillfactor", 10, 100), ("pages_per_range", 1, 131_072),
+    ("fillfactor", 10, 100),
+    ("pages_per_range", 1, 131_072),
     ("lists", 1, 32_768),
     ("m", 2, 100),
     ("gin_pending_list_limit", 64, i32::MAX as i64),
@@ -35,7 +36,10 @@ const NUMBERS: &[(&str, i64, i64)] = &[
     ("autovacuum_vacuum_cost_delay", 0, 100),
     ("autovacuum_vacuum_insert_scale_factor", 0, 100),
     ("autovacuum_vacuum_scale_factor", 0, 100),
-    ("n_distinct", -1, i64::MAX), ("n_distinct_inherited", -1, i64::MAX), ("autovacuum_vacuum_max_threshold", -1, i32::MAX as i64), ("vacuum_max_eager_freeze_failure_rate", 0, 1),
+    ("n_distinct", -1, i64::MAX),
+    ("n_distinct_inherited", -1, i64::MAX),
+    ("autovacuum_vacuum_max_threshold", -1, i32::MAX as i64),
+    ("vacuum_max_eager_freeze_failure_rate", 0, 1),
 ];
 
 /// Those that are one of some words, with the words as an error lists them.
@@ -46,7 +50,7 @@ const ENUMS: [(&str, &[&str], &str); 4] = [
         &["memory", "cached", "uncached", "object"],
         "\"memory\", \"cached\", \"uncached\", and \"object\"",
     ),
-("buffering", &["on", "off", "auto"], "\"on\", \"off\", and \"auto\""),
+    ("buffering", &["on", "off", "auto"], "\"on\", \"off\", and \"auto\""),
     ("quantizer", &["rabitq", "pq"], "\"rabitq\" and \"pq\""),
 ];
 
@@ -55,7 +59,8 @@ const SWITCHES: [&str; 9] = [
     "incremental",
     "autovacuum_enabled",
     "deduplicate_items",
-    "fastupdate", "autosummarize",
+    "fastupdate",
+    "autosummarize",
     "oids",
     "user_catalog_table",
     "vacuum_index_cleanup",
@@ -94,8 +99,6 @@ impl Parser<'_> {
         }
         Ok(())
     }
-
-
 
     /// `(name = value, …)`; without `has_values` names alone, too. Errors: 22023.
     pub(super) fn storage_parameters(&mut self, has_values: bool) -> Result<OptionChanges> {
@@ -184,7 +187,9 @@ impl Parser<'_> {
                 }
             }
             if self.accept_all(&["set", "without", "oids"])?
-                || self.accept_all(&["set", "without", "cluster"])? || self.accept_all(&["set", "access", "method", "heap"])? || self.accept_all(&["set", "access", "method", "default"])?
+                || self.accept_all(&["set", "without", "cluster"])?
+                || self.accept_all(&["set", "access", "method", "heap"])?
+                || self.accept_all(&["set", "access", "method", "default"])?
             {
                 return of_table(StorageChange::Nothing);
             }
@@ -206,10 +211,13 @@ impl Parser<'_> {
         if next.kind == Kind::Punct(b'(') {
             self.take()?;
             self.storage_parameters(is_set)?;
-        } else if self.accept_all(&["set", "statistics", "default"])? { change = StorageChange::Statistics(None); } else if self.accept_all(&["set", "statistics"])? {
+        } else if self.accept_all(&["set", "statistics", "default"])? {
+            change = StorageChange::Statistics(None);
+        } else if self.accept_all(&["set", "statistics"])? {
             change = StorageChange::Statistics(u32::try_from(self.integer()?.min(10_000)).ok());
         } else if self.accept_all(&["set", "storage"])? {
-            change = StorageChange::Storage(self.storage_mode()?);} else if self.accept_all(&["set", "compression"])? {
+            change = StorageChange::Storage(self.storage_mode()?);
+        } else if self.accept_all(&["set", "compression"])? {
             self.compression()?;
         } else {
             return Ok(None);
@@ -217,8 +225,17 @@ impl Parser<'_> {
         Ok(Some(AlterAction::Storage(Some(column.clone()), change)))
     }
 
-/// After STORAGE. `None`: DEFAULT.
-pub(super) fn storage_mode(&mut self) -> Result<Option<String>> { let word = self.label()?.text; match word.as_str() { "default" => Ok(None), "plain" | "external" | "extended" | "main" => Ok(Some(word)), _ => Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid storage type \"{word}\""))) } }
+    /// After STORAGE. `None`: DEFAULT.
+    pub(super) fn storage_mode(&mut self) -> Result<Option<String>> {
+        let word = self.label()?.text;
+        match word.as_str() {
+            "default" => Ok(None),
+            "plain" | "external" | "extended" | "main" => Ok(Some(word)),
+            _ => {
+                Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid storage type \"{word}\"")))
+            }
+        }
+    }
 
     /// What follows COMPRESSION.
     pub(super) fn compression(&mut self) -> Result<()> {

@@ -46,7 +46,12 @@ impl Call<'_> {
         let routine = &self.own.routine;
         let transition_tables =
             routine.transition_names.clone().map(|name| name.map(|name| (name, routine.result)));
-        Called { transition_tables, function_id: Some(self.own.routine.function.id), evaluation: self.own.evaluation, ..Called::default() }
+        Called {
+            transition_tables,
+            function_id: Some(self.own.routine.function.id),
+            evaluation: self.own.evaluation,
+            ..Called::default()
+        }
     }
 
     /// Takes a fragment out of the cache, or binds it. [`Call::put_back`] returns it.

@@ -19,10 +19,10 @@ pub enum Rule {
         /// The constraint's own; `None`: NOT NULL.
         constraint: Option<String>,
     },
-/// The NOT NULL constraint of this column, which is NOT VALID.
-NotNull(String),
-/// This column says WITHOUT OVERLAPS, so it may not be empty.
-Period(String),
+    /// The NOT NULL constraint of this column, which is NOT VALID.
+    NotNull(String),
+    /// This column says WITHOUT OVERLAPS, so it may not be empty.
+    Period(String),
 }
 
 /// Which rows of a statement that both inserts and updates a rule is for.

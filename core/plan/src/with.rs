@@ -13,16 +13,17 @@ pub struct With {
     pub after: Vec<Change>,
     /// Whether two of all these change one table, or one locks rows that another changes.
     pub shares_tables: bool,
-/// Set if rules have made the parts. Then each is a statement of its own, which sees what the earlier ones did.
-pub rewritten: Option<Rewritten>,
+    /// Set if rules have made the parts. Then each is a statement of its own, which sees what the earlier ones did.
+    pub rewritten: Option<Rewritten>,
 }
 
 /// What the client is told of a statement that rules have rewritten.
 #[derive(Clone, Copy, Debug)]
-pub struct Rewritten { pub operation: orrery_types::catalog::triggers::Operation,
-/// The place in [`Statement::parts`] of the one whose rows are counted.
-pub counted: Option<usize> }
-
+pub struct Rewritten {
+    pub operation: orrery_types::catalog::triggers::Operation,
+    /// The place in [`Statement::parts`] of the one whose rows are counted.
+    pub counted: Option<usize>,
+}
 
 /// INSERT, UPDATE or DELETE in WITH, or a volatile query that is used twice.
 #[derive(Clone, Debug)]

@@ -18,8 +18,9 @@ pub fn original(key: &str) -> &str {
 }
 
 /// A key without its text. Under a nondeterministic collation, texts are equal if these are.
-pub fn without_original(key: &str) -> &str { key.split_once(SEPARATOR).map_or(key, |(weights, _)| weights) }
-
+pub fn without_original(key: &str) -> &str {
+    key.split_once(SEPARATOR).map_or(key, |(weights, _)| weights)
+}
 
 /// For a BCP 47 language tag. Errors: 0A000.
 pub fn collator(tag: &str) -> Result<Collator> {

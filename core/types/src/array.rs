@@ -15,13 +15,13 @@ mod view;
 
 pub use view::ArrayView;
 
-use crate::text_backed::array_delimiter;
 use crate::SqlType;
 use crate::blanks::{TrimBlanks, is_blank};
 use crate::datum::Datum;
 use crate::encode;
 use crate::record::{push_type, take_type};
 use crate::text::{self, FormatSettings};
+use crate::text_backed::array_delimiter;
 use crate::value_bytes::write_datum;
 use orrery_base::{Error, Result, SqlState};
 use std::cmp::Ordering;
@@ -170,7 +170,11 @@ impl ArrayValue {
             }
             match items.next() {
                 None | Some(Datum::Null) => into.push_str("NULL"),
-                Some(item) => quote_item(into, &text::format(item, self.element, settings), array_delimiter(self.element)),
+                Some(item) => quote_item(
+                    into,
+                    &text::format(item, self.element, settings),
+                    array_delimiter(self.element),
+                ),
             }
         }
         into.push('}');
@@ -178,8 +182,13 @@ impl ArrayValue {
 
     /// Reads an array's text. Errors: 22P02, 54000, and what an element's text gives.
     pub fn parse(text: &str, element: SqlType, settings: FormatSettings) -> Result<ArrayValue> {
-        let mut reader =
-            Reader { text, delimiter: array_delimiter(element), rest: text.trim_blanks_start(), items: Vec::new(), lengths: Vec::new() };
+        let mut reader = Reader {
+            text,
+            delimiter: array_delimiter(element),
+            rest: text.trim_blanks_start(),
+            items: Vec::new(),
+            lengths: Vec::new(),
+        };
         let bounds = reader.bounds()?;
         reader.level(0)?;
         if !reader.rest.trim_blanks_start().is_empty() {
@@ -219,10 +228,12 @@ pub fn element_count(bytes: &[u8]) -> usize {
 }
 
 /// An element's text, quoted where PostgreSQL quotes it.
-pub fn quote_into(into: &mut String, text: &str) { quote_item(into, text, ','); }
+pub fn quote_into(into: &mut String, text: &str) {
+    quote_item(into, text, ',');
+}
 
 fn quote_item(into: &mut String, text: &str, delimiter: char) {
-    let special = |c: char| matches!(c, '{' | '}' | '"' | '\\' ) || c == delimiter || is_blank(c);
+    let special = |c: char| matches!(c, '{' | '}' | '"' | '\\') || c == delimiter || is_blank(c);
     if !text.is_empty() && !text.contains(special) && !text.eq_ignore_ascii_case("null") {
         into.push_str(text);
         return;
@@ -247,7 +258,8 @@ pub fn too_large(message: impl Into<String>) -> Error {
     Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message)
 }
 
-struct Reader<'a> { delimiter: char,
+struct Reader<'a> {
+    delimiter: char,
     text: &'a str,
     rest: &'a str,
     items: Vec<Option<String>>,

@@ -2,12 +2,9 @@
 //! all statements that were bound under one version of the schema. Its rows are stored in the catalog trees (`ddl`
 //! reads and writes them); schemas are versioned because those are rows like any others.
 
-pub mod rules;
-mod casts;
-mod keys;
-pub mod locale;
 pub mod access;
 mod backed_types;
+mod casts;
 pub mod codec;
 pub mod declared;
 mod definition;
@@ -18,12 +15,15 @@ mod functions;
 pub mod hypertable;
 mod index_kind;
 mod inheritance;
+mod keys;
 mod lineage;
+pub mod locale;
 mod lookups;
 mod memo;
 mod nested_types;
 pub mod options;
 pub mod publications;
+pub mod rules;
 mod statistics;
 mod table_kind;
 mod temporary;
@@ -35,17 +35,21 @@ mod visible;
 use crate::datum::Datum;
 use crate::shared_map::SharedMap;
 use crate::{SqlType, Typmod};
+pub use casts::UserCast;
 pub use definition::{ConstantType, Definition, Ref, Use, quoted_end};
 pub use dependencies::{Cascade, Dependency, Node};
 pub use format::CatalogFormat;
-pub use casts::UserCast;
 pub use function_kind::{FunctionKind, SupportFunction, UserAggregate};
-pub use functions::{ Parallel, PlannerHints,
-    Function, FunctionParameter, Language, PSEUDO_TYPES, ParameterMode, Pseudo, ValueType, Volatility,
+pub use functions::{
+    Function, FunctionParameter, Language, PSEUDO_TYPES, Parallel, ParameterMode, PlannerHints, Pseudo,
+    ValueType, Volatility,
 };
 pub use index_kind::{DISTANCES, IndexKind, IndexOrigin};
-pub use inheritance::{Bound, Edge, HashVersion, Inheritance, PartitionKey, Partitioning, Strategy, range_key};
-pub use lineage::Lineage; pub use keys::{COLLATION_KEY, KeyComparison};
+pub use inheritance::{
+    Bound, Edge, HashVersion, Inheritance, PartitionKey, Partitioning, Strategy, range_key,
+};
+pub use keys::{COLLATION_KEY, KeyComparison};
+pub use lineage::Lineage;
 use orrery_base::{Error, SqlState, TreeId};
 pub use statistics::{ColumnGroup, ColumnStatistics, LiveRows, TableStatistics};
 use std::sync::Arc;
@@ -63,8 +67,8 @@ pub struct Catalog {
     /// An earlier release made its first change. Its users may rely on how that behaved, as in restarting statements.
     pub predates_format_10: bool,
     pub lineage: Lineage,
-/// The default collation.
-pub locale: Arc<locale::Locale>,
+    /// The default collation.
+    pub locale: Arc<locale::Locale>,
     /// It is a snapshot's catalog plus changes of temporary objects, and may lack what others have committed since (DDL5).
     pub is_private: bool,
     /// See [`Catalog::memoized`].
@@ -427,9 +431,9 @@ pub struct ForeignKey {
     pub skips_check: bool,
     /// The same of the referenced table: nothing happens when its rows go or get other keys.
     pub skips_actions: bool,
-/// NOT ENFORCED. Such a key is also `unchecked`, and skips its check and its actions.
-pub not_enforced: bool,
-pub comparison: KeyComparison,
+    /// NOT ENFORCED. Such a key is also `unchecked`, and skips its check and its actions.
+    pub not_enforced: bool,
+    pub comparison: KeyComparison,
 }
 
 /// What a foreign key does when the referenced row goes or gets another key.
@@ -463,8 +467,8 @@ pub struct Check {
     pub no_inherit: bool,
     /// The table has it of a parent only.
     pub inherited: bool,
-/// NOT ENFORCED. Such a constraint is also `unchecked`.
-pub not_enforced: bool,
+    /// NOT ENFORCED. Such a constraint is also `unchecked`.
+    pub not_enforced: bool,
 }
 
 impl Check {

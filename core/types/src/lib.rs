@@ -1,11 +1,11 @@
 //! SQL types and how each is stored in an Arrow array.
 
-pub mod case;
 pub mod allocation;
 pub mod array;
 pub mod blanks;
 pub mod builtin_hint;
 pub mod byte_search;
+pub mod case;
 pub mod catalog;
 pub mod changes;
 pub mod civil;
@@ -245,7 +245,8 @@ impl Typmod {
             Datum::Time(micros) => Datum::Time(round(*micros)),
             Datum::Timestamp(micros) => Datum::Timestamp(round_timestamp(*micros)?),
             Datum::Timestamptz(micros) => Datum::Timestamptz(round_timestamp(*micros)?),
-            Datum::Interval(interval) if interval.is_finite() => { let last = self.interval_fields().map_or(5, |it| it.1);
+            Datum::Interval(interval) if interval.is_finite() => {
+                let last = self.interval_fields().map_or(5, |it| it.1);
                 let interval = &crate::civil::cut_interval(*interval, last);
                 let fits = interval.micros.checked_abs().and_then(|micros| micros.checked_add(unit));
                 fits.ok_or_else(crate::civil::interval_out_of_range)?;

@@ -116,7 +116,12 @@ fn holds_nan(column: &ArrayRef) -> bool {
 }
 
 fn month_day_nano(interval: Interval) -> Result<IntervalMonthDayNano> {
-if !interval.is_finite() { return Err(Error::new(SqlState::INTERVAL_FIELD_OVERFLOW, "Arrow has no infinite intervals: cast them to text")); }
+    if !interval.is_finite() {
+        return Err(Error::new(
+            SqlState::INTERVAL_FIELD_OVERFLOW,
+            "Arrow has no infinite intervals: cast them to text",
+        ));
+    }
     let nanos = interval.micros.checked_mul(1000).ok_or_else(|| {
         let message = "an interval of more than 292 years of time does not fit Arrow's nanoseconds";
         Error::new(SqlState::INTERVAL_FIELD_OVERFLOW, message)

@@ -1,6 +1,5 @@
 //! CREATE DATABASE, DROP DATABASE and ALTER DATABASE … RENAME. `caller` is the catalog as the session that runs the command sees it.
 
-use orrery_types::catalog::locale::{LocaleOptions, Locale};
 use super::{Databases, TEMPLATE};
 use crate::best_effort::best_effort;
 use crate::clients::{Clients, Entry};
@@ -9,9 +8,10 @@ use crate::roles::Draft;
 use orrery_base::{Duty, Error, Result, SqlState};
 use orrery_engine::{DatabaseCommand, Mailbox, Tag};
 use orrery_store::Cluster;
-use orrery_types::catalog::{CatalogFormat, Catalog};
 use orrery_types::catalog::access::server::{ListedDatabase, ListedRole};
 use orrery_types::catalog::access::{Attribute, DatabaseFlags, RoleId, no_role};
+use orrery_types::catalog::locale::{Locale, LocaleOptions};
+use orrery_types::catalog::{Catalog, CatalogFormat};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -30,7 +30,7 @@ struct New<'a> {
     template: Option<&'a str>,
     /// The database in which the command runs.
     origin: Option<&'a str>,
-locale: Locale,
+    locale: Locale,
 }
 
 impl Databases {
@@ -93,7 +93,15 @@ impl Databases {
             return Ok(());
         }
         let flags = DatabaseFlags { is_template: name == TEMPLATE, ..DatabaseFlags::default() };
-        self.make(New { name, owner: RoleId::BUILT_IN, flags, locale: self.locale.clone().unwrap_or_default(), template: None, origin: None }).await
+        self.make(New {
+            name,
+            owner: RoleId::BUILT_IN,
+            flags,
+            locale: self.locale.clone().unwrap_or_default(),
+            template: None,
+            origin: None,
+        })
+        .await
     }
 
     async fn create(
@@ -101,7 +109,9 @@ impl Databases {
         caller: &Catalog,
         name: &str,
         (owner, template): (Option<&str>, Option<&str>),
-        flags: DatabaseFlags, locale: &LocaleOptions) -> Result<()> {
+        flags: DatabaseFlags,
+        locale: &LocaleOptions,
+    ) -> Result<()> {
         require_createdb(caller, "create database")?;
         let named = |name| caller.access.role_named(name).map(|it| it.id).ok_or_else(|| no_role(name));
         let owner = owner.map_or(Ok(caller.viewer.current), named)?;
@@ -113,9 +123,18 @@ impl Databases {
             template => self.is_worth_copying(caller, template).await?.then_some(template),
         };
         let locale = locale.over(&self.inherited_locale(template).await?)?;
-if let Some(replicated) = self.replicated.as_ref().filter(|_| !locale.is_plain()) { let node = &replicated.records.node; let first = self.find_while_changing(&node.first.name).await?;
-caller.format.max(node.common_format(&first.member().status())).require(CatalogFormat::V12, "a locale")?; }
-self.make(New { name, locale, owner: caller.access.key_of(owner),
+        if let Some(replicated) = self.replicated.as_ref().filter(|_| !locale.is_plain()) {
+            let node = &replicated.records.node;
+            let first = self.find_while_changing(&node.first.name).await?;
+            caller
+                .format
+                .max(node.common_format(&first.member().status()))
+                .require(CatalogFormat::V12, "a locale")?;
+        }
+        self.make(New {
+            name,
+            locale,
+            owner: caller.access.key_of(owner),
             flags,
             template,
             origin: Some(caller.database_name()),
@@ -123,11 +142,24 @@ self.make(New { name, locale, owner: caller.access.key_of(owner),
         .await
     }
 
-/// The locale of a new database that names none: that of the template which it copies, or the server's option, or that of `template1`.
-async fn inherited_locale(&self, copied: Option<&str>) -> Result<Locale> { match (copied, &self.locale) {
-(Some(template), _) => { let database = self.find_while_changing(template).await?; Ok((*database.runner().run(database.engine.committed_catalog()).await?.locale).clone()) }
-(None, Some(locale)) => Ok(locale.clone()),
-(None, None) => Locale::parse(self.roles.list().database_named(TEMPLATE).and_then(|(_, listed)| listed.security.locale.clone()).as_deref().unwrap_or("C")) } }
+    /// The locale of a new database that names none: that of the template which it copies, or the server's option, or that of `template1`.
+    async fn inherited_locale(&self, copied: Option<&str>) -> Result<Locale> {
+        match (copied, &self.locale) {
+            (Some(template), _) => {
+                let database = self.find_while_changing(template).await?;
+                Ok((*database.runner().run(database.engine.committed_catalog()).await?.locale).clone())
+            }
+            (None, Some(locale)) => Ok(locale.clone()),
+            (None, None) => Locale::parse(
+                self.roles
+                    .list()
+                    .database_named(TEMPLATE)
+                    .and_then(|(_, listed)| listed.security.locale.clone())
+                    .as_deref()
+                    .unwrap_or("C"),
+            ),
+        }
+    }
 
     /// Errors: 3D000; 42501 unless it is the caller's, or is marked as a template.
     async fn is_worth_copying(&self, caller: &Catalog, template: &str) -> Result<bool> {
@@ -280,10 +312,16 @@ async fn inherited_locale(&self, copied: Option<&str>) -> Result<Locale> { match
 }
 
 impl New<'_> {
-async fn initialize(&self, database: &Database) -> Result<()> { let mut runner = database.runner();
-if self.template.is_none() { runner.run(database.engine.enable_auto_tuning()).await?; }
-if runner.run(database.engine.committed_catalog()).await?.locale.rules != self.locale.rules { runner.run(database.engine.set_locale(&self.locale)).await?; }
-Ok(()) }
+    async fn initialize(&self, database: &Database) -> Result<()> {
+        let mut runner = database.runner();
+        if self.template.is_none() {
+            runner.run(database.engine.enable_auto_tuning()).await?;
+        }
+        if runner.run(database.engine.committed_catalog()).await?.locale.rules != self.locale.rules {
+            runner.run(database.engine.set_locale(&self.locale)).await?;
+        }
+        Ok(())
+    }
 
     /// Fills in its entry in the list. Local roles that it needs exist in it too: its template's, its owner, and
     /// those of its origin whose names would otherwise mean nobody.
@@ -310,7 +348,8 @@ Ok(()) }
                 draft.add_home(role, key);
             }
         }
-        (entry.security.owner, entry.security.database) = (owner.role.id, self.flags); entry.security.locale = (!self.locale.is_plain()).then(|| self.locale.to_string());
+        (entry.security.owner, entry.security.database) = (owner.role.id, self.flags);
+        entry.security.locale = (!self.locale.is_plain()).then(|| self.locale.to_string());
         Ok(())
     }
 }

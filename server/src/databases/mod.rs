@@ -6,7 +6,6 @@ mod memory;
 pub(crate) mod registry;
 mod replicated;
 
-use orrery_types::catalog::locale::Locale;
 use crate::best_effort::best_effort;
 use crate::clients::Clients;
 use crate::cluster::ClusterNode;
@@ -21,6 +20,7 @@ use orrery_engine::UserLimits;
 use orrery_engine::{HourOfUsage, Mailbox, ServerHooks};
 use orrery_store::{Cluster, StoreOptions};
 use orrery_types::catalog::access::server::RoleList;
+use orrery_types::catalog::locale::Locale;
 use orrery_types::names::quoted;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -39,8 +39,8 @@ pub(crate) struct Databases {
     platform: Arc<dyn Platform>,
     storage: Arc<dyn Storage>,
     options: orrerydb::Options,
-/// That of new databases, if the options name one.
-locale: Option<Locale>,
+    /// That of new databases, if the options name one.
+    locale: Option<Locale>,
     gpu: Option<Arc<dyn orrery_engine::Accelerator>>,
     open: Mutex<BTreeMap<String, Arc<Database>>>,
     /// The locked files of those that were closed for being idle.
@@ -123,7 +123,8 @@ impl Databases {
     pub(crate) fn new(
         platform: Arc<dyn Platform>,
         storage: Arc<dyn Storage>,
-        options: orrerydb::Options, locale: Option<Locale>,
+        options: orrerydb::Options,
+        locale: Option<Locale>,
         gpu: Option<Arc<dyn orrery_engine::Accelerator>>,
         max_connections: usize,
         node: Option<Arc<ClusterNode>>,
@@ -138,7 +139,9 @@ impl Databases {
             ledger: Arc::new(platform.blocking(|| Ledger::open(storage.clone(), platform.now()))),
             platform,
             storage,
-            options, locale, gpu,
+            options,
+            locale,
+            gpu,
             max_connections,
             open,
             changing,
@@ -292,8 +295,10 @@ impl Databases {
         if runner.run(database.engine.credentials(role)).await?.is_some() {
             return Ok(());
         }
-// This role is the first definition in a new cluster's first database.
-if let Some(locale) = &self.locale { runner.run(database.engine.set_initial_locale(locale)).await?; }
+        // This role is the first definition in a new cluster's first database.
+        if let Some(locale) = &self.locale {
+            runner.run(database.engine.set_initial_locale(locale)).await?;
+        }
         let session = database.engine.session();
         let create =
             session.prepare(&format!("CREATE ROLE {} SUPERUSER CREATEDB CREATEROLE LOGIN", quoted(role)))?;

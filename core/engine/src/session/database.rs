@@ -1,6 +1,5 @@
 //! The handle of an open database: its sessions, its background task, checkpoints and closing.
 
-use orrery_types::catalog::locale::Locale;
 use super::change_upkeep::{FoldViews, RenewBaselines, TrimChangeLog};
 use super::retention_policies::RunPolicies;
 use crate::session::Session;
@@ -19,6 +18,7 @@ use orrery_base::time::Micros;
 use orrery_base::{Result, SimHooks};
 use orrery_exec::methods::vector::Accelerator;
 use orrery_store::{Store, StoreStats};
+use orrery_types::catalog::locale::Locale;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -168,13 +168,23 @@ impl Database {
         })
     }
 
-/// Errors: 55000 if the database has tables and another locale.
-pub fn set_locale(&self, locale: &Locale) -> Task<Result<()>> { let session = self.session(); let statement = locale.statement();
-Task::new(self.0.hooks.clone(), move |cx| async move { cx.run(session.execute(&session.prepare(&statement)?, Vec::new())).await.map(drop) }) }
+    /// Errors: 55000 if the database has tables and another locale.
+    pub fn set_locale(&self, locale: &Locale) -> Task<Result<()>> {
+        let session = self.session();
+        let statement = locale.statement();
+        Task::new(self.0.hooks.clone(), move |cx| async move {
+            cx.run(session.execute(&session.prepare(&statement)?, Vec::new())).await.map(drop)
+        })
+    }
 
-/// Sets the locale if the database is new, which it is until its catalog first changes.
-pub fn set_initial_locale(&self, locale: &Locale) -> Task<Result<()>> { let catalog = self.committed_catalog(); let change = self.set_locale(locale);
-Task::new(self.0.hooks.clone(), move |cx| async move { if cx.run(catalog).await?.version == 0 { cx.run(change).await } else { Ok(()) } }) }
+    /// Sets the locale if the database is new, which it is until its catalog first changes.
+    pub fn set_initial_locale(&self, locale: &Locale) -> Task<Result<()>> {
+        let catalog = self.committed_catalog();
+        let change = self.set_locale(locale);
+        Task::new(self.0.hooks.clone(), move |cx| async move {
+            if cx.run(catalog).await?.version == 0 { cx.run(change).await } else { Ok(()) }
+        })
+    }
 
     /// Does what `ALTER SYSTEM SET orrery.tuning = auto` does.
     pub fn enable_auto_tuning(&self) -> Task<Result<()>> {

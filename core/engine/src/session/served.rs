@@ -42,10 +42,12 @@ impl Session {
         Ok(())
     }
 
-/// Sets `system_user`, once a client has proved by `method` that it is `role`.
-pub fn set_system_user(&self, method: &str, role: &str) -> Result<()> { let mut state = self.handle.slot.take()?;
-Arc::make_mut(&mut state.settings).system_user = format!("{method}:{role}"); Ok(()) }
-
+    /// Sets `system_user`, once a client has proved by `method` that it is `role`.
+    pub fn set_system_user(&self, method: &str, role: &str) -> Result<()> {
+        let mut state = self.handle.slot.take()?;
+        Arc::make_mut(&mut state.settings).system_user = format!("{method}:{role}");
+        Ok(())
+    }
 
     /// Replaces the settings given to [`Session::serve`], after a reload. Those that the session has changed keep their values.
     pub fn replace_defaults(&self, settings: &[(String, String)]) {

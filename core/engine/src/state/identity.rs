@@ -42,8 +42,8 @@ pub(crate) struct Assumed {
     pub(crate) authorization: Option<Arc<str>>,
     pub(crate) role: Option<Arc<str>>,
     pub(crate) refuses_policies: bool,
-/// `session_replication_role`, for rules.
-pub(crate) is_replica: bool,
+    /// `session_replication_role`, for rules.
+    pub(crate) is_replica: bool,
     pub(crate) text_search: Option<Arc<str>>,
     pub(crate) postgres_version: PostgresVersion,
 }
@@ -86,7 +86,8 @@ impl Identity {
         let (current, refuses_policies) = (self.definer.unwrap_or(role), self.assumed.refuses_policies);
         let text_search = self.assumed.text_search.clone();
         Ok(Viewer {
-            login, is_replica: self.assumed.is_replica && access.is_superuser(session),
+            login,
+            is_replica: self.assumed.is_replica && access.is_superuser(session),
             session,
             current,
             refuses_policies,

@@ -485,7 +485,8 @@ impl Prepared {
     pub fn has_returning(&self) -> bool {
         match &*self.parsed.statement {
             ast::Statement::Update(it) => it.returning.is_some(),
-            ast::Statement::Delete(it) => it.returning.is_some(), ast::Statement::Merge(merge) => merge.returning.is_some(),
+            ast::Statement::Delete(it) => it.returning.is_some(),
+            ast::Statement::Merge(merge) => merge.returning.is_some(),
             _ => false,
         }
     }

@@ -124,7 +124,8 @@ pub(crate) struct SessionState {
     /// The generator of `random()`.
     pub(crate) random: orrery_expr::functions::Randomness,
     /// See [`orrery_expr::functions::Running`].
-    pub(crate) numbered_txn: Arc<AtomicU64>, pub(crate) row_numbers: Arc<orrery_expr::functions::row_identity::RowNumbers>,
+    pub(crate) numbered_txn: Arc<AtomicU64>,
+    pub(crate) row_numbers: Arc<orrery_expr::functions::row_identity::RowNumbers>,
     pub(crate) routines: super::calls::IdleRoutines,
     /// The calls of routines so far that may have written.
     pub(crate) writing_call_count: u64,

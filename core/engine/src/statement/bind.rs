@@ -439,7 +439,9 @@ fn writing_command(bound: &Bound) -> Option<&'static str> {
         Bound::Dml(Statement::Delete(_)) => "DELETE",
         Bound::Dml(Statement::Merge(_)) => "MERGE",
         Bound::Dml(Statement::With(with)) if only_reads(with) => return None,
-        Bound::Dml(Statement::With(with)) => with.rewritten.map_or("a change in WITH", |rewritten| rewritten.operation.name()),
+        Bound::Dml(Statement::With(with)) => {
+            with.rewritten.map_or("a change in WITH", |rewritten| rewritten.operation.name())
+        }
         Bound::Ddl(ddl) => ddl.tag(),
         Bound::Control(Control::Copy(_)) => "COPY FROM",
         Bound::Control(Control::Audit(command, _)) => command.tag(),

@@ -303,7 +303,9 @@ impl StatementEnvironment {
                     .map(|()| 1);
             }
 
-Signal::SummarizeZones(oid) => { return Box::pin(gin_upkeep::summarize(&self.db, cx, &self.catalog, oid)).await; }
+            Signal::SummarizeZones(oid) => {
+                return Box::pin(gin_upkeep::summarize(&self.db, cx, &self.catalog, oid)).await;
+            }
             Signal::MergePending(oid) => {
                 return Box::pin(gin_upkeep::clean(&self.db, cx, &self.catalog, oid)).await;
             }
@@ -336,7 +338,9 @@ Signal::SummarizeZones(oid) => { return Box::pin(gin_upkeep::summarize(&self.db,
             return Ok(0);
         };
         let (access, own) = (&self.catalog.access, self.catalog.viewer.current);
-        let has_rights = access.can_set_role(own, session.role) || access.inherits(own, session.role) || access.inherits(own, RoleId::SIGNAL_BACKEND);
+        let has_rights = access.can_set_role(own, session.role)
+            || access.inherits(own, session.role)
+            || access.inherits(own, RoleId::SIGNAL_BACKEND);
         let is_peer = has_rights && session.is_in_reach && !session.is_superuser;
         if !is_peer && !access.is_superuser(own) {
             return Err(Error::denied(

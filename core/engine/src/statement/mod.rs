@@ -4,7 +4,6 @@
 //! tables, and starts the executor or the module of a utility statement. [`fast_path`] runs plans of few rows without a task.
 //! Features join both through [`hooks`].
 
-mod schema_elements;
 pub(crate) mod audit;
 pub(crate) mod bind;
 mod chunks;
@@ -21,6 +20,7 @@ pub(crate) mod explain;
 pub(crate) mod fast_path;
 mod hooks;
 mod on_demand;
+mod schema_elements;
 
 mod cached;
 pub(crate) mod maintained;

@@ -560,7 +560,8 @@ impl Running<'_> {
             clock: Arc::new(self.cx.now().into()),
             session: self.session.id,
             txn,
-            numbered_txn: self.state.numbered_txn.clone(), row_numbers: self.state.row_numbers.clone(),
+            numbered_txn: self.state.numbered_txn.clone(),
+            row_numbers: self.state.row_numbers.clone(),
             sample_seed: Arc::default(),
             followed_until: store.is_following().then(|| store.published().micros()),
         }
@@ -774,7 +775,9 @@ impl Running<'_> {
 /// Runs a statement and the changes in WITH before it, once.
 async fn run_once(cx: &Cx, statement: &Statement, context: &ExecContext) -> Result<DmlOutcome> {
     let Statement::With(with) = statement else { return run_part(cx, statement, context).await };
-if let Some(rewritten) = with.rewritten { return Box::pin(run_rewritten(cx, statement, rewritten.counted, context)).await; }
+    if let Some(rewritten) = with.rewritten {
+        return Box::pin(run_rewritten(cx, statement, rewritten.counted, context)).await;
+    }
     let parts = Arc::new(Parts::new(with.shares_tables));
     let mut context = ExecContext { parts: Some(parts.clone()), ..context.clone() };
     if !run_changes(cx, &with.before, &mut context).await? {
@@ -789,15 +792,30 @@ if let Some(rewritten) = with.rewritten { return Box::pin(run_rewritten(cx, stat
 }
 
 /// Runs the statements that rules have made of one, and reports the row count of the one at `counted`.
-async fn run_rewritten(cx: &Cx, statement: &Statement, counted: Option<usize>, context: &ExecContext) -> Result<DmlOutcome> {
-let mut count = 0; let mut rows = Vec::new();
-for (place, part) in statement.parts().into_iter().enumerate() {
-if place > 0 { context.txn.begin_statement()?; }
-let DmlOutcome::Done { row_count, returning } = run_part(cx, part, context).await? else { return Ok(DmlOutcome::Restart) };
-if counted == Some(place) { count = row_count; }
-if part.returning().is_some() { rows = returning; } }
-Ok(DmlOutcome::Done { row_count: count, returning: rows }) }
-
+async fn run_rewritten(
+    cx: &Cx,
+    statement: &Statement,
+    counted: Option<usize>,
+    context: &ExecContext,
+) -> Result<DmlOutcome> {
+    let mut count = 0;
+    let mut rows = Vec::new();
+    for (place, part) in statement.parts().into_iter().enumerate() {
+        if place > 0 {
+            context.txn.begin_statement()?;
+        }
+        let DmlOutcome::Done { row_count, returning } = run_part(cx, part, context).await? else {
+            return Ok(DmlOutcome::Restart);
+        };
+        if counted == Some(place) {
+            count = row_count;
+        }
+        if part.returning().is_some() {
+            rows = returning;
+        }
+    }
+    Ok(DmlOutcome::Done { row_count: count, returning: rows })
+}
 
 /// Runs changes in WITH; `false`: the statement must start again.
 async fn run_changes(cx: &Cx, changes: &[Change], context: &mut ExecContext) -> Result<bool> {
@@ -838,7 +856,9 @@ pub(crate) fn command_of(statement: &Statement) -> &'static str {
         Statement::Update(_) => "UPDATE",
         Statement::Delete(_) => "DELETE",
         Statement::Merge(_) => "MERGE",
-        Statement::With(with) => with.rewritten.map_or(command_of(&with.main), |rewritten| rewritten.operation.name()),
+        Statement::With(with) => {
+            with.rewritten.map_or(command_of(&with.main), |rewritten| rewritten.operation.name())
+        }
     }
 }
 

@@ -31,7 +31,9 @@ pub(crate) fn key_fields() -> Vec<Field> {
 pub(crate) fn manages_keys_of(catalog: &Catalog, role: Option<RoleId>) -> bool {
     let (access, user) = (&catalog.access, catalog.viewer.current);
     let is_subordinate = |role| {
-        access.may(user, Attribute::CreateRole) && access.can_set_role(user, role) && !access.is_superuser(role)
+        access.may(user, Attribute::CreateRole)
+            && access.can_set_role(user, role)
+            && !access.is_superuser(role)
     };
     access.is_superuser(user) || role.is_some_and(|it| it == user || is_subordinate(it))
 }
@@ -167,7 +169,10 @@ impl Running<'_> {
     /// A token must not be traded for a credential that outlasts it, nor change a role that many users share.
     fn refuse_token(&self, catalog: &Catalog, action: &str) -> Result<()> {
         let is_limited = self.state.settings.token.is_some()
-            && self.state.definer.is_none_or(|owner| catalog.access.can_set_role(catalog.viewer.session, owner))
+            && self
+                .state
+                .definer
+                .is_none_or(|owner| catalog.access.can_set_role(catalog.viewer.session, owner))
             && !catalog.access.may(catalog.viewer.current, Attribute::CreateRole);
         match is_limited {
             true => Err(Error::denied(format!(

@@ -265,10 +265,13 @@ impl TableCheck<'_> {
         for (place_in_table, index) in self.table.indexes.iter().enumerate() {
             let method = method_of(index);
             let entry = Some(method.entry(self.table, index, &row, key)?.bytes).filter(|it| !it.is_empty());
-let at = IndexAccess { cx: self.cx, txn: self.txn, table: self.table, index };
-if let Some(entry) = &entry && let Some(is_covered) = method.covers(at, entry, key) && !is_covered.await? {
-    self.wrong(place(self.table, index), format!("no summary includes row {}", hex(key)));
-}
+            let at = IndexAccess { cx: self.cx, txn: self.txn, table: self.table, index };
+            if let Some(entry) = &entry
+                && let Some(is_covered) = method.covers(at, entry, key)
+                && !is_covered.await?
+            {
+                self.wrong(place(self.table, index), format!("no summary includes row {}", hex(key)));
+            }
             let Some((entry, value)) =
                 entry.and_then(|it| method.expect(&it, key, &mut self.due[place_in_table]))
             else {

@@ -65,7 +65,8 @@ impl<'a> Checks<'a> {
     pub(super) fn row(&self, target: &Target<'_>, at: usize, row: &[Datum]) -> Result<()> {
         for (ordinal, (column, value)) in target.table.columns.iter().zip(row).enumerate() {
             if column.not_null && value.is_null() && target.carried.read.contains(ordinal) {
-                return Err(null_value(target.context, target.table, &column.name, row));}
+                return Err(null_value(target.context, target.table, &column.name, row));
+            }
         }
         for (rule, outcome) in &self.outcomes {
             let outcome = outcome.as_any().downcast_ref::<BooleanArray>();
@@ -78,8 +79,15 @@ impl<'a> Checks<'a> {
 }
 
 fn null_value(output: &dyn ValueOutput, table: &Table, column: &str, row: &[Datum]) -> Error {
-let message = format!("null value in column \"{column}\" of relation \"{}\" violates not-null constraint", table.name);
-Error::new(SqlState::NOT_NULL_VIOLATION, message).with_detail(failing(output, row, table)).about(Subject::Table, &table.name).about(Subject::Column, column) }
+    let message = format!(
+        "null value in column \"{column}\" of relation \"{}\" violates not-null constraint",
+        table.name
+    );
+    Error::new(SqlState::NOT_NULL_VIOLATION, message)
+        .with_detail(failing(output, row, table))
+        .about(Subject::Table, &table.name)
+        .about(Subject::Column, column)
+}
 
 /// 44000, 23502 or 23514 for a row that breaks a rule.
 fn broken(output: &dyn ValueOutput, rule: &Rule, table: &Table, row: &[Datum]) -> Error {
@@ -89,8 +97,11 @@ fn broken(output: &dyn ValueOutput, rule: &Rule, table: &Table, row: &[Datum]) -
             SqlState::WITH_CHECK_OPTION_VIOLATION,
             format!("new row violates check option for view \"{view}\""),
         ),
-Rule::NotNull(column) => return null_value(output, table, column, row),
-Rule::Period(column) => (SqlState::CHECK_VIOLATION, format!("empty WITHOUT OVERLAPS value found in column \"{column}\" in relation \"{relation}\"")),
+        Rule::NotNull(column) => return null_value(output, table, column, row),
+        Rule::Period(column) => (
+            SqlState::CHECK_VIOLATION,
+            format!("empty WITHOUT OVERLAPS value found in column \"{column}\" in relation \"{relation}\""),
+        ),
         Rule::Partition => {
             let relation = orrery_types::names::last(relation);
             let message = format!("new row for relation \"{relation}\" violates partition constraint");
@@ -166,7 +177,8 @@ pub(super) fn duplicate(
     ordinals: &[usize],
     row: &[Datum],
 ) -> Error {
-    let message = format!("duplicate key value violates unique constraint \"{constraint}\""); let ordinals = &Vec::from_iter(ordinals.iter().map(|&ordinal| table.declared_column(ordinal)));
+    let message = format!("duplicate key value violates unique constraint \"{constraint}\"");
+    let ordinals = &Vec::from_iter(ordinals.iter().map(|&ordinal| table.declared_column(ordinal)));
     let detail = format!(
         "Key {} already exists.",
         shown_key(output, table, ordinals, ordinals.iter().map(|&at| &row[at]))

@@ -9,10 +9,10 @@
 //! - FK3: an action on a row that the snapshot of a transaction above READ COMMITTED does not see is 40001.
 //! - FK4: a check that waits for the end of the transaction (`deferred`) asks the same of what the tables hold then.
 
-use super::inexact_keys::{indexed_values, Periods};
 use super::check::of_constraint;
 use super::check::shown_key;
 use super::deferred::Deferred;
+use super::inexact_keys::{Periods, indexed_values};
 use super::referrers::Referrers;
 use super::triggers::QueuedTrigger;
 
@@ -30,7 +30,7 @@ use orrery_expr::functions::text_backed_casts;
 use orrery_plan::{Referrer, Related, Relations};
 use orrery_types::SqlType;
 use orrery_types::catalog::hypertable::time_of;
-use orrery_types::catalog::{KeyComparison, Action, Catalog, ForeignKey, Table};
+use orrery_types::catalog::{Action, Catalog, ForeignKey, KeyComparison, Table};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
 use orrery_types::text::FormatSettings;
@@ -306,10 +306,12 @@ pub(super) async fn must_be_free(
     action: Action,
     old: &[Datum],
 ) -> Result<()> {
-if key.comparison == KeyComparison::Period { let periods = Periods { context, table: parent, columns: &key.target_columns };
-let is_needed = Box::pin(periods.leave_uncovered(cx, child, key, old)).await?;
-return if is_needed { Err(still_referenced(context, parent, child, key, old)) } else { Ok(()) }; }
-let indexed = indexed_values(key, old.to_vec())?;
+    if key.comparison == KeyComparison::Period {
+        let periods = Periods { context, table: parent, columns: &key.target_columns };
+        let is_needed = Box::pin(periods.leave_uncovered(cx, child, key, old)).await?;
+        return if is_needed { Err(still_referenced(context, parent, child, key, old)) } else { Ok(()) };
+    }
+    let indexed = indexed_values(key, old.to_vec())?;
     if action == Action::NoAction && find(cx, context, parent, &key.target_columns, &indexed, None).await? {
         return Ok(());
     }
@@ -417,8 +419,16 @@ pub(super) async fn must_refer(
         return Err(violated("MATCH FULL does not allow mixing of null and nonnull key values.".to_owned()));
     }
     let wanted = converted(values, table, &key.columns, target, &key.target_columns);
-    let is_there = match wanted { Some(wanted) if key.comparison == KeyComparison::Period => Box::pin(Periods { context, table: target, columns: &key.target_columns }.cover(cx, parts, &wanted)).await?,
-Some(wanted) => find_any(cx, context, target, parts, &key.target_columns, &indexed_values(key, wanted)?).await?,
+    let is_there = match wanted {
+        Some(wanted) if key.comparison == KeyComparison::Period => {
+            Box::pin(
+                Periods { context, table: target, columns: &key.target_columns }.cover(cx, parts, &wanted),
+            )
+            .await?
+        }
+        Some(wanted) => {
+            find_any(cx, context, target, parts, &key.target_columns, &indexed_values(key, wanted)?).await?
+        }
         None => false,
     };
     if is_there {
@@ -541,11 +551,21 @@ pub(crate) fn key_tree(table: &Table, columns: &[usize]) -> Result<KeyPath> {
     if is_same(&table.primary_key) {
         return Ok((table.tree, table.primary_key.iter().map(|&ordinal| (ordinal, false)).collect()));
     }
-    let fitting = table.indexes.iter().filter(|index| index.unique && index.is_referable() && is_same(&table.declared_keys(index)));
-// Under a nondeterministic collation, an index that names another one does not hold the keys.
-if let Some(index) = fitting.rev().max_by_key(|index| index.columns.iter().filter(|key| table.columns[key.ordinal].hidden).count()) {
-return Ok((index.tree, index.columns.iter().map(|key| (table.declared_column(key.ordinal), key.descending)).collect())); }
-Err(Error::internal("a foreign key without the key that it refers to"))
+    let fitting = table
+        .indexes
+        .iter()
+        .filter(|index| index.unique && index.is_referable() && is_same(&table.declared_keys(index)));
+    // Under a nondeterministic collation, an index that names another one does not hold the keys.
+    if let Some(index) = fitting
+        .rev()
+        .max_by_key(|index| index.columns.iter().filter(|key| table.columns[key.ordinal].hidden).count())
+    {
+        return Ok((
+            index.tree,
+            index.columns.iter().map(|key| (table.declared_column(key.ordinal), key.descending)).collect(),
+        ));
+    }
+    Err(Error::internal("a foreign key without the key that it refers to"))
 }
 
 /// A tree, and the ordinal and direction of each of its key columns.

@@ -56,7 +56,12 @@ pub(super) fn refers_to(table: &Table, key: &ForeignKey, row: &[Datum], values: 
 }
 
 /// The keys of the rows of which [`refers_to`] holds. An index is searched by the columns that compare exactly.
-pub(super) async fn referring_rows(cx: &Cx, target: &Target<'_>, key: &ForeignKey, values: &[Datum]) -> Result<Vec<Vec<u8>>> {
+pub(super) async fn referring_rows(
+    cx: &Cx,
+    target: &Target<'_>,
+    key: &ForeignKey,
+    values: &[Datum],
+) -> Result<Vec<Vec<u8>>> {
     let is_exact = |place: &usize| match &key.comparison {
         KeyComparison::Exact => true,
         KeyComparison::Period => place + 1 < values.len(),
@@ -67,7 +72,8 @@ pub(super) async fn referring_rows(cx: &Cx, target: &Target<'_>, key: &ForeignKe
     let mut found = Vec::new();
     for row_key in referring(cx, target.context, target.table, &columns, &pick(values, &places)).await? {
         cx.charge(256).await?;
-        if let Newest::Row(bytes, _) = target.newest(cx, target.table.tree, &row_key, ReadMode::Current).await?
+        if let Newest::Row(bytes, _) =
+            target.newest(cx, target.table.tree, &row_key, ReadMode::Current).await?
             && refers_to(target.table, key, &target.decode(&bytes)?, values)?
         {
             found.push(row_key);
@@ -92,7 +98,9 @@ impl Periods<'_> {
         }
         // The partition key is among the equal values, so one partition has all of the rows.
         for table in parts {
-            let columns = table.columns_like(self.table, self.columns).ok_or_else(|| Error::corrupt("a partition lacks a column of its table"))?;
+            let columns = table
+                .columns_like(self.table, self.columns)
+                .ok_or_else(|| Error::corrupt("a partition lacks a column of its table"))?;
             if (Periods { table, columns: &columns, ..*self }).cover_alone(cx, values).await? {
                 return Ok(true);
             }
@@ -101,8 +109,16 @@ impl Periods<'_> {
     }
 
     /// Whether a row of `child` has lost its cover, now that the row with the `old` values has gone or changed.
-    pub(super) async fn leave_uncovered(&self, cx: &Cx, child: &Arc<Table>, key: &ForeignKey, old: &[Datum]) -> Result<bool> {
-        let Some(wanted) = converted(old, self.table, self.columns, child, &key.columns) else { return Ok(false) };
+    pub(super) async fn leave_uncovered(
+        &self,
+        cx: &Cx,
+        child: &Arc<Table>,
+        key: &ForeignKey,
+        old: &[Datum],
+    ) -> Result<bool> {
+        let Some(wanted) = converted(old, self.table, self.columns, child, &key.columns) else {
+            return Ok(false);
+        };
         self.lock(cx, old, RowLock::Update).await?;
         let target = Target::new(self.context, child);
         let mut referrers = super::referrers::Referrers::new(&target, key, &wanted, RowLock::KeyShare);
@@ -121,21 +137,36 @@ impl Periods<'_> {
         let last = values.len() - 1;
         let ty = self.table.columns[self.columns[last]].ty;
         let mut present = Vec::new();
-        for entry in exclusion::conflicting_entries(IndexAccess { cx, txn: &*self.context.txn, table: self.table, index }, &values).await? {
+        for entry in exclusion::conflicting_entries(
+            IndexAccess { cx, txn: &*self.context.txn, table: self.table, index },
+            &values,
+        )
+        .await?
+        {
             present.extend(ranges_of(&entry[last], ty)?);
         }
         let present = ranges::joined(present);
-        Ok(!present.is_empty() && ranges_of(&values[last], ty)?.iter().all(|range| present.iter().any(|cover| ranges::contains(cover, range))))
+        Ok(!present.is_empty()
+            && ranges_of(&values[last], ty)?
+                .iter()
+                .all(|range| present.iter().any(|cover| ranges::contains(cover, range))))
     }
 
     /// PERIOD1. Returns the referenced index, and the values in the order of its keys.
     async fn lock(&self, cx: &Cx, values: &[Datum], mode: RowLock) -> Result<(&Index, Vec<Datum>)> {
         let places_of = |index: &Index| {
-            let places = index.columns.iter().map(|key| self.columns.iter().position(|&column| column == key.ordinal)).collect::<Option<Vec<_>>>()?;
+            let places = index
+                .columns
+                .iter()
+                .map(|key| self.columns.iter().position(|&column| column == key.ordinal))
+                .collect::<Option<Vec<_>>>()?;
             (places.len() == values.len() && places.last() == Some(&(values.len() - 1))).then_some(places)
         };
-        let mut indexes = self.table.indexes.iter().filter(|index| index.declared.has_period && index.is_referable());
-        let (index, places) = indexes.find_map(|index| Some((index, places_of(index)?))).ok_or_else(|| Error::internal("a foreign key without the key that it refers to"))?;
+        let mut indexes =
+            self.table.indexes.iter().filter(|index| index.declared.has_period && index.is_referable());
+        let (index, places) = indexes
+            .find_map(|index| Some((index, places_of(index)?)))
+            .ok_or_else(|| Error::internal("a foreign key without the key that it refers to"))?;
         let mut name = b"period".to_vec();
         for &place in &places[..places.len() - 1] {
             encode::push_key(&mut name, &values[place], self.table.columns[self.columns[place]].ty, false)?;
@@ -149,8 +180,12 @@ impl Periods<'_> {
 fn ranges_of(period: &Datum, ty: SqlType) -> Result<Vec<Range>> {
     match (period, ty) {
         (Datum::Null, _) => Ok(Vec::new()),
-        (Datum::Text(text), SqlType::TextBacked(TextBacked::Range(span))) => Ok(vec![ranges::stored(text, span)?]),
-        (Datum::Text(text), SqlType::TextBacked(TextBacked::Multirange(span))) => ranges::parse_many(text, span, FormatSettings::default()),
+        (Datum::Text(text), SqlType::TextBacked(TextBacked::Range(span))) => {
+            Ok(vec![ranges::stored(text, span)?])
+        }
+        (Datum::Text(text), SqlType::TextBacked(TextBacked::Multirange(span))) => {
+            ranges::parse_many(text, span, FormatSettings::default())
+        }
         _ => Err(Error::internal("a period that is no range")),
     }
 }

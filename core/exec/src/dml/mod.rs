@@ -9,7 +9,6 @@
 //!   lock holds until the end of the transaction.
 //! - DML4: constraints are checked on the newest versions (`Current` reads), never on the snapshot.
 
-mod inexact_keys;
 mod actions;
 mod change;
 mod check;
@@ -17,6 +16,7 @@ mod chunks;
 mod conflict;
 mod deferred;
 mod foreign;
+mod inexact_keys;
 mod insert;
 mod latest;
 mod merge;

@@ -1,11 +1,11 @@
 //! Finds and locks the rows that refer to a key which is going away.
 
+use super::foreign::referring;
 use super::inexact_keys::{referring_rows, refers_to};
-use orrery_types::catalog::{KeyComparison, ForeignKey};
-use super::foreign::{ referring};
 use super::target::{Newest, Target};
 use orrery_base::kv::{ReadMode, RowLock};
 use orrery_base::{Cx, Result};
+use orrery_types::catalog::{ForeignKey, KeyComparison};
 use orrery_types::datum::Datum;
 use std::collections::BTreeSet;
 
@@ -34,7 +34,15 @@ impl<'a> Referrers<'a> {
         values: &'a [Datum],
         lock: RowLock,
     ) -> Self {
-        Referrers { target, foreign_key, values, lock, keys: Vec::new(), visited_count: 0, needs_search: true }
+        Referrers {
+            target,
+            foreign_key,
+            values,
+            lock,
+            keys: Vec::new(),
+            visited_count: 0,
+            needs_search: true,
+        }
     }
 
     pub(super) async fn next(&mut self, cx: &Cx) -> Result<Option<ReferringRow>> {
@@ -42,7 +50,12 @@ impl<'a> Referrers<'a> {
         let table = target.table;
         loop {
             if self.visited_count == self.keys.len() && std::mem::take(&mut self.needs_search) {
-                let mut found = match foreign_key.comparison { KeyComparison::Exact => referring(cx, target.context, table, &foreign_key.columns, values).await?, _ => Box::pin(referring_rows(cx, target, foreign_key, values)).await? };
+                let mut found = match foreign_key.comparison {
+                    KeyComparison::Exact => {
+                        referring(cx, target.context, table, &foreign_key.columns, values).await?
+                    }
+                    _ => Box::pin(referring_rows(cx, target, foreign_key, values)).await?,
+                };
                 let visited = BTreeSet::from_iter(&self.keys);
                 found.retain(|key| !visited.contains(key));
                 self.keys.extend(found);

@@ -1,14 +1,14 @@
 //! Holds stored rows against their table's constraints, for the integrity check. It reads a snapshot and takes no lock.
 
-use super::inexact_keys::indexed_values;
 use super::check::shown_key;
 use super::columns_of;
 use super::foreign::{converted, pick, place_of_key};
+use super::inexact_keys::indexed_values;
 use orrery_base::kv::{self, KeyRange, ReadMode, Transaction};
 use orrery_base::{Cx, Error, Governor, Result};
 use orrery_expr::functions::EvalContext;
 use orrery_expr::{Expr, eval};
-use orrery_types::catalog::{KeyComparison, Catalog, Entries, ForeignKey, Index, Table};
+use orrery_types::catalog::{Catalog, Entries, ForeignKey, Index, KeyComparison, Table};
 use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
 use orrery_types::{encode, names};
@@ -56,7 +56,12 @@ impl<'a> ConstraintCheck<'a> {
             let parts = if target.is_partitioned() { catalog.leaves(target) } else { vec![target.clone()] };
             Ok(Reference { key, target, parts })
         };
-        let is_enforced = |key: &&ForeignKey| !(key.unchecked || key.skips_check || key.skips_actions || key.comparison == KeyComparison::Period);
+        let is_enforced = |key: &&ForeignKey| {
+            !(key.unchecked
+                || key.skips_check
+                || key.skips_actions
+                || key.comparison == KeyComparison::Period)
+        };
         let references =
             owner.foreign_keys.iter().filter(is_enforced).map(reference).collect::<Result<_>>()?;
         let refusals =

@@ -72,7 +72,12 @@ impl Progress {
             (Datum::Timestamp(start), Datum::Timestamp(stop))
             | (Datum::Timestamptz(start), Datum::Timestamptz(stop)) => {
                 let Some(Datum::Interval(step)) = step else { return Err(wrong_types()) };
-if !step.is_finite() { return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "step size cannot be infinite")); }
+                if !step.is_finite() {
+                    return Err(Error::new(
+                        SqlState::INVALID_PARAMETER_VALUE,
+                        "step size cannot be infinite",
+                    ));
+                }
                 let span = civil::interval_key(*step);
                 not_zero(span == 0)?;
                 // A timestamp's days have 24 hours; a timestamptz's those of the session's zone.

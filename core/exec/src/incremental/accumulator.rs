@@ -165,8 +165,8 @@ impl Sum {
             Datum::Int2(it) => self.add_exact(0, &integer((*it).into())),
             Datum::Int4(it) => self.add_exact(0, &integer((*it).into())),
             Datum::Int8(it) => self.add_exact(0, &integer(*it)),
-Datum::Interval(Interval::INFINITY) => self.add_float(f64::INFINITY, weight),
-Datum::Interval(Interval::NEG_INFINITY) => self.add_float(f64::NEG_INFINITY, weight),
+            Datum::Interval(Interval::INFINITY) => self.add_float(f64::INFINITY, weight),
+            Datum::Interval(Interval::NEG_INFINITY) => self.add_float(f64::NEG_INFINITY, weight),
             Datum::Interval(it) => [it.months.into(), it.days.into(), it.micros]
                 .into_iter()
                 .enumerate()
@@ -244,8 +244,12 @@ Datum::Interval(Interval::NEG_INFINITY) => self.add_float(f64::NEG_INFINITY, wei
             SqlType::Float4 => Datum::Float4(float as f32),
             SqlType::Float8 => Datum::Float8(float),
             SqlType::Int8 => Datum::Int8(exact(0).to_i64()?),
-SqlType::Interval if special.is_some_and(f64::is_nan) => return Err(orrery_types::civil::interval_out_of_range()),
-SqlType::Interval if special.is_some() => Datum::Interval(orrery_types::civil::infinite_interval(float > 0.0)),
+            SqlType::Interval if special.is_some_and(f64::is_nan) => {
+                return Err(orrery_types::civil::interval_out_of_range());
+            }
+            SqlType::Interval if special.is_some() => {
+                Datum::Interval(orrery_types::civil::infinite_interval(float > 0.0))
+            }
             SqlType::Interval => {
                 let narrow = |at| {
                     i32::try_from(exact(at).to_i64()?)

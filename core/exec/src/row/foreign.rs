@@ -42,24 +42,32 @@ impl ForeignKeys {
         }
         let (mut references, mut referrers) = (Vec::new(), Vec::new());
         for (position, key) in own_keys.iter().enumerate().filter(|it| it.1.columns.iter().any(may_change)) {
-            let probe = relations.tables.get(&key.target).filter(|_| !key.skips_check && key.comparison == KeyComparison::Exact).and_then(|parent| {
-                Probe::new(
-                    (table, &key.columns),
-                    (&parent.table, &key.target_columns),
-                    key_tree(&parent.table, &key.target_columns).ok()?,
-                )
-            });
+            let probe = relations
+                .tables
+                .get(&key.target)
+                .filter(|_| !key.skips_check && key.comparison == KeyComparison::Exact)
+                .and_then(|parent| {
+                    Probe::new(
+                        (table, &key.columns),
+                        (&parent.table, &key.target_columns),
+                        key_tree(&parent.table, &key.target_columns).ok()?,
+                    )
+                });
             references.push((position, probe));
         }
         for referrer in referring_keys.iter().filter(|it| it.key.target_columns.iter().any(may_change)) {
             let key = &referrer.key;
-            let probe = relations.tables.get(&referrer.table).filter(|_| !key.deferrable && key.comparison == KeyComparison::Exact).and_then(|child| {
-                Probe::new(
-                    (table, &key.target_columns),
-                    (&child.table, &key.columns),
-                    prefix_tree(&child.table, &key.columns)?,
-                )
-            });
+            let probe = relations
+                .tables
+                .get(&referrer.table)
+                .filter(|_| !key.deferrable && key.comparison == KeyComparison::Exact)
+                .and_then(|child| {
+                    Probe::new(
+                        (table, &key.target_columns),
+                        (&child.table, &key.columns),
+                        prefix_tree(&child.table, &key.columns)?,
+                    )
+                });
             referrers.push((key.target_columns.clone(), probe));
         }
         Some(ForeignKeys { relations: relations.clone(), table: table.clone(), references, referrers })

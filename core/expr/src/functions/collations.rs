@@ -1,8 +1,9 @@
 //! What the binder writes into a plan for texts that have a collation.
 
 use super::arrays::text_of;
-use super::kernel::{self, Cached};
+use super::kernel;
 use super::sets::SetFunction;
+use super::text_search::Cached;
 use super::{ResultType, Scalar, TypedCall, Value, pattern, regexps, typed_entry};
 use orrery_base::{Governor, Result};
 use orrery_text::collation::{self, Collator};
@@ -12,21 +13,29 @@ use orrery_types::catalog::locale::{CaseMapping, TextRules};
 use orrery_types::datum::Datum;
 
 /// `text COLLATE name`: the text as it is. Only the binder reads the name.
-pub static COLLATE: Scalar = typed_entry("collate", &[Text, Text], Text, true, |call| Ok(call.args[0].clone()));
+pub static COLLATE: Scalar =
+    typed_entry("collate", &[Text, Text], Text, true, |call| Ok(call.args[0].clone()));
 
 /// What is compared in place of a text or an array of texts: the value, a language tag, and [`collation::VERSION`]. An index of another
 /// version has another expression, so no query uses it.
-pub static SORT_KEY: Scalar = typed_entry("sort key", &[Text, Text, Text], Text, true, |call| keys(call, Ties::ByBytes));
+pub static SORT_KEY: Scalar =
+    typed_entry("sort key", &[Text, Text, Text], Text, true, |call| keys(call, Ties::ByBytes));
 
 /// The same under a nondeterministic collation, where it also stands for the value in equalities.
-pub static EQUALITY_KEY: Scalar = typed_entry("equality key", &[Text, Text, Text], Text, true, |call| keys(call, Ties::Equal));
+pub static EQUALITY_KEY: Scalar =
+    typed_entry("equality key", &[Text, Text, Text], Text, true, |call| keys(call, Ties::Equal));
 
 /// The value of a [`SORT_KEY`].
-pub static ORIGINAL: Scalar = typed_entry("text of sort key", &[Text], Text, true, |call| call.rows(true, |values| Ok(original(&values[0]))));
+pub static ORIGINAL: Scalar = typed_entry("text of sort key", &[Text], Text, true, |call| {
+    call.rows(true, |values| Ok(original(&values[0])))
+});
 
 /// What becomes of different texts that a language sorts alike.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Ties { ByBytes, Equal }
+pub enum Ties {
+    ByBytes,
+    Equal,
+}
 
 /// The key of one value, as [`SORT_KEY`] or [`EQUALITY_KEY`] gives it. Errors: 0A000.
 pub fn key_of(value: &Datum, language: &str, ties: Ties) -> Result<Datum> {
@@ -46,13 +55,18 @@ pub fn variant(function: &Scalar, rules: &TextRules) -> Option<&'static Scalar> 
         CaseMapping::Simple => &SIMPLE_CASE,
         CaseMapping::Full => &FULL_CASE,
     };
-    let by_classes = [&by_case.initcap].into_iter().chain(regexps::UNICODE_ENTRIES).filter(|_| rules.has_unicode_classes);
+    let by_classes =
+        [&by_case.initcap].into_iter().chain(regexps::UNICODE_ENTRIES).filter(|_| rules.has_unicode_classes);
     by_case.others.iter().chain(by_classes).find(|variant| has_signature_of(variant, function))
 }
 
 /// Whether a function has a [`variant`] under any rules.
 pub fn depends_on_case(function: &Scalar) -> bool {
-    variant(function, &TextRules { case: CaseMapping::Full, has_unicode_classes: true, ..TextRules::default() }).is_some()
+    variant(
+        function,
+        &TextRules { case: CaseMapping::Full, has_unicode_classes: true, ..TextRules::default() },
+    )
+    .is_some()
 }
 
 /// The variant of a set-returning function under rules that have Unicode's classes.
@@ -100,7 +114,9 @@ static SIMPLE_CASE: CaseFunctions = case_functions!(CaseMapping::Simple);
 static FULL_CASE: CaseFunctions = case_functions!(CaseMapping::Full);
 
 fn mapped(call: &TypedCall<'_>, case: CaseMapping, map: fn(CaseMapping, &str) -> String) -> Result<Value> {
-    kernel::texts(call.args, call.row_count, |row, out| row.text(0).map(|text| out.push_str(&map(case, text))))
+    kernel::texts(call.args, call.row_count, |row, out| {
+        row.text(0).map(|text| out.push_str(&map(case, text)))
+    })
 }
 
 fn keys(call: &TypedCall<'_>, ties: Ties) -> Result<Value> {

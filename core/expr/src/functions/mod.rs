@@ -7,7 +7,6 @@
 pub use dates::interval_over;
 pub use orrery_types::CastContext;
 pub use orrery_types::catalog::Volatility;
-pub mod row_identity;
 mod advisory;
 pub mod aggregates;
 mod arithmetic;
@@ -59,6 +58,7 @@ pub mod quantified;
 mod randoms;
 pub mod records;
 mod regexps;
+pub mod row_identity;
 mod running;
 pub mod sampling;
 pub mod scram;
@@ -562,8 +562,6 @@ static AGGREGATES: LazyLock<Index<Aggregate>> = LazyLock::new(|| {
 pub fn is_of_extension(name: &str) -> bool {
     name == "gen_random_uuid" || extensions::of_function(name).is_some()
 }
-
-
 
 /// All overloads of a function or operator; none when there is no such function.
 pub fn scalars(name: &str) -> &'static [&'static Scalar] {

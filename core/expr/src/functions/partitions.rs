@@ -8,7 +8,7 @@ use crate::Expr;
 use orrery_base::{Error, Result};
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
-use orrery_types::catalog::{HashVersion, Bound, Partitioning, Strategy, range_key};
+use orrery_types::catalog::{Bound, HashVersion, Partitioning, Strategy, range_key};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
 
@@ -16,8 +16,6 @@ use orrery_types::encode;
 /// (0: there is none), then the number for each of `bounds`; of hashes the modulus comes first, and there is one for each remainder.
 pub static PARTITION: Scalar =
     Scalar { variadic: true, ..typed_entry("partition", &[SqlType::Unknown], SqlType::Int4, false, place) };
-
-
 
 /// Most remainders that are told apart.
 pub const MODULUS_MAX: u32 = 1 << 20;
@@ -56,7 +54,9 @@ fn place(call: &TypedCall<'_>) -> Result<Value> {
                 0 => 0,
                 after => number(after + 1)?,
             },
-            strategy => { let version = if strategy == 2 { HashVersion::First } else { HashVersion::Postgres }; let modulus = number(2)?;
+            strategy => {
+                let version = if strategy == 2 { HashVersion::First } else { HashVersion::Postgres };
+                let modulus = number(2)?;
                 number(3 + (hash::of_key(key, types, version)? % modulus as u64) as usize)?
             }
         };
@@ -91,7 +91,8 @@ pub fn call(partitioning: &Partitioning, bounds: &[(u32, &Bound)], key: Vec<Expr
     let strategy = match partitioning.strategy {
         Strategy::List => 0,
         Strategy::Range => 1,
-        Strategy::Hash if partitioning.hash == HashVersion::First => 2, Strategy::Hash => 3,
+        Strategy::Hash if partitioning.hash == HashVersion::First => 2,
+        Strategy::Hash => 3,
     };
     let mut numbers = vec![strategy, default];
     if partitioning.strategy == Strategy::Hash {
@@ -113,13 +114,6 @@ pub fn call(partitioning: &Partitioning, bounds: &[(u32, &Bound)], key: Vec<Expr
     args.extend(key);
     Ok(Expr::Call { function: &PARTITION, args, ty: SqlType::Int4, position: 0 })
 }
-
-
-
-
-
-
-
 
 /// Whether the volatile part of an expression forbids it as a partition key.
 pub fn is_immutable(expr: &Expr) -> bool {

@@ -1,12 +1,12 @@
 //! LIKE and ILIKE. `%` matches any run of characters, `_` one character, the escape character (a backslash, unless ESCAPE
 //! names another) the next one literally.
 
-use orrery_types::catalog::locale::CaseMapping;
 use super::kernel::{Arg, Shape, bools, predicate};
 use super::{Scalar, Value, scalar};
 use arrow_array::{Array, StringArray};
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType;
+use orrery_types::catalog::locale::CaseMapping;
 
 #[derive(Debug, PartialEq)]
 enum Segment {
@@ -72,7 +72,8 @@ impl Pattern {
     /// Whether the whole text matches. Errors: 22025 when the pattern ends in its escape character and the match comes
     /// to it with text left.
     pub fn matches(&self, text: &str, governor: &Governor) -> Result<bool> {
-        if let Some(case) = self.fold { matches(&self.pieces, &case.lower(text), governor)
+        if let Some(case) = self.fold {
+            matches(&self.pieces, &case.lower(text), governor)
         } else {
             matches(&self.pieces, text, governor)
         }
@@ -132,7 +133,13 @@ fn matches(pieces: &[Segment], text: &str, governor: &Governor) -> Result<bool> 
     }
 }
 
-pub(super) fn like(governor: &Governor, args: &[Value], rows: usize, fold: Option<CaseMapping>, negated: bool) -> Result<Value> {
+pub(super) fn like(
+    governor: &Governor,
+    args: &[Value],
+    rows: usize,
+    fold: Option<CaseMapping>,
+    negated: bool,
+) -> Result<Value> {
     governor.check_value(size_of::<Segment>() * crate::eval::sizes::longest(args[1].array()).len())?;
     if let (Value::Constant(pattern), Arg::Text(texts, mask), Arg::Text(pattern_text, _)) =
         (&args[1], Arg::new(&args[0])?, Arg::new(&args[1])?)

@@ -42,8 +42,9 @@ pub fn quantified(op: &str, all: bool) -> Option<&'static Scalar> {
 /// Whether those functions can apply an operator to an input and elements of these types.
 pub fn can_compare(op: &str, input: SqlType, element: SqlType) -> bool {
     // The planner takes `= ANY` for a search among the elements, but boxes and circles are equal by their areas.
-let compares_areas = matches!(op, "=" | "<>") && matches!(element, SqlType::TextBacked(kind) if !kind.has_order());
-!compares_areas && operator(op, compared_types(input, element)).is_some()
+    let compares_areas =
+        matches!(op, "=" | "<>") && matches!(element, SqlType::TextBacked(kind) if !kind.has_order());
+    !compares_areas && operator(op, compared_types(input, element)).is_some()
 }
 
 /// Labels of enums are equal as texts are; their order the binder has made one of numbers.

@@ -67,16 +67,26 @@ impl Search<'_> {
 }
 
 /// The last expression of a batch: most batches have one.
-struct Cache<'a> { last: Option<(String, Options, Regex)>, governor: &'a Governor, is_unicode: bool }
+struct Cache<'a> {
+    last: Option<(String, Options, Regex)>,
+    governor: &'a Governor,
+    is_unicode: bool,
+}
 
-impl<'a> Cache<'a> { fn new(governor: &'a Governor, is_unicode: bool) -> Self { Cache { last: None, governor, is_unicode } }
-
+impl<'a> Cache<'a> {
+    fn new(governor: &'a Governor, is_unicode: bool) -> Self {
+        Cache { last: None, governor, is_unicode }
+    }
 
     fn get(&mut self, pattern: &str, options: Options) -> Result<Search<'_>> {
         let known = matches!(&self.last, Some((text, own, _)) if text == pattern && *own == options);
         if !known {
             self.governor.spend(100 * pattern.len())?;
-            self.last = Some((pattern.to_owned(), options, Regex::new(pattern, Options { is_unicode: self.is_unicode, ..options })?));
+            self.last = Some((
+                pattern.to_owned(),
+                options,
+                Regex::new(pattern, Options { is_unicode: self.is_unicode, ..options })?,
+            ));
         }
         let found = self.last.as_ref().map(|it| Search { regex: &it.2, governor: self.governor });
         found.ok_or_else(|| Error::internal("a regular expression was not kept"))
@@ -153,7 +163,8 @@ fn matches(call: &TypedCall<'_>, is_unicode: bool, fold_case: bool, negated: boo
 }
 
 fn with_regex(
-    call: &TypedCall<'_>, is_unicode: bool,
+    call: &TypedCall<'_>,
+    is_unicode: bool,
     f: impl Fn(&mut Cache<'_>, &[char], &[Datum]) -> Result<Datum>,
 ) -> Result<Value> {
     let mut cache = Cache::new(call.context.governor, is_unicode);
@@ -446,54 +457,74 @@ pub(super) static ENTRIES: &[Scalar] = &entries::<false>();
 /// The same functions under a locale that has Unicode's classes.
 pub(super) static UNICODE_ENTRIES: &[Scalar] = &entries::<true>();
 
-const fn entries<const UNICODE: bool>() -> [Scalar; 37] { [
-    entry("~", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, UNICODE, false, false)),
-    entry("~*", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, UNICODE, true, false)),
-    entry("!~", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, UNICODE, false, true)),
-    entry("!~*", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, UNICODE, true, true)),
-    entry("~", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, UNICODE, false, false)),
-    entry("~*", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, UNICODE, true, false)),
-    entry("!~", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, UNICODE, false, true)),
-    entry("!~*", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, UNICODE, true, true)),
-    entry("substring", &[TEXT, TEXT], TEXT, |call| substring(call, UNICODE)),
-    entry("substring", &[TEXT, TEXT, TEXT], TEXT, |call| substring_similar(call, UNICODE)),
-    entry("similar_to_escape", &[TEXT], TEXT, similar_to_escape),
-    entry("similar_to_escape", &[TEXT, TEXT], TEXT, similar_to_escape),
-    entry("regexp_match", &[TEXT, TEXT], TEXT_ARRAY, |call| regexp_match(call, UNICODE)),
-    entry("regexp_match", &[TEXT, TEXT, TEXT], TEXT_ARRAY, |call| regexp_match(call, UNICODE)),
-    entry("regexp_split_to_array", &[TEXT, TEXT], TEXT_ARRAY, |call| split_to_array(call, UNICODE)),
-    entry("regexp_split_to_array", &[TEXT, TEXT, TEXT], TEXT_ARRAY, |call| split_to_array(call, UNICODE)),
-    entry("regexp_replace", &[TEXT, TEXT, TEXT], TEXT, |call| regexp_replace(call, UNICODE)),
-    entry("regexp_replace", &[TEXT, TEXT, TEXT, TEXT], TEXT, |call| regexp_replace(call, UNICODE)),
-    entry("regexp_replace", &[TEXT, TEXT, TEXT, INT4], TEXT, |call| regexp_replace_from(call, UNICODE)),
-    entry("regexp_replace", &[TEXT, TEXT, TEXT, INT4, INT4], TEXT, |call| regexp_replace_from(call, UNICODE)),
-    entry("regexp_replace", &[TEXT, TEXT, TEXT, INT4, INT4, TEXT], TEXT, |call| regexp_replace_from(call, UNICODE)),
-    entry("regexp_count", &[TEXT, TEXT], INT4, |call| regexp_count(call, UNICODE)),
-    entry("regexp_count", &[TEXT, TEXT, INT4], INT4, |call| regexp_count(call, UNICODE)),
-    entry("regexp_count", &[TEXT, TEXT, INT4, TEXT], INT4, |call| regexp_count(call, UNICODE)),
-    entry("regexp_like", &[TEXT, TEXT], SqlType::Bool, |call| regexp_like(call, UNICODE)),
-    entry("regexp_like", &[TEXT, TEXT, TEXT], SqlType::Bool, |call| regexp_like(call, UNICODE)),
-    entry("regexp_instr", &[TEXT, TEXT], INT4, |call| regexp_instr(call, UNICODE)),
-    entry("regexp_instr", &[TEXT, TEXT, INT4], INT4, |call| regexp_instr(call, UNICODE)),
-    entry("regexp_instr", &[TEXT, TEXT, INT4, INT4], INT4, |call| regexp_instr(call, UNICODE)),
-    entry("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4], INT4, |call| regexp_instr(call, UNICODE)),
-    entry("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4, TEXT], INT4, |call| regexp_instr(call, UNICODE)),
-    entry("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4, TEXT, INT4], INT4, |call| regexp_instr(call, UNICODE)),
-    entry("regexp_substr", &[TEXT, TEXT], TEXT, |call| regexp_substr(call, UNICODE)),
-    entry("regexp_substr", &[TEXT, TEXT, INT4], TEXT, |call| regexp_substr(call, UNICODE)),
-    entry("regexp_substr", &[TEXT, TEXT, INT4, INT4], TEXT, |call| regexp_substr(call, UNICODE)),
-    entry("regexp_substr", &[TEXT, TEXT, INT4, INT4, TEXT], TEXT, |call| regexp_substr(call, UNICODE)),
-    entry("regexp_substr", &[TEXT, TEXT, INT4, INT4, TEXT, INT4], TEXT, |call| regexp_substr(call, UNICODE)),] }
+const fn entries<const UNICODE: bool>() -> [Scalar; 37] {
+    [
+        entry("~", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, UNICODE, false, false)),
+        entry("~*", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, UNICODE, true, false)),
+        entry("!~", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, UNICODE, false, true)),
+        entry("!~*", &[TEXT, TEXT], SqlType::Bool, |call| matches(call, UNICODE, true, true)),
+        entry("~", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, UNICODE, false, false)),
+        entry("~*", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, UNICODE, true, false)),
+        entry("!~", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, UNICODE, false, true)),
+        entry("!~*", &[CHAR, TEXT], SqlType::Bool, |call| matches(call, UNICODE, true, true)),
+        entry("substring", &[TEXT, TEXT], TEXT, |call| substring(call, UNICODE)),
+        entry("substring", &[TEXT, TEXT, TEXT], TEXT, |call| substring_similar(call, UNICODE)),
+        entry("similar_to_escape", &[TEXT], TEXT, similar_to_escape),
+        entry("similar_to_escape", &[TEXT, TEXT], TEXT, similar_to_escape),
+        entry("regexp_match", &[TEXT, TEXT], TEXT_ARRAY, |call| regexp_match(call, UNICODE)),
+        entry("regexp_match", &[TEXT, TEXT, TEXT], TEXT_ARRAY, |call| regexp_match(call, UNICODE)),
+        entry("regexp_split_to_array", &[TEXT, TEXT], TEXT_ARRAY, |call| split_to_array(call, UNICODE)),
+        entry("regexp_split_to_array", &[TEXT, TEXT, TEXT], TEXT_ARRAY, |call| split_to_array(call, UNICODE)),
+        entry("regexp_replace", &[TEXT, TEXT, TEXT], TEXT, |call| regexp_replace(call, UNICODE)),
+        entry("regexp_replace", &[TEXT, TEXT, TEXT, TEXT], TEXT, |call| regexp_replace(call, UNICODE)),
+        entry("regexp_replace", &[TEXT, TEXT, TEXT, INT4], TEXT, |call| regexp_replace_from(call, UNICODE)),
+        entry("regexp_replace", &[TEXT, TEXT, TEXT, INT4, INT4], TEXT, |call| {
+            regexp_replace_from(call, UNICODE)
+        }),
+        entry("regexp_replace", &[TEXT, TEXT, TEXT, INT4, INT4, TEXT], TEXT, |call| {
+            regexp_replace_from(call, UNICODE)
+        }),
+        entry("regexp_count", &[TEXT, TEXT], INT4, |call| regexp_count(call, UNICODE)),
+        entry("regexp_count", &[TEXT, TEXT, INT4], INT4, |call| regexp_count(call, UNICODE)),
+        entry("regexp_count", &[TEXT, TEXT, INT4, TEXT], INT4, |call| regexp_count(call, UNICODE)),
+        entry("regexp_like", &[TEXT, TEXT], SqlType::Bool, |call| regexp_like(call, UNICODE)),
+        entry("regexp_like", &[TEXT, TEXT, TEXT], SqlType::Bool, |call| regexp_like(call, UNICODE)),
+        entry("regexp_instr", &[TEXT, TEXT], INT4, |call| regexp_instr(call, UNICODE)),
+        entry("regexp_instr", &[TEXT, TEXT, INT4], INT4, |call| regexp_instr(call, UNICODE)),
+        entry("regexp_instr", &[TEXT, TEXT, INT4, INT4], INT4, |call| regexp_instr(call, UNICODE)),
+        entry("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4], INT4, |call| regexp_instr(call, UNICODE)),
+        entry("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4, TEXT], INT4, |call| {
+            regexp_instr(call, UNICODE)
+        }),
+        entry("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4, TEXT, INT4], INT4, |call| {
+            regexp_instr(call, UNICODE)
+        }),
+        entry("regexp_substr", &[TEXT, TEXT], TEXT, |call| regexp_substr(call, UNICODE)),
+        entry("regexp_substr", &[TEXT, TEXT, INT4], TEXT, |call| regexp_substr(call, UNICODE)),
+        entry("regexp_substr", &[TEXT, TEXT, INT4, INT4], TEXT, |call| regexp_substr(call, UNICODE)),
+        entry("regexp_substr", &[TEXT, TEXT, INT4, INT4, TEXT], TEXT, |call| regexp_substr(call, UNICODE)),
+        entry("regexp_substr", &[TEXT, TEXT, INT4, INT4, TEXT, INT4], TEXT, |call| {
+            regexp_substr(call, UNICODE)
+        }),
+    ]
+}
 
 pub(super) static SETS: &[SetFunction] = &sets::<false>();
 pub(super) static UNICODE_SETS: &[SetFunction] = &sets::<true>();
 
-const fn sets<const UNICODE: bool>() -> [SetFunction; 4] { [
-    set("regexp_matches", &[TEXT, TEXT], ResultType::Fixed(TEXT_ARRAY), true, |values, call| regexp_matches(values, call, UNICODE)),
-    set("regexp_matches", &[TEXT, TEXT, TEXT], ResultType::Fixed(TEXT_ARRAY), true, |values, call| regexp_matches(values, call, UNICODE)),
-    set("regexp_split_to_table", &[TEXT, TEXT], ResultType::Fixed(TEXT), true, |values, call| {
-        split(values, "regexp_split_to_table", call.governor, UNICODE)
-    }),
-    set("regexp_split_to_table", &[TEXT, TEXT, TEXT], ResultType::Fixed(TEXT), true, |values, call| {
-        split(values, "regexp_split_to_table", call.governor, UNICODE)
-    }),] }
+const fn sets<const UNICODE: bool>() -> [SetFunction; 4] {
+    [
+        set("regexp_matches", &[TEXT, TEXT], ResultType::Fixed(TEXT_ARRAY), true, |values, call| {
+            regexp_matches(values, call, UNICODE)
+        }),
+        set("regexp_matches", &[TEXT, TEXT, TEXT], ResultType::Fixed(TEXT_ARRAY), true, |values, call| {
+            regexp_matches(values, call, UNICODE)
+        }),
+        set("regexp_split_to_table", &[TEXT, TEXT], ResultType::Fixed(TEXT), true, |values, call| {
+            split(values, "regexp_split_to_table", call.governor, UNICODE)
+        }),
+        set("regexp_split_to_table", &[TEXT, TEXT, TEXT], ResultType::Fixed(TEXT), true, |values, call| {
+            split(values, "regexp_split_to_table", call.governor, UNICODE)
+        }),
+    ]
+}

@@ -23,8 +23,8 @@ pub struct Running {
     pub txn: u64,
     /// The session's newest transaction whose number somebody may know: it wrote, or was asked.
     pub numbered_txn: Arc<AtomicU64>,
-/// The `tid`s that the session's cursors have handed out.
-pub row_numbers: Arc<super::row_identity::RowNumbers>,
+    /// The `tid`s that the session's cursors have handed out.
+    pub row_numbers: Arc<super::row_identity::RowNumbers>,
     /// What TABLESAMPLE without REPEATABLE chooses by: drawn when it is first asked for, one for the whole statement.
     pub sample_seed: Arc<OnceLock<u64>>,
     /// On a cluster's node that does not lead: the time of the last commit that it has applied.
@@ -106,5 +106,6 @@ pub(super) static ENTRIES: &[Scalar] = &[
 /// Whether it is one of them.
 pub fn asks_running(function: &Scalar) -> bool {
     ENTRIES.as_ptr_range().contains(&std::ptr::from_ref(function))
-        || std::ptr::eq(function, &super::sampling::STATEMENT_SEED) || super::row_identity::asks_session(function)
+        || std::ptr::eq(function, &super::sampling::STATEMENT_SEED)
+        || super::row_identity::asks_session(function)
 }

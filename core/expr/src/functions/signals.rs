@@ -3,7 +3,7 @@
 //! functions do (see `sequence.rs`), in the order of the rows.
 
 use super::{Effect, EvalContext, Scalar, Value, volatile};
-use orrery_base::{SqlState, Error, Result};
+use orrery_base::{Error, Result, SqlState};
 use orrery_types::columns::{array_of, datum_at};
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
@@ -23,8 +23,8 @@ pub enum Signal {
     ExportSnapshot,
     /// The pending entries of the GIN index with this OID are merged. The answer is how many pages they took.
     MergePending(i64),
-/// The same for a BRIN index. The answer is how many zones it has gained.
-SummarizeZones(i64),
+    /// The same for a BRIN index. The answer is how many zones it has gained.
+    SummarizeZones(i64),
     /// About the replication slot of this name. The answer is its position.
     Slot(String, SlotAction),
 }
@@ -60,12 +60,13 @@ pub(super) static ENTRIES: [Scalar; 13] = [
         change_slots(context, args, row_count)?;
         array_of(&vec![Datum::Text("".into()); row_count], SqlType::Text).map(Value::Array)
     }),
-    volatile("gin_clean_pending_list", &[SqlType::Reg(Reg::Class)], SqlType::Int8, merge_pending), volatile("brin_summarize_new_values", &[SqlType::Reg(Reg::Class)], SqlType::Int4, summarize_zones),
-volatile("brin_summarize_range", INDEX_AND_BLOCK, SqlType::Int4, summarize_zones),
-volatile("brin_desummarize_range", INDEX_AND_BLOCK, SqlType::Text, |context, args, row_count| {
-    summarize_zones(context, args, row_count)?;
-    array_of(&vec![Datum::Text("".into()); row_count], SqlType::Text).map(Value::Array)
-}),
+    volatile("gin_clean_pending_list", &[SqlType::Reg(Reg::Class)], SqlType::Int8, merge_pending),
+    volatile("brin_summarize_new_values", &[SqlType::Reg(Reg::Class)], SqlType::Int4, summarize_zones),
+    volatile("brin_summarize_range", INDEX_AND_BLOCK, SqlType::Int4, summarize_zones),
+    volatile("brin_desummarize_range", INDEX_AND_BLOCK, SqlType::Text, |context, args, row_count| {
+        summarize_zones(context, args, row_count)?;
+        array_of(&vec![Datum::Text("".into()); row_count], SqlType::Text).map(Value::Array)
+    }),
     Scalar { strict: false, ..volatile("pg_notify", &[SqlType::Text, SqlType::Text], SqlType::Text, notify) },
     volatile("pg_cancel_backend", &[SqlType::Int4], SqlType::Bool, |context, args, row_count| {
         signal_sessions(context, &args[0], row_count, Signal::Cancel)
@@ -138,17 +139,24 @@ fn summarize_zones(context: &EvalContext<'_>, args: &[Value], row_count: usize) 
         match block {
             Datum::Null => *row = Datum::Null,
             Datum::Int8(number) if u32::try_from(number).is_err() => {
-                return Err(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("block number out of range: {number}")));
+                return Err(Error::new(
+                    SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
+                    format!("block number out of range: {number}"),
+                ));
             }
             _ => {}
         }
     }
-    let signals = rows.iter().filter_map(|row| if let Datum::Int8(oid) = row { Some(Signal::SummarizeZones(*oid)) } else { None });
+    let signals = rows
+        .iter()
+        .filter_map(|row| if let Datum::Int8(oid) = row { Some(Signal::SummarizeZones(*oid)) } else { None });
     let counts = send(context, signals.collect())?;
-    rows.iter_mut().filter(|row| !row.is_null()).zip(counts).for_each(|(row, count)| *row = Datum::Int4(count as i32));
+    rows.iter_mut()
+        .filter(|row| !row.is_null())
+        .zip(counts)
+        .for_each(|(row, count)| *row = Datum::Int4(count as i32));
     array_of(&rows, SqlType::Int4).map(Value::Array)
 }
-
 
 /// The functions of slots differ in the number of their arguments.
 fn change_slots(context: &EvalContext<'_>, args: &[Value], row_count: usize) -> Result<Value> {

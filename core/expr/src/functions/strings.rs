@@ -1,7 +1,6 @@
 //! String functions. Lengths and positions count characters; case mapping and collation are those of
 //! PostgreSQL's locale C: only ASCII letters have a case.
 
-use orrery_types::catalog::locale::CaseMapping;
 use super::kernel::{self, Row, texts};
 use super::{ResultType, Scalar, TypedCall, TypedEval, Value, Volatility, scalar};
 use crate::eval::sizes;
@@ -9,6 +8,7 @@ use arrow_array::types::Int32Type;
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::allocation;
+use orrery_types::catalog::locale::CaseMapping;
 use orrery_types::columns::primitive;
 use orrery_types::datum::Datum;
 use orrery_types::text;
@@ -150,8 +150,6 @@ fn split_part<'a>(text: &'a str, delimiter: &str, field: i32) -> Result<&'a str>
     Ok(if field > 0 { text.split(delimiter).nth(index) } else { text.rsplit(delimiter).nth(index) }
         .unwrap_or(""))
 }
-
-
 
 fn translate(out: &mut String, text: &str, (from, to): (&str, &str), governor: &Governor) -> Result<()> {
     for c in text.chars() {

@@ -39,7 +39,9 @@ impl Parser<'_> {
             {
                 statement
             }
-"create" | "alter" | "drop" | "comment" if let Some(statement) = self.rule_statement(word)? => statement,
+            "create" | "alter" | "drop" | "comment" if let Some(statement) = self.rule_statement(word)? => {
+                statement
+            }
             "reassign" if self.accept_all(&["owned", "by"])? => {
                 let roles = self.list(Self::role_name)?;
                 self.expect("to")?;

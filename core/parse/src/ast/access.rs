@@ -50,7 +50,11 @@ pub enum AccessStatement {
         table: Name,
         change: super::TriggerChange,
     },
-Rule { name: Name, table: Name, change: super::RuleChange },
+    Rule {
+        name: Name,
+        table: Name,
+        change: super::RuleChange,
+    },
     Publication(super::PublicationStatement),
     /// Owners or privileges of a kind of object that there is none of here.
     Unsupported(String),
@@ -75,7 +79,8 @@ impl AccessStatement {
             Self::ReassignOwned(..) => "REASSIGN OWNED",
             Self::DropOwned { .. } => "DROP OWNED",
             Self::Publication(it) => it.tag(),
-            Self::Trigger { change, .. } => change.tag(), Self::Rule { change, .. } => change.tag(),
+            Self::Trigger { change, .. } => change.tag(),
+            Self::Rule { change, .. } => change.tag(),
             Self::Policy { change, .. } => match **change {
                 PolicyChange::Create { .. } => "CREATE POLICY",
                 PolicyChange::Alter(_) | PolicyChange::Rename(_) => "ALTER POLICY",

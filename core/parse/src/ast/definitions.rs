@@ -196,9 +196,9 @@ pub struct Constraint {
     pub options: StorageOptions,
     /// Where it stands.
     pub at: u32,
-pub not_enforced: bool,
-/// Its last column says WITHOUT OVERLAPS or PERIOD.
-pub has_period: bool,
+    pub not_enforced: bool,
+    /// Its last column says WITHOUT OVERLAPS or PERIOD.
+    pub has_period: bool,
 }
 
 impl Constraint {
@@ -225,23 +225,22 @@ pub struct AlterTable {
 /// What follows a constraint, or ALTER CONSTRAINT, as far as it is said.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ConstraintAttributes {
-/// DEFERRABLE, and INITIALLY DEFERRED.
-pub timing: Option<(bool, bool)>,
-pub not_valid: bool,
-pub is_enforced: Option<bool>,
-pub is_inherited: Option<bool>,
+    /// DEFERRABLE, and INITIALLY DEFERRED.
+    pub timing: Option<(bool, bool)>,
+    pub not_valid: bool,
+    pub is_enforced: Option<bool>,
+    pub is_inherited: Option<bool>,
 }
 
 /// A statement about how PostgreSQL stores rows or estimates their number. It changes no answer, and does nothing here.
 #[derive(Clone, Debug)]
 pub struct InertStatement {
-pub tag: &'static str,
-/// A table or an index that must exist.
-pub relation: Option<Name>,
-/// Why nothing is done.
-pub reason: &'static str,
+    pub tag: &'static str,
+    /// A table or an index that must exist.
+    pub relation: Option<Name>,
+    /// Why nothing is done.
+    pub reason: &'static str,
 }
-
 
 /// One action of ALTER TABLE.
 #[derive(Clone, Debug)]
@@ -304,8 +303,11 @@ pub enum AlterAction {
     ValidateConstraint(Name),
     /// ALTER CONSTRAINT: whether it is deferrable, and deferred at first.
     AlterConstraint(Name, ConstraintAttributes),
-/// ALTER COLUMN … SET EXPRESSION AS
-SetExpression { name: Name, expression: Expr },
+    /// ALTER COLUMN … SET EXPRESSION AS
+    SetExpression {
+        name: Name,
+        expression: Expr,
+    },
     DropExpression {
         name: Name,
         if_exists: bool,
@@ -316,8 +318,8 @@ SetExpression { name: Name, expression: Expr },
     EnableTriggers(bool),
     /// ENABLE or DISABLE TRIGGER with a name, or USER.
     TriggerFiring(Option<Name>, orrery_types::catalog::triggers::Firing),
-/// ENABLE or DISABLE RULE
-RuleFiring(Name, orrery_types::catalog::triggers::Firing),
+    /// ENABLE or DISABLE RULE
+    RuleFiring(Name, orrery_types::catalog::triggers::Firing),
     /// OWNER TO, ROW LEVEL SECURITY
     Access(super::TableAccess),
     /// INHERIT, NO INHERIT
@@ -409,8 +411,8 @@ pub enum ConstraintKind {
     ForeignKey(References),
     /// USING INDEX, of a primary key or not.
     UsingIndex(Name, bool),
-/// `NOT NULL column`
-NotNull(Name),
+    /// `NOT NULL column`
+    NotNull(Name),
 }
 
 /// A column of an index.
@@ -466,8 +468,8 @@ pub struct CreateIndex {
     /// WITH
     pub options: StorageOptions,
     /// For each key of GiST or BRIN, the parameters of its operator class.
-pub class_parameters: Vec<StorageOptions>,
-/// All from USING on, for GiST, SP-GiST and BRIN: see [`CreateIndex::without_placeholder`].
+    pub class_parameters: Vec<StorageOptions>,
+    /// All from USING on, for GiST, SP-GiST and BRIN: see [`CreateIndex::without_placeholder`].
     pub placeholder: Option<PlaceholderDefinition>,
 }
 
@@ -488,7 +490,8 @@ impl CreateIndex {
             predicate: None,
             kind: Default::default(),
             options: StorageOptions::default(),
-            placeholder: None, class_parameters: Vec::new(),
+            placeholder: None,
+            class_parameters: Vec::new(),
         }
     }
 }

@@ -1,13 +1,10 @@
 //! Statements that reach beyond one session: notifications, API keys, and the databases of a server.
 
-use orrery_types::catalog::locale::LocaleOptions;
 use orrery_types::catalog::access::DatabaseFlags;
+use orrery_types::catalog::locale::LocaleOptions;
 
 /// SET TRANSACTION SNAPSHOT is a SET of this name.
 pub const TRANSACTION_SNAPSHOT: &str = "transaction snapshot";
-
-
-
 
 /// LISTEN, UNLISTEN, NOTIFY.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,11 +58,28 @@ impl ApiKeyCommand {
 /// What the server runs itself: CREATE DATABASE, DROP DATABASE, ALTER DATABASE … RENAME and ALTER CLUSTER.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DatabaseCommand {
-    Create { name: String, owner: Option<String>, template: Option<String>, flags: DatabaseFlags, locale: Box<LocaleOptions> },
-    Drop { name: String, if_exists: bool, force: bool },
-    Rename { name: String, to: String },
-    TransferLeadership { to: Option<u16> },
-    RemoveNode { node: u16 },
+    Create {
+        name: String,
+        owner: Option<String>,
+        template: Option<String>,
+        flags: DatabaseFlags,
+        locale: Box<LocaleOptions>,
+    },
+    Drop {
+        name: String,
+        if_exists: bool,
+        force: bool,
+    },
+    Rename {
+        name: String,
+        to: String,
+    },
+    TransferLeadership {
+        to: Option<u16>,
+    },
+    RemoveNode {
+        node: u16,
+    },
 }
 
 impl DatabaseCommand {
@@ -81,3 +95,6 @@ impl DatabaseCommand {
         }
     }
 }
+
+/// The setting that shows a database's locale, and sets it while the database is empty.
+pub const DATABASE_LOCALE: &str = "orrery.database_locale";

@@ -44,7 +44,8 @@ fn is_built_in(name: &str) -> bool {
         || !functions::aggregates(name).is_empty()
         || functions::sets::is_set_function(name)
         || functions::extensions::time_series::NAMES.contains(&name)
-        || is_window_function(name) || orrery_parse::is_sql_json_name(name)
+        || is_window_function(name)
+        || orrery_parse::is_sql_json_name(name)
         || orrery_parse::FILE_FUNCTIONS.contains(&name)
         || system::FUNCTIONS.contains(&name)
 }

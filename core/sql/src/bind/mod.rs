@@ -49,14 +49,14 @@ mod tests;
 use crate::ddl::Ddl;
 pub(crate) use access::Edit;
 pub use access::refuse_old_rights;
-pub(crate) use definitions::keys::{key_type, refuse_virtual};
-pub(crate) use definitions::not_null;
 pub(crate) use definitions::alter::{Alter, null};
 pub use definitions::ddl::{derived_name, first_free, free_name};
 pub(crate) use definitions::foreign_key::ITSELF;
-pub(crate) use definitions::foreign_key::{key_comparison, is_of_one_family};
+pub(crate) use definitions::foreign_key::{is_of_one_family, key_comparison};
 pub(crate) use definitions::index::as_made;
 pub(crate) use definitions::inheritance::{check_persistence, index_name, index_words, same_type};
+pub(crate) use definitions::keys::{key_type, refuse_virtual};
+pub(crate) use definitions::not_null;
 pub(crate) use definitions::partitions::{check_bound, check_keys};
 pub(crate) use definitions::views::view_columns;
 pub use definitions::views::view_error;
@@ -88,8 +88,8 @@ pub(crate) use stored::{as_format_3, resolve_old_texts};
 pub(crate) use system_columns::refuse_name as refuse_system_name;
 pub(crate) use table::guard_partial_keys;
 pub use table::lasting_checks;
-pub(crate) use writes::dml::without_positions;
 pub use writes::copy_input::{CopyRowOptions, CopyVerbosity};
+pub(crate) use writes::dml::without_positions;
 pub use writes::triggers::truncate_triggers;
 pub(crate) use writes::updatable::is_updatable;
 
@@ -343,7 +343,8 @@ pub struct CopyFormat {
     /// What the text is written in, if not in the client's encoding.
     pub encoding: Option<Charset>,
     /// If the file is Parquet, no other field counts.
-    pub parquet: Option<CopyParquet>, pub rows: CopyRowOptions,
+    pub parquet: Option<CopyParquet>,
+    pub rows: CopyRowOptions,
 }
 
 /// Why COPY takes a file for Parquet.

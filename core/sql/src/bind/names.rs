@@ -64,8 +64,14 @@ impl NameResolver<'_> {
             return self.catalog.functions.get(&id).cloned().into_iter().collect();
         }
         let mut written = self.written_functions(name);
-written.retain(|built_in| !crate::system::yields_to_users(built_in.id) || self.with_users(Vec::new(), name, false).iter().all(|own| own.inputs().len() != built_in.inputs().len()));
-self.with_users(written, name, false)
+        written.retain(|built_in| {
+            !crate::system::yields_to_users(built_in.id)
+                || self
+                    .with_users(Vec::new(), name, false)
+                    .iter()
+                    .all(|own| own.inputs().len() != built_in.inputs().len())
+        });
+        self.with_users(written, name, false)
     }
 
     /// The operators of users that a symbol, with or without a schema, may mean.
@@ -438,7 +444,9 @@ self.with_users(written, name, false)
                 .or(self.catalog.view(&stored).map(|it| it.id))
             {
                 Some(relation) => (SqlType::Record(relation), None),
-None if let Some(kind) = orrery_types::text_backed::TextBacked::named(&name.text) => (SqlType::TextBacked(kind), None),
+                None if let Some(kind) = orrery_types::text_backed::TextBacked::named(&name.text) => {
+                    (SqlType::TextBacked(kind), None)
+                }
                 None if orrery_expr::functions::unbuilt::is_known_type(&name.text) => {
                     return Err(Error::unsupported(format!("type {}", name.text)).at(name.at));
                 }

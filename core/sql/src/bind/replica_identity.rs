@@ -1,10 +1,10 @@
 //! Refuses an UPDATE or a DELETE of a published table that subscribers could not apply.
 
-use orrery_types::catalog::triggers::Operation;
 use crate::bind::logical::Action;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_plan::{MergeAction, Relations};
+use orrery_types::catalog::triggers::Operation;
 use orrery_types::catalog::{self, Catalog, Table};
 use orrery_types::names;
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ enum Write<'a> {
 /// Checks the statement's tables, and those that its foreign keys change. Errors: 55000, 42P10; 0A000 for rules of the latter.
 pub(super) fn check(catalog: &Catalog, action: &Action, relations: Option<&Relations>) -> Result<()> {
     let mut related = relations.into_iter().flat_map(|relations| relations.tables.keys());
-if catalog.publications.is_empty() && related.all(|id| catalog.access.of(*id).rules.is_empty()) {
+    if catalog.publications.is_empty() && related.all(|id| catalog.access.of(*id).rules.is_empty()) {
         return Ok(());
     }
     let (mut open, mut seen) = (own_writes(action), BTreeSet::new());
@@ -42,12 +42,16 @@ if catalog.publications.is_empty() && related.all(|id| catalog.access.of(*id).ru
                 Write::Update(_) => continue,
             };
             let (operation, write) = match reaction {
-catalog::Action::NoAction | catalog::Action::Restrict => continue,
-catalog::Action::Cascade if write == Write::Delete => (Operation::Delete, Write::Delete),
-_ => (Operation::Update, Write::Update(key.columns.iter().map(|ordinal| &*other.columns[*ordinal].name).collect())) };
-super::writes::rules::refuse_cascade(catalog, other, operation)?;
-open.push((other, write));
-}
+                catalog::Action::NoAction | catalog::Action::Restrict => continue,
+                catalog::Action::Cascade if write == Write::Delete => (Operation::Delete, Write::Delete),
+                _ => (
+                    Operation::Update,
+                    Write::Update(key.columns.iter().map(|ordinal| &*other.columns[*ordinal].name).collect()),
+                ),
+            };
+            super::writes::rules::refuse_cascade(catalog, other, operation)?;
+            open.push((other, write));
+        }
     }
     Ok(())
 }

@@ -28,8 +28,8 @@ pub(super) struct Shared {
     /// For a column with the rows of a table, the columns that it is made of.
     pub(super) row_parts: Vec<(ColumnId, Vec<ColumnId>)>,
     pub(super) keys: KeyRequests,
-/// Set while the action of a rule is bound.
-pub(super) rule_event: Option<Rc<super::writes::rules::RuleEvent>>,
+    /// Set while the action of a rule is bound.
+    pub(super) rule_event: Option<Rc<super::writes::rules::RuleEvent>>,
     pub(super) rights: crate::bind::access::ColumnRights,
     /// What a served session tells its client. The parts of WITH add to it, too.
     pub(super) signature: Option<Rc<RefCell<super::Signature>>>,
@@ -61,6 +61,8 @@ pub(super) struct Reading {
     pub(super) defines: bool,
     /// The plan will not run.
     pub(super) is_validation: bool,
+    /// A view is bound to describe it. The rows of the system catalog describe views, so none are computed.
+    pub(super) describes_view: bool,
     /// What is being bound was stored: its literals are read under the default settings.
     pub(super) is_stored: bool,
     pub(super) inlining: Inlining,

@@ -1,6 +1,5 @@
 //! The entry points: binds a statement by its kind, checks that the user may run it, then optimizes it.
 
-use orrery_types::catalog::access::RoleId;
 use super::limits::Limits;
 use crate::bind::binder::{BindContext, Binder};
 use crate::bind::definitions::temporary::all_tables;
@@ -20,6 +19,7 @@ use orrery_expr::Expr;
 use orrery_parse::{Parsed, ast};
 use orrery_plan::optimize::Guide;
 use orrery_types::catalog::Catalog;
+use orrery_types::catalog::access::RoleId;
 use orrery_types::{CastContext, SqlType};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -176,7 +176,14 @@ impl Attempt {
         if !settings.methods.inline_functions && !defines(&parsed.statement) {
             context.reading.inlining = Inlining::Nothing;
         }
-if parsed.of.as_ref().and_then(|called| called.function_id).is_some_and(crate::system::handles_large_objects) { context.actor.reader = RoleId::BUILT_IN; }
+        if parsed
+            .of
+            .as_ref()
+            .and_then(|called| called.function_id)
+            .is_some_and(crate::system::handles_large_objects)
+        {
+            context.actor.reader = RoleId::BUILT_IN;
+        }
         let shared = &mut context.shared;
         if settings.keeps_types && parsed.of.is_none() {
             use ast::Statement::{Call, Delete, Insert, Merge, Query, Update};
@@ -225,9 +232,8 @@ fn bind_once(parsed: &Parsed, mut context: BindContext<'_>) -> Result<Unoptimize
         {
             Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "ERASE takes a table, not a view").at(erase.table.at))
         }
-        ast::Statement::Erase(erase) => DmlBinder::new(binder).erase(erase), ast::Statement::Delete(delete) => {
-            DmlBinder::new(binder).delete(delete)
-        }
+        ast::Statement::Erase(erase) => DmlBinder::new(binder).erase(erase),
+        ast::Statement::Delete(delete) => DmlBinder::new(binder).delete(delete),
         ast::Statement::Merge(merge) => DmlBinder::new(binder).merge(merge),
         _ => return bind_command(binder, parsed).map(Unoptimized::Other),
     };
@@ -258,7 +264,9 @@ fn bind_command(binder: &mut Binder<'_>, parsed: &Parsed) -> Result<Bound> {
         ast::Statement::Reindex { kind, name, spares_sound } => {
             DdlBinder::new(binder).check_reindex(*kind, name)?;
             let mut indexes = DdlBinder::new(binder).reindexed(*kind, name, *spares_sound);
-if !*spares_sound { indexes.extend(DdlBinder::new(binder).reindexed_placeholders(*kind, name)); }
+            if !*spares_sound {
+                indexes.extend(DdlBinder::new(binder).reindexed_placeholders(*kind, name));
+            }
             match indexes.is_empty() {
                 true => control(Control::Reindex),
                 false => Ok(Bound::Ddl(Ddl::Reindex { indexes, is_forced: false })),
@@ -364,7 +372,8 @@ fn bind_definition(mut ddl: DdlBinder<'_, '_>, statement: &ast::Statement) -> Re
         ast::Statement::DropIndex { names, if_exists, cascade, .. } => {
             ddl.drop_index(names, *if_exists, *cascade)
         }
-ast::Statement::Inert(statement) => ddl.inert_statement(statement), ast::Statement::SetLocale(locale) => Ok(Ddl::SetLocale(locale.clone())),
+        ast::Statement::Inert(statement) => ddl.inert_statement(statement),
+        ast::Statement::SetLocale(locale) => Ok(Ddl::SetLocale(locale.clone())),
         ast::Statement::Text(statement) => ddl.text_statement(statement),
         ast::Statement::Extension(statement) => ddl.extension(statement),
         ast::Statement::DropView { names, if_exists, cascade } => ddl.drop_view(names, *if_exists, *cascade),
@@ -382,7 +391,7 @@ ast::Statement::Inert(statement) => ddl.inert_statement(statement), ast::Stateme
         }
         ast::Statement::CreateFunction(create) => ddl.create_function(create),
         ast::Statement::CreateAggregate(create) => ddl.create_aggregate(create),
-ast::Statement::Cast(statement) => ddl.cast_statement(statement),
+        ast::Statement::Cast(statement) => ddl.cast_statement(statement),
         ast::Statement::CreateOperator(create) => ddl.create_operator(create),
         ast::Statement::AlterFunction(alter) => ddl.alter_function(alter),
         ast::Statement::DropFunction { functions, if_exists, cascade } => {
@@ -426,7 +435,9 @@ pub(super) fn with_result(
     is_cursor: bool,
 ) -> Result<LogicalPlan> {
     binder.convert_for_target(&mut query)?;
-if is_cursor { binder.show_ctids(&mut query); }
+    if is_cursor {
+        binder.show_ctids(&mut query);
+    }
     binder.record_result(&query);
     binder.show_rows(&mut query)?;
     if is_cursor {

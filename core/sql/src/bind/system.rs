@@ -272,13 +272,17 @@ impl Binder<'_> {
         {
             return Err(Error::denied(format!("permission denied for table {}", view.name)));
         }
-        let rows = self.catalog.memoized((view.schema, view.name), || {
-            let mut shown = crate::candidates::without_hidden(self.catalog);
-            if shown.has_time_series() && !system::shows_chunks(view) {
-                shown.to_mut().fold_hypertables();
-            }
-            CatalogRows::new(view.name, view.columns, &(view.rows)(&shown)).map(Arc::new)
-        })?;
+        let rows = if self.reading.describes_view {
+            Arc::new(CatalogRows::new(view.name, view.columns, &[])?)
+        } else {
+            self.catalog.memoized((view.schema, view.name), || {
+                let mut shown = crate::candidates::without_hidden(self.catalog);
+                if shown.has_time_series() && !system::shows_chunks(view) {
+                    shown.to_mut().fold_hypertables();
+                }
+                CatalogRows::new(view.name, view.columns, &(view.rows)(&shown)).map(Arc::new)
+            })?
+        };
         let columns = view.columns.iter().zip(&ids).map(|((name, ty), id)| (*name, *id, *ty));
         let scope = named(shown, columns, renamed)?;
         Ok((Logical::VirtualScan { source: VirtualTable::Catalog(rows), columns: ids }, scope))

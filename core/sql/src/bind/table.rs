@@ -1,11 +1,10 @@
 //! The expressions that the catalog stores with a table: defaults, generated columns, checks, index expressions and partition keys.
 //! They are stored resolved, and bound by each statement that needs them.
 
-use orrery_types::catalog::locale::TextRules;
-use crate::bind::expressions::collations;
 use crate::bind::binder::Binder;
 use crate::bind::definitions::partitions::is_partition;
 use crate::bind::definitions::sequence::next_value;
+use crate::bind::expressions::collations;
 use crate::bind::expressions::expr::location;
 use crate::bind::queries::scope::Scope;
 use crate::bind::routines::inlining::has_immutable_parts;
@@ -18,6 +17,7 @@ use orrery_parse::ast;
 use orrery_plan::Rule;
 use orrery_plan::logical::ColumnId;
 use orrery_types::catalog::access::{ObjectKind, Privileges};
+use orrery_types::catalog::locale::TextRules;
 use orrery_types::catalog::{Bound, Catalog, Column, Definition, PartitionKey, Partitioning, Table};
 use orrery_types::datum::Datum;
 use orrery_types::names;
@@ -188,12 +188,29 @@ impl TableBinder<'_, '_> {
             checks.extend(self.binder.for_table(table).domain_checks(scope, ordinal)?);
         }
         for (id, column) in table.visible().filter(|(_, column)| column.declared.not_null.unchecked) {
-checks.push((Rule::NotNull(column.name.clone()), Expr::Not(Box::new(Expr::IsNull(Box::new(Expr::Column { id, ty: column.ty })))))); }
-for period in table.indexes.iter().filter(|index| index.declared.has_period).filter_map(|index| index.columns.last()) {
-let value = self.binder.column_expr(scope.ids[period.ordinal]);
-let is_empty = self.binder.plain_call(&ast::Name { text: "isempty".to_owned(), at: 0 }, vec![(value, 0)], 0)?;
-checks.push((Rule::Period(table.columns[period.ordinal].name.clone()), scope.by_ordinal(Expr::Not(Box::new(is_empty)), table))); }
-for check in table.checks.iter().filter(|check| !check.not_enforced) {
+            checks.push((
+                Rule::NotNull(column.name.clone()),
+                Expr::Not(Box::new(Expr::IsNull(Box::new(Expr::Column { id, ty: column.ty })))),
+            ));
+        }
+        for period in table
+            .indexes
+            .iter()
+            .filter(|index| index.declared.has_period)
+            .filter_map(|index| index.columns.last())
+        {
+            let value = self.binder.column_expr(scope.ids[period.ordinal]);
+            let is_empty = self.binder.plain_call(
+                &ast::Name { text: "isempty".to_owned(), at: 0 },
+                vec![(value, 0)],
+                0,
+            )?;
+            checks.push((
+                Rule::Period(table.columns[period.ordinal].name.clone()),
+                scope.by_ordinal(Expr::Not(Box::new(is_empty)), table),
+            ));
+        }
+        for check in table.checks.iter().filter(|check| !check.not_enforced) {
             let tree = orrery_parse::stored::expression(&check.expression)?;
             let predicate =
                 self.binder.for_stored_text().outside_plans().condition(&scope.own, &tree, "CHECK")?;
@@ -230,8 +247,15 @@ impl Binder<'_> {
         let bound = |child: &&Arc<Table>| Some((child.id.0, child.inheritance.bound.clone()?));
         let bounds: Vec<(u32, Bound)> = children.iter().filter_map(bound).collect();
         let bounds: Vec<(u32, &Bound)> = bounds.iter().map(|it| (it.0, &it.1)).collect();
-        let ordered = |(value, key): (Expr, &PartitionKey)| collations::key(value, &TextRules { language: key.language.clone(), ..TextRules::default() });
-let key = self.partition_key(partitioning, scope)?.into_iter().zip(&partitioning.keys).map(ordered).collect();
+        let ordered = |(value, key): (Expr, &PartitionKey)| {
+            collations::key(value, &TextRules { language: key.language.clone(), ..TextRules::default() })
+        };
+        let key = self
+            .partition_key(partitioning, scope)?
+            .into_iter()
+            .zip(&partitioning.keys)
+            .map(ordered)
+            .collect();
         partitions::call(partitioning, &bounds, key)
     }
 

@@ -66,7 +66,8 @@ pub(crate) fn catalog() -> Catalog {
         first_tree: None,
         is_sparse: false,
     });
-    t.checks.push(Check { not_enforced: false,
+    t.checks.push(Check {
+        not_enforced: false,
         name: "positive".into(),
         expression: orrery_types::catalog::Definition::text("a > 0"),
         unchecked: false,
@@ -230,7 +231,6 @@ fn refused_with_code_and_position() {
         ("drop table nosuch", "42P01", 12),
         ("copy t from stdin with (format binary, header)", "42601", 40),
         ("copy t from stdin with (nosuch 1)", "42601", 25),
-        
         ("select a from t limit 'x'", "22P02", 23),
         ("select u from t", "42703", 8),
         ("select * from other.t", "42P01", 15),

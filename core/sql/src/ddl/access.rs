@@ -32,7 +32,9 @@ impl Change {
             (edit.access, edit.takes_id, edit.dropped, edit.merged, edit.redefined, edit.publication)
         };
         self.catalog.access = access;
-if matches!(statement, AccessStatement::Rule { .. }) && !redefined.is_empty() { self.catalog.format.require(CatalogFormat::V12, "a rule")?; }
+        if matches!(statement, AccessStatement::Rule { .. }) && !redefined.is_empty() {
+            self.catalog.format.require(CatalogFormat::V12, "a rule")?;
+        }
         for id in redefined {
             self.catalog.format.require_v4("a trigger")?;
             // A new version tells older snapshots that they must not write without the trigger.
@@ -96,13 +98,18 @@ if matches!(statement, AccessStatement::Rule { .. }) && !redefined.is_empty() { 
         self.put_altered(table.clone())
     }
 
-/// ENABLE or DISABLE RULE. Errors: 42704.
-pub(super) fn set_rule_firing(&mut self, table: &Table, name: &str, firing: Firing) -> Result<()> {
-let Some(place) = self.catalog.access.of(table.id.0).rules.iter().position(|rule| rule.name == name) else {
-return Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("rule \"{name}\" for relation \"{}\" does not exist", table.name))); };
-self.catalog.access.update(table.id.0, |security| security.rules[place].firing = firing);
-self.put_altered(table.clone()) }
-
+    /// ENABLE or DISABLE RULE. Errors: 42704.
+    pub(super) fn set_rule_firing(&mut self, table: &Table, name: &str, firing: Firing) -> Result<()> {
+        let Some(place) = self.catalog.access.of(table.id.0).rules.iter().position(|rule| rule.name == name)
+        else {
+            return Err(Error::new(
+                SqlState::UNDEFINED_OBJECT,
+                format!("rule \"{name}\" for relation \"{}\" does not exist", table.name),
+            ));
+        };
+        self.catalog.access.update(table.id.0, |security| security.rules[place].firing = firing);
+        self.put_altered(table.clone())
+    }
 
     /// The actions of ALTER TABLE that are about access. Tables that inherit do not follow.
     pub(super) fn alter_table_access(&mut self, table: &Table, actions: &[AlterAction]) -> Result<()> {

@@ -6,19 +6,21 @@
 //!   before ([`orrery_types::encode::OldRows`]); a dropped column stays in the rows, hidden.
 //! - ALT2: each action sees what the one before wrote: the transaction begins a new statement between them.
 
-use crate::system::collations::equality_language;
 use super::NewColumnSequence;
 use super::change::Change;
 use super::rewrite::{Fill, constant, has_rows, keep_all, rewrite, validate};
 use crate::bind::{Alter, key_comparison};
+use crate::system::collations::equality_language;
 use orrery_base::{Cx, Error, Result, SqlState, TreeId, limits};
 use orrery_exec::ExecContext;
 use orrery_expr::Expr;
-use orrery_parse::ast::{ConstraintKind, AlterAction, AlterTable, ColumnDef, Constraint, IdentityDef, Name, SequenceOptions};
+use orrery_parse::ast::{
+    AlterAction, AlterTable, ColumnDef, Constraint, ConstraintKind, IdentityDef, Name, SequenceOptions,
+};
 use orrery_plan::Rule;
 use orrery_types::SqlType;
 use orrery_types::catalog::declared::DeclaredColumn;
-use orrery_types::catalog::{KeyComparison, Column, Definition, Identity, Index, Node, Sequence, Table};
+use orrery_types::catalog::{Column, Definition, Identity, Index, KeyComparison, Node, Sequence, Table};
 use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
 use std::sync::Arc;
@@ -40,7 +42,10 @@ fn pass(action: &AlterAction) -> u8 {
         | AlterAction::SetNotNull { on: false, .. } => 0,
         AlterAction::SetType { .. } => 1,
         AlterAction::AddColumn { .. } => 2,
-        AlterAction::SetNotNull { on: true, .. } | AlterAction::SetExpression { .. } | AlterAction::AddConstraint(Constraint { kind: ConstraintKind::NotNull(_), .. }) | AlterAction::AddIdentity { .. }
+        AlterAction::SetNotNull { on: true, .. }
+        | AlterAction::SetExpression { .. }
+        | AlterAction::AddConstraint(Constraint { kind: ConstraintKind::NotNull(_), .. })
+        | AlterAction::AddIdentity { .. }
         | AlterAction::SetIdentity { .. } => 3,
         AlterAction::AddConstraint(constraint) if constraint.is_key() => 4,
         AlterAction::AddConstraint(_) | AlterAction::SetDefault { .. } => 5,
@@ -55,7 +60,8 @@ fn pass(action: &AlterAction) -> u8 {
         | AlterAction::Detach(_)
         | AlterAction::Access(_)
         | AlterAction::EnableTriggers(_)
-        | AlterAction::TriggerFiring(..) | AlterAction::RuleFiring(..)
+        | AlterAction::TriggerFiring(..)
+        | AlterAction::RuleFiring(..)
         | AlterAction::Shard(_)
         | AlterAction::Split { .. }
         | AlterAction::Storage(..) => 6,
@@ -71,7 +77,10 @@ impl Change {
         alter: &AlterTable,
     ) -> Result<()> {
         let at = At { cx, ctx };
-        let current = Arc::new(self.current(table)?); let actions = self.with_not_null_columns(&current, &alter.actions); let alter = &AlterTable { actions, ..alter.clone() }; let below = if alter.only { Vec::new() } else { self.catalog.descendants(&current) };
+        let current = Arc::new(self.current(table)?);
+        let actions = self.with_not_null_columns(&current, &alter.actions);
+        let alter = &AlterTable { actions, ..alter.clone() };
+        let below = if alter.only { Vec::new() } else { self.catalog.descendants(&current) };
         for action in &alter.actions {
             self.check_inherited(&current, action)?;
             self.check_partition_key(&current, action)?;
@@ -113,7 +122,9 @@ impl Change {
     ) -> Result<()> {
         let is_named = |table: &Table, ordinal: usize| {
             let mut names = actions.iter().filter_map(|action| match action {
-                AlterAction::SetType { name, .. } | AlterAction::SetExpression { name, .. } => Some(&name.text),
+                AlterAction::SetType { name, .. } | AlterAction::SetExpression { name, .. } => {
+                    Some(&name.text)
+                }
                 _ => None,
             });
             names.any(|name| *name == table.columns[ordinal].name)
@@ -130,8 +141,17 @@ impl Change {
                 if !is_changed(&table, &key.columns) && !is_changed(&target, &key.target_columns) {
                     continue;
                 }
-                let pairs = key.columns.iter().zip(&key.target_columns).map(|(&from, &to)| (&table.columns[from], &target.columns[to]));
-if key_comparison(&self.catalog, &key.name, pairs, key.comparison == KeyComparison::Period)? != key.comparison { return Err(changes_equality(&key.name)); }self.check_key_types(table.id.0)?;
+                let pairs = key
+                    .columns
+                    .iter()
+                    .zip(&key.target_columns)
+                    .map(|(&from, &to)| (&table.columns[from], &target.columns[to]));
+                if key_comparison(&self.catalog, &key.name, pairs, key.comparison == KeyComparison::Period)?
+                    != key.comparison
+                {
+                    return Err(changes_equality(&key.name));
+                }
+                self.check_key_types(table.id.0)?;
                 if std::mem::take(&mut is_first) {
                     self.txn.begin_statement()?;
                 }
@@ -198,7 +218,12 @@ if key_comparison(&self.catalog, &key.name, pairs, key.comparison == KeyComparis
             AlterAction::RenameTo(to) => self.rename_table(table, to),
             AlterAction::SetSchema(to) => self.move_table(table, to),
             AlterAction::ValidateConstraint(name) => self.validate_constraint(at, table, name).await,
-            AlterAction::AlterConstraint(name, attributes) => Box::pin(self.alter_constraint(at, table, name, *attributes)).await, AlterAction::SetExpression { name, expression } => Box::pin(self.set_expression(at, table, name, expression)).await,
+            AlterAction::AlterConstraint(name, attributes) => {
+                Box::pin(self.alter_constraint(at, table, name, *attributes)).await
+            }
+            AlterAction::SetExpression { name, expression } => {
+                Box::pin(self.set_expression(at, table, name, expression)).await
+            }
             AlterAction::Inherit(parent, inherits) => self.set_parent(table, parent, *inherits),
             AlterAction::Attach(name, bound) => self.attach(at, table, name, bound).await,
             AlterAction::Detach(name) => self.detach(at, table, name).await,
@@ -206,7 +231,7 @@ if key_comparison(&self.catalog, &key.name, pairs, key.comparison == KeyComparis
             AlterAction::Split { .. } => Err(Error::unsupported("SPLIT or UNSPLIT beside other actions")),
             AlterAction::Access(_) => Ok(()),
             AlterAction::Storage(column, change) => self.change_storage(table, column.as_ref(), change),
-AlterAction::RuleFiring(name, firing) => self.set_rule_firing(table, &name.text, *firing),
+            AlterAction::RuleFiring(name, firing) => self.set_rule_firing(table, &name.text, *firing),
             AlterAction::TriggerFiring(name, firing) => {
                 self.set_trigger_firing(table, name.as_ref().map(|it| &*it.text), *firing)
             }
@@ -391,7 +416,8 @@ AlterAction::RuleFiring(name, firing) => self.set_rule_firing(table, &name.text,
             _ => None,
         };
         let ordinals: Vec<usize> = actions.iter().filter_map(ordinal).collect();
-        let recollated = self.recollated(table, actions)?; let (before, (table, indexes)) = (table, self.drop_indexes_over(table, &ordinals, &recollated)?);
+        let recollated = self.recollated(table, actions)?;
+        let (before, (table, indexes)) = (table, self.drop_indexes_over(table, &ordinals, &recollated)?);
         let table = &table;
         let mut new = (**table).clone();
         let mut fills = keep_all(table);
@@ -415,11 +441,13 @@ AlterAction::RuleFiring(name, firing) => self.set_rule_firing(table, &name.text,
             }
             keeps_all &= using.is_none() && keeps_bytes(new.columns[ordinal].ty, ty);
             new.columns[ordinal].set_type(ty, domain);
-            let DeclaredColumn { statistics_target, is_virtual, not_null, .. } = table.columns[ordinal].declared.clone();
+            let DeclaredColumn { statistics_target, is_virtual, not_null, .. } =
+                table.columns[ordinal].declared.clone();
             crate::system::collations::check_declared(&self.catalog, declared.collation.as_deref(), ty)?;
             // Checks and index expressions may compare the column.
             keeps_all &= declared.collation == table.columns[ordinal].declared.collation;
-            new.columns[ordinal].declared = DeclaredColumn { statistics_target, is_virtual, not_null, ..declared.of_type(ty) };
+            new.columns[ordinal].declared =
+                DeclaredColumn { statistics_target, is_virtual, not_null, ..declared.of_type(ty) };
             if ty.base() != table.columns[ordinal].ty.base() {
                 // Their operator classes and collations were those of the old type.
                 let over =
@@ -439,8 +467,14 @@ AlterAction::RuleFiring(name, firing) => self.set_rule_firing(table, &name.text,
         new.statistics = None;
         self.txn.delete(super::STATISTICS, &table.id.0.to_be_bytes())?;
         let retyped = Arc::new(new.clone());
-// A generated column reads none of the changed ones, so it can be computed from the old row.
-for (ordinal, value) in Alter::new(&self.catalog, &retyped).generated()?.into_iter().filter(|(ordinal, _)| changed.contains(ordinal)) { fills[ordinal] = Fill::Expr(value); }
+        // A generated column reads none of the changed ones, so it can be computed from the old row.
+        for (ordinal, value) in Alter::new(&self.catalog, &retyped)
+            .generated()?
+            .into_iter()
+            .filter(|(ordinal, _)| changed.contains(ordinal))
+        {
+            fills[ordinal] = Fill::Expr(value);
+        }
         let mut checks = Alter::new(&self.catalog, &retyped).checks()?;
         checks.retain(|(rule, test)| match rule {
             // Rows from before a NOT VALID check need not pass it.
@@ -461,20 +495,43 @@ for (ordinal, value) in Alter::new(&self.catalog, &retyped).generated()?.into_it
         self.index_again(at, before, &indexes).await
     }
 
-/// The columns that these changes of types give a nondeterministic collation. Their indexes must be made anew, of keys.
-fn recollated(&self, table: &Table, actions: &[&AlterAction]) -> Result<Vec<usize>> {
-let mut ordinals = Vec::new();
-for action in actions { if let AlterAction::SetType { name, declared, .. } = action && let Some(ordinal) = table.column(&name.text) && equality_language(&self.catalog, &Column { declared: declared.clone(), ..table.columns[ordinal].clone() })?.is_some() { ordinals.push(ordinal); } }
-match &table.primary_key_name { Some(name) if table.primary_key.iter().any(|ordinal| ordinals.contains(ordinal)) => Err(changes_equality(name)), _ => Ok(ordinals) } }
+    /// The columns that these changes of types give a nondeterministic collation. Their indexes must be made anew, of keys.
+    fn recollated(&self, table: &Table, actions: &[&AlterAction]) -> Result<Vec<usize>> {
+        let mut ordinals = Vec::new();
+        for action in actions {
+            if let AlterAction::SetType { name, declared, .. } = action
+                && let Some(ordinal) = table.column(&name.text)
+                && equality_language(
+                    &self.catalog,
+                    &Column { declared: declared.clone(), ..table.columns[ordinal].clone() },
+                )?
+                .is_some()
+            {
+                ordinals.push(ordinal);
+            }
+        }
+        match &table.primary_key_name {
+            Some(name) if table.primary_key.iter().any(|ordinal| ordinals.contains(ordinal)) => {
+                Err(changes_equality(name))
+            }
+            _ => Ok(ordinals),
+        }
+    }
 
     /// Errors: 0A000 for a column whose type other things rely on.
-    fn check_retyped(&self, table: &Arc<Table>, ordinal: usize, has_using: bool) -> Result<()> { let column = &table.columns[ordinal]; if column.generated.is_some() && has_using { return Err(Error::new(SqlState::INVALID_COLUMN_DEFINITION, "cannot specify USING when altering type of generated column"));
+    fn check_retyped(&self, table: &Arc<Table>, ordinal: usize, has_using: bool) -> Result<()> {
+        let column = &table.columns[ordinal];
+        if column.generated.is_some() && has_using {
+            return Err(Error::new(
+                SqlState::INVALID_COLUMN_DEFINITION,
+                "cannot specify USING when altering type of generated column",
+            ));
         }
         for user in self.dependents(&Node::Column(table.id.0, ordinal)) {
             let how = match &user {
                 Node::Object(id) if self.catalog.functions.contains_key(id) => "by a function or procedure",
                 Node::Object(id) if self.catalog.view_by_id(*id).is_some() => "by a view or rule",
-Node::Rule(..) => "by a view or rule",
+                Node::Rule(..) => "by a view or rule",
                 Node::Trigger(..) => "in a trigger definition",
                 Node::Published(..) => "by a publication",
                 Node::Policy(..) => "in a policy definition",
@@ -524,8 +581,6 @@ Node::Rule(..) => "by a view or rule",
         new.columns[ordinal].default = default.map(|default| alter.default(ordinal, default)).transpose()?;
         self.put_altered(new)
     }
-
-
 
     async fn add_identity(
         &mut self,
@@ -590,8 +645,6 @@ Node::Rule(..) => "by a view or rule",
         self.drop_sequence(identity.sequence)?;
         self.put_altered(new)
     }
-
-
 }
 
 /// What stands in the place of a column that is gone.
@@ -640,4 +693,10 @@ fn no_identity(table: &Table, name: &Name) -> Error {
     Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
 }
 
-fn changes_equality(constraint: &str) -> Error { Error::unsupported(format!("a collation that changes what is equal in constraint \"{}\"", orrery_types::names::last(constraint))).with_hint("Drop the constraint first, and add it again afterwards.") }
+fn changes_equality(constraint: &str) -> Error {
+    Error::unsupported(format!(
+        "a collation that changes what is equal in constraint \"{}\"",
+        orrery_types::names::last(constraint)
+    ))
+    .with_hint("Drop the constraint first, and add it again afterwards.")
+}

@@ -9,9 +9,9 @@ use crate::bind::ITSELF;
 use orrery_base::kv::Wait;
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::ExecContext;
-use orrery_types::catalog::{HashVersion, Commented};
 use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::options::{Parameter, ParameterScope};
+use orrery_types::catalog::{Commented, HashVersion};
 
 use orrery_types::catalog::{
     Catalog, CatalogFormat, Definition, Entries, Identity, Index, IndexColumn, LiveRows, PlaceholderIndex,
@@ -107,7 +107,7 @@ async fn apply(change: &mut Change, cx: &Cx, ctx: &ExecContext, ddl: Ddl) -> Res
         Ddl::Function(it) => change.change_function(at, it).await?,
         Ddl::Access { statement, .. } => change.change_access(at, &statement).await?,
         Ddl::Extension(it) => change.change_extension(at, it).await?,
-Ddl::SetLocale(locale) => change.set_locale(locale)?,
+        Ddl::SetLocale(locale) => change.set_locale(locale)?,
         Ddl::Text(it) => change.change_text_object(at, it).await?,
         Ddl::CreateRange { name, multirange, element } => change.create_range(name, multirange, element)?,
         Ddl::Comment(on, text) => change.change_comment(&on, text)?,
@@ -115,7 +115,8 @@ Ddl::SetLocale(locale) => change.set_locale(locale)?,
             change.drop_ids(at, tables.iter().map(|it| it.id.0).collect(), cascade).await?
         }
         Ddl::CreateIndex(indexes) => {
-            for (table, index) in change.in_catalog_format(indexes) { change.create_index(cx, ctx, &table, index).await?;
+            for (table, index) in change.in_catalog_format(indexes) {
+                change.create_index(cx, ctx, &table, index).await?;
                 change.txn.begin_statement()?;
             }
         }
@@ -208,14 +209,25 @@ impl Change {
         if table.indexes.iter().any(|it| !it.kind.is_ordered()) {
             self.catalog.format.require_v4("a GIN index, a vector index or an exclusion constraint")?;
         }
-if table.indexes.iter().any(Index::has_format_12_entries) { self.catalog.format.require(CatalogFormat::V12, "such an index")?; }
+        if table.indexes.iter().any(Index::has_format_12_entries) {
+            self.catalog.format.require(CatalogFormat::V12, "such an index")?;
+        }
         super::declared::check_vector_options(&table)?;
-        if table.is_hypertable() && table.indexes.iter().any(|index| index.kind.is_exclusion()) { return Err(Error::unsupported("an exclusion constraint on a hypertable")); }
-if self.catalog.format < CatalogFormat::V12 {
-// Earlier releases took these definitions too, and kept less of them.
-table.columns.iter_mut().for_each(|column| column.declared.not_null.name = None);
-table.inheritance.partitioning.iter_mut().for_each(|partitioning| partitioning.hash = HashVersion::First);
-if table.needs_format_12() { self.catalog.format.require(CatalogFormat::V12, "this definition")?; } }
+        if table.is_hypertable() && table.indexes.iter().any(|index| index.kind.is_exclusion()) {
+            return Err(Error::unsupported("an exclusion constraint on a hypertable"));
+        }
+        if self.catalog.format < CatalogFormat::V12 {
+            // Earlier releases took these definitions too, and kept less of them.
+            table.columns.iter_mut().for_each(|column| column.declared.not_null.name = None);
+            table
+                .inheritance
+                .partitioning
+                .iter_mut()
+                .for_each(|partitioning| partitioning.hash = HashVersion::First);
+            if table.needs_format_12() {
+                self.catalog.format.require(CatalogFormat::V12, "this definition")?;
+            }
+        }
         if !table.declared.key_include.is_empty() {
             self.catalog.format.require_v4("INCLUDE in a primary key")?;
         }

@@ -103,7 +103,8 @@ fn has_index(table: &Table, name: &str) -> bool {
 pub(crate) fn has_constraint(table: &Table, name: &str) -> bool {
     table.primary_key_name.as_deref() == Some(name)
         || table.indexes.iter().any(|it| it.is_constraint && it.name == name)
-        || table.checks.iter().any(|it| it.name == name) || crate::bind::not_null::named(table, name).is_some()
+        || table.checks.iter().any(|it| it.name == name)
+        || crate::bind::not_null::named(table, name).is_some()
         || table.foreign_keys.iter().any(|it| it.name == name)
 }
 

@@ -1,16 +1,16 @@
 //! Constraints of a table that is there: added, dropped, renamed; the primary key, too.
 
-use orrery_base::kv::{Wait, TableLock};
-use orrery_plan::Rule;
 use super::NewTable;
 use super::alter::At;
 use super::apply::ROW_ID_CACHE;
 use super::change::Change;
 use super::comments::has_constraint;
 use super::rewrite::{keep_all, validate};
-use crate::bind::{not_null, Alter, view_error};
+use crate::bind::{Alter, not_null, view_error};
+use orrery_base::kv::{TableLock, Wait};
 use orrery_base::{Error, Result, SqlState, TreeId};
-use orrery_parse::ast::{ConstraintAttributes, Constraint, ConstraintKind, Name};
+use orrery_parse::ast::{Constraint, ConstraintAttributes, ConstraintKind, Name};
+use orrery_plan::Rule;
 use orrery_types::catalog::{CatalogFormat, Check, ForeignKey, Node, Sequence, Table};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -45,21 +45,30 @@ impl Change {
         if let ConstraintKind::UsingIndex(index, is_primary) = &constraint.kind {
             return self.use_index(at, table, constraint, index, *is_primary).await;
         }
-        let NewTable { columns, primary_key, primary_key_name, indexes, checks, foreign_keys, declared, .. } =
-            Alter::new(&self.catalog, table).under(at.ctx.format).with_constraint(constraint)?;
+        let NewTable {
+            columns, primary_key, primary_key_name, indexes, checks, foreign_keys, declared, ..
+        } = Alter::new(&self.catalog, table).under(at.ctx.format).with_constraint(constraint)?;
         let mut new = (**table).clone();
         if primary_key != table.primary_key {
             new.declared = declared;
             return self.add_primary_key(at, &Arc::new(new), primary_key, primary_key_name).await;
         }
-        let gains_not_null = Vec::from_iter((0..table.columns.len()).filter(|&ordinal| columns[ordinal].not_null && !table.columns[ordinal].not_null));
-validate(at.cx, at.ctx, table, &gains_not_null, &[]).await?;
-new.columns.clone_from_slice(&columns[..table.columns.len()]);
-if let Some(made) = indexes.into_iter().nth(table.indexes.len()) {
-self.put_altered(new)?;
-self.create_index(at.cx, at.ctx, table, made).await?;
-return self.validate_rules(at, &*self.newest(table.id.0)?, |rule| constraint.has_period && matches!(rule, Rule::Period(_))).await; }
-let unchecked = constraint.not_valid;
+        let gains_not_null = Vec::from_iter(
+            (0..table.columns.len())
+                .filter(|&ordinal| columns[ordinal].not_null && !table.columns[ordinal].not_null),
+        );
+        validate(at.cx, at.ctx, table, &gains_not_null, &[]).await?;
+        new.columns.clone_from_slice(&columns[..table.columns.len()]);
+        if let Some(made) = indexes.into_iter().nth(table.indexes.len()) {
+            self.put_altered(new)?;
+            self.create_index(at.cx, at.ctx, table, made).await?;
+            return self
+                .validate_rules(at, &*self.newest(table.id.0)?, |rule| {
+                    constraint.has_period && matches!(rule, Rule::Period(_))
+                })
+                .await;
+        }
+        let unchecked = constraint.not_valid;
         if let Some(check) = checks.into_iter().nth(table.checks.len()) {
             new.checks.push(Check { unchecked, inherited: self.is_inherited, ..check.clone() });
             if !unchecked {
@@ -81,8 +90,17 @@ let unchecked = constraint.not_valid;
         self.check_key_types(table.id.0)
     }
 
-/// Checks all rows by those of the table's rules that are wanted.
-async fn validate_rules(&self, at: At<'_>, table: &Table, is_wanted: impl Fn(&Rule) -> bool) -> Result<()> { let mut bound = Alter::new(&self.catalog, &Arc::new(table.clone())).checks()?; bound.retain(|(rule, _)| is_wanted(rule)); validate(at.cx, at.ctx, table, &[], &bound).await }
+    /// Checks all rows by those of the table's rules that are wanted.
+    async fn validate_rules(
+        &self,
+        at: At<'_>,
+        table: &Table,
+        is_wanted: impl Fn(&Rule) -> bool,
+    ) -> Result<()> {
+        let mut bound = Alter::new(&self.catalog, &Arc::new(table.clone())).checks()?;
+        bound.retain(|(rule, _)| is_wanted(rule));
+        validate(at.cx, at.ctx, table, &[], &bound).await
+    }
 
     /// VALIDATE CONSTRAINT. Errors: 42704, 42809, 23514, 23503.
     pub(super) async fn validate_constraint(
@@ -92,7 +110,14 @@ async fn validate_rules(&self, at: At<'_>, table: &Table, is_wanted: impl Fn(&Ru
         name: &Name,
     ) -> Result<()> {
         let mut new = (**table).clone();
-if table.checks.iter().any(|check| check.not_enforced && check.name == name.text) || table.foreign_keys.iter().any(|key| key.not_enforced && key.name == name.text) { return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "cannot validate NOT ENFORCED constraint")); }
+        if table.checks.iter().any(|check| check.not_enforced && check.name == name.text)
+            || table.foreign_keys.iter().any(|key| key.not_enforced && key.name == name.text)
+        {
+            return Err(Error::new(
+                SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "cannot validate NOT ENFORCED constraint",
+            ));
+        }
         if let Some(check) = new.checks.iter_mut().find(|check| check.name == name.text) {
             if std::mem::take(&mut check.unchecked) {
                 self.validate_rules(at, table, |rule| rule.is_check(&name.text)).await?;
@@ -109,25 +134,53 @@ if table.checks.iter().any(|check| check.not_enforced && check.name == name.text
         self.put_altered(new)
     }
 
-/// ALTER CONSTRAINT. Errors: 42809 for an attribute that the kind of constraint cannot change.
-pub(super) async fn alter_constraint(&mut self, at: At<'_>, table: &Arc<Table>, name: &Name, attributes: ConstraintAttributes) -> Result<()> {
-if !has_constraint(table, &name.text) { return Err(no_constraint(table, &name.text)); }
-let mut new = (**table).clone();
-if let Some(is_inherited) = attributes.is_inherited {
-let ordinal = not_null::named(table, &name.text).ok_or_else(|| wrong_kind(table, &name.text, "a not-null constraint"))?;
-new.columns[ordinal].declared.not_null.no_inherit = !is_inherited;
-return self.put_altered(new); }
-let key = new.foreign_keys.iter_mut().find(|key| key.name == name.text).ok_or_else(|| wrong_kind(table, &name.text, "a foreign key constraint"))?;
-if let Some(timing) = attributes.timing { (key.deferrable, key.deferred) = timing; }
-let target = key.target;
-if attributes.is_enforced == Some(key.not_enforced) {
-key.set_enforced(key.not_enforced);
-// Writers of the referenced table must not go on by the old rule.
-for referenced in self.catalog.descendants(&*self.newest(target)?).iter().map(|part| part.id).chain([TreeId(target)]) { self.txn.lock_table(at.cx, referenced, TableLock::AccessExclusive, Wait::Block).await?; }
-if !key.not_enforced { orrery_exec::check_foreign_key(at.cx, at.ctx, &self.catalog, table, key).await?; }
-self.put_altered(new)?;
-return self.touch_referred(target); }
-self.put_altered(new) }
+    /// ALTER CONSTRAINT. Errors: 42809 for an attribute that the kind of constraint cannot change.
+    pub(super) async fn alter_constraint(
+        &mut self,
+        at: At<'_>,
+        table: &Arc<Table>,
+        name: &Name,
+        attributes: ConstraintAttributes,
+    ) -> Result<()> {
+        if !has_constraint(table, &name.text) {
+            return Err(no_constraint(table, &name.text));
+        }
+        let mut new = (**table).clone();
+        if let Some(is_inherited) = attributes.is_inherited {
+            let ordinal = not_null::named(table, &name.text)
+                .ok_or_else(|| wrong_kind(table, &name.text, "a not-null constraint"))?;
+            new.columns[ordinal].declared.not_null.no_inherit = !is_inherited;
+            return self.put_altered(new);
+        }
+        let key = new
+            .foreign_keys
+            .iter_mut()
+            .find(|key| key.name == name.text)
+            .ok_or_else(|| wrong_kind(table, &name.text, "a foreign key constraint"))?;
+        if let Some(timing) = attributes.timing {
+            (key.deferrable, key.deferred) = timing;
+        }
+        let target = key.target;
+        if attributes.is_enforced == Some(key.not_enforced) {
+            key.set_enforced(key.not_enforced);
+            // Writers of the referenced table must not go on by the old rule.
+            for referenced in self
+                .catalog
+                .descendants(&*self.newest(target)?)
+                .iter()
+                .map(|part| part.id)
+                .chain([TreeId(target)])
+            {
+                self.txn.lock_table(at.cx, referenced, TableLock::AccessExclusive, Wait::Block).await?;
+            }
+            if !key.not_enforced {
+                orrery_exec::check_foreign_key(at.cx, at.ctx, &self.catalog, table, key).await?;
+            }
+            self.put_altered(new)?;
+            return self.touch_referred(target);
+        }
+        self.put_altered(new)
+    }
 
     /// An index becomes a constraint. A primary key is the rows' own order, so its index goes. Errors: 42704, 42809, 42P16, 55000; 0A000 for
     /// a partitioned table.
@@ -149,7 +202,8 @@ self.put_altered(new) }
             return wrong(SqlState::UNDEFINED_OBJECT, format!("index \"{shown}\" does not exist"));
         };
         let found = &table.indexes[place];
-        let keys = table.declared_keys(found); let is_expression = keys.iter().any(|&ordinal| table.columns[ordinal].hidden);
+        let keys = table.declared_keys(found);
+        let is_expression = keys.iter().any(|&ordinal| table.columns[ordinal].hidden);
         let why = match () {
             () if found.is_constraint => {
                 let message = format!("index \"{shown}\" is already associated with a constraint");
@@ -177,9 +231,13 @@ self.put_altered(new) }
             return wrong(SqlState::INVALID_TABLE_DEFINITION, message);
         }
         let has_collation_keys = found.columns.iter().any(|key| table.columns[key.ordinal].hidden);
-if !is_primary || constraint.deferrable.0 || has_collation_keys {
-if is_primary { validate(at.cx, at.ctx, table, &keys, &[]).await?; keys.iter().for_each(|&ordinal| new.columns[ordinal].not_null = true); }
-let index = &mut new.indexes[place]; index.declared.is_primary = is_primary;
+        if !is_primary || constraint.deferrable.0 || has_collation_keys {
+            if is_primary {
+                validate(at.cx, at.ctx, table, &keys, &[]).await?;
+                keys.iter().for_each(|&ordinal| new.columns[ordinal].not_null = true);
+            }
+            let index = &mut new.indexes[place];
+            index.declared.is_primary = is_primary;
             (index.name, index.is_constraint, index.timing) = (name, true, constraint.deferrable);
             if constraint.deferrable.0 {
                 // Its entries end in the rows' keys, which those of the index do not.
@@ -295,7 +353,8 @@ let index = &mut new.indexes[place]; index.declared.is_primary = is_primary;
         shown: &str,
         cascade: bool,
     ) -> Result<()> {
-        let unique = table.indexes.iter().filter(|index| index.is_referable()); let unique = unique.map(|index| (&index.name, table.declared_keys(index)));
+        let unique = table.indexes.iter().filter(|index| index.is_referable());
+        let unique = unique.map(|index| (&index.name, table.declared_keys(index)));
         let primary = table.primary_key_name.iter().map(|name| (name, table.primary_key.clone()));
         let keys: Vec<(&String, Vec<usize>)> = primary.chain(unique).collect();
         let needs_it = |columns: &[usize]| {
@@ -385,7 +444,11 @@ let index = &mut new.indexes[place]; index.declared.is_primary = is_primary;
         names.extend(new.foreign_keys.iter_mut().map(|key| &mut key.name));
         match names.into_iter().find(|known| *known == name) {
             Some(found) => found.clone_from(&to.text),
-            None => { let ordinal = not_null::named(table, name).ok_or_else(|| no_constraint(table, name))?; new.columns[ordinal].declared.not_null.name = Some(orrery_types::names::last(&to.text).to_owned()); }
+            None => {
+                let ordinal = not_null::named(table, name).ok_or_else(|| no_constraint(table, name))?;
+                new.columns[ordinal].declared.not_null.name =
+                    Some(orrery_types::names::last(&to.text).to_owned());
+            }
         }
         if let Some(index) = new.indexes.iter_mut().find(|index| index.name == to.text) {
             index.origin = orrery_types::catalog::IndexOrigin::User;

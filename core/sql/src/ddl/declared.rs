@@ -1,18 +1,18 @@
 //! Changes of what the catalog only keeps ([`orrery_types::catalog::declared`]), and switching foreign keys off.
 
-use orrery_expr::functions::extensions::Members;
+use super::ExtensionChange;
 use super::alter::At;
 use super::change::Change;
-use super::ExtensionChange;
 use crate::bind::Alter;
 use crate::system::type_length;
 use orrery_base::{Error, Result, SqlState};
+use orrery_expr::functions::extensions::Members;
 use orrery_parse::ast::{Name, StorageChange};
+use orrery_types::catalog::Table;
 use orrery_types::catalog::declared::Extension;
 use orrery_types::catalog::options::{Parameter, ParameterScope};
 use orrery_types::catalog::trees::EXTENSIONS;
 use orrery_types::catalog::triggers::Firing;
-use orrery_types::catalog::Table;
 use std::sync::Arc;
 
 impl Change {
@@ -77,7 +77,7 @@ impl Change {
     pub(super) async fn change_extension(&mut self, at: At<'_>, change: ExtensionChange) -> Result<()> {
         match change {
             ExtensionChange::Create { name, schema } => self.create_extension(&name, schema),
-ExtensionChange::Drop { names, cascade } => {
+            ExtensionChange::Drop { names, cascade } => {
                 let members = names
                     .iter()
                     .filter_map(|it| self.catalog.extensions.get(it))

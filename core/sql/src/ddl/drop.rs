@@ -71,8 +71,11 @@ impl Change {
         if let Some(ty) = self.catalog.types.get(&id).cloned() {
             return self.remove_part_of_type((*ty).clone(), node);
         }
-        if let Node::Trigger(_, name) | Node::Rule(_, name) = node { self.catalog.access.update(id, |security| match node {
-Node::Rule(..) => security.rules.retain(|rule| rule.name != *name), _ => security.triggers.retain(|trigger| trigger.name != *name) });
+        if let Node::Trigger(_, name) | Node::Rule(_, name) = node {
+            self.catalog.access.update(id, |security| match node {
+                Node::Rule(..) => security.rules.retain(|rule| rule.name != *name),
+                _ => security.triggers.retain(|trigger| trigger.name != *name),
+            });
             if self.catalog.table_by_id(id).is_none() {
                 return Ok(());
             }

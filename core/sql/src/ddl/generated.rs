@@ -11,7 +11,13 @@ use std::sync::Arc;
 
 impl Change {
     /// Computes the column anew in all rows. The caller checks the foreign keys over it.
-    pub(super) async fn set_expression(&mut self, at: At<'_>, before: &Arc<Table>, name: &Name, tree: &ast::Expr) -> Result<()> {
+    pub(super) async fn set_expression(
+        &mut self,
+        at: At<'_>,
+        before: &Arc<Table>,
+        name: &Name,
+        tree: &ast::Expr,
+    ) -> Result<()> {
         let alter = Alter::new(&self.catalog, before).under(at.ctx.format);
         let ordinal = alter.column(name)?;
         if before.columns[ordinal].generated.is_none() {
@@ -25,14 +31,21 @@ impl Change {
         let changed = Arc::new(new.clone());
         let alter = Alter::new(&self.catalog, &changed);
         let mut fills = keep_all(&old);
-        let (_, value) = alter.generated()?.into_iter().find(|(generated, _)| *generated == ordinal).expect("the column is generated");
+        let (_, value) = alter
+            .generated()?
+            .into_iter()
+            .find(|(generated, _)| *generated == ordinal)
+            .expect("the column is generated");
         fills[ordinal] = Fill::Expr(value);
         let mut checks = alter.checks()?;
-        checks.retain(|(rule, _)| !new.checks.iter().any(|check| check.unchecked && rule.is_check(&check.name)));
+        checks.retain(|(rule, _)| {
+            !new.checks.iter().any(|check| check.unchecked && rule.is_check(&check.name))
+        });
 
         let (new, _) = self.rewrite(at, &old, new, &mut fills).await?;
         self.put_altered(new.clone())?;
-        validate(at.cx, at.ctx, &new, new.columns[ordinal].not_null.then_some(ordinal).as_slice(), &checks).await?;
+        validate(at.cx, at.ctx, &new, new.columns[ordinal].not_null.then_some(ordinal).as_slice(), &checks)
+            .await?;
         self.index_again(at, before, &indexes).await
     }
 
@@ -50,5 +63,8 @@ impl Change {
 }
 
 fn not_generated(table: &Table, name: &Name) -> Error {
-    Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("column \"{}\" of relation \"{}\" is not a generated column", name.text, table.name))
+    Error::new(
+        SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
+        format!("column \"{}\" of relation \"{}\" is not a generated column", name.text, table.name),
+    )
 }

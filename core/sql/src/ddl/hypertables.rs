@@ -236,8 +236,10 @@ impl Change {
         let time = self.time_column_of_new(old)?;
         let mut table = Table::clone(old);
         let Column { name, ty, .. } = &old.columns[time];
-        let key = PartitionKey { expression: Definition::column(name), is_column: true, ty: *ty, language: None };
-        let partitioning = Partitioning { strategy: Strategy::Range, keys: vec![key], hash: Default::default() };
+        let key =
+            PartitionKey { expression: Definition::column(name), is_column: true, ty: *ty, language: None };
+        let partitioning =
+            Partitioning { strategy: Strategy::Range, keys: vec![key], hash: Default::default() };
         let mut keys = Alter::new(&self.catalog, old).as_new();
         keys.indexes.iter_mut().zip(&old.indexes).for_each(|(new, old)| new.unique = old.unique);
         check_keys(&keys, &partitioning)?;
@@ -392,7 +394,10 @@ impl Change {
                     chunk_interval(Some(&option.text), ty, format)?
                 }
                 ParameterType::Span if is_integer(ty) => normalised(SqlType::Int8)?,
-ParameterType::Span | ParameterType::Interval if matches!(text::parse(&option.text, SqlType::Interval), Ok(Datum::Interval(length)) if !length.is_finite()) => { return Err(invalid("a storage parameter cannot be an infinite interval".to_owned())); }
+                ParameterType::Span | ParameterType::Interval if matches!(text::parse(&option.text, SqlType::Interval), Ok(Datum::Interval(length)) if !length.is_finite()) =>
+                {
+                    return Err(invalid("a storage parameter cannot be an infinite interval".to_owned()));
+                }
                 ParameterType::Span | ParameterType::Interval => normalised(SqlType::Interval)?,
                 ParameterType::Timestamp => normalised(SqlType::Timestamptz)?,
                 ParameterType::Columns => {

@@ -93,7 +93,9 @@ impl Change {
     pub(super) fn drop_indexes_over(
         &mut self,
         table: &Arc<Table>,
-        ordinals: &[usize], recollated: &[usize]) -> Result<(Arc<Table>, Vec<Index>)> {
+        ordinals: &[usize],
+        recollated: &[usize],
+    ) -> Result<(Arc<Table>, Vec<Index>)> {
         let generated = Alter::new(&self.catalog, table).generated()?;
         let reads = |ordinal: usize| {
             let expr = generated.iter().find(|it| it.0 == ordinal && table.columns[ordinal].hidden);
@@ -102,7 +104,9 @@ impl Change {
         let mut gone = Vec::new();
         for index in &table.indexes {
             if index.columns.iter().any(|column| {
-                reads(column.ordinal) || recollated.contains(&column.ordinal) || !index.kind.is_ordered() && ordinals.contains(&column.ordinal)
+                reads(column.ordinal)
+                    || recollated.contains(&column.ordinal)
+                    || !index.kind.is_ordered() && ordinals.contains(&column.ordinal)
             }) {
                 self.drop_index(table, &index.name)?;
                 gone.push(index.clone());
@@ -123,9 +127,11 @@ impl Change {
         is_forced: bool,
     ) -> Result<()> {
         let mut table = self.current(table)?;
-if let Some(placeholder) = table.placeholder_indexes.iter().find(|placeholder| placeholder.name == name) {
-    return Box::pin(self.build_placeholder(at, &table, placeholder)).await;
-}
+        if let Some(placeholder) =
+            table.placeholder_indexes.iter().find(|placeholder| placeholder.name == name)
+        {
+            return Box::pin(self.build_placeholder(at, &table, placeholder)).await;
+        }
         let position =
             table.indexes.iter().position(|index| index.name == name).ok_or_else(|| no_index(name))?;
         // A rewrite would cost the table its history, which routine maintenance must not.

@@ -7,7 +7,6 @@
 
 mod attach;
 
-use orrery_types::catalog::access::PostgresVersion;
 use super::alter::At;
 use super::change::Change;
 use super::rewrite::validate;
@@ -18,6 +17,7 @@ use orrery_base::kv::TableLock;
 use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_parse::ast::{AlterAction, Constraint, ConstraintKind, Name, PartitionBound, StorageChange};
 use orrery_plan::Rule;
+use orrery_types::catalog::access::PostgresVersion;
 use orrery_types::catalog::options::ParameterScope;
 use orrery_types::catalog::{Bound, Column, ForeignKey, Index, Inheritance, Table};
 use orrery_types::names;
@@ -184,10 +184,16 @@ impl Change {
             }
             AlterAction::SetType { .. }
             | AlterAction::SetDefault { .. }
-            | AlterAction::SetNotNull { .. } | AlterAction::SetExpression { .. } | AlterAction::DropExpression { .. } | AlterAction::RenameColumn { .. } => Some(action.clone()),
-AlterAction::AlterConstraint(name, attributes) => self.constraint_like(before, child, &name.text).map(|text| AlterAction::AlterConstraint(Name { text, at: 0 }, *attributes)),
+            | AlterAction::SetNotNull { .. }
+            | AlterAction::SetExpression { .. }
+            | AlterAction::DropExpression { .. }
+            | AlterAction::RenameColumn { .. } => Some(action.clone()),
+            AlterAction::AlterConstraint(name, attributes) => self
+                .constraint_like(before, child, &name.text)
+                .map(|text| AlterAction::AlterConstraint(Name { text, at: 0 }, *attributes)),
             AlterAction::AddConstraint(constraint) => {
-                let is_check = matches!(constraint.kind, ConstraintKind::Check(..) | ConstraintKind::NotNull(_));
+                let is_check =
+                    matches!(constraint.kind, ConstraintKind::Check(..) | ConstraintKind::NotNull(_));
                 if constraint.no_inherit || !is_check && !is_partition {
                     return Ok(None);
                 }
@@ -296,8 +302,13 @@ AlterAction::AlterConstraint(name, attributes) => self.constraint_like(before, c
             AlterAction::RenameColumn { from, .. } if column(from) => {
                 refuse(format!("cannot rename inherited column \"{}\"", from.text))
             }
-            AlterAction::DropExpression { name, .. } if column(name) => refuse("cannot drop generation expression from inherited column".to_owned()),
-AlterAction::SetNotNull { name, on: false } if table.inheritance.bound.is_some() || self.catalog.viewer.postgres_version >= PostgresVersion::V18 => {
+            AlterAction::DropExpression { name, .. } if column(name) => {
+                refuse("cannot drop generation expression from inherited column".to_owned())
+            }
+            AlterAction::SetNotNull { name, on: false }
+                if table.inheritance.bound.is_some()
+                    || self.catalog.viewer.postgres_version >= PostgresVersion::V18 =>
+            {
                 let is_not_null = |it: &&Arc<Table>| {
                     it.column(&name.text).is_some_and(|ordinal| it.columns[ordinal].passes_on_not_null())
                 };
@@ -434,7 +445,9 @@ AlterAction::SetNotNull { name, on: false } if table.inheritance.bound.is_some()
         self.put_altered(new)?;
         let child = self.newest(child.id.0)?;
         let message = format!("partition constraint of relation \"{shown}\" is violated by some row");
-        if let Err(error) = self.check_partition(at, &child, &message).await { Box::pin(self.attach_by_first_hash(at, parent, error)).await?; }
+        if let Err(error) = self.check_partition(at, &child, &message).await {
+            Box::pin(self.attach_by_first_hash(at, parent, error)).await?;
+        }
         let mut all = vec![child.clone()];
         all.extend(self.catalog.descendants(&child));
         for part in all {

@@ -114,7 +114,8 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
         next_tree,
         format,
         predates_format_10,
-        lineage: state.lineage, locale: super::locale::read(cx, txn, mode).await?,
+        lineage: state.lineage,
+        locale: super::locale::read(cx, txn, mode).await?,
         ..Catalog::default()
     };
     // Tables are indexed by the types and collations that they use.

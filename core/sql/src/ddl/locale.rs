@@ -14,7 +14,9 @@ const LOCALE_KEY: &[u8] = &[4];
 
 pub(super) async fn read(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Result<Arc<Locale>> {
     let Some(name) = kv::value_of(cx, txn, STATE, LOCALE_KEY, mode).await? else { return Ok(Arc::default()) };
-    Locale::parse(&String::from_utf8_lossy(&name)).map(Arc::new).map_err(|_| Error::corrupt("the database's locale cannot be read"))
+    Locale::parse(&String::from_utf8_lossy(&name))
+        .map(Arc::new)
+        .map_err(|_| Error::corrupt("the database's locale cannot be read"))
 }
 
 impl Change {

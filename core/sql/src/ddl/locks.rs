@@ -144,8 +144,10 @@ impl SchemaLocks {
             .filter(|it| !before.extensions.contains_key(it.0))
             .filter_map(|it| it.1.schema)
             .for_each(|id| locks.add(Resource::Object(id), false));
-// No table may be made meanwhile, since its indexes would follow the old rules.
-if before.locale != after.locale { locks.add(Resource::AllTables, true); }
+        // No table may be made meanwhile, since its indexes would follow the old rules.
+        if before.locale != after.locale {
+            locks.add(Resource::AllTables, true);
+        }
         locks.add_roles(&before.access, &after.access);
         locks
             .0

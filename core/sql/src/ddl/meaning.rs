@@ -19,7 +19,8 @@ impl Ddl {
             Ddl::Comment(..) => "COMMENT",
             Ddl::Extension(ExtensionChange::Create { .. }) => "CREATE EXTENSION",
             Ddl::Extension(ExtensionChange::Drop { .. }) => "DROP EXTENSION",
-            Ddl::Text(change) => change.tag(), Ddl::SetLocale(_) => "SET",
+            Ddl::Text(change) => change.tag(),
+            Ddl::SetLocale(_) => "SET",
             Ddl::Access { statement, .. } => statement.tag(),
             Ddl::CreateType(new) if matches!(new.kind, UserTypeKind::Domain(_)) => "CREATE DOMAIN",
             Ddl::CreateRange { .. } | Ddl::CreateType(_) => "CREATE TYPE",
@@ -139,7 +140,8 @@ impl Ddl {
             | Ddl::Function(_)
             | Ddl::Comment(..)
             | Ddl::Extension(_)
-            | Ddl::Text(_) | Ddl::SetLocale(_)
+            | Ddl::Text(_)
+            | Ddl::SetLocale(_)
             | Ddl::CreateRange { .. }
             | Ddl::CreateType(_)
             | Ddl::AlterType(_)
@@ -187,7 +189,8 @@ impl Ddl {
             | Ddl::Function(_)
             | Ddl::Comment(..)
             | Ddl::Extension(_)
-            | Ddl::Text(_) | Ddl::SetLocale(_)
+            | Ddl::Text(_)
+            | Ddl::SetLocale(_)
             | Ddl::CreateRange { .. }
             | Ddl::CreateType(_)
             | Ddl::AlterType(_)

@@ -27,21 +27,22 @@ use orrery_types::catalog::trees::{
 pub use orrery_types::catalog::trees::{SEQUENCE_VALUES, STATE_TREES};
 pub use text_objects::TextChange;
 pub use type_values::{TypeRewrite, ValueChange};
-mod extensions;
-mod recent_functions;
-mod generated;
-mod not_null;
-mod locale;
 mod access;
 mod alter;
-mod apply; mod placeholders;
+mod apply;
 mod capture;
 mod change;
 mod chunks;
 mod comments;
+mod extensions;
+mod generated;
+mod locale;
 mod locks;
 mod maintained;
 mod meaning;
+mod not_null;
+mod placeholders;
+mod recent_functions;
 pub mod shards;
 mod state;
 pub(crate) use comments::has_constraint;
@@ -232,8 +233,8 @@ pub enum Ddl {
     },
     /// IF [NOT] EXISTS found nothing to do: the text of the notice.
     Nothing(String),
-/// Sets the locale of a database that has no definitions yet.
-SetLocale(orrery_types::catalog::locale::Locale),
+    /// Sets the locale of a database that has no definitions yet.
+    SetLocale(orrery_types::catalog::locale::Locale),
 }
 
 impl Ddl {
@@ -312,7 +313,9 @@ impl NewTable {
         }
     }
 
-pub fn has_primary_key(&self) -> bool { self.primary_key_name.is_some() || self.indexes.iter().any(|index| index.declared.is_primary) }
+    pub fn has_primary_key(&self) -> bool {
+        self.primary_key_name.is_some() || self.indexes.iter().any(|index| index.declared.is_primary)
+    }
 
     /// Whether a constraint of the table has this name.
     pub fn has_constraint(&self, name: &str) -> bool {

@@ -22,7 +22,11 @@ impl Change {
         for action in actions {
             let of_column = match action {
                 // Under version 15 it means a CHECK that is gone already: migrations give those such names.
-                AlterAction::DropConstraint { if_exists: true, .. } if self.catalog.viewer.postgres_version < PostgresVersion::V18 => None,
+                AlterAction::DropConstraint { if_exists: true, .. }
+                    if self.catalog.viewer.postgres_version < PostgresVersion::V18 =>
+                {
+                    None
+                }
                 AlterAction::DropConstraint { name, .. } => set(name, false),
                 AlterAction::ValidateConstraint(name) => set(name, true),
                 AlterAction::AlterConstraint(name, attributes) if attributes.is_inherited == Some(true) => {
@@ -37,7 +41,13 @@ impl Change {
     }
 
     /// Errors: 23502 for a row that is NULL; 42601 or 42P16 if an identity or a key needs the constraint.
-    pub(super) async fn set_not_null(&mut self, at: At<'_>, table: &Arc<Table>, name: &Name, on: bool) -> Result<()> {
+    pub(super) async fn set_not_null(
+        &mut self,
+        at: At<'_>,
+        table: &Arc<Table>,
+        name: &Name,
+        on: bool,
+    ) -> Result<()> {
         let ordinal = Alter::new(&self.catalog, table).column(name)?;
         let mut new = (**table).clone();
         let column = &mut new.columns[ordinal];
@@ -45,10 +55,16 @@ impl Change {
             validate(at.cx, at.ctx, table, &[ordinal], &[]).await?;
             column.declared.not_null.unchecked = false;
         } else if column.identity.is_some() {
-            let message = format!("column \"{}\" of relation \"{}\" is an identity column", column.name, table.name);
+            let message =
+                format!("column \"{}\" of relation \"{}\" is an identity column", column.name, table.name);
             return Err(Error::new(SqlState::SYNTAX_ERROR, message));
-        } else if table.primary_key.contains(&ordinal) || table.primary_index().is_some_and(|index| table.declared_keys(index).contains(&ordinal)) {
-            return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, format!("column \"{}\" is in a primary key", column.name)));
+        } else if table.primary_key.contains(&ordinal)
+            || table.primary_index().is_some_and(|index| table.declared_keys(index).contains(&ordinal))
+        {
+            return Err(Error::new(
+                SqlState::INVALID_TABLE_DEFINITION,
+                format!("column \"{}\" is in a primary key", column.name),
+            ));
         } else {
             column.declared.not_null = Default::default();
         }
@@ -59,7 +75,9 @@ impl Change {
     /// The table with the names of its constraints stated, so that they outlast a renaming where a session can see them.
     pub(super) fn with_not_null_names(&self, table: &Table) -> Table {
         let mut new = table.clone();
-        for (ordinal, name) in not_null::constraints(table).filter(|_| self.catalog.viewer.postgres_version >= PostgresVersion::V18) {
+        for (ordinal, name) in not_null::constraints(table)
+            .filter(|_| self.catalog.viewer.postgres_version >= PostgresVersion::V18)
+        {
             new.columns[ordinal].declared.not_null.name = Some(names::last(&name).to_owned());
         }
         new

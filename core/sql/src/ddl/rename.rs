@@ -19,7 +19,8 @@ impl Change {
             let message = format!("column \"{}\" of relation \"{}\" already exists", to.text, table.name);
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, message));
         }
-        let mut new = self.with_not_null_names(table); new.definitions_mut().for_each(|it| it.rename_column(&from.text, &to.text));
+        let mut new = self.with_not_null_names(table);
+        new.definitions_mut().for_each(|it| it.rename_column(&from.text, &to.text));
         for column in new.columns.iter_mut().filter(|it| it.hidden) {
             if let Some(expression) = &column.generated {
                 column.name = print::expression(&self.catalog, expression, print::Style::Script);

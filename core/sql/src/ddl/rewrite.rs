@@ -229,8 +229,10 @@ pub(super) async fn validate(
                     Rule::Domain { domain, constraint } => {
                         return Err(violated_domain(domain, constraint.as_deref()));
                     }
-Rule::NotNull(_) => continue,
-Rule::Period(column) => format!("empty WITHOUT OVERLAPS value found in column \"{column}\" in relation \"{relation}\""),
+                    Rule::NotNull(_) => continue,
+                    Rule::Period(column) => format!(
+                        "empty WITHOUT OVERLAPS value found in column \"{column}\" in relation \"{relation}\""
+                    ),
                     Rule::Policy(_) => return Err(Error::internal("a policy among a table's constraints")),
                     Rule::Check(name) | Rule::View(name) => {
                         format!(

@@ -3,9 +3,9 @@
 use super::alter::At;
 use super::change::Change;
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::catalog::{CatalogFormat, codec};
 use orrery_types::catalog::text_objects::{TextKind, TextObject};
 use orrery_types::catalog::trees::TYPES;
+use orrery_types::catalog::{CatalogFormat, codec};
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -41,7 +41,9 @@ impl Change {
     /// Errors: 42710, 3F000, 55000.
     pub(super) fn create_text_object(&mut self, new: TextObject) -> Result<()> {
         self.catalog.format.require_v4(new.kind.tags()[0])?;
-if new.kind == TextKind::Collation && crate::system::collations::needs_format_12(&new) { self.catalog.format.require(CatalogFormat::V12, "this collation")?; }
+        if new.kind == TextKind::Collation && crate::system::collations::needs_format_12(&new) {
+            self.catalog.format.require(CatalogFormat::V12, "this collation")?;
+        }
         self.check_schema(&new.name)?;
         let own = names::last(&new.name);
         if self.catalog.text_objects_of(new.kind).any(|it| it.name == new.name)

@@ -248,9 +248,17 @@ impl Change {
                 self.catalog.access.update(id, |it| it.policies = policies);
             }
         }
-for id in std::collections::BTreeSet::from_iter(catalog.rules().map(|(relation, _)| relation)) {
-let mut rules = catalog.access.of(id).rules.clone();
-if change.follow_all(catalog, id, &[], rules.iter_mut().flat_map(|rule| rule.definitions_mut()))? { self.catalog.access.update(id, |security| security.rules = rules); } }
+        for id in std::collections::BTreeSet::from_iter(catalog.rules().map(|(relation, _)| relation)) {
+            let mut rules = catalog.access.of(id).rules.clone();
+            if change.follow_all(
+                catalog,
+                id,
+                &[],
+                rules.iter_mut().flat_map(|rule| rule.definitions_mut()),
+            )? {
+                self.catalog.access.update(id, |security| security.rules = rules);
+            }
+        }
         for mut view in catalog.views.values().chain(catalog.materialized.values()).map(|it| (**it).clone()) {
             if change.follow_all(catalog, view.id, &[], [&mut view.query])? {
                 self.put_view(view)?;

@@ -53,7 +53,12 @@ impl Change {
     }
 
     /// An older member of the cluster could not read a row that names a newer built-in type, and would ignore a collation. Errors: 55000.
-    pub(super) fn check_new_types(&self) -> Result<()> { if self.catalog.format < CatalogFormat::V12 { for id in self.txn.redefined() { super::recent_functions::check(&self.catalog, id)?; } }
+    pub(super) fn check_new_types(&self) -> Result<()> {
+        if self.catalog.format < CatalogFormat::V12 {
+            for id in self.txn.redefined() {
+                super::recent_functions::check(&self.catalog, id)?;
+            }
+        }
         let Err(refusal) = self.catalog.format.require(CatalogFormat::V12, "this type or collation") else {
             return Ok(());
         };
@@ -95,7 +100,10 @@ impl Change {
             }
         }
         let is_new = |ty: &SqlType| matches!(ty.element().unwrap_or(*ty), SqlType::TextBacked(own) if own.needs_format_12() || is_format_3 && own.needs_format_4());
-        if used.iter().any(|ty| ty.named_objects().is_some() && catalog.format < CatalogFormat::V10 || is_new(ty)) {
+        if used
+            .iter()
+            .any(|ty| ty.named_objects().is_some() && catalog.format < CatalogFormat::V10 || is_new(ty))
+        {
             Err(refusal)
         } else {
             Ok(())

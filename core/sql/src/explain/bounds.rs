@@ -1,7 +1,7 @@
 //! Prints the bounds of a scan as the conjuncts of an `Index Cond`.
 
 use orrery_expr::Expr;
-use orrery_plan::{SearchCondition, KeyBounds, KeyMatch, PatternKind};
+use orrery_plan::{KeyBounds, KeyMatch, PatternKind, SearchCondition};
 use orrery_types::SqlType;
 
 use super::expression::print;
@@ -43,13 +43,15 @@ pub(super) fn conditions(bounds: &KeyBounds, names: &[String], types: &[SqlType]
         texts.push(format!("({} {operator} {})", names[at], value(pattern)));
     }
     for search in &bounds.searches {
-    let place = search.place;
-    match &search.condition {
-        SearchCondition::Operator { operator, value: operand } => texts.push(format!("({} {operator} {})", names[place], value(operand))),
-        SearchCondition::Bounds(own) => texts.extend(conditions(own, &names[place..], &types[place..])),
+        let place = search.place;
+        match &search.condition {
+            SearchCondition::Operator { operator, value: operand } => {
+                texts.push(format!("({} {operator} {})", names[place], value(operand)))
+            }
+            SearchCondition::Bounds(own) => texts.extend(conditions(own, &names[place..], &types[place..])),
+        }
     }
-}
-if bounds.not_null {
+    if bounds.not_null {
         texts.push(format!("({} IS NOT NULL)", names[at]));
     }
     texts

@@ -32,7 +32,14 @@ pub fn all(catalog: &Catalog) -> Vec<Description<'_>> {
     };
     let mut all: Vec<_> =
         catalog.comments.iter().map(|(on, text)| (on, text.as_str())).filter_map(with_place).collect();
-all.extend(catalog.rules().filter_map(|(_, rule)| Some(Description { object: oids::of(rule.id), class: super::rules::CLASS, column: 0, text: rule.comment.as_ref()? })));
+    all.extend(catalog.rules().filter_map(|(_, rule)| {
+        Some(Description {
+            object: oids::of(rule.id),
+            class: super::rules::CLASS,
+            column: 0,
+            text: rule.comment.as_ref()?,
+        })
+    }));
     all.extend(catalog.triggers().filter_map(|(_, it)| {
         Some(Description {
             object: oids::of(it.id),

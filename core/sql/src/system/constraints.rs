@@ -6,7 +6,7 @@ use super::{
 };
 use crate::bind::print::{self, Style};
 use orrery_types::SqlType;
-use orrery_types::catalog::{KeyComparison, Action, Catalog, Check, Index, Table};
+use orrery_types::catalog::{Action, Catalog, Check, Index, KeyComparison, Table};
 use orrery_types::datum::Datum;
 use orrery_types::names;
 
@@ -38,7 +38,9 @@ pub(super) const VIEWS: &[CatalogView] = &[
             ("connoinherit", BOOL),
             ("conkey", SMALLINTS),
             ("confkey", SMALLINTS),
-            ("conbin", TEXT), ("conenforced", BOOL), ("conperiod", BOOL),
+            ("conbin", TEXT),
+            ("conenforced", BOOL),
+            ("conperiod", BOOL),
         ],
         rows: constraint_rows,
     },
@@ -66,22 +68,35 @@ fn constraint_rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
         for Constraint { number, name, kind, index, columns, check, timing, key, .. } in
             constraints(catalog, table)
         {
-let not_null = (kind == "n").then(|| &table.columns[columns[0]]);
+            let not_null = (kind == "n").then(|| &table.columns[columns[0]]);
             let is_like = |it: &Check| !it.no_inherit && names::last(&it.name) == names::last(&name);
             let parents = table.inheritance.parents.iter().filter_map(|id| catalog.table_by_id(*id));
             let parent = (kind != "c").then(|| parent_constraint(catalog, table, &name)).flatten();
             let parent_count = match kind {
-_ if let Some(column) = not_null => parents.filter(|parent| parent.column(&column.name).is_some_and(|ordinal| parent.columns[ordinal].passes_on_not_null())).count(),
+                _ if let Some(column) = not_null => parents
+                    .filter(|parent| {
+                        parent
+                            .column(&column.name)
+                            .is_some_and(|ordinal| parent.columns[ordinal].passes_on_not_null())
+                    })
+                    .count(),
                 "c" => parents.filter(|it| it.checks.iter().any(is_like)).count(),
                 _ => usize::from(parent.is_some()),
             };
             let check_is_local =
                 table.checks.iter().find(|it| kind == "c" && it.name == name).is_none_or(|it| !it.inherited);
             let is_local = check_is_local && (kind == "c" || parent_count == 0);
-            let is_valid = !check.is_some_and(|it| it.unchecked) && !key.is_some_and(|it| it.unchecked) && not_null.is_none_or(|column| column.not_null);
-let is_enforced = !check.is_some_and(|check| check.not_enforced) && !key.is_some_and(|key| key.not_enforced);
-let has_period = key.is_some_and(|key| key.comparison == KeyComparison::Period) || table.indexes.iter().any(|index| index.declared.has_period && index.name == name);
-let no_inherit = check.map(|check| check.no_inherit).or(not_null.map(|column| column.declared.not_null.no_inherit)).unwrap_or(true);
+            let is_valid = !check.is_some_and(|it| it.unchecked)
+                && !key.is_some_and(|it| it.unchecked)
+                && not_null.is_none_or(|column| column.not_null);
+            let is_enforced =
+                !check.is_some_and(|check| check.not_enforced) && !key.is_some_and(|key| key.not_enforced);
+            let has_period = key.is_some_and(|key| key.comparison == KeyComparison::Period)
+                || table.indexes.iter().any(|index| index.declared.has_period && index.name == name);
+            let no_inherit = check
+                .map(|check| check.no_inherit)
+                .or(not_null.map(|column| column.declared.not_null.no_inherit))
+                .unwrap_or(true);
             let check = check.map(|it| print::expression(catalog, &it.expression, Style::Catalog));
             rows.push(vec![
                 oid(number),
@@ -111,7 +126,9 @@ let no_inherit = check.map(|check| check.no_inherit).or(not_null.map(|column| co
                     .map_or(Datum::Null, |(key, target)| {
                         numbers(key.target_columns.iter().map(|it| target.column_number(*it)))
                     }),
-                super::opt_text(check), Datum::Bool(is_enforced), Datum::Bool(has_period),
+                super::opt_text(check),
+                Datum::Bool(is_enforced),
+                Datum::Bool(has_period),
             ]);
         }
     }
@@ -141,7 +158,9 @@ fn domain_row(catalog: &Catalog, check: DomainCheck<'_>) -> Vec<Datum> {
         Datum::Bool(false),
         Datum::Null,
         Datum::Null,
-        text(print::domain_check(catalog, &check.check.expression, Style::Catalog)), Datum::Bool(true), Datum::Bool(false),
+        text(print::domain_check(catalog, &check.check.expression, Style::Catalog)),
+        Datum::Bool(true),
+        Datum::Bool(false),
     ]
 }
 

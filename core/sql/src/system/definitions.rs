@@ -1,10 +1,11 @@
 //! Definitions as text, and what functions answer about an object by its number.
 
-use orrery_types::catalog::access::PostgresVersion;
 use super::{comments, oids, routines, types};
 use crate::bind::print::{self, Style};
-use orrery_types::catalog::{Column, KeyComparison, 
-    Action, Catalog, Check, ForeignKey, Index, IndexColumn, Table, UserType, UserTypeKind, View, timing_words,
+use orrery_types::catalog::access::PostgresVersion;
+use orrery_types::catalog::{
+    Action, Catalog, Check, Column, ForeignKey, Index, IndexColumn, KeyComparison, Table, UserType,
+    UserTypeKind, View, timing_words,
 };
 use orrery_types::catalog::{full_name, is_visible, visible_name};
 use orrery_types::names::{self, quoted};
@@ -261,7 +262,8 @@ fn key_words(catalog: &Catalog, index: &Index, place: usize) -> String {
     let class = index.declared.keys.get(place).and_then(|it| it.class.as_deref()).unwrap_or_default();
     let extension = match class {
         "" => None,
-        _ if index.kind.is_vector() => Some("vector"), _ => super::operator_classes::extension_of(class),
+        _ if index.kind.is_vector() => Some("vector"),
+        _ => super::operator_classes::extension_of(class),
     };
     match extension.and_then(|it| print::extensions::unsearched_schema(catalog, it)) {
         Some(schema) => index.key_words(place).replace(class, &format!("{schema}.{class}")),
@@ -386,7 +388,8 @@ fn check_text(check: &Check, condition: &str) -> String {
 }
 
 /// The constraints of a table, those of columns' domains left out.
-pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a>> { let is_version_18 = catalog.viewer.postgres_version >= PostgresVersion::V18;
+pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a>> {
+    let is_version_18 = catalog.viewer.postgres_version >= PostgresVersion::V18;
     let mut all = Vec::new();
     if let Some(name) = &table.primary_key_name {
         let number = oids::primary_key(table);
@@ -404,13 +407,18 @@ pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a
     }
     for index in table.indexes.iter().filter(|it| it.is_constraint) {
         let columns = table.declared_keys(index);
-// The tools of version 15 would take a key WITHOUT OVERLAPS for a plain one.
-let exclusion = exclusion_text(catalog, table, index, Style::Catalog).filter(|_| !(is_version_18 && index.is_key()));
+        // The tools of version 15 would take a key WITHOUT OVERLAPS for a plain one.
+        let exclusion = exclusion_text(catalog, table, index, Style::Catalog)
+            .filter(|_| !(is_version_18 && index.is_key()));
         let number = oids::of(index.id());
         all.push(Constraint {
             number,
             name: index.name.clone(),
-            kind: match exclusion { Some(_) => "x", None if index.declared.is_primary => "p", None => "u" },
+            kind: match exclusion {
+                Some(_) => "x",
+                None if index.declared.is_primary => "p",
+                None => "u",
+            },
             index: number,
             check: None,
             text: exclusion.unwrap_or_else(|| key_constraint_text(table, index) + timing_words(index.timing)),
@@ -432,8 +440,19 @@ let exclusion = exclusion_text(catalog, table, index, Style::Catalog).filter(|_|
             key: None,
         });
     }
-for (ordinal, name) in crate::bind::not_null::constraints(table).filter(|_| is_version_18) {
-all.push(Constraint { number: oids::not_null(table, ordinal), name, kind: "n", index: 0, columns: vec![ordinal], check: None, text: not_null_text(&table.columns[ordinal]), timing: (false, false), key: None }); }
+    for (ordinal, name) in crate::bind::not_null::constraints(table).filter(|_| is_version_18) {
+        all.push(Constraint {
+            number: oids::not_null(table, ordinal),
+            name,
+            kind: "n",
+            index: 0,
+            columns: vec![ordinal],
+            check: None,
+            text: not_null_text(&table.columns[ordinal]),
+            timing: (false, false),
+            key: None,
+        });
+    }
     for (place, key) in table.foreign_keys.iter().enumerate() {
         all.push(Constraint {
             number: oids::foreign_key(table, place),
@@ -498,19 +517,39 @@ pub fn exclusion_text(catalog: &Catalog, table: &Table, index: &Index, style: St
 
 /// The PRIMARY KEY or UNIQUE constraint of an index, up to its options.
 pub fn key_constraint_text(table: &Table, index: &Index) -> String {
-let kind = if index.declared.is_primary { "PRIMARY KEY" } else { "UNIQUE" };
-let period = if index.declared.has_period { " WITHOUT OVERLAPS" } else { "" };
-let mut text = format!("{kind}{} ({}{period})", index.nulls_words(), column_list(table, &table.declared_keys(index)));
-if !index.include.is_empty() { text.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include))); }
-text }
+    let kind = if index.declared.is_primary { "PRIMARY KEY" } else { "UNIQUE" };
+    let period = if index.declared.has_period { " WITHOUT OVERLAPS" } else { "" };
+    let mut text = format!(
+        "{kind}{} ({}{period})",
+        index.nulls_words(),
+        column_list(table, &table.declared_keys(index))
+    );
+    if !index.include.is_empty() {
+        text.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include)));
+    }
+    text
+}
 
 /// NOT NULL as the constraint of a table.
-pub fn not_null_text(column: &Column) -> String { let declared = &column.declared.not_null;
-format!("NOT NULL {}{}{}", quoted(&column.name), if declared.no_inherit { " NO INHERIT" } else { "" }, if declared.unchecked { " NOT VALID" } else { "" }) }
+pub fn not_null_text(column: &Column) -> String {
+    let declared = &column.declared.not_null;
+    format!(
+        "NOT NULL {}{}{}",
+        quoted(&column.name),
+        if declared.no_inherit { " NO INHERIT" } else { "" },
+        if declared.unchecked { " NOT VALID" } else { "" }
+    )
+}
 
 /// The columns on one side of a foreign key.
-pub fn foreign_key_columns(table: &Table, key: &ForeignKey, ordinals: &[usize]) -> String { match ordinals.split_last() {
-Some((period, others)) if key.comparison == KeyComparison::Period => format!("{}, PERIOD {}", column_list(table, others), column_list(table, &[*period])), _ => column_list(table, ordinals) } }
+pub fn foreign_key_columns(table: &Table, key: &ForeignKey, ordinals: &[usize]) -> String {
+    match ordinals.split_last() {
+        Some((period, others)) if key.comparison == KeyComparison::Period => {
+            format!("{}, PERIOD {}", column_list(table, others), column_list(table, &[*period]))
+        }
+        _ => column_list(table, ordinals),
+    }
+}
 
 fn referenced_index(catalog: &Catalog, key: &ForeignKey) -> i64 {
     let Some(target) = catalog.table_by_id(key.target) else { return 0 };
@@ -528,8 +567,12 @@ fn referenced_index(catalog: &Catalog, key: &ForeignKey) -> i64 {
 fn foreign_key_text(catalog: &Catalog, table: &Table, key: &ForeignKey) -> String {
     let target = catalog.table_by_id(key.target);
     let name = target.map_or_else(String::new, |it| visible_name(catalog, &it.name));
-    let columns = target.map_or_else(String::new, |target| foreign_key_columns(target, key, &key.target_columns));
-    let mut text = format!("FOREIGN KEY ({}) REFERENCES {name}({columns})", foreign_key_columns(table, key, &key.columns));
+    let columns =
+        target.map_or_else(String::new, |target| foreign_key_columns(target, key, &key.target_columns));
+    let mut text = format!(
+        "FOREIGN KEY ({}) REFERENCES {name}({columns})",
+        foreign_key_columns(table, key, &key.columns)
+    );
     if key.match_full {
         text.push_str(" MATCH FULL");
     }

@@ -1,11 +1,11 @@
 //! `pg_depend`: the catalog's dependency graph in PostgreSQL's terms. pg_dump orders its script by it.
 
-use orrery_expr::functions::extensions::Members;
 use super::definitions::{Constraint, constraints};
 use super::relations::{is_seen, seen_views};
 use super::{CatalogView, INT4, OID, TEXT, int4, oid, oids, placeholder_indexes, text};
 use crate::bind::view_error;
 use orrery_base::SqlState;
+use orrery_expr::functions::extensions::Members;
 use orrery_types::catalog::{Catalog, Check, Dependency, Node, Table, View};
 use orrery_types::datum::Datum;
 use std::collections::BTreeSet;
@@ -147,7 +147,9 @@ fn address(catalog: &Catalog, node: &Node) -> Option<Address> {
             let mut indexes = catalog.table_by_id(id)?.indexes.iter();
             (CLASS, oids::of(indexes.find(|it| it.name == *name && !it.is_constraint)?.id()))
         }
-Node::Rule(_, name) => (RULE, oids::of(catalog.access.of(id).rules.iter().find(|rule| rule.name == *name)?.id)),
+        Node::Rule(_, name) => {
+            (RULE, oids::of(catalog.access.of(id).rules.iter().find(|rule| rule.name == *name)?.id))
+        }
         Node::Trigger(_, name) => (
             super::triggers::CLASS,
             oids::of(catalog.access.of(id).triggers.iter().find(|it| it.name == *name)?.id),

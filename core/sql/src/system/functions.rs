@@ -176,9 +176,9 @@ pub(super) fn of_system(catalog: &Catalog) -> impl Iterator<Item = SystemFunctio
         let (kind, args, result, strict, volatility) = overload;
         let extension = match needed {
             Some(extension) => Some(catalog.extensions.get(extension)?.clone()),
-            None => {
-                functions::extensions::of_function(name).and_then(|extension| catalog.extensions.get(extension.name)).cloned()
-            }
+            None => functions::extensions::of_function(name)
+                .and_then(|extension| catalog.extensions.get(extension.name))
+                .cloned(),
         };
         let result = match result {
             ResultType::Fixed(ty) => value_type(ty),

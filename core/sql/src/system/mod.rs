@@ -5,7 +5,6 @@
 //! What can be said in SQL over the rest is said in `catalog.sql`, and so is what this database has none of (rules,
 //! subscriptions): it is there without rows, because programs ask for it.
 
-mod rules;
 mod access;
 mod activity;
 mod audit;
@@ -32,6 +31,7 @@ mod placeholder_indexes;
 mod publications;
 mod relations;
 mod routines;
+mod rules;
 mod settings;
 mod statistics;
 mod support_functions;
@@ -47,7 +47,8 @@ mod types;
 pub use access::AUTHID;
 pub use casts::cast_identity;
 pub use definitions::{
-    COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, exclusion_text, foreign_key_columns, key_constraint_text, not_null_text, lookup, primary_key_columns,
+    COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, exclusion_text, foreign_key_columns, key_constraint_text,
+    lookup, not_null_text, primary_key_columns,
 };
 pub(crate) use functions::is_extension_function;
 pub use lookups::PRETTY_EXPRESSION;
@@ -100,7 +101,8 @@ fn all() -> impl Iterator<Item = &'static CatalogView> {
         constraints::VIEWS,
         depend::VIEWS,
         publications::VIEWS,
-        triggers::VIEWS, rules::VIEWS,
+        triggers::VIEWS,
+        rules::VIEWS,
         functions::VIEWS,
         info::VIEWS,
         KEYWORDS,

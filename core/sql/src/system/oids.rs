@@ -169,8 +169,9 @@ pub fn foreign_key(table: &Table, number: usize) -> i64 {
 }
 
 /// That of the NOT NULL constraint of a column. Those count down, towards the foreign keys.
-pub fn not_null(table: &Table, ordinal: usize) -> i64 { part(table.id.0, 4_095 - ordinal) }
-
+pub fn not_null(table: &Table, ordinal: usize) -> i64 {
+    part(table.id.0, 4_095 - ordinal)
+}
 
 /// That of a label of an enum type.
 pub fn label(ty: u32, place: usize) -> i64 {

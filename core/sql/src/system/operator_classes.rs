@@ -112,7 +112,10 @@ static ALL: LazyLock<Vec<Class>> = LazyLock::new(|| {
         });
     };
     for (number, ty) in types::plain_types() {
-        if input_of(ty) != number || ty == SqlType::Json || matches!(ty, SqlType::TextBacked(kind) if !kind.has_order()) {
+        if input_of(ty) != number
+            || ty == SqlType::Json
+            || matches!(ty, SqlType::TextBacked(kind) if !kind.has_order())
+        {
             continue;
         }
         let name = types::short_name(ty);

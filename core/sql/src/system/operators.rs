@@ -70,7 +70,7 @@ fn casts(catalog: &Catalog) -> Vec<Vec<Datum>> {
         }
     }
     rows.extend(super::casts::rows(catalog));
-rows
+    rows
 }
 
 /// An operator that no user has created.

@@ -80,7 +80,8 @@ fn end(catalog: &Catalog, keys: &[PartitionKey], edges: &[Edge], is_lower: bool)
     let (mut arms, mut equal) = (Vec::new(), Vec::new());
     for (place, (key, edge)) in keys.iter().zip(edges).enumerate() {
         let Edge::Value(value) = edge else { break };
-        let (key, value) = (shown(catalog, key), typed_value(&super::partitions::written_edge(key, value), key.ty));
+        let (key, value) =
+            (shown(catalog, key), typed_value(&super::partitions::written_edge(key, value), key.ty));
         let operator = match (is_lower, edges.get(place + 1)) {
             (true, None | Some(Edge::Min)) => ">=",
             (true, _) => ">",

@@ -162,8 +162,9 @@ pub fn edges(partitioning: &Partitioning, edges: &[Edge]) -> String {
 }
 
 /// The value in the bound of a range partition, as its user wrote it.
-pub(super) fn written_edge(key: &PartitionKey, stored: &Datum) -> Datum { if key.language.is_some() { orrery_expr::functions::collations::original(stored) } else { stored.clone() } }
-
+pub(super) fn written_edge(key: &PartitionKey, stored: &Datum) -> Datum {
+    if key.language.is_some() { orrery_expr::functions::collations::original(stored) } else { stored.clone() }
+}
 
 /// A partition's bound as text; `None` for a table that is none.
 pub fn bound_text(catalog: &Catalog, table: &Table) -> Option<String> {

@@ -727,7 +727,8 @@ fn tables(catalog: &Catalog) -> Vec<Vec<Datum>> {
             text(names::last(&table.name)),
             text(catalog.access.owner_name(table.id.0)),
             Datum::Null,
-            Datum::Bool(has_indexes(table)), Datum::Bool(!catalog.access.of(table.id.0).rules.is_empty()),
+            Datum::Bool(has_indexes(table)),
+            Datum::Bool(!catalog.access.of(table.id.0).rules.is_empty()),
             Datum::Bool(!table.foreign_keys.is_empty()),
             Datum::Bool(catalog.access.of(table.id.0).row_security),
         ]

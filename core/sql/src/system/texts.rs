@@ -15,7 +15,8 @@ const TEXT: &str = concat!(
     include_str!("monitoring.sql"),
     include_str!("replication.sql"),
     include_str!("text_search.sql"),
-    include_str!("extensions.sql"), include_str!("tablefunc.sql"),
+    include_str!("extensions.sql"),
+    include_str!("tablefunc.sql"),
     include_str!("time_series.sql")
 );
 

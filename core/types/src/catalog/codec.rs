@@ -65,15 +65,15 @@ use crate::numeric::Numeric;
 use crate::{Reg, SqlType, Typmod};
 use orrery_base::{Error, Result, TreeId};
 
-mod rules;
-mod format_12;
 mod access;
 mod comments;
 mod constraints;
 mod declared;
+mod format_12;
 mod functions;
 mod inheritance;
 mod names;
+mod rules;
 mod sequences;
 mod statistics;
 mod triggers;
@@ -135,7 +135,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
         declared: _,
     } = table;
     let version = match () {
-() if table.needs_format_12() => VERSION_7,
+        () if table.needs_format_12() => VERSION_7,
         () if table.declared.is_captured => VERSION_6,
         () if declared::is_needed(table) => VERSION_5,
         () if !placeholder_indexes.is_empty() => VERSION_4,
@@ -193,7 +193,10 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
     }
     if version >= VERSION_5 {
         declared::encode(&mut out, table);
-    } if version >= VERSION_7 { format_12::encode(&mut out, table); }
+    }
+    if version >= VERSION_7 {
+        format_12::encode(&mut out, table);
+    }
     out.0
 }
 
@@ -234,7 +237,10 @@ fn encode_index(out: &mut Writer, index: &Index) {
         IndexKind::BTree | IndexKind::Hash => out.bool(*unique),
         IndexKind::Gin => out.0.push(2),
         IndexKind::Hnsw => out.0.push(4),
-        IndexKind::IvfFlat => out.0.push(5), IndexKind::Gist => out.0.push(8), IndexKind::SpGist => out.0.push(9), IndexKind::Brin => out.0.push(10),
+        IndexKind::IvfFlat => out.0.push(5),
+        IndexKind::Gist => out.0.push(8),
+        IndexKind::SpGist => out.0.push(9),
+        IndexKind::Brin => out.0.push(10),
         IndexKind::Exclusion { method, operators } => {
             out.0.push(3);
             out.str(method);
@@ -307,7 +313,10 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
     if version >= VERSION_5 {
         declared::decode(&mut input, &mut table)?;
         table.declared.is_captured = version == VERSION_6;
-    } if version >= VERSION_7 { format_12::decode(&mut input, &mut table)?; }
+    }
+    if version >= VERSION_7 {
+        format_12::decode(&mut input, &mut table)?;
+    }
     input.end()?;
     if table.primary_key.is_empty() {
         // Their entries were always made in one way.
@@ -357,7 +366,10 @@ fn decode_index(input: &mut Reader<'_>) -> Result<Index> {
         2 => (false, IndexKind::Gin),
         3 => (false, IndexKind::Exclusion { method: input.str()?, operators: input.list(Reader::str)? }),
         4 => (false, IndexKind::Hnsw),
-        5 => (false, IndexKind::IvfFlat), 8 => (false, IndexKind::Gist), 9 => (false, IndexKind::SpGist), 10 => (false, IndexKind::Brin),
+        5 => (false, IndexKind::IvfFlat),
+        8 => (false, IndexKind::Gist),
+        9 => (false, IndexKind::SpGist),
+        10 => (false, IndexKind::Brin),
         _ => return Err(damaged()),
     };
     let [is_constraint, nulls_equal, deferrable, deferred, is_marked, is_repeated, hash, is_sparse] =
@@ -401,7 +413,14 @@ fn decode_check(input: &mut Reader<'_>) -> Result<Check> {
     };
     let (unchecked, no_inherit) = (is_marked(UNCHECKED), is_marked(NO_INHERIT));
     let inherited = is_marked(INHERITED);
-    Ok(Check { name: names::decoded(own.to_owned()), expression, unchecked, no_inherit, inherited, not_enforced: false })
+    Ok(Check {
+        name: names::decoded(own.to_owned()),
+        expression,
+        unchecked,
+        no_inherit,
+        inherited,
+        not_enforced: false,
+    })
 }
 
 /// What the stored name of a CHECK begins with that is NOT VALID.

@@ -21,21 +21,20 @@ pub struct DeclaredColumn {
     pub storage: Option<String>,
     /// SET STATISTICS
     pub statistics_target: Option<u32>,
-/// It is generated and does not say STORED. Its values are stored all the same.
-pub is_virtual: bool,
-pub not_null: DeclaredNotNull,
+    /// It is generated and does not say STORED. Its values are stored all the same.
+    pub is_virtual: bool,
+    pub not_null: DeclaredNotNull,
 }
 
 /// Of the NOT NULL constraint of a column.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeclaredNotNull {
-/// Without a schema. `None`: it is named after its table and column.
-pub name: Option<String>,
-pub no_inherit: bool,
-/// NOT VALID. Then [`Column::not_null`] is false, since older rows may be NULL.
-pub unchecked: bool,
+    /// Without a schema. `None`: it is named after its table and column.
+    pub name: Option<String>,
+    pub no_inherit: bool,
+    /// NOT VALID. Then [`Column::not_null`] is false, since older rows may be NULL.
+    pub unchecked: bool,
 }
-
 
 impl DeclaredColumn {
     /// What of it makes sense for a column of this type.
@@ -64,8 +63,8 @@ pub struct DeclaredKey {
     pub collation: Option<String>,
     /// The operator class.
     pub class: Option<String>,
-/// Those of the class, for GiST and BRIN.
-pub parameters: StorageOptions,
+    /// Those of the class, for GiST and BRIN.
+    pub parameters: StorageOptions,
 }
 
 /// Of an index.
@@ -74,10 +73,10 @@ pub struct DeclaredIndex {
     /// Its keys in order; empty if none says anything.
     pub keys: Vec<DeclaredKey>,
     pub options: StorageOptions,
-/// It enforces a primary key that is deferrable, or whose values do not compare by their bytes. The table is keyed by row ids.
-pub is_primary: bool,
-/// Its last key says WITHOUT OVERLAPS.
-pub has_period: bool,
+    /// It enforces a primary key that is deferrable, or whose values do not compare by their bytes. The table is keyed by row ids.
+    pub is_primary: bool,
+    /// Its last key says WITHOUT OVERLAPS.
+    pub has_period: bool,
 }
 
 /// Of a table.
@@ -146,16 +145,20 @@ impl Index {
         let collation = collate_clause(key.and_then(|it| it.collation.as_deref()));
         let class = key.and_then(|it| it.class.as_ref()).map(|name| format!(" {name}")).unwrap_or_default();
         let parameters = key.map(|key| key.parameters.list_after(" ")).unwrap_or_default();
-format!("{collation}{class}{parameters}{}", self.columns[place].order_words())
+        format!("{collation}{class}{parameters}{}", self.columns[place].order_words())
     }
 }
 
 impl Column {
-/// Whether it has a NOT NULL constraint, valid or not.
-pub fn refuses_nulls(&self) -> bool { self.not_null || self.declared.not_null.unchecked }
+    /// Whether it has a NOT NULL constraint, valid or not.
+    pub fn refuses_nulls(&self) -> bool {
+        self.not_null || self.declared.not_null.unchecked
+    }
 
-/// Whether the children of its table have its NOT NULL constraint too.
-pub fn passes_on_not_null(&self) -> bool { self.refuses_nulls() && !self.declared.not_null.no_inherit }
+    /// Whether the children of its table have its NOT NULL constraint too.
+    pub fn passes_on_not_null(&self) -> bool {
+        self.refuses_nulls() && !self.declared.not_null.no_inherit
+    }
 
     /// Whether an index added it. Unlike a dropped column it has no number in the catalog.
     pub fn is_of_index(&self) -> bool {

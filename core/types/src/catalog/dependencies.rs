@@ -2,9 +2,9 @@
 //!
 //! It is computed from the catalog and never stored, so it cannot be out of date.
 
-use super::rules::RewriteRule;
 use super::access::PUBLIC_SCHEMA;
 use super::publications::Publication;
+use super::rules::RewriteRule;
 use super::text_objects::{DictionaryRef, TextObject};
 use super::triggers::{Trigger, TriggerFunction};
 use super::{Catalog, Definition, Table, Use, UserTypeKind, ValueType, is_temporary, visible_name};
@@ -27,7 +27,8 @@ pub enum Node {
     ForeignKey(u32, String),
     Index(u32, String),
     Policy(u32, String),
-    Trigger(u32, String), Rule(u32, String),
+    Trigger(u32, String),
+    Rule(u32, String),
     /// A publication's entry for a table or a schema.
     Published(u32, u32),
 }
@@ -60,7 +61,8 @@ impl Node {
             | Node::Index(id, _)
             | Node::Policy(id, _)
             | Node::Published(id, _)
-            | Node::Rule(id, _) | Node::Trigger(id, _) => *id,
+            | Node::Rule(id, _)
+            | Node::Trigger(id, _) => *id,
         }
     }
 }
@@ -174,9 +176,11 @@ impl Edges<'_> {
         trigger.condition.iter().for_each(|it| self.on_uses(&node, it, None));
     }
 
-fn of_rule(&mut self, id: u32, rule: &RewriteRule) { let node = Node::Rule(id, rule.name.clone()); self.add(&node, Node::Object(id), true);
-rule.definitions().for_each(|definition| self.on_uses(&node, definition, None)); }
-
+    fn of_rule(&mut self, id: u32, rule: &RewriteRule) {
+        let node = Node::Rule(id, rule.name.clone());
+        self.add(&node, Node::Object(id), true);
+        rule.definitions().for_each(|definition| self.on_uses(&node, definition, None));
+    }
 
     fn of_publication(&mut self, publication: &Publication) {
         for member in publication.tables.keys().chain(&publication.schemas) {
@@ -275,7 +279,7 @@ rule.definitions().for_each(|definition| self.on_uses(&node, definition, None));
 
     /// Of all types, functions and views.
     fn of_others(&mut self, catalog: &Catalog) {
-catalog.rules().for_each(|(id, rule)| self.of_rule(id, rule));
+        catalog.rules().for_each(|(id, rule)| self.of_rule(id, rule));
         catalog.triggers().for_each(|(id, it)| self.of_trigger(id, it));
         catalog.publications.values().for_each(|it| self.of_publication(it));
         catalog.types.values().for_each(|it| self.of_type(it));
@@ -324,7 +328,12 @@ impl Catalog {
             .iter()
             .filter(|_| self.relation_name(id).is_some())
             .for_each(|it| edges.of_trigger(id, it));
-self.access.of(id).rules.iter().filter(|_| self.relation_name(id).is_some()).for_each(|rule| edges.of_rule(id, rule));
+        self.access
+            .of(id)
+            .rules
+            .iter()
+            .filter(|_| self.relation_name(id).is_some())
+            .for_each(|rule| edges.of_rule(id, rule));
         self.functions.get(&id).into_iter().for_each(|it| edges.of_function(it));
         self.view_by_id(id).into_iter().for_each(|it| edges.of_view(it));
         self.sequences.get(&id).into_iter().for_each(|it| edges.of_sequence(it));
@@ -425,7 +434,7 @@ self.access.of(id).rules.iter().filter(|_| self.relation_name(id).is_some()).for
                 format!("constraint {} on {}", names::last(name), whole())
             }
             Node::Index(_, name) => format!("index {}", visible_name(self, name)),
-Node::Rule(_, name) => format!("rule {name} on {}", whole()),
+            Node::Rule(_, name) => format!("rule {name} on {}", whole()),
             Node::Trigger(_, name) => format!("trigger {name} on {}", whole()),
             Node::Published(_, member) => {
                 format!("publication of {} in {}", self.describe_object(*member), whole())

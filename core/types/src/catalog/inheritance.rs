@@ -26,19 +26,18 @@ pub struct Partitioning {
     /// How rows are told apart.
     pub strategy: Strategy,
     pub keys: Vec<PartitionKey>,
-pub hash: HashVersion,
+    pub hash: HashVersion,
 }
 
 /// The function that chooses a row's hash partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum HashVersion {
-/// That of formats before 12. It is PostgreSQL's for integers, texts, times and UUIDs, and hashes the key's bytes otherwise.
-#[default]
-First,
-/// PostgreSQL's for every type.
-Postgres,
+    /// That of formats before 12. It is PostgreSQL's for integers, texts, times and UUIDs, and hashes the key's bytes otherwise.
+    #[default]
+    First,
+    /// PostgreSQL's for every type.
+    Postgres,
 }
-
 
 /// A part of a partition key.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,8 +47,8 @@ pub struct PartitionKey {
     /// It is a column, not an expression.
     pub is_column: bool,
     pub ty: SqlType,
-/// The tag of the language that orders the texts of range partitions. Their bounds are then sort keys.
-pub language: Option<String>,
+    /// The tag of the language that orders the texts of range partitions. Their bounds are then sort keys.
+    pub language: Option<String>,
 }
 
 /// How rows are told apart.

@@ -26,7 +26,13 @@ impl Definition {
 impl Column {
     /// The column among these whose [collation key](Definition::collation_key) this one holds.
     pub fn keyed_column(&self, columns: &[Column]) -> Option<usize> {
-        let arguments = self.generated.as_ref().filter(|_| self.hidden)?.code().strip_prefix(COLLATION_KEY)?.strip_prefix('(')?;
+        let arguments = self
+            .generated
+            .as_ref()
+            .filter(|_| self.hidden)?
+            .code()
+            .strip_prefix(COLLATION_KEY)?
+            .strip_prefix('(')?;
         let (input, _) = arguments.rsplit_once(", ")?;
         columns.iter().position(|column| !column.hidden && Definition::column(&column.name).code() == input)
     }
@@ -40,7 +46,10 @@ impl Table {
 
     /// The keys of an index, each as its [`Table::declared_column`].
     pub fn declared_keys(&self, index: &Index) -> Vec<usize> {
-        index.columns[..index.key_column_count()].iter().map(|key| self.declared_column(key.ordinal)).collect()
+        index.columns[..index.key_column_count()]
+            .iter()
+            .map(|key| self.declared_column(key.ordinal))
+            .collect()
     }
 
     /// The index of a primary key that cannot be the key of the rows.

@@ -11,23 +11,39 @@ const BUILTIN_LOCALES: [(&str, &str); 2] = [("pg_c_utf8", "C.UTF-8"), ("pg_unico
 
 /// Whose name a locale has. The order of every language is ICU4X's here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Provider { Libc, Icu, Builtin }
+pub enum Provider {
+    Libc,
+    Icu,
+    Builtin,
+}
 
 impl Provider {
     /// Errors: 42P17.
     pub fn named(name: &str) -> Result<Provider> {
         let mut all = [Provider::Libc, Provider::Icu, Provider::Builtin].into_iter();
-        all.find(|provider| provider.name().eq_ignore_ascii_case(name))
-            .ok_or_else(|| Error::new(SqlState::INVALID_OBJECT_DEFINITION, format!("unrecognized collation provider: {name}")))
+        all.find(|provider| provider.name().eq_ignore_ascii_case(name)).ok_or_else(|| {
+            Error::new(
+                SqlState::INVALID_OBJECT_DEFINITION,
+                format!("unrecognized collation provider: {name}"),
+            )
+        })
     }
 
     pub fn name(self) -> &'static str {
-        match self { Provider::Libc => "libc", Provider::Icu => "icu", Provider::Builtin => "builtin" }
+        match self {
+            Provider::Libc => "libc",
+            Provider::Icu => "icu",
+            Provider::Builtin => "builtin",
+        }
     }
 
     /// As in `pg_collation` and `pg_database`.
     pub fn letter(self) -> &'static str {
-        match self { Provider::Libc => "c", Provider::Icu => "i", Provider::Builtin => "b" }
+        match self {
+            Provider::Libc => "c",
+            Provider::Icu => "i",
+            Provider::Builtin => "b",
+        }
     }
 }
 
@@ -66,7 +82,12 @@ pub struct Locale {
 
 impl Default for Locale {
     fn default() -> Locale {
-        Locale { provider: Provider::Libc, collate: "C".to_owned(), ctype: "C".to_owned(), rules: TextRules::default() }
+        Locale {
+            provider: Provider::Libc,
+            collate: "C".to_owned(),
+            ctype: "C".to_owned(),
+            rules: TextRules::default(),
+        }
     }
 }
 
@@ -82,10 +103,18 @@ impl Locale {
             (Provider::Builtin, _) => return Err(invalid(collate)),
             (Provider::Libc, _) => {
                 libc_language(ctype)?;
-                (libc_language(collate)?, if matches!(ctype, "C" | "POSIX") { CaseMapping::Ascii } else { CaseMapping::Simple })
+                (
+                    libc_language(collate)?,
+                    if matches!(ctype, "C" | "POSIX") { CaseMapping::Ascii } else { CaseMapping::Simple },
+                )
             }
         };
-        let rules = TextRules { language, case, has_unicode_classes: case != CaseMapping::Ascii, is_nondeterministic: false };
+        let rules = TextRules {
+            language,
+            case,
+            has_unicode_classes: case != CaseMapping::Ascii,
+            is_nondeterministic: false,
+        };
         Ok(Locale { provider, collate: collate.to_owned(), ctype: ctype.to_owned(), rules })
     }
 
@@ -97,18 +126,25 @@ impl Locale {
         if let Some(locale) = name.strip_suffix(ICU_SUFFIX) {
             return Locale::new(Provider::Icu, locale, locale);
         }
-        let (collate, ctype) = name.strip_prefix("LC_COLLATE=").and_then(|rest| rest.split_once(";LC_CTYPE=")).unwrap_or((name, name));
+        let (collate, ctype) = name
+            .strip_prefix("LC_COLLATE=")
+            .and_then(|rest| rest.split_once(";LC_CTYPE="))
+            .unwrap_or((name, name));
         Locale::new(Provider::Libc, collate, ctype)
     }
 
-/// Takes the word `locale=…` out of the options of a database, and returns the other words. Errors: 22023.
-pub fn split_option(words: &str) -> Result<(Option<Locale>, String)> {
-const PREFIX: &str = "locale=";
-let (own, others): (Vec<_>, Vec<_>) = words.split_whitespace().partition(|word| word.starts_with(PREFIX));
-Ok((own.last().map(|word| Locale::parse(&word[PREFIX.len()..])).transpose()?, others.join(" "))) }
+    /// Takes the word `locale=…` out of the options of a database, and returns the other words. Errors: 22023.
+    pub fn split_option(words: &str) -> Result<(Option<Locale>, String)> {
+        const PREFIX: &str = "locale=";
+        let (own, others): (Vec<_>, Vec<_>) =
+            words.split_whitespace().partition(|word| word.starts_with(PREFIX));
+        Ok((own.last().map(|word| Locale::parse(&word[PREFIX.len()..])).transpose()?, others.join(" ")))
+    }
 
-/// The statement that gives a database this locale.
-pub fn statement(&self) -> String { format!("SET orrery.database_locale TO '{}'", self.to_string().replace('\'', "''")) }
+    /// The statement that gives a database this locale.
+    pub fn statement(&self) -> String {
+        format!("SET orrery.database_locale TO '{}'", self.to_string().replace('\'', "''"))
+    }
 
     /// Whether it is `C` under any name.
     pub fn is_plain(&self) -> bool {
@@ -157,17 +193,27 @@ impl LocaleOptions {
     pub fn over(&self, template: &Locale) -> Result<Locale> {
         let provider = self.provider.unwrap_or(template.provider);
         if let Some((needed, _)) = self.of_provider.as_ref().filter(|(needed, _)| *needed != provider) {
-            let message = format!("{0} locale cannot be specified unless locale provider is {0}", needed.name());
+            let message =
+                format!("{0} locale cannot be specified unless locale provider is {0}", needed.name());
             return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message));
         }
         let general = self.locale.as_deref();
         if provider == Provider::Libc {
             let [collate, ctype] = template.libc_names();
-            return Locale::new(provider, self.lc_collate.as_deref().or(general).unwrap_or(collate), self.lc_ctype.as_deref().or(general).unwrap_or(ctype));
+            return Locale::new(
+                provider,
+                self.lc_collate.as_deref().or(general).unwrap_or(collate),
+                self.lc_ctype.as_deref().or(general).unwrap_or(ctype),
+            );
         }
         let inherited = template.provider_name().filter(|_| template.provider == provider);
         let name = self.of_provider.as_ref().map(|(_, name)| name.as_str()).or(general).or(inherited);
-        let name = name.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("a locale must be specified for the provider {}", provider.name())))?;
+        let name = name.ok_or_else(|| {
+            Error::new(
+                SqlState::INVALID_PARAMETER_VALUE,
+                format!("a locale must be specified for the provider {}", provider.name()),
+            )
+        })?;
         Locale::new(provider, name, name)
     }
 }
@@ -183,14 +229,23 @@ fn invalid(name: &str) -> Error {
 }
 
 fn without_encoding(name: &str) -> &str {
-    [".UTF-8", ".utf-8", ".UTF8", ".utf8"].iter().find_map(|encoding| name.strip_suffix(encoding)).unwrap_or(name)
+    [".UTF-8", ".utf-8", ".UTF8", ".utf8"]
+        .iter()
+        .find_map(|encoding| name.strip_suffix(encoding))
+        .unwrap_or(name)
 }
 
 fn libc_language(name: &str) -> Result<Option<String>> {
     let is_region = |code: &str| code.len() == 2 && code.bytes().all(|byte| byte.is_ascii_uppercase());
     match without_encoding(name) {
         "C" | "POSIX" => Ok(None),
-        plain if plain.split_once('_').is_some_and(|(language, region)| is_language(language) && is_region(region)) => Ok(Some(plain.replace('_', "-"))),
+        plain
+            if plain
+                .split_once('_')
+                .is_some_and(|(language, region)| is_language(language) && is_region(region)) =>
+        {
+            Ok(Some(plain.replace('_', "-")))
+        }
         _ => Err(invalid(name)),
     }
 }
@@ -209,11 +264,26 @@ fn icu_language(name: &str) -> String {
     for word in keywords.to_ascii_lowercase().split([';', '=']) {
         tag.push('-');
         tag.push_str(match word {
-            "collation" => "co", "colalternate" => "ka", "colbackwards" => "kb", "colcaselevel" => "kc", "colcasefirst" => "kf",
-            "colnormalization" => "kk", "colnumeric" => "kn", "colreorder" => "kr", "colstrength" => "ks",
-            "primary" => "level1", "secondary" => "level2", "tertiary" => "level3", "quaternary" => "level4", "identical" => "identic",
-            "non-ignorable" => "noignore", "phonebook" => "phonebk", "traditional" => "trad", "dictionary" => "dict",
-            "yes" => "true", "no" => "false",
+            "collation" => "co",
+            "colalternate" => "ka",
+            "colbackwards" => "kb",
+            "colcaselevel" => "kc",
+            "colcasefirst" => "kf",
+            "colnormalization" => "kk",
+            "colnumeric" => "kn",
+            "colreorder" => "kr",
+            "colstrength" => "ks",
+            "primary" => "level1",
+            "secondary" => "level2",
+            "tertiary" => "level3",
+            "quaternary" => "level4",
+            "identical" => "identic",
+            "non-ignorable" => "noignore",
+            "phonebook" => "phonebk",
+            "traditional" => "trad",
+            "dictionary" => "dict",
+            "yes" => "true",
+            "no" => "false",
             other => other,
         });
     }
@@ -231,12 +301,19 @@ mod tests {
             ("C.UTF-8", None, CaseMapping::Simple),
             ("de_AT.utf8", Some("de-AT"), CaseMapping::Simple),
             ("LC_COLLATE=C;LC_CTYPE=en_US.UTF-8", None, CaseMapping::Simple),
-            ("@colStrength=secondary;colNumeric=yes-x-icu", Some("und-u-ks-level2-kn-true"), CaseMapping::Full),
+            (
+                "@colStrength=secondary;colNumeric=yes-x-icu",
+                Some("und-u-ks-level2-kn-true"),
+                CaseMapping::Full,
+            ),
             ("pg_c_utf8", None, CaseMapping::Simple),
             ("pg_unicode_fast", None, CaseMapping::Full),
         ] {
             let locale = Locale::parse(name).unwrap();
-            assert_eq!((locale.to_string().as_str(), locale.rules.language.as_deref(), locale.rules.case), (name, language, case));
+            assert_eq!(
+                (locale.to_string().as_str(), locale.rules.language.as_deref(), locale.rules.case),
+                (name, language, case)
+            );
         }
         assert!(Locale::parse("english").is_err());
     }

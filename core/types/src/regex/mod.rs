@@ -11,11 +11,11 @@
 //!
 //! What it deliberately does not do: basic regular expressions (option `b`) and collating elements of several characters: 0A000.
 
-mod unicode;
 mod dissect;
 mod nfa;
 mod parse;
 mod subject;
+mod unicode;
 
 use dissect::Subexpression;
 use nfa::Automaton;
@@ -35,8 +35,8 @@ pub struct Options {
     pub stops_at_newline: bool,
     /// `^` and `$` match at line breaks, too.
     pub anchors_at_newline: bool,
-/// Classes, words and case reach beyond ASCII.
-pub is_unicode: bool,
+    /// Classes, words and case reach beyond ASCII.
+    pub is_unicode: bool,
 }
 
 impl Options {

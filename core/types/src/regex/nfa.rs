@@ -35,7 +35,7 @@ pub struct Automaton {
     start: usize,
     /// The most work that one state takes for one character.
     step_work: usize,
-is_unicode: bool,
+    is_unicode: bool,
 }
 
 /// Makes automata of the parts of one expression.
@@ -45,7 +45,7 @@ pub struct Compiler<'a> {
     visit_count: usize,
     /// Whether what a back reference stands for is being added.
     is_repeating_group: bool,
-is_unicode: bool,
+    is_unicode: bool,
 }
 
 impl<'a> Compiler<'a> {
@@ -53,7 +53,13 @@ impl<'a> Compiler<'a> {
     pub fn new(parsed: &'a Parsed) -> Self {
         let mut groups = vec![None; parsed.group_count + 1];
         collect(&parsed.node, &mut groups);
-        Compiler { groups, state_count: 0, visit_count: 0, is_repeating_group: false, is_unicode: parsed.is_unicode }
+        Compiler {
+            groups,
+            state_count: 0,
+            visit_count: 0,
+            is_repeating_group: false,
+            is_unicode: parsed.is_unicode,
+        }
     }
 
     /// The automaton of a part. Errors: 2201B when it grows too large.
@@ -167,9 +173,11 @@ fn collect<'a>(node: &'a Node, groups: &mut [Option<&'a Node>]) {
     }
 }
 
-
-
-fn holds(place: Place, text: &[char], at: usize, is_unicode: bool) -> bool { let is_word = |c: Option<&char>| c.is_some_and(|c| c.is_ascii_alphanumeric() || *c == '_' || is_unicode && c.is_alphabetic()); let before = at.checked_sub(1).and_then(|at| text.get(at));
+fn holds(place: Place, text: &[char], at: usize, is_unicode: bool) -> bool {
+    let is_word = |c: Option<&char>| {
+        c.is_some_and(|c| c.is_ascii_alphanumeric() || *c == '_' || is_unicode && c.is_alphabetic())
+    };
+    let before = at.checked_sub(1).and_then(|at| text.get(at));
     let after = text.get(at);
     match place {
         Place::Begin(lines) => at == 0 || lines && before == Some(&'\n'),

@@ -1,8 +1,8 @@
 //! The syntax of advanced regular expressions (PostgreSQL documentation, 9.7.3).
 
-use crate::case::{upper_char, lower_char};
 use super::unicode::Class;
 use super::{Options, invalid};
+use crate::case::{lower_char, upper_char};
 use orrery_base::{Error, Result};
 
 /// A set of characters: ranges, and whether it is what is not in them.
@@ -10,10 +10,10 @@ use orrery_base::{Error, Result};
 pub struct Set {
     ranges: Vec<(char, char)>,
     negated: bool,
-/// The classes that it has beyond ASCII, each with whether it is negated.
-classes: Vec<(Class, bool)>,
-/// A letter beyond ASCII is in it if its other case is.
-folds_unicode: bool,
+    /// The classes that it has beyond ASCII, each with whether it is negated.
+    classes: Vec<(Class, bool)>,
+    /// A letter beyond ASCII is in it if its other case is.
+    folds_unicode: bool,
 }
 
 impl Set {
@@ -21,9 +21,14 @@ impl Set {
     #[inline]
     pub fn contains(&self, c: char) -> bool {
         let is_listed = |c: char| self.ranges.iter().any(|&(low, high)| low <= c && c <= high);
-let is_implied = || self.classes.iter().any(|&(class, is_negated)| class.contains(c) != is_negated)
-|| self.folds_unicode && [lower_char(c), upper_char(c)].into_iter().any(|other| !other.is_ascii() && is_listed(other));
-(is_listed(c) || !c.is_ascii() && is_implied()) != self.negated
+        let is_implied = || {
+            self.classes.iter().any(|&(class, is_negated)| class.contains(c) != is_negated)
+                || self.folds_unicode
+                    && [lower_char(c), upper_char(c)]
+                        .into_iter()
+                        .any(|other| !other.is_ascii() && is_listed(other))
+        };
+        (is_listed(c) || !c.is_ascii() && is_implied()) != self.negated
     }
 
     pub fn range_count(&self) -> usize {
@@ -39,7 +44,8 @@ let is_implied = || self.classes.iter().any(|&(class, is_negated)| class.contain
     }
 
     /// The letters' other cases, too.
-    fn fold(&mut self, is_unicode: bool) { self.folds_unicode = is_unicode;
+    fn fold(&mut self, is_unicode: bool) {
+        self.folds_unicode = is_unicode;
         let mut more = Vec::new();
         for &(low, high) in &self.ranges {
             for (first, last, shift) in [('a', 'z', -32i32), ('A', 'Z', 32)] {
@@ -106,8 +112,8 @@ pub enum Preference {
 pub struct Parsed {
     pub node: Node,
     pub group_count: usize,
-/// See [`Options::is_unicode`].
-pub is_unicode: bool,
+    /// See [`Options::is_unicode`].
+    pub is_unicode: bool,
 }
 
 const SPACE: &[(char, char)] = &[('\t', '\r'), (' ', ' ')];
@@ -382,7 +388,8 @@ impl Parser {
             '1'..='9' => self.back_reference(c),
             c if class_escape(c).is_some() => {
                 let (ranges, negated) = class_escape(c).unwrap_or_default();
-                let classes = Vec::from_iter(self.unicode_class(Class::of_escape(c), false)); Ok(Node::One(Set { ranges: ranges.to_vec(), negated, classes, folds_unicode: false }))
+                let classes = Vec::from_iter(self.unicode_class(Class::of_escape(c), false));
+                Ok(Node::One(Set { ranges: ranges.to_vec(), negated, classes, folds_unicode: false }))
             }
             c => {
                 let c = self.character_escape(c)?;
@@ -517,21 +524,25 @@ impl Parser {
         let escaped = self.peek().ok_or_else(|| invalid("brackets [] not balanced"))?;
         self.at += 1;
         match class_escape(escaped) {
-            Some((ranges, false)) => { set.classes.extend(self.unicode_class(Class::of_escape(escaped), false));
+            Some((ranges, false)) => {
+                set.classes.extend(self.unicode_class(Class::of_escape(escaped), false));
                 set.add_all(ranges);
                 Ok(None)
             }
             Some((ranges, true)) => {
                 let class = self.unicode_class(Class::of_escape(escaped), true);
-set.add_all(&complement(ranges, if class.is_some() { '\u{7f}' } else { char::MAX })); set.classes.extend(class);
+                set.add_all(&complement(ranges, if class.is_some() { '\u{7f}' } else { char::MAX }));
+                set.classes.extend(class);
                 Ok(None)
             }
             None => self.character_escape(escaped).map(Some),
         }
     }
 
-/// What a set gains by a class under these options.
-fn unicode_class(&self, class: Option<Class>, is_negated: bool) -> Option<(Class, bool)> { class.filter(|_| self.options.is_unicode).map(|class| (class, is_negated)) }
+    /// What a set gains by a class under these options.
+    fn unicode_class(&self, class: Option<Class>, is_negated: bool) -> Option<(Class, bool)> {
+        class.filter(|_| self.options.is_unicode).map(|class| (class, is_negated))
+    }
 
     fn bracket_class(&mut self, set: &mut Set) -> Result<Option<char>> {
         let mark = self.chars[self.at + 1];
@@ -544,9 +555,10 @@ fn unicode_class(&self, class: Option<Class>, is_negated: bool) -> Option<(Class
         if mark == ':' {
             let ranges = class(&name).ok_or_else(|| invalid("invalid character class"))?;
             set.add_all(ranges);
-set.classes.extend(self.unicode_class(Class::named(&name), false));
+            set.classes.extend(self.unicode_class(Class::named(&name), false));
             if self.options.fold_case && matches!(name.as_str(), "upper" | "lower") {
-                set.add_all(class("alpha").unwrap_or_default()); set.classes.extend(self.unicode_class(Some(Class::Letter), false));
+                set.add_all(class("alpha").unwrap_or_default());
+                set.classes.extend(self.unicode_class(Some(Class::Letter), false));
             }
             return Ok(None);
         }

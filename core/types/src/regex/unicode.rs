@@ -2,7 +2,15 @@
 
 /// A class that has such characters.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Class { Letter, Lower, Upper, Space, Punctuation, Graphic, Printable }
+pub enum Class {
+    Letter,
+    Lower,
+    Upper,
+    Space,
+    Punctuation,
+    Graphic,
+    Printable,
+}
 
 impl Class {
     /// That of `[:name:]`.

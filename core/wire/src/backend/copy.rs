@@ -67,7 +67,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
             }
         }
         self.check_not_ended()?;
-        let tag = self.served.host.run(until(deadline, copy.finish())).await?; self.complete(prepared, &tag);
+        let tag = self.served.host.run(until(deadline, copy.finish())).await?;
+        self.complete(prepared, &tag);
         Ok(())
     }
 

@@ -88,7 +88,12 @@ static TABLE: &[Setting] = &[
         .show(|it| switch(it.session.deferrable)),
     Setting::word(Settings::REPLICATION_ROLE, &["origin", "replica", "local"])
         .about(CLIENT, "With replica, a superuser's changes skip foreign keys.")
-        .set(|s, to| set_word(s, to).map(|()| { s.is_replica = to.value().eq_ignore_ascii_case("replica"); s.assumed.is_replica = s.is_replica; })),
+        .set(|s, to| {
+            set_word(s, to).map(|()| {
+                s.is_replica = to.value().eq_ignore_ascii_case("replica");
+                s.assumed.is_replica = s.is_replica;
+            })
+        }),
     Setting::new("statement_timeout", "0", Milliseconds)
         .about(CLIENT, "How long a statement may run; 0: no limit.")
         .set(|s, to| to.parse(milliseconds).map(|ms| s.statement_timeout_ms = ms))

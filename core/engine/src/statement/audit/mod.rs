@@ -42,7 +42,12 @@ fn kind_of(prepared: &Prepared) -> Kind {
         Ast::Audit(_) => Kind::Audit,
         Ast::Erase(_) => Kind::Erase,
         Ast::Access(it)
-            if !matches!(**it, AccessStatement::Trigger { .. } | AccessStatement::Rule { .. } | AccessStatement::Publication(_)) =>
+            if !matches!(
+                **it,
+                AccessStatement::Trigger { .. }
+                    | AccessStatement::Rule { .. }
+                    | AccessStatement::Publication(_)
+            ) =>
         {
             Kind::Role
         }

@@ -283,9 +283,10 @@ impl Revert<'_> {
             .pop()
             .ok_or_else(|| Error::internal("a text without a statement"))?;
         let prepared = Arc::new(Prepared::new(Arc::new(parsed), Vec::new()));
-// Rules fire no more than triggers do. The scope ends with the REVERT.
-let mut viewpoint = self.running.scope.view.from.clone(); viewpoint.identity.assumed.is_replica = true;
-self.running.scope.view = self.running.session.db.views.at(viewpoint);
+        // Rules fire no more than triggers do. The scope ends with the REVERT.
+        let mut viewpoint = self.running.scope.view.from.clone();
+        viewpoint.identity.assumed.is_replica = true;
+        self.running.scope.view = self.running.session.db.views.at(viewpoint);
         let was_replica =
             std::mem::replace(&mut Arc::make_mut(&mut self.running.state.settings).is_replica, true);
         let mut guard = AsReplica(self.running.reborrow(), was_replica);

@@ -20,7 +20,9 @@ fn target(catalog: &Catalog, on: &Commented) -> Option<String> {
         return Some(format!("FUNCTION {function}"));
     }
     if let Some(function) = catalog.functions.get(&on.object) {
-if let Some(cast) = function.cast() { return Some(orrery_sql::system::cast_identity(catalog, cast)); }
+        if let Some(cast) = function.cast() {
+            return Some(orrery_sql::system::cast_identity(catalog, cast));
+        }
         if function.is_operator() {
             return Some(orrery_sql::system::operator_identity(catalog, function));
         }

@@ -140,8 +140,6 @@ impl Splitter<'_> {
     }
 }
 
-
-
 fn index_needs(table: &Table, index: &Index) -> Vec<u32> {
     let hidden = index.columns.iter().map(|it| &table.columns[it.ordinal]).filter(|it| it.hidden);
     hidden.flat_map(|it| &it.generated).flat_map(Definition::objects).collect()

@@ -95,7 +95,8 @@ async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
     script.out.after.extend(alterations);
     script.remaining_objects();
     script.out.after.extend(broken);
-    script.out.after.extend(routines::trigger_statements(&catalog)); script.out.after.extend(routines::rule_statements(&catalog));
+    script.out.after.extend(routines::trigger_statements(&catalog));
+    script.out.after.extend(routines::rule_statements(&catalog));
     script.out.after.extend(catalog.publications.values().map(|it| publications::statement(&catalog, it)));
     script.out.after.extend(comments::statements(&catalog));
     script.positions(&positions);
@@ -136,7 +137,10 @@ impl Script<'_> {
 
     fn before_the_rows(&mut self) {
         let catalog = self.catalog;
-        self.out.before = roles::statements(&catalog.access); if !catalog.locale.is_plain() { self.out.before.insert(0, catalog.locale.statement()); }
+        self.out.before = roles::statements(&catalog.access);
+        if !catalog.locale.is_plain() {
+            self.out.before.insert(0, catalog.locale.statement());
+        }
         self.schemas();
         self.out.before.extend(declared::extensions(catalog));
         self.sequences();

@@ -1,8 +1,8 @@
 //! Creates each object after those that it depends on.
 
-use orrery_expr::functions::extensions::Members;
 use super::syntax::{self, path};
 use super::{Script, relations, routines};
+use orrery_expr::functions::extensions::Members;
 use orrery_types::catalog::{Catalog, Node, View, is_temporary};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,7 +8,9 @@ use orrery_sql::bind::print::Style;
 use orrery_sql::system::{
     bound_text, column_modifier, format_type, key_definition, primary_key_columns, type_oid,
 };
-use orrery_sql::system::{exclusion_text, foreign_key_columns, key_constraint_text, not_null_text, unbuilt_gin};
+use orrery_sql::system::{
+    exclusion_text, foreign_key_columns, key_constraint_text, not_null_text, unbuilt_gin,
+};
 use orrery_types::catalog::declared::collate_clause;
 use orrery_types::catalog::options::Parameter;
 use orrery_types::catalog::{Action, Catalog, Check, Column, ForeignKey, Index, Table, timing_words};
@@ -117,8 +119,15 @@ impl Script<'_> {
         };
         let mut late = Vec::new();
         for table in &tables {
-for (_, column) in table.visible().filter(|(_, column)| column.declared.not_null.unchecked) { let named = constraint(column.declared.not_null.name.as_deref()); self.out.after.push(format!("ALTER TABLE {} ADD {named}{}", path(self.catalog, &table.name), not_null_text(column))); }
-for key in &table.foreign_keys {
+            for (_, column) in table.visible().filter(|(_, column)| column.declared.not_null.unchecked) {
+                let named = constraint(column.declared.not_null.name.as_deref());
+                self.out.after.push(format!(
+                    "ALTER TABLE {} ADD {named}{}",
+                    path(self.catalog, &table.name),
+                    not_null_text(column)
+                ));
+            }
+            for key in &table.foreign_keys {
                 let statement = foreign_key(self.catalog, table, key);
                 match has_parts(&key) {
                     false => self.out.after.extend(statement),
@@ -169,7 +178,8 @@ fn column(catalog: &Catalog, column: &Column) -> String {
     let mut text =
         format!("{} {ty}{}", name(&column.name), collate_clause(column.declared.collation.as_deref()));
     if let Some(expression) = &column.generated {
-        let kind = if column.declared.is_virtual { "VIRTUAL" } else { "STORED" }; text.push_str(&format!(" GENERATED ALWAYS AS ({}) {kind}", stored(catalog, expression)));
+        let kind = if column.declared.is_virtual { "VIRTUAL" } else { "STORED" };
+        text.push_str(&format!(" GENERATED ALWAYS AS ({}) {kind}", stored(catalog, expression)));
     } else if let Some(identity) = column.identity {
         let how = if identity.always { "ALWAYS" } else { "BY DEFAULT" };
         text.push_str(&format!(" GENERATED {how} AS IDENTITY"));
@@ -179,7 +189,14 @@ fn column(catalog: &Catalog, column: &Column) -> String {
     } else if let Some(default) = &column.default {
         text.push_str(&format!(" DEFAULT {}", default_text(catalog, default)));
     }
-    if column.not_null { let declared = &column.declared.not_null; text.push_str(&format!(" {}NOT NULL{}", constraint(declared.name.as_deref()), if declared.no_inherit { " NO INHERIT" } else { "" })); }
+    if column.not_null {
+        let declared = &column.declared.not_null;
+        text.push_str(&format!(
+            " {}NOT NULL{}",
+            constraint(declared.name.as_deref()),
+            if declared.no_inherit { " NO INHERIT" } else { "" }
+        ));
+    }
     text
 }
 
@@ -195,10 +212,13 @@ fn keeps_an_expression(table: &Table, index: &Index) -> bool {
     index.columns.iter().any(|it| table.columns[it.ordinal].hidden)
 }
 
-
-
 pub(crate) fn create_index(catalog: &Catalog, table: &Table, index: &Index) -> String {
-    let key = (index.is_constraint && index.is_key()).then(|| key_constraint_text(table, index) + &index.declared.options.clause() + timing_words(index.timing)); if let Some(text) = key.or_else(|| exclusion_text(catalog, table, index, orrery_sql::bind::print::Style::Script)) {
+    let key = (index.is_constraint && index.is_key()).then(|| {
+        key_constraint_text(table, index) + &index.declared.options.clause() + timing_words(index.timing)
+    });
+    if let Some(text) =
+        key.or_else(|| exclusion_text(catalog, table, index, orrery_sql::bind::print::Style::Script))
+    {
         return format!(
             "ALTER TABLE {} ADD {}{text}",
             path(catalog, &table.name),
@@ -208,7 +228,8 @@ pub(crate) fn create_index(catalog: &Catalog, table: &Table, index: &Index) -> S
     // The predicate's own column stands last.
     let key_count = index.columns.len() - usize::from(index.predicate.is_some());
     let keys = index.columns[..key_count].iter().enumerate().map(|(place, it)| {
-        let column = &table.columns[table.declared_column(it.ordinal)]; let key = match (&column.generated, column.hidden) {
+        let column = &table.columns[table.declared_column(it.ordinal)];
+        let key = match (&column.generated, column.hidden) {
             (Some(expression), true) => format!("({})", stored(catalog, expression)),
             _ => name(&column.name),
         };
@@ -289,6 +310,6 @@ fn rows(catalog: &Catalog, table: &Table) -> TableRows {
         0 => (shown.clone(), format!("SELECT count(*) FROM {only}{shown}")),
         _ => (format!("{shown} ({given})"), format!("SELECT {given} FROM {only}{shown}")),
     };
-let query = orrery_sql::system::large_objects::export_query(&shown).unwrap_or(query);
+    let query = orrery_sql::system::large_objects::export_query(&shown).unwrap_or(query);
     TableRows { table: catalog.shown_name(&table.name), target, column_count, query }
 }

@@ -109,11 +109,24 @@ pub(super) fn trigger_statements(catalog: &Catalog) -> Vec<String> {
 }
 
 /// Like triggers, rules come after the rows.
-pub(super) fn rule_statements(catalog: &Catalog) -> Vec<String> { let mut all = Vec::new();
-for (id, rule) in catalog.rules() {
-let Some(stored) = catalog.relation_name(id).filter(|stored| !orrery_types::catalog::is_temporary(stored)) else { continue };
-let on = path(catalog, stored);
-all.push(print::rule(catalog, id, rule, Style::Script));
-if rule.firing != orrery_types::catalog::triggers::Firing::Origin { all.push(format!("ALTER TABLE {on} {} RULE {}", rule.firing.clause(), name(&rule.name))); }
-all.extend(rule.comment.iter().map(|text| format!("COMMENT ON RULE {} ON {on} IS {}", name(&rule.name), literal(text)))); }
-all }
+pub(super) fn rule_statements(catalog: &Catalog) -> Vec<String> {
+    let mut all = Vec::new();
+    for (id, rule) in catalog.rules() {
+        let Some(stored) =
+            catalog.relation_name(id).filter(|stored| !orrery_types::catalog::is_temporary(stored))
+        else {
+            continue;
+        };
+        let on = path(catalog, stored);
+        all.push(print::rule(catalog, id, rule, Style::Script));
+        if rule.firing != orrery_types::catalog::triggers::Firing::Origin {
+            all.push(format!("ALTER TABLE {on} {} RULE {}", rule.firing.clause(), name(&rule.name)));
+        }
+        all.extend(
+            rule.comment
+                .iter()
+                .map(|text| format!("COMMENT ON RULE {} ON {on} IS {}", name(&rule.name), literal(text))),
+        );
+    }
+    all
+}

@@ -171,36 +171,83 @@ pub(crate) async fn conflict(
     if checked != Checked::Built {
         lock_interval(at, hash, interval).await?;
     }
-    let mut is_present = checked != Checked::Deferred; let mut found = None;
-let mut neighbours = Neighbours::new(at, hash, interval);
-while let Some((key, value)) = neighbours.next().await? {
-let other = encode::decode_row(&shape.layout, &shape.types, &value)?;
-if !is_present && shape.holds(Some("="), values, &other)? { is_present = true; } else if found.is_none() && checked != Checked::Row(row_key_of(&key)) && shape.holds(None, values, &other)? { found = settled_conflict(at, &shape, values, &key).await?; }
-if let Some((other, is_newer)) = found.as_ref().filter(|_| is_present) { return Ok(Some((violation(at, values, other, checked), *is_newer))); } }
-Ok(None) }
+    let mut is_present = checked != Checked::Deferred;
+    let mut found = None;
+    let mut neighbours = Neighbours::new(at, hash, interval);
+    while let Some((key, value)) = neighbours.next().await? {
+        let other = encode::decode_row(&shape.layout, &shape.types, &value)?;
+        if !is_present && shape.holds(Some("="), values, &other)? {
+            is_present = true;
+        } else if found.is_none()
+            && checked != Checked::Row(row_key_of(&key))
+            && shape.holds(None, values, &other)?
+        {
+            found = settled_conflict(at, &shape, values, &key).await?;
+        }
+        if let Some((other, is_newer)) = found.as_ref().filter(|_| is_present) {
+            return Ok(Some((violation(at, values, other, checked), *is_newer)));
+        }
+    }
+    Ok(None)
+}
 
 /// The values of all entries, in their newest versions, that a row with these values would conflict with.
 pub(crate) async fn conflicting_entries(at: IndexAccess<'_>, values: &[Datum]) -> Result<Vec<Vec<Datum>>> {
-let shape = Shape::of(at.table, at.index); let mut found = Vec::new();
-let Some((hash, interval)) = shape.position(values)? else { return Ok(found) };
-let mut neighbours = Neighbours::new(at, hash, interval);
-while let Some((_, value)) = neighbours.next().await? { let other = encode::decode_row(&shape.layout, &shape.types, &value)?; if shape.holds(None, values, &other)? { found.push(other); } }
-Ok(found) }
+    let shape = Shape::of(at.table, at.index);
+    let mut found = Vec::new();
+    let Some((hash, interval)) = shape.position(values)? else { return Ok(found) };
+    let mut neighbours = Neighbours::new(at, hash, interval);
+    while let Some((_, value)) = neighbours.next().await? {
+        let other = encode::decode_row(&shape.layout, &shape.types, &value)?;
+        if shape.holds(None, values, &other)? {
+            found.push(other);
+        }
+    }
+    Ok(found)
+}
 
 /// Reads the entries that may overlap an interval, in each level that has any.
-struct Neighbours<'a> { at: IndexAccess<'a>, hash: u64, interval: Interval, next_level: u8, entries: Option<super::Reader<'a>> }
+struct Neighbours<'a> {
+    at: IndexAccess<'a>,
+    hash: u64,
+    interval: Interval,
+    next_level: u8,
+    entries: Option<super::Reader<'a>>,
+}
 
 impl<'a> Neighbours<'a> {
-fn new(at: IndexAccess<'a>, hash: u64, interval: Interval) -> Self { Neighbours { at, hash, interval, next_level: 0, entries: None } }
+    fn new(at: IndexAccess<'a>, hash: u64, interval: Interval) -> Self {
+        Neighbours { at, hash, interval, next_level: 0, entries: None }
+    }
 
-async fn next(&mut self) -> Result<Option<(Vec<u8>, Vec<u8>)>> { let Neighbours { at, hash, interval, .. } = *self;
-loop { if let Some(entries) = &mut self.entries && let Some(entry) = entries.next().await? { at.cx.charge(256).await?; return Ok(Some(entry)); }
-let later = KeyRange { start: Bound::Included(head(hash, self.next_level, 0)), end: prefix_end(&hash.to_be_bytes()) };
-let Some((first, _)) = at.first(later, false).await? else { return Ok(None) };
-let level = *first.get(HASH_BYTES).filter(|level| **level <= 64).ok_or_else(|| Error::corrupt("an index entry cannot be read"))?;
-let start = Bound::Included(head(hash, level, interval.first.saturating_sub(interval::span(level))));
-self.entries = Some(at.read(KeyRange { start, end: prefix_end(&head(hash, level, interval.last)) }, ReadMode::Current)?);
-self.next_level = level + 1; } } }
+    async fn next(&mut self) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
+        let Neighbours { at, hash, interval, .. } = *self;
+        loop {
+            if let Some(entries) = &mut self.entries
+                && let Some(entry) = entries.next().await?
+            {
+                at.cx.charge(256).await?;
+                return Ok(Some(entry));
+            }
+            let later = KeyRange {
+                start: Bound::Included(head(hash, self.next_level, 0)),
+                end: prefix_end(&hash.to_be_bytes()),
+            };
+            let Some((first, _)) = at.first(later, false).await? else { return Ok(None) };
+            let level = *first
+                .get(HASH_BYTES)
+                .filter(|level| **level <= 64)
+                .ok_or_else(|| Error::corrupt("an index entry cannot be read"))?;
+            let start =
+                Bound::Included(head(hash, level, interval.first.saturating_sub(interval::span(level))));
+            self.entries = Some(at.read(
+                KeyRange { start, end: prefix_end(&head(hash, level, interval.last)) },
+                ReadMode::Current,
+            )?);
+            self.next_level = level + 1;
+        }
+    }
+}
 
 fn row_key_of(key: &[u8]) -> &[u8] {
     key.get(HEAD_BYTES..).unwrap_or_default()

@@ -540,7 +540,11 @@ static PAIRS: [Aggregate; 12] = pair_aggregates!(
     "regr_syy" Syy Float8
 );
 
-static KEYED: [Aggregate; 14] = [keyed_extreme("min", &[SqlType::TextBacked(TextBacked::PgLsn)], |args| extreme(args, false)),keyed_extreme("max", &[SqlType::TextBacked(TextBacked::PgLsn)], |args| extreme(args, true)),keyed_extreme("min", &[SqlType::TextBacked(TextBacked::Tid)], |args| extreme(args, false)),keyed_extreme("max", &[SqlType::TextBacked(TextBacked::Tid)], |args| extreme(args, true)),
+static KEYED: [Aggregate; 14] = [
+    keyed_extreme("min", &[SqlType::TextBacked(TextBacked::PgLsn)], |args| extreme(args, false)),
+    keyed_extreme("max", &[SqlType::TextBacked(TextBacked::PgLsn)], |args| extreme(args, true)),
+    keyed_extreme("min", &[SqlType::TextBacked(TextBacked::Tid)], |args| extreme(args, false)),
+    keyed_extreme("max", &[SqlType::TextBacked(TextBacked::Tid)], |args| extreme(args, true)),
     keyed_extreme("min", &[SqlType::TextBacked(TextBacked::Citext)], |args| extreme(args, false)),
     keyed_extreme("max", &[SqlType::TextBacked(TextBacked::Citext)], |args| extreme(args, true)),
     keyed_extreme("min", &[SqlType::TextBacked(TextBacked::Inet)], |args| extreme(args, false)),

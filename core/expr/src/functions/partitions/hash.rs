@@ -41,7 +41,9 @@ fn first_version(value: &Datum, ty: SqlType) -> Result<u64> {
         Datum::Int4(value) => of_integer(*value),
         Datum::Date(days) => of_integer(days.wrapping_sub(EPOCH_DAYS)),
         Datum::Int8(value) | Datum::Time(value) => of_integer(*value),
-        Datum::Timestamp(micros) | Datum::Timestamptz(micros) => of_integer(micros.wrapping_sub(EPOCH_MICROS)),
+        Datum::Timestamp(micros) | Datum::Timestamptz(micros) => {
+            of_integer(micros.wrapping_sub(EPOCH_MICROS))
+        }
         Datum::Text(value) if ty.base() == SqlType::Text => of_bytes(value.as_bytes()),
         Datum::Bytea(value) if ty.vector().is_none() => of_bytes(value),
         Datum::Uuid(value) => of_bytes(value),
@@ -58,7 +60,11 @@ fn postgres(value: &Datum, ty: SqlType) -> Result<u64> {
         (Datum::Null, _) => 0,
         // The infinities are the same numbers from either epoch.
         (Datum::Date(days @ (i32::MIN | i32::MAX)), _) => of_integer(*days),
-        (Datum::Timestamp(micros) | Datum::Timestamptz(micros), _) if matches!(*micros, i64::MIN | i64::MAX) => of_integer(*micros),
+        (Datum::Timestamp(micros) | Datum::Timestamptz(micros), _)
+            if matches!(*micros, i64::MIN | i64::MAX) =>
+        {
+            of_integer(*micros)
+        }
         (Datum::Float4(value), _) => of_float(f64::from(*value)),
         (Datum::Float8(value), _) => of_float(*value),
         (Datum::Numeric(value), _) => of_numeric(value),
@@ -72,10 +78,14 @@ fn postgres(value: &Datum, ty: SqlType) -> Result<u64> {
             // A scalar counts as an array of one element.
             scalar => with_json(JSON_ARRAY, &scalar)?,
         },
-        (Datum::Array(array), _) => of_list(array.items.iter().map(|item| postgres(item, ty.element().unwrap_or(array.element))))?,
+        (Datum::Array(array), _) => {
+            of_list(array.items.iter().map(|item| postgres(item, ty.element().unwrap_or(array.element))))?
+        }
         (Datum::Text(text), SqlType::Char(_)) => of_bytes(text.trim_end_matches(' ').as_bytes()),
         (Datum::Text(text), SqlType::QuotedChar) => of_integer(text.bytes().next().unwrap_or(0)),
-        (Datum::Text(text), SqlType::TextBacked(kind)) if let Some(hash) = of_text_backed(text, kind)? => hash,
+        (Datum::Text(text), SqlType::TextBacked(kind)) if let Some(hash) = of_text_backed(text, kind)? => {
+            hash
+        }
         _ => first_version(value, ty)?,
     })
 }
@@ -84,18 +94,30 @@ fn postgres(value: &Datum, ty: SqlType) -> Result<u64> {
 fn of_text_backed(text: &str, kind: TextBacked) -> Result<Option<u64>> {
     Ok(Some(match kind {
         TextBacked::Citext => of_bytes(lowercase(text).as_bytes()),
-        TextBacked::Timetz(_) => return Ok(timetz::parts(text).map(|(micros, east)| of_integer(micros) ^ of_integer(-east))),
+        TextBacked::Timetz(_) => {
+            return Ok(timetz::parts(text).map(|(micros, east)| of_integer(micros) ^ of_integer(-east)));
+        }
         TextBacked::Inet | TextBacked::Cidr => {
             let address = Address::parse(text, false)?;
             let (family, unused_bytes) = if address.is_six { (3, 0) } else { (2, 12) };
             of_bytes(&[&[family, address.prefix], &address.bits.to_be_bytes()[unused_bytes..]].concat())
         }
-        TextBacked::Macaddr => of_bytes(&Vec::from_iter(text.split(':').flat_map(|digits| u8::from_str_radix(digits, 16)))),
-        TextBacked::PgLsn => of_integer(text.split('/').flat_map(|half| i64::from_str_radix(half, 16)).fold(0, |high, low| high << 32 | low)),
+        TextBacked::Macaddr => {
+            of_bytes(&Vec::from_iter(text.split(':').flat_map(|digits| u8::from_str_radix(digits, 16))))
+        }
+        TextBacked::PgLsn => of_integer(
+            text.split('/')
+                .flat_map(|half| i64::from_str_radix(half, 16))
+                .fold(0, |high, low| high << 32 | low),
+        ),
         TextBacked::Ltree if text.is_empty() => SEED + 1,
         TextBacked::Ltree => of_list(text.split('.').map(|label| Ok(of_bytes(label.as_bytes()))))?,
         TextBacked::Range(span) => of_range(&ranges::stored(text, span)?, span.element())?,
-        TextBacked::Multirange(span) => of_list(ranges::parse_many(text, span, FormatSettings::default())?.iter().map(|range| of_range(range, span.element())))?,
+        TextBacked::Multirange(span) => of_list(
+            ranges::parse_many(text, span, FormatSettings::default())?
+                .iter()
+                .map(|range| of_range(range, span.element())),
+        )?,
         _ => return Ok(None),
     }))
 }
@@ -110,7 +132,11 @@ fn of_bytes(bytes: &[u8]) -> u64 {
 
 fn of_float(value: f64) -> u64 {
     const NAN: u64 = 0x7ff8 << 48;
-    if value == 0.0 { SEED } else { of_bytes(&if value.is_nan() { NAN } else { value.to_bits() }.to_le_bytes()) }
+    if value == 0.0 {
+        SEED
+    } else {
+        of_bytes(&if value.is_nan() { NAN } else { value.to_bits() }.to_le_bytes())
+    }
 }
 
 /// The digits in base 10,000 and the weight of the first count, but not the sign.
@@ -121,8 +147,11 @@ fn of_numeric(value: &Numeric) -> u64 {
     }
     let weight = (exponent - 1).div_euclid(4);
     let aligned = "0".repeat((4 * (weight + 1) - exponent) as usize) + &digits;
-    let group = |digits: &[u8]| digits.iter().zip([1000, 100, 10, 1]).map(|(digit, unit)| u16::from(digit - b'0') * unit).sum::<u16>();
-    of_bytes(&Vec::from_iter(aligned.as_bytes().chunks(4).map(group).flat_map(u16::to_le_bytes))) ^ i64::from(weight) as u64
+    let group = |digits: &[u8]| {
+        digits.iter().zip([1000, 100, 10, 1]).map(|(digit, unit)| u16::from(digit - b'0') * unit).sum::<u16>()
+    };
+    of_bytes(&Vec::from_iter(aligned.as_bytes().chunks(4).map(group).flat_map(u16::to_le_bytes)))
+        ^ i64::from(weight) as u64
 }
 
 fn of_list(mut items: impl Iterator<Item = Result<u64>>) -> Result<u64> {
@@ -132,8 +161,12 @@ fn of_list(mut items: impl Iterator<Item = Result<u64>>) -> Result<u64> {
 fn of_range(range: &ranges::Range, element: SqlType) -> Result<u64> {
     const EMPTY: u8 = 1;
     let Some((lower, upper)) = range else { return Ok(rotate_halves(of_integer(EMPTY))) };
-    let flags = u8::from(lower.inclusive) << 1 | u8::from(upper.inclusive) << 2 | u8::from(lower.value.is_none()) << 3 | u8::from(upper.value.is_none()) << 4;
-    let of_bound = |bound: &ranges::Bound| bound.value.as_ref().map_or(Ok(0), |value| postgres(value, element));
+    let flags = u8::from(lower.inclusive) << 1
+        | u8::from(upper.inclusive) << 2
+        | u8::from(lower.value.is_none()) << 3
+        | u8::from(upper.value.is_none()) << 4;
+    let of_bound =
+        |bound: &ranges::Bound| bound.value.as_ref().map_or(Ok(0), |value| postgres(value, element));
     Ok(rotate_halves(of_integer(flags) ^ of_bound(lower)?) ^ of_bound(upper)?)
 }
 
@@ -141,7 +174,11 @@ fn of_range(range: &ranges::Range, element: SqlType) -> Result<u64> {
 fn with_json(before: u64, node: &Node) -> Result<u64> {
     let scalar = match &node.value {
         Value::Array(items) => return items.iter().try_fold(before ^ JSON_ARRAY, with_json),
-        Value::Object(members) => return members.iter().try_fold(before ^ JSON_OBJECT, |hash, (name, value)| with_json(rotate_halves(hash) ^ of_bytes(name.as_bytes()), value)),
+        Value::Object(members) => {
+            return members.iter().try_fold(before ^ JSON_OBJECT, |hash, (name, value)| {
+                with_json(rotate_halves(hash) ^ of_bytes(name.as_bytes()), value)
+            });
+        }
         Value::Null => SEED + 1,
         Value::Bool(value) => of_integer(*value),
         Value::Number(digits) => postgres(&text::parse(digits, SqlType::Numeric)?, SqlType::Numeric)?,

@@ -112,7 +112,7 @@ impl<'c> Edit<'c> {
             },
             AccessStatement::ReassignOwned(roles, to) => self.reassign_owned(roles, to),
             AccessStatement::DropOwned { roles, cascade: _ } => self.drop_owned(roles),
-AccessStatement::Rule { name, table, change } => self.rule(name, table, change),
+            AccessStatement::Rule { name, table, change } => self.rule(name, table, change),
             AccessStatement::Trigger { name, table, change } => self.trigger(name, table, change),
             AccessStatement::Policy { name, table, change } => self.policy(name, table, change),
             AccessStatement::Publication(statement) => self.publication(statement),

@@ -3,7 +3,6 @@
 //! Everything is decided while a statement is bound. A plan belongs to one version of the catalog as one role sees it, so a plan that
 //! is kept needs no further check, and REVOKE reaches it as any change of the schema does.
 
-mod rules;
 mod edit;
 mod grants;
 mod inquiry;
@@ -13,6 +12,7 @@ mod publications;
 mod rights;
 mod roles;
 mod row_security;
+mod rules;
 mod statements;
 mod time_travel;
 mod triggers;

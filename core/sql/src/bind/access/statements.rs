@@ -169,7 +169,7 @@ impl Authorizer<'_> {
             }
             Ddl::Comment(on, _) => own(on.object),
             Ddl::Extension(_) => may_make_schema(),
-Ddl::SetLocale(_) => catalog.require_owner(DATABASE),
+            Ddl::SetLocale(_) => catalog.require_owner(DATABASE),
             Ddl::Text(TextChange::Alter(object)) => own(object.id),
             Ddl::Text(TextChange::Drop { ids, .. }) => ids.iter().copied().try_for_each(may_drop),
             Ddl::DropTable { tables, .. } => topmost(tables).try_for_each(may_drop),

@@ -68,7 +68,12 @@ impl<'a> Alter<'a> {
                     let unique = index.unique && index.predicate.is_none();
                     let (name, columns) = (index.name.clone(), index.columns.clone());
                     let plain = NewIndex::plain(name, columns, unique, index.is_constraint);
-                    NewIndex { timing: index.timing, kind: index.kind.clone(), declared: index.declared.clone(), ..plain }
+                    NewIndex {
+                        timing: index.timing,
+                        kind: index.kind.clone(),
+                        declared: index.declared.clone(),
+                        ..plain
+                    }
                 })
                 .collect(),
             checks: table.checks.clone(),
@@ -90,15 +95,25 @@ impl<'a> Alter<'a> {
         let (kind, declared) = (index.kind.clone(), index.declared.clone());
         let mut new = NewIndex { nulls_equal, timing, predicate, include, kind, declared, ..plain };
         for (place, column) in index.columns.iter().enumerate() {
-            let column = &IndexColumn { ordinal: before.declared_column(column.ordinal), ..*column }; let known = &before.columns[column.ordinal];
+            let column = &IndexColumn { ordinal: before.declared_column(column.ordinal), ..*column };
+            let known = &before.columns[column.ordinal];
             let Some(generated) = known.generated.as_ref().filter(|_| known.hidden) else {
                 new.columns.push(*column);
                 continue;
             };
             let (expression, ty) = match &new.predicate {
-Some(predicate) if place == index.key_column_count() => (predicate.true_or_null(), SqlType::Bool),
-_ => { let tree = orrery_parse::stored::expression(&self.resolved_again(generated, None)?)?; self.context().binder().for_stored_text().index_key(self.table, &tree, &index.kind)? } };let ordinal = super::index::hidden(self.catalog, self.table, &mut new, expression, ty); new.columns.push(IndexColumn { ordinal, ..*column }); }
-super::keys::use_collation_keys(self.catalog, self.table, &mut new)?;
+                Some(predicate) if place == index.key_column_count() => {
+                    (predicate.true_or_null(), SqlType::Bool)
+                }
+                _ => {
+                    let tree = orrery_parse::stored::expression(&self.resolved_again(generated, None)?)?;
+                    self.context().binder().for_stored_text().index_key(self.table, &tree, &index.kind)?
+                }
+            };
+            let ordinal = super::index::hidden(self.catalog, self.table, &mut new, expression, ty);
+            new.columns.push(IndexColumn { ordinal, ..*column });
+        }
+        super::keys::use_collation_keys(self.catalog, self.table, &mut new)?;
         Ok(new)
     }
 
@@ -143,8 +158,10 @@ super::keys::use_collation_keys(self.catalog, self.table, &mut new)?;
         Ok(DdlBinder::new(&mut self.context().binder()).check(&self.as_new(), tree)?.0)
     }
 
-/// Another expression for a generated column.
-pub(crate) fn generation(&self, ordinal: usize, tree: &ast::Expr) -> Result<Definition> { DdlBinder::new(&mut self.context().binder()).generated(&self.as_new(), ordinal, tree) }
+    /// Another expression for a generated column.
+    pub(crate) fn generation(&self, ordinal: usize, tree: &ast::Expr) -> Result<Definition> {
+        DdlBinder::new(&mut self.context().binder()).generated(&self.as_new(), ordinal, tree)
+    }
 
     /// The table with one constraint more.
     pub(crate) fn with_constraint(&self, constraint: &ast::Constraint) -> Result<NewTable> {

@@ -1,12 +1,12 @@
 //! ALTER TYPE, ALTER DOMAIN and ALTER VIEW: what the thing is then.
 
-use orrery_expr::functions::extensions::Members;
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::is_taken;
 use crate::bind::definitions::temporary::refuse_temporary;
 use crate::bind::definitions::user_types::{check_label, undefined};
 use crate::ddl::{Ddl, TypeRewrite, ValueChange};
 use orrery_base::{Error, Result, SqlState};
+use orrery_expr::functions::extensions::Members;
 use orrery_parse::ast::{self, AttributeChange, DomainChange, Name, TypeChange, ViewChange};
 use orrery_types::catalog::{Catalog, Domain, UserType, UserTypeKind};
 use orrery_types::{SqlType, names};

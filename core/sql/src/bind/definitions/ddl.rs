@@ -4,11 +4,11 @@ use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::key_order::in_order;
 use crate::bind::definitions::schemas::is_schema;
 use crate::bind::definitions::temporary::refuse_temporary;
-use crate::ddl::{Ddl, NewColumnSequence, NewIndex, NewTable};
+use crate::ddl::{Ddl, NewColumnSequence, NewTable};
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_parse::ast::{self, ConstraintKind, Name, Reindexed};
 use orrery_types::catalog::options::OptionChanges;
-use orrery_types::catalog::{Catalog, Check, Column, Definition, Index, IndexColumn, Table};
+use orrery_types::catalog::{Catalog, Check, Column, Definition, Index, Table};
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -77,13 +77,22 @@ impl DdlBinder<'_, '_> {
         if let Some(by) = &inheritance.partition_by {
             table.inheritance.partitioning = Some(self.partitioning(&table, by)?);
         }
-        
+
         Ok(Ddl::CreateTable(Box::new(table)))
     }
 
-/// Errors: 42P01.
-pub(crate) fn inert_statement(&self, ast::InertStatement { tag, relation, reason }: &ast::InertStatement) -> Result<Ddl> {
-match relation { Some(name) if !is_taken(self.catalog, &self.names.stored(&name.text)) => Err(crate::bind::queries::scope::no_table(name)), _ => Ok(Ddl::Nothing(format!("{tag} does nothing here: {reason}"))) } }
+    /// Errors: 42P01.
+    pub(crate) fn inert_statement(
+        &self,
+        ast::InertStatement { tag, relation, reason }: &ast::InertStatement,
+    ) -> Result<Ddl> {
+        match relation {
+            Some(name) if !is_taken(self.catalog, &self.names.stored(&name.text)) => {
+                Err(crate::bind::queries::scope::no_table(name))
+            }
+            _ => Ok(Ddl::Nothing(format!("{tag} does nothing here: {reason}"))),
+        }
+    }
 
     /// Errors 42P07 unless IF NOT EXISTS was said; then the notice.
     pub(crate) fn check_new_name(&self, name: &Name, if_not_exists: bool) -> Result<Option<Ddl>> {
@@ -130,12 +139,16 @@ match relation { Some(name) if !is_taken(self.catalog, &self.names.stored(&name.
 
     pub(crate) fn constraint(&mut self, table: &mut NewTable, constraint: &ast::Constraint) -> Result<()> {
         let ast::Constraint { name, kind, no_inherit, not_enforced, at, .. } = constraint;
-let given = name.as_ref().map(|name| name.text.clone());
-match kind {
-ConstraintKind::PrimaryKey(columns, include) => { let key = ast::UniqueKey { columns: columns.clone(), nulls_equal: false, include: include.clone() }; self.key_constraint(table, constraint, &key)?; }
-ConstraintKind::Unique(key) => self.key_constraint(table, constraint, key)?,
-ConstraintKind::NotNull(column) => super::not_null::add(table, constraint, column)?,
-ConstraintKind::Check(_, tree) => {
+        let given = name.as_ref().map(|name| name.text.clone());
+        match kind {
+            ConstraintKind::PrimaryKey(columns, include) => {
+                let key =
+                    ast::UniqueKey { columns: columns.clone(), nulls_equal: false, include: include.clone() };
+                self.key_constraint(table, constraint, &key)?;
+            }
+            ConstraintKind::Unique(key) => self.key_constraint(table, constraint, key)?,
+            ConstraintKind::NotNull(column) => super::not_null::add(table, constraint, column)?,
+            ConstraintKind::Check(_, tree) => {
                 let (expression, about) = self.check(table, tree)?;
                 let columns: Vec<&str> = about.iter().map(|&it| table.columns[it].name.as_str()).collect();
                 let taken = |name: &str| table.has_constraint(name);
@@ -148,7 +161,12 @@ ConstraintKind::Check(_, tree) => {
                     Some(name) => name,
                     None => free_name(&table.name, &columns, "check", taken),
                 };
-                table.checks.push(Check { no_inherit: *no_inherit, not_enforced: *not_enforced, unchecked: *not_enforced, ..Check::new(name, expression) });
+                table.checks.push(Check {
+                    no_inherit: *no_inherit,
+                    not_enforced: *not_enforced,
+                    unchecked: *not_enforced,
+                    ..Check::new(name, expression)
+                });
             }
             ConstraintKind::Exclude(index) => self.exclusion(table, index, constraint)?,
             ConstraintKind::UsingIndex(index, _) => {

@@ -5,10 +5,12 @@ use crate::bind::definitions::ddl::free_name;
 use crate::bind::definitions::materialized::is_materialized;
 use crate::bind::queries::scope::no_table;
 use crate::ddl::NewTable;
-use orrery_base::{TreeId, Error, Result, SqlState};
+use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_expr::functions::extras;
 use orrery_parse::ast::{Constraint, Name, References};
-use orrery_types::catalog::{KeyComparison, CatalogFormat, Action, Catalog, Column, ForeignKey, Index, Table, is_temporary};
+use orrery_types::catalog::{
+    Action, Catalog, CatalogFormat, Column, ForeignKey, Index, KeyComparison, Table, is_temporary,
+};
 use orrery_types::{SqlType, names};
 use std::sync::Arc;
 
@@ -59,7 +61,9 @@ impl DdlBinder<'_, '_> {
         &mut self,
         table: &mut NewTable,
         references: &References,
-        constraint: &Constraint) -> Result<()> { let &Constraint { deferrable: (deferrable, deferred), has_period, not_enforced, .. } = constraint;
+        constraint: &Constraint,
+    ) -> Result<()> {
+        let &Constraint { deferrable: (deferrable, deferred), has_period, not_enforced, .. } = constraint;
         let References {
             columns,
             table: target_name,
@@ -70,7 +74,12 @@ impl DdlBinder<'_, '_> {
             on_update,
         } = references;
         let own = referenced(&table.columns, columns)?;
-        check_actions(&Vec::from_iter(own.iter().map(|&ordinal| &table.columns[ordinal])), references, has_period)?;let names: Vec<&str> = columns.iter().map(|column| column.text.as_str()).collect();
+        check_actions(
+            &Vec::from_iter(own.iter().map(|&ordinal| &table.columns[ordinal])),
+            references,
+            has_period,
+        )?;
+        let names: Vec<&str> = columns.iter().map(|column| column.text.as_str()).collect();
         let name = match constraint.name.as_ref().map(|name| name.text.clone()) {
             Some(name) if table.has_constraint(&name) => {
                 let message = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
@@ -88,9 +97,20 @@ impl DdlBinder<'_, '_> {
             return Err(Error::unsupported("partitioned table that refers to itself").at(target_name.at));
         }
         let (target, target_columns) = if is_itself {
-            let indexes = table.indexes.iter().map(|index| index.clone().into_index(TreeId(table.id), CatalogFormat::NEWEST)).collect();
-let itself = Table { name: table.name.clone(), columns: table.columns.clone(), primary_key: table.primary_key.clone(), indexes, ..Table::default() };
-(table.id, key_of(&itself, target_columns, has_period)?)} else {
+            let indexes = table
+                .indexes
+                .iter()
+                .map(|index| index.clone().into_index(TreeId(table.id), CatalogFormat::NEWEST))
+                .collect();
+            let itself = Table {
+                name: table.name.clone(),
+                columns: table.columns.clone(),
+                primary_key: table.primary_key.clone(),
+                indexes,
+                ..Table::default()
+            };
+            (table.id, key_of(&itself, target_columns, has_period)?)
+        } else {
             let stored = self.names.stored(&target_name.text);
             let target = self.catalog.table(&stored).ok_or_else(|| no_table(target_name))?;
             self.check_referable(&table.name, target, target_name)?;
@@ -106,8 +126,12 @@ let itself = Table { name: table.name.clone(), columns: table.columns.clone(), p
         }
         let other = self.catalog.table_by_id(target).filter(|_| target != table.id);
         let columns_of_target = other.map_or(&table.columns, |other| &other.columns);
-let pairs = own.iter().zip(&target_columns).map(|(&from, &to)| (&table.columns[from], &columns_of_target[to]));
-let comparison = key_comparison(self.catalog, &name, pairs, has_period)?;let delete_columns = referenced(&table.columns, delete_columns)?;
+        let pairs = own
+            .iter()
+            .zip(&target_columns)
+            .map(|(&from, &to)| (&table.columns[from], &columns_of_target[to]));
+        let comparison = key_comparison(self.catalog, &name, pairs, has_period)?;
+        let delete_columns = referenced(&table.columns, delete_columns)?;
         if let Some(stray) = delete_columns.iter().find(|column| !own.contains(column)) {
             let message = format!(
                 "column \"{}\" referenced in ON DELETE SET action must be part of foreign key",
@@ -126,7 +150,11 @@ let comparison = key_comparison(self.catalog, &name, pairs, has_period)?;let del
             delete_columns,
             deferrable,
             deferred,
-            unchecked: not_enforced, skips_check: not_enforced, skips_actions: not_enforced, not_enforced, comparison,
+            unchecked: not_enforced,
+            skips_check: not_enforced,
+            skips_actions: not_enforced,
+            not_enforced,
+            comparison,
         });
         Ok(())
     }
@@ -206,33 +234,92 @@ fn referenced(columns: &[Column], names: &[Name]) -> Result<Vec<usize>> {
 
 /// The ordinals of the referenced columns, or without names those of the primary key.
 fn key_of(target: &Table, names: &[Name], has_period: bool) -> Result<Vec<usize>> {
-let refuse = |state, what: &str| Err(Error::new(state, format!("{what} for referenced table \"{}\"", names::last(&target.name))));
-let wanted = match target.primary_index() { _ if !names.is_empty() => referenced(&target.columns, names)?, Some(index) => target.declared_keys(index), None => target.primary_key.clone() };
-if wanted.is_empty() { return refuse(SqlState::UNDEFINED_OBJECT, "there is no primary key"); }
-let same = |key: &[usize]| key.len() == wanted.len() && key.iter().all(|column| wanted.contains(column)) && (!has_period || key.last() == wanted.last());
-let mut fitting = target.indexes.iter().filter(|index| index.is_key() && index.predicate.is_none() && index.declared.has_period == has_period && same(&target.declared_keys(index)));
-if !has_period && same(&target.primary_key) || fitting.clone().any(Index::is_referable) { return Ok(wanted); }
-match fitting.next() { Some(_) => refuse(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "cannot use a deferrable unique constraint"), None => refuse(SqlState::INVALID_FOREIGN_KEY, "there is no unique constraint matching given keys") } }
+    let refuse = |state, what: &str| {
+        Err(Error::new(state, format!("{what} for referenced table \"{}\"", names::last(&target.name))))
+    };
+    let wanted = match target.primary_index() {
+        _ if !names.is_empty() => referenced(&target.columns, names)?,
+        Some(index) => target.declared_keys(index),
+        None => target.primary_key.clone(),
+    };
+    if wanted.is_empty() {
+        return refuse(SqlState::UNDEFINED_OBJECT, "there is no primary key");
+    }
+    let same = |key: &[usize]| {
+        key.len() == wanted.len()
+            && key.iter().all(|column| wanted.contains(column))
+            && (!has_period || key.last() == wanted.last())
+    };
+    let mut fitting = target.indexes.iter().filter(|index| {
+        index.is_key()
+            && index.predicate.is_none()
+            && index.declared.has_period == has_period
+            && same(&target.declared_keys(index))
+    });
+    if !has_period && same(&target.primary_key) || fitting.clone().any(Index::is_referable) {
+        return Ok(wanted);
+    }
+    match fitting.next() {
+        Some(_) => {
+            refuse(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "cannot use a deferrable unique constraint")
+        }
+        None => refuse(SqlState::INVALID_FOREIGN_KEY, "there is no unique constraint matching given keys"),
+    }
+}
 
 /// Refuses an action that would write to a generated column or cut a period.
 fn check_actions(columns: &[&Column], references: &References, has_period: bool) -> Result<()> {
-super::keys::refuse_virtual(columns.iter().copied(), "foreign key constraints")?;
-let is_generated = columns.iter().any(|column| column.generated.is_some());
-for (event, action) in [("UPDATE", references.on_update), ("DELETE", references.on_delete)] {
-if has_period && action != Action::NoAction { return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("unsupported ON {event} action for foreign key constraint using PERIOD"))); }
-if is_generated && matches!((event, action), (_, Action::SetNull | Action::SetDefault) | ("UPDATE", Action::Cascade)) { return Err(Error::new(SqlState::SYNTAX_ERROR, format!("invalid ON {event} action for foreign key constraint containing generated column"))); } }
-Ok(()) }
+    super::keys::refuse_virtual(columns.iter().copied(), "foreign key constraints")?;
+    let is_generated = columns.iter().any(|column| column.generated.is_some());
+    for (event, action) in [("UPDATE", references.on_update), ("DELETE", references.on_delete)] {
+        if has_period && action != Action::NoAction {
+            return Err(Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                format!("unsupported ON {event} action for foreign key constraint using PERIOD"),
+            ));
+        }
+        if is_generated
+            && matches!(
+                (event, action),
+                (_, Action::SetNull | Action::SetDefault) | ("UPDATE", Action::Cascade)
+            )
+        {
+            return Err(Error::new(
+                SqlState::SYNTAX_ERROR,
+                format!("invalid ON {event} action for foreign key constraint containing generated column"),
+            ));
+        }
+    }
+    Ok(())
+}
 
 /// How a foreign key compares each referencing column with its referenced one. Errors: 42804, 0A000.
-pub(crate) fn key_comparison<'c>(catalog: &Catalog, constraint: &str, pairs: impl Iterator<Item = (&'c Column, &'c Column)>, has_period: bool) -> Result<KeyComparison> {
-let mut languages = Vec::new();
-for (from, to) in pairs { comparable(constraint, from, to)?;
-let language = crate::system::collations::equality_language(catalog, to)?;
-if language.is_some() && (has_period || matches!(to.ty.element().unwrap_or(to.ty), SqlType::Char(_))) { return Err(Error::unsupported("a nondeterministic collation in a foreign key with PERIOD or char(n)")); }
-languages.push(language); }
-Ok(if has_period { KeyComparison::Period } else if languages.iter().any(Option::is_some) { KeyComparison::Collated(languages) } else { KeyComparison::Exact }) }
-
-
+pub(crate) fn key_comparison<'c>(
+    catalog: &Catalog,
+    constraint: &str,
+    pairs: impl Iterator<Item = (&'c Column, &'c Column)>,
+    has_period: bool,
+) -> Result<KeyComparison> {
+    let mut languages = Vec::new();
+    for (from, to) in pairs {
+        comparable(constraint, from, to)?;
+        let language = crate::system::collations::equality_language(catalog, to)?;
+        if language.is_some() && (has_period || matches!(to.ty.element().unwrap_or(to.ty), SqlType::Char(_)))
+        {
+            return Err(Error::unsupported(
+                "a nondeterministic collation in a foreign key with PERIOD or char(n)",
+            ));
+        }
+        languages.push(language);
+    }
+    Ok(if has_period {
+        KeyComparison::Period
+    } else if languages.iter().any(Option::is_some) {
+        KeyComparison::Collated(languages)
+    } else {
+        KeyComparison::Exact
+    })
+}
 
 /// Whether both are integers, both texts, or of one type.
 pub(crate) fn is_of_one_family(a: SqlType, b: SqlType) -> bool {

@@ -2,7 +2,7 @@
 //! predicate is true where the row passes and NULL elsewhere, and stands last in the key: NULLs are distinct, so a unique index
 //! asks nothing of the rows that do not pass.
 
-use crate::bind::Binder;
+use crate::bind::binder::Binder;
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::is_taken;
 use crate::bind::expressions::collations;
@@ -16,8 +16,8 @@ use orrery_parse::ast::{self, IndexKey};
 use orrery_types::SqlType;
 use orrery_types::catalog::codec::implied_origin;
 use orrery_types::catalog::declared::DeclaredKey;
-use orrery_types::catalog::{IndexKind, 
-    Catalog, CatalogFormat, Column, Definition, Index, IndexColumn, IndexOrigin, Table,
+use orrery_types::catalog::{
+    Catalog, CatalogFormat, Column, Definition, Index, IndexColumn, IndexKind, IndexOrigin, Table,
 };
 use std::sync::Arc;
 
@@ -37,7 +37,9 @@ impl DdlBinder<'_, '_> {
             return Ok(notice);
         }
         if let Some(placeholder) = &create.placeholder {
-if let Some(ddl) = self.served_index(create)? { return Ok(ddl); }
+            if let Some(ddl) = self.served_index(create)? {
+                return Ok(ddl);
+            }
             return self.create_placeholder_index(&table, name.as_ref(), placeholder);
         }
         let mut index = self.new_index(&table, name.as_ref(), create)?;
@@ -165,7 +167,14 @@ if let Some(ddl) = self.served_index(create)? { return Ok(ddl); }
         let (mut names, row) = (Vec::with_capacity(columns.len()), Place::Row(&table.name, &table.columns));
         for ast::IndexItem { key, descending, nulls_first, class, collation } in columns {
             // Uniqueness is the same under all collations, and so need not depend on a version.
-            let collated = collations::index_key(self.catalog, table, key, collation.as_deref(), !unique && create.kind == IndexKind::BTree)?;let (key, collation) = collated.as_ref().map_or((key, collation), |key| (key, &None));
+            let collated = collations::index_key(
+                self.catalog,
+                table,
+                key,
+                collation.as_deref(),
+                !unique && create.kind == IndexKind::BTree,
+            )?;
+            let (key, collation) = collated.as_ref().map_or((key, collation), |key| (key, &None));
             let ordinal = match key {
                 IndexKey::Column(column) => {
                     names.push(column.text.clone());
@@ -195,11 +204,15 @@ if let Some(ddl) = self.served_index(create)? { return Ok(ddl); }
                 matches!(column.ty.element().unwrap_or(column.ty).base(), SqlType::Text | SqlType::Char(_))
                     && column.declared.collation.as_ref() != Some(name)
             });
-            index.declared.keys.push(DeclaredKey { collation, class: class.flatten(), ..DeclaredKey::default() });
+            index.declared.keys.push(DeclaredKey {
+                collation,
+                class: class.flatten(),
+                ..DeclaredKey::default()
+            });
             let (descending, other_nulls) = (*descending, descending != nulls_first);
             index.columns.push(IndexColumn { ordinal, descending, other_nulls });
         }
-super::index_methods::declare_class_parameters(&mut index, create);
+        super::index_methods::declare_class_parameters(&mut index, create);
         if index.declared.keys.iter().all(|key| *key == DeclaredKey::default()) {
             index.declared.keys.clear();
         }
@@ -216,24 +229,48 @@ super::index_methods::declare_class_parameters(&mut index, create);
             index.columns.push(IndexColumn::new(ordinal));
             index.predicate = Some(predicate);
         }
-super::keys::refuse_virtual(columns_read(table, &index), "indexes")?; super::keys::use_collation_keys(self.catalog, table, &mut index)?;
+        super::keys::refuse_virtual(columns_read(table, &index), "indexes")?;
+        super::keys::use_collation_keys(self.catalog, table, &mut index)?;
         self.check_method(table, &index)?;
         Ok((index, names))
     }
 }
 
 impl Binder<'_> {
-/// What an index stores for an expression, and its type.
-pub(super) fn index_key(&mut self, table: &Arc<Table>, tree: &ast::Expr, kind: &IndexKind) -> Result<(Definition, SqlType)> {
-let ty = self.for_table(table).index_expr(tree, None)?.ty();
-let expression = self.resolve_expression(tree, Place::Row(&table.name, &table.columns))?;
-let scope = self.row_scope(&table.name, &table.columns);
-let needs_key = self.shared.has_collation && (kind.is_ordered() || kind.is_exclusion()) && { let value = self.outside_plans().expr(&scope, tree)?; self.has_nondeterministic([&value]) };
-Ok(if needs_key { (expression.collation_key(orrery_text::collation::VERSION), super::keys::key_type(ty)) } else { (expression, ty) }) } }
+    /// What an index stores for an expression, and its type.
+    pub(super) fn index_key(
+        &mut self,
+        table: &Arc<Table>,
+        tree: &ast::Expr,
+        kind: &IndexKind,
+    ) -> Result<(Definition, SqlType)> {
+        let ty = self.for_table(table).index_expr(tree, None)?.ty();
+        let expression = self.resolve_expression(tree, Place::Row(&table.name, &table.columns))?;
+        let scope = self.row_scope(&table.name, &table.columns);
+        let needs_key = self.shared.has_collation && (kind.is_ordered() || kind.is_exclusion()) && {
+            let value = self.outside_plans().expr(&scope, tree)?;
+            self.has_nondeterministic([&value])
+        };
+        Ok(if needs_key {
+            (expression.collation_key(orrery_text::collation::VERSION), super::keys::key_type(ty))
+        } else {
+            (expression, ty)
+        })
+    }
+}
 
 fn columns_read<'t>(table: &'t Table, index: &NewIndex) -> impl Iterator<Item = &'t Column> {
-let is_read = |(ordinal, column): &(usize, &Column)| index.columns.iter().any(|key| key.ordinal == *ordinal) || index.include.contains(ordinal) || index.hidden.iter().flat_map(|key| &key.generated).any(|expression| expression.reads(&column.name));
-table.visible().filter(is_read).map(|(_, column)| column) }
+    let is_read = |(ordinal, column): &(usize, &Column)| {
+        index.columns.iter().any(|key| key.ordinal == *ordinal)
+            || index.include.contains(ordinal)
+            || index
+                .hidden
+                .iter()
+                .flat_map(|key| &key.generated)
+                .any(|expression| expression.reads(&column.name))
+    };
+    table.visible().filter(is_read).map(|(_, column)| column)
+}
 
 /// A hidden column more; its ordinal. Errors about duplicates show its name.
 pub(crate) fn hidden(

@@ -1,13 +1,13 @@
 //! CREATE TABLE … INHERITS and PARTITION OF: what a table has of the tables that it inherits from. Columns and constraints are copied, as
 //! PostgreSQL does; ALTER TABLE keeps them alike.
 
-use orrery_types::catalog::declared::DeclaredNotNull;
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::{first_free, free_name};
 use crate::bind::expressions::names as shown_names;
 use crate::ddl::{Ddl, NewIndex, NewTable};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{self, ConstraintKind, Name};
+use orrery_types::catalog::declared::DeclaredNotNull;
 use orrery_types::catalog::{Bound, Check, Column, ForeignKey, IndexColumn, Table, is_temporary};
 use orrery_types::names;
 use std::sync::Arc;
@@ -103,17 +103,38 @@ impl DdlBinder<'_, '_> {
         }
         table.inheritance.local_columns.push(place);
         let inherited = table.columns[place].clone();
-let fits = match inherited.generated { Some(_) => default.is_none() && identity.is_none() && (generated.is_none() || declared.is_virtual == inherited.declared.is_virtual), None => generated.is_none() };
-if !fits { return refuse(SqlState::INVALID_COLUMN_DEFINITION, format!("column \"{}\" is not generated in the way that the inherited column is", name.text)); }
-if *serial || identity.is_some() { return Err(Error::unsupported("serial or identity column that is inherited, too").at(name.at)); }
-if inherited.not_null && declared.not_null.no_inherit { return refuse(SqlState::DATATYPE_MISMATCH, format!("cannot define not-null constraint with NO INHERIT on column \"{}\"", name.text)); }
+        let fits = match inherited.generated {
+            Some(_) => {
+                default.is_none()
+                    && identity.is_none()
+                    && (generated.is_none() || declared.is_virtual == inherited.declared.is_virtual)
+            }
+            None => generated.is_none(),
+        };
+        if !fits {
+            return refuse(
+                SqlState::INVALID_COLUMN_DEFINITION,
+                format!("column \"{}\" is not generated in the way that the inherited column is", name.text),
+            );
+        }
+        if *serial || identity.is_some() {
+            return Err(Error::unsupported("serial or identity column that is inherited, too").at(name.at));
+        }
+        if inherited.not_null && declared.not_null.no_inherit {
+            return refuse(
+                SqlState::DATATYPE_MISMATCH,
+                format!("cannot define not-null constraint with NO INHERIT on column \"{}\"", name.text),
+            );
+        }
         if !is_partition {
             let meant = self.names.meant(ty)?;
             let own = Column { domain: meant.domain.map(|it| it.id), ..Column::new(&name.text, meant.ty) };
             same_type(&table.columns[place], &own, "column")?;
-            table.columns[place].declared = declared.of_type(meant.ty); }
-table.columns[place].declared.is_virtual = inherited.declared.is_virtual;
-table.columns[place].declared.not_null = if *not_null { declared.not_null.clone() } else { inherited.declared.not_null };
+            table.columns[place].declared = declared.of_type(meant.ty);
+        }
+        table.columns[place].declared.is_virtual = inherited.declared.is_virtual;
+        table.columns[place].declared.not_null =
+            if *not_null { declared.not_null.clone() } else { inherited.declared.not_null };
         if *null && table.columns[place].not_null && is_partition {
             let message = format!("conflicting NULL/NOT NULL declarations for column \"{}\"", name.text);
             return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(name.at));
@@ -293,8 +314,11 @@ table.columns[place].declared.not_null = if *not_null { declared.not_null.clone(
         let is_like = match place.map(|at| &table.indexes[at]) {
             _ if is_placeholder(&table, name) || is_placeholder(&partition, part) => {
                 // One of the two may have been built, and the other not yet.
-let is_built = |table: &Table, place: Option<usize>| place.is_some_and(|place| table.indexes[place].kind.is_gist_or_brin());
-(is_placeholder(&table, name) || is_built(&table, place)) && (is_placeholder(&partition, part) || is_built(&partition, of_partition))
+                let is_built = |table: &Table, place: Option<usize>| {
+                    place.is_some_and(|place| table.indexes[place].kind.is_gist_or_brin())
+                };
+                (is_placeholder(&table, name) || is_built(&table, place))
+                    && (is_placeholder(&partition, part) || is_built(&partition, of_partition))
             }
             None => of_partition.is_none() && partition.has_primary_key_of(&table),
             Some(index) => of_partition.is_some() && partition.index_like(&table, index) == of_partition,
@@ -358,7 +382,12 @@ let is_built = |table: &Table, place: Option<usize>| place.is_some_and(|place| t
             let message = match action {
                 ast::AlterAction::AddColumn { .. } => "column must be added to child tables too".to_owned(),
                 ast::AlterAction::AddConstraint(constraint)
-                    if !constraint.no_inherit && matches!(constraint.kind, ConstraintKind::Check(..) | ConstraintKind::NotNull(_)) => {
+                    if !constraint.no_inherit
+                        && matches!(
+                            constraint.kind,
+                            ConstraintKind::Check(..) | ConstraintKind::NotNull(_)
+                        ) =>
+                {
                     "constraint must be added to child tables too".to_owned()
                 }
                 ast::AlterAction::RenameColumn { from, .. } => {
@@ -404,14 +433,20 @@ fn take_over(table: &mut NewTable, parent: &Arc<Table>, own: &[ast::ColumnDef]) 
     for (_, column) in parent.visible() {
         let Some(known) = table.columns.iter_mut().find(|known| known.name == column.name) else {
             let missing = orrery_types::datum::Datum::Null;
-            let mut own = Column { identity: None, missing, not_null: column.passes_on_not_null(), ..column.clone() };
-own.declared.not_null = DeclaredNotNull { name: column.declared.not_null.name.clone().filter(|_| own.not_null), ..DeclaredNotNull::default() };
-table.columns.push(own);
+            let mut own =
+                Column { identity: None, missing, not_null: column.passes_on_not_null(), ..column.clone() };
+            own.declared.not_null = DeclaredNotNull {
+                name: column.declared.not_null.name.clone().filter(|_| own.not_null),
+                ..DeclaredNotNull::default()
+            };
+            table.columns.push(own);
             continue;
         };
         same_type(known, column, "inherited column")?;
         known.not_null |= column.passes_on_not_null();
-        let is_overridden = known.generated.is_some() == column.generated.is_some() && own.iter().any(|own| own.name.text == column.name && own.generated.is_some()); if known.generated != column.generated && !is_overridden {
+        let is_overridden = known.generated.is_some() == column.generated.is_some()
+            && own.iter().any(|own| own.name.text == column.name && own.generated.is_some());
+        if known.generated != column.generated && !is_overridden {
             let message = format!("inherited column \"{}\" has a generation conflict", column.name);
             return refuse(SqlState::INVALID_COLUMN_DEFINITION, message);
         }
@@ -430,7 +465,8 @@ table.columns.push(own);
         let name = format!("{}{}", names::prefix_of(&table.name), names::last(&check.name));
         match table.checks.iter().find(|known| known.name == name) {
             None => {
-                let (unchecked, inherited) = (check.not_enforced, true); table.checks.push(Check { name, unchecked, inherited, ..check.clone() });
+                let (unchecked, inherited) = (check.not_enforced, true);
+                table.checks.push(Check { name, unchecked, inherited, ..check.clone() });
             }
             Some(known) if known.expression == check.expression => {}
             Some(_) => {
@@ -461,7 +497,10 @@ impl DdlBinder<'_, '_> {
             return Ok(false);
         };
         let is_same = self.check(table, tree)?.0 == table.checks[place].expression;
-if is_same && !constraint.not_enforced { table.checks[place].not_enforced = false; table.checks[place].unchecked = false; }
+        if is_same && !constraint.not_enforced {
+            table.checks[place].not_enforced = false;
+            table.checks[place].unchecked = false;
+        }
         // A partition's constraints are its table's.
         table.checks[place].inherited &= !(is_same && table.inheritance.bound.is_none());
         Ok(is_same)
@@ -490,18 +529,28 @@ pub(crate) fn index_words(table: &Table, index: &orrery_types::catalog::Index) -
 }
 
 /// The words and the suffix in the name of a copy of an index.
-fn name_parts<'w>(index: &orrery_types::catalog::Index, words: &'w [&'w str]) -> (&'w [&'w str], &'static str) {
-match (index.is_constraint, index.is_key()) { _ if index.declared.is_primary => (&[], "pkey"), (true, true) => (words, "key"), (true, false) => (words, "excl"), (false, _) => (words, "idx") } }
-
+fn name_parts<'w>(
+    index: &orrery_types::catalog::Index,
+    words: &'w [&'w str],
+) -> (&'w [&'w str], &'static str) {
+    match (index.is_constraint, index.is_key()) {
+        _ if index.declared.is_primary => (&[], "pkey"),
+        (true, true) => (words, "key"),
+        (true, false) => (words, "excl"),
+        (false, _) => (words, "idx"),
+    }
+}
 
 /// The name that an index gets that belongs to one of a parent.
 pub(crate) fn index_name(
     catalog: &orrery_types::catalog::Catalog,
     table: &Table,
-    words: &[String], index: &orrery_types::catalog::Index,
+    words: &[String],
+    index: &orrery_types::catalog::Index,
 ) -> String {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let (words, suffix) = name_parts(index, &words); free_name(&table.name, words, suffix, |name| catalog.is_taken(name))
+    let (words, suffix) = name_parts(index, &words);
+    free_name(&table.name, words, suffix, |name| catalog.is_taken(name))
 }
 
 /// Errors: 42804 for columns of one name and two types.

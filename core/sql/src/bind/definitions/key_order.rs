@@ -34,9 +34,13 @@ fn key_of(constraint: &Constraint) -> Option<Key<'_>> {
         ConstraintKind::PrimaryKey(columns, include) => {
             Some((texts(columns), texts(include), false, constraint.deferrable, constraint.has_period))
         }
-        ConstraintKind::Unique(key) => {
-            Some((texts(&key.columns), texts(&key.include), key.nulls_equal, constraint.deferrable, constraint.has_period))
-        }
+        ConstraintKind::Unique(key) => Some((
+            texts(&key.columns),
+            texts(&key.include),
+            key.nulls_equal,
+            constraint.deferrable,
+            constraint.has_period,
+        )),
         _ => None,
     }
 }

@@ -103,7 +103,8 @@ impl DdlBinder<'_, '_> {
         let mut pair = |old: &str, new: &str| {
             parts.push((CommentedPart::Index(old.into()), CommentedPart::Index(new.into())))
         };
-        for index in table.indexes.iter().filter(|it| !(it.is_automatic() || it.is_constraint && it.is_key())) {
+        for index in table.indexes.iter().filter(|it| !(it.is_automatic() || it.is_constraint && it.is_key()))
+        {
             let copy = self.index_like(new, table, index)?;
             pair(&index.name, &copy.name);
             new.indexes.push(copy);
@@ -195,7 +196,8 @@ impl DdlBinder<'_, '_> {
             generated: parsed(&column.generated, "generated")?,
             declared: DeclaredColumn { storage, statistics_target: None, ..column.declared.clone() },
         };
-definition.declared.is_virtual &= definition.generated.is_some(); definition.declared.not_null.unchecked = false;
+        definition.declared.is_virtual &= definition.generated.is_some();
+        definition.declared.not_null.unchecked = false;
         if let Some(domain) = column.domain.and_then(|id| self.catalog.types.get(&id)) {
             let text = names::written(self.catalog.schema_name(&domain.name), names::last(&domain.name));
             definition.ty.named = Some(Box::new(NamedType {
@@ -230,7 +232,9 @@ fn constraints(table: &Table, like: &Like) -> Result<Vec<Constraint>> {
         name: None,
         kind,
         deferrable: (false, false),
-        not_valid: false, not_enforced: false, has_period: false,
+        not_valid: false,
+        not_enforced: false,
+        has_period: false,
         no_inherit: false,
         options: options.clone(),
         at,
@@ -240,7 +244,8 @@ fn constraints(table: &Table, like: &Like) -> Result<Vec<Constraint>> {
         let name = Some(Name { text: names::last(&check.name).to_owned(), at });
         all.push(Constraint {
             name,
-            no_inherit: check.no_inherit, not_enforced: check.not_enforced,
+            no_inherit: check.no_inherit,
+            not_enforced: check.not_enforced,
             ..plain(kind, &StorageOptions::default())
         });
     }
@@ -254,7 +259,15 @@ fn constraints(table: &Table, like: &Like) -> Result<Vec<Constraint>> {
     for index in table.indexes.iter().filter(|it| it.is_constraint && it.is_key()) {
         let columns = named(&table.declared_keys(index));
         let key = UniqueKey { columns, nulls_equal: index.nulls_equal, include: named(&index.include) };
-        let kind = if index.declared.is_primary { ConstraintKind::PrimaryKey(key.columns, key.include) } else { ConstraintKind::Unique(key) }; all.push(Constraint { deferrable: index.timing, has_period: index.declared.has_period, ..plain(kind, &index.declared.options)
+        let kind = if index.declared.is_primary {
+            ConstraintKind::PrimaryKey(key.columns, key.include)
+        } else {
+            ConstraintKind::Unique(key)
+        };
+        all.push(Constraint {
+            deferrable: index.timing,
+            has_period: index.declared.has_period,
+            ..plain(kind, &index.declared.options)
         });
     }
     Ok(all)

@@ -1,10 +1,8 @@
 //! Statements that define things: tables, views, types, functions and what belongs to them.
 
-mod casts;
-pub(crate) mod not_null;
-pub(crate) mod keys;
 pub(crate) mod alter;
 pub(crate) mod alter_types;
+mod casts;
 pub(crate) mod comments;
 pub(crate) mod create_as;
 pub(crate) mod ddl;
@@ -15,9 +13,11 @@ pub(crate) mod index;
 mod index_methods;
 pub(crate) mod inheritance;
 mod key_order;
+pub(crate) mod keys;
 pub(crate) mod like;
 pub(crate) mod lock_table;
 pub(crate) mod materialized;
+pub(crate) mod not_null;
 pub(crate) mod partitions;
 pub(crate) mod schemas;
 pub(crate) mod sequence;

@@ -9,16 +9,25 @@ use orrery_types::names;
 
 /// The constraints of a table, each as its column's ordinal and its stored name.
 pub(crate) fn constraints(table: &Table) -> impl Iterator<Item = (usize, String)> {
-    table.visible().filter(|(_, column)| column.refuses_nulls()).map(|(ordinal, column)| match &column.declared.not_null.name {
-        Some(name) => (ordinal, format!("{}{name}", names::prefix_of(&table.name))),
-        None => (ordinal, free_name(&table.name, &[&column.name], "not_null", |name| table.constraint_named(names::last(name)).is_some())),
+    table.visible().filter(|(_, column)| column.refuses_nulls()).map(|(ordinal, column)| {
+        match &column.declared.not_null.name {
+            Some(name) => (ordinal, format!("{}{name}", names::prefix_of(&table.name))),
+            None => (
+                ordinal,
+                free_name(&table.name, &[&column.name], "not_null", |name| {
+                    table.constraint_named(names::last(name)).is_some()
+                }),
+            ),
+        }
     })
 }
 
 /// The column whose constraint has this name, unless a constraint of another kind has it.
 pub(crate) fn named(table: &Table, name: &str) -> Option<usize> {
     let own = names::last(name);
-    constraints(table).find(|(_, known)| names::last(known) == own && table.constraint_named(own).is_none()).map(|(ordinal, _)| ordinal)
+    constraints(table)
+        .find(|(_, known)| names::last(known) == own && table.constraint_named(own).is_none())
+        .map(|(ordinal, _)| ordinal)
 }
 
 /// Gives a column the constraint that a key or SET NOT NULL implies. Errors: 55000 if the one that it has says less.
@@ -33,20 +42,35 @@ pub(super) fn imply(column: &mut Column) -> Result<()> {
 /// Adds `NOT NULL column`. The caller checks the rows.
 pub(super) fn add(table: &mut NewTable, constraint: &Constraint, name: &Name) -> Result<()> {
     let is_new_table = table.id == crate::bind::ITSELF;
-    let Some(ordinal) = table.columns.iter().position(|column| !column.hidden && column.name == name.text) else {
-        let message = format!("column \"{}\" of relation \"{}\" does not exist", name.text, names::last(&table.name));
+    let Some(ordinal) = table.columns.iter().position(|column| !column.hidden && column.name == name.text)
+    else {
+        let message =
+            format!("column \"{}\" of relation \"{}\" does not exist", name.text, names::last(&table.name));
         return Err(Error::new(SqlState::UNDEFINED_COLUMN, message).at(name.at));
     };
     let given = constraint.name.as_ref().map(|given| names::last(&given.text).to_owned());
     let is_taken = |column: &Column| column.name != name.text && column.declared.not_null.name == given;
-    if let Some(given) = constraint.name.as_ref().filter(|given| table.has_constraint(&given.text) || table.columns.iter().any(is_taken)) {
-        let message = format!("constraint \"{}\" for relation \"{}\" already exists", names::last(&given.text), names::last(&table.name));
+    if let Some(given) = constraint
+        .name
+        .as_ref()
+        .filter(|given| table.has_constraint(&given.text) || table.columns.iter().any(is_taken))
+    {
+        let message = format!(
+            "constraint \"{}\" for relation \"{}\" already exists",
+            names::last(&given.text),
+            names::last(&table.name)
+        );
         return Err(Error::new(SqlState::DUPLICATE_OBJECT, message).at(given.at));
     }
     let column = &mut table.columns[ordinal];
     let declared = &column.declared.not_null;
-    if column.refuses_nulls() && (declared.no_inherit != constraint.no_inherit || declared.unchecked && !constraint.not_valid) {
-        return Err(conflict(column, if is_new_table { SqlState::SYNTAX_ERROR } else { SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE }));
+    if column.refuses_nulls()
+        && (declared.no_inherit != constraint.no_inherit || declared.unchecked && !constraint.not_valid)
+    {
+        return Err(conflict(
+            column,
+            if is_new_table { SqlState::SYNTAX_ERROR } else { SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE },
+        ));
     }
     // A column has one such constraint at most, so a second one is merged into the first.
     if is_new_table || !column.refuses_nulls() {
@@ -60,5 +84,8 @@ pub(super) fn add(table: &mut NewTable, constraint: &Constraint, name: &Name) ->
 }
 
 fn conflict(column: &Column, state: SqlState) -> Error {
-    Error::new(state, format!("the not-null constraint on column \"{}\" differs in NO INHERIT or NOT VALID", column.name))
+    Error::new(
+        state,
+        format!("the not-null constraint on column \"{}\" differs in NO INHERIT or NOT VALID", column.name),
+    )
 }

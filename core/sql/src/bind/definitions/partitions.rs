@@ -1,6 +1,5 @@
 //! PARTITION BY, the bounds of partitions, and what they ask of rows.
 
-use orrery_expr::functions::collations::{key_of, Ties};
 use crate::bind::definitions::DdlBinder;
 use crate::bind::expressions::expr::location;
 use crate::bind::state::Level;
@@ -8,10 +7,12 @@ use crate::bind::stored::{Place, print};
 use crate::ddl::NewTable;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_expr::functions::collations::{Ties, key_of};
 use orrery_expr::functions::{CastContext, partitions};
 use orrery_parse::ast::{self, BoundValues, ExprKind, IndexKey, Name};
-use orrery_types::catalog::{IndexKind, HashVersion, 
-    Bound, Catalog, Column, Definition, Edge, PartitionKey, Partitioning, Strategy, Table,
+use orrery_types::catalog::{
+    Bound, Catalog, Column, Definition, Edge, HashVersion, IndexKind, PartitionKey, Partitioning, Strategy,
+    Table,
 };
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, names};
@@ -53,14 +54,24 @@ impl DdlBinder<'_, '_> {
                 return Err(Error::unsupported(format!("partition key of type {}", key.ty.name())).at(*at));
             }
             let scope = self.binder.row_scope(&table.name, &table.columns);
-let value = self.binder.for_stored_text().expr(&scope, &orrery_parse::stored::expression(&key.expression)?)?;
-let rules = self.binder.rules_of([&value])?;
-if rules.is_nondeterministic { return Err(Error::unsupported("a nondeterministic collation in a partition key").at(*at)); }
-key.language = rules.language.filter(|_| *strategy == Strategy::Range);
-if key.language.is_some() && (*has_collate || matches!(key.ty, SqlType::Char(_))) { return Err(Error::unsupported("COLLATE or char(n) in a range key that a language orders").with_hint("Give the column itself COLLATE \"C\".").at(*at)); }
-made.push(key);
+            let value = self
+                .binder
+                .for_stored_text()
+                .expr(&scope, &orrery_parse::stored::expression(&key.expression)?)?;
+            let rules = self.binder.rules_of([&value])?;
+            if rules.is_nondeterministic {
+                return Err(Error::unsupported("a nondeterministic collation in a partition key").at(*at));
+            }
+            key.language = rules.language.filter(|_| *strategy == Strategy::Range);
+            if key.language.is_some() && (*has_collate || matches!(key.ty, SqlType::Char(_))) {
+                return Err(Error::unsupported("COLLATE or char(n) in a range key that a language orders")
+                    .with_hint("Give the column itself COLLATE \"C\".")
+                    .at(*at));
+            }
+            made.push(key);
         }
-        let hash = if *strategy == Strategy::Hash { HashVersion::Postgres } else { HashVersion::default() }; let partitioning = Partitioning { strategy: *strategy, keys: made, hash };
+        let hash = if *strategy == Strategy::Hash { HashVersion::Postgres } else { HashVersion::default() };
+        let partitioning = Partitioning { strategy: *strategy, keys: made, hash };
         check_keys(table, &partitioning)?;
         if table.foreign_keys.iter().any(|key| key.target == crate::bind::ITSELF) {
             return Err(Error::unsupported("partitioned table that refers to itself").at(*at));
@@ -166,7 +177,9 @@ made.push(key);
                         let message = "cannot specify NULL in range bound";
                         return Err(wrong(SqlState::INVALID_TABLE_DEFINITION, message));
                     }
-value if let Some(language) = &key.language => Edge::Value(key_of(&value, language, Ties::ByBytes)?),
+                    value if let Some(language) = &key.language => {
+                        Edge::Value(key_of(&value, language, Ties::ByBytes)?)
+                    }
                     value => Edge::Value(value),
                 },
             };
@@ -239,7 +252,12 @@ fn partition_column(columns: &[Column], name: &Name) -> Result<PartitionKey> {
         let detail = format!("Column \"{}\" is a generated column.", column.name);
         return Err(wrong(SqlState::INVALID_OBJECT_DEFINITION, message).with_detail(detail).at(name.at));
     }
-    Ok(PartitionKey { expression: Definition::column(&column.name), is_column: true, ty: column.ty, language: None })
+    Ok(PartitionKey {
+        expression: Definition::column(&column.name),
+        is_column: true,
+        ty: column.ty,
+        language: None,
+    })
 }
 
 /// Errors: 0A000 for keys that do not have all columns of the partition key: no partition alone could hold them.
@@ -247,7 +265,10 @@ pub(crate) fn check_keys(table: &NewTable, partitioning: &Partitioning) -> Resul
     let primary = table.primary_key_name.iter().map(|_| ("PRIMARY KEY", table.primary_key.clone()));
     let unique = table.indexes.iter().filter(|index| index.unique || index.kind.is_exclusion());
     let unique = unique.map(|index| {
-if let IndexKind::Exclusion { operators, .. } = &index.kind { let equal = index.columns.iter().zip(operators).filter(|(_, operator)| *operator == "="); return ("EXCLUDE", equal.map(|(key, _)| key.ordinal).collect()); }
+        if let IndexKind::Exclusion { operators, .. } = &index.kind {
+            let equal = index.columns.iter().zip(operators).filter(|(_, operator)| *operator == "=");
+            return ("EXCLUDE", equal.map(|(key, _)| key.ordinal).collect());
+        }
         let word = if index.is_constraint { "UNIQUE" } else { "UNIQUE INDEX" };
         (word, index.columns.iter().map(|it| it.ordinal).collect())
     });

@@ -3,7 +3,6 @@
 //! The values of an enum are its labels' texts, which are equal as texts are. Their order is the catalog's, so the binder writes it
 //! into the plan: what is compared or sorted is a label's place.
 
-use orrery_expr::functions::extensions::Members;
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::is_taken;
 use crate::bind::queries::scope::{Scope, ScopeColumn, Source};
@@ -11,6 +10,7 @@ use crate::bind::stored::Place;
 use crate::ddl::Ddl;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_expr::functions::extensions::Members;
 use orrery_parse::ast::{self, Name, NewType, TypeName};
 use orrery_types::catalog::{Check, Column, Definition, Domain, UserType, UserTypeKind};
 use orrery_types::datum::Datum;
@@ -132,7 +132,11 @@ impl DdlBinder<'_, '_> {
     /// Errors: 0A000 for a type whose values cannot be stored.
     pub(crate) fn refuse_row_type(&self, ty: SqlType, at: u32) -> Result<()> {
         match ty.element().unwrap_or(ty) {
-SqlType::TextBacked(TextBacked::Cstring) => Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, "a column cannot have the pseudo-type cstring").at(at)),
+            SqlType::TextBacked(TextBacked::Cstring) => Err(Error::new(
+                SqlState::INVALID_TABLE_DEFINITION,
+                "a column cannot have the pseudo-type cstring",
+            )
+            .at(at)),
             _ if ty.is_vector() => Err(Error::unsupported(format!("column of type {}", ty.name())).at(at)),
             SqlType::Record(id)
                 if self

@@ -82,10 +82,15 @@ impl DdlBinder<'_, '_> {
         if !self.binder.is_immutable(&bound, bind)? {
             return refuse("generation expression is not immutable");
         }
-let expression =
-        self.binder.resolve_expression(tree, Place::Row(table, columns))?;
-if column.domain.is_some() || self.catalog.type_id(column.ty.element().unwrap_or(column.ty)).is_some() || !expression.objects().is_empty() { super::keys::refuse_virtual([column].into_iter(), "user-defined types and functions")?; }
-Ok(expression) }
+        let expression = self.binder.resolve_expression(tree, Place::Row(table, columns))?;
+        if column.domain.is_some()
+            || self.catalog.type_id(column.ty.element().unwrap_or(column.ty)).is_some()
+            || !expression.objects().is_empty()
+        {
+            super::keys::refuse_virtual([column].into_iter(), "user-defined types and functions")?;
+        }
+        Ok(expression)
+    }
 
     /// A CHECK of a table that is being made, and the one column that it is about, if there is one.
     pub(crate) fn check(

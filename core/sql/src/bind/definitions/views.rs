@@ -99,6 +99,7 @@ impl DdlBinder<'_, '_> {
 pub fn view_error(catalog: &Catalog, view: &Arc<View>) -> Option<Error> {
     let mut context = BindContext::unchecked(catalog);
     context.reading.defines = true;
+    context.reading.describes_view = true;
     context.binder().view_query(view, &Name { text: view.name.clone(), at: 0 }).err()
 }
 
@@ -110,6 +111,7 @@ pub(crate) fn view_columns(catalog: &Catalog, view: &Arc<View>) -> Vec<Column> {
     }
     let mut context = BindContext::unchecked(catalog);
     context.reading.defines = true;
+    context.reading.describes_view = true;
     let mut binder = context.binder();
     // A view that cannot be read is listed all the same, and says why when it is used.
     let Ok(query) = binder.view_query(view, &Name { text: view.name.clone(), at: 0 }) else { return columns };

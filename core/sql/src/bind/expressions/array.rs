@@ -96,7 +96,7 @@ impl ExprBinder<'_, '_> {
         // The order is the aggregate's own, so that no rewriting loses it.
         let mut call_args = vec![Expr::Column { id: *output, ty: element }];
         let order_by = self.order_of_rows(&query.root, &mut call_args)?;
-let call = AggregateCall {
+        let call = AggregateCall {
             function,
             args: call_args,
             order_by,
@@ -123,9 +123,13 @@ let call = AggregateCall {
         Ok(Expr::Coalesce { args: vec![rows, none], ty })
     }
 
-/// The order of a query's rows as that of an aggregate over them. Its keys are appended to the aggregate's arguments.
-pub(super) fn order_of_rows(&mut self, root: &Logical, call_args: &mut Vec<Expr>) -> Result<Vec<ArgumentOrder>> {
-let mut order_by = Vec::new();
+    /// The order of a query's rows as that of an aggregate over them. Its keys are appended to the aggregate's arguments.
+    pub(super) fn order_of_rows(
+        &mut self,
+        root: &Logical,
+        call_args: &mut Vec<Expr>,
+    ) -> Result<Vec<ArgumentOrder>> {
+        let mut order_by = Vec::new();
         let mut node = root;
         while let Logical::Limit { input, .. } = node {
             node = input;
@@ -140,8 +144,8 @@ let mut order_by = Vec::new();
                 call_args.push(self.binder.ranked(self.binder.column_expr(key.column))?);
             }
         }
-        Ok(order_by) }
-
+        Ok(order_by)
+    }
 
     /// `a[1]`, `a[1:2]`; of a jsonb, its members.
     pub(crate) fn subscript(
@@ -161,7 +165,9 @@ let mut order_by = Vec::new();
         subscripts: &[Subscript],
         at: u32,
     ) -> Result<Expr> {
-if super::text_backed::shape_part(bound.ty()).is_some() { return self.shape_subscript(bound, subscripts, None, at); }
+        if super::text_backed::shape_part(bound.ty()).is_some() {
+            return self.shape_subscript(bound, subscripts, None, at);
+        }
         if bound.ty() == HSTORE {
             let key = self.hstore_key(subscripts, at)?;
             return self.binder.operator("->", vec![(bound, at_input), (key, at)], at);
@@ -346,13 +352,16 @@ impl Binder<'_> {
         else {
             return Ok(None);
         };
-        if !quantified::can_compare(function.name, input.ty(), side.ty()) || self.has_collation() && depends_on_case(function) {
+        if !quantified::can_compare(function.name, input.ty(), side.ty())
+            || self.has_collation() && depends_on_case(function)
+        {
             return Ok(None);
         }
         let array = match side {
             Expr::Column { .. } => array.clone(),
             // A sort key or a folded text, which no cast makes of an array.
-            _ if super::collations::is_key(side) => return Ok(None),Expr::Call { function, .. } if std::ptr::eq(*function, &FOLD) => {
+            _ if super::collations::is_key(side) => return Ok(None),
+            Expr::Call { function, .. } if std::ptr::eq(*function, &FOLD) => {
                 self.call(&FOLD_ALL, vec![(array.clone(), at_array)], at)?
             }
             other => {

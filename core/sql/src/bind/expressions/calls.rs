@@ -64,7 +64,10 @@ impl ExprBinder<'_, '_> {
             return Ok(None);
         }
         let FunctionCall { name, args, star, distinct, order_by, filter, within, over, .. } = call;
-if let (Some(cast), [arg]) = (all[0].cast(), args.as_slice()) { let value = self.expr(arg)?; return self.binder.apply_cast(cast, (value, at)).map(|value| Some(value.into())); }
+        if let (Some(cast), [arg]) = (all[0].cast(), args.as_slice()) {
+            let value = self.expr(arg)?;
+            return self.binder.apply_cast(cast, (value, at)).map(|value| Some(value.into()));
+        }
         // A stored definition has a user's operator as a call.
         if all[0].is_operator() {
             let args = self.located(args)?;
@@ -272,7 +275,9 @@ impl Binder<'_> {
                     .collect::<Result<_>>()?,
             );
         }
-        let gives_texts = call.gives_texts_of_columns(); let (mut root, mut columns) = if gives_texts { self.columns_of_texts(&call, definitions)? } else { self.rows_of(&call)? };
+        let gives_texts = call.gives_texts_of_columns();
+        let (mut root, mut columns) =
+            if gives_texts { self.columns_of_texts(&call, definitions)? } else { self.rows_of(&call)? };
         if is_open {
             (root, columns) = self.defined_columns(root, columns, definitions, name.at)?;
         } else if !gives_texts && let Some((first, _)) = definitions.first() {

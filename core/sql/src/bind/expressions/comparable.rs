@@ -6,7 +6,12 @@ use orrery_expr::Expr;
 use orrery_plan::logical::{ColumnId, ColumnInfo, Logical, Query};
 use orrery_types::SqlType;
 
-fn has_order(ty: SqlType) -> bool { match ty.element().unwrap_or(ty) { SqlType::TextBacked(kind) => kind.has_order(), other => other != SqlType::Json } }
+fn has_order(ty: SqlType) -> bool {
+    match ty.element().unwrap_or(ty) {
+        SqlType::TextBacked(kind) => kind.has_order(),
+        other => other != SqlType::Json,
+    }
+}
 
 fn missing(what: &str, ty: SqlType) -> Error {
     let message = format!("could not identify {what} operator for type {}", ty.base_name());
@@ -60,7 +65,10 @@ impl Binder<'_> {
         let mut subqueries = std::mem::take(&mut self.shared.statement.subqueries);
         for query in subqueries.iter_mut().chain([query]) {
             check(&self.shared.statement.columns, &query.root)?;
-            self.order_enums(&mut query.root)?; if self.shared.has_collation { self.gather_by_keys(&mut query.root)?; }
+            self.order_enums(&mut query.root)?;
+            if self.shared.has_collation {
+                self.gather_by_keys(&mut query.root)?;
+            }
         }
         self.shared.statement.subqueries = subqueries;
         Ok(())
@@ -82,8 +90,14 @@ impl Binder<'_> {
                 **input = Logical::Extend { input: below, exprs: ranks };
             }
         }
-// The columns know their collations by now. Without the clause, an index gives the order of `x COLLATE "C"`.
-if let Logical::Extend { exprs, .. } = root && self.has_collation() { exprs.iter_mut().for_each(|(_, value)| *value = super::collations::without_collate(value.clone())); }
+        // The columns know their collations by now. Without the clause, an index gives the order of `x COLLATE "C"`.
+        if let Logical::Extend { exprs, .. } = root
+            && self.has_collation()
+        {
+            exprs
+                .iter_mut()
+                .for_each(|(_, value)| *value = super::collations::without_collate(value.clone()));
+        }
         root.inputs_mut().into_iter().try_for_each(|input| self.order_enums(input))
     }
 }

@@ -238,7 +238,9 @@ impl Binder<'_> {
             parts.push(column.id);
             shape.push((column.name.to_string(), column.ty));
         }
-if let Some((_, id)) = scope.row_values.iter().find(|(row, _)| **row == *name.text) { return Ok(self.column_expr(*id)); }
+        if let Some((_, id)) = scope.row_values.iter().find(|(row, _)| **row == *name.text) {
+            return Ok(self.column_expr(*id));
+        }
         if let Some((_, names)) = scope.row_names.iter().find(|it| *it.0 == *name.text) {
             shape.iter_mut().zip(names).for_each(|(field, name)| field.0.clone_from(name));
         }

@@ -47,7 +47,7 @@ impl ExprBinder<'_, '_> {
                 .domains
                 .insert(index, crate::system::declared_oid(self.binder.catalog, ty, Some(domain.id)) as u32);
         }
-let inner = self.binder.with_users_cast(inner, ty, CastContext::Explicit, at_input)?;
+        let inner = self.binder.with_users_cast(inner, ty, CastContext::Explicit, at_input)?;
         let cast = self.binder.coerce(inner, ty, CastContext::Explicit, at)?;
         match domain {
             Some(domain) => {

@@ -99,7 +99,8 @@ impl Binder<'_> {
             ("array_agg", SqlType::Reg(Reg::Oid)) if self.has_catalog_types() => {
                 return Ok(Some(SqlType::Array(Element::OID)));
             }
-            ("min" | "max", _) if let Some(mut keys) = self.collation_keys(std::slice::from_ref(arg))? => { *arg = keys.remove(0);
+            ("min" | "max", _) if let Some(mut keys) = self.collation_keys(std::slice::from_ref(arg))? => {
+                *arg = keys.remove(0);
                 return Ok(Some(SqlType::Text));
             }
             ("min" | "max", ty) if is_enum(ty) => self.ranked(arg.clone())?,

@@ -221,7 +221,7 @@ impl ExprBinder<'_, '_> {
         if let (Some(index), SqlType::Varchar(_)) = (self.binder.shared.parameters.untyped(&inner), ty) {
             self.binder.shared.parameters.types[index] = SqlType::Varchar(None);
         }
-let inner = self.binder.with_users_cast(inner, ty, CastContext::Explicit, at_input)?;
+        let inner = self.binder.with_users_cast(inner, ty, CastContext::Explicit, at_input)?;
         self.binder.coerce(inner, ty, CastContext::Explicit, at)
     }
 
@@ -401,9 +401,15 @@ let inner = self.binder.with_users_cast(inner, ty, CastContext::Explicit, at_inp
             if let Some(value) = self.binder.in_scope(&outer).system_column(table, name)? {
                 return match value {
                     Expr::Column { id, ty } => Ok(self.binder.capture(depth, id, ty, name)),
-mut value => {
-// `xmin` is a call over the row's columns.
-value.children_mut(|part| if let Expr::Column { id, ty } = *part { *part = self.binder.capture(depth, id, ty, name); }); Ok(value) }
+                    mut value => {
+                        // `xmin` is a call over the row's columns.
+                        value.children_mut(|part| {
+                            if let Expr::Column { id, ty } = *part {
+                                *part = self.binder.capture(depth, id, ty, name);
+                            }
+                        });
+                        Ok(value)
+                    }
                 };
             }
             // The nearest table of that name is meant, whatever is further outside.
@@ -673,8 +679,12 @@ value.children_mut(|part| if let Expr::Column { id, ty } = *part { *part = self.
             filter,
             within,
             over,
-            label: _, json: _, } = function;
-if let Some(bound) = self.sql_json_call(function, at)? { return Ok(bound); }
+            label: _,
+            json: _,
+        } = function;
+        if let Some(bound) = self.sql_json_call(function, at)? {
+            return Ok(bound);
+        }
         if let Some(name) = names.iter().flatten().next() {
             return Err(Error::unsupported("named argument").at(name.at));
         }
@@ -719,7 +729,9 @@ if let Some(bound) = self.sql_json_call(function, at)? { return Ok(bound); }
             let message = format!("window function {} requires an OVER clause", name.text);
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
-if name.text == "merge_action" && args.is_empty() { return self.merge_action(name).map(Typed::from); }
+        if name.text == "merge_action" && args.is_empty() {
+            return self.merge_action(name).map(Typed::from);
+        }
         if name.text == "grouping" {
             return self.grouping_call(args, at).map(Typed::from);
         }

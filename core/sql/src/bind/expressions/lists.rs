@@ -76,7 +76,10 @@ impl Binder<'_> {
         let mut types = vec![(input.ty(), at_input)];
         types.extend(items.iter().map(|(item, at)| (item.ty(), *at)));
         let Ok(common) = common_type(self.catalog, "IN", &types) else { return Ok(None) };
-        if matches!(input.ty(), SqlType::Reg(_)) || matches!(common, SqlType::TextBacked(kind) if !kind.has_order()) || self.has_nondeterministic([input]) || compared_type(input.ty(), common).is_some_and(|ty| ty != common.base())
+        if matches!(input.ty(), SqlType::Reg(_))
+            || matches!(common, SqlType::TextBacked(kind) if !kind.has_order())
+            || self.has_nondeterministic([input])
+            || compared_type(input.ty(), common).is_some_and(|ty| ty != common.base())
         {
             return Ok(None);
         }

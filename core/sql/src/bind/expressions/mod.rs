@@ -1,9 +1,5 @@
 //! Expressions: names to columns, calls to functions, types to types.
 
-mod user_casts;
-mod sql_json;
-mod recent;
-mod nondeterministic;
 pub(crate) mod aggregates;
 pub(crate) mod array;
 pub(crate) mod bodies;
@@ -20,10 +16,12 @@ mod json_oids;
 pub(crate) mod lists;
 pub(crate) mod logical_types;
 pub(crate) mod names;
+mod nondeterministic;
 pub(super) mod object_names;
 pub(crate) mod overloads;
 pub(crate) mod params;
 pub(crate) mod plain_calls;
+mod recent;
 pub(crate) mod resolve;
 pub(crate) mod rewritten;
 pub(crate) mod row;
@@ -31,8 +29,10 @@ pub(super) mod row_fields;
 pub(crate) mod sequences;
 pub(crate) mod session;
 pub(crate) mod sizes;
+mod sql_json;
 pub(crate) mod subquery;
 pub(crate) mod text_backed;
 mod text_search;
 pub(crate) mod time_series;
+mod user_casts;
 pub(crate) mod window;

@@ -26,7 +26,7 @@ fn figure(expr: &Expr) -> Option<(String, bool)> {
         {
             figure(call.args.first()?)
         }
-ExprKind::Function(call) if call.is_json_predicate() => None,
+        ExprKind::Function(call) if call.is_json_predicate() => None,
         ExprKind::Function(function) => {
             strong(function.label.unwrap_or(orrery_types::names::last(&function.name.text)))
         }

@@ -1,7 +1,7 @@
 //! Nondeterministic collations, under which different bytes can be equal. Wherever a plan tests texts for equality, it tests their keys.
 
 use super::collations::key;
-use crate::bind::Binder;
+use crate::bind::binder::Binder;
 use orrery_base::{Error, Result};
 use orrery_expr::functions::Scalar;
 use orrery_expr::{AggregateCall, Expr, Stage};
@@ -9,22 +9,29 @@ use orrery_plan::logical::{ColumnId, Logical, Query};
 
 /// Whether a function only tests its arguments, or their elements, for equality. Errors: 0A000 for one that searches within them.
 pub(super) fn compares_values(function: &Scalar, at: u32) -> Result<bool> {
-    let is_pattern = function.name.trim_start_matches('!').starts_with('~') || function.name.starts_with("regexp_");
+    let is_pattern =
+        function.name.trim_start_matches('!').starts_with('~') || function.name.starts_with("regexp_");
     match function.name {
         "=" | "<>" | "@>" | "<@" | "&&" | "array_position" | "array_positions" => Ok(true),
-        "^@" | "starts_with" | "strpos" | "position" | "replace" | "split_part" | "string_to_array" | "array_remove" | "array_replace" => Err(no_search(function, at)),
+        "^@" | "starts_with" | "strpos" | "position" | "replace" | "split_part" | "string_to_array"
+        | "array_remove" | "array_replace" => Err(no_search(function, at)),
         _ if is_pattern => Err(no_search(function, at)),
         _ => Ok(false),
     }
 }
 
 pub(super) fn no_search(function: &Scalar, at: u32) -> Error {
-    Error::unsupported(format!("a search by {} under a nondeterministic collation", function.name)).with_hint("Add COLLATE \"default\" to search for the exact text.").at(at)
+    Error::unsupported(format!("a search by {} under a nondeterministic collation", function.name))
+        .with_hint("Add COLLATE \"default\" to search for the exact text.")
+        .at(at)
 }
 
 impl Binder<'_> {
     pub(crate) fn has_nondeterministic<'e>(&self, values: impl IntoIterator<Item = &'e Expr>) -> bool {
-        self.shared.has_collation && values.into_iter().any(|value| self.rules_of([value]).is_ok_and(|rules| rules.is_nondeterministic))
+        self.shared.has_collation
+            && values
+                .into_iter()
+                .any(|value| self.rules_of([value]).is_ok_and(|rules| rules.is_nondeterministic))
     }
 
     /// What is tested for equality in place of these values. Errors: 42P21, 42P22.
@@ -47,10 +54,13 @@ impl Binder<'_> {
     /// Makes the nodes that gather equal rows go by keys. Errors: 0A000.
     pub(super) fn gather_by_keys(&mut self, node: &mut Logical) -> Result<()> {
         node.inputs_mut().into_iter().try_for_each(|input| self.gather_by_keys(input))?;
-        let needs_keys = |columns: &[ColumnId]| columns.iter().any(|id| self.has_nondeterministic([&self.column_expr(*id)]));
+        let needs_keys = |columns: &[ColumnId]| {
+            columns.iter().any(|id| self.has_nondeterministic([&self.column_expr(*id)]))
+        };
         match node {
             Logical::Recursive { columns, distinct: Some(count), .. } if needs_keys(&columns[..*count]) => {
-                return Err(Error::unsupported("a recursive UNION under a nondeterministic collation").with_hint("Use UNION ALL."));
+                return Err(Error::unsupported("a recursive UNION under a nondeterministic collation")
+                    .with_hint("Use UNION ALL."));
             }
             Logical::Distinct { input, columns } if needs_keys(columns) => {
                 let keys = self.key_columns(input, columns)?;
@@ -65,7 +75,19 @@ impl Binder<'_> {
                     }
                     // The group shows the spelling of one of its rows.
                     let (function, args, ty) = self.aggregate("any_value", vec![(value.clone(), 0)], 0)?;
-                    aggregates.push((*id, AggregateCall { function, args, order_by: Vec::new(), distinct: false, filter: None, ty, position: 0, stage: Stage::Whole }));
+                    aggregates.push((
+                        *id,
+                        AggregateCall {
+                            function,
+                            args,
+                            order_by: Vec::new(),
+                            distinct: false,
+                            filter: None,
+                            ty,
+                            position: 0,
+                            stage: Stage::Whole,
+                        },
+                    ));
                     [*value] = self.equality_keys([value.clone()])?;
                     *id = self.column_of(value);
                 }
@@ -80,14 +102,21 @@ impl Binder<'_> {
             return Ok(());
         }
         let ("count", [counted]) = (call.function.name, &mut call.args[..]) else {
-            return Err(Error::unsupported(format!("{}(DISTINCT …) under a nondeterministic collation", call.function.name)).at(call.position));
+            return Err(Error::unsupported(format!(
+                "{}(DISTINCT …) under a nondeterministic collation",
+                call.function.name
+            ))
+            .at(call.position));
         };
         [*counted] = self.equality_keys([counted.clone()])?;
         Ok(())
     }
 
     fn key_columns(&mut self, input: &mut Logical, columns: &[ColumnId]) -> Result<Vec<ColumnId>> {
-        columns.iter().map(|id| self.equality_keys([self.column_expr(*id)]).map(|[key]| self.computed(input, key))).collect()
+        columns
+            .iter()
+            .map(|id| self.equality_keys([self.column_expr(*id)]).map(|[key]| self.computed(input, key)))
+            .collect()
     }
 
     /// The column that has a value in the rows of a plan, which is extended if it has none.
@@ -96,7 +125,10 @@ impl Binder<'_> {
             return id;
         }
         let id = self.column_of(&value);
-        *plan = Logical::Extend { input: Box::new(std::mem::replace(plan, Logical::one_row())), exprs: vec![(id, value)] };
+        *plan = Logical::Extend {
+            input: Box::new(std::mem::replace(plan, Logical::one_row())),
+            exprs: vec![(id, value)],
+        };
         id
     }
 }

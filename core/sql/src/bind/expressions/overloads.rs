@@ -8,7 +8,7 @@ use crate::bind::binder::{BindContext, Binder};
 use crate::bind::expressions::array::is_any;
 use crate::bind::expressions::plain_calls::cast_function;
 use crate::bind::expressions::resolve::{
-    Choice, Signature, ambiguous, best_fit,  no_function, place, takes_count,
+    Choice, Signature, ambiguous, best_fit, no_function, place, takes_count,
 };
 use crate::bind::expressions::window::is_window_function;
 use crate::bind::queries::set_returning::is_series;
@@ -220,18 +220,20 @@ impl Binder<'_> {
         let is_exact = |it: &Rival| it.types == assumed && !assumed.contains(&SqlType::Unknown);
         let has_built_in = || is_contested && self.has_built_in_operator(op, &given);
         let exact = candidates.iter().find(|it| is_exact(&it.rival()));
-        let found =
-            match exact.map_or_else(|| self.choose_with_casts(&Vec::from_iter(&candidates), given.iter().copied(), &types, false), Choice::One) {
-                Choice::One(found) => found,
-                Choice::Ambiguous if !has_built_in() => {
-                    return Err(orrery_base::Error::new(
-                        SqlState::AMBIGUOUS_FUNCTION,
-                        format!("operator is not unique: {op}"),
-                    )
-                    .at(at));
-                }
-                _ => return Ok(None),
-            };
+        let found = match exact.map_or_else(
+            || self.choose_with_casts(&Vec::from_iter(&candidates), given.iter().copied(), &types, false),
+            Choice::One,
+        ) {
+            Choice::One(found) => found,
+            Choice::Ambiguous if !has_built_in() => {
+                return Err(orrery_base::Error::new(
+                    SqlState::AMBIGUOUS_FUNCTION,
+                    format!("operator is not unique: {op}"),
+                )
+                .at(at));
+            }
+            _ => return Ok(None),
+        };
         let (rivals, own) = (built_in_rivals(op, types.len()), found.rival());
         let wins = match () {
             () if !has_built_in() => true,
@@ -257,15 +259,18 @@ impl Binder<'_> {
         if is_sql_json || functions::is_recent(name, given.len()) || !self.built_in_takes(call, given) {
             return false;
         }
-// A call of a user's `area` or `point` that earlier releases took keeps its meaning.
-let is_new = |ty: &SqlType| matches!(ty, SqlType::TextBacked(kind) if kind.needs_format_12());
-if functions::extras::yields_to_users(name) && !types.iter().any(is_new) { return false; }
+        // A call of a user's `area` or `point` that earlier releases took keeps its meaning.
+        let is_new = |ty: &SqlType| matches!(ty, SqlType::TextBacked(kind) if kind.needs_format_12());
+        if functions::extras::yields_to_users(name) && !types.iter().any(is_new) {
+            return false;
+        }
         // Users have functions of pgvector's names, mostly of `real[]`, to which vectors cast. Those lose only to a better fit.
         if functions::extensions::scalars(&call.name.own().text).iter().any(|it| it.0 == "vector") {
             return types.iter().zip(&own.types).any(|(given, own)| given.vector().is_some() && given != own);
         }
         // In PostgreSQL an extension's functions are in a user's schema, too.
-        let comes_first = self.precedes_pg_catalog(&own.function) || functions::is_of_extension(names::last(name));
+        let comes_first =
+            self.precedes_pg_catalog(&own.function) || functions::is_of_extension(names::last(name));
         // `varchar` counts as `text` from here on, but a `varchar` argument fits such a parameter better.
         let is_varchar = |(declared, given): (&ValueType, &SqlType)| {
             matches!((declared.plain(), given), (Some(SqlType::Varchar(_)), SqlType::Varchar(_)))

@@ -97,7 +97,8 @@ impl Binder<'_> {
             *arg = self.coerce(arg.clone(), SqlType::Text, CastContext::Explicit, *at)?;
         }
         if name.text == "age" && types == [SqlType::Int8] {
-            return crate::bind::system_columns::age_of_xmin(&bound[0]).map_or_else(|| self.written_call("pg_xid_age", bound, at), Ok);
+            return crate::bind::system_columns::age_of_xmin(&bound[0])
+                .map_or_else(|| self.written_call("pg_xid_age", bound, at), Ok);
         }
         if name.text == "overlaps" && bound.len() == 4 {
             // A length in place of an end.
@@ -110,7 +111,9 @@ impl Binder<'_> {
             let types: Vec<SqlType> = bound.iter().map(|it| it.0.ty().base()).collect();
             return self.named_function(&name.text, bound, &types, at);
         }
-if let Some(call) = self.recent_call(&name.text, &bound, at)? { return Ok(call); }
+        if let Some(call) = self.recent_call(&name.text, &bound, at)? {
+            return Ok(call);
+        }
         if let Some(call) = self.enum_function(&name.text, &bound, at)? {
             return Ok(call);
         }
@@ -144,7 +147,9 @@ pub(crate) fn cast_function(name: &str) -> Option<SqlType> {
         "bpchar" => SqlType::Char(None),
         "json" => SqlType::Json,
         "jsonb" => SqlType::Jsonb,
-        "inet" | "point" | "box" | "circle" | "polygon" | "xml" => SqlType::TextBacked(orrery_types::text_backed::TextBacked::named(name)?),
+        "inet" | "point" | "box" | "circle" | "polygon" | "xml" => {
+            SqlType::TextBacked(orrery_types::text_backed::TextBacked::named(name)?)
+        }
         _ => return None,
     })
 }

@@ -218,7 +218,7 @@ impl Binder<'_> {
     pub(crate) fn operator(&mut self, op: &str, args: Vec<(Expr, u32)>, at: u32) -> Result<Expr> {
         let args =
             args.into_iter().map(|(arg, at)| Ok((self.settled(arg, at)?, at))).collect::<Result<Vec<_>>>()?;
-crate::bind::system_columns::check_xmin_operator(op, &args)?;
+        crate::bind::system_columns::check_xmin_operator(op, &args)?;
         let args = if is_comparison(op) { self.beside_oid(args)? } else { args };
         let args = self.beside_names(op, args)?;
         // Rows have the same image if they have the same text: 1.0 differs from 1.00, and fields need no equality.
@@ -247,7 +247,9 @@ crate::bind::system_columns::check_xmin_operator(op, &args)?;
         let mut types: Vec<SqlType> = args.iter().map(|(expr, _)| expr.ty().base()).collect();
         widen_real(&mut types);
         as_char(&args, &mut types);
-        let choice = self.choose_with_casts(&self.overloads(op), args.iter().map(|(arg, _)| arg.ty()), &types, true); match choice {
+        let choice =
+            self.choose_with_casts(&self.overloads(op), args.iter().map(|(arg, _)| arg.ty()), &types, true);
+        match choice {
             Choice::One(function) => {
                 self.shared.parameters.record_beside(function, &args);
                 self.call(function, args, at)
@@ -343,7 +345,9 @@ crate::bind::system_columns::check_xmin_operator(op, &args)?;
             return self.call_as_is(function, args, at).map(Some);
         }
         let types: Vec<SqlType> = args.iter().map(|(expr, _)| expr.ty().base()).collect();
-        let choice = self.choose_with_casts(all, args.iter().map(|(arg, _)| arg.ty()), &types, false); match choice { Choice::One(function) => self.call(function, args, at).map(Some),
+        let choice = self.choose_with_casts(all, args.iter().map(|(arg, _)| arg.ty()), &types, false);
+        match choice {
+            Choice::One(function) => self.call(function, args, at).map(Some),
             Choice::None => Err(no_function(name, &types, at)),
             Choice::Ambiguous => Err(ambiguous(name, &types, at)),
         }
@@ -399,8 +403,6 @@ crate::bind::system_columns::check_xmin_operator(op, &args)?;
         self.configure_text_search(function, &mut cast)?;
         self.fold(self.collated_call(function, cast, ty, at)?)
     }
-
-
 
     /// An aggregate by name, its arguments cast, and its result type. Errors: 42883, 42725.
     pub(crate) fn aggregate(

@@ -123,9 +123,11 @@ impl ExprBinder<'_, '_> {
         }
         let at_input = location(input);
         let bound = self.expr(input)?;
-// Boxes and circles are equal by their areas, which a hash table would miss.
-if matches!(bound.ty(), SqlType::TextBacked(kind) if !kind.has_order()) { return Ok(negate_if(self.quantified(input, ("=", false), query, at)?, negated)); }
-let at_query = query.at;
+        // Boxes and circles are equal by their areas, which a hash table would miss.
+        if matches!(bound.ty(), SqlType::TextBacked(kind) if !kind.has_order()) {
+            return Ok(negate_if(self.quantified(input, ("=", false), query, at)?, negated));
+        }
+        let at_query = query.at;
         let (mut query, args) = self.inner_query(query)?;
         let [field] = query.fields.as_slice() else {
             let message = "subquery has too many columns";
@@ -142,7 +144,8 @@ let at_query = query.at;
         })?;
         let ty = compared_type(bound.ty(), field.ty).unwrap_or(ty);
         let bound = self.binder.coerce(bound, ty, CastContext::Implicit, at_input)?;
-        self.binder.cast_output(&mut query, &[ty], CastContext::Implicit, at_query)?; let bound = self.binder.membership_keys(bound, &mut query)?;
+        self.binder.cast_output(&mut query, &[ty], CastContext::Implicit, at_query)?;
+        let bound = self.binder.membership_keys(bound, &mut query)?;
         let index = self.binder.subquery(query);
         let kind = SubqueryUse::In(Box::new(bound));
         Ok(negate_if(Expr::Subquery { index, kind, args, ty: SqlType::Bool, position: at }, negated))

@@ -42,7 +42,6 @@ pub(super) fn span(ty: SqlType) -> Option<Span> {
 impl Binder<'_> {
     /// A function or an operator of these types. `None`: it is in the catalogue, or there is none.
     pub(crate) fn own_type_call(&mut self, name: &str, args: &[Located], at: u32) -> Result<Option<Expr>> {
-        
         if let Some(call) = self.extension_call(name, args, at)? {
             return Ok(Some(call));
         }

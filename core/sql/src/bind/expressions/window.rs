@@ -1,6 +1,5 @@
 //! Window functions: OVER, the WINDOW clause, frames.
 
-use orrery_types::civil::infinite_interval;
 use crate::bind::binder::Binder;
 use crate::bind::expressions::coerce::{Category, category, common_type_of};
 use crate::bind::expressions::expr::{ExprBinder, location};
@@ -16,6 +15,7 @@ use orrery_parse::ast::{self, FrameClause, FrameEdge, FunctionCall, Name, OrderI
 use orrery_plan::logical::{ColumnId, Logical, LogicalKey};
 use orrery_types::SqlType;
 use orrery_types::catalog::Function;
+use orrery_types::civil::infinite_interval;
 use orrery_types::datum::Datum;
 use std::sync::Arc;
 
@@ -534,19 +534,30 @@ impl Binder<'_> {
             let name = Name { text: String::from("date_trunc"), at };
             let days = self.plain_call(&name, vec![(unit, at), (distance.clone(), at)], at)?;
             let within_day = self.operator("-", vec![(distance.clone(), at), (days, at)], at)?;
-let list = [true, false].map(|is_positive| Datum::Interval(infinite_interval(is_positive))).into();
-let branches = vec![(Expr::InList { input: Box::new(distance.clone()), list }, distance)];
-distance = Expr::Case { branches, otherwise: Box::new(within_day), ty: far };
+            let list =
+                [true, false].map(|is_positive| Datum::Interval(infinite_interval(is_positive))).into();
+            let branches = vec![(Expr::InList { input: Box::new(distance.clone()), list }, distance)];
+            distance = Expr::Case { branches, otherwise: Box::new(within_day), ty: far };
         }
         let op = if subtract { "-" } else { "+" };
         let mut limit = self.operator(op, vec![(value.clone(), at), (distance.clone(), at)], at)?;
-if far == SqlType::Interval && !matches!(&distance, Expr::Literal { value: Datum::Interval(length), .. } if length.is_finite()) {
-// Opposite infinities have no sum. A limit of NULL says that all rows are in range.
-let equals = |input: &Expr, value| Expr::InList { input: Box::new(input.clone()), list: vec![value] };
-let opposite = orrery_types::text::parse(if subtract { "infinity" } else { "-infinity" }, ty)?;
-let cancels = Expr::And(vec![equals(&distance, Datum::Interval(infinite_interval(true))), equals(&value, opposite)]);
-limit = Expr::Case { branches: vec![(cancels, crate::bind::null(ty))], otherwise: Box::new(limit), ty };
-}
+        if far == SqlType::Interval
+            && !matches!(&distance, Expr::Literal { value: Datum::Interval(length), .. } if length.is_finite())
+        {
+            // Opposite infinities have no sum. A limit of NULL says that all rows are in range.
+            let equals =
+                |input: &Expr, value| Expr::InList { input: Box::new(input.clone()), list: vec![value] };
+            let opposite = orrery_types::text::parse(if subtract { "infinity" } else { "-infinity" }, ty)?;
+            let cancels = Expr::And(vec![
+                equals(&distance, Datum::Interval(infinite_interval(true))),
+                equals(&value, opposite),
+            ]);
+            limit = Expr::Case {
+                branches: vec![(cancels, crate::bind::null(ty))],
+                otherwise: Box::new(limit),
+                ty,
+            };
+        }
         Ok(FrameBound::Distance {
             distance: Box::new(distance),
             value: Box::new(value),

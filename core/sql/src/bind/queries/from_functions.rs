@@ -40,9 +40,9 @@ impl Binder<'_> {
             let renamed: &[Name] = alias.map_or(&[], |alias| &alias.columns);
             return Ok((root, named(alias.map_or(name, |alias| &alias.name), columns, renamed)?));
         }
-// Dumps name the schema that an extension was made in.
-let own = name.own();
-let name = if orrery_expr::functions::is_of_extension(&own.text) { &own } else { name };
+        // Dumps name the schema that an extension was made in.
+        let own = name.own();
+        let name = if orrery_expr::functions::is_of_extension(&own.text) { &own } else { name };
         if orrery_parse::FILE_FUNCTIONS.contains(&name.text.as_str()) {
             return self.bind_files(call, ordinality, alias, definitions);
         }

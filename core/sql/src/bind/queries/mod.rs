@@ -1,6 +1,5 @@
 //! Queries: from their clauses to a logical plan.
 
-mod tablefunc;
 pub(crate) mod common_tables;
 pub(crate) mod declared;
 mod duckdb;
@@ -20,5 +19,6 @@ pub(crate) mod sampled;
 pub(crate) mod scope;
 pub(crate) mod select;
 pub(crate) mod set_returning;
+mod tablefunc;
 pub(crate) mod versions;
 pub(crate) mod views;

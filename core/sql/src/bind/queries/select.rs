@@ -394,7 +394,12 @@ impl Binder<'_> {
     }
 
     /// DISTINCT ON: of the rows that are equal in `once` the first in the order wanted.
-    pub(crate) fn first_of_each(&mut self, root: Logical, once: Vec<ColumnId>, sort: &[LogicalKey]) -> Result<Logical> {
+    pub(crate) fn first_of_each(
+        &mut self,
+        root: Logical,
+        once: Vec<ColumnId>,
+        sort: &[LogicalKey],
+    ) -> Result<Logical> {
         let order = sort.iter().filter(|key| !once.contains(&key.column)).copied().collect();
         let number = self.column(SqlType::Int8);
         let call = ranking(WindowFunction::RowNumber);

@@ -332,7 +332,7 @@ impl Binder<'_> {
             let all: Vec<&'static Scalar> = column.iter().map(|it| &it.signature).collect();
             let (signature, own, ty) = self.resolved(name, &all, own, at)?;
             let function = column.into_iter().find(|it| std::ptr::eq(&it.signature, signature));
-let function = function.map(|function| self.collated_set(function, &own, at)).transpose()?;
+            let function = function.map(|function| self.collated_set(function, &own, at)).transpose()?;
             let label = function.and_then(|it| it.label).unwrap_or(signature.name);
             parts.push(SetPart { function, label, args: own, ty });
         }

@@ -75,13 +75,14 @@ fn mark_extension_operator(recorder: &Recorder, expr: &mut Expr) {
         // A pattern is matched against folded texts.
         let keeps_type =
             recorder.casts.get(&operand.at).is_none_or(|it| *it == ty) || place == 0 && op.contains('~');
-        if keeps_type && !(has_literal && ty == SqlType::Text) && functions::extensions::of_operator(&op, ty).is_some() {
+        if keeps_type
+            && !(has_literal && ty == SqlType::Text)
+            && functions::extensions::of_operator(&op, ty).is_some()
+        {
             coerce(operand, ty);
         }
     }
 }
-
-
 
 /// The literals of `ARRAY[…]` that is cast to an array of a user's type.
 fn elements(array: &mut Expr, element: &Name) {

@@ -19,7 +19,6 @@ mod targets;
 pub(crate) use migrate::{as_format_3, resolve_old_texts};
 pub(crate) use rewrite::named_object;
 
-use orrery_types::catalog::triggers::Operation;
 use crate::bind::binder::{BindContext, Binder};
 use crate::bind::definitions::user_types::value_scope;
 use crate::bind::queries::scope::Scope;
@@ -28,6 +27,7 @@ use orrery_base::{Error, Result};
 use orrery_parse::ast::{self, Statement};
 use orrery_parse::walk::Node;
 use orrery_parse::{Parsed, stored};
+use orrery_types::catalog::triggers::Operation;
 use orrery_types::catalog::{Column, Definition, Function, Table};
 use orrery_types::{CastContext, SqlType};
 use record::Recorder;
@@ -46,8 +46,8 @@ pub(crate) enum Place<'p> {
     /// A check of a domain over this type.
     Domain(SqlType),
     Policy(&'p Arc<Table>),
-/// The condition of a rule.
-Rule(&'p Arc<Table>, Operation),
+    /// The condition of a rule.
+    Rule(&'p Arc<Table>, Operation),
 }
 
 impl Binder<'_> {
@@ -97,7 +97,11 @@ impl Binder<'_> {
         })
     }
 
-    pub(crate) fn resolve_statements(&self, statements: Vec<Statement>, bind: &BindStatement<'_>) -> Result<Definition> {
+    pub(crate) fn resolve_statements(
+        &self,
+        statements: Vec<Statement>,
+        bind: &BindStatement<'_>,
+    ) -> Result<Definition> {
         let mut resolved = Vec::with_capacity(statements.len());
         for mut statement in statements {
             self.expand_graph_tables(Node::Statement(&mut statement))?;
@@ -132,7 +136,7 @@ impl Binder<'_> {
     fn bind_at(&mut self, tree: &ast::Expr, place: Place<'_>, is_resolved: bool) -> Result<()> {
         let scope = match place {
             Place::Policy(table) => return self.policy_condition(table, tree, is_resolved).map(drop),
-Place::Rule(table, operation) => return self.check_rule_condition(table, operation, tree),
+            Place::Rule(table, operation) => return self.check_rule_condition(table, operation, tree),
             Place::Default(_) => Rc::new(Scope::default()),
             Place::Row(table, columns) => self.row_scope(table, columns),
             Place::Domain(base) => value_scope(self.column(base.layout()), base.layout()),

@@ -96,8 +96,8 @@ pub(crate) struct Recorder {
     pub(crate) file_schemas: BTreeMap<u32, Vec<orrery_plan::Field>>,
     /// The type that a node was implicitly cast to. `Unknown`: any type was taken, or several.
     pub(crate) casts: BTreeMap<u32, SqlType>,
-/// The id of the user's cast that converts a node.
-pub(crate) users_casts: BTreeMap<u32, u32>,
+    /// The id of the user's cast that converts a node.
+    pub(crate) users_casts: BTreeMap<u32, u32>,
     /// Subqueries that were not bound, because an equal one was: that one. Also what each alias in QUALIFY stands for.
     pub(crate) repeated: BTreeMap<u32, ExprKind>,
 }

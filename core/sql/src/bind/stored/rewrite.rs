@@ -60,10 +60,13 @@ pub(super) fn rewrite(
         )));
     }
     let (distinct, fixed) = (distinct_names(recorder), BTreeSet::new());
-let mut users_casts = recorder.users_casts.clone();
+    let mut users_casts = recorder.users_casts.clone();
     let mut rewriter = Rewriter { recorder, names, ranges, distinct, own, fixed, error: None };
     walk(root, &mut |node| match node {
-        Node::Expr(expr) => match users_casts.remove(&expr.at) { Some(cast) => call_cast(cast, expr), None => rewriter.expr(expr) },
+        Node::Expr(expr) => match users_casts.remove(&expr.at) {
+            Some(cast) => call_cast(cast, expr),
+            None => rewriter.expr(expr),
+        },
         Node::Query(query) => rewriter.locks(query),
         Node::Body(SetExpr::Select(select)) => {
             rewriter.items(&mut select.items);
@@ -502,5 +505,8 @@ pub(crate) fn named_object(catalog: &orrery_types::catalog::Catalog, kind: Reg, 
 }
 
 /// Puts a call of a user's cast around a node, which the walk then visits as its argument.
-fn call_cast(cast: u32, expr: &mut Expr) { let input = std::mem::replace(expr, node(ExprKind::Null));
-expr.kind = ExprKind::Function(Box::new(FunctionCall::plain(name(Ref::Object(cast).name()), vec![input]))); }
+fn call_cast(cast: u32, expr: &mut Expr) {
+    let input = std::mem::replace(expr, node(ExprKind::Null));
+    expr.kind =
+        ExprKind::Function(Box::new(FunctionCall::plain(name(Ref::Object(cast).name()), vec![input])));
+}

@@ -1,12 +1,12 @@
 //! ON CONFLICT.
 
-use orrery_expr::functions::collations::EQUALITY_KEY;
 use crate::bind::access::{Secured, in_order};
 use crate::bind::queries::scope::no_column;
 use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::TableScope;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_expr::functions::collations::EQUALITY_KEY;
 use orrery_expr::functions::{Scalar, typed_entry};
 use orrery_parse::ast::{self, ConflictTarget, IndexKey};
 use orrery_plan::logical::Logical;
@@ -151,10 +151,19 @@ impl DmlBinder<'_, '_> {
                 *guarded = value;
             }
         }
-// ON CONFLICT names a text, and not its collation key.
-for (_, stored) in &mut hidden { if let Expr::Call { function, args, .. } = stored && std::ptr::eq(*function, &EQUALITY_KEY) { *stored = args.swap_remove(0); } }
+        // ON CONFLICT names a text, and not its collation key.
+        for (_, stored) in &mut hidden {
+            if let Expr::Call { function, args, .. } = stored
+                && std::ptr::eq(*function, &EQUALITY_KEY)
+            {
+                *stored = args.swap_remove(0);
+            }
+        }
         // Several indexes may have one expression, each in a column of its own.
-        let first_column = |expr: &Expr| match expr { Expr::Column { id, .. } => Some(*id), _ => hidden.iter().find(|(_, own)| own.same(expr)).map(|(ordinal, _)| *ordinal) };
+        let first_column = |expr: &Expr| match expr {
+            Expr::Column { id, .. } => Some(*id),
+            _ => hidden.iter().find(|(_, own)| own.same(expr)).map(|(ordinal, _)| *ordinal),
+        };
         let mut wanted = Vec::with_capacity(keys.len());
         for key in keys {
             wanted.push(match key {

@@ -3,9 +3,9 @@
 //! The column's new value is an expression over the one before: an array with an element put in, a row with one field changed. A
 //! column that an INSERT gives in parts begins as NULL, not as its default.
 
-use crate::bind::expressions::text_backed::shape_part;
 use crate::bind::expressions::composite::{field_domains, shape_by_id};
 use crate::bind::expressions::expr::{Located, location};
+use crate::bind::expressions::text_backed::shape_part;
 use crate::bind::queries::scope::Scope;
 use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::{table_column, target_columns};
@@ -89,7 +89,13 @@ impl DmlBinder<'_, '_> {
                     let args = vec![before, key, self.coerce_part(column, SqlType::Text, value)?];
                     Ok(Expr::Call { function: &hstore::ASSIGN, args, ty: HSTORE, position: column.at })
                 }
-shape if rest.is_empty() && let Some(ty) = shape_part(shape) => { let part = self.coerce_part(column, ty, value)?; self.binder.in_scope(scope).shape_subscript(before, subscripts, Some(part), column.at) }
+                shape
+                    if rest.is_empty()
+                        && let Some(ty) = shape_part(shape) =>
+                {
+                    let part = self.coerce_part(column, ty, value)?;
+                    self.binder.in_scope(scope).shape_subscript(before, subscripts, Some(part), column.at)
+                }
                 SqlType::Jsonb if rest.is_empty() => {
                     self.with_member(scope, column, before, subscripts, value)
                 }

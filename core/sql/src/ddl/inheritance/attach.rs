@@ -1,13 +1,13 @@
 //! What a table needs to become a child of another.
 
-use std::sync::Arc;
-use orrery_base::kv::{Wait, TableLock};
+use super::wrong;
 use crate::ddl::alter::At;
 use crate::ddl::change::Change;
-use super::wrong;
+use orrery_base::kv::{TableLock, Wait};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::{HashVersion, Table};
 use orrery_types::names;
+use std::sync::Arc;
 
 /// INH1 for a table that was made by itself. Errors: 42804.
 pub(super) fn check_columns(parent: &Table, child: &Table) -> Result<()> {
@@ -24,7 +24,12 @@ pub(super) fn check_columns(parent: &Table, child: &Table) -> Result<()> {
         if column.passes_on_not_null() && (!own.passes_on_not_null() || column.not_null && !own.not_null) {
             return refuse(format!("column \"{}\" in child table must be marked NOT NULL", column.name));
         }
-if column.generated.is_some() && column.declared.is_virtual != own.declared.is_virtual { return refuse(format!("column \"{}\" inherits from generated column of different kind", column.name)); }
+        if column.generated.is_some() && column.declared.is_virtual != own.declared.is_virtual {
+            return refuse(format!(
+                "column \"{}\" inherits from generated column of different kind",
+                column.name
+            ));
+        }
         if column.generated.is_some() != own.generated.is_some() {
             let what = if column.generated.is_some() { "must" } else { "must not" };
             return refuse(format!("column \"{}\" in child table {what} be a generated column", column.name));
@@ -54,16 +59,36 @@ pub(super) fn mark_checks(parent: &Table, child: &mut Table, is_partition: bool)
 }
 
 impl Change {
-/// An export fills its partitions and then attaches them, and does not say by which hash. So where PostgreSQL's has refused a partition, the
-/// table takes the first version if that has every row where it is. Errors: the refusal otherwise.
-pub(super) async fn attach_by_first_hash(&mut self, at: At<'_>, parent: &Table, refusal: Error) -> Result<()> {
-let line = self.catalog.partition_line(&*self.newest(parent.id.0)?);
-let is_hashed = |table: &&Arc<Table>| table.inheritance.partitioning.as_ref().is_some_and(|partitioning| partitioning.hash == HashVersion::Postgres);
-let Some(top) = line.iter().rfind(is_hashed).filter(|_| refusal.code() == SqlState::CHECK_VIOLATION) else { return Err(refusal) };
-for table in self.catalog.descendants(top).iter().chain([top]) {
-// No writer may go on placing rows by the other hash.
-self.txn.lock_table(at.cx, table.id, TableLock::AccessExclusive, Wait::Block).await?;
-let mut new = (**table).clone();
-new.inheritance.partitioning.iter_mut().for_each(|partitioning| partitioning.hash = HashVersion::First);
-self.put_altered(new)?; }
-self.check_partition(at, top, refusal.message()).await } }
+    /// An export fills its partitions and then attaches them, and does not say by which hash. So where PostgreSQL's has refused a partition, the
+    /// table takes the first version if that has every row where it is. Errors: the refusal otherwise.
+    pub(super) async fn attach_by_first_hash(
+        &mut self,
+        at: At<'_>,
+        parent: &Table,
+        refusal: Error,
+    ) -> Result<()> {
+        let line = self.catalog.partition_line(&*self.newest(parent.id.0)?);
+        let is_hashed = |table: &&Arc<Table>| {
+            table
+                .inheritance
+                .partitioning
+                .as_ref()
+                .is_some_and(|partitioning| partitioning.hash == HashVersion::Postgres)
+        };
+        let Some(top) = line.iter().rfind(is_hashed).filter(|_| refusal.code() == SqlState::CHECK_VIOLATION)
+        else {
+            return Err(refusal);
+        };
+        for table in self.catalog.descendants(top).iter().chain([top]) {
+            // No writer may go on placing rows by the other hash.
+            self.txn.lock_table(at.cx, table.id, TableLock::AccessExclusive, Wait::Block).await?;
+            let mut new = (**table).clone();
+            new.inheritance
+                .partitioning
+                .iter_mut()
+                .for_each(|partitioning| partitioning.hash = HashVersion::First);
+            self.put_altered(new)?;
+        }
+        self.check_partition(at, top, refusal.message()).await
+    }
+}

@@ -70,8 +70,8 @@ pub struct Security {
     pub policies: Vec<Policy>,
     /// Of a table or a view, by name.
     pub triggers: Vec<super::triggers::Trigger>,
-/// Likewise.
-pub rules: Vec<super::rules::RewriteRule>,
+    /// Likewise.
+    pub rules: Vec<super::rules::RewriteRule>,
     /// A view with `security_invoker`.
     pub is_invoker: bool,
     /// A view with `security_barrier`.
@@ -115,8 +115,8 @@ pub struct Viewer {
     pub current: RoleId,
     /// `row_security = off`: a policy that would hide rows is an error.
     pub refuses_policies: bool,
-/// `session_replication_role` is `replica`, which decides the rules that fire.
-pub is_replica: bool,
+    /// `session_replication_role` is `replica`, which decides the rules that fire.
+    pub is_replica: bool,
     /// It reads AS OF SYSTEM TIME.
     pub is_past: bool,
     /// The tables of a transaction's snapshot whose names have come to mean something else. Only a new transaction can use those names.

@@ -98,7 +98,11 @@ pub fn encode_security(it: &Security) -> Vec<u8> {
     out.list(&it.policies, Writer::policy);
     out.opt(it.path.as_ref(), |out, path| out.list(path, |out, name| out.str(name)));
     out.settings(&it.settings);
-    if it.database != DatabaseFlags::default() || !it.triggers.is_empty() || it.locale.is_some() || !it.rules.is_empty() {
+    if it.database != DatabaseFlags::default()
+        || !it.triggers.is_empty()
+        || it.locale.is_some()
+        || !it.rules.is_empty()
+    {
         out.opt(it.database.connection_limit.as_ref(), |out, limit| out.u32(*limit));
         out.bits(&[it.database.refuses_connections, it.database.is_template]);
     }
@@ -107,7 +111,10 @@ pub fn encode_security(it: &Security) -> Vec<u8> {
     }
     if it.locale.is_some() || !it.rules.is_empty() {
         out.opt(it.locale.as_ref(), |out, name| out.str(name));
-    } if !it.rules.is_empty() { out.list(&it.rules, Writer::rule); }
+    }
+    if !it.rules.is_empty() {
+        out.list(&it.rules, Writer::rule);
+    }
     out.0
 }
 
@@ -126,9 +133,11 @@ pub fn decode_security(bytes: &[u8]) -> Result<Security> {
         [database.refuses_connections, database.is_template] = input.bits()?;
     }
     let triggers = if input.0.is_empty() { Vec::new() } else { input.list(Reader::trigger)? };
-    let locale = if input.0.is_empty() { None } else { input.opt(Reader::str)? }; let rules = if input.0.is_empty() { Vec::new() } else { input.list(Reader::rule)? };
+    let locale = if input.0.is_empty() { None } else { input.opt(Reader::str)? };
+    let rules = if input.0.is_empty() { Vec::new() } else { input.list(Reader::rule)? };
     input.end()?;
-    Ok(Security { rules,
+    Ok(Security {
+        rules,
         locale,
         triggers,
         database,

@@ -30,7 +30,9 @@ pub fn encode(out: &mut Writer, columns: &[Column], indexes: &[Index], foreign_k
             deferred,
             unchecked,
             skips_check: _,
-            skips_actions: _, not_enforced: _, comparison: _,
+            skips_actions: _,
+            not_enforced: _,
+            comparison: _,
         } = key;
         out.name(name);
         out.ordinals(columns);
@@ -86,7 +88,9 @@ pub fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
             deferred: false,
             unchecked: false,
             skips_check: false,
-            skips_actions: false, not_enforced: false, comparison: Default::default(),
+            skips_actions: false,
+            not_enforced: false,
+            comparison: Default::default(),
         };
         let when = input.u8()?;
         if when > 3 {

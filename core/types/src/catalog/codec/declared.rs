@@ -38,7 +38,10 @@ pub(super) fn encode(out: &mut Writer, table: &Table) {
     for index in &table.indexes {
         out.list(&index.declared.keys, |out, key| {
             word(out, &key.collation);
-            word(out, &key.class); if index.kind.is_gist_or_brin() { options(out, &key.parameters); }
+            word(out, &key.class);
+            if index.kind.is_gist_or_brin() {
+                options(out, &key.parameters);
+            }
         });
         options(out, &index.declared.options);
     }
@@ -62,12 +65,21 @@ pub(super) fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
             collation: input.opt(Reader::str)?,
             has_full_precision: input.bool()?,
             storage: input.opt(Reader::str)?,
-            statistics_target: input.opt(Reader::u32)?, ..DeclaredColumn::default()
+            statistics_target: input.opt(Reader::u32)?,
+            ..DeclaredColumn::default()
         };
     }
     for index in &mut table.indexes {
         let keys = input.list(|input| {
-            Ok(DeclaredKey { collation: input.opt(Reader::str)?, class: input.opt(Reader::str)?, parameters: if index.kind.is_gist_or_brin() { options(input)? } else { StorageOptions::default() } })
+            Ok(DeclaredKey {
+                collation: input.opt(Reader::str)?,
+                class: input.opt(Reader::str)?,
+                parameters: if index.kind.is_gist_or_brin() {
+                    options(input)?
+                } else {
+                    StorageOptions::default()
+                },
+            })
         })?;
         index.declared = DeclaredIndex { keys, options: options(input)?, ..DeclaredIndex::default() };
     }

@@ -8,11 +8,14 @@ use orrery_base::Result;
 impl Table {
     /// Whether its row needs version 7, which catalogs have from format 12 on.
     pub fn needs_format_12(&self) -> bool {
-        self.columns.iter().any(|column| column.declared.is_virtual || column.declared.not_null != DeclaredNotNull::default())
-            || self.indexes.iter().any(|index| index.declared.is_primary || index.declared.has_period)
+        self.columns.iter().any(|column| {
+            column.declared.is_virtual || column.declared.not_null != DeclaredNotNull::default()
+        }) || self.indexes.iter().any(|index| index.declared.is_primary || index.declared.has_period)
             || self.checks.iter().any(|check| check.not_enforced)
             || self.foreign_keys.iter().any(|key| key.not_enforced || key.comparison != KeyComparison::Exact)
-            || self.inheritance.partitioning.as_ref().is_some_and(|by| by.hash != HashVersion::First || by.keys.iter().any(|key| key.language.is_some()))
+            || self.inheritance.partitioning.as_ref().is_some_and(|by| {
+                by.hash != HashVersion::First || by.keys.iter().any(|key| key.language.is_some())
+            })
     }
 }
 
@@ -28,7 +31,10 @@ pub(super) fn encode(out: &mut Writer, table: &Table) {
     table.checks.iter().for_each(|check| out.bool(check.not_enforced));
     for key in &table.foreign_keys {
         out.bits(&[key.not_enforced, key.comparison == KeyComparison::Period]);
-        out.list(if let KeyComparison::Collated(languages) = &key.comparison { languages } else { &[] }, word);
+        out.list(
+            if let KeyComparison::Collated(languages) = &key.comparison { languages } else { &[] },
+            word,
+        );
     }
     if let Some(partitioning) = &table.inheritance.partitioning {
         out.bool(partitioning.hash == HashVersion::Postgres);

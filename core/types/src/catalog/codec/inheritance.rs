@@ -67,7 +67,8 @@ pub fn decode(input: &mut Reader<'_>) -> Result<Inheritance> {
                 Ok(PartitionKey {
                     expression: input.definition()?,
                     is_column: input.bool()?,
-                    ty: input.ty()?, language: None,
+                    ty: input.ty()?,
+                    language: None,
                 })
             };
             Ok(Partitioning { strategy, keys: input.list(key)?, hash: Default::default() })

@@ -51,7 +51,8 @@ fn table() -> Table {
             first_tree: None,
             is_sparse: false,
         }],
-        checks: vec![Check { not_enforced: false,
+        checks: vec![Check {
+            not_enforced: false,
             name: "c".into(),
             expression: Definition::text("a > 0"),
             unchecked: true,
@@ -67,7 +68,9 @@ fn table() -> Table {
             on_delete: Action::SetNull,
             on_update: Action::Cascade,
             skips_check: false,
-            skips_actions: false, not_enforced: false, comparison: Default::default(),
+            skips_actions: false,
+            not_enforced: false,
+            comparison: Default::default(),
             delete_columns: vec![1],
             deferrable: true,
             deferred: true,
@@ -76,9 +79,11 @@ fn table() -> Table {
         inheritance: Inheritance {
             parents: vec![7],
             bound: Some(Bound::Range(vec![Edge::Min], vec![Edge::Value(Datum::Int4(7)), Edge::Max])),
-            partitioning: Some(Partitioning { hash: Default::default(),
+            partitioning: Some(Partitioning {
+                hash: Default::default(),
                 strategy: Strategy::List,
-                keys: vec![PartitionKey { language: None,
+                keys: vec![PartitionKey {
+                    language: None,
                     expression: Definition::text("a"),
                     is_column: true,
                     ty: SqlType::Int4,

@@ -33,8 +33,13 @@ impl<'t> Printer<'t> {
         if let (INDEX_KEY, [input, _], false) = (&*call.name.text, &*call.args, self.style == Style::Stored) {
             return self.expr(input, 0);
         }
-// The written cast stands around the call of a user's cast, or else it is implicit.
-if let (Some(Ref::Object(id)), [input]) = (Ref::of(&call.name.text), &*call.args) && self.style != Style::Stored && self.catalog.functions.get(&id).is_some_and(|entry| entry.cast().is_some()) { return self.expr(input, CAST); }
+        // The written cast stands around the call of a user's cast, or else it is implicit.
+        if let (Some(Ref::Object(id)), [input]) = (Ref::of(&call.name.text), &*call.args)
+            && self.style != Style::Stored
+            && self.catalog.functions.get(&id).is_some_and(|entry| entry.cast().is_some())
+        {
+            return self.expr(input, CAST);
+        }
         if let Some((input, name)) = collate_parts(call) {
             let name = match Ref::of(name) {
                 Some(Ref::Object(id)) if self.style != Style::Stored => self.object_name(id),
@@ -172,10 +177,19 @@ if let (Some(Ref::Object(id)), [input]) = (Ref::of(&call.name.text), &*call.args
                 Some(word) => self.in_turn(&[(&format!("EXTRACT({word} FROM "), input)], 0, ")"),
                 None => self.in_turn(&[("EXTRACT(", field), (" FROM ", input)], 0, ")"),
             },
-("is_document", [input]) => self.in_turn(&[("(", input)], CAST, " IS DOCUMENT)"),
-("xmlparse" | "xmlserialize", [input, Expr { kind: ExprKind::Bool(is_document), .. }]) => {
-let start = format!("{}({} ", name.to_ascii_uppercase(), if *is_document { "DOCUMENT" } else { "CONTENT" });
-self.in_turn(&[(&start, input)], 0, if name == "xmlparse" { " STRIP WHITESPACE)" } else { " AS text)" }) }
+            ("is_document", [input]) => self.in_turn(&[("(", input)], CAST, " IS DOCUMENT)"),
+            ("xmlparse" | "xmlserialize", [input, Expr { kind: ExprKind::Bool(is_document), .. }]) => {
+                let start = format!(
+                    "{}({} ",
+                    name.to_ascii_uppercase(),
+                    if *is_document { "DOCUMENT" } else { "CONTENT" }
+                );
+                self.in_turn(
+                    &[(&start, input)],
+                    0,
+                    if name == "xmlparse" { " STRIP WHITESPACE)" } else { " AS text)" },
+                )
+            }
             ("timezone", [zone, input]) => self.in_turn(&[("(", input), (" AT TIME ZONE ", zone)], CAST, ")"),
             ("timezone", [input]) => self.in_turn(&[("(", input)], CAST, " AT LOCAL)"),
             ("position", [hay, needle]) => self.in_turn(&[("POSITION((", needle), (") IN (", hay)], 0, "))"),

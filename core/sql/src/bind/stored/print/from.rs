@@ -207,7 +207,11 @@ impl<'t> Printer<'t> {
             TableExpr::Inspected { .. } => self.push("?inspection?"),
             TableExpr::Sampled { table, sample } => {
                 self.item_of_from(table, false);
-                self.push(" TABLESAMPLE "); if self.style != super::Style::Stored { self.extension_schema(&sample.method.text); } self.push(&format!("{} (", quoted(&sample.method.text)));
+                self.push(" TABLESAMPLE ");
+                if self.style != super::Style::Stored {
+                    self.extension_schema(&sample.method.text);
+                }
+                self.push(&format!("{} (", quoted(&sample.method.text)));
                 self.list(&sample.args);
                 if let Some(seed) = &sample.seed {
                     self.push(") REPEATABLE (");

@@ -2,15 +2,15 @@
 //!
 //! Objects and columns get the names that they have now, qualified so that the text means the same when it is read again.
 
-mod rule;
-mod sql_json;
 mod call;
 mod change;
 mod expr;
 pub(crate) mod extensions;
 mod from;
 mod query;
-mod whole_rows; 
+mod rule;
+mod sql_json;
+mod whole_rows;
 
 pub use rule::{rule, rule_actions, rule_condition};
 

@@ -53,6 +53,15 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
+    fn with(&self) -> &[CommonTable] {
+        match &self.statement {
+            Statement::Insert(insert) => &insert.with,
+            Statement::Update(update) => &update.with,
+            Statement::Delete(delete) => &delete.with,
+            _ => &[],
+        }
+    }
+
     /// The relation that it names, and its alias.
     fn target(&self) -> (&Name, Option<&Name>) {
         match &self.statement {
@@ -196,14 +205,5 @@ impl DmlBinder<'_, '_> {
         }
         all.attach_to(&mut plan);
         Ok(plan)
-    }
-}
-
-fn with(&self) -> &[CommonTable] {
-    match &self.statement {
-        Statement::Insert(insert) => &insert.with,
-        Statement::Update(update) => &update.with,
-        Statement::Delete(delete) => &delete.with,
-        _ => &[],
     }
 }
