@@ -122,9 +122,9 @@ impl Plan {
         self.try_settings(scratch, &settings, &known_roles);
         if source.major_version > 15 {
             self.database_statements
-                .push(DatabaseStatement::new("ALTER DATABASE", "SET postgres_version TO 18"));
+                .push(DatabaseStatement::new("ALTER DATABASE", "SET orrery.postgres_version TO 18"));
             self.notes
-                .push("the target will report PostgreSQL 18, by its setting postgres_version".to_owned());
+                .push("the target will report PostgreSQL 18, by its setting orrery.postgres_version".to_owned());
         }
         roles.remove(own_role);
         let differences = privileges::compare(source, scratch, &roles)?;
