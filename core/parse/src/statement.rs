@@ -47,7 +47,7 @@ impl Parser<'_> {
         }
         match word.as_str() {
             "insert" => self.insert(Vec::new()).map(Statement::Insert),
-            "update" => self.update(Vec::new()).map(Statement::Update),
+            "update" => self.update(Vec::new()).map(super::inert::update_statement),
             "delete" => self.delete(Vec::new()).map(Statement::Delete),
             "erase" => self.erase(),
             "merge" => self.merge(Vec::new()).map(Statement::Merge),

@@ -322,7 +322,7 @@ impl ExprBinder<'_, '_> {
             let message = "op ANY/ALL (array) requires operator to yield boolean";
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
-        if let Some(call) = self.binder.quantified_call(&test, (&array, at_array), all, at)? {
+        if !self.binder.has_own_operator(op, element) && let Some(call) = self.binder.quantified_call(&test, (&array, at_array), all, at)? {
             return Ok(call);
         }
         // Any other test is computed for each element. ANY is that its negation does not hold for all.

@@ -215,7 +215,7 @@ impl Binder<'_> {
     }
 
     /// An operator: one argument is a prefix operator, two an infix one. Errors: 42883, 42725.
-    pub(crate) fn operator(&mut self, op: &str, args: Vec<(Expr, u32)>, at: u32) -> Result<Expr> {
+    pub(crate) fn built_in_operator(&mut self, op: &str, args: Vec<(Expr, u32)>, at: u32) -> Result<Expr> {
         let args =
             args.into_iter().map(|(arg, at)| Ok((self.settled(arg, at)?, at))).collect::<Result<Vec<_>>>()?;
         crate::bind::system_columns::check_xmin_operator(op, &args)?;

@@ -100,7 +100,7 @@ impl Binder<'_> {
     }
 
     /// Whether the text at hand was resolved when it was stored (CAST2).
-    fn reads_definition(&self) -> bool {
+    pub(crate) fn reads_definition(&self) -> bool {
         let function = self.calls.last().and_then(|frame| self.catalog.functions.get(&frame.function));
         self.reading.is_stored
             || !self.views.is_empty()

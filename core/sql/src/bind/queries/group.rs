@@ -168,7 +168,7 @@ impl Grouping {
             let in_set = Expr::InList { input: Box::new(binder.column_expr(number)), list: having };
             let otherwise = Box::new(Expr::Literal { value: Datum::Null, ty });
             let value = Expr::Case { branches: vec![(in_set, group)], otherwise, ty };
-            let shown = binder.column(ty);
+            let shown = binder.column_of(&value);
             binder.shared.literals.casts.push((shown, declared[place]));
             exprs.push((shown, value));
             keys.push((id, binder.column_expr(shown)));
