@@ -1,5 +1,5 @@
 //! Scores PostgreSQL's regression files: `cargo run --release -p orrery-tests --bin regress -- [--suite DIR] [--failures]
-//! [--uncounted] [--least PERCENT] [FILE …]`. With `--least` the exit status is 1 when fewer are equal.
+//! [--uncounted] [--least PERCENT] [--postgres-version 15|18] [FILE …]`. With `--least` the exit status is 1 when fewer are equal.
 //!
 //! `DIR` holds `sql`, `expected` and `data`; default: `../shared/corpora/postgres/regress` beside the repository. Without it:
 //! "skipped" and status 77. `--failures` prints each statement that is not equal, `--uncounted` each that is
@@ -13,11 +13,13 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     let mut dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/corpora/postgres/regress");
     let (mut failures, mut uncounted, mut least, mut names) = (false, false, 0.0, Vec::new());
+    let mut version = "15".to_owned();
     let mut args = std::env::args().skip(1);
     while let Some(arg) = args.next() {
         match arg.as_str() {
             "--suite" => dir = args.next().map(PathBuf::from).unwrap_or_default(),
             "--least" => least = args.next().and_then(|it| it.parse().ok()).unwrap_or(100.0),
+            "--postgres-version" => version = args.next().unwrap_or_default(),
             "--failures" => failures = true,
             "--uncounted" => uncounted = true,
             _ => names.push(arg),
@@ -33,7 +35,7 @@ fn main() -> ExitCode {
     let (mut counted, mut equal, mut others, mut reasons) = (0, 0, (0, 0), BTreeMap::new());
     println!("{:<18} {:>8} {:>8} {:>7}   statements without rows", "file", "counted", "equal", "%");
     for name in &names {
-        let score = match score::file(&dir, name) {
+        let score = match score::file(&dir, name, &version) {
             Ok(score) => score,
             Err(error) => {
                 eprintln!("{error}");

@@ -1,5 +1,5 @@
 //! Which statements are counted: all that give a table, but for those that need what no other database has. A statement that names
-//! something needs what its making needed: a function in C, a table with a column of points, a table with such a trigger.
+//! something needs what its making needed: a function in C, a table with a column of lines, a table with such a trigger.
 
 use std::collections::BTreeMap;
 
@@ -87,12 +87,12 @@ fn reason(sql: &str) -> Option<&'static str> {
     if has("language") && (has("c") || has("internal")) || text.contains("regresslib") {
         return Some("a C function");
     }
-    const GEOMETRIC: [&str; 7] = ["point", "box", "circle", "polygon", "lseg", "path", "line"];
-    if GEOMETRIC.iter().any(|name| has(name)) || has("gist") || has("spgist") {
-        return Some("a geometric type");
+    // In JSON_TABLE, PATH is a keyword.
+    if has("lseg") || has("line") || has("path") && !has("json_table") {
+        return Some("a line or a path");
     }
-    if has("collate") && !text.contains("collate \"c\"") || has("lc_messages") || has("collation") {
-        return Some("a locale");
+    if has("lc_messages") {
+        return Some("the language of messages");
     }
     if first == "explain" {
         return Some("the text of another planner's plan");
@@ -109,8 +109,10 @@ mod tests {
         assert_eq!(reason("SELECT 1"), None);
         assert_eq!(reason("\\d t"), Some("a command of psql's"));
         assert_eq!(reason("CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS ''"), None);
-        assert_eq!(reason("SELECT '(1,2)'::point"), Some("a geometric type"));
-        assert_eq!(reason("SELECT pointless FROM t"), None);
+        assert_eq!(reason("SELECT '(1,2)'::point"), None);
+        assert_eq!(reason("SELECT '(1,2)'::path"), Some("a line or a path"));
+        assert_eq!(reason("SELECT * FROM JSON_TABLE(j, '$' COLUMNS (a int PATH '$'))"), None);
+        assert_eq!(reason("SELECT pathless FROM t"), None);
         assert_eq!(reason("EXPLAIN SELECT 1"), Some("the text of another planner's plan"));
     }
 
@@ -130,9 +132,9 @@ mod tests {
             ("SELECT * FROM t", Some("a C function")),
             ("DROP TRIGGER g ON t", Some("a C function")),
             ("SELECT * FROM t", None),
-            ("CREATE TEMP TABLE places (at point)", Some("a geometric type")),
-            ("TABLE places", Some("a geometric type")),
-            ("DROP TABLE IF EXISTS places", Some("a geometric type")),
+            ("CREATE TEMP TABLE places (at line)", Some("a line or a path")),
+            ("TABLE places", Some("a line or a path")),
+            ("DROP TABLE IF EXISTS places", Some("a line or a path")),
             ("CREATE TABLE places (at text)", None),
             ("TABLE places", None),
         ] {

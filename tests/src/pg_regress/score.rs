@@ -28,20 +28,20 @@ pub(crate) enum Actual {
     Failed(String),
 }
 
-/// Runs `test_setup` and then the file `name` of the suite in `dir` in a fresh database.
+/// Runs `test_setup`, if the suite in `dir` has one, and then its file `name` in a fresh database that reports this version of PostgreSQL.
 ///
 /// # Errors
-/// A file that cannot be read, a database that cannot be opened.
-pub fn file(dir: &Path, name: &str) -> Result<Score, String> {
+/// A file that cannot be read, a database that cannot be opened, an unknown version.
+pub fn file(dir: &Path, name: &str, version: &str) -> Result<Score, String> {
     let database = Database::in_memory().map_err(|error| error.to_string())?;
     let mut connection = database.connect();
-    set_options(&mut connection);
+    set_suite_options(&mut connection, version)?;
     let mut score = Score::default();
     let mut needs = Needs::default();
-    if name != "test_setup" {
-        run(dir, "test_setup", &mut connection, &mut needs, &mut Score::default())?;
+    if name != "test_setup" && dir.join("sql/test_setup.sql").exists() {
+        run(dir, "test_setup", version, &mut connection, &mut needs, &mut Score::default())?;
     }
-    run(dir, name, &mut connection, &mut needs, &mut score)?;
+    run(dir, name, version, &mut connection, &mut needs, &mut score)?;
     Ok(score)
 }
 
@@ -54,9 +54,19 @@ pub(crate) fn set_options(connection: &mut Connection) {
     }
 }
 
+fn set_suite_options(connection: &mut Connection, version: &str) -> Result<(), String> {
+    set_options(connection);
+    match connection.set("orrery.postgres_version", version) {
+        // A RESET in a failed transaction block has changed nothing.
+        Err(error) if connection.transaction_status().is_none() => Err(error.to_string()),
+        _ => Ok(()),
+    }
+}
+
 fn run(
     dir: &Path,
     name: &str,
+    version: &str,
     connection: &mut Connection,
     needs: &mut Needs,
     score: &mut Score,
@@ -79,6 +89,12 @@ fn run(
         if step.is_command() {
             if let Some(text) = step.text.strip_prefix("\\pset null ") {
                 null = text.trim_matches('\'').to_owned();
+            } else if let Some(arguments) = step.text.strip_prefix("\\copy ")
+                && arguments.contains("'data/")
+            {
+                // The suites of extensions load their tables by paths that begin in their directory.
+                let sql = format!("COPY {}", arguments.replace("'data/", &format!("'{source}/data/")));
+                compare(score, step, &sql, expected, perform(connection, step, &sql, &null));
             } else if !variables.command(&step.text, &environment) {
                 score.uncounted.push((step.lines.0 + 1, "a command of psql's"));
             }
@@ -101,7 +117,7 @@ fn run(
         }
         // RESET goes back to what the connection began with.
         if sql.get(..6).is_some_and(|word| word.eq_ignore_ascii_case("reset ")) {
-            set_options(connection);
+            set_suite_options(connection, version)?;
         }
         match reason {
             Some(reason) => score.uncounted.push((step.lines.0 + 1, reason)),
