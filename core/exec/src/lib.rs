@@ -71,8 +71,8 @@ mod window;
 pub use build::{CopiedColumns, CopiedRows, build_index, duplicated, refuse_newer_rows};
 pub use calls::{CallChannel, CallRequest, CallResult, ChunkRequest};
 pub use dml::{
-    ConstraintCheck, ConstraintModes, Deferred, Parts, Violation, change, check_foreign_key, insert_many,
-    repeated,
+    ConstraintCheck, ConstraintModes, Deferred, Parts, Violation, change, check_foreign_key,
+    has_referring_row, insert_many, repeated,
 };
 pub use dml::{fire_truncate_triggers, last_orphan_ends, past_referrers, rows_of, violated_domain};
 pub use environment::{

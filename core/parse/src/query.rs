@@ -16,7 +16,7 @@ type Definitions = Vec<(Name, super::ast::TypeName)>;
 
 /// What may follow a SELECT without columns.
 const AFTER_ITEMS: &[&str] =
-    &["from", "where", "union", "intersect", "except", "order", "limit", "group", "having"];
+    &["from", "where", "union", "intersect", "except", "order", "limit", "group", "having", "returning"];
 
 impl Parser<'_> {
     /// A query with WITH, ORDER BY and LIMIT.

@@ -2,7 +2,7 @@
 
 use crate::instance::Call;
 use orrery_base::{BoxFuture, Error, Result, SqlState};
-use orrery_parse::plpgsql::{Reference, SqlId, VariableId};
+use orrery_parse::plpgsql::{Reference, SqlId, VariableId, VariableType};
 use orrery_types::datum::Datum;
 use orrery_types::record::{Field, RecordValue};
 use orrery_types::{Collation, LogicalType, RowFields, SqlType};
@@ -192,6 +192,10 @@ impl Call<'_> {
     #[cold]
     fn no_field(&self, variable: VariableId, field: &str) -> Error {
         let (name, slot) = (&self.program.variables[variable].name, &self.own.slots[variable]);
+        // Triggers use it to tell the versions of a row apart, which neither a key nor a hash of values can do.
+        if field == "ctid" && matches!(self.program.variables[variable].ty, VariableType::Trigger(_)) {
+            return Error::unsupported("ctid of a trigger's row");
+        }
         match slot.row.is_none() && slot.is_dynamic() {
             true => Error::new(
                 SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,

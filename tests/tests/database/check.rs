@@ -171,6 +171,21 @@ fn orphans_are_found_and_are_no_damage() {
 }
 
 #[test]
+fn a_period_without_cover_is_found() {
+    let opened = Opened::new();
+    opened.sql(
+        "create table lease (room int4range, days int4range, primary key (room, days without overlaps));
+         insert into lease values ('[1,2)', '[1,5)'), ('[1,2)', '[5,9)');
+         create table stay (id int primary key, room int4range, days int4range,
+             constraint leased foreign key (room, period days) references lease);
+         insert into stay values (1, '[1,2)', '[2,4)'), (2, '[1,2)', '[3,7)')",
+    );
+    assert_eq!(opened.findings(), "");
+    opened.sql("set session_replication_role = replica; delete from lease where days @> 6");
+    assert_eq!(opened.findings(), "table stay: foreign key leased is violated by the row (id)=(2)\n");
+}
+
+#[test]
 fn rows_that_break_a_check_or_not_null_are_found() {
     let opened = Opened::new();
     opened.sql("drop index t_a, t_b");

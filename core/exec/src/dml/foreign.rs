@@ -418,24 +418,30 @@ pub(super) async fn must_refer(
     if null_count > 0 {
         return Err(violated("MATCH FULL does not allow mixing of null and nonnull key values.".to_owned()));
     }
-    let wanted = converted(values, table, &key.columns, target, &key.target_columns);
-    let is_there = match wanted {
-        Some(wanted) if key.comparison == KeyComparison::Period => {
-            Box::pin(
-                Periods { context, table: target, columns: &key.target_columns }.cover(cx, parts, &wanted),
-            )
-            .await?
-        }
-        Some(wanted) => {
-            find_any(cx, context, target, parts, &key.target_columns, &indexed_values(key, wanted)?).await?
-        }
-        None => false,
-    };
-    if is_there {
+    if is_present(cx, context, table, key, (target, parts), values).await? {
         return Ok(());
     }
     let shown = shown_key(context, table, &key.columns, values);
     Err(violated(format!("Key {shown} is not present in table \"{}\".", target.name)))
+}
+
+/// Whether a row of `target` has these values, of which none is NULL.
+async fn is_present(
+    cx: &Cx,
+    context: &ExecContext,
+    table: &Table,
+    key: &ForeignKey,
+    (target, parts): (&Arc<Table>, &[Arc<Table>]),
+    values: &[Datum],
+) -> Result<bool> {
+    let Some(wanted) = converted(values, table, &key.columns, target, &key.target_columns) else {
+        return Ok(false);
+    };
+    if key.comparison == KeyComparison::Period {
+        let periods = Periods { context, table: target, columns: &key.target_columns };
+        return Box::pin(periods.cover(cx, parts, &wanted)).await;
+    }
+    find_any(cx, context, target, parts, &key.target_columns, &indexed_values(key, wanted)?).await
 }
 
 /// Whether a row of a table has these values in the columns of a key; it is locked then. A partitioned table's row is in one of `parts`.
@@ -652,6 +658,32 @@ pub async fn check_foreign_key(
         }
     }
     Ok(())
+}
+
+/// Whether a row of a table refers to a row of `target`, whose partitions are `parts`.
+pub async fn has_referring_row(
+    cx: &Cx,
+    context: &ExecContext,
+    table: &Arc<Table>,
+    key: &ForeignKey,
+    (target, parts): (&Arc<Table>, &[Arc<Table>]),
+) -> Result<bool> {
+    let rows = Target::new(context, table);
+    let mut scan = context.txn.scan(table.tree, KeyRange::all(), ReadMode::Current, false)?;
+    let mut more = true;
+    while more {
+        let mut pairs = CopiedColumns::new(key.columns.iter().copied().collect());
+        more = scan.next_batch(cx, &mut pairs).await?;
+        for (_, value) in pairs.copied.0 {
+            cx.charge(value.len() + 64).await?;
+            let values = pick(&rows.decode(&value)?, &key.columns);
+            let has_null = values.iter().any(Datum::is_null);
+            if !has_null && is_present(cx, context, table, key, (target, parts), &values).await? {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
 }
 
 fn still_referenced(

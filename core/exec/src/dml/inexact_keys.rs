@@ -7,7 +7,7 @@ use super::foreign::{converted, has_values, pick, referring};
 use super::target::{Newest, Target};
 use crate::ExecContext;
 use crate::methods::{IndexAccess, exclusion};
-use orrery_base::kv::{ReadMode, RowLock, Wait};
+use orrery_base::kv::{ReadMode, RowLock, Transaction, Wait};
 use orrery_base::task::Cx;
 use orrery_base::{Error, Result};
 use orrery_expr::functions::collations::{Ties, key_of};
@@ -133,48 +133,61 @@ impl Periods<'_> {
     }
 
     async fn cover_alone(&self, cx: &Cx, values: &[Datum]) -> Result<bool> {
-        let (index, values) = self.lock(cx, values, RowLock::KeyShare).await?;
-        let last = values.len() - 1;
-        let ty = self.table.columns[self.columns[last]].ty;
-        let mut present = Vec::new();
-        for entry in exclusion::conflicting_entries(
-            IndexAccess { cx, txn: &*self.context.txn, table: self.table, index },
-            &values,
-        )
-        .await?
-        {
-            present.extend(ranges_of(&entry[last], ty)?);
-        }
-        let present = ranges::joined(present);
-        Ok(!present.is_empty()
-            && ranges_of(&values[last], ty)?
-                .iter()
-                .all(|range| present.iter().any(|cover| ranges::contains(cover, range))))
+        self.lock(cx, values, RowLock::KeyShare).await?;
+        is_covered(cx, &*self.context.txn, self.table, self.columns, values, ReadMode::Current).await
     }
 
-    /// PERIOD1. Returns the referenced index, and the values in the order of its keys.
-    async fn lock(&self, cx: &Cx, values: &[Datum], mode: RowLock) -> Result<(&Index, Vec<Datum>)> {
-        let places_of = |index: &Index| {
-            let places = index
-                .columns
-                .iter()
-                .map(|key| self.columns.iter().position(|&column| column == key.ordinal))
-                .collect::<Option<Vec<_>>>()?;
-            (places.len() == values.len() && places.last() == Some(&(values.len() - 1))).then_some(places)
-        };
-        let mut indexes =
-            self.table.indexes.iter().filter(|index| index.declared.has_period && index.is_referable());
-        let (index, places) = indexes
-            .find_map(|index| Some((index, places_of(index)?)))
-            .ok_or_else(|| Error::internal("a foreign key without the key that it refers to"))?;
+    /// PERIOD1.
+    async fn lock(&self, cx: &Cx, values: &[Datum], mode: RowLock) -> Result<()> {
+        let (index, places) = period_index(self.table, self.columns)?;
         let mut name = b"period".to_vec();
         for &place in &places[..places.len() - 1] {
             encode::push_key(&mut name, &values[place], self.table.columns[self.columns[place]].ty, false)?;
         }
         self.context.spill_writes(cx).await?;
         self.context.txn.lock(cx, index.tree, &name, mode, Wait::Block).await?;
-        Ok((index, pick(values, &places)))
+        Ok(())
     }
+}
+
+/// Whether the rows that a table stores cover the period among these values of its referenced `columns`. It takes no lock.
+pub(super) async fn is_covered(
+    cx: &Cx,
+    txn: &dyn Transaction,
+    table: &Table,
+    columns: &[usize],
+    values: &[Datum],
+    mode: ReadMode,
+) -> Result<bool> {
+    let (index, places) = period_index(table, columns)?;
+    let values = pick(values, &places);
+    let last = values.len() - 1;
+    let ty = table.columns[columns[last]].ty;
+    let mut present = Vec::new();
+    for entry in exclusion::conflicting_entries(IndexAccess { cx, txn, table, index }, &values, mode).await? {
+        present.extend(ranges_of(&entry[last], ty)?);
+    }
+    let present = ranges::joined(present);
+    Ok(!present.is_empty()
+        && ranges_of(&values[last], ty)?
+            .iter()
+            .all(|range| present.iter().any(|cover| ranges::contains(cover, range))))
+}
+
+/// The referenced index, and the place of each of its keys among `columns`.
+fn period_index<'t>(table: &'t Table, columns: &[usize]) -> Result<(&'t Index, Vec<usize>)> {
+    let places_of = |index: &Index| {
+        let places = index
+            .columns
+            .iter()
+            .map(|key| columns.iter().position(|&column| column == key.ordinal))
+            .collect::<Option<Vec<_>>>()?;
+        (places.len() == columns.len() && places.last() == Some(&(columns.len() - 1))).then_some(places)
+    };
+    let mut indexes = table.indexes.iter().filter(|index| index.declared.has_period && index.is_referable());
+    indexes
+        .find_map(|index| Some((index, places_of(index)?)))
+        .ok_or_else(|| Error::internal("a foreign key without the key that it refers to"))
 }
 
 fn ranges_of(period: &Datum, ty: SqlType) -> Result<Vec<Range>> {

@@ -41,7 +41,7 @@ pub(super) use target::{Newest, Target};
 
 pub use check::violated_domain;
 pub use deferred::{ConstraintModes, Deferred};
-pub use foreign::check_foreign_key;
+pub use foreign::{check_foreign_key, has_referring_row};
 pub use parts::Parts;
 pub use past_cascade::{last_orphan_ends, past_referrers};
 pub use triggers::fire_truncate_triggers;

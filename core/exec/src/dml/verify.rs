@@ -3,7 +3,7 @@
 use super::check::shown_key;
 use super::columns_of;
 use super::foreign::{converted, pick, place_of_key};
-use super::inexact_keys::indexed_values;
+use super::inexact_keys::{indexed_values, is_covered};
 use orrery_base::kv::{self, KeyRange, ReadMode, Transaction};
 use orrery_base::{Cx, Error, Governor, Result};
 use orrery_expr::functions::EvalContext;
@@ -56,12 +56,7 @@ impl<'a> ConstraintCheck<'a> {
             let parts = if target.is_partitioned() { catalog.leaves(target) } else { vec![target.clone()] };
             Ok(Reference { key, target, parts })
         };
-        let is_enforced = |key: &&ForeignKey| {
-            !(key.unchecked
-                || key.skips_check
-                || key.skips_actions
-                || key.comparison == KeyComparison::Period)
-        };
+        let is_enforced = |key: &&ForeignKey| !(key.unchecked || key.skips_check || key.skips_actions);
         let references =
             owner.foreign_keys.iter().filter(is_enforced).map(reference).collect::<Result<_>>()?;
         let refusals =
@@ -142,10 +137,14 @@ impl Reference<'_> {
         for (place, part) in self.parts.iter().enumerate() {
             let own = part.columns_like(self.target, target_columns);
             let own = own.ok_or_else(|| Error::corrupt("a partition lacks a column of its table"))?;
-            let (tree, key) = place_of_key(part, &own, &indexed_values(self.key, values.clone())?)?;
-            if let kv::Lookup::Found { .. } =
-                kv::lookup(cx, txn, tree, &key, ReadMode::Snapshot, &mut |_| {}).await?
-            {
+            let is_present = if self.key.comparison == KeyComparison::Period {
+                is_covered(cx, txn, part, &own, &values, ReadMode::Snapshot).await?
+            } else {
+                let (tree, key) = place_of_key(part, &own, &indexed_values(self.key, values.clone())?)?;
+                let found = kv::lookup(cx, txn, tree, &key, ReadMode::Snapshot, &mut |_| {}).await?;
+                matches!(found, kv::Lookup::Found { .. })
+            };
+            if is_present {
                 self.parts.swap(0, place);
                 return Ok(true);
             }

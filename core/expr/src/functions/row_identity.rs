@@ -92,6 +92,17 @@ pub static COLUMN_OF_KEY: Scalar = typed_entry("column of key", &[], SqlType::Un
     })
 });
 
+/// The key of a row, from the columns of its primary key.
+pub static KEY_OF_COLUMNS: Scalar = typed_entry("key of columns", &[], SqlType::Bytea, true, |call| {
+    call.rows(true, |values| {
+        let mut key = Vec::new();
+        for (value, ty) in values.iter().zip(call.types) {
+            encode::push_key(&mut key, value, *ty, false)?;
+        }
+        Ok(key.into())
+    })
+});
+
 /// `xmin`: a hash of a row's values. The first argument says whether a row of NULLs is no row, as after an outer join.
 pub static ROW_VERSION: Scalar = typed_entry("row version", &[], OID, false, |call| {
     call.rows(false, |values| {

@@ -1,6 +1,7 @@
 //! The binder's result for a statement that reads or changes rows, and the separate step that optimizes it.
 
 use crate::bind::binder::Binder;
+use crate::bind::system_columns::XminFlow;
 use crate::bind::writes::changes::with_changes;
 use crate::bind::writes::dml::{BoundChange, BoundInsert};
 use crate::bind::writes::merge::BoundMerge;
@@ -25,6 +26,7 @@ pub(super) struct LogicalPlan {
     /// The parts of WITH that run once, as statements of their own.
     changes: Vec<LogicalChange>,
     reads_ctid: bool,
+    reads_xmin: bool,
     /// It is a change in another statement's WITH.
     is_part: bool,
     /// What runs beside it, or in its place.
@@ -84,6 +86,7 @@ impl LogicalPlan {
             changes: std::mem::take(&mut binder.shared.with.changes),
             is_part: binder.shared.with.is_part,
             reads_ctid: !binder.shared.keys.ctids.is_empty(),
+            reads_xmin: binder.shared.keys.reads_xmin,
             rules: None,
         })
     }
@@ -144,6 +147,61 @@ impl LogicalPlan {
         self.relations = None;
     }
 
+    /// `working`: where later parts of the statement find its result. Errors: 0A000 if it relies on the order of `xmin`.
+    fn check_xmin<'p>(&'p self, flow: &mut XminFlow<'p>, working: Option<usize>) -> Result<()> {
+        for change in &self.changes {
+            change.plan.check_xmin(flow, Some(change.working))?;
+        }
+        let column = |&id: &usize| Expr::Column { id, ty: self.statement.columns[id].ty };
+        let subqueries = &self.statement.subqueries;
+        let mut others: Vec<&Expr> = Vec::new();
+        // A change reads its source by position, without the row's key and the number of MERGE's action.
+        let (source, returning, key, skipped_count) = match &self.action {
+            Action::Query(query) => {
+                return flow.check(
+                    &query.root,
+                    subqueries,
+                    &Vec::from_iter(query.output.iter().map(column)),
+                    working,
+                );
+            }
+            Action::Insert(insert) => {
+                if let Some(update) = &insert.conflict_update {
+                    others.extend(update.assignments.iter().map(|(_, value)| value).chain(&update.filter));
+                }
+                (&insert.source, &insert.returning, None, 0)
+            }
+            Action::Update(change) | Action::Delete(change) => {
+                others.extend(change.assignments.iter().map(|(_, value)| value));
+                (&change.source, &change.returning, Some(change.columns.key), 1)
+            }
+            Action::Merge(merge) => {
+                for action in &merge.actions {
+                    match action {
+                        plan::MergeAction::Update(assignments) => {
+                            others.extend(assignments.iter().map(|(_, value)| value))
+                        }
+                        plan::MergeAction::Insert(values) => others.extend(values),
+                        plan::MergeAction::Delete | plan::MergeAction::Nothing => {}
+                    }
+                }
+                (&merge.source, &merge.returning, Some(merge.columns.key), 2)
+            }
+        };
+        let width = source.output.iter().take_while(|id| Some(**id) != key).count();
+        let input = |position: usize| {
+            let id = source.output.get(if position < width { position } else { position + skipped_count });
+            Some(id.map_or_else(|| super::null(SqlType::Unknown), column))
+        };
+        let exprs = returning.iter().flat_map(|returning| &returning.exprs).chain(others);
+        flow.check(
+            &source.root,
+            subqueries,
+            &Vec::from_iter(exprs.map(|expr| expr.clone().replace_columns(&input))),
+            working,
+        )
+    }
+
     /// Gives each locking clause its recheck, and returns that of the rows that the statement changes.
     fn add_rechecks(&mut self) -> Option<Arc<RowRecheck>> {
         // Programs rely on each update giving a row another `ctid`. Here it is the row's key, so only a restart leaves that row alone.
@@ -181,6 +239,9 @@ impl LogicalPlan {
     ) -> Result<plan::Statement> {
         if self.rules.is_some() {
             return RuleActions::optimize(self, methods, governor);
+        }
+        if self.reads_xmin || self.changes.iter().any(|change| change.plan.reads_xmin) {
+            self.check_xmin(&mut XminFlow::new(governor), None)?;
         }
         let row_recheck = self.add_rechecks();
         let carried = match &mut self.action {

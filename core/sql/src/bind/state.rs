@@ -137,6 +137,7 @@ pub(super) struct KeyRequests {
     pub(super) are_wanted: bool,
     /// Columns that are `ctid`.
     pub(super) ctids: Vec<super::system_columns::Ctid>,
+    pub(super) reads_xmin: bool,
 }
 
 /// Outer columns that a subquery refers to: the parameter for each, its value one scope further out, and its name there.

@@ -2,9 +2,11 @@
 
 mod ctid;
 mod xmin;
+mod xmin_order;
 
 pub(super) use ctid::Ctid;
-pub(super) use xmin::{age_of_xmin, check_xmin_operator};
+pub(super) use xmin::age_of_xmin;
+pub(super) use xmin_order::XminFlow;
 
 use crate::bind::expressions::expr::ExprBinder;
 use crate::bind::queries::scope::StoredTable;
@@ -59,6 +61,13 @@ impl ExprBinder<'_, '_> {
         self.binder.record_meaning(name.at, || Meaning::SystemColumn(scope.range(&found.name)));
         if let Some(value) = found.changed_by.as_ref().filter(|_| name.text == "xmax") {
             return Ok(Some(value.clone()));
+        }
+        if let Some(place @ ("column generation expressions" | "check constraints")) =
+            self.binder.level.forbidden
+            && name.text == "xmin"
+        {
+            let message = format!("cannot use system column \"xmin\" in {place}");
+            return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(name.at));
         }
         // A row of the catalog has no version of its own, so it shows the catalog's.
         if name.text == "xmin" && found.id == 0 {

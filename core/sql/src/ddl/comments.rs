@@ -87,6 +87,8 @@ pub(super) fn new_name(part: &CommentedPart, before: &Table, after: &Table) -> O
     } else if let Some(place) = before.checks.iter().position(|it| it.name == *name) {
         let same = before.checks.len() == after.checks.len();
         same.then(|| after.checks[place].name.clone())
+    } else if let Some(ordinal) = crate::bind::not_null::named(before, name) {
+        crate::bind::not_null::name_of(after, ordinal)
     } else {
         let place = before.foreign_keys.iter().position(|it| it.name == *name)?;
         let same = before.foreign_keys.len() == after.foreign_keys.len();

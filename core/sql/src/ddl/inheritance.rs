@@ -6,11 +6,12 @@
 //! - INH2: who ties or loosens tables gives the parent another version: plans that read it are made anew.
 
 mod attach;
+mod foreign_keys;
 
+use super::NewTable;
 use super::alter::At;
 use super::change::Change;
 use super::rewrite::validate;
-use super::{NewTable, has_constraint};
 use crate::bind::{Alter, ITSELF, check_bound, index_name, index_words, same_type};
 use attach::{check_columns, mark_checks};
 use orrery_base::kv::TableLock;
@@ -19,7 +20,7 @@ use orrery_parse::ast::{AlterAction, Constraint, ConstraintKind, Name, Partition
 use orrery_plan::Rule;
 use orrery_types::catalog::access::PostgresVersion;
 use orrery_types::catalog::options::ParameterScope;
-use orrery_types::catalog::{Bound, Column, ForeignKey, Index, Inheritance, Table};
+use orrery_types::catalog::{Bound, Column, Index, Inheritance, Table};
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -240,6 +241,7 @@ impl Change {
         if constraint.is_key() {
             return None;
         }
+        let chosen;
         let name = match (&constraint.name, &constraint.kind) {
             (None, ConstraintKind::Check(_, tree)) => {
                 // The parent has chosen it by now.
@@ -253,6 +255,11 @@ impl Change {
                     .or(added.next_back())?
                     .name
                     .as_str()
+            }
+            (None, ConstraintKind::NotNull(column)) => {
+                let parent = self.catalog.table_by_id(before.id.0)?;
+                chosen = crate::bind::not_null::name_of(parent, parent.column(&column.text)?)?;
+                chosen.as_str()
             }
             (name, _) => name.as_ref()?.text.as_str(),
         };
@@ -284,7 +291,10 @@ impl Change {
         let is_check = parent.checks.iter().any(|check| check.name == name && !check.no_inherit);
         let is_there = child.checks.iter().any(|check| check.name == own) && is_check
             || child.foreign_keys.iter().any(|key| key.name == own) && is_partition;
-        is_there.then_some(own)
+        is_there.then_some(own).or_else(|| {
+            let key = parent.foreign_keys.iter().find(|key| is_partition && key.name == name)?;
+            Some(child.foreign_keys[foreign_keys::key_like(parent, key, child)?].name.clone())
+        })
     }
 
     /// Errors: 42P16 for an action on what a table has of its parents.
@@ -316,6 +326,18 @@ impl Change {
                     Some(_) => refuse(format!("column \"{}\" is marked NOT NULL in parent table", name.text)),
                     None => Ok(()),
                 }
+            }
+            AlterAction::AlterConstraint(name, _) => {
+                let has_it = |parent: &Arc<Table>| {
+                    parent.foreign_keys.iter().any(|key| {
+                        self.constraint_like(parent, table, &key.name).as_ref() == Some(&name.text)
+                    })
+                };
+                if !parents().any(has_it) {
+                    return Ok(());
+                }
+                let message = format!("cannot alter inherited constraint \"{}\"", names::last(&name.text));
+                wrong(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
             }
             AlterAction::AddColumn { .. } if table.inheritance.bound.is_some() => {
                 wrong(SqlState::WRONG_OBJECT_TYPE, "cannot add column to a partition".to_owned())
@@ -473,26 +495,7 @@ impl Change {
         // What was the partition's is the default's from now on.
         let default = self.catalog.children(parent).into_iter().find(is_default).map(|it| it.id.0);
         default.into_iter().chain([parent.id.0]).try_for_each(|id| self.touch(id))?;
-        let left = self.catalog.partition_line(parent);
-        for table in self.catalog.tables.values() {
-            for key in table.foreign_keys.iter().filter(|key| left.iter().any(|it| it.id.0 == key.target)) {
-                orrery_exec::check_foreign_key(at.cx, at.ctx, &self.catalog, table, key).await.map_err(
-                    |error| {
-                        let (child, name) = (names::last(&child.name), names::last(&key.name));
-                        let message = format!(
-                            "removing partition \"{child}\" violates foreign key constraint \"{name}\""
-                        );
-                        match error.code() {
-                            SqlState::FOREIGN_KEY_VIOLATION => {
-                                Error::new(SqlState::FOREIGN_KEY_VIOLATION, message)
-                            }
-                            _ => error,
-                        }
-                    },
-                )?;
-            }
-        }
-        Ok(())
+        self.check_detached(at, parent, &child).await
     }
 
     /// Plans of a table's changes must know what refers to it now, and those of its partitions.
@@ -605,20 +608,20 @@ impl Change {
     pub(super) async fn complete_keys(&mut self, at: At<'_>, parent: &Arc<Table>, id: u32) -> Result<()> {
         let lost = || Error::internal("a partition without a column of its table");
         let table = self.newest(id)?;
-        if parent.primary_key_name.is_some() {
+        let lacks_primary_key = match parent.primary_index() {
+            Some(index) => table.index_like(parent, index).is_none(),
+            None => parent.primary_key_name.is_some() && !table.has_primary_key_of(parent),
+        };
+        if lacks_primary_key && (table.primary_key_name.is_some() || table.primary_index().is_some()) {
+            let message =
+                format!("multiple primary keys for table \"{}\" are not allowed", names::last(&table.name));
+            return wrong(SqlState::INVALID_TABLE_DEFINITION, message);
+        }
+        if lacks_primary_key && parent.primary_key_name.is_some() {
             let key = table.columns_like(parent, &parent.primary_key).ok_or_else(lost)?;
-            if table.primary_key_name.is_some() && table.primary_key != key {
-                let message = format!(
-                    "multiple primary keys for table \"{}\" are not allowed",
-                    names::last(&table.name)
-                );
-                return wrong(SqlState::INVALID_TABLE_DEFINITION, message);
-            }
-            if table.primary_key_name.is_none() {
-                let taken = |name: &str| self.catalog.is_taken(name);
-                let name = crate::bind::free_name(&table.name, &[], "pkey", taken);
-                self.add_primary_key(at, &table, key, Some(name)).await?;
-            }
+            let taken = |name: &str| self.catalog.is_taken(name);
+            let name = crate::bind::free_name(&table.name, &[], "pkey", taken);
+            self.add_primary_key(at, &table, key, Some(name)).await?;
         }
         for index in &parent.indexes {
             self.txn.begin_statement()?;
@@ -647,24 +650,7 @@ impl Change {
             new.indexes.push(made);
             self.put_altered(new)?;
         }
-        let table = self.newest(id)?;
-        let mut new = (*table).clone();
-        for key in &parent.foreign_keys {
-            let columns = table.columns_like(parent, &key.columns).ok_or_else(lost)?;
-            let is_it = |own: &ForeignKey| {
-                own.columns == columns && own.target == key.target && own.target_columns == key.target_columns
-            };
-            if table.foreign_keys.iter().any(is_it) {
-                continue;
-            }
-            let delete_columns = table.columns_like(parent, &key.delete_columns).ok_or_else(lost)?;
-            let base = format!("{}{}", names::prefix_of(&table.name), names::last(&key.name));
-            let name = crate::bind::first_free(&base, |name| has_constraint(&new, name));
-            let key = ForeignKey { name, columns, delete_columns, ..key.clone() };
-            orrery_exec::check_foreign_key(at.cx, at.ctx, &self.catalog, &table, &key).await?;
-            new.foreign_keys.push(key);
-        }
-        if new.foreign_keys.len() == table.foreign_keys.len() { Ok(()) } else { self.put_altered(new) }
+        self.complete_foreign_keys(at, parent, id).await
     }
 
     /// An index of a partition as its table's. The columns of its expressions are the last ones, from `next_hidden` on.

@@ -8,7 +8,6 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{AlterAction, Name};
 use orrery_types::catalog::Table;
 use orrery_types::catalog::access::PostgresVersion;
-use orrery_types::names;
 use std::sync::Arc;
 
 impl Change {
@@ -70,16 +69,5 @@ impl Change {
         }
         column.not_null = on;
         self.put_altered(new)
-    }
-
-    /// The table with the names of its constraints stated, so that they outlast a renaming where a session can see them.
-    pub(super) fn with_not_null_names(&self, table: &Table) -> Table {
-        let mut new = table.clone();
-        for (ordinal, name) in not_null::constraints(table)
-            .filter(|_| self.catalog.viewer.postgres_version >= PostgresVersion::V18)
-        {
-            new.columns[ordinal].declared.not_null.name = Some(names::last(&name).to_owned());
-        }
-        new
     }
 }

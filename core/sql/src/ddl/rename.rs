@@ -19,7 +19,7 @@ impl Change {
             let message = format!("column \"{}\" of relation \"{}\" already exists", to.text, table.name);
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, message));
         }
-        let mut new = self.with_not_null_names(table);
+        let mut new = crate::bind::not_null::with_names(&self.catalog, table);
         new.definitions_mut().for_each(|it| it.rename_column(&from.text, &to.text));
         for column in new.columns.iter_mut().filter(|it| it.hidden) {
             if let Some(expression) = &column.generated {
@@ -35,7 +35,10 @@ impl Change {
 
     pub(super) fn rename_table(&mut self, table: &Arc<Table>, to: &Name) -> Result<()> {
         self.check_free(&to.text)?;
-        self.put_altered(Table { name: to.text.clone(), ..self.with_not_null_names(table) })
+        self.put_altered(Table {
+            name: to.text.clone(),
+            ..crate::bind::not_null::with_names(&self.catalog, table)
+        })
     }
 
     /// Gives a table, its indexes and the sequences of its columns the names that they have in another schema.

@@ -167,7 +167,9 @@ impl DdlBinder<'_, '_> {
             Error::new(SqlState::UNDEFINED_OBJECT, message)
         };
         let table = self.catalog.table(&stored).ok_or_else(missing)?;
-        let stored = table.constraint_named(&name.text).ok_or_else(missing)?.to_owned();
+        let of_column = || super::not_null::name_of(table, super::not_null::named(table, &name.text)?);
+        let stored =
+            table.constraint_named(&name.text).map(str::to_owned).or_else(of_column).ok_or_else(missing)?;
         Ok(Commented { object: table.id.0, part: CommentedPart::Constraint(stored) })
     }
 }

@@ -114,6 +114,11 @@ impl DdlBinder<'_, '_> {
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, message).at(name.at));
         }
         crate::bind::system_columns::refuse_name(name)?;
+        if let Some(given) = &declared.not_null.name
+            && super::not_null::are_named(self.catalog)
+        {
+            super::not_null::check_name(table, name, given)?;
+        }
         let crate::bind::definitions::user_types::Meant { ty, domain } = self.names.meant(ty)?;
         self.refuse_row_type(ty, name.at)?;
         let ty = &ty;

@@ -1,6 +1,7 @@
 //! CREATE TABLE … INHERITS and PARTITION OF: what a table has of the tables that it inherits from. Columns and constraints are copied, as
 //! PostgreSQL does; ALTER TABLE keeps them alike.
 
+use super::not_null;
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::{first_free, free_name};
 use crate::bind::expressions::names as shown_names;
@@ -8,7 +9,7 @@ use crate::ddl::{Ddl, NewIndex, NewTable};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{self, ConstraintKind, Name};
 use orrery_types::catalog::declared::DeclaredNotNull;
-use orrery_types::catalog::{Bound, Check, Column, ForeignKey, IndexColumn, Table, is_temporary};
+use orrery_types::catalog::{Bound, Catalog, Check, Column, ForeignKey, IndexColumn, Table, is_temporary};
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -34,7 +35,7 @@ impl DdlBinder<'_, '_> {
                 table.touched.push(default);
             }
             table.inheritance.bound = Some(self.partition_bound(&parent, bound, &table.name)?);
-            return take_over(table, &parent, &create.columns);
+            return take_over(self.catalog, table, &parent, &create.columns);
         }
         for name in parents {
             let parent = self.parent(table, name, false)?;
@@ -43,7 +44,7 @@ impl DdlBinder<'_, '_> {
                     format!("relation \"{}\" would be inherited from more than once", name.own().text);
                 return refuse(SqlState::DUPLICATE_TABLE, message);
             }
-            take_over(table, &parent, &create.columns)?;
+            take_over(self.catalog, table, &parent, &create.columns)?;
         }
         Ok(())
     }
@@ -410,6 +411,18 @@ impl DdlBinder<'_, '_> {
                     self.check_only_key(table, constraint)?;
                     continue;
                 }
+                ast::AlterAction::DropExpression { name, .. } => {
+                    return Err(Error::unsupported("DROP EXPRESSION without the child tables").at(name.at));
+                }
+                // The partitions keep their own constraints.
+                ast::AlterAction::SetNotNull { on: false, .. } if not_null::are_named(self.catalog) => {
+                    continue;
+                }
+                ast::AlterAction::DropConstraint { name, .. }
+                    if not_null::named(table, &name.text).is_some() =>
+                {
+                    continue;
+                }
                 ast::AlterAction::AddConstraint(_)
                 | ast::AlterAction::DropConstraint { .. }
                 | ast::AlterAction::SetNotNull { .. }
@@ -428,9 +441,14 @@ impl DdlBinder<'_, '_> {
 }
 
 /// The columns of one parent, and its checks. `own`: the columns that the statement defines.
-fn take_over(table: &mut NewTable, parent: &Arc<Table>, own: &[ast::ColumnDef]) -> Result<()> {
+fn take_over(
+    catalog: &Catalog,
+    table: &mut NewTable,
+    parent: &Arc<Table>,
+    own: &[ast::ColumnDef],
+) -> Result<()> {
     table.inheritance.parents.push(parent.id.0);
-    for (_, column) in parent.visible() {
+    for (_, column) in not_null::with_names(catalog, parent).visible() {
         let Some(known) = table.columns.iter_mut().find(|known| known.name == column.name) else {
             let missing = orrery_types::datum::Datum::Null;
             let mut own =
@@ -543,7 +561,7 @@ fn name_parts<'w>(
 
 /// The name that an index gets that belongs to one of a parent.
 pub(crate) fn index_name(
-    catalog: &orrery_types::catalog::Catalog,
+    catalog: &Catalog,
     table: &Table,
     words: &[String],
     index: &orrery_types::catalog::Index,

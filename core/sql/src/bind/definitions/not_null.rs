@@ -4,7 +4,8 @@ use super::ddl::free_name;
 use crate::ddl::NewTable;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{Constraint, Name};
-use orrery_types::catalog::{Column, Table};
+use orrery_types::catalog::access::PostgresVersion;
+use orrery_types::catalog::{Catalog, Column, Table};
 use orrery_types::names;
 
 /// The constraints of a table, each as its column's ordinal and its stored name.
@@ -30,6 +31,43 @@ pub(crate) fn named(table: &Table, name: &str) -> Option<usize> {
         .map(|(ordinal, _)| ordinal)
 }
 
+/// The stored name of a column's constraint.
+pub(crate) fn name_of(table: &Table, ordinal: usize) -> Option<String> {
+    constraints(table).find(|(own, _)| *own == ordinal).map(|(_, name)| name)
+}
+
+/// The table with the names of its constraints stated, so that they outlast a renaming or a copy where a session can see them.
+pub(crate) fn with_names(catalog: &Catalog, table: &Table) -> Table {
+    let mut new = table.clone();
+    if are_named(catalog) {
+        for (ordinal, name) in constraints(table) {
+            new.columns[ordinal].declared.not_null.name = Some(names::last(&name).to_owned());
+        }
+    }
+    new
+}
+
+/// Whether the session sees these constraints.
+pub(super) fn are_named(catalog: &Catalog) -> bool {
+    catalog.viewer.postgres_version >= PostgresVersion::V18
+}
+
+/// Errors: 42710 if another column has a constraint of this name.
+pub(super) fn check_name(table: &NewTable, column: &Name, given: &str) -> Result<()> {
+    let is_taken = |other: &Column| {
+        other.name != column.text && other.declared.not_null.name.as_deref() == Some(names::last(given))
+    };
+    if !table.has_constraint(given) && !table.columns.iter().any(is_taken) {
+        return Ok(());
+    }
+    let message = format!(
+        "constraint \"{}\" for relation \"{}\" already exists",
+        names::last(given),
+        names::last(&table.name)
+    );
+    Err(Error::new(SqlState::DUPLICATE_OBJECT, message).at(column.at))
+}
+
 /// Gives a column the constraint that a key or SET NOT NULL implies. Errors: 55000 if the one that it has says less.
 pub(super) fn imply(column: &mut Column) -> Result<()> {
     if column.declared.not_null.no_inherit || column.declared.not_null.unchecked {
@@ -49,18 +87,8 @@ pub(super) fn add(table: &mut NewTable, constraint: &Constraint, name: &Name) ->
         return Err(Error::new(SqlState::UNDEFINED_COLUMN, message).at(name.at));
     };
     let given = constraint.name.as_ref().map(|given| names::last(&given.text).to_owned());
-    let is_taken = |column: &Column| column.name != name.text && column.declared.not_null.name == given;
-    if let Some(given) = constraint
-        .name
-        .as_ref()
-        .filter(|given| table.has_constraint(&given.text) || table.columns.iter().any(is_taken))
-    {
-        let message = format!(
-            "constraint \"{}\" for relation \"{}\" already exists",
-            names::last(&given.text),
-            names::last(&table.name)
-        );
-        return Err(Error::new(SqlState::DUPLICATE_OBJECT, message).at(given.at));
+    if let Some(given) = &constraint.name {
+        check_name(table, name, &given.text)?;
     }
     let column = &mut table.columns[ordinal];
     let declared = &column.declared.not_null;

@@ -38,6 +38,9 @@ impl DdlBinder<'_, '_> {
             );
             return Err(wrong(SqlState::INVALID_TABLE_DEFINITION, message));
         }
+        if table.columns.iter().any(|column| column.declared.not_null.no_inherit) {
+            return Err(Error::unsupported("NOT NULL NO INHERIT on a partitioned table").at(*at));
+        }
         let mut made = Vec::with_capacity(keys.len());
         for (place, key) in keys.iter().enumerate() {
             let mut key = match key {
@@ -99,6 +102,13 @@ impl DdlBinder<'_, '_> {
             return refuse("cannot use constant expression as partition key");
         }
         let expression = self.binder.resolve_expression(tree, Place::Row(&table.name, &table.columns))?;
+        if table
+            .columns
+            .iter()
+            .any(|column| !column.hidden && column.generated.is_some() && expression.reads(&column.name))
+        {
+            return refuse("cannot use generated column in partition key");
+        }
         Ok(PartitionKey { expression, is_column: false, ty: bound.ty().layout(), language: None })
     }
 

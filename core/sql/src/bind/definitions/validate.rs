@@ -76,6 +76,9 @@ impl DdlBinder<'_, '_> {
             let message = "cannot use subquery in column generation expression";
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).at(tree.at));
         }
+        if !bound.columns_all(|id| id - first < columns.len()) {
+            return refuse("cannot use whole-row variable in column generation expression");
+        }
         if !bound.columns_all(|id| columns[id - first].generated.is_none() && id - first != ordinal) {
             return refuse("cannot use generated column in column generation expression");
         }

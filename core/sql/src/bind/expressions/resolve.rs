@@ -218,7 +218,6 @@ impl Binder<'_> {
     pub(crate) fn built_in_operator(&mut self, op: &str, args: Vec<(Expr, u32)>, at: u32) -> Result<Expr> {
         let args =
             args.into_iter().map(|(arg, at)| Ok((self.settled(arg, at)?, at))).collect::<Result<Vec<_>>>()?;
-        crate::bind::system_columns::check_xmin_operator(op, &args)?;
         let args = if is_comparison(op) { self.beside_oid(args)? } else { args };
         let args = self.beside_names(op, args)?;
         // Rows have the same image if they have the same text: 1.0 differs from 1.00, and fields need no equality.

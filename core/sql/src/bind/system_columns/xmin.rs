@@ -1,12 +1,11 @@
 //! `xmin`. Rows do not keep the transaction that wrote them, so it is a hash of the row's values. That serves optimistic locking, but it
-//! has no order, and the plain uses that need one are refused.
+//! has no order, and [`super::xmin_order`] refuses the uses that need one.
 
 use crate::bind::expressions::expr::{ExprBinder, Located};
 use crate::bind::queries::scope::{SourceColumn, StoredTable};
 use orrery_base::{Error, Result};
 use orrery_expr::Expr;
-use orrery_expr::functions::asks_running;
-use orrery_expr::functions::row_identity::{AGE_OF_VERSION, ROW_VERSION, unordered_versions};
+use orrery_expr::functions::row_identity::{AGE_OF_VERSION, ROW_VERSION};
 use orrery_parse::ast::Name;
 use orrery_types::{Reg, SqlType};
 
@@ -20,6 +19,7 @@ impl ExprBinder<'_, '_> {
             return Err(Error::unsupported("xmin in this place").at(name.at));
         };
         self.binder.access().require_read(stored.id)?;
+        self.binder.shared.keys.reads_xmin = true;
         let mut args = vec![Expr::bool(stored.nullable.is_some())];
         for column in scope.columns.iter().filter(|column| column.table.as_ref() == Some(&stored.name)) {
             // Generated columns follow from the others.
@@ -41,19 +41,6 @@ pub(crate) fn age_of_xmin((argument, at): &Located) -> Option<Expr> {
         ty: SqlType::Int4,
         position: *at,
     })
-}
-
-/// Errors: 0A000 for an operator that orders `xmin`, or compares it with the number of the running transaction.
-pub(crate) fn check_xmin_operator(op: &str, args: &[Located]) -> Result<()> {
-    let Some((_, at)) = args.iter().find(|(arg, _)| is_xmin(arg)) else { return Ok(()) };
-    let has_number = args.iter().any(|(arg, _)| {
-        arg.any(&mut |part| matches!(part, Expr::Call { function, .. } if asks_running(function)))
-    });
-    if has_number || matches!(op, "<" | "<=" | ">" | ">=" | "-") {
-        Err(unordered_versions().at(*at))
-    } else {
-        Ok(())
-    }
 }
 
 fn is_xmin(mut expr: &Expr) -> bool {

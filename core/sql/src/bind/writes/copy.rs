@@ -100,7 +100,18 @@ impl DmlBinder<'_, '_> {
             let message = "there is no parameter $1";
             return Err(Error::new(SqlState::UNDEFINED_PARAMETER, message).at(filter.at));
         }
-        Ok(scope.by_ordinal(predicate, table))
+        if !predicate.columns_all(|id| scope.ids.contains(&id)) {
+            return Err(Error::unsupported("a table's row as a value in this place").at(filter.at));
+        }
+        let predicate = scope.by_ordinal(predicate, table);
+        // Rows are filtered before these are computed.
+        if !predicate
+            .columns_all(|ordinal| table.columns.get(ordinal).is_none_or(|column| column.generated.is_none()))
+        {
+            let message = "generated columns are not supported in COPY FROM WHERE conditions";
+            return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(filter.at));
+        }
+        Ok(predicate)
     }
 
     /// COPY TO: the query that gives the rows. Errors: those of names; 42809 for what is no table; 42P02 for parameters.

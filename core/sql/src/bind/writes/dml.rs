@@ -459,11 +459,13 @@ impl DmlBinder<'_, '_> {
         scope: &TableScope,
         seen: &Scope,
         clause: Option<&ast::Returning>,
+        key: ColumnId,
         is_update: bool,
     ) -> Result<Option<(Returning, Versions)>> {
         let Some(clause) = clause.filter(|_| self.purpose == Purpose::Change) else { return Ok(None) };
         let old = if is_update { self.old_columns(scope) } else { scope.ids.clone() };
-        let versions = Versions { old, has_old: Expr::bool(true), has_new: Expr::bool(is_update) };
+        let key = self.binder.shared.keys.are_wanted.then(|| (key, self.binder.column(SqlType::Bytea)));
+        let versions = Versions { old, key, has_old: Expr::bool(true), has_new: Expr::bool(is_update) };
         Ok(Some((self.returning(scope, seen, clause, &versions)?, versions)))
     }
 
@@ -485,7 +487,8 @@ impl DmlBinder<'_, '_> {
         self.binder.level.forbidden = Some("UPDATE");
         let assignments = self.assignments(&table, &seen, &scope.ids, assignments)?;
         self.binder.access().require_change(&target, command, assignments.iter().map(|it| it.0))?;
-        let mut returning = self.returning_of_change(&scope, &seen, returning, !assignments.is_empty())?;
+        let mut returning =
+            self.returning_of_change(&scope, &seen, returning, key, !assignments.is_empty())?;
         predicate = self.keep_changed(&table, &scope, &assignments, predicate)?;
         let secured = self.secured(&target, &table, &scope, Some(key));
         let has_barrier = secured.is_some() || through.as_ref().is_some_and(|it| it.is_barrier);

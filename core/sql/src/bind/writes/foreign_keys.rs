@@ -85,13 +85,23 @@ impl DmlBinder<'_, '_> {
 
     /// For each column what SET DEFAULT gives it; NULL for those that are in no foreign key.
     fn defaults_of_keys(&mut self, table: &Table) -> Result<Vec<orrery_expr::Expr>> {
-        let is_in_key = |ordinal| table.foreign_keys.iter().any(|key| key.columns.contains(&ordinal));
-        let columns = table.columns.iter().enumerate();
-        columns
-            .map(|(ordinal, it)| {
-                if is_in_key(ordinal) { self.binder.default_value(it) } else { Ok(crate::bind::null(it.ty)) }
-            })
-            .collect()
+        let line = self.catalog.partition_line(table);
+        let mut defaults = Vec::with_capacity(table.columns.len());
+        for (ordinal, column) in table.columns.iter().enumerate() {
+            let is_in_key = |owner: &Table, ordinal: usize| {
+                owner.foreign_keys.iter().any(|key| key.columns.contains(&ordinal))
+            };
+            if !is_in_key(table, ordinal) {
+                defaults.push(crate::bind::null(column.ty));
+                continue;
+            }
+            // In a partition, the default is that of the table that has declared the key.
+            let declared = line.iter().rev().find_map(|owner| {
+                owner.column(&column.name).filter(|&own| is_in_key(owner, own)).map(|own| &owner.columns[own])
+            });
+            defaults.push(self.binder.default_value(declared.unwrap_or(column))?);
+        }
+        Ok(defaults)
     }
 }
 

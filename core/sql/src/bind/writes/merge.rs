@@ -209,7 +209,7 @@ impl DmlBinder<'_, '_> {
         let action_name = Expr::Case { branches, otherwise: Box::new(word("INSERT")), ty: SqlType::Text };
         let seen =
             Scope { merge_action: Some(self.binder.column(SqlType::Text)), ..Scope::clone(&sides.both) };
-        let versions = Versions { old: self.old_columns(&sides.own), has_old, has_new };
+        let versions = Versions { old: self.old_columns(&sides.own), has_old, has_new, key: None };
         let mut returning = self.returning(&sides.own, &seen, clause, &versions)?;
         let resolve = |id| (seen.merge_action == Some(id)).then(|| action_name.clone());
         returning.exprs = returning.exprs.into_iter().map(|expr| expr.replace_columns(&resolve)).collect();

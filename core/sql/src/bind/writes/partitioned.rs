@@ -64,7 +64,14 @@ impl Binder<'_> {
                 given.push(key);
             }
             let scan = Logical::Scan { table: member.clone(), columns: scanned };
-            let exprs = vec![(number, number_of(member.id.0))];
+            let mut exprs = vec![(number, number_of(member.id.0))];
+            for (ordinal, expr) in self.overridden_columns(table, member)? {
+                let place = |wanted: usize| visible.partition_point(|&earlier| earlier < wanted);
+                let value = expr.replace_columns(&|read| Some(self.column_expr(given[place(read)])));
+                let id = self.common_column(&[ids[ordinal]]);
+                given[place(ordinal)] = id;
+                exprs.push((id, value));
+            }
             inputs.push((Logical::Extend { input: Box::new(scan), exprs }, given));
         }
         let partitions = match table.is_partitioned() {
@@ -86,6 +93,24 @@ impl Binder<'_> {
             root = Logical::Extend { input: Box::new(root), exprs };
         }
         Ok(root)
+    }
+
+    /// The virtual columns that a member stores by another expression, each with the table's own expression by ordinal. That one counts
+    /// for a statement that names the table.
+    fn overridden_columns(&mut self, table: &Arc<Table>, member: &Table) -> Result<BTreeMap<usize, Expr>> {
+        let is_overridden = |ordinal: usize| {
+            let column = &table.columns[ordinal];
+            column.declared.is_virtual
+                && member
+                    .column(&column.name)
+                    .is_some_and(|place| member.columns[place].generated != column.generated)
+        };
+        if !(0..table.columns.len()).any(is_overridden) {
+            return Ok(BTreeMap::new());
+        }
+        let scope = TableScope::new(self, table, &table.name);
+        let generated = self.for_table(table).generated(&scope)?;
+        Ok(generated.into_iter().filter(|(ordinal, _)| is_overridden(*ordinal)).collect())
     }
 
     /// What the partitioned tables between one and its members say of the members' rows.
@@ -159,25 +184,23 @@ impl DmlBinder<'_, '_> {
 
     fn member_of(
         &mut self,
-        table: &Table,
+        table: &Arc<Table>,
         member: &Arc<Table>,
         change: &Change<'_>,
         may_move: bool,
     ) -> Result<Member> {
         let width = table.columns.len();
-        let mut own = Vec::with_capacity(width);
-        for (ordinal, column) in table.columns.iter().enumerate() {
-            let place = member.column(&column.name).filter(|_| !column.hidden);
-            if place.is_none() && !column.hidden {
-                return Err(lacks(member, table, ordinal));
-            }
-            own.push(place);
-        }
+        let own = ordinals_in(member, table)?;
         let (number, own_width) = (number_of(member.id.0), member.columns.len());
-        let column = |ordinal: usize, shift: usize| match own.get(ordinal) {
+        let stored = |ordinal: usize, shift: usize| match own.get(ordinal) {
             None => number.clone(),
             Some(None) => crate::bind::null(table.columns[ordinal].ty),
             Some(Some(place)) => Expr::Column { id: place + shift, ty: member.columns[*place].ty },
+        };
+        let overridden = self.binder.overridden_columns(table, member)?;
+        let column = |ordinal: usize, shift: usize| match overridden.get(&ordinal) {
+            Some(expr) => expr.clone().replace_columns(&|read| Some(stored(read, shift))),
+            None => stored(ordinal, shift),
         };
         // After the named table's row and its number come other columns, or a second such row.
         let placed = |expr: &Expr, is_twin: bool| {
@@ -326,6 +349,15 @@ fn partitioned_tables(catalog: &Catalog, table: &Arc<Table>) -> Vec<Arc<Table>> 
     all.extend(catalog.descendants(table));
     all.retain(|it| it.is_partitioned());
     all
+}
+
+/// For each visible column of a table, its ordinal in a member.
+fn ordinals_in(member: &Table, table: &Table) -> Result<Vec<Option<usize>>> {
+    let mut ordinals = vec![None; table.columns.len()];
+    for (ordinal, column) in table.visible() {
+        ordinals[ordinal] = Some(member.column(&column.name).ok_or_else(|| lacks(member, table, ordinal))?);
+    }
+    Ok(ordinals)
 }
 
 fn lacks(member: &Table, table: &Table, ordinal: usize) -> Error {

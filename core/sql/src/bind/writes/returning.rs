@@ -11,11 +11,13 @@ use crate::bind::queries::scope::{Scope, StoredTable};
 use crate::bind::system_columns::number_of;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_expr::functions::row_identity::KEY_OF_COLUMNS;
 use orrery_parse::ast::{self, ExprKind, Name, RowAlias, SelectItem};
 use orrery_parse::walk::{Node, walk};
 use orrery_plan::Returning;
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_types::catalog::Table;
+use orrery_types::catalog::access::PostgresVersion;
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
 use std::collections::BTreeSet;
@@ -27,6 +29,8 @@ pub(super) struct Versions {
     pub(super) old: Vec<ColumnId>,
     pub(super) has_old: Expr,
     pub(super) has_new: Expr,
+    /// The source's column with the row's key, and one for a copy of it.
+    pub(super) key: Option<(ColumnId, ColumnId)>,
 }
 
 impl DmlBinder<'_, '_> {
@@ -39,6 +43,10 @@ impl DmlBinder<'_, '_> {
         versions: &Versions,
     ) -> Result<Returning> {
         let mut aliases = RowAliases { scope: seen.clone(), ..RowAliases::default() };
+        if let Some(key) = self.key_of_version(scope, &scope.ids, versions) {
+            let key = aliases.add_value(self.binder, key, &Expr::bool(true));
+            aliases.scope = Rc::unwrap_or_clone(scope.with_key(Rc::new(seen.clone()), key));
+        }
         let mentioned = mentioned_names(&clause.items);
         let sides = [(&versions.old, &versions.has_old), (&scope.ids, &versions.has_new)];
         for (RowAlias { name, is_written }, (ids, exists)) in clause.rows.iter().zip(sides) {
@@ -51,7 +59,8 @@ impl DmlBinder<'_, '_> {
                 || clause.rows.iter().any(|row| row.is_written && row.name.text == name.text)
                 || self.is_variable(&name.text);
             if *is_written || !is_taken && mentioned.contains(&name.text) {
-                self.add_version(&mut aliases, scope, name, ids, exists)?;
+                let key = self.key_of_version(scope, ids, versions);
+                self.add_version(&mut aliases, scope, name, ids, key, exists)?;
             }
         }
         let seen = Rc::new(std::mem::take(&mut aliases.scope));
@@ -77,8 +86,25 @@ impl DmlBinder<'_, '_> {
     fn is_variable(&self, name: &str) -> bool {
         let mut variables = self.binder.variables().into_iter().flat_map(|variables| variables.all.iter());
         let mut parameters = self.binder.shared.called.iter().flat_map(|called| &called.parameters).flatten();
-        variables.any(|variable| variable.path.first().is_some_and(|first| first == name))
+        // From version 18 on, a variable and the row conflict like any variable and column.
+        self.catalog.viewer.postgres_version < PostgresVersion::V18
+            && variables.any(|variable| variable.path.first().is_some_and(|first| first == name))
             || parameters.any(|parameter| parameter == name)
+    }
+
+    /// The `ctid` of the version of the row that `ids` hold. `None`: nobody asks, or only the executor knows it.
+    fn key_of_version(&self, scope: &TableScope, ids: &[ColumnId], versions: &Versions) -> Option<Expr> {
+        let stored = scope.scope.stored.first().filter(|_| self.binder.shared.keys.are_wanted)?;
+        let table = self.catalog.table_by_id(stored.id)?;
+        // Only partitions share a primary key, and a row that moves gets another hidden id.
+        if scope.is_of_several(table) && (!table.is_partitioned() || table.primary_key.is_empty()) {
+            return None;
+        }
+        if table.primary_key.is_empty() {
+            return versions.key.map(|(_, copy)| self.binder.column_expr(copy));
+        }
+        let args = table.primary_key.iter().map(|&ordinal| self.binder.column_expr(ids[ordinal])).collect();
+        Some(Expr::Call { function: &KEY_OF_COLUMNS, args, ty: SqlType::Bytea, position: 0 })
     }
 
     /// Adds the columns that the statement sees of its relation, computed from the version of the row that `ids` hold.
@@ -88,6 +114,7 @@ impl DmlBinder<'_, '_> {
         scope: &TableScope,
         name: &Name,
         ids: &[ColumnId],
+        key: Option<Expr>,
         exists: &Expr,
     ) -> Result<()> {
         let of_version =
@@ -105,11 +132,13 @@ impl DmlBinder<'_, '_> {
         self.binder.record(name.at, |recorder| drop(recorder.ranges.insert(name.at, Vec::new())));
         if let Some((id, number)) = stored {
             let row_table = Some(aliases.add_value(self.binder, number, exists));
+            let key = key.map(|key| aliases.add_value(self.binder, key, exists));
             aliases.scope.stored.push(StoredTable {
                 name: name.text.as_str().into(),
                 id,
                 row_table,
                 nullable: Some(placeholders),
+                key,
                 is_joined: true,
                 ..StoredTable::default()
             });
@@ -126,8 +155,12 @@ impl DmlBinder<'_, '_> {
         may_update: bool,
     ) -> Result<Returning> {
         let zero = Expr::Literal { value: Datum::Int8(0), ty: SqlType::Reg(Reg::Oid) };
-        let mut versions =
-            Versions { old: scope.ids.clone(), has_old: Expr::bool(false), has_new: Expr::bool(true) };
+        let mut versions = Versions {
+            old: scope.ids.clone(),
+            has_old: Expr::bool(false),
+            has_new: Expr::bool(true),
+            key: None,
+        };
         let mut layout = scope.ids.clone();
         let mut changed_by = zero.clone();
         if may_update {
@@ -166,8 +199,13 @@ impl DmlBinder<'_, '_> {
         first_extra: usize,
     ) -> Logical {
         returning.exprs.iter_mut().for_each(|expr| self.place(expr, scope, output, first_extra));
-        let copies =
-            versions.old.iter().zip(&scope.ids).filter(|(old, _)| output[first_extra..].contains(old));
+        let key = versions.key.as_ref().map(|(key, copy)| (copy, key));
+        let copies = versions
+            .old
+            .iter()
+            .zip(&scope.ids)
+            .chain(key)
+            .filter(|(old, _)| output[first_extra..].contains(old));
         let exprs = Vec::from_iter(copies.map(|(old, id)| (*old, self.binder.column_expr(*id))));
         if exprs.is_empty() { root } else { Logical::Extend { input: Box::new(root), exprs } }
     }

@@ -79,7 +79,12 @@ impl Change {
         else {
             return Err(refusal);
         };
-        for table in self.catalog.descendants(top).iter().chain([top]) {
+        // Attaching alters a table. So a partition in its first version was made by PARTITION OF, which no export writes.
+        let partitions = self.catalog.descendants(top);
+        if partitions.iter().any(|partition| partition.schema_version == 1) {
+            return Err(refusal);
+        }
+        for table in partitions.iter().chain([top]) {
             // No writer may go on placing rows by the other hash.
             self.txn.lock_table(at.cx, table.id, TableLock::AccessExclusive, Wait::Block).await?;
             let mut new = (**table).clone();

@@ -45,8 +45,17 @@ impl RowValues {
 
     fn aliases(&self, binder: &mut Binder<'_>, table: &Arc<Table>) -> Result<RowAliases> {
         let own = TableScope::new(binder, table, &table.name);
+        let mut new = self.new.clone();
+        if let Some(values) = &mut new
+            && table.visible().any(|(_, column)| column.generated.is_some())
+        {
+            for (ordinal, expr) in binder.for_table(table).generated(&own)? {
+                let value = expr.replace_columns(&|read| values.get(read).cloned());
+                values[ordinal] = value;
+            }
+        }
         let mut aliases = RowAliases::default();
-        for (text, at, values) in [("old", Source::OLD, &self.old), ("new", Source::NEW, &self.new)] {
+        for (text, at, values) in [("old", Source::OLD, &self.old), ("new", Source::NEW, &new)] {
             let Some(values) = values else { continue };
             let values = table.visible().map(|(ordinal, _)| values[ordinal].clone()).collect();
             aliases.add(
