@@ -261,7 +261,7 @@ impl Parser<'_> {
         let (op, lookup) = match self.slice(token) {
             _ if token.kind == Kind::Word => self.qualified_operator()?,
             "!=" => ("<>".to_owned(), self.operator_lookup()),
-            other => (other.to_owned(), self.operator_lookup()),
+            _ => (self.whole_symbol(token)?, self.operator_lookup()),
         };
         if self.is_quantifier()? {
             return self.quantified(left, op);
@@ -274,6 +274,17 @@ impl Parser<'_> {
             right = Box::new(Expr { kind: ExprKind::Row((0..width).map(part).collect()), at });
         }
         Ok(ExprKind::Binary { op, lookup, left: Box::new(left), right })
+    }
+
+    /// The symbol of an operator whose first token was taken. The lexer ends a token after `?`, since that may be a parameter.
+    pub(super) fn whole_symbol(&mut self, first: Token) -> Result<String> {
+        let mut symbol = self.slice(first).to_owned();
+        let next = self.peek()?;
+        if symbol == "?" && next.kind == Kind::Operator && next.start == first.end {
+            self.take()?;
+            symbol.push_str(self.slice(next));
+        }
+        Ok(symbol)
     }
 
     fn between_expr(&mut self, left: Expr, negated: bool) -> Result<ExprKind> {

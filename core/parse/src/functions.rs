@@ -174,7 +174,10 @@ impl Parser<'_> {
         let token = self.peek()?;
         let (written, text) = (self.slice(token), self.string()?);
         if self.is_punct(b',')? {
-            return self.refuse("function in a library");
+            // Hosted PostgreSQL servers answer so, and scripts catch this code to fall back on a function in SQL.
+            return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied for language c")
+                .with_detail("No role can load a function from a library.")
+                .at(token.at));
         }
         // Only what stands there as it is can be pointed into.
         let offset = written.find(text.as_str()).map(|start| token.at - 1 + char_count(&written[..start]));

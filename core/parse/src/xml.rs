@@ -17,23 +17,25 @@ impl Parser<'_> {
     /// What stands within the parentheses of XMLPARSE or XMLSERIALIZE.
     pub(super) fn xml_args(&mut self, function: &str, at: u32) -> Result<ExprKind> {
         let is_document = Expr { kind: ExprKind::Bool(self.label()?.text == "document"), at };
-        let value = call(Name { text: function.to_owned(), at }, vec![self.expr()?, is_document], None);
+        let name = Name { text: function.to_owned(), at };
+        let mut args = vec![self.expr()?, is_document];
         if function == "xmlparse" {
             // Neither option has an effect in PostgreSQL.
             if self.accept("preserve")? || self.accept("strip")? {
                 self.expect("whitespace")?;
             }
-            return Ok(value);
+            return Ok(call(name, args, None));
         }
         self.expect("as")?;
         let ty = self.type_name()?;
         self.refuse_word("indent", "XMLSERIALIZE with INDENT")?;
         self.accept_all(&["no", "indent"])?;
-        Ok(if ty == SqlType::Text {
-            value
-        } else {
-            ExprKind::Cast { input: Box::new(Expr { kind: value, at }), ty }
-        })
+        // A cast of the result would cut a text that is too long, so a NULL tells the binder the type.
+        if ty != SqlType::Text {
+            let input = Box::new(Expr { kind: ExprKind::Null, at });
+            args.push(Expr { kind: ExprKind::Cast { input, ty }, at });
+        }
+        Ok(call(name, args, None))
     }
 }
 

@@ -227,6 +227,8 @@ fn interval_field(field: &str, interval: Interval) -> Result<Numeric> {
             let micros = i128::from(days) * i128::from(HOUR) + i128::from(time);
             Numeric::from_parts(micros, 6)
         }
+        "dow" | "isodow" | "doy" | "isoyear" | "julian" | "timezone" | "timezone_hour"
+        | "timezone_minute" => return Err(unsupported_field(field, SqlType::Interval)),
         _ => return Err(unknown_field(field, SqlType::Interval)),
     })
 }

@@ -74,6 +74,13 @@ impl Input<'_> {
         self.rest = chars.as_str();
     }
 
+    fn skip_ordinal_suffix(&mut self, field: &Field) {
+        if field.ordinal.is_some() {
+            self.skip_char();
+            self.skip_char();
+        }
+    }
+
     /// A whole number: as many digits as there are (`open`), or just `width` characters. Errors: 22007, 22008.
     fn number(&mut self, field: &Field, width: usize, open: bool) -> Result<i64> {
         const HINT: &str = "If your source string is not fixed-width, try using the \"FM\" modifier.";
@@ -371,14 +378,48 @@ pub(crate) fn read(text: &str, template: &str) -> Result<Reading> {
             Node::Text(_) => input.skip_char(),
             Node::Field(field) => {
                 read_field(&mut input, field, is_open(nodes.get(index + 1)), &mut found)?;
-                if field.ordinal.is_some() {
-                    input.skip_char();
-                    input.skip_char();
-                }
+                input.skip_ordinal_suffix(field);
                 input.extra = input.skip_blanks() as i64;
             }
         }
     }
+    reading_of(&found, text)
+}
+
+/// Reads as the SQL standard does, which jsonpath follows: the text must have all of the template, and nothing else.
+/// Errors: 22007, 22008, 0A000.
+pub(crate) fn read_exactly(text: &str, template: &str) -> Result<Reading> {
+    let mismatch = |message: &str| Error::new(SqlState::INVALID_DATETIME_FORMAT, message.to_owned());
+    let nodes = parse(template)?;
+    let mut input = Input { text, rest: text, extra: 0 };
+    let mut found = ParsedFields::default();
+    for (index, node) in nodes.iter().enumerate() {
+        if input.rest.is_empty() {
+            return Err(mismatch("input string is too short for datetime format"));
+        }
+        match node {
+            Node::Separator(c) | Node::Text(c) => {
+                input.rest = input
+                    .rest
+                    .strip_prefix(*c)
+                    .ok_or_else(|| mismatch(&format!("unmatched format character \"{c}\"")))?;
+            }
+            Node::Field(field) => {
+                input.skip_blanks();
+                read_field(&mut input, field, is_open(nodes.get(index + 1)), &mut found)?;
+                input.skip_ordinal_suffix(field);
+            }
+        }
+    }
+    input.skip_blanks();
+    if !input.rest.is_empty() {
+        return Err(mismatch("trailing characters remain in input string after datetime format"));
+    }
+    reading_of(&found, text)
+}
+
+/// Errors: 22007, 22008.
+fn reading_of(found: &ParsedFields, text: &str) -> Result<Reading> {
     let out_of_range = || {
         let message = format!("date/time field value out of range: \"{text}\"");
         Error::new(SqlState::DATETIME_FIELD_OVERFLOW, message)

@@ -177,7 +177,7 @@ pub struct Scalar {
     pub strict: bool,
     /// Whether the same arguments always give the same result (constant folding).
     pub volatility: Volatility,
-    /// PostgreSQL has it only since version 16 or later. Many databases define such functions themselves, so a user's function comes first.
+    /// Earlier releases lacked it, as they did `uuidv7` and `area`. Many databases define such functions themselves, so a user's function comes first.
     pub is_recent: bool,
     /// The implementation: a result for `row_count` rows, a constant only when all arguments are.
     pub eval: fn(&EvalContext<'_>, &[Value], row_count: usize) -> Result<Value>,

@@ -280,7 +280,7 @@ pub(super) static ENTRIES: &[Scalar] = &[
     text_fn!("lower", [Text], |row, out| out.push_str(&row.text(0)?.to_ascii_lowercase())),
     text_fn!("upper", [Text], |row, out| out.push_str(&row.text(0)?.to_ascii_uppercase())),
     text_fn!("initcap", [Text], |row, out| out.push_str(&CaseMapping::Ascii.capitalize(row.text(0)?))),
-    text_fn!("casefold", [Text], |row, out| out.push_str(&CaseMapping::Ascii.fold(row.text(0)?))),
+    text_fn!("casefold", [Text], |row, out| out.push_str(&CaseMapping::Ascii.fold(row.text(0)?))).recent(),
     text_fn!("substr", [Text, Int4], |row, out| out.push_str(substring(row.text(0)?, row.i32(1)?, None)?)),
     text_fn!("substr", [Text, Int4, Int4], |row, out| {
         out.push_str(substring(row.text(0)?, row.i32(1)?, Some(row.i32(2)?))?)

@@ -8,11 +8,11 @@ use crate::system::type_length;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::extensions::Members;
 use orrery_parse::ast::{Name, StorageChange};
-use orrery_types::catalog::Table;
 use orrery_types::catalog::declared::Extension;
 use orrery_types::catalog::options::{Parameter, ParameterScope};
 use orrery_types::catalog::trees::EXTENSIONS;
 use orrery_types::catalog::triggers::Firing;
+use orrery_types::catalog::{Node, Table};
 use std::sync::Arc;
 
 impl Change {
@@ -86,7 +86,11 @@ impl Change {
                 if cascade && names.iter().any(|it| it == orrery_types::catalog::hypertable::EXTENSION) {
                     members.extend(self.catalog.hypertables().map(|it| it.id.0));
                 }
-                self.drop_ids(at, members, cascade).await?;
+                let mut roots = Vec::from_iter(members.into_iter().map(Node::Object));
+                for name in &names {
+                    roots.extend(super::extension_users::dropped_with(&self.catalog, name, cascade)?);
+                }
+                self.drop_nodes(at, &roots, cascade).await?;
                 self.remove_extensions(names)
             }
         }

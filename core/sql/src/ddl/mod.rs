@@ -34,6 +34,7 @@ mod capture;
 mod change;
 mod chunks;
 mod comments;
+mod extension_users;
 mod extensions;
 mod generated;
 mod locale;

@@ -56,7 +56,8 @@ pub fn within_fields(text: &str, fields: IntervalFields) -> Result<String, Error
     if let Some(precision) = precision.filter(|&digits| digits < 6 && interval.is_finite()) {
         let step = 10_i64.pow(6 - precision);
         let half = if interval.micros < 0 { -step / 2 } else { step / 2 };
-        interval.micros = cut(interval.micros.saturating_add(half), step);
+        let shifted = interval.micros.checked_add(half).ok_or_else(|| wrong(BadDateTime::Field))?;
+        interval.micros = cut(shifted, step);
     }
     let mut shown = String::new();
     super::format_interval(&mut shown, interval, IntervalStyle::Iso8601);
@@ -113,9 +114,9 @@ struct IntervalSum {
 
 impl IntervalSum {
     /// Adds `whole.fraction` units; fractions of units above months count whole months, of months 30 days, of days 24 hours.
-    fn add(&mut self, unit: Unit, negative: bool, whole: i64, fraction: f64) {
+    fn add(&mut self, unit: Unit, negative: bool, whole: i128, fraction: f64) {
         let sign = if negative { -1 } else { 1 };
-        let whole = i128::from(whole) * sign;
+        let whole = whole * sign;
         let fraction = fraction * sign as f64;
         match unit {
             Unit::Micros(size) => {
@@ -195,16 +196,16 @@ fn parse_with_unit(text: &str, style: IntervalStyle, bare: Unit) -> Result<Inter
         let fields;
         if digits.contains(':') {
             fields = CLOCK;
-            sum.add(Unit::Micros(1), negative, interval_clock(digits)?, 0.0);
+            sum.add(Unit::Micros(1), negative, interval_clock(digits)?.into(), 0.0);
             unit = Unit::Days(1);
         } else if let Some((years, months)) = digits.split_once('-') {
             unit = Unit::Months(1);
             fields = field(unit);
-            sum.add(unit, negative, number(years)? * 12 + number(months)?, 0.0);
+            sum.add(unit, negative, (number(years)? * 12 + number(months)?).into(), 0.0);
         } else {
             let (whole, fraction) = decimal(digits)?;
             fields = if unit == Unit::Micros(SECOND) && fraction != 0.0 { SECONDS } else { field(unit) };
-            sum.add(unit, negative, whole, fraction);
+            sum.add(unit, negative, whole.into(), fraction);
             if unit == Unit::Micros(HOUR) {
                 unit = Unit::Days(1);
             }
@@ -257,7 +258,7 @@ fn signed(word: &str) -> (bool, &str) {
 }
 
 /// Whole and fraction of a plain decimal number.
-fn decimal(text: &str) -> Result<(i64, f64), BadDateTime> {
+fn decimal(text: &str) -> Result<(u64, f64), BadDateTime> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     if !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit())
         || whole.len() + fraction.len() == 0
@@ -295,27 +296,49 @@ fn interval_clock(text: &str) -> Result<i64, BadDateTime> {
         .ok_or(BadDateTime::Field)
 }
 
+/// Reads what follows the P of ISO 8601.
 fn parse_iso_interval(text: &str) -> Result<Interval, BadDateTime> {
+    let (date, time) = text.split_once('t').unwrap_or((text, ""));
+    if date.is_empty() && time.is_empty() {
+        return Err(BadDateTime::Syntax);
+    }
     let mut sum = IntervalSum::default();
-    let (mut rest, mut in_time, mut any) = (text, false, false);
-    while !rest.is_empty() {
-        if let Some(after) = rest.strip_prefix('t') {
-            if in_time {
-                return Err(BadDateTime::Syntax);
-            }
-            (rest, in_time) = (after, true);
-            continue;
-        }
-        let part = &rest[..rest.find('t').unwrap_or(rest.len())];
-        if (!any || in_time) && !part.contains(|c: char| c.is_ascii_alphabetic()) && !part.is_empty() {
+    for (part, in_time) in [(date, false), (time, true)] {
+        if part.ends_with(|c: char| c.is_ascii_alphabetic()) {
+            add_designated(&mut sum, part, in_time)?;
+        } else if !part.is_empty() {
             add_plain(&mut sum, part, in_time)?;
-            (rest, any) = (&rest[part.len()..], true);
-            continue;
         }
-        let (negative, digits) = signed(rest);
-        let end = digits.find(|c: char| c.is_ascii_alphabetic()).ok_or(BadDateTime::Syntax)?;
-        let (whole, fraction) = decimal(&digits[..end])?;
-        let unit = match (in_time, &digits[end..=end]) {
+    }
+    sum.finish(false).ok_or(BadDateTime::Field)
+}
+
+/// Takes the whole and the fraction of a number. PostgreSQL reads it as a float, so it may have an exponent.
+fn take_iso_number(rest: &mut &str) -> Result<(i128, f64), BadDateTime> {
+    /// A float holds every whole number up to this one.
+    const EXACT_MAX: f64 = 1e15;
+
+    let text = *rest;
+    // A sign stands only at the start of the number or of its exponent. Another hyphen separates fields.
+    let is_end = |&(place, c): &(usize, char)| match c {
+        '+' | '-' => place > 0 && !text[..place].ends_with('e'),
+        _ => !matches!(c, '0'..='9' | '.' | 'e'),
+    };
+    let end = text.char_indices().find(is_end).map_or(text.len(), |(place, _)| place);
+    let value: f64 = text[..end].parse().map_err(|_| BadDateTime::Syntax)?;
+    if value.abs() > EXACT_MAX {
+        return Err(BadDateTime::Field);
+    }
+    *rest = &text[end..];
+    Ok((value.trunc() as i128, value - value.trunc()))
+}
+
+/// Numbers with the letters of their units: `1y2m3d`, after the T `4h5m6s`.
+fn add_designated(sum: &mut IntervalSum, mut rest: &str, in_time: bool) -> Result<(), BadDateTime> {
+    while !rest.is_empty() {
+        let (whole, fraction) = take_iso_number(&mut rest)?;
+        let (letter, after) = rest.split_at_checked(1).ok_or(BadDateTime::Syntax)?;
+        let unit = match (in_time, letter) {
             (false, "y") => Unit::Months(12),
             (false, "m") => Unit::Months(1),
             (false, "w") => Unit::Days(7),
@@ -325,38 +348,34 @@ fn parse_iso_interval(text: &str) -> Result<Interval, BadDateTime> {
             (true, "s") => Unit::Micros(SECOND),
             _ => return Err(BadDateTime::Syntax),
         };
-        sum.add(unit, negative, whole, fraction);
-        rest = &digits[end + 1..];
-        any = true;
+        sum.add(unit, false, whole, fraction);
+        rest = after;
     }
-    if !any {
-        return Err(BadDateTime::Syntax);
-    }
-    sum.finish(false).ok_or(BadDateTime::Field)
+    Ok(())
 }
 
 /// ISO 8601's other form, which looks like a timestamp: `0001-02-03` or `00010203`, after the T `04:05:06` or `040506`.
 fn add_plain(sum: &mut IntervalSum, part: &str, in_time: bool) -> Result<(), BadDateTime> {
-    let separator = if in_time { ':' } else { '-' };
-    let (whole, fraction) = if in_time { part.split_once('.').unwrap_or((part, "")) } else { (part, "") };
-    let fields: Vec<&str> = match whole.len() {
-        _ if whole.contains(separator) => whole.split(separator).collect(),
-        8 if !in_time && whole.is_ascii() => vec![&whole[..4], &whole[4..6], &whole[6..]],
-        6 if in_time && whole.is_ascii() => vec![&whole[..2], &whole[2..4], &whole[4..]],
-        _ => vec![whole],
+    let (separator, packed_width, [first, second, third]) = if in_time {
+        (':', 6, [Unit::Micros(HOUR), Unit::Micros(MINUTE), Unit::Micros(SECOND)])
+    } else {
+        ('-', 8, [Unit::Months(12), Unit::Months(1), Unit::Days(1)])
     };
-    let units = match in_time {
-        true => [Unit::Micros(HOUR), Unit::Micros(MINUTE), Unit::Micros(SECOND)],
-        false => [Unit::Months(12), Unit::Months(1), Unit::Days(1)],
-    };
-    if fields.len() > units.len() {
-        return Err(BadDateTime::Syntax);
+    let mut rest = part;
+    let (whole, fraction) = take_iso_number(&mut rest)?;
+    let (_, digits) = signed(part);
+    if rest.is_empty() && digits.bytes().take_while(u8::is_ascii_digit).count() == packed_width {
+        sum.add(first, false, whole / 10_000, 0.0);
+        sum.add(second, false, whole / 100 % 100, 0.0);
+        sum.add(third, false, whole % 100, fraction);
+        return Ok(());
     }
-    for (field, unit) in fields.iter().zip(units) {
-        sum.add(unit, false, number(field)?, 0.0);
+    sum.add(first, false, whole, fraction);
+    for unit in [second, third] {
+        let Some(after) = rest.strip_prefix(separator) else { break };
+        rest = after;
+        let (whole, fraction) = take_iso_number(&mut rest)?;
+        sum.add(unit, false, whole, fraction);
     }
-    if !fraction.is_empty() {
-        sum.add(Unit::Micros(SECOND), false, 0, decimal(&format!("0.{fraction}"))?.1);
-    }
-    Ok(())
+    if rest.is_empty() { Ok(()) } else { Err(BadDateTime::Syntax) }
 }

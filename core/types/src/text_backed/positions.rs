@@ -77,7 +77,10 @@ impl FromStr for Snapshot {
             let mut in_progress: Vec<u64> =
                 parts.next()?.split_terminator(',').map(number).collect::<Option<_>>()?;
             in_progress.dedup();
-            let is_valid = (1..=xmax).contains(&xmin)
+            // PostgreSQL has no transaction whose id is 0 in its lower 32 bits.
+            let is_valid = xmin as u32 != 0
+                && xmax as u32 != 0
+                && xmin <= xmax
                 && in_progress.is_sorted()
                 && in_progress.iter().all(|id| (xmin..xmax).contains(id));
             is_valid.then_some(Snapshot { xmin, xmax, in_progress })

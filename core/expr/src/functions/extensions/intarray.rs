@@ -98,9 +98,10 @@ static ENTRIES: &[&[Scalar]] = functions! {
     "&" | "_int_inter" (a: Integers, b: Integers) -> Integers = without_repeats(filtered(&sorted(a), b, true).collect());
     "|" | "intset_union_elem" (a: Integers, item: i32) -> Integers = without_repeats(sorted(&[a, &[item]].concat()));
     "|" | "_int_union" (a: Integers, b: Integers) -> Integers = without_repeats(sorted(&[a, b].concat()));
-    "&&" | "_int_overlap" (a: Integers, b: Integers) -> bool = filtered(a, b, true).next().is_some();
-    "@>" | "_int_contains" (a: Integers, b: Integers) -> bool = filtered(b, a, false).next().is_none();
-    "<@" | "_int_contained" (a: Integers, b: Integers) -> bool = filtered(a, b, false).next().is_none();
+    // `&&`, `@>` and `<@` stay those of all arrays. Overloads that refuse NULLs would change what older definitions mean.
+    "_int_overlap" (a: Integers, b: Integers) -> bool = filtered(a, b, true).next().is_some();
+    "_int_contains" (a: Integers, b: Integers) -> bool = filtered(b, a, false).next().is_none();
+    "_int_contained" (a: Integers, b: Integers) -> bool = filtered(a, b, false).next().is_none();
     "@@" | "boolop" (a: Integers, query: QueryInt) -> bool = satisfies(a, query)?;
     "~~" | "rboolop" (query: QueryInt, a: Integers) -> bool = satisfies(a, query)?;
 };

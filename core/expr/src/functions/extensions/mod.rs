@@ -167,12 +167,6 @@ pub fn of_operator(op: &str, operand: SqlType) -> Option<&'static str> {
         let is_own = op != "||" || overloads.any(|(_, function)| function.args.contains(&operand.base()));
         return is_own.then_some(extension.name);
     }
-    // An operator of all arrays is found without a schema, too.
-    if operand.element().is_some()
-        && super::scalars(op).iter().any(|function| function.args.contains(&SqlType::ANY_ARRAY))
-    {
-        return None;
-    }
     // If another operand has a type of the extension, that one selects the operator.
     let is_selected = |function: &Scalar| {
         function.args.first() == Some(&operand) && function.args.iter().all(|ty| of_type(*ty).is_none())

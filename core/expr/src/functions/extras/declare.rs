@@ -1,4 +1,4 @@
-//! Declares strict, immutable functions by the Rust types of their arguments. A constant argument is parsed once for a batch.
+//! Declares strict, immutable, [recent](Scalar::is_recent) functions by the Rust types of their arguments. A constant argument is parsed once for a batch.
 
 use super::{array_type, text};
 use crate::functions::arrays::int4_of;
@@ -72,7 +72,7 @@ pub(crate) const fn overload(
     result: SqlType,
     eval: TypedEval,
 ) -> Scalar {
-    Scalar { operator: None, ..typed_entry(name, args, result, true, eval) }
+    Scalar { operator: None, ..typed_entry(name, args, result, true, eval).recent() }
 }
 
 pub(crate) trait Typed {

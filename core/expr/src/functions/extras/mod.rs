@@ -45,16 +45,9 @@ pub(super) fn entries() -> impl Iterator<Item = &'static Scalar> {
         timetz::ENTRIES,
         unicode::ENTRIES,
     ];
-    all.into_iter().flatten().chain(money::scaled()).chain(of_format_12())
-}
-
-/// Whether earlier releases left the name of a built-in function, such as `area`, to users.
-pub fn yields_to_users(name: &str) -> bool {
-    of_format_12().any(|function| function.name == name)
-}
-
-fn of_format_12() -> impl Iterator<Item = &'static Scalar> {
-    [geometry::ENTRIES, positions::ENTRIES, xml::ENTRIES].into_iter().flatten().copied().flatten()
+    let declared =
+        [geometry::ENTRIES, positions::ENTRIES, xml::ENTRIES].into_iter().flatten().copied().flatten();
+    all.into_iter().flatten().chain(money::scaled()).chain(declared)
 }
 
 /// Those that give rows.

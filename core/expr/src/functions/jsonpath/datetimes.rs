@@ -48,7 +48,7 @@ impl DateTime {
             (_, true) if matches!(text.as_bytes().get(10), Some(b' ' | b'T')) => (&text[..10], &text[11..]),
             _ => return Err(unknown()),
         };
-        let zone_at = clock.find(['+', '-', 'Z']);
+        let zone_at = clock.find(|c: char| matches!(c, '+' | '-') || c.is_ascii_alphabetic());
         let (clock, zone) = clock.split_at(zone_at.unwrap_or(clock.len()));
         let clock = clock.trim_end();
         let plain = if clock.is_empty() { date.to_owned() } else { format!("{date} {clock}") };
@@ -61,7 +61,7 @@ impl DateTime {
 
     /// Reads a text by a template. Errors: those of `to_timestamp`.
     pub fn read_by(text: &str, template: &str) -> Result<DateTime> {
-        let read = datetime_reading::read(text, template)?;
+        let read = datetime_reading::read_exactly(text, template)?;
         let upper = template.to_ascii_uppercase();
         let has = |keys: &[&str]| keys.iter().any(|key| upper.contains(key));
         let has_date = has(&["Y", "DD", "MM", "MON", "RM", "J", "CC", "WW"]);
@@ -194,10 +194,10 @@ impl DateTime {
     }
 }
 
-/// `+3`, `+03:30` in seconds.
+/// `+3`, `+03:30` or `EST` in seconds.
 fn offset(text: &str) -> Option<i32> {
-    if let Some(rest) = text.strip_prefix('Z') {
-        return rest.is_empty().then_some(0);
+    if !text.starts_with(['+', '-']) {
+        return civil::zone_abbreviation(&text.to_ascii_lowercase());
     }
     let (sign, digits) = (if text.starts_with('-') { -1 } else { 1 }, text.get(1..)?);
     let (hours, minutes) = digits.split_once(':').unwrap_or((digits, "0"));

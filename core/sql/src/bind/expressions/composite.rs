@@ -128,9 +128,9 @@ impl ExprBinder<'_, '_> {
                 || matches!(row.kind, ExprKind::NamedCast { .. } | ExprKind::Subscript { .. });
         let makes_text = crate::bind::expressions::plain_calls::cast_function(&name.text)
             .is_some_and(|ty| ty.base() == SqlType::Text);
-        let is_function = !functions::scalars(&name.text).is_empty()
+        let is_function = functions::scalars(&name.text).iter().any(|function| !function.is_recent)
             || crate::bind::queries::set_returning::is_series(&name.text);
-        if !may_be_row || is_function && !makes_text && !functions::extras::yields_to_users(&name.text) {
+        if !may_be_row || is_function && !makes_text {
             return Ok(None);
         }
         let value = self.expr(row)?;

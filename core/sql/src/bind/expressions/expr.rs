@@ -141,7 +141,7 @@ impl ExprBinder<'_, '_> {
                     return self.row_distinct((left, right), *negated, at).map(Typed::from);
                 }
                 let (left, right) = self.alike("IS DISTINCT FROM", left, right, at)?;
-                Ok(negate_if(Expr::IsNotDistinct(Box::new(left), Box::new(right)), !*negated))
+                Ok(negate_if(self.binder.not_distinct(left, right, at)?, !*negated))
             }
             ExprKind::Between { input, low, high, negated, symmetric } => {
                 self.between(input, (low, high), *negated, *symmetric, at)

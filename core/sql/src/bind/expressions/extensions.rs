@@ -70,13 +70,28 @@ impl Binder<'_> {
         if op.contains(char::is_alphabetic) {
             return None;
         }
+        let given = [left.ty().base(), right.ty().base()];
         // A literal has the type of the other operand.
-        let types = match [left.ty().base(), right.ty().base()] {
+        let types = match given {
             [SqlType::Unknown, known] | [known, SqlType::Unknown] => [known; 2],
             types => types,
         };
+        let overloads = functions::extensions::scalars(op);
+        // Failing that, an array of an extension's type selects the only operator that takes it: `ltree[] @> ltree`.
+        let selected_by_array = || {
+            functions::extensions::of_type(types[0].element()?)?;
+            let mut fitting = overloads.iter().filter(|(_, operator)| {
+                operator.args.len() == 2
+                    && operator
+                        .args
+                        .iter()
+                        .zip(given)
+                        .all(|(taken, ty)| ty == SqlType::Unknown || ty == *taken)
+            });
+            fitting.next().filter(|_| fitting.next().is_none())
+        };
         let (extension, operator) =
-            *functions::extensions::scalars(op).iter().find(|(_, operator)| operator.args == types)?;
+            *overloads.iter().find(|(_, operator)| operator.args == types).or_else(selected_by_array)?;
         self.catalog.extensions.contains_key(extension).then_some(operator)
     }
 

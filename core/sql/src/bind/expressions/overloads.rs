@@ -256,12 +256,9 @@ impl Binder<'_> {
             return !rivals.is_empty() && own.types != types;
         }
         let is_sql_json = call.json.is_some() && cast_function(name).is_none();
-        if is_sql_json || functions::is_recent(name, given.len()) || !self.built_in_takes(call, given) {
-            return false;
-        }
-        // A call of a user's `area` or `point` that earlier releases took keeps its meaning.
-        let is_new = |ty: &SqlType| matches!(ty, SqlType::TextBacked(kind) if kind.needs_format_12());
-        if functions::extras::yields_to_users(name) && !types.iter().any(is_new) {
+        // A call of a user's `uuidv7` or `area` that earlier releases took keeps its meaning.
+        let was_users = functions::is_recent(name, given.len()) && !types.iter().any(is_recent_type);
+        if is_sql_json || was_users || !self.built_in_takes(call, given) {
             return false;
         }
         // Users have functions of pgvector's names, mostly of `real[]`, to which vectors cast. Those lose only to a better fit.
@@ -278,10 +275,12 @@ impl Binder<'_> {
         if own.types == types && own.declared().iter().zip(given).any(is_varchar) {
             return false;
         }
+        let loses_to_extension = self.extension_fits_better(own, &types);
         let own = own.rival();
         if rivals.is_empty() {
             // A type's name is a cast only where no function has it.
-            return !(comes_first || cast_function(name).is_some() && own.types == types);
+            return loses_to_extension
+                || !(comes_first || cast_function(name).is_some() && own.types == types);
         }
         if rivals.iter().any(|it| it.types == own.types) {
             return !comes_first;
@@ -299,6 +298,20 @@ impl Binder<'_> {
             Some(exact) => exact.is_built_in,
             None => !matches!(best_fit(&all, &types), Choice::One(Rival { is_built_in: false, .. })),
         }
+    }
+
+    /// Whether an extension in the schema of a user's function has an overload that fits these arguments better.
+    fn extension_fits_better(&self, own: &Candidate, types: &[SqlType]) -> bool {
+        let schema = names::schema_of(&own.function.name);
+        let mut rivals = vec![own.rival()];
+        for (name, function) in functions::extensions::scalars(names::last(&own.function.name)) {
+            let is_beside =
+                self.catalog.extensions.get(*name).is_some_and(|extension| extension.schema == schema);
+            if is_beside && function.args.len() == types.len() && function.args != own.types.as_slice() {
+                rivals.push(Rival { types: function.args.to_vec(), is_built_in: true });
+            }
+        }
+        matches!(best_fit(&Vec::from_iter(&rivals), types), Choice::One(Rival { is_built_in: true, .. }))
     }
 
     /// Many built-in functions have no signature in a table, so the call is tried with NULLs of its arguments' types.
@@ -359,12 +372,17 @@ fn built_in_rivals(name: &str, count: usize) -> Vec<Rival> {
     }
     let scalars = functions::scalars(name)
         .iter()
-        .filter(|function| !function.is_recent)
+        .filter(|function| !function.is_recent || function.args.iter().any(is_recent_type))
         .map(|function| *function as &dyn Signature);
     let all = scalars.chain(functions::aggregates(name).iter().map(|it| *it as &dyn Signature));
     let loose = |ty: SqlType| if is_any(ty) { SqlType::Unknown } else { ty };
     let fitting = all.filter(|it| takes_count(*it, count));
     fitting.map(|it| rival((0..count).map(|index| loose(place(it, index))).collect())).collect()
+}
+
+/// Whether earlier releases lacked this type, so that no call of theirs had such an argument.
+fn is_recent_type(ty: &SqlType) -> bool {
+    matches!(ty, SqlType::TextBacked(kind) if kind.needs_format_12())
 }
 
 /// What an argument of this type is taken as by a parameter. `None`: it does not fit.

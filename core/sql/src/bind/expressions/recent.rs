@@ -46,9 +46,7 @@ impl Binder<'_> {
         }
         let shared = self.share(&mut args[0]);
         let keys = self.ranked(args[0].clone())?;
-        if keys.ty().element().is_none() {
-            return Err(Error::unsupported("array_sort under this collation").at(at));
-        }
+        debug_assert!(keys.ty().element().is_some(), "the keys of an array are an array");
         args.insert(0, keys);
         Ok(shared.within(Expr::Call { function: &SORT_BY_KEYS, args, ty, position: at }))
     }

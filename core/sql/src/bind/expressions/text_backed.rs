@@ -48,6 +48,12 @@ impl Binder<'_> {
         if let Some(made) = self.range_of(name, args, at)? {
             return Ok(Some(made));
         }
+        // The last argument stands for the type after AS.
+        if let ("xmlserialize", [_, _, (target, _)]) = (name, args)
+            && let Some(text) = self.function(name, args[..2].to_vec(), at)?
+        {
+            return self.coerce(text, target.ty(), CastContext::Assignment, at).map(Some);
+        }
         if !args.iter().any(|it| own(it.0.ty()).is_some()) {
             return Ok(None);
         }
@@ -101,6 +107,20 @@ impl Binder<'_> {
         let is_many = cast.iter().any(|it| matches!(it.ty(), SqlType::TextBacked(TextBacked::Multirange(_))));
         let ty = extras::ranges::result_type(gives, span, is_many);
         self.own_result(function, cast, ty, at).map(Some)
+    }
+
+    /// IS NOT DISTINCT FROM of two values of one type. Errors: 42883 for a type such as `point`, which has no `=`.
+    pub(super) fn not_distinct(&mut self, mut left: Expr, mut right: Expr, at: u32) -> Result<Expr> {
+        if !own(left.ty()).is_some_and(|kind| kind.needs_format_12() && !kind.has_order()) {
+            return Ok(Expr::IsNotDistinct(Box::new(left), Box::new(right)));
+        }
+        // Boxes and circles are equal if their areas are, which only their operator knows.
+        let shared_left = self.share(&mut left);
+        let shared_right = self.share(&mut right);
+        let equal = self.operator("=", vec![(left.clone(), 0), (right.clone(), 0)], at)?;
+        let both_null = Expr::And(vec![Expr::IsNull(Box::new(left)), Expr::IsNull(Box::new(right))]);
+        let test = Expr::Coalesce { args: vec![equal, both_null], ty: SqlType::Bool };
+        Ok(shared_left.within(shared_right.within(test)))
     }
 
     /// `int4range(…)`, `int4multirange(…)` and the like.

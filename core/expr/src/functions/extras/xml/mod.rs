@@ -3,12 +3,12 @@
 mod nodes;
 mod writer;
 
-use super::declare::{Text, Typed, Unparsed, functions};
+use super::declare::{Text, Typed, Unparsed, functions, overload};
 use super::{TEXTS, text};
 use crate::functions::arrays::text_of;
 use crate::functions::kernel::{self, Row};
 use crate::functions::text_search::Cached;
-use crate::functions::{Scalar, TypedCall, Value, typed_entry};
+use crate::functions::{Scalar, TypedCall, Value};
 use nodes::{Meter, MeteredNode};
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType;
@@ -135,10 +135,10 @@ fn xpath_exists(call: &TypedCall<'_>) -> Result<Value> {
 }
 
 static SEARCHES: &[Scalar] = &[
-    typed_entry("xpath", &[SqlType::Text, XML], Vec::<Xml>::TYPE, true, xpath),
-    typed_entry("xpath", &[SqlType::Text, XML, TEXTS], Vec::<Xml>::TYPE, true, xpath),
-    typed_entry("xpath_exists", &[SqlType::Text, XML], SqlType::Bool, true, xpath_exists),
-    typed_entry("xpath_exists", &[SqlType::Text, XML, TEXTS], SqlType::Bool, true, xpath_exists),
+    overload("xpath", &[SqlType::Text, XML], Vec::<Xml>::TYPE, xpath),
+    overload("xpath", &[SqlType::Text, XML, TEXTS], Vec::<Xml>::TYPE, xpath),
+    overload("xpath_exists", &[SqlType::Text, XML], SqlType::Bool, xpath_exists),
+    overload("xpath_exists", &[SqlType::Text, XML, TEXTS], SqlType::Bool, xpath_exists),
 ];
 
 pub(super) static ENTRIES: &[&[Scalar]] = functions! {

@@ -190,6 +190,17 @@ impl<'t> Printer<'t> {
                     if name == "xmlparse" { " STRIP WHITESPACE)" } else { " AS text)" },
                 )
             }
+            (
+                "xmlserialize",
+                [
+                    input,
+                    Expr { kind: ExprKind::Bool(is_document), .. },
+                    Expr { kind: ExprKind::Cast { ty, .. }, .. },
+                ],
+            ) => {
+                let start = if *is_document { "XMLSERIALIZE(DOCUMENT " } else { "XMLSERIALIZE(CONTENT " };
+                self.in_turn(&[(start, input)], 0, &format!(" AS {})", ty.name()))
+            }
             ("timezone", [zone, input]) => self.in_turn(&[("(", input), (" AT TIME ZONE ", zone)], CAST, ")"),
             ("timezone", [input]) => self.in_turn(&[("(", input)], CAST, " AT LOCAL)"),
             ("position", [hay, needle]) => self.in_turn(&[("POSITION((", needle), (") IN (", hay)], 0, "))"),
