@@ -84,7 +84,7 @@ impl Parser<'_> {
         match self.slice(token) {
             "!=" => Ok((schema, "<>".to_owned())),
             symbol if token.kind == Kind::Operator && symbol != "=>" || symbol == "?" => {
-                Ok((schema, symbol.to_owned()))
+                Ok((schema, self.whole_symbol(token)?))
             }
             _ => Err(self.unexpected(token)),
         }

@@ -3,8 +3,7 @@
 use orrery_base::Result;
 use orrery_expr::functions;
 use orrery_parse::ast::{Callee, Expr, ExprKind, TableExpr};
-use orrery_parse::stored;
-use orrery_parse::walk::{Node, walk};
+use orrery_parse::walk::Node;
 use orrery_types::catalog::{Catalog, CatalogFormat, Definition, Function, Table, UserType};
 
 /// Checks the definitions of an object. Errors: 55000.
@@ -33,26 +32,10 @@ pub(super) fn check(catalog: &Catalog, id: u32) -> Result<()> {
 }
 
 fn has_recent_call(definition: &Definition) -> bool {
-    let mut is_found = false;
-    let mut visit = |node: &mut Node<'_>| {
-        if let Node::Expr(Expr { kind: ExprKind::Function(call), .. })
-        | Node::From(TableExpr::Function { call, .. }) = node
-        {
-            // `json(x)` has always been a cast.
-            let is_sql_json =
-                call.json.is_some() && (call.name.text != "json" || call.callee == Callee::Syntax);
-            is_found |= call.callee != Callee::Any
-                && (is_sql_json || functions::is_recent(&call.name.text, call.args.len()));
-        }
-    };
-    // A definition parses in one of the two ways, or in neither if it is the body of a routine in another language.
-    if let Ok(mut tree) = stored::expression(definition) {
-        walk(Node::Expr(&mut tree), &mut visit);
-    }
-    for mut statement in
-        stored::statements(definition).iter().flatten().filter_map(|parsed| parsed.statement.copy_of_rows())
-    {
-        walk(Node::Statement(&mut statement), &mut visit);
-    }
-    is_found
+super::extension_users::has_node(definition, &|node| {
+let (Node::Expr(Expr { kind: ExprKind::Function(call), .. }) | Node::From(TableExpr::Function { call, .. })) = node else { return false };
+// `json(x)` has always been a cast.
+let is_sql_json = call.json.is_some() && (call.name.text != "json" || call.callee == Callee::Syntax);
+call.callee != Callee::Any && (is_sql_json || functions::is_recent(&call.name.text, call.args.len()))
+})
 }

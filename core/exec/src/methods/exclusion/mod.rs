@@ -191,12 +191,12 @@ pub(crate) async fn conflict(
     Ok(None)
 }
 
-/// The values of all entries, in their newest versions, that a row with these values would conflict with.
-pub(crate) async fn conflicting_entries(at: IndexAccess<'_>, values: &[Datum]) -> Result<Vec<Vec<Datum>>> {
+/// The values of all entries that a row with these values would conflict with.
+pub(crate) async fn conflicting_entries(at: IndexAccess<'_>, values: &[Datum], mode: ReadMode) -> Result<Vec<Vec<Datum>>> {
     let shape = Shape::of(at.table, at.index);
     let mut found = Vec::new();
     let Some((hash, interval)) = shape.position(values)? else { return Ok(found) };
-    let mut neighbours = Neighbours::new(at, hash, interval);
+    let mut neighbours = Neighbours { mode, ..Neighbours::new(at, hash, interval) };
     while let Some((_, value)) = neighbours.next().await? {
         let other = encode::decode_row(&shape.layout, &shape.types, &value)?;
         if shape.holds(None, values, &other)? {
@@ -211,13 +211,13 @@ struct Neighbours<'a> {
     at: IndexAccess<'a>,
     hash: u64,
     interval: Interval,
-    next_level: u8,
+    next_level: u8, mode: ReadMode,
     entries: Option<super::Reader<'a>>,
 }
 
 impl<'a> Neighbours<'a> {
     fn new(at: IndexAccess<'a>, hash: u64, interval: Interval) -> Self {
-        Neighbours { at, hash, interval, next_level: 0, entries: None }
+        Neighbours { at, hash, interval, next_level: 0, mode: ReadMode::Current, entries: None }
     }
 
     async fn next(&mut self) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
@@ -233,7 +233,7 @@ impl<'a> Neighbours<'a> {
                 start: Bound::Included(head(hash, self.next_level, 0)),
                 end: prefix_end(&hash.to_be_bytes()),
             };
-            let Some((first, _)) = at.first(later, false).await? else { return Ok(None) };
+            let Some((first, _)) = at.first_in(later, self.mode, false).await? else { return Ok(None) };
             let level = *first
                 .get(HASH_BYTES)
                 .filter(|level| **level <= 64)
@@ -241,8 +241,7 @@ impl<'a> Neighbours<'a> {
             let start =
                 Bound::Included(head(hash, level, interval.first.saturating_sub(interval::span(level))));
             self.entries = Some(at.read(
-                KeyRange { start, end: prefix_end(&head(hash, level, interval.last)) },
-                ReadMode::Current,
+                KeyRange { start, end: prefix_end(&head(hash, level, interval.last)) }, self.mode,
             )?);
             self.next_level = level + 1;
         }
