@@ -10,14 +10,12 @@ CREATE FUNCTION pg_catalog.pg_lo_create_storage() RETURNS void SECURITY DEFINER 
 BEGIN
     IF to_regclass('pg_large_objects.pages') IS NOT NULL THEN RETURN; END IF;
     EXECUTE 'CREATE SCHEMA pg_large_objects;
-        CREATE SEQUENCE pg_large_objects.numbers MINVALUE 1000000000 MAXVALUE 1999999999 CYCLE;
         CREATE UNLOGGED TABLE pg_large_objects.objects (loid bigint PRIMARY KEY, owner regrole NOT NULL);
         CREATE UNLOGGED TABLE pg_large_objects.pages (loid bigint REFERENCES pg_large_objects.objects ON DELETE CASCADE, pageno bigint,
             data bytea NOT NULL, PRIMARY KEY (loid, pageno));
         ALTER TABLE pg_large_objects.objects ENABLE ROW LEVEL SECURITY;
         ALTER TABLE pg_large_objects.pages ENABLE ROW LEVEL SECURITY;
-        GRANT USAGE ON SCHEMA pg_large_objects TO PUBLIC;
-        GRANT USAGE ON SEQUENCE pg_large_objects.numbers TO PUBLIC';
+        GRANT USAGE ON SCHEMA pg_large_objects TO PUBLIC';
 EXCEPTION WHEN duplicate_schema THEN
     -- Another transaction was first.
     RETURN;
@@ -73,7 +71,8 @@ DECLARE object bigint := wanted;
 BEGIN
     PERFORM pg_lo_create_storage();
     LOOP
-        IF wanted = 0 THEN SELECT nextval('pg_large_objects.numbers') INTO object; END IF;
+        -- A sequence would change the caller's lastval(), and random() would change what follows from its setseed().
+        IF wanted = 0 THEN object := (1 << 30) + ('x' || gen_random_uuid()::char(8))::bit(30)::integer; END IF;
         INSERT INTO pg_large_objects.objects VALUES (object, quote_ident(current_user)::regrole) ON CONFLICT DO NOTHING;
         IF FOUND THEN RETURN object; END IF;
         IF wanted <> 0 THEN RAISE 'large object % already exists', object USING ERRCODE = '23505'; END IF;
@@ -85,8 +84,14 @@ CREATE FUNCTION pg_catalog.lo_creat(integer) RETURNS oid LANGUAGE plpgsql STRICT
 CREATE FUNCTION pg_catalog.lo_from_bytea(wanted oid, bytes bytea) RETURNS oid LANGUAGE plpgsql STRICT
     AS $$DECLARE object oid := lo_create(wanted); BEGIN PERFORM lo_put(object, 0, bytes); RETURN object; END$$;
 
-CREATE FUNCTION pg_catalog.lo_unlink(object oid) RETURNS integer LANGUAGE plpgsql STRICT
-    AS $$BEGIN PERFORM pg_lo_check(object); DELETE FROM pg_large_objects.objects WHERE loid = object; RETURN 1; END$$;
+CREATE FUNCTION pg_catalog.lo_unlink(object oid) RETURNS integer LANGUAGE plpgsql STRICT AS $$
+BEGIN
+    PERFORM pg_lo_check(object);
+    DELETE FROM pg_large_objects.objects WHERE loid = object;
+    -- The foreign key does not cascade under session_replication_role, and the next owner of the number would get the pages.
+    DELETE FROM pg_large_objects.pages WHERE loid = object;
+    RETURN 1;
+END$$;
 
 CREATE FUNCTION pg_catalog.lo_get(object oid) RETURNS bytea LANGUAGE plpgsql STRICT AS $$BEGIN RETURN lo_get(object, 0, 2147483647); END$$;
 
