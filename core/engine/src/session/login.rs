@@ -66,7 +66,10 @@ impl Credentials {
             owns_database: access.owns(role.id, DATABASE),
             connection_limit: role.connection_limit,
             verifier: role.verifier.clone().filter(|it| is_valid && it.starts_with(scram::PREFIX)),
-            settings: settings.filter(|it| !Quotas::is_name(&it.0)).cloned().collect(),
+            settings: settings
+                .filter(|(name, _)| !Quotas::is_name(name) && name != Role::CREATEROLE_NEEDS_ADMIN)
+                .cloned()
+                .collect(),
         }
     }
 }

@@ -16,7 +16,7 @@ use orrery_parse::ast::{AccessStatement, SetValue, StoredSetting};
 use orrery_sql::bind::{Bound, Control, refuse_old_rights};
 use orrery_sql::ddl::Ddl;
 use orrery_sql::ddl::FunctionChange;
-use orrery_types::catalog::access::{Privileges, SUPERUSER_SETTINGS};
+use orrery_types::catalog::access::{Privileges, Role, SUPERUSER_SETTINGS};
 use orrery_types::catalog::{Catalog, Table};
 use std::sync::Arc;
 
@@ -100,6 +100,7 @@ pub(crate) fn check_bound(scope: &mut Scope, catalog: &Catalog, bound: &Bound) -
     if let Bound::Ddl(Ddl::Access { statement, .. }) = bound
         && let AccessStatement::Set(StoredSetting { name: Some(name), value, .. }) = &**statement
         && !crate::state::quotas::Quotas::is_name(name)
+        && name != Role::CREATEROLE_NEEDS_ADMIN
     {
         scope.governor.check_held(Settings::parsing_bytes(name, value.as_deref().unwrap_or_default()))?;
         Settings::of_client().set(name, value.as_deref())?;

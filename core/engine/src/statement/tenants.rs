@@ -30,11 +30,8 @@ pub(crate) fn key_fields() -> Vec<Field> {
 /// Whether the current user may make, see and drop the keys of a role. A key outlasts a membership, so that alone is not enough.
 pub(crate) fn manages_keys_of(catalog: &Catalog, role: Option<RoleId>) -> bool {
     let (access, user) = (&catalog.access, catalog.viewer.current);
-    let is_subordinate = |role| {
-        access.may(user, Attribute::CreateRole)
-            && access.can_set_role(user, role)
-            && !access.is_superuser(role)
-    };
+    let is_subordinate =
+        |role| access.manages(user, role) && access.can_set_role(user, role) && !access.is_superuser(role);
     access.is_superuser(user) || role.is_some_and(|it| it == user || is_subordinate(it))
 }
 

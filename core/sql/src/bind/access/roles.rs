@@ -7,8 +7,8 @@ use orrery_parse::ast::{
     AccessStatement, DatabaseOption, Granting, MembershipOption, Name, RoleName, RoleOption, StoredSetting,
 };
 use orrery_types::catalog::access::{
-    Attribute, DATABASE, DatabaseFlags, Membership, MembershipOptions, Role, RoleId, SUPERUSER_SETTINGS,
-    StoredSettings,
+    Attribute, DATABASE, DatabaseFlags, Membership, MembershipOptions, PostgresVersion, Role, RoleId,
+    SUPERUSER_SETTINGS, StoredSettings,
 };
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, text};
@@ -29,6 +29,11 @@ impl Edit<'_> {
             None => RoleId(self.new_id()),
         };
         self.access.roles.insert(id, Arc::new(Role::new(id, &name.text)));
+        if self.has_limited_createrole() {
+            let membership =
+                Membership { group: id, grantor: RoleId::BUILT_IN, options: MembershipOptions::ADMIN_ONLY };
+            self.set_membership(self.user, id, Some(membership));
+        }
         options.iter().try_for_each(|option| self.set_option(id, option))
     }
 
@@ -41,7 +46,7 @@ impl Edit<'_> {
                 .require_superuser("alter superuser or replication roles, or change such attributes")?;
         }
         if id != self.user || !matches!(options, [RoleOption::Password(_)]) {
-            self.require_createrole("alter role")?;
+            self.require_power_over(id, "alter")?;
         }
         options.iter().try_for_each(|option| self.set_option(id, option))
     }
@@ -152,6 +157,9 @@ impl Edit<'_> {
     /// Errors: 42501, 42704, 3D000. Whether there is such a setting, the engine knows.
     pub(super) fn store_setting(&mut self, setting: &StoredSetting) -> Result<()> {
         let StoredSetting { role, database, name, value } = setting;
+        if name.as_deref() == Some(Role::CREATEROLE_NEEDS_ADMIN) {
+            return self.store_createrole_rule(setting);
+        }
         let database = database.as_ref().map(|it| self.catalog.database_id(&it.text)).transpose()?;
         name.iter().try_for_each(|it| self.catalog.require_setting(it))?;
         // Policies read settings of the program's own, which a role's sessions must not get unasked.
@@ -160,8 +168,9 @@ impl Edit<'_> {
         }
         let keeps_custom = !self.access.is_superuser(self.user);
         let change = |all: &mut StoredSettings| match (name, value) {
-            (None, _) => all.retain(|it| {
-                keeps_custom && (it.0.contains('.') || SUPERUSER_SETTINGS.contains(&it.0.as_str()))
+            (None, _) => all.retain(|(known, _)| {
+                known == Role::CREATEROLE_NEEDS_ADMIN
+                    || keeps_custom && (known.contains('.') || SUPERUSER_SETTINGS.contains(&known.as_str()))
             }),
             (Some(name), None) => all.retain(|it| it.0 != *name),
             (Some(name), Some(value)) => match all.iter_mut().find(|it| it.0 == *name) {
@@ -196,11 +205,43 @@ impl Edit<'_> {
         Ok(())
     }
 
+    /// Errors: 42501, 42704, 22023.
+    fn store_createrole_rule(&mut self, setting: &StoredSetting) -> Result<()> {
+        let name = Role::CREATEROLE_NEEDS_ADMIN;
+        self.catalog.require_superuser(&format!("change {name}"))?;
+        let invalid = |why: &str| Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("{name} {why}"));
+        let StoredSetting { role: Some(role), database: None, value, .. } = setting else {
+            return Err(invalid("is set with ALTER ROLE, for all databases"));
+        };
+        let parse = |value: &str| text::parse_bool(value).ok_or_else(|| invalid("requires a Boolean value"));
+        let is_on = value.as_deref().map(parse).transpose()?;
+        let id = self.changeable(role)?;
+        self.access.update_role(id, |role| role.set_createrole_needs_admin(is_on));
+        Ok(())
+    }
+
     fn set_option(&mut self, id: RoleId, option: &RoleOption) -> Result<()> {
         let grantor = self.user;
         match option {
             RoleOption::Attribute(Attribute::Superuser, false) if id == RoleId::BUILT_IN => {
                 return Err(Error::denied("the built-in superuser must stay one"));
+            }
+            RoleOption::Attribute(Attribute::CreateDb, true)
+                if self.has_limited_createrole() && !self.access.may(self.user, Attribute::CreateDb) =>
+            {
+                return Err(Error::denied("only roles with CREATEDB may give that attribute"));
+            }
+            // A limited role must not get around its limit by way of another role.
+            RoleOption::Attribute(Attribute::CreateRole, true)
+                if self.has_limited_createrole()
+                    || self.catalog.viewer.postgres_version >= PostgresVersion::V18 =>
+            {
+                self.access.update_role(id, |role| {
+                    if !role.has(Attribute::CreateRole) {
+                        role.attributes[Attribute::CreateRole as usize] = true;
+                        role.set_createrole_needs_admin(Some(true));
+                    }
+                })
             }
             RoleOption::Attribute(attribute, is_on) => {
                 self.access.update_role(id, |it| it.attributes[*attribute as usize] = *is_on)
@@ -291,6 +332,19 @@ impl Edit<'_> {
     fn leave(&mut self, member: RoleId, group: RoleId, said: &[(MembershipOption, bool)]) -> Result<()> {
         self.require_admin(group)?;
         match self.membership(member, group) {
+            // A creator takes back only what it has granted itself, and stays the role's administrator.
+            Some(known)
+                if member == self.user
+                    && known.options.is_admin
+                    && said.is_empty()
+                    && self.has_limited_createrole() =>
+            {
+                self.set_membership(
+                    member,
+                    group,
+                    Some(Membership { options: MembershipOptions::ADMIN_ONLY, ..known }),
+                )
+            }
             Some(known) => self.set_membership(
                 member,
                 group,
@@ -320,8 +374,8 @@ impl Edit<'_> {
         if self.access.is_superuser(group) {
             return self.catalog.require_superuser("alter superusers");
         }
-        if self.access.may(self.user, Attribute::CreateRole) || self.catalog.access.is_admin(self.user, group)
-        {
+        let is_new = self.catalog.access.role(group).is_none();
+        if is_new || self.catalog.access.may_grant(self.user, group) {
             return Ok(());
         }
         Err(Error::denied(format!("must have admin option on role \"{}\"", self.access.name_of(group))))
@@ -334,10 +388,17 @@ impl Edit<'_> {
         }
     }
 
+    /// See [`Role::CREATEROLE_NEEDS_ADMIN`].
+    fn has_limited_createrole(&self) -> bool {
+        let access = &self.catalog.access;
+        access.may(self.user, Attribute::CreateRole) && !access.manages_all_roles(self.user)
+    }
+
     fn require_power_over(&self, role: RoleId, verb: &str) -> Result<()> {
         match self.access.is_superuser(role) {
             true => self.catalog.require_superuser(&format!("{verb} superusers")),
-            false => self.require_createrole(&format!("{verb} role")),
+            false if self.catalog.access.manages(self.user, role) => Ok(()),
+            false => Err(Error::denied(format!("permission denied to {verb} role"))),
         }
     }
 

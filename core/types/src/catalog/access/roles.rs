@@ -108,9 +108,17 @@ pub struct MembershipOptions {
 }
 
 impl MembershipOptions {
+    /// The member may grant the role, but neither use its privileges nor become it.
+    pub const ADMIN_ONLY: Self = Self { is_admin: true, inherit: Some(false), refuses_set: true };
+
     /// Whether the member has the group's privileges without SET ROLE.
     pub fn inherits(self, member: &Role) -> bool {
         self.inherit.unwrap_or(member.has(Attribute::Inherit))
+    }
+
+    /// Whether a GRANT without INHERIT and SET would give the member more.
+    pub fn is_restricted(self, member: &Role) -> bool {
+        self.refuses_set || member.has(Attribute::Inherit) && !self.inherits(member)
     }
 
     pub fn needs_format_12(self) -> bool {
@@ -128,6 +136,10 @@ pub struct DefaultAcl {
 }
 
 impl Role {
+    /// The stored setting that gives a role's CREATEROLE the rules of PostgreSQL 16. It belongs to the role, and to no session or
+    /// database, because a role can choose those.
+    pub const CREATEROLE_NEEDS_ADMIN: &str = "orrery.createrole_needs_admin";
+
     /// One as CREATE ROLE makes it without options.
     pub fn new(id: RoleId, name: &str) -> Role {
         let attributes = Attribute::ALL.map(|it| it.0 == Attribute::Inherit);
@@ -162,12 +174,25 @@ impl Role {
             membership.group.needs_format_12() || membership.options.needs_format_12()
         };
         self.id.needs_format_12()
+            || self.createrole_needs_admin()
             || self.memberships.iter().any(is_new)
             || self.default_acls.iter().any(|default| default.acl.needs_format_12())
     }
 
     pub fn has(&self, attribute: Attribute) -> bool {
         self.attributes[attribute as usize]
+    }
+
+    /// See [`Role::CREATEROLE_NEEDS_ADMIN`].
+    pub fn createrole_needs_admin(&self) -> bool {
+        self.settings.iter().any(|(name, value)| name == Self::CREATEROLE_NEEDS_ADMIN && value == "on")
+    }
+
+    /// `None` removes the setting.
+    pub fn set_createrole_needs_admin(&mut self, is_on: Option<bool>) {
+        self.settings.retain(|(name, _)| name != Self::CREATEROLE_NEEDS_ADMIN);
+        let value = is_on.map(|is_on| if is_on { "on" } else { "off" });
+        self.settings.extend(value.map(|value| (Self::CREATEROLE_NEEDS_ADMIN.to_owned(), value.to_owned())));
     }
 
     /// What ALTER DEFAULT PRIVILEGES has made of [`DefaultAcl::acl`].
@@ -297,11 +322,29 @@ impl Access {
         self.is_superuser(role) || self.settable(role).contains(&group)
     }
 
-    /// Whether a role has the ADMIN OPTION on another.
-    pub fn is_admin(&self, role: RoleId, group: RoleId) -> bool {
-        let mut all =
-            self.groups(role).into_iter().filter_map(|id| self.role(id)).flat_map(|it| &it.memberships);
-        self.is_superuser(role) || all.any(|it| it.group == group && it.options.is_admin)
+    /// Whether a role has CREATEROLE over all roles, as in PostgreSQL 15.
+    pub fn manages_all_roles(&self, role: RoleId) -> bool {
+        self.is_superuser(role)
+            || self
+                .role(role)
+                .is_some_and(|role| role.has(Attribute::CreateRole) && !role.createrole_needs_admin())
+    }
+
+    /// Whether a role's CREATEROLE reaches another role. The caller must still protect superusers.
+    pub fn manages(&self, role: RoleId, other: RoleId) -> bool {
+        self.manages_all_roles(role)
+            || self.may(role, Attribute::CreateRole) && self.has_admin_among(&self.groups(role), other)
+    }
+
+    /// Whether a role may grant and revoke another. A group's ADMIN option does not pass through a membership WITH INHERIT FALSE.
+    pub fn may_grant(&self, role: RoleId, group: RoleId) -> bool {
+        self.manages_all_roles(role)
+            || self.has_admin_among(&self.reached(role, |options, _| options.inherit != Some(false)), group)
+    }
+
+    fn has_admin_among(&self, roles: &[RoleId], group: RoleId) -> bool {
+        let mut memberships = roles.iter().filter_map(|id| self.role(*id)).flat_map(|role| &role.memberships);
+        memberships.any(|membership| membership.group == group && membership.options.is_admin)
     }
 
     fn reached(&self, role: RoleId, goes_on: fn(MembershipOptions, &Role) -> bool) -> Vec<RoleId> {
