@@ -6,6 +6,7 @@ import struct
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from pathlib import Path
 
 import psycopg
@@ -113,7 +114,8 @@ def test_every_kind_of_change_arrives_once(theirs: Connection, sides: tuple[str,
 
 def test_losses_are_listed_before_anything_is_made(theirs: Connection, sides: tuple[str, str], tmp_path: Path) -> None:
     url, target = sides[0], str(tmp_path / "db")
-    theirs.execute(f"{SIMPLE}; CREATE TABLE shapes (id serial, p gtsvector); CREATE TABLE keyless (n int); SELECT lo_create(0)")
+    theirs.execute(f"{SIMPLE}; CREATE TABLE shapes (id serial, p gtsvector); CREATE TABLE keyless (n int); SELECT lo_create(7)")
+    theirs.execute("GRANT SELECT ON LARGE OBJECT 7 TO PUBLIC")
     said = migrate(url, target, status=1)
     assert all(it in said for it in ("large objects (1)", "the rows of table public.shapes", "keyless has no replica identity")), said
     assert "--pg-dump" in migrate(url, target, "--pg-dump", str(tmp_path / "missing"), status=1)
@@ -334,9 +336,31 @@ def test_the_switch_refuses_wider_privileges(theirs: Connection, connection: Con
     migrate(*sides, "--switch")
 
 
+@on_both_in_ci
+def test_createrole_keeps_its_reach(source: Source, theirs: Connection, sides: tuple[str, str], database: str) -> None:
+    manager = f"{database}_manager"
+    theirs.execute(f"CREATE USER {manager} CREATEROLE PASSWORD 'made-up'; GRANT CREATE ON SCHEMA public TO {manager}")
+    migrate(*sides, "--switch")
+    # This other database reports version 15.
+    with psycopg.connect(dbname="postgres", user=manager, password="made-up", autocommit=True) as ours:
+        ours.execute(f"CREATE ROLE {database}_made")
+        ours.execute(f"DROP ROLE {database}_made")
+        with pytest.raises(psycopg.errors.InsufficientPrivilege) if source.version == 18 else nullcontext():
+            ours.execute(f"GRANT pg_signal_backend TO {manager}")
+
+
+def test_large_objects_arrive(theirs: Connection, connection: Connection, sides: tuple[str, str]) -> None:
+    theirs.execute("SELECT lo_from_bytea(n, 'old') FROM generate_series(1, 4) n; SELECT lo_put(1, 1 << 20, 'second chunk')")
+    assert "4 large objects: 4 copied" in migrate(*sides, "--rehearse")
+    theirs.execute("SELECT lo_put(1, 1 << 20, 'S'), lo_unlink(2), lo_create(4000000000)")
+    assert "4 large objects: 2 copied" in migrate(*sides, "--switch")
+    query = "SELECT oid, lomowner::regrole::text, md5(lo_get(oid)) FROM pg_largeobject_metadata"
+    assert sorted(connection.execute(query)) == sorted(theirs.execute(query))
+
+
 @only_on_18
 def test_a_membership_keeps_its_options(theirs: Connection, sides: tuple[str, str], tmp_path: Path) -> None:
-    theirs.execute(f"""{SIMPLE}; CREATE ROLE payroll; GRANT SELECT, MAINTAIN ON t TO payroll; CREATE ROLE desk; CREATE ROLE heir NOINHERIT;
+    theirs.execute(f"""{SIMPLE}; CREATE ROLE payroll; GRANT ALL ON t TO payroll; CREATE ROLE desk; CREATE ROLE heir NOINHERIT;
         GRANT payroll TO desk WITH INHERIT false, SET false; GRANT payroll TO heir WITH INHERIT true""")
     migrate(sides[0], str(tmp_path / "db"), "--switch")
     query = "SELECT has_table_privilege(r, 't', 'MAINTAIN'), pg_has_role(r, 'payroll', 'SET') FROM unnest(ARRAY['desk', 'heir']) r"

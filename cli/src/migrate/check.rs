@@ -7,7 +7,7 @@ use super::settings::{self, Setting};
 use super::source::Source;
 use super::sql::Sql;
 use super::tables::{Following, Tables, USER_RELATIONS};
-use super::{is_unsupported, privileges, refused, roles, say, target};
+use super::{is_unsupported, large_objects, privileges, refused, roles, say, target};
 use orrerydb::{Database, Result};
 use std::collections::BTreeSet;
 
@@ -23,7 +23,6 @@ const SOURCE_BLOCKERS: &[&str] = &[
         WHERE current_setting('synchronous_standby_names') LIKE '%*%'",
 ];
 const SOURCE_LOSSES: &[&str] = &[
-    "SELECT format('large objects (%s)', count(*)) FROM pg_largeobject_metadata HAVING count(*) > 0",
     "SELECT 'the ICU rules of the database' FROM pg_database d WHERE datname = current_database() AND to_jsonb(d) ->> 'daticurules' <> ''",
 ];
 const SOURCE_NOTES: &[&str] = &[
@@ -72,10 +71,14 @@ pub fn run(source: &mut Source<'_>, target: Option<&mut Box<dyn Sql>>, allows_lo
     if let Some(target) = target {
         own_role = target.value("SELECT current_user")?;
         roles::mirror(&mut **target, scratch)?;
+        plan.blockers.extend(target.values(
+            "SELECT 'the target is not empty: it has large objects' FROM pg_largeobject_metadata LIMIT 1",
+        )?);
         let used = target.value(&format!("SELECT min(relname::text) FROM {USER_RELATIONS} WHERE relnamespace::regnamespace::text <> 'orrery'"))?;
         plan.blockers
             .extend((!used.is_empty()).then(|| format!("the target is not empty: it has \"{used}\"")));
     }
+    target::match_version(scratch, source)?;
     let tried = plan.try_all(source, scratch, &own_role);
     for (label, lines) in
         [("must be fixed", &plan.blockers), ("cannot be taken over", &plan.losses), ("note", &plan.notes)]
@@ -97,6 +100,7 @@ pub fn run(source: &mut Source<'_>, target: Option<&mut Box<dyn Sql>>, allows_lo
 /// What the source's catalog alone shows to be lost. The switch asks again.
 pub fn source_losses(source: &mut Source<'_>) -> Result<Vec<String>> {
     let mut losses = source.client.values(&SOURCE_LOSSES.join(";"))?;
+    losses.extend(large_objects::losses(&mut source.client)?);
     losses.extend(source.scope()?.inaccessible.into_values());
     Ok(losses)
 }
@@ -123,8 +127,9 @@ impl Plan {
         if source.major_version > 15 {
             self.database_statements
                 .push(DatabaseStatement::new("ALTER DATABASE", "SET orrery.postgres_version TO 18"));
-            self.notes
-                .push("the target will report PostgreSQL 18, by its setting orrery.postgres_version".to_owned());
+            self.notes.push(
+                "the target will report PostgreSQL 18, by its setting orrery.postgres_version".to_owned(),
+            );
         }
         roles.remove(own_role);
         let differences = privileges::compare(source, scratch, &roles)?;

@@ -9,6 +9,7 @@ mod copy;
 mod database;
 mod facts;
 mod follow;
+mod large_objects;
 mod partitions;
 mod pgoutput;
 mod privileges;

@@ -1,6 +1,7 @@
 //! Compares what each role may do on both sides. It asks each side's own `has_…_privilege` functions, so ownership, memberships and
 //! PUBLIC all count.
 
+use super::roles::MANAGES_ALL_ROLES;
 use super::source::Source;
 use super::sql::{Sql, literal, select};
 use orrerydb::Result;
@@ -134,7 +135,9 @@ fn queries(source: &Source<'_>, role: &str) -> String {
             WHERE (typtype IN ('d', 'e', 'r') OR typrelid IN (SELECT oid FROM pg_class WHERE relkind = 'c')) AND {is_own};
         SELECT 'schema ' || nspname, {of_schema} FROM {schemas} o WHERE {is_own};
         SELECT 'the database', {of_database} FROM pg_database o WHERE datname = current_database();
-        SELECT 'the database', 'BYPASSRLS' FROM pg_roles WHERE rolname = {name} AND rolbypassrls"
+        SELECT 'the database', 'BYPASSRLS' FROM pg_roles WHERE rolname = {name} AND rolbypassrls;
+        SELECT 'the server', CASE WHEN rolcreaterole THEN 'CREATEROLE' END, CASE WHEN {MANAGES_ALL_ROLES} THEN 'power over all roles' END
+            FROM pg_roles WHERE rolname = {name}"
     );
     if role != "public" {
         let switching = if source.major_version >= 16 { "SET" } else { "MEMBER" };

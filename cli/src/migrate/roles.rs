@@ -14,6 +14,10 @@ pub const NEEDED: &str = "WITH RECURSIVE db AS (SELECT oid, datdba FROM pg_datab
         UNION SELECT member FROM pg_auth_members JOIN users ON roleid = id),
     needed (id) AS (SELECT id FROM users UNION SELECT roleid FROM pg_auth_members JOIN needed ON member = id)";
 
+/// Whether the CREATEROLE of a row of `pg_roles` reaches all roles, on either side. Since PostgreSQL 16 it needs the ADMIN option.
+pub const MANAGES_ALL_ROLES: &str = "rolcreaterole AND CASE WHEN version() LIKE '%Orrery%'
+    THEN ('orrery.createrole_needs_admin=on' = ANY (rolconfig)) IS NOT TRUE ELSE current_setting('server_version_num')::int < 160000 END";
+
 pub struct Role {
     pub name: String,
     /// It may hold a password's verifier, so it is neither shown nor stored.
@@ -31,7 +35,8 @@ pub struct Membership {
 pub fn read(source: &mut dyn Sql) -> Result<Vec<Role>> {
     let sees_passwords = source.value("SELECT has_table_privilege('pg_authid', 'SELECT')")? == "t";
     let query = format!(
-        "{NEEDED} SELECT rolname, rolsuper, rolcanlogin, rolpassword, concat_ws(' ',
+        "{NEEDED} SELECT rolname, rolsuper, rolcanlogin, rolpassword,
+            rolcreaterole AND current_setting('server_version_num')::int >= 160000, concat_ws(' ',
             CASE WHEN rolsuper THEN 'SUPERUSER' END, CASE WHEN rolcanlogin THEN 'LOGIN' END, CASE WHEN NOT rolinherit THEN 'NOINHERIT' END,
             CASE WHEN rolcreaterole THEN 'CREATEROLE' END, CASE WHEN rolcreatedb THEN 'CREATEDB' END,
             CASE WHEN rolreplication THEN 'REPLICATION' END, CASE WHEN rolbypassrls THEN 'BYPASSRLS' END,
@@ -39,14 +44,11 @@ pub fn read(source: &mut dyn Sql) -> Result<Vec<Role>> {
         FROM {} JOIN needed ON id = oid WHERE rolname !~ '^pg_' ORDER BY 1",
         if sees_passwords { "pg_authid" } else { "pg_roles" }
     );
-    let role = |[name, is_superuser, can_log_in, verifier, options]: [String; 5]| {
+    let role = |[name, is_superuser, can_log_in, verifier, is_limited, options]: [String; 6]| {
         let password = verifier.starts_with("SCRAM-SHA-256$").then(|| literal(&verifier));
+        let options = format!("{options} PASSWORD {}", password.as_deref().unwrap_or("NULL"));
         Role {
-            create: format!(
-                "CREATE ROLE {} {options} PASSWORD {}",
-                identifier(&name),
-                password.as_deref().unwrap_or("NULL")
-            ),
+            create: create(&name, &options, is_limited == "t"),
             name,
             is_superuser: is_superuser == "t",
             lacks_password: can_log_in == "t" && password.is_none(),
@@ -69,14 +71,30 @@ pub fn memberships(source: &mut dyn Sql) -> Result<Vec<Membership>> {
 /// Gives the database of the check the roles that the target has already, as far as they bear on privileges.
 pub fn mirror(target: &mut dyn Sql, scratch: &mut dyn Sql) -> Result<()> {
     let built_in = scratch.values("SELECT rolname FROM pg_roles")?;
-    let roles = "SELECT rolname, concat_ws(' ', CASE WHEN rolsuper THEN 'SUPERUSER' END, CASE WHEN NOT rolinherit THEN 'NOINHERIT' END,
-        CASE WHEN rolbypassrls THEN 'BYPASSRLS' END) FROM pg_roles";
-    for [name, options] in select(target, roles)?.into_iter().filter(|[name, _]| !built_in.contains(name)) {
-        scratch.run(&format!("CREATE ROLE {} {options}", identifier(&name)))?;
+    let roles = format!("SELECT rolname, concat_ws(' ', CASE WHEN rolsuper THEN 'SUPERUSER' END, CASE WHEN NOT rolinherit THEN 'NOINHERIT' END,
+            CASE WHEN rolbypassrls THEN 'BYPASSRLS' END, CASE WHEN rolcreaterole THEN 'CREATEROLE' END), rolcreaterole AND NOT ({MANAGES_ALL_ROLES})
+        FROM pg_roles WHERE rolname !~ '^pg_'");
+    for [name, options, is_limited] in select(target, &roles)? {
+        if !built_in.contains(&name) {
+            scratch.run(&create(&name, &options, is_limited == "t"))?;
+        }
     }
-    let memberships = "SELECT pg_get_userbyid(roleid), rolname, rolinherit, admin_option, pg_has_role(member, roleid, 'USAGE'),
-        pg_has_role(member, roleid, 'SET') FROM pg_auth_members JOIN pg_roles r ON r.oid = member WHERE rolname !~ '^pg_'";
-    select(target, memberships)?.into_iter().try_for_each(|row| scratch.run(&membership(row).grant))
+    // Version 15 does not show restricted memberships.
+    target.run("BEGIN; SET LOCAL orrery.postgres_version TO 18")?;
+    let query =
+        "SELECT pg_get_userbyid(roleid), rolname, rolinherit, admin_option, inherit_option, set_option
+        FROM pg_auth_members JOIN pg_roles r ON r.oid = member WHERE rolname !~ '^pg_'";
+    select(target, query)?.into_iter().try_for_each(|row| scratch.run(&membership(row).grant))?;
+    target.run("COMMIT")
+}
+
+fn create(name: &str, options: &str, has_limited_createrole: bool) -> String {
+    let name = identifier(name);
+    let mut sql = format!("CREATE ROLE {name} {options}");
+    if has_limited_createrole {
+        sql += &format!("; ALTER ROLE {name} SET orrery.createrole_needs_admin TO on");
+    }
+    sql
 }
 
 fn membership([group, member, member_inherits, is_admin, inherits, can_set]: [String; 6]) -> Membership {

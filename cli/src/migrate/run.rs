@@ -7,7 +7,7 @@ use super::schema::Stage;
 use super::source::{Lsn, Source};
 use super::state::{self, Migration};
 use super::tables::Following;
-use super::target::Target;
+use super::target::{Target, match_version};
 use super::{MigrateArguments, check, is_transient, refused, say};
 use orrerydb::Result;
 use std::time::{Duration, Instant};
@@ -100,6 +100,7 @@ impl<'a> Run<'a> {
         };
         let mut target = target.map_or_else(|| self.target.connect(), Ok)?;
         if let Some(plan) = plan {
+            match_version(&mut *target, &source)?;
             state::create(&mut *target, &plan, &source.identity()?)?;
         }
         let mut migration =

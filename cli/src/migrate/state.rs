@@ -12,6 +12,7 @@ use super::selection::Selection;
 use super::source::{Lsn, Source};
 use super::sql::{Call, Sql, identifier, literal, number, select};
 use super::tables::{self, Table, Tables, schema_changed};
+use super::target::match_version;
 use super::{MigrateArguments, database, refused, say, settings};
 use orrerydb::{Error, Result, SqlState};
 use std::collections::{BTreeMap, BTreeSet};
@@ -121,6 +122,7 @@ impl<'a> Migration<'a> {
         let [name, position, is_switched] = select(&mut *target, &claim)?.pop().ok_or_else(superseded)?;
         let (position, is_switched) = (Lsn::parse(&position)?, is_switched == "t");
         if !arguments.abort {
+            match_version(&mut *target, &source)?;
             // The functions of indexes and generated columns look names up as they do for the application.
             let owner = database::owner(&mut source.client)?;
             let path = settings::of_role(&settings::read(&mut source)?, &owner)["search_path"]

@@ -36,6 +36,7 @@ impl Migration<'_> {
         for oid in stale {
             differences.extend(self.verify(oid)?);
         }
+        self.copy_large_objects()?;
         self.require_quiet_source()?;
         require_equal_rows(&differences)?;
         // The stream does not show the writes to a partition that has appeared meanwhile.
@@ -71,6 +72,9 @@ impl Migration<'_> {
             Ok(())
         })?;
         require_equal_rows(&differences)?;
+        if compares_rows {
+            downtime += self.copy_large_objects()?;
+        }
         self.drain()?;
         let begun = Instant::now();
         let notes = self.begin_last_transaction()?;

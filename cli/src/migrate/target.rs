@@ -2,6 +2,7 @@
 
 use super::client::{Address, Client};
 use super::refused;
+use super::source::Source;
 use super::sql::{SETTINGS, Sql};
 use orrerydb::{Database, Options, Result};
 
@@ -68,4 +69,10 @@ impl Target {
 pub fn configure(session: &mut dyn Sql) -> Result<()> {
     session
         .run(&format!("{SETTINGS}; SET check_function_bodies = off; SET session_replication_role = replica"))
+}
+
+/// The source's statements must keep their meaning: since version 17, GRANT ALL includes MAINTAIN.
+pub fn match_version(session: &mut dyn Sql, source: &Source<'_>) -> Result<()> {
+    let version = if source.major_version >= 17 { 18 } else { 15 };
+    session.run(&format!("SET orrery.postgres_version TO {version}"))
 }
