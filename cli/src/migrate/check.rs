@@ -109,6 +109,7 @@ impl Plan {
     /// `own_role` runs the migration in the target. It has to be a superuser there, so its privileges are not compared.
     fn try_all(&mut self, source: &mut Source<'_>, scratch: &mut dyn Sql, own_role: &str) -> Result<()> {
         let locale = database::locale(&mut source.client)?;
+        self.notes.extend(database::unordered_indexes(&mut source.client)?);
         match database::set_locale(scratch, &locale) {
             Ok(()) => self.locale = Some(locale),
             Err(error) => self.losses.push(format!("the locale {locale}: {}", error.message())),

@@ -42,6 +42,12 @@ pub fn locale(source: &mut dyn Sql) -> Result<String> {
     })
 }
 
+/// A note if the source sorts by a language, which a plain index of the target does not.
+pub fn unordered_indexes(source: &mut dyn Sql) -> Result<Vec<String>> {
+    source.values("SELECT format('indexes on text (%s) will serve equality, but not ORDER BY or ranges: see Indexes in collations.md', count(*))
+         FROM pg_index WHERE indexrelid >= 16384 AND 100 = ANY (indcollation) AND 'a'::text < 'B' HAVING count(*) > 0")
+}
+
 /// Errors: 55000 if the database has another locale and is not empty.
 pub fn set_locale(db: &mut dyn Sql, locale: &str) -> Result<()> {
     db.run(&format!("SET orrery.database_locale TO {}", literal(locale)))

@@ -1,6 +1,6 @@
 //! Statements that change no answer, and are accepted so that a dump or a migration goes on.
 
-use super::ast::{Update, ExprKind, InertStatement, Name, Statement};
+use super::ast::{ExprKind, InertStatement, Name, Statement, Update};
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::Result;
@@ -15,13 +15,15 @@ pub(super) fn statement(tag: &'static str, relation: Option<Name>, reason: &'sta
 
 /// Migrations switch `pg_index.indisready` off around a large change, and then rebuild the indexes. Here they never fall behind.
 pub(super) fn update_statement(update: Update) -> Statement {
- let is_of_catalog = update.table.text == "pg_index" || orrery_types::names::split_written(&update.table.text) == Some(("pg_catalog", "pg_index"));
- let sets_readiness = matches!(&update.assignments[..], [only] if only.column.text == "indisready" && matches!(only.value.kind, ExprKind::Bool(_)));
- if is_of_catalog && sets_readiness && update.returning.is_none() {
- statement("UPDATE", None, "indexes are always kept up to date")
- } else { Statement::Update(update) }
+    let is_of_catalog = update.table.text == "pg_index"
+        || orrery_types::names::split_written(&update.table.text) == Some(("pg_catalog", "pg_index"));
+    let sets_readiness = matches!(&update.assignments[..], [only] if only.column.text == "indisready" && matches!(only.value.kind, ExprKind::Bool(_)));
+    if is_of_catalog && sets_readiness && update.returning.is_none() {
+        statement("UPDATE", None, "indexes are always kept up to date")
+    } else {
+        Statement::Update(update)
+    }
 }
-
 
 impl Parser<'_> {
     /// After the first word. `None`: it is another statement.

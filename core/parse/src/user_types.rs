@@ -60,6 +60,7 @@ impl Parser<'_> {
         self.accept("as")?;
         let base = self.any_type_name()?;
         let (mut default, mut not_null, mut checks) = (None, false, Vec::new());
+        let mut collation = None;
         loop {
             let given = if self.accept("constraint")? { Some(self.name()?) } else { None };
             if self.accept("default")? {
@@ -73,11 +74,11 @@ impl Parser<'_> {
                 let (text, expr) = self.expr_with_text()?;
                 self.expect_punct(b')')?;
                 checks.push(DomainCheck { name: given, text, expr });
-            } else if given.is_some() || !self.accept_byte_collation("a domain")? {
+            } else if given.is_some() || !self.accept_collation(&mut collation)? {
                 break;
             }
         }
-        let kind = NewType::Domain { base, default, not_null, checks };
+        let kind = NewType::Domain { base, default, not_null, checks, collation };
         Ok(Statement::CreateType(CreateType { name, kind }))
     }
 

@@ -255,6 +255,8 @@ pub struct Domain {
     pub default: Option<Definition>,
     /// CHECK constraints, in which the value is called `value`.
     pub checks: Vec<Check>,
+    /// COLLATE, or that of the domain under it.
+    pub collation: Option<String>,
 }
 
 /// A view: a query under a name.

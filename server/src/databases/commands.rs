@@ -122,7 +122,15 @@ impl Databases {
             TEMPLATE if !self.names()?.iter().any(|it| it == TEMPLATE) => None,
             template => self.is_worth_copying(caller, template).await?.then_some(template),
         };
-        let locale = locale.over(&self.inherited_locale(template).await?)?;
+        let inherited = self.inherited_locale(template).await?;
+        let mut locale = locale.over(&inherited)?;
+        // Releases before format 12 took C.UTF-8 for C, so the tables of a template that was made with it have C's rules.
+        if let Some(template) = template.filter(|_| inherited.is_plain() && locale.rules.language.is_none()) {
+            let database = self.find_while_changing(template).await?;
+            if !database.runner().run(database.engine.committed_catalog()).await?.tables.is_empty() {
+                locale = inherited;
+            }
+        }
         if let Some(replicated) = self.replicated.as_ref().filter(|_| !locale.is_plain()) {
             let node = &replicated.records.node;
             let first = self.find_while_changing(&node.first.name).await?;

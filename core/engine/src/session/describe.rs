@@ -225,8 +225,9 @@ fn column(catalog: &Catalog, column: &Column) -> ColumnDescription {
 }
 
 fn index(txn: &dyn Transaction, catalog: &Catalog, table: &Table, index: &Index) -> IndexDescription {
-    let column =
-        |it: &orrery_types::catalog::IndexColumn| (table.columns[it.ordinal].name.clone(), it.descending);
+    let column = |it: &orrery_types::catalog::IndexColumn| {
+        (table.columns[table.declared_column(it.ordinal)].name.clone(), it.descending)
+    };
     // The predicate's own column stands last.
     let shown_count = index.columns.len() - usize::from(index.predicate.is_some());
     IndexDescription {
@@ -234,7 +235,7 @@ fn index(txn: &dyn Transaction, catalog: &Catalog, table: &Table, index: &Index)
         columns: index.columns[..shown_count].iter().map(column).collect(),
         predicate: index.predicate.as_ref().map(|it| sql(catalog, it)),
         unique: index.unique,
-        is_primary: false,
+        is_primary: index.declared.is_primary,
         is_constraint: index.is_constraint,
         byte_estimate: txn.estimated_byte_count(index.tree),
     }

@@ -2,6 +2,7 @@
 //! as literals.
 
 use super::arrays::{array_of, text_of};
+use super::collations::{Ties, key_of};
 use super::{Scalar, typed_entry};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
@@ -15,6 +16,7 @@ use SqlType::{Bool, Int4, Text, Unknown};
 ///
 /// - An array of labels: a label's place among them, of an array those of its elements.
 /// - The [`SqlType::code`] of a text-backed type: the value's key. Inside an array or a row it does not know its own type.
+/// - A language tag: the sort key of a text. If the tag is given as bytes, texts that sort alike have one key.
 /// - A row of such orders, NULL where a field is as it is: the row with its fields so, of an array each.
 /// - [`UNKNOWN_ROW`]: the row as it is, as long as no enum is in it. Errors: 0A000.
 pub static RANK: Scalar = typed_entry("enum rank", &[Unknown, Unknown], Int4, true, |call| {
@@ -70,6 +72,8 @@ fn rank(value: &Datum, order: &Datum) -> Result<Datum> {
             });
             Datum::Record(RecordValue { fields: fields.collect::<Result<_>>()? }.into())
         }
+        (_, Datum::Text(language)) => key_of(value, language, Ties::ByBytes)?,
+        (_, Datum::Bytea(language)) => key_of(value, &String::from_utf8_lossy(language), Ties::Equal)?,
         (Datum::Text(text), Datum::Int8(code)) => match SqlType::of_code(*code) {
             SqlType::TextBacked(own) => Datum::Bytea(own.key(text).as_ref().into()),
             _ => value.clone(),

@@ -64,6 +64,8 @@ pub enum NewType {
         not_null: bool,
         /// CHECK
         checks: Vec<DomainCheck>,
+        /// COLLATE
+        collation: Option<String>,
     },
 }
 

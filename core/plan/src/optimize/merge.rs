@@ -75,6 +75,8 @@ fn is_unique(keys: &[(Expr, Expr)], sides: &Sides<'_>) -> bool {
     // Rows with a NULL may repeat in a unique index, and match nothing.
     !table.primary_key.is_empty() && table.primary_key.iter().copied().all(is_in)
         || table.indexes.iter().any(|index| {
-            index.is_always_unique() && index.predicate.is_none() && index.columns.iter().all(|it| is_in(it.ordinal))
+            index.is_always_unique()
+                && index.predicate.is_none()
+                && index.columns.iter().all(|it| is_in(it.ordinal))
         })
 }

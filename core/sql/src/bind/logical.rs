@@ -75,7 +75,12 @@ impl LogicalPlan {
             return Err(Error::unsupported("a table's row as a value in this place"));
         }
         if !binder.reading.defines {
-            super::replica_identity::check(binder.catalog, &action, relations.as_deref())?;
+            super::replica_identity::check(
+                binder.catalog,
+                &action,
+                relations.as_deref(),
+                !binder.shared.erases,
+            )?;
         }
         binder.check_orders(action.source_mut())?;
         Ok(LogicalPlan {

@@ -17,7 +17,12 @@ enum Write<'a> {
 }
 
 /// Checks the statement's tables, and those that its foreign keys change. Errors: 55000, 42P10; 0A000 for rules of the latter.
-pub(super) fn check(catalog: &Catalog, action: &Action, relations: Option<&Relations>) -> Result<()> {
+pub(super) fn check(
+    catalog: &Catalog,
+    action: &Action,
+    relations: Option<&Relations>,
+    fires_rules: bool,
+) -> Result<()> {
     let mut related = relations.into_iter().flat_map(|relations| relations.tables.keys());
     if catalog.publications.is_empty() && related.all(|id| catalog.access.of(*id).rules.is_empty()) {
         return Ok(());
@@ -49,7 +54,9 @@ pub(super) fn check(catalog: &Catalog, action: &Action, relations: Option<&Relat
                     Write::Update(key.columns.iter().map(|ordinal| &*other.columns[*ordinal].name).collect()),
                 ),
             };
-            super::writes::rules::refuse_cascade(catalog, other, operation)?;
+            if fires_rules {
+                super::writes::rules::refuse_cascade(catalog, other, operation)?;
+            }
             open.push((other, write));
         }
     }

@@ -20,6 +20,8 @@ pub(super) struct Shared {
     pub(super) parameters: Parameters,
     /// The statement has met a collation that does not order by bytes. Until then none is derived through an expression.
     pub(super) has_collation: bool,
+    /// The statement is ERASE, which fires no rules.
+    pub(super) erases: bool,
     pub(super) with: With,
     pub(super) limits: super::limits::Limits,
     /// Set while a definition is resolved.

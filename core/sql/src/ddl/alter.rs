@@ -443,11 +443,11 @@ impl Change {
             new.columns[ordinal].set_type(ty, domain);
             let DeclaredColumn { statistics_target, is_virtual, not_null, .. } =
                 table.columns[ordinal].declared.clone();
-            crate::system::collations::check_declared(&self.catalog, declared.collation.as_deref(), ty)?;
+            let declared = crate::system::collations::declared_in(&self.catalog, declared, ty, domain)?;
             // Checks and index expressions may compare the column.
             keeps_all &= declared.collation == table.columns[ordinal].declared.collation;
             new.columns[ordinal].declared =
-                DeclaredColumn { statistics_target, is_virtual, not_null, ..declared.of_type(ty) };
+                DeclaredColumn { statistics_target, is_virtual, not_null, ..declared };
             if ty.base() != table.columns[ordinal].ty.base() {
                 // Their operator classes and collations were those of the old type.
                 let over =

@@ -457,7 +457,7 @@ impl Change {
             return Err(Error::new(SqlState::DATATYPE_MISMATCH, message)
                 .with_detail("The new partition may contain only the columns present in parent."));
         }
-        check_columns(parent, &child)?;
+        check_columns(&self.catalog, parent, &child)?;
         let bound = Alter::new(&self.catalog, parent).under(at.ctx.format).bound(bound, &child.name)?;
         let mut new = (*child).clone();
         mark_checks(parent, &mut new, true);
@@ -536,7 +536,7 @@ impl Change {
                 }
                 crate::bind::check_persistence(&child.name, &parent, false)?;
                 self.check_circle(&parent, child)?;
-                check_columns(&parent, child)?;
+                check_columns(&self.catalog, &parent, child)?;
                 mark_checks(&parent, &mut new, false);
                 if new.inheritance.parents.is_empty() {
                     new.inheritance.local_columns = new.visible().map(|it| it.0).collect();

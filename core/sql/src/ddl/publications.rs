@@ -112,9 +112,9 @@ impl Change {
                 format!("\"{name}\" is not an index for table \"{}\"", names::last(&table.name)),
             ));
         };
-        let columns = || index.columns.iter().map(|it| &table.columns[it.ordinal]);
+        let columns = || index.columns.iter().map(|key| &table.columns[table.declared_column(key.ordinal)]);
         let (code, flaw) = match () {
-            () if !index.unique => (SqlState::WRONG_OBJECT_TYPE, "is not unique"),
+            () if !index.is_key() => (SqlState::WRONG_OBJECT_TYPE, "is not unique"),
             () if index.timing.0 => (SqlState::FEATURE_NOT_SUPPORTED, "is deferrable"),
             () if index.predicate.is_some() => (SqlState::FEATURE_NOT_SUPPORTED, "is partial"),
             () if columns().any(|it| it.hidden) => (SqlState::FEATURE_NOT_SUPPORTED, "has an expression"),

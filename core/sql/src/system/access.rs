@@ -216,6 +216,10 @@ fn members(catalog: &Catalog) -> Rows {
     for member in catalog.access.all_roles() {
         for (place, membership) in member.memberships.iter().enumerate() {
             let options = membership.options;
+            // pg_dumpall 15 would write it as a full membership.
+            if catalog.viewer.postgres_version < PostgresVersion::V18 && options.is_restricted(member) {
+                continue;
+            }
             let roles = [membership.group, member.id, shown_grantor(catalog, membership)];
             let mut row = Vec::from(roles.map(|role| oid(oids::role(role))));
             row.extend([options.is_admin, options.inherits(member), !options.refuses_set].map(Datum::Bool));

@@ -33,7 +33,9 @@ CREATE VIEW pg_catalog.pg_database AS SELECT oid, datname, datdba, encoding, dat
     false AS "18:dathasloginevt", datconnlimit, 0::bigint AS datfrozenxid, 0::bigint AS datminmxid, 1663::oid AS dattablespace,
     datcollate, datctype, daticulocale AS "15:daticulocale", daticulocale AS "18:datlocale", NULL::text AS "18:daticurules",
     NULL::text AS datcollversion, datacl FROM pg_catalog.pg_database;
-CREATE VIEW pg_catalog.pg_partitioned_table AS SELECT partrelid, partstrat, partnatts, partdefid, partattrs, NULL::bigint[] AS partclass,
+-- By the class of enums pg_dump knows that another database may hash the rows differently, and loads them through the parent.
+CREATE VIEW pg_catalog.pg_partitioned_table AS SELECT partrelid, partstrat, partnatts, partdefid, partattrs,
+    (SELECT ARRAY[oid::bigint] FROM pg_catalog.pg_opclass WHERE has_own_hash AND opcname = 'enum_ops' AND opcmethod = 405) AS partclass,
     NULL::bigint[] AS partcollation, partexprs FROM pg_catalog.pg_partitioned_table;
 CREATE VIEW pg_catalog.pg_proc AS SELECT oid, proname, pronamespace, proowner, coalesce(prolang, 12)::oid AS prolang, procost,
     prorows, 0::oid AS provariadic, 0::regproc AS prosupport, prokind, prosecdef, proleakproof, proisstrict, proretset, provolatile,

@@ -6,10 +6,10 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_text::collation::{VERSION, collator};
 use orrery_types::SqlType;
 use orrery_types::catalog::access::PostgresVersion;
-use orrery_types::catalog::declared::COLLATIONS;
+use orrery_types::catalog::declared::{DeclaredColumn, COLLATIONS};
 use orrery_types::catalog::locale::{CaseMapping, ICU_SUFFIX, Locale, Provider, TextRules, is_language};
 use orrery_types::catalog::text_objects::{TextKind, TextObject};
-use orrery_types::catalog::{Catalog, Column};
+use orrery_types::catalog::{Catalog, CatalogFormat, Column};
 use orrery_types::datum::Datum;
 use std::collections::BTreeSet;
 
@@ -64,6 +64,39 @@ pub fn check_declared(catalog: &Catalog, name: Option<&str>, ty: SqlType) -> Res
         SqlType::Text | SqlType::Varchar(_) | SqlType::Char(_) => Ok(()),
         _ if has_language => Err(Error::unsupported(format!("a collation of type {ty}"))),
         _ => Ok(()),
+    }
+}
+
+/// The collation that the values of a domain have.
+pub fn of_domain(catalog: &Catalog, domain: Option<u32>) -> Option<String> {
+    catalog.domains(domain?).pop()?.collation.clone()
+}
+
+/// What a column declares, with the collation of its domain unless it names one. Errors: 42704, 0A000.
+pub fn declared_in(
+    catalog: &Catalog,
+    declared: &DeclaredColumn,
+    ty: SqlType,
+    domain: Option<u32>,
+) -> Result<DeclaredColumn> {
+    check_declared(catalog, declared.collation.as_deref(), ty)?;
+    let own = declared.of_type(ty);
+    Ok(DeclaredColumn { collation: own.collation.or_else(|| of_domain(catalog, domain)), ..own })
+}
+
+/// The collation that a new domain keeps. Errors: 42704, 0A000, 55000.
+pub fn of_new_domain(
+    catalog: &Catalog,
+    name: Option<&str>,
+    base: SqlType,
+    parent: Option<u32>,
+) -> Result<Option<String>> {
+    let declared = DeclaredColumn { collation: name.map(str::to_owned), ..DeclaredColumn::default() };
+    let Some(name) = declared_in(catalog, &declared, base, parent)?.collation else { return Ok(None) };
+    match catalog.format.require(CatalogFormat::V12, "a collation of a domain") {
+        // Earlier releases took a collation that changes nothing there, and did not keep it.
+        Err(_) if rules(catalog, &name)? == TextRules::default() => Ok(None),
+        allowed => allowed.map(|()| Some(name)),
     }
 }
 
@@ -200,6 +233,7 @@ fn rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
         ]
     };
     let mut names = BTreeSet::from_iter(LISTED.into_iter().chain(COLLATIONS.map(|it| it.0)));
+    names.extend(catalog.types.keys().filter_map(|id| catalog.domains(*id).pop()?.collation.as_deref()));
     if catalog.viewer.postgres_version >= PostgresVersion::V18 {
         names.extend(NEWER);
     }

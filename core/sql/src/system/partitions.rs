@@ -6,7 +6,9 @@ use super::{
 use crate::bind::print::{self, Style};
 use orrery_expr::Expr;
 use orrery_types::SqlType;
-use orrery_types::catalog::{Bound, Catalog, Edge, Index, PartitionKey, Partitioning, Strategy, Table};
+use orrery_types::catalog::{
+    Bound, Catalog, Edge, HashVersion, Index, PartitionKey, Partitioning, Strategy, Table,
+};
 use orrery_types::datum::Datum;
 use orrery_types::text::{self as texts, FormatSettings};
 
@@ -32,6 +34,7 @@ pub(super) const VIEWS: &[CatalogView] = &[
             ("partdefid", OID),
             ("partattrs", INT2_VECTOR),
             ("partexprs", TEXT),
+            ("has_own_hash", BOOL),
         ],
         rows: partitioned,
     },
@@ -99,6 +102,7 @@ fn partitioned(catalog: &Catalog) -> Vec<Vec<Datum>> {
             oid(default),
             vector(partitioning.keys.iter().map(|key| number(key).map_or(0, |at| table.column_number(at)))),
             if exprs.is_empty() { Datum::Null } else { text(exprs.join(", ")) },
+            Datum::Bool(partitioning.strategy == Strategy::Hash && partitioning.hash == HashVersion::First),
         ]);
     }
     rows

@@ -26,7 +26,11 @@ pub fn type_text(catalog: &Catalog, ty: ValueType) -> String {
     let named = |id: u32| {
         let own = catalog.types.get(&id).map(|it| it.name.as_str());
         own.or_else(|| catalog.relation_name(id)).map(|stored| {
-            if is_visible(catalog, stored) { path(catalog, stored) } else { full_name(catalog, stored) }
+            if is_visible(catalog, stored) && !orrery_parse::is_built_in_type(stored) {
+                path(catalog, stored)
+            } else {
+                full_name(catalog, stored)
+            }
         })
     };
     let (ty, brackets) = match ty {

@@ -564,7 +564,7 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 not_null: domain.not_null,
                 base: domain.parent.map_or_else(|| type_oid(domain.base), oids::of),
                 base_modifier: modifier(domain.base),
-                collation: collation(domain.base),
+                collation: collation_of(catalog, domain.collation.as_ref(), domain.base),
                 default: domain.default.as_ref().map(|it| print::expression(catalog, it, Style::Catalog)),
                 ..own
             },

@@ -212,6 +212,7 @@ impl Edges<'_> {
             }
             UserTypeKind::Domain(domain) => {
                 self.on_type(&whole, domain.base, domain.parent);
+                self.on_collation(&whole, domain.collation.as_deref());
                 domain.default.iter().for_each(|it| self.on_uses(&whole, it, None));
                 for check in &domain.checks {
                     self.on_uses(&Node::Check(ty.id, check.name.clone()), &check.expression, None);

@@ -56,6 +56,14 @@ impl Table {
     pub fn primary_index(&self) -> Option<&Index> {
         self.indexes.iter().find(|index| index.declared.is_primary)
     }
+
+    /// The columns of the primary key, unless that is deferrable: then two rows may share their values for a while.
+    pub fn identifying_columns(&self) -> Vec<usize> {
+        match self.primary_index() {
+            Some(index) if index.is_referable() => self.declared_keys(index),
+            _ => self.primary_key.clone(),
+        }
+    }
 }
 
 impl Index {

@@ -146,9 +146,9 @@ impl Table {
             ReplicaIdentity::Nothing | ReplicaIdentity::DroppedIndex => Vec::new(),
             ReplicaIdentity::Index(name) if self.primary_key_name.as_ref() != Some(name) => {
                 let index = self.indexes.iter().filter(|index| index.name == *name);
-                index.flat_map(|index| &index.columns).map(|key| key.ordinal).collect()
+                index.flat_map(|index| self.declared_keys(index)).collect()
             }
-            ReplicaIdentity::PrimaryKey | ReplicaIdentity::Index(_) => self.primary_key.clone(),
+            ReplicaIdentity::PrimaryKey | ReplicaIdentity::Index(_) => self.identifying_columns(),
         };
         (self.declared.replica_identity.letter(), columns)
     }

@@ -1,6 +1,7 @@
 //! Types and functions as statements. A function whose body is a string is created without checking it, so it
 //! can precede the tables that it reads, whose defaults and checks may call it.
 
+use orrery_types::catalog::declared::collate_clause;
 use super::syntax::{self, list, literal, name, path, type_name};
 use orrery_sql::bind::print::{self, Style};
 use orrery_sql::system::function_definition;
@@ -60,6 +61,7 @@ fn type_statement(catalog: &Catalog, ty: &UserType) -> Option<String> {
             let parent = domain.parent.and_then(|id| catalog.types.get(&id));
             let base = parent.map_or_else(|| type_name(catalog, domain.base), |it| path(catalog, &it.name));
             let mut text = format!("CREATE DOMAIN {shown} AS {base}");
+            text.push_str(&collate_clause(domain.collation.as_deref()));
             if let Some(default) = &domain.default {
                 text.push_str(&format!(" DEFAULT {}", syntax::default_text(catalog, default)));
             }

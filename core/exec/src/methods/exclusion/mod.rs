@@ -192,7 +192,11 @@ pub(crate) async fn conflict(
 }
 
 /// The values of all entries that a row with these values would conflict with.
-pub(crate) async fn conflicting_entries(at: IndexAccess<'_>, values: &[Datum], mode: ReadMode) -> Result<Vec<Vec<Datum>>> {
+pub(crate) async fn conflicting_entries(
+    at: IndexAccess<'_>,
+    values: &[Datum],
+    mode: ReadMode,
+) -> Result<Vec<Vec<Datum>>> {
     let shape = Shape::of(at.table, at.index);
     let mut found = Vec::new();
     let Some((hash, interval)) = shape.position(values)? else { return Ok(found) };
@@ -211,7 +215,8 @@ struct Neighbours<'a> {
     at: IndexAccess<'a>,
     hash: u64,
     interval: Interval,
-    next_level: u8, mode: ReadMode,
+    next_level: u8,
+    mode: ReadMode,
     entries: Option<super::Reader<'a>>,
 }
 
@@ -240,9 +245,9 @@ impl<'a> Neighbours<'a> {
                 .ok_or_else(|| Error::corrupt("an index entry cannot be read"))?;
             let start =
                 Bound::Included(head(hash, level, interval.first.saturating_sub(interval::span(level))));
-            self.entries = Some(at.read(
-                KeyRange { start, end: prefix_end(&head(hash, level, interval.last)) }, self.mode,
-            )?);
+            self.entries = Some(
+                at.read(KeyRange { start, end: prefix_end(&head(hash, level, interval.last)) }, self.mode)?,
+            );
             self.next_level = level + 1;
         }
     }

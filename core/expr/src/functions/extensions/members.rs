@@ -49,6 +49,7 @@ impl Member {
                     .map(|&(name, condition)| Check::new(name.to_owned(), Definition::resolved(condition)))
                     .collect();
                 UserTypeKind::Domain(Domain {
+                    collation: None,
                     base: SqlType::TextBacked(base),
                     parent: None,
                     not_null: false,

@@ -131,9 +131,14 @@ impl DdlBinder<'_, '_> {
             let identity = Some(*always);
             table.sequences.push(NewColumnSequence { column: table.columns.len(), identity, sequence });
         }
-        let mut column =
-            Column { not_null: *not_null, declared: declared.of_type(*ty), ..Column::new(&name.text, *ty) };
-        crate::system::collations::check_declared(self.catalog, declared.collation.as_deref(), *ty)?;
+        let declared = crate::system::collations::declared_in(
+            self.catalog,
+            declared,
+            *ty,
+            domain.as_ref().map(|domain| domain.id),
+        )?;
+        let mut column = Column { not_null: *not_null, declared, ..Column::new(&name.text, *ty) };
+
         column.default = default.as_ref().map(|(_, tree)| self.default(&column, tree)).transpose()?;
         column.domain = domain.map(|it| it.id);
         // It is resolved once all columns are known.

@@ -86,9 +86,10 @@ impl DdlBinder<'_, '_> {
         let (mut function, types) = self.without_body(&create.name, &create.operands)?;
         let (support, result) = self.support_function(&create.function, &types)?;
         // IN, ANY, BETWEEN and CASE look only at built-in operators, and at those of a composite type's owner.
-let is_own_row = |ty: &ValueType| matches!(ty, ValueType::Plain(SqlType::Record(id @ 1..)) if self.catalog.access.of(*id).owner == self.catalog.viewer.current);
-let may_be_missed = result.plain() == Some(SqlType::Bool) && !types.iter().any(is_own_row) || types.iter().any(|ty| matches!(ty, ValueType::Domain(..)));
-let plain: Option<Vec<SqlType>> = types.iter().map(|it| it.plain()).collect();
+        let is_own_row = |ty: &ValueType| matches!(ty, ValueType::Plain(SqlType::Record(id @ 1..)) if self.catalog.access.of(*id).owner == self.catalog.viewer.current);
+        let may_be_missed = result.plain() == Some(SqlType::Bool) && !types.iter().any(is_own_row)
+            || types.iter().any(|ty| matches!(ty, ValueType::Domain(..)));
+        let plain: Option<Vec<SqlType>> = types.iter().map(|it| it.plain()).collect();
         if may_be_missed
             && plain.is_some_and(|it| self.binder.has_built_in_operator(names::last(&function.name), &it))
         {

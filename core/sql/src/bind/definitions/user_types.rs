@@ -58,12 +58,18 @@ impl DdlBinder<'_, '_> {
                 UserTypeKind::Enum(labels.clone())
             }
             NewType::Composite(fields) => UserTypeKind::Composite(self.new_fields(fields)?),
-            NewType::Domain { base, default, not_null, checks } => {
+            NewType::Domain { base, default, not_null, checks, collation } => {
                 let Meant { ty, domain } = self.names.meant(base)?;
                 if domain.as_ref().is_some_and(|it| self.catalog.is_array_of_domain(ty, it.id)) {
                     return Err(Error::unsupported("a domain over an array of a domain").at(name.at));
                 }
                 let mut new = Domain {
+                    collation: crate::system::collations::of_new_domain(
+                        self.catalog,
+                        collation.as_deref(),
+                        ty,
+                        domain.as_ref().map(|parent| parent.id),
+                    )?,
                     base: ty,
                     parent: domain.map(|it| it.id),
                     not_null: *not_null,

@@ -322,7 +322,9 @@ impl ExprBinder<'_, '_> {
             let message = "op ANY/ALL (array) requires operator to yield boolean";
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
-        if !self.binder.has_own_operator(op, element) && let Some(call) = self.binder.quantified_call(&test, (&array, at_array), all, at)? {
+        if !self.binder.has_own_operator(op, element)
+            && let Some(call) = self.binder.quantified_call(&test, (&array, at_array), all, at)?
+        {
             return Ok(call);
         }
         // Any other test is computed for each element. ANY is that its negation does not hold for all.
@@ -361,6 +363,9 @@ impl Binder<'_> {
             Expr::Column { .. } => array.clone(),
             // A sort key or a folded text, which no cast makes of an array.
             _ if super::collations::is_key(side) => return Ok(None),
+            Expr::Call { function, .. } if std::ptr::eq(*function, &orrery_expr::functions::enums::RANK) => {
+                return Ok(None);
+            }
             Expr::Call { function, .. } if std::ptr::eq(*function, &FOLD) => {
                 self.call(&FOLD_ALL, vec![(array.clone(), at_array)], at)?
             }

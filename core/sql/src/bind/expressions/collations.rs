@@ -152,6 +152,19 @@ impl Binder<'_> {
             };
     }
 
+    /// A value that is cast to a domain takes its collation.
+    pub(super) fn with_collation_of(&mut self, domain: u32, value: Expr) -> Expr {
+        let Some(name) = crate::system::collations::of_domain(self.catalog, Some(domain)) else {
+            return value;
+        };
+        self.meet_collation(&Collation::named(Some(&name)));
+        if !self.has_collation() {
+            return value;
+        }
+        let ty = value.ty();
+        call(&COLLATE, vec![value, text(&name)], ty)
+    }
+
     /// Gives a new column the collation of the values that it is computed from.
     pub(crate) fn inherit_collation<'e>(&mut self, id: ColumnId, values: impl IntoIterator<Item = &'e Expr>) {
         self.shared.statement.columns[id].collation = self.collation_of(values);

@@ -51,7 +51,8 @@ impl ExprBinder<'_, '_> {
         let cast = self.binder.coerce(inner, ty, CastContext::Explicit, at)?;
         match domain {
             Some(domain) => {
-                Ok(Typed { expr: self.binder.checked(cast, &domain, at)?, domain: Some(domain.id) })
+                let checked = self.binder.checked(cast, &domain, at)?;
+                Ok(Typed { expr: self.binder.with_collation_of(domain.id, checked), domain: Some(domain.id) })
             }
             None => Ok(cast.into()),
         }

@@ -3,6 +3,7 @@
 //! The values of an enum are its labels' texts, which are equal as texts are. Their order is the catalog's, so the binder writes it
 //! into the plan: what is compared or sorted is a label's place.
 
+use super::collated_rows::KeyUse;
 use crate::bind::binder::Binder;
 use crate::bind::expressions::comparable::is_enum;
 use crate::bind::expressions::composite::{Shape, read_text, shape_by_id};
@@ -17,7 +18,7 @@ use orrery_types::record::{Field, RecordValue};
 use orrery_types::{Element, Reg, RowFields, SqlType};
 
 /// The order of a row, from those of its fields.
-fn order_of_row(fields: Vec<Datum>) -> Datum {
+pub(super) fn order_of_row(fields: Vec<Datum>) -> Datum {
     if fields.iter().all(Datum::is_null) {
         return Datum::Null;
     }
@@ -69,9 +70,23 @@ impl Binder<'_> {
 
     /// What sorts and comparisons look at: of enums the labels' places, in arrays and rows, too. Anything else as it is.
     pub(crate) fn ranked(&self, expr: Expr) -> Result<Expr> {
-        if let Some(key) = self.collation_key(&expr)? {
-            return Ok(key);
+        match self.collation_key(&expr)? {
+            Some(key) => Ok(key),
+            None => Ok(self.ranked_together(vec![expr])?.remove(0)),
         }
+    }
+
+    /// The same of values that are compared with each other, and are no texts.
+    pub(super) fn ranked_together(&self, values: Vec<Expr>) -> Result<Vec<Expr>> {
+        let languages = self.field_languages(&values, KeyUse::Order)?;
+        let with_keys = |ranked| match &languages {
+            Some(languages) => languages.key(ranked),
+            None => ranked,
+        };
+        values.into_iter().map(|value| self.with_ranks(value).map(with_keys)).collect()
+    }
+
+    fn with_ranks(&self, expr: Expr) -> Result<Expr> {
         let value = self.order_of(&expr)?;
         if value.is_null() || matches!(expr.ty(), SqlType::TextBacked(_)) {
             return Ok(expr);
@@ -101,7 +116,7 @@ impl Binder<'_> {
             }
             ("min" | "max", _) if let Some(mut keys) = self.collation_keys(std::slice::from_ref(arg))? => {
                 *arg = keys.remove(0);
-                return Ok(Some(SqlType::Text));
+                return Ok(Some(if matches!(ty, SqlType::Char(_)) { ty } else { SqlType::Text }));
             }
             ("min" | "max", ty) if is_enum(ty) => self.ranked(arg.clone())?,
 
@@ -118,6 +133,9 @@ impl Binder<'_> {
         match back {
             None => Ok(value),
             Some(SqlType::Text) => Ok(Self::text_of_key(value)),
+            Some(ty @ SqlType::Char(_)) => {
+                self.coerce(Self::text_of_key(value), ty, CastContext::Explicit, at)
+            }
             Some(ty) if is_enum(ty) => {
                 let SqlType::Enum(id) = ty.element().unwrap_or(ty) else { return Ok(value) };
                 let args = vec![value, labels(self.catalog, id)?.0];
@@ -130,12 +148,32 @@ impl Binder<'_> {
     /// A comparison of enums. `None`: it is none.
     pub(crate) fn enum_operator(&mut self, op: &str, args: &[Located], at: u32) -> Result<Option<Expr>> {
         let [(a, at_a), (b, at_b)] = args else { return Ok(None) };
+        // A literal beside a row is read first, so that both sides get their keys.
+        if let (ty @ SqlType::Record(1..), SqlType::Unknown) | (SqlType::Unknown, ty @ SqlType::Record(1..)) =
+            (a.ty(), b.ty())
+            && matches!(op, "=" | "<>" | "<" | "<=" | ">" | ">=")
+            && self.field_languages([if a.ty() == ty { a } else { b }], KeyUse::Order)?.is_some()
+        {
+            let read =
+                |(side, at): &Located| Ok((self.coerce(side.clone(), ty, CastContext::Implicit, *at)?, *at));
+            let sides = args.iter().map(read).collect::<Result<_>>()?;
+            return self.built_in_operator(op, sides, at).map(Some);
+        }
         if matches!(op, "<" | "<=" | ">" | ">=")
             && let (SqlType::Record(_), SqlType::Record(_)) = (a.ty(), b.ty())
         {
-            let sides = vec![(self.ranked(a.clone())?, *at_a), (self.ranked(b.clone())?, *at_b)];
+            let sides = Vec::from_iter(
+                self.ranked_together(vec![a.clone(), b.clone()])?.into_iter().zip([*at_a, *at_b]),
+            );
             let is_other = sides.iter().zip(args).any(|(ranked, given)| !ranked.0.same(&given.0));
-            return if is_other { self.operator(op, sides, at).map(Some) } else { Ok(None) };
+            return if is_other { self.built_in_operator(op, sides, at).map(Some) } else { Ok(None) };
+        }
+        if matches!(op, "=" | "<>")
+            && b.ty() != SqlType::Unknown
+            && let Some(languages) = self.field_languages([a, b], KeyUse::Equality)?
+        {
+            let sides = vec![(languages.key(a.clone()), *at_a), (languages.key(b.clone()), *at_b)];
+            return self.built_in_operator(op, sides, at).map(Some);
         }
         let is_ordered = matches!(op, "<" | "<=" | ">" | ">=");
         let has_keys = |ty: SqlType| matches!(ty.element(), Some(SqlType::TextBacked(own)) if own.is_keyed());

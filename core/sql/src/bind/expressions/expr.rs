@@ -622,13 +622,13 @@ impl ExprBinder<'_, '_> {
         let (mut args, ty, domain) = self.one_type(what, args)?;
         let [first, second, ..] = args.as_slice() else { return Ok(Typed { expr: args.remove(0), domain }) };
         // The type must have an order.
-        self.binder.operator("<", vec![(first.clone(), at), (second.clone(), at)], at)?;
+        self.binder.built_in_operator("<", vec![(first.clone(), at), (second.clone(), at)], at)?;
         if let Some(args) = self.binder.collation_keys(&args)? {
             let function = if greatest { &extremes::GREATEST } else { &extremes::LEAST };
             let key = Expr::Call { function, ty: args[0].ty(), args, position: at };
             return Ok(Typed { expr: Binder::text_of_key(key), domain });
         }
-        let keys = args.iter().map(|arg| self.binder.ranked(arg.clone())).collect::<Result<Vec<_>>>()?;
+        let keys = self.binder.ranked_together(args.clone())?;
         let is_rank = |key: &Expr| matches!(key, Expr::Call { function, .. } if std::ptr::eq(*function, &functions::enums::RANK));
         let function = if keys.iter().any(is_rank) {
             // A key computes its value once more.

@@ -78,7 +78,8 @@ impl Binder<'_> {
         let Ok(common) = common_type(self.catalog, "IN", &types) else { return Ok(None) };
         if matches!(input.ty(), SqlType::Reg(_))
             || matches!(common, SqlType::TextBacked(kind) if !kind.has_order())
-            || self.has_nondeterministic([input]) || self.has_own_operator("=", input.ty())
+            || self.has_nondeterministic([input])
+            || self.has_own_operator("=", input.ty())
             || compared_type(input.ty(), common).is_some_and(|ty| ty != common.base())
         {
             return Ok(None);

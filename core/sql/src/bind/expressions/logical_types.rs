@@ -83,6 +83,12 @@ pub(crate) fn common_domain(domains: impl IntoIterator<Item = Option<u32>>) -> O
     domains.into_iter().reduce(|common, next| common.filter(|_| common == next)).flatten()
 }
 
+/// A declared type, with the collation of its domain.
+pub(crate) fn in_domain(catalog: &Catalog, ty: SqlType, domain: Option<u32>) -> LogicalType {
+    let collation = Collation::named(crate::system::collations::of_domain(catalog, domain).as_deref());
+    LogicalType { domain, collation, ..ty.into() }
+}
+
 /// The type of a field of a table's row, a composite type or a function's result.
 pub(crate) fn field_type(catalog: &Catalog, row: SqlType, place: usize) -> Option<LogicalType> {
     let SqlType::Record(id @ 1..) = row else { return None };
@@ -91,10 +97,10 @@ pub(crate) fn field_type(catalog: &Catalog, row: SqlType, place: usize) -> Optio
     }
     if let Some(function) = catalog.functions.get(&id) {
         let declared = function.outputs().get(place)?.ty;
-        return Some(LogicalType { domain: declared.domain(), ..declared.plain()?.into() });
+        return Some(in_domain(catalog, declared.plain()?, declared.domain()));
     }
     let UserTypeKind::Composite(fields) = &catalog.types.get(&id)?.kind else { return None };
-    fields.get(place).map(|&(_, ty, domain)| LogicalType { domain, ..ty.into() })
+    fields.get(place).map(|&(_, ty, domain)| in_domain(catalog, ty, domain))
 }
 
 /// The names and types of the fields of a row type.
@@ -105,8 +111,7 @@ pub(crate) fn row_fields(catalog: &Catalog, id: u32) -> Option<Vec<(String, Logi
         );
     }
     let mut domains = field_domains(catalog, id).into_iter().map(|domain| domain.map(|domain| domain.id));
-    let typed =
-        |(name, ty): (String, SqlType)| (name, LogicalType { domain: domains.next().flatten(), ..ty.into() });
+    let typed = |(name, ty): (String, SqlType)| (name, in_domain(catalog, ty, domains.next().flatten()));
     Some(shape_by_id(catalog, id)?.into_iter().map(typed).collect())
 }
 

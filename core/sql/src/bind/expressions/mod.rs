@@ -5,6 +5,7 @@ pub(crate) mod array;
 pub(crate) mod bodies;
 pub(crate) mod calls;
 pub(crate) mod coerce;
+mod collated_rows;
 pub(super) mod collations;
 pub(crate) mod comparable;
 pub(crate) mod composite;

@@ -1,5 +1,6 @@
 //! Nondeterministic collations, under which different bytes can be equal. Wherever a plan tests texts for equality, it tests their keys.
 
+use super::collated_rows::KeyUse;
 use super::collations::key;
 use crate::bind::binder::Binder;
 use orrery_base::{Error, Result};
@@ -29,15 +30,19 @@ pub(super) fn no_search(function: &Scalar, at: u32) -> Error {
 impl Binder<'_> {
     pub(crate) fn has_nondeterministic<'e>(&self, values: impl IntoIterator<Item = &'e Expr>) -> bool {
         self.shared.has_collation
-            && values
-                .into_iter()
-                .any(|value| self.rules_of([value]).is_ok_and(|rules| rules.is_nondeterministic))
+            && values.into_iter().any(|value| {
+                self.rules_of([value]).is_ok_and(|rules| rules.is_nondeterministic)
+                    || matches!(self.field_languages([value], KeyUse::Equality), Ok(Some(_)))
+            })
     }
 
     /// What is tested for equality in place of these values. Errors: 42P21, 42P22.
     pub(crate) fn equality_keys<const N: usize>(&self, values: [Expr; N]) -> Result<[Expr; N]> {
         if !self.has_nondeterministic(&values) {
             return Ok(values);
+        }
+        if let Some(languages) = self.field_languages(&values, KeyUse::Equality)? {
+            return Ok(values.map(|row| languages.key(row)));
         }
         let rules = self.rules_of(&values)?;
         Ok(if rules.is_nondeterministic { values.map(|value| key(value, &rules)) } else { values })

@@ -123,8 +123,10 @@ impl ExprBinder<'_, '_> {
         }
         let at_input = location(input);
         let bound = self.expr(input)?;
-        // Boxes and circles are equal by their areas, which a hash table would miss.
-        if matches!(bound.ty(), SqlType::TextBacked(kind) if !kind.has_order()) {
+        // Boxes and circles are equal by their areas, and some rows by a user's operator, which a hash table would miss.
+        if matches!(bound.ty(), SqlType::TextBacked(kind) if !kind.has_order())
+            || self.binder.has_own_operator("=", bound.ty())
+        {
             return Ok(negate_if(self.quantified(input, ("=", false), query, at)?, negated));
         }
         let at_query = query.at;

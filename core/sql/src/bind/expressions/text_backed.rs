@@ -111,7 +111,9 @@ impl Binder<'_> {
 
     /// IS NOT DISTINCT FROM of two values of one type. Errors: 42883 for a type such as `point`, which has no `=`.
     pub(super) fn not_distinct(&mut self, mut left: Expr, mut right: Expr, at: u32) -> Result<Expr> {
-        if !own(left.ty()).is_some_and(|kind| kind.needs_format_12() && !kind.has_order()) {
+        if !own(left.ty()).is_some_and(|kind| kind.needs_format_12() && !kind.has_order())
+            && !self.has_own_operator("=", left.ty())
+        {
             return Ok(Expr::IsNotDistinct(Box::new(left), Box::new(right)));
         }
         // Boxes and circles are equal if their areas are, which only their operator knows.

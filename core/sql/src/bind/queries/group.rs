@@ -223,9 +223,8 @@ impl Grouping {
     fn is_keyed(&self, binder: &Binder<'_>, id: ColumnId) -> bool {
         let columns = &binder.shared.statement.columns;
         let Some((occurrence, _)) = columns[id].origin else { return false };
-        let table = &binder.shared.statement.tables[occurrence];
-        !table.primary_key.is_empty()
-            && table.primary_key.iter().all(|ordinal| {
+        let key = binder.shared.statement.tables[occurrence].identifying_columns();
+        !key.is_empty() && key.iter().all(|ordinal| {
                 self.groups.iter().any(|(_, group)| {
                     matches!(group, Expr::Column { id, .. } if columns[*id].origin == Some((occurrence, *ordinal)))
                 })

@@ -35,28 +35,38 @@ impl Binder<'_> {
         self.operator_call(&operator, args, at)
     }
 
-/// An operator that a construct implies, such as IN or BETWEEN. Errors: 42883, 42725; 0A000 for a user's in a definition.
-pub(crate) fn operator(&mut self, op: &str, args: Vec<Located>, at: u32) -> Result<Expr> {
- match self.operator_of_row(op, &args, at)? {
-  // A definition has no place to note which operator the construct stands for.
-  Some(_) if self.shared.recorder.is_some() => Err(Error::unsupported(format!("a user's operator {op} in this construct of a definition")).at(at)),
-  Some(operator) => self.operator_call(&operator, args, at),
-  None => self.built_in_operator(op, args, at),
- }
-}
+    /// An operator that a construct implies, such as IN or BETWEEN. Errors: 42883, 42725; 0A000 for a user's in a definition.
+    pub(crate) fn operator(&mut self, op: &str, args: Vec<Located>, at: u32) -> Result<Expr> {
+        match self.operator_of_row(op, &args, at)? {
+            // A definition has no place to note which operator the construct stands for.
+            Some(_) if self.shared.recorder.is_some() => {
+                Err(Error::unsupported(format!("a user's operator {op} in this construct of a definition"))
+                    .at(at))
+            }
+            Some(operator) => self.operator_call(&operator, args, at),
+            None => self.built_in_operator(op, args, at),
+        }
+    }
 
-/// The operator by which the owner of a composite type has replaced that of all rows.
-fn operator_of_row(&self, op: &str, args: &[Located], at: u32) -> Result<Option<Arc<Function>>> {
- if !args.iter().any(|(operand, _)| self.has_own_operator(op, operand.ty())) { return Ok(None); }
- self.operator_overload(op, &self.operators_of_operands(op, args), args, true, at)
-}
+    /// The operator by which the owner of a composite type has replaced that of all rows.
+    fn operator_of_row(&self, op: &str, args: &[Located], at: u32) -> Result<Option<Arc<Function>>> {
+        if !args.iter().any(|(operand, _)| self.has_own_operator(op, operand.ty())) {
+            return Ok(None);
+        }
+        self.operator_overload(op, &self.operators_of_operands(op, args), args, true, at)
+    }
 
-/// Whether a user's operator of this name takes this composite type. A stored definition that implies one is older than it.
-pub(crate) fn has_own_operator(&self, op: &str, ty: SqlType) -> bool {
- let takes_it = |function: &Arc<Function>| function.is_operator() && names::last(&function.name) == op && function.parameters.iter().any(|parameter| parameter.ty.plain() == Some(ty));
- matches!(ty, SqlType::Record(1..)) && !self.reads_definition() && self.catalog.functions.values().any(takes_it)
-}
-
+    /// Whether a user's operator of this name takes this composite type. A stored definition that implies one is older than it.
+    pub(crate) fn has_own_operator(&self, op: &str, ty: SqlType) -> bool {
+        let takes_it = |function: &Arc<Function>| {
+            function.is_operator()
+                && names::last(&function.name) == op
+                && function.parameters.iter().any(|parameter| parameter.ty.plain() == Some(ty))
+        };
+        matches!(ty, SqlType::Record(1..))
+            && !self.reads_definition()
+            && self.catalog.functions.values().any(takes_it)
+    }
 
     /// See [`OperatorLookup::OfOperands`].
     fn operators_of_operands(&self, op: &str, args: &[Located]) -> Vec<Arc<Function>> {

@@ -96,10 +96,16 @@ impl DmlBinder<'_, '_> {
         };
         let targets = insert_columns(&table, below.as_ref().unwrap_or(columns), parts)?;
         let given = targets.ordinals.iter().copied().take(source_width(source));
-        self.binder.access().require_change(&target, Privileges::INSERT, given)?;
+        // REFRESH has checked MAINTAIN, and the functions of the view's indexes must not run with a maintainer's rights.
+        let writer = if matches!(source, InsertSource::Materialized) {
+            self.binder.access().owner_as_actor(table.id.0)
+        } else {
+            self.binder.access().require_change(&target, Privileges::INSERT, given)?;
+            self.binder.actor.clone()
+        };
         let mut source = self.inserted_rows(insert, source, &table, &targets)?;
         self.keep_inserted(&table, &mut source, on_conflict.as_ref())?;
-        let generated = self.binder.for_table(&table).generated(&scope)?;
+        let generated = self.binder.acting_as(&writer).for_table(&table).generated(&scope)?;
         let mut checks =
             if insert.fills_new_table { Vec::new() } else { self.binder.for_table(&table).checks(&scope)? };
         let (mut below, mut view_checks) = (None, Vec::new());
@@ -357,6 +363,7 @@ impl DmlBinder<'_, '_> {
 
     /// The DELETE that an ERASE begins with. No rule can keep a row from it.
     pub(crate) fn erase(&mut self, erase: &ast::Delete) -> Result<LogicalPlan> {
+        self.binder.shared.erases = true;
         let bound = self.binder.with(&erase.with, |binder| {
             DmlBinder { purpose: Purpose::Erase, ..DmlBinder::new(binder) }.delete_body(erase)
         })?;

@@ -3,14 +3,15 @@
 use super::wrong;
 use crate::ddl::alter::At;
 use crate::ddl::change::Change;
+use crate::system::collations;
 use orrery_base::kv::{TableLock, Wait};
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::catalog::{HashVersion, Table};
+use orrery_types::catalog::{Catalog, Column, HashVersion, Table};
 use orrery_types::names;
 use std::sync::Arc;
 
 /// INH1 for a table that was made by itself. Errors: 42804.
-pub(super) fn check_columns(parent: &Table, child: &Table) -> Result<()> {
+pub(super) fn check_columns(catalog: &Catalog, parent: &Table, child: &Table) -> Result<()> {
     let refuse = |message: String| wrong(SqlState::DATATYPE_MISMATCH, message);
     for (_, column) in parent.visible() {
         let Some(place) = child.column(&column.name) else {
@@ -20,6 +21,17 @@ pub(super) fn check_columns(parent: &Table, child: &Table) -> Result<()> {
         if own.assigned() != column.assigned() || own.domain != column.domain {
             let (child, name) = (names::last(&child.name), &column.name);
             return refuse(format!("child table \"{child}\" has different type for column \"{name}\""));
+        }
+        let rules = |column: &Column| {
+            collations::rules(catalog, column.declared.collation.as_deref().unwrap_or("default"))
+        };
+        if rules(own)? != rules(column)? {
+            let message = format!(
+                "child table \"{}\" has different collation for column \"{}\"",
+                names::last(&child.name),
+                column.name
+            );
+            return wrong(SqlState(*b"42P21"), message);
         }
         if column.passes_on_not_null() && (!own.passes_on_not_null() || column.not_null && !own.not_null) {
             return refuse(format!("column \"{}\" in child table must be marked NOT NULL", column.name));

@@ -31,13 +31,14 @@ pub fn encode_type(ty: &UserType) -> Vec<u8> {
             out.0.push(3);
             out.u32(own.code());
         }
-        UserTypeKind::Domain(Domain { base, parent, not_null, default, checks }) => {
+        UserTypeKind::Domain(Domain { base, parent, not_null, default, checks, collation }) => {
             out.0.push(2);
             out.ty(*base);
             out.bits(&[*not_null, parent.is_some()]);
             parent.iter().for_each(|parent| out.u32(*parent));
             out.opt(default.as_ref(), Writer::definition);
             out.list(checks, super::encode_check);
+            collation.iter().for_each(|name| out.str(name));
         }
     }
     out.0
@@ -61,6 +62,7 @@ pub fn decode_type(bytes: &[u8]) -> Result<UserType> {
                 not_null,
                 default: input.opt(Reader::definition)?,
                 checks: input.list(super::decode_check)?,
+                collation: if input.0.is_empty() { None } else { Some(input.str()?) },
             })
         }
         3 => UserTypeKind::Backed(TextBacked::of_code(input.u32()?).ok_or_else(damaged)?),
@@ -148,6 +150,7 @@ mod tests {
         ];
         check(UserTypeKind::Composite(fields));
         check(UserTypeKind::Domain(Domain {
+            collation: None,
             base: SqlType::Int4,
             parent: Some(999),
             not_null: true,
