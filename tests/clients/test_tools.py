@@ -1,5 +1,7 @@
 """PostgreSQL's own programs."""
 
+import os
+
 import pytest
 from harness import Connection, run
 
@@ -42,10 +44,21 @@ INSERT INTO parted VALUES (1, 'a');
 """
 
 
+@pytest.fixture(params=[15, 18])
+def each_version(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Runs the programs of a version in sessions that report it."""
+    if request.param == 18:
+        # Only Orrery has the setting, and this fixture skips a run on PostgreSQL.
+        request.getfixturevalue("server")
+        monkeypatch.setenv("PATH", os.environ["POSTGRES_18_BIN"], prepend=os.pathsep)
+        monkeypatch.setenv("PGOPTIONS", "-c orrery.postgres_version=18")
+
+
 def psql(script: str) -> str:
     return run("psql", "--no-psqlrc", "--quiet", "--no-align", "--set=ON_ERROR_STOP=1", given=script)
 
 
+@pytest.mark.usefixtures("each_version")
 def test_psql_describes(database: str) -> None:
     psql(SCHEMA)
     for command, expected in [
@@ -81,6 +94,7 @@ def test_psql_copies_and_fetches_in_parts() -> None:
     assert psql("\\set FETCH_COUNT 1\nSELECT n FROM t ORDER BY n;") == "n\n1\n2\n(2 rows)\n"
 
 
+@pytest.mark.usefixtures("each_version")
 def test_pg_dump_restores_what_it_wrote(database: str) -> None:
     psql(SCHEMA + HARD_TO_DUMP)
     state = r"""TABLE called; TABLE book; TABLE archive.log; TABLE parted; SELECT last_value FROM ticket; SELECT after(id) FROM authors();

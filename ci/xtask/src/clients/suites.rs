@@ -77,6 +77,19 @@ pub const CHANGES: Suite = Suite {
     selection: &["--timeout=900", "changes"],
 };
 
+/// Whole programs that were written for PostgreSQL: schema tools, job queues, data tools and Tryton.
+pub const PROGRAMS: Suite = Suite {
+    tools: &[
+        POSTGRES,
+        POSTGRES_18,
+        JAVA,
+        Debian(&["libdbd-pg-perl", "pgloader", "sqitch"]),
+        Pip("tests/clients/applications/requirements.txt"),
+        Npm { folder: "tests/clients/applications", name: "node-applications" },
+    ],
+    selection: &["--timeout=900", "applications"],
+};
+
 /// The .slt files on sharded tables, and clusters with shards under load.
 pub const SHARDS: Suite =
     Suite { tools: &[POSTGRES, Debian(&["iproute2", "libfaketime", "nftables"])], selection: &["shards"] };

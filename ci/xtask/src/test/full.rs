@@ -47,6 +47,7 @@ pub const SLICES: &[Step] = &[
     Step::new("madsim", || chaos(&["madsim", "--seeds", "20"])),
     Step::new("corpora", || given(&[Need::Shared("corpora/postgres")], corpora)),
     Step::new("changes", || suites::CHANGES.run(Checked)),
+    Step::new("programs", || suites::PROGRAMS.run(Checked)),
     Step::new("shards", || suites::SHARDS.run(Checked)),
     Step::new("soak", || suites::SOAK.run(Checked)),
     Step::new("upgrade", released::upgrade),
