@@ -226,3 +226,11 @@ def test_copy_from_and_to_files(con):
     text, data = io.StringIO(), io.BytesIO()
     assert con.copy_to("copy t (n) to stdout", text) == con.copy_to("copy t (n) to stdout", data) == 4
     assert text.getvalue() == data.getvalue().decode() == "1\n2\n3\n4\n"
+
+
+def test_a_file_keeps_the_locale_that_it_was_made_with(tmp_path):
+    for locale in ("en_US.UTF-8", "C"):
+        con = orrerydb.connect(tmp_path / "db", locale=locale, autocommit=True)
+        con.execute("create table if not exists t (n integer)")
+        assert con.execute("select lower('É'), 'a' < 'B'").fetchall() == [("é", True)]
+        con.close()

@@ -429,6 +429,14 @@ const tests = {
     assert.strictEqual(native(file, "table t", "--key-file", fileOf("key")).trim(), "a\na marker");
   },
 
+  async "a new file takes the locale"() {
+    const file = fileOf("locale.orrery");
+    const db = await open(file, { locale: "C.UTF-8" });
+    await db.exec("create table t as select lower('É') as a");
+    await db.close();
+    assert.strictEqual(native(file, "select a || upper(a) as a from t").trim(), "a\néÉ");
+  },
+
   async "durability by interval syncs without another statement"() {
     const file = fileOf("interval.orrery");
     const db = await open(file, { durability: "interval:20" });

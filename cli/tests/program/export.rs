@@ -392,3 +392,15 @@ fn rows_without_columns_and_defaults_that_read_their_table_load_again() {
     let asked = "INSERT INTO t DEFAULT VALUES; SELECT max(i), (SELECT count(*) FROM z) FROM t;";
     assert_eq!(run(home, &["b.db", "-qAt"], asked).ok(), "2|2\n");
 }
+
+#[test]
+fn an_export_keeps_the_locale_and_a_row_type_that_a_built_in_one_hides() {
+    let home = tempfile::tempdir().unwrap();
+    let script = "CREATE TABLE box (a int, b int, c int, d int); CREATE DOMAIN code AS text COLLATE \"C\";
+        CREATE TABLE shelf (held public.box); INSERT INTO shelf VALUES ((1, 2, 3, 4));";
+    run(home.path(), &["a.db", "-o", "locale=en_US.UTF-8"], script).ok();
+    let exported = run(home.path(), &["export", "a.db"], "").ok();
+    run(home.path(), &["b.db"], &exported).ok();
+    let query = "SELECT held, 'a' < 'B', 'a'::code < 'B' FROM shelf";
+    assert_eq!(run(home.path(), &["b.db", "-Atc", query], "").ok(), "(1,2,3,4)|t|f\n");
+}

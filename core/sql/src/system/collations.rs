@@ -6,7 +6,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_text::collation::{VERSION, collator};
 use orrery_types::SqlType;
 use orrery_types::catalog::access::PostgresVersion;
-use orrery_types::catalog::declared::{DeclaredColumn, COLLATIONS};
+use orrery_types::catalog::declared::{COLLATIONS, DeclaredColumn};
 use orrery_types::catalog::locale::{CaseMapping, ICU_SUFFIX, Locale, Provider, TextRules, is_language};
 use orrery_types::catalog::text_objects::{TextKind, TextObject};
 use orrery_types::catalog::{Catalog, CatalogFormat, Column};

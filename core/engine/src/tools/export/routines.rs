@@ -1,11 +1,11 @@
 //! Types and functions as statements. A function whose body is a string is created without checking it, so it
 //! can precede the tables that it reads, whose defaults and checks may call it.
 
-use orrery_types::catalog::declared::collate_clause;
 use super::syntax::{self, list, literal, name, path, type_name};
 use orrery_sql::bind::print::{self, Style};
 use orrery_sql::system::function_definition;
 use orrery_types::SqlType;
+use orrery_types::catalog::declared::collate_clause;
 use orrery_types::catalog::{Catalog, Check, Function, UserType, UserTypeKind};
 use orrery_types::text_backed::TextBacked;
 

@@ -375,6 +375,17 @@ impl DdlBinder<'_, '_> {
         if !self.catalog.has_children(table) {
             return Ok(parts);
         }
+        // The key of a partition is a part of its table's key, so ONLY does not spare it.
+        let drops_key = |action: &ast::AlterAction| match action {
+            ast::AlterAction::DropConstraint { name, .. } => {
+                table.checks.iter().all(|check| check.name != name.text)
+                    && super::not_null::named(table, &name.text).is_none()
+            }
+            _ => false,
+        };
+        if table.is_partitioned() && alter.actions.iter().all(drops_key) {
+            alter.only = false;
+        }
         if !alter.only {
             parts.extend(self.catalog.descendants(table));
             return Ok(parts);

@@ -1,6 +1,5 @@
 //! Row values whose fields have collations. Such a row is compared as the row of its fields' keys.
 
-use orrery_types::datum::Datum;
 use super::enums::order_of_row;
 use super::logical_types::row_fields;
 use crate::bind::binder::Binder;
@@ -8,6 +7,7 @@ use crate::system::collations::rules;
 use orrery_base::Result;
 use orrery_expr::Expr;
 use orrery_expr::functions::enums::RANK;
+use orrery_types::datum::Datum;
 use orrery_types::{Collation, LogicalType, SqlType};
 
 /// What keys are needed for.
@@ -63,7 +63,9 @@ impl Binder<'_> {
                 }
             }
             SqlType::Record(id) => {
-                let known = value.fields.known().map(|list| list.fields.iter().map(|(name, field)| (name.to_string(), field.clone())).collect());
+                let known = value.fields.known().map(|list| {
+                    list.fields.iter().map(|(name, field)| (name.to_string(), field.clone())).collect()
+                });
                 let fields = known.or_else(|| row_fields(self.catalog, id)).unwrap_or_default();
                 order_of_row(
                     fields
