@@ -7,11 +7,11 @@ use crate::state::audit::FlushAuditLog;
 use crate::state::database::DatabaseState;
 use crate::state::jobs::{beside, keep_running};
 use crate::state::monitoring::{Alert, MonitorHost};
-use crate::state::sequences;
 use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::state::settings::tuning::TuningSetting;
 use crate::state::tiers::MoveTiers;
 use crate::state::vector_upkeep::MaintainVectors;
+use crate::state::{catalog_cache, sequences};
 use orrery_base::jobs::JobStatus;
 use orrery_base::task::{Task, lock};
 use orrery_base::time::Micros;
@@ -179,10 +179,10 @@ impl Database {
 
     /// Sets the locale if the database is new, which it is until its catalog first changes.
     pub fn set_initial_locale(&self, locale: &Locale) -> Task<Result<()>> {
-        let catalog = self.committed_catalog();
+        let db = self.0.clone();
         let change = self.set_locale(locale);
         Task::new(self.0.hooks.clone(), move |cx| async move {
-            if cx.run(catalog).await?.version == 0 { cx.run(change).await } else { Ok(()) }
+            if catalog_cache::newest(&db, &cx).await?.version == 0 { cx.run(change).await } else { Ok(()) }
         })
     }
 

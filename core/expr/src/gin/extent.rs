@@ -1,6 +1,6 @@
 //! Terms for intervals and rectangles: a size class, the position of the low corner, and that of the high one.
 //!
-//! A class limits the size, so the low corners of its extents that reach into a window lie in a slightly larger window. On a line that is
+//! A class limits the size, so the low corners of its extents that reach into a window are in a slightly larger window. On a line that is
 //! one range of terms. In the plane, positions are in Z-order, and a scan skips the parts of the curve that leave the window (BIGMIN).
 
 use super::Verdict;

@@ -162,15 +162,7 @@ impl Change {
                 Some(AlterAction::AddColumn { definition, constraints, if_not_exists })
             }
             AlterAction::DropColumn { name, cascade, .. } => {
-                let is_kept = child.column(&name.text).is_none_or(|place| {
-                    let has_it = |id: &u32| {
-                        let other = self.catalog.table_by_id(*id).filter(|it| it.id != before.id);
-                        other.is_some_and(|it| it.column(&name.text).is_some())
-                    };
-                    !is_partition
-                        && (child.inheritance.local_columns.contains(&place)
-                            || child.inheritance.parents.iter().any(has_it))
-                });
+                let is_kept = self.keeps_column(before, child, name);
                 let (name, if_exists, cascade) = (name.clone(), true, *cascade);
                 (!is_kept).then_some(AlterAction::DropColumn { name, if_exists, cascade })
             }
@@ -233,6 +225,19 @@ impl Change {
                 found.map(|text| AlterAction::ValidateConstraint(Name { text, at: 0 }))
             }
             _ => None,
+        })
+    }
+
+    /// Whether a child has nothing to drop when its parent drops this column.
+    fn keeps_column(&self, before: &Table, child: &Table, name: &Name) -> bool {
+        child.column(&name.text).is_none_or(|place| {
+            let has_it = |id: &u32| {
+                let other = self.catalog.table_by_id(*id).filter(|it| it.id != before.id);
+                other.is_some_and(|it| it.column(&name.text).is_some())
+            };
+            child.inheritance.bound.is_none()
+                && (child.inheritance.local_columns.contains(&place)
+                    || child.inheritance.parents.iter().any(has_it))
         })
     }
 

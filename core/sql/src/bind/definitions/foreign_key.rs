@@ -131,14 +131,7 @@ impl DdlBinder<'_, '_> {
             .zip(&target_columns)
             .map(|(&from, &to)| (&table.columns[from], &columns_of_target[to]));
         let comparison = key_comparison(self.catalog, &name, pairs, has_period)?;
-        let delete_columns = referenced(&table.columns, delete_columns)?;
-        if let Some(stray) = delete_columns.iter().find(|column| !own.contains(column)) {
-            let message = format!(
-                "column \"{}\" referenced in ON DELETE SET action must be part of foreign key",
-                table.columns[*stray].name
-            );
-            return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message));
-        }
+        let delete_columns = set_on_delete(table, delete_columns, &own)?;
         table.foreign_keys.push(ForeignKey {
             name,
             columns: own,
@@ -392,4 +385,17 @@ pub(crate) fn truncated(catalog: &Catalog, named: Vec<Arc<Table>>, cascade: bool
         at += 1;
     }
     Ok(all)
+}
+
+/// The columns that ON DELETE SET NULL or SET DEFAULT names. Errors: 42703, 42P10.
+fn set_on_delete(table: &NewTable, delete_columns: &[Name], own: &[usize]) -> Result<Vec<usize>> {
+    let delete_columns = referenced(&table.columns, delete_columns)?;
+    if let Some(stray) = delete_columns.iter().find(|column| !own.contains(column)) {
+        let message = format!(
+            "column \"{}\" referenced in ON DELETE SET action must be part of foreign key",
+            table.columns[*stray].name
+        );
+        return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message));
+    }
+    Ok(delete_columns)
 }

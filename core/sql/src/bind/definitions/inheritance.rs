@@ -390,6 +390,11 @@ impl DdlBinder<'_, '_> {
             parts.extend(self.catalog.descendants(table));
             return Ok(parts);
         }
+        self.check_only(table, alter).map(|()| parts)
+    }
+
+    /// Refuses what ALTER TABLE ONLY cannot do to a table that has children. Errors: 42P16, 0A000.
+    fn check_only(&self, table: &Arc<Table>, alter: &ast::AlterTable) -> Result<()> {
         for action in &alter.actions {
             let message = match action {
                 ast::AlterAction::AddColumn { .. } => "column must be added to child tables too".to_owned(),
@@ -447,7 +452,7 @@ impl DdlBinder<'_, '_> {
             };
             return refuse(SqlState::INVALID_TABLE_DEFINITION, message);
         }
-        Ok(parts)
+        Ok(())
     }
 }
 
