@@ -6,10 +6,16 @@ use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::IndexKind;
 use orrery_types::catalog::options::{OptionName, StorageOptions};
+use std::ops::RangeInclusive;
 
 /// They tune PostgreSQL's summaries, and are only recorded.
-const CLASS_PARAMETERS: [&str; 5] =
-    ["siglen", "numranges", "values_per_range", "n_distinct_per_range", "false_positive_rate"];
+const CLASS_PARAMETERS: [(&str, RangeInclusive<f64>); 5] = [
+    ("siglen", 1.0..=2024.0),
+    ("numranges", 1.0..=252.0),
+    ("values_per_range", 8.0..=256.0),
+    ("n_distinct_per_range", -1.0..=i32::MAX as f64),
+    ("false_positive_rate", 0.0001..=0.25),
+];
 
 impl CreateIndex {
     /// The statement with its placeholder's text read in full. Positions are those in that text. Errors: 42601, 22023, 0A000.
@@ -67,7 +73,8 @@ impl Parser<'_> {
         let is_wrapped = self.accept("operator")?;
         if is_wrapped {
             self.expect_punct(b'(')?;
-            if self.accept("pg_catalog")? {
+            // A dump names the schema of an extension's operator.
+            if self.accept_name()?.is_some() {
                 self.expect_punct(b'.')?;
             }
         }
@@ -115,14 +122,20 @@ impl Parser<'_> {
         if has_class && self.accept_punct(b'(')? {
             parameters.change(&self.list(|parser| {
                 let name = parser.label()?.text;
-                if !CLASS_PARAMETERS.contains(&name.as_str()) {
+                let Some((_, range)) = CLASS_PARAMETERS.into_iter().find(|(known, _)| *known == name) else {
                     return Err(Error::new(
                         SqlState::INVALID_PARAMETER_VALUE,
                         format!("unrecognized parameter \"{name}\""),
                     ));
-                }
+                };
                 let value =
                     if parser.accept_operator("=")? { parser.storage_value()? } else { "true".to_owned() };
+                if !value.parse().is_ok_and(|number: f64| range.contains(&number)) {
+                    return Err(Error::new(
+                        SqlState::INVALID_PARAMETER_VALUE,
+                        format!("value {value} out of bounds for option \"{name}\""),
+                    ));
+                }
                 Ok((OptionName::Inert(name), Some(value)))
             })?);
             self.expect_punct(b')')?;

@@ -122,10 +122,12 @@ impl Parser<'_> {
             }
         };
         self.expect_punct(b'(')?;
-        let mut has_collate = false;
+        let mut collations = Vec::new();
         let keys = self.list(|parser| {
             let key = parser.index_key()?;
-            has_collate |= parser.accept_byte_collation("a partition key")?;
+            let mut collation = None;
+            parser.accept_collation(&mut collation)?;
+            collations.push(collation);
             if !parser.is_punct(b',')? && !parser.is_punct(b')')? {
                 let name = parser.name()?;
                 if !name.text.ends_with("_ops") {
@@ -135,7 +137,7 @@ impl Parser<'_> {
             Ok(key)
         })?;
         self.expect_punct(b')')?;
-        Ok(Some(PartitionBy { strategy, keys, has_collate, at }))
+        Ok(Some(PartitionBy { strategy, keys, collations, at }))
     }
 
     /// What ALTER TABLE does to the ties between tables, if that comes next.

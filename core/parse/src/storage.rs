@@ -6,7 +6,7 @@ use super::ast::{AlterAction, Name, OnCommit, StorageChange};
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::catalog::declared::{COLLATIONS, DeclaredColumn, ReplicaIdentity};
+use orrery_types::catalog::declared::{DeclaredColumn, ReplicaIdentity};
 use orrery_types::catalog::options::{
     OptionChanges, OptionName, Parameter, ParameterType, StorageOptions, duration_micros,
 };
@@ -254,16 +254,6 @@ impl Parser<'_> {
             *name = Some(self.collation()?.text).filter(|it| it != "default");
         }
         Ok(is_there)
-    }
-
-    /// The same where no collation is kept. Errors: 0A000 for one that orders otherwise than bytes do.
-    pub(super) fn accept_byte_collation(&mut self, what: &str) -> Result<bool> {
-        let (at, mut name) = (self.at()?, None);
-        let is_there = self.accept_collation(&mut name)?;
-        match name.filter(|name| COLLATIONS.iter().all(|it| it.0 != name)) {
-            Some(name) => Err(Error::unsupported(format!("COLLATE \"{name}\" in {what}")).at(at)),
-            None => Ok(is_there),
-        }
     }
 
     /// What follows COLLATE, without its schema.

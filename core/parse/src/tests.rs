@@ -85,7 +85,7 @@ fn refused_with_position() {
         ("create table t (a numeric(2000))", "22023", 27),
         ("insert into t values (1) on conflict (a collate x) do nothing", "0A000", 41),
         ("select x'1f", "42601", 8),
-        ("select 1::polygon", "0A000", 11),
+        ("select 1::lseg", "0A000", 11),
         ("explain select 1 +", "42601", 19),
         ("select $0", "42P02", 8),
         ("select ?, $1", "42601", 11),

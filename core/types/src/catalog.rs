@@ -46,7 +46,8 @@ pub use functions::{
 };
 pub use index_kind::{DISTANCES, IndexKind, IndexOrigin};
 pub use inheritance::{
-    Bound, Edge, HashVersion, Inheritance, PartitionKey, Partitioning, Strategy, range_key,
+    Bound, Edge, HashVersion, Inheritance, PartitionKey, Partitioning, SORT_KEY_SEPARATOR, Strategy,
+    range_key,
 };
 pub use keys::{COLLATION_KEY, KeyComparison};
 pub use lineage::Lineage;

@@ -135,16 +135,20 @@ fn keys(call: &TypedCall<'_>, ties: Ties) -> Result<Value> {
     })
 }
 
-fn charge(governor: &Governor, text_bytes: usize) -> Result<()> {
+pub(super) fn charge(governor: &Governor, text_bytes: usize) -> Result<()> {
     /// The memory and the work for each byte of a text.
     const COST: usize = 32;
     governor.check_value(text_bytes.saturating_mul(COST))?;
     governor.spend(text_bytes.saturating_mul(COST))
 }
 
-fn text_key(collator: &Collator, text: &str, ties: Ties) -> String {
+pub(super) fn text_key(collator: &Collator, text: &str, ties: Ties) -> String {
     let mut key = String::new();
     collator(text, &mut key);
+    debug_assert!(
+        key.contains(orrery_types::catalog::SORT_KEY_SEPARATOR),
+        "the bounds of partitions are cut there"
+    );
     if ties == Ties::Equal {
         key.truncate(collation::without_original(&key).len());
     }

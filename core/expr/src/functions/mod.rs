@@ -18,6 +18,7 @@ pub mod arrays;
 mod bytes;
 pub mod cast;
 mod ciphers;
+pub mod collated_search;
 pub mod collations;
 pub mod compare;
 mod crypto;

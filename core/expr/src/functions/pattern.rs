@@ -9,7 +9,7 @@ use orrery_types::SqlType;
 use orrery_types::catalog::locale::CaseMapping;
 
 #[derive(Debug, PartialEq)]
-enum Segment {
+pub(super) enum Segment {
     Text(String),
     One,
     Any,
@@ -20,7 +20,7 @@ enum Segment {
 /// A pattern taken apart once for many texts.
 #[derive(Debug)]
 pub struct Pattern {
-    pieces: Vec<Segment>,
+    pub(super) pieces: Vec<Segment>,
     fold: Option<CaseMapping>,
 }
 
@@ -99,10 +99,7 @@ fn matches(pieces: &[Segment], text: &str, governor: &Governor) -> Result<bool> 
             }
             Some(Segment::One) => rest.chars().next().map(char::len_utf8),
             Some(Segment::Text(run)) => rest.starts_with(run.as_str()).then_some(run.len()),
-            Some(Segment::Dangling) if !rest.is_empty() => {
-                let message = "LIKE pattern must not end with escape character";
-                return Err(Error::new(SqlState::INVALID_ESCAPE_SEQUENCE, message));
-            }
+            Some(Segment::Dangling) if !rest.is_empty() => return Err(dangling_escape()),
             Some(Segment::Dangling) => None,
             None if rest.is_empty() => return Ok(true),
             None => None,
@@ -166,6 +163,10 @@ pub(super) fn like(
     predicate(args, rows, |row| {
         Ok(Pattern::new(row.text(1)?, Some('\\'), fold).matches(row.text(0)?, governor)? != negated)
     })
+}
+
+pub(super) fn dangling_escape() -> Error {
+    Error::new(SqlState::INVALID_ESCAPE_SEQUENCE, "LIKE pattern must not end with escape character")
 }
 
 /// `like_escape(pattern, escape)`: the same pattern with a backslash as its escape character.
@@ -245,11 +246,15 @@ mod tests {
             ("a", "%_%_%", false),
         ];
         for (text, pattern, expected) in cases {
-            let got = Pattern::new(pattern, Some('\\'), false).matches(text, &Governor::default()).unwrap();
+            let got = Pattern::new(pattern, Some('\\'), None).matches(text, &Governor::default()).unwrap();
             assert_eq!(got, expected, "{text:?} LIKE {pattern:?}");
         }
-        assert!(Pattern::new("ABC%", Some('\\'), true).matches("abcd", &Governor::default()).unwrap());
-        let dangling = Pattern::new("a\\", Some('\\'), false);
+        assert!(
+            Pattern::new("ABC%", Some('\\'), Some(CaseMapping::Ascii))
+                .matches("abcd", &Governor::default())
+                .unwrap()
+        );
+        let dangling = Pattern::new("a\\", Some('\\'), None);
         assert!(
             !dangling.matches("a", &Governor::default()).unwrap()
                 && !dangling.matches("b", &Governor::default()).unwrap()

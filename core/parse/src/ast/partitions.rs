@@ -21,8 +21,8 @@ pub struct PartitionBy {
     pub keys: Vec<IndexKey>,
     /// Where it stands.
     pub at: u32,
-    /// A key says `COLLATE "C"`.
-    pub has_collate: bool,
+    /// What COLLATE names after each key.
+    pub collations: Vec<Option<String>>,
 }
 
 /// FOR VALUES, DEFAULT. MINVALUE and MAXVALUE are columns of these names.

@@ -89,7 +89,14 @@ impl<'a> Compiler<'a> {
         };
         let parsed = match parser::statement(&text, dialect, Some(self.governor)) {
             Ok(first) => Ok(crate::Parsed { param_count: 0, ..first.parsed(&text, 0, 0) }),
-            Err(error) if error.code() == SqlState::FEATURE_NOT_SUPPORTED => Err(error),
+            Err(error)
+                if matches!(
+                    error.code(),
+                    SqlState::FEATURE_NOT_SUPPORTED | SqlState::INSUFFICIENT_PRIVILEGE
+                ) =>
+            {
+                Err(error)
+            }
             Err(error) => {
                 return Err(crate::moved(error, |position| {
                     at + position.saturating_sub(prefix.len() as u32 + 1)

@@ -8,6 +8,7 @@ use super::simplify::simplify;
 use crate::logical::PartitionedScan;
 use crate::{Op, PlanNode, Pruning};
 use orrery_expr::Expr;
+use orrery_expr::functions::collations::EQUALITY_KEY;
 use orrery_expr::functions::compare::Comparison;
 use orrery_types::SqlType;
 use orrery_types::catalog::hypertable::time_of;
@@ -192,6 +193,10 @@ fn value_of(part: &Expr, predicate: &Expr) -> Option<Expr> {
 fn in_range(predicate: &Expr, key: &Expr, (low, high): (&Edge, &Edge), is_alone: bool) -> Expr {
     if matches!(predicate, Expr::IsNull(input) if input.same(key)) {
         return Expr::bool(false);
+    }
+    // The ends keep their spelling, which the keys of a nondeterministic collation lack.
+    if matches!(key, Expr::Call { function, .. } if std::ptr::eq(*function, &EQUALITY_KEY)) {
+        return Expr::bool(true);
     }
     let Expr::Call { function, args, ty, position } = predicate else { return Expr::bool(true) };
     let [left, right] = args.as_slice() else { return Expr::bool(true) };

@@ -78,7 +78,12 @@ impl TableBinder<'_, '_> {
         let stale =
             self.table.indexes.iter().filter(|it| it.entries == orrery_types::catalog::Entries::Unchecked);
         let stale: Vec<usize> = stale.flat_map(|it| &it.columns).map(|it| it.ordinal).collect();
-        for (ordinal, expr) in self.hidden_exprs()?.into_iter().filter(|it| !stale.contains(&it.0)) {
+        let hidden = match self.hidden_exprs() {
+            // The body of an index's function may name what this search path lacks, as that of pg_dump does. The rows can still be read.
+            Err(error) if error.code().as_str().starts_with("42") => Vec::new(),
+            bound => bound?,
+        };
+        for (ordinal, expr) in hidden.into_iter().filter(|it| !stale.contains(&it.0)) {
             let over_ids = |at: usize| Some(Expr::Column { id: ids[at], ty: self.table.columns[at].ty });
             self.binder.shared.statement.hidden.push((ids[ordinal], expr.replace_columns(&over_ids)));
         }
@@ -248,7 +253,14 @@ impl Binder<'_> {
         let bounds: Vec<(u32, Bound)> = children.iter().filter_map(bound).collect();
         let bounds: Vec<(u32, &Bound)> = bounds.iter().map(|it| (it.0, &it.1)).collect();
         let ordered = |(value, key): (Expr, &PartitionKey)| {
-            collations::key(value, &TextRules { language: key.language.clone(), ..TextRules::default() })
+            collations::key(
+                value,
+                &TextRules {
+                    language: key.language.clone(),
+                    is_nondeterministic: key.is_nondeterministic,
+                    ..TextRules::default()
+                },
+            )
         };
         let key = self
             .partition_key(partitioning, scope)?

@@ -219,11 +219,10 @@ impl Change {
         if self.catalog.format < CatalogFormat::V12 {
             // Earlier releases took these definitions too, and kept less of them.
             table.columns.iter_mut().for_each(|column| column.declared.not_null.name = None);
-            table
-                .inheritance
-                .partitioning
-                .iter_mut()
-                .for_each(|partitioning| partitioning.hash = HashVersion::First);
+            if let Some(partitioning) = &mut table.inheritance.partitioning {
+                partitioning.hash = HashVersion::First;
+                partitioning.keys.iter_mut().for_each(|key| key.collation = None);
+            }
             if table.needs_format_12() {
                 self.catalog.format.require(CatalogFormat::V12, "this definition")?;
             }

@@ -236,8 +236,7 @@ impl Change {
         let time = self.time_column_of_new(old)?;
         let mut table = Table::clone(old);
         let Column { name, ty, .. } = &old.columns[time];
-        let key =
-            PartitionKey { expression: Definition::column(name), is_column: true, ty: *ty, language: None };
+        let key = PartitionKey::new(Definition::column(name), true, *ty);
         let partitioning =
             Partitioning { strategy: Strategy::Range, keys: vec![key], hash: Default::default() };
         let mut keys = Alter::new(&self.catalog, old).as_new();

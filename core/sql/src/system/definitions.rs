@@ -501,6 +501,11 @@ pub fn exclusion_text(catalog: &Catalog, table: &Table, index: &Index, style: St
     let keys = index.columns.iter().zip(operators).enumerate();
     let keys: Vec<String> = keys
         .map(|(place, (key, operator))| {
+            let extension = orrery_expr::functions::extensions::of_type(table.columns[key.ordinal].ty);
+            let schema =
+                extension.and_then(|extension| print::extensions::unsearched_schema(catalog, extension.name));
+            let operator = schema
+                .map_or_else(|| operator.to_string(), |schema| format!("OPERATOR({schema}.{operator})"));
             format!("{}{} WITH {operator}", key_text(catalog, table, key, style), index.key_words(place))
         })
         .collect();

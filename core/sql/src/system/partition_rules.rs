@@ -2,7 +2,7 @@
 //! what they share only once.
 
 use super::oids;
-use super::partitions::typed_value;
+use super::partitions::{typed_value, written_edge};
 use crate::bind::print::{self, Style};
 use orrery_types::catalog::{Bound, Catalog, Edge, PartitionKey, Partitioning, Table};
 
@@ -50,7 +50,8 @@ fn of_bound(catalog: &Catalog, parent: &Table, partitioning: &Partitioning, boun
         Bound::List(values) => {
             let (key, ty) = (shown(catalog, &keys[0]), keys[0].ty);
             let known = values.iter().filter(|it| !it.is_null());
-            let known: Vec<String> = known.map(|it| typed_value(it, ty)).collect();
+            let known: Vec<String> =
+                known.map(|stored| typed_value(&written_edge(&keys[0], stored), ty)).collect();
             let has_null = known.len() < values.len();
             let among = match known.as_slice() {
                 [] => return vec![format!("({key} IS NULL)")],
@@ -80,8 +81,7 @@ fn end(catalog: &Catalog, keys: &[PartitionKey], edges: &[Edge], is_lower: bool)
     let (mut arms, mut equal) = (Vec::new(), Vec::new());
     for (place, (key, edge)) in keys.iter().zip(edges).enumerate() {
         let Edge::Value(value) = edge else { break };
-        let (key, value) =
-            (shown(catalog, key), typed_value(&super::partitions::written_edge(key, value), key.ty));
+        let (key, value) = (shown(catalog, key), typed_value(&written_edge(key, value), key.ty));
         let operator = match (is_lower, edges.get(place + 1)) {
             (true, None | Some(Edge::Min)) => ">=",
             (true, _) => ">",

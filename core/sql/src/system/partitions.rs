@@ -6,6 +6,7 @@ use super::{
 use crate::bind::print::{self, Style};
 use orrery_expr::Expr;
 use orrery_types::SqlType;
+use orrery_types::catalog::declared::collate_clause;
 use orrery_types::catalog::{
     Bound, Catalog, Edge, HashVersion, Index, PartitionKey, Partitioning, Strategy, Table,
 };
@@ -102,7 +103,11 @@ fn partitioned(catalog: &Catalog) -> Vec<Vec<Datum>> {
             oid(default),
             vector(partitioning.keys.iter().map(|key| number(key).map_or(0, |at| table.column_number(at)))),
             if exprs.is_empty() { Datum::Null } else { text(exprs.join(", ")) },
-            Datum::Bool(partitioning.strategy == Strategy::Hash && partitioning.hash == HashVersion::First),
+            Datum::Bool(
+                partitioning.strategy == Strategy::Hash
+                    && (partitioning.hash == HashVersion::First
+                        || partitioning.keys.iter().any(|key| key.is_nondeterministic)),
+            ),
         ]);
     }
     rows
@@ -131,7 +136,9 @@ pub fn key_definition(catalog: &Catalog, table: &Table, style: Style) -> Option<
 /// The parts of a table's partition key.
 pub fn key_list(catalog: &Catalog, table: &Table, style: Style) -> String {
     let keys = table.inheritance.partitioning.iter().flat_map(|it| &it.keys);
-    keys.map(|key| print::key(catalog, &key.expression, style)).collect::<Vec<_>>().join(", ")
+    keys.map(|key| print::key(catalog, &key.expression, style) + &collate_clause(key.collation.as_deref()))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// A value in an expression.
@@ -177,7 +184,8 @@ pub fn bound_text(catalog: &Catalog, table: &Table) -> Option<String> {
     Some(match bound {
         Bound::Default => "DEFAULT".to_owned(),
         Bound::List(values) => {
-            let all: Vec<String> = values.iter().map(|it| value(it, partitioning.keys[0].ty)).collect();
+            let key = &partitioning.keys[0];
+            let all = Vec::from_iter(values.iter().map(|stored| value(&written_edge(key, stored), key.ty)));
             format!("FOR VALUES IN ({})", all.join(", "))
         }
         Bound::Range(from, to) => {

@@ -119,6 +119,7 @@ impl Edges<'_> {
         }
         for key in table.inheritance.partitioning.iter().flat_map(|it| &it.keys) {
             self.on_uses(&whole, &key.expression, Some((table, false)));
+            self.on_collation(&whole, key.collation.as_deref());
         }
         for (ordinal, column) in table.visible() {
             let node = Node::Column(id, ordinal);

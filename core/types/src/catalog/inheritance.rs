@@ -47,8 +47,12 @@ pub struct PartitionKey {
     /// It is a column, not an expression.
     pub is_column: bool,
     pub ty: SqlType,
-    /// The tag of the language that orders the texts of range partitions. Their bounds are then sort keys.
+    /// What COLLATE names after the key.
+    pub collation: Option<String>,
+    /// The tag of the language that decides where a text belongs. The bounds are then sort keys.
     pub language: Option<String>,
+    /// Texts that the language sorts alike are equal.
+    pub is_nondeterministic: bool,
 }
 
 /// How rows are told apart.
@@ -122,7 +126,7 @@ impl Partitioning {
                 Edge::Max => key.push(EDGES[2]),
                 Edge::Value(value) => {
                     key.push(EDGES[1]);
-                    encode::push_key(&mut key, value, part.ty, false)?;
+                    part.push_bound(&mut key, value)?;
                     continue;
                 }
             }
@@ -134,7 +138,7 @@ impl Partitioning {
     /// The bytes of a value of a list.
     pub fn list_key(&self, value: &Datum) -> Result<Vec<u8>> {
         let mut key = Vec::new();
-        encode::push_key(&mut key, value, self.keys[0].ty, false)?;
+        self.keys[0].push_bound(&mut key, value)?;
         Ok(key)
     }
 
@@ -245,7 +249,36 @@ impl Catalog {
     }
 }
 
+/// In a sort key it stands between the weights and the text.
+pub const SORT_KEY_SEPARATOR: char = '\u{1}';
+
 impl PartitionKey {
+    /// A key whose texts, if it has any, compare by bytes.
+    pub fn new(expression: super::Definition, is_column: bool, ty: SqlType) -> PartitionKey {
+        PartitionKey {
+            expression,
+            is_column,
+            ty,
+            collation: None,
+            language: None,
+            is_nondeterministic: false,
+        }
+    }
+
+    /// Appends a value of a bound in the form in which rows are compared with it.
+    fn push_bound(&self, out: &mut Vec<u8>, value: &Datum) -> Result<()> {
+        match value {
+            Datum::Text(key) if self.is_nondeterministic => encode::push_key(
+                out,
+                &Datum::Text(key.split(SORT_KEY_SEPARATOR).next().unwrap_or_default().into()),
+                SqlType::Text,
+                false,
+            ),
+            Datum::Text(_) if self.language.is_some() => encode::push_key(out, value, SqlType::Text, false),
+            _ => encode::push_key(out, value, self.ty, false),
+        }
+    }
+
     /// Its column's name, if it is a column.
     pub fn column(&self) -> Option<String> {
         match self.expression.uses().next() {

@@ -7,19 +7,24 @@ use orrery_parse::ast::{Constraint, Name};
 use orrery_types::catalog::access::PostgresVersion;
 use orrery_types::catalog::{Catalog, Column, Table};
 use orrery_types::names;
+use std::collections::BTreeSet;
 
 /// The constraints of a table, each as its column's ordinal and its stored name.
 pub(crate) fn constraints(table: &Table) -> impl Iterator<Item = (usize, String)> {
-    table.visible().filter(|(_, column)| column.refuses_nulls()).map(|(ordinal, column)| {
-        match &column.declared.not_null.name {
-            Some(name) => (ordinal, format!("{}{name}", names::prefix_of(&table.name))),
-            None => (
-                ordinal,
-                free_name(&table.name, &[&column.name], "not_null", |name| {
-                    table.constraint_named(names::last(name)).is_some()
-                }),
-            ),
+    let columns = || table.visible().filter(|(_, column)| column.refuses_nulls());
+    // Long names are cut, so two columns may ask for the same one.
+    let mut taken =
+        BTreeSet::from_iter(columns().filter_map(|(_, column)| column.declared.not_null.name.clone()));
+    columns().map(move |(ordinal, column)| {
+        if let Some(name) = &column.declared.not_null.name {
+            return (ordinal, format!("{}{name}", names::prefix_of(&table.name)));
         }
+        let is_taken = |name: &str| {
+            taken.contains(names::last(name)) || table.constraint_named(names::last(name)).is_some()
+        };
+        let name = free_name(&table.name, &[&column.name], "not_null", is_taken);
+        taken.insert(names::last(&name).to_owned());
+        (ordinal, name)
     })
 }
 

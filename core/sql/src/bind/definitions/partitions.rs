@@ -5,6 +5,7 @@ use crate::bind::expressions::expr::location;
 use crate::bind::state::Level;
 use crate::bind::stored::{Place, print};
 use crate::ddl::NewTable;
+use crate::system::collations::{check_declared, rules};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::collations::{Ties, key_of};
@@ -26,7 +27,7 @@ fn wrong(state: SqlState, message: impl Into<String>) -> Error {
 impl DdlBinder<'_, '_> {
     /// PARTITION BY of a table that is being made. Errors: 42P17, 42703, 42P16, 0A000.
     pub(crate) fn partitioning(&mut self, table: &NewTable, by: &ast::PartitionBy) -> Result<Partitioning> {
-        let ast::PartitionBy { strategy, keys, has_collate, at } = by;
+        let ast::PartitionBy { strategy, keys, collations, at } = by;
         if *strategy == Strategy::List && keys.len() > 1 {
             let message = "cannot use \"list\" partition strategy with more than one column";
             return Err(wrong(SqlState::INVALID_OBJECT_DEFINITION, message));
@@ -61,15 +62,18 @@ impl DdlBinder<'_, '_> {
                 .binder
                 .for_stored_text()
                 .expr(&scope, &orrery_parse::stored::expression(&key.expression)?)?;
-            let rules = self.binder.rules_of([&value])?;
-            if rules.is_nondeterministic {
-                return Err(Error::unsupported("a nondeterministic collation in a partition key").at(*at));
-            }
-            key.language = rules.language.filter(|_| *strategy == Strategy::Range);
-            if key.language.is_some() && (*has_collate || matches!(key.ty, SqlType::Char(_))) {
-                return Err(Error::unsupported("COLLATE or char(n) in a range key that a language orders")
-                    .with_hint("Give the column itself COLLATE \"C\".")
-                    .at(*at));
+            key.collation.clone_from(&collations[place]);
+            check_declared(self.catalog, key.collation.as_deref(), key.ty)?;
+            let rules = key
+                .collation
+                .as_ref()
+                .map_or_else(|| self.binder.rules_of([&value]), |name| rules(self.catalog, name))?;
+            key.is_nondeterministic = rules.is_nondeterministic;
+            key.language = rules.language.filter(|_| *strategy == Strategy::Range || key.is_nondeterministic);
+            if key.is_nondeterministic && key.ty.element().is_some() && *strategy != Strategy::Hash {
+                return Err(
+                    Error::unsupported("bounds that are arrays under a nondeterministic collation").at(*at)
+                );
             }
             made.push(key);
         }
@@ -109,7 +113,7 @@ impl DdlBinder<'_, '_> {
         {
             return refuse("cannot use generated column in partition key");
         }
-        Ok(PartitionKey { expression, is_column: false, ty: bound.ty().layout(), language: None })
+        Ok(PartitionKey::new(expression, false, bound.ty().layout()))
     }
 
     /// FOR VALUES of a partition. Errors: 42P16, 42P17, 42804; 0A000 for what is no constant.
@@ -187,9 +191,7 @@ impl DdlBinder<'_, '_> {
                         let message = "cannot specify NULL in range bound";
                         return Err(wrong(SqlState::INVALID_TABLE_DEFINITION, message));
                     }
-                    value if let Some(language) = &key.language => {
-                        Edge::Value(key_of(&value, language, Ties::ByBytes)?)
-                    }
+
                     value => Edge::Value(value),
                 },
             };
@@ -236,6 +238,14 @@ impl DdlBinder<'_, '_> {
                 wrong(SqlState::DATATYPE_MISMATCH, message).at(location(tree))
             })?;
         match value {
+            Expr::Literal { value: Datum::Text(padded), .. }
+                if let (Some(language), SqlType::Char(_)) = (&key.language, key.ty) =>
+            {
+                key_of(&Datum::Text(padded.trim_end_matches(' ').into()), language, Ties::ByBytes)
+            }
+            Expr::Literal { value, .. } if let Some(language) = &key.language => {
+                key_of(&value, language, Ties::ByBytes)
+            }
             Expr::Literal { value, .. } => Ok(value),
             _ => Err(Error::unsupported("a partition bound that is no constant").at(location(tree))),
         }
@@ -262,12 +272,7 @@ fn partition_column(columns: &[Column], name: &Name) -> Result<PartitionKey> {
         let detail = format!("Column \"{}\" is a generated column.", column.name);
         return Err(wrong(SqlState::INVALID_OBJECT_DEFINITION, message).with_detail(detail).at(name.at));
     }
-    Ok(PartitionKey {
-        expression: Definition::column(&column.name),
-        is_column: true,
-        ty: column.ty,
-        language: None,
-    })
+    Ok(PartitionKey::new(Definition::column(&column.name), true, column.ty))
 }
 
 /// Errors: 0A000 for keys that do not have all columns of the partition key: no partition alone could hold them.
@@ -291,7 +296,14 @@ pub(crate) fn check_keys(table: &NewTable, partitioning: &Partitioning) -> Resul
                 return Err(wrong(SqlState::FEATURE_NOT_SUPPORTED, message).with_detail(detail));
             }
             let shown = key.column().unwrap_or_default();
-            if !ordinals.iter().any(|&at| table.columns[at].name == shown) {
+            // An index on a column's collation key serves if the partitions go by the same collation.
+            let declared = |at: usize| {
+                table.columns[at]
+                    .keyed_column(&table.columns)
+                    .filter(|_| key.collation.is_none())
+                    .unwrap_or(at)
+            };
+            if !ordinals.iter().any(|&at| table.columns[declared(at)].name == shown) {
                 let message = "unique constraint on partitioned table must include all partitioning columns";
                 let detail = format!(
                     "{word} constraint on table \"{}\" lacks column \"{shown}\" which is part of the partition key.",

@@ -15,7 +15,7 @@ use orrery_expr::functions::collations::{
 };
 use orrery_expr::functions::extensions::citext::CITEXT;
 use orrery_expr::functions::sets::SetFunction;
-use orrery_expr::functions::{CastContext, Scalar, scalars};
+use orrery_expr::functions::{CastContext, Scalar, collated_search, scalars};
 use orrery_parse::ast::{self, ExprKind, FunctionCall, IndexKey, Name};
 use orrery_plan::logical::ColumnId;
 use orrery_text::collation::VERSION;
@@ -217,6 +217,11 @@ impl Binder<'_> {
             // Equal bytes are equal under all deterministic collations, so it does not matter which one is meant.
             Err(_) => return called(function, args),
         };
+        if let Some(language) = rules.language.as_deref().filter(|_| rules.is_nondeterministic)
+            && let Some(search) = collated_search::variant(function)
+        {
+            return called(search, [text(language)].into_iter().chain(args).collect());
+        }
         if is_ordering && rules.language.is_some()
             || rules.is_nondeterministic && nondeterministic::compares_values(function, at)?
         {

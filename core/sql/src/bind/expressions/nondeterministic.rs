@@ -14,8 +14,7 @@ pub(super) fn compares_values(function: &Scalar, at: u32) -> Result<bool> {
         function.name.trim_start_matches('!').starts_with('~') || function.name.starts_with("regexp_");
     match function.name {
         "=" | "<>" | "@>" | "<@" | "&&" | "array_position" | "array_positions" => Ok(true),
-        "^@" | "starts_with" | "strpos" | "position" | "replace" | "split_part" | "string_to_array"
-        | "array_remove" | "array_replace" => Err(no_search(function, at)),
+        "^@" | "starts_with" | "array_remove" | "array_replace" => Err(no_search(function, at)),
         _ if is_pattern => Err(no_search(function, at)),
         _ => Ok(false),
     }

@@ -235,8 +235,16 @@ impl Binder<'_> {
             _ => return Ok(None),
         };
         let (rivals, own) = (built_in_rivals(op, types.len()), found.rival());
+        let names_a_row_type = found
+            .function
+            .parameters
+            .iter()
+            .zip(&given)
+            .any(|(operand, ty)| matches!(ty, SqlType::Record(1..)) && operand.ty.plain() == Some(*ty));
         let wins = match () {
             () if !has_built_in() => true,
+            // The built-in operators take every kind of row, so one of a single composite type fits better.
+            () if names_a_row_type => true,
             () if rivals.iter().any(is_exact) => exact.is_some() && self.precedes_pg_catalog(&found.function),
             () => {
                 exact.is_some()

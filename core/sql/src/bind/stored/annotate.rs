@@ -106,6 +106,8 @@ pub(super) fn arguments(recorder: &Recorder, call: &mut FunctionCall) {
         "extract" if call.callee == Callee::Syntax => Some(0),
         "normalize" | "is_normalized" if call.callee == Callee::Syntax => Some(1),
         "collate" => Some(1),
+        // PostgreSQL takes a "char" there, and would refuse a text.
+        "acldefault" => Some(0),
         _ => None,
     };
     for (_, arg) in call.args.iter_mut().enumerate().filter(|it| Some(it.0) != word) {

@@ -14,7 +14,8 @@ impl Table {
             || self.checks.iter().any(|check| check.not_enforced)
             || self.foreign_keys.iter().any(|key| key.not_enforced || key.comparison != KeyComparison::Exact)
             || self.inheritance.partitioning.as_ref().is_some_and(|by| {
-                by.hash != HashVersion::First || by.keys.iter().any(|key| key.language.is_some())
+                by.hash != HashVersion::First
+                    || by.keys.iter().any(|key| key.language.is_some() || key.collation.is_some())
             })
     }
 }
@@ -38,7 +39,11 @@ pub(super) fn encode(out: &mut Writer, table: &Table) {
     }
     if let Some(partitioning) = &table.inheritance.partitioning {
         out.bool(partitioning.hash == HashVersion::Postgres);
-        partitioning.keys.iter().for_each(|key| word(out, &key.language));
+        for key in &partitioning.keys {
+            word(out, &key.collation);
+            word(out, &key.language);
+            out.bool(key.is_nondeterministic);
+        }
     }
 }
 
@@ -69,7 +74,9 @@ pub(super) fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
     if let Some(partitioning) = &mut table.inheritance.partitioning {
         partitioning.hash = if input.bool()? { HashVersion::Postgres } else { HashVersion::First };
         for key in &mut partitioning.keys {
+            key.collation = input.opt(Reader::str)?;
             key.language = input.opt(Reader::str)?;
+            key.is_nondeterministic = input.bool()?;
         }
     }
     Ok(())

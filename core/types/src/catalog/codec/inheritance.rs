@@ -15,7 +15,7 @@ pub fn encode(out: &mut Writer, inheritance: &Inheritance) {
             Strategy::Range => 1,
             Strategy::Hash => 2,
         });
-        out.list(keys, |out, PartitionKey { expression, is_column, ty, language: _ }| {
+        out.list(keys, |out, PartitionKey { expression, is_column, ty, .. }| {
             out.definition(expression);
             out.bool(*is_column);
             out.ty(*ty);
@@ -68,7 +68,9 @@ pub fn decode(input: &mut Reader<'_>) -> Result<Inheritance> {
                     expression: input.definition()?,
                     is_column: input.bool()?,
                     ty: input.ty()?,
+                    collation: None,
                     language: None,
+                    is_nondeterministic: false,
                 })
             };
             Ok(Partitioning { strategy, keys: input.list(key)?, hash: Default::default() })

@@ -83,7 +83,9 @@ fn table() -> Table {
                 hash: Default::default(),
                 strategy: Strategy::List,
                 keys: vec![PartitionKey {
+                    collation: None,
                     language: None,
+                    is_nondeterministic: false,
                     expression: Definition::text("a"),
                     is_column: true,
                     ty: SqlType::Int4,
