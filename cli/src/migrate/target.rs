@@ -2,6 +2,7 @@
 
 use super::client::{Address, Client};
 use super::refused;
+use super::source::Source;
 use super::sql::{SETTINGS, Sql};
 use orrerydb::{Database, Options, Result};
 
@@ -66,5 +67,12 @@ impl Target {
 
 /// The source sends the effects of its foreign keys' actions, so the target's must not run.
 pub fn configure(session: &mut dyn Sql) -> Result<()> {
-    session.run(&format!("{SETTINGS}; SET check_function_bodies = off; SET session_replication_role = replica; SET idle_session_timeout = 0"))
+    session
+        .run(&format!("{SETTINGS}; SET check_function_bodies = off; SET session_replication_role = replica"))
+}
+
+/// The source's statements must keep their meaning: since version 17, GRANT ALL includes MAINTAIN.
+pub fn match_version(session: &mut dyn Sql, source: &Source<'_>) -> Result<()> {
+    let version = if source.major_version >= 17 { 18 } else { 15 };
+    session.run(&format!("SET orrery.postgres_version TO {version}"))
 }

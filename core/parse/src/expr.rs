@@ -4,9 +4,11 @@ use super::array::positional;
 use super::ast::{Callee, Expr, ExprKind, FunctionCall, Name, Over, Query};
 use super::lexer::{Kind, Token};
 use super::parser::{Dialect, Parser};
+use super::sql_json::JsonFunction;
 use crate::ast::OperatorLookup;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
+use orrery_types::numeric::spelling::plain_decimal;
 use orrery_types::text_backed::TextBacked;
 use std::sync::Arc;
 
@@ -232,6 +234,9 @@ impl Parser<'_> {
                 return self.fields(element);
             }
             Infix::Operator => self.operator_expr(left, token, power)?,
+            Infix::AtTimeZone if self.accept("local")? => {
+                call(Name { text: "timezone".to_owned(), at }, vec![left], None)
+            }
             Infix::AtTimeZone => {
                 self.expect("time")?;
                 self.expect("zone")?;
@@ -256,7 +261,7 @@ impl Parser<'_> {
         let (op, lookup) = match self.slice(token) {
             _ if token.kind == Kind::Word => self.qualified_operator()?,
             "!=" => ("<>".to_owned(), self.operator_lookup()),
-            other => (other.to_owned(), self.operator_lookup()),
+            _ => (self.whole_symbol(token)?, self.operator_lookup()),
         };
         if self.is_quantifier()? {
             return self.quantified(left, op);
@@ -269,6 +274,17 @@ impl Parser<'_> {
             right = Box::new(Expr { kind: ExprKind::Row((0..width).map(part).collect()), at });
         }
         Ok(ExprKind::Binary { op, lookup, left: Box::new(left), right })
+    }
+
+    /// The symbol of an operator whose first token was taken. The lexer ends a token after `?`, since that may be a parameter.
+    pub(super) fn whole_symbol(&mut self, first: Token) -> Result<String> {
+        let mut symbol = self.slice(first).to_owned();
+        let next = self.peek()?;
+        if symbol == "?" && next.kind == Kind::Operator && next.start == first.end {
+            self.take()?;
+            symbol.push_str(self.slice(next));
+        }
+        Ok(symbol)
     }
 
     fn between_expr(&mut self, left: Expr, negated: bool) -> Result<ExprKind> {
@@ -330,7 +346,7 @@ impl Parser<'_> {
         let kind = match token.kind {
             Kind::Number => {
                 self.take()?;
-                ExprKind::Number(self.slice(token).replace('_', ""))
+                ExprKind::Number(plain_decimal(self.slice(token)).map_err(|error| error.at(at))?.into_owned())
             }
             Kind::String | Kind::EscapeString | Kind::DollarString => ExprKind::String(self.string()?),
             Kind::BitString => {
@@ -576,10 +592,11 @@ impl Parser<'_> {
         if let Some(called) = &mut self.called {
             called.push(name.text.clone());
         }
+        let json = JsonFunction::named(&name.text);
         let mut function = FunctionCall { callee, ..FunctionCall::plain(name, Vec::new()) };
         if self.accept_operator("*")? {
             function.star = true;
-        } else if !self.is_punct(b')')? {
+        } else if !self.is_punct(b')')? && !self.begins_with_json_clause(json)? {
             function.distinct = self.accept("distinct")?;
             if !function.distinct {
                 self.accept("all")?;
@@ -599,6 +616,9 @@ impl Parser<'_> {
             if self.is_word("order")? {
                 function.order_by = self.order_by()?;
             }
+        }
+        if let Some(json) = json {
+            self.json_clauses(json, &mut function)?;
         }
         self.expect_punct(b')')?;
         if self.is_word("within")? && self.is_word_at(1, "group")? {

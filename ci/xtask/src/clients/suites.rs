@@ -5,13 +5,16 @@ use super::Tool::{self, Chromium, Conda, Debian, Npm, Pip, Prometheus};
 
 /// The server's package also has pgbench.
 pub const POSTGRES: Tool = Debian(&["openssl", "postgresql"]);
+pub const POSTGRES_18_PACKAGES: &[&str] = &["postgresql=18"];
+const POSTGRES_18: Tool =
+    Conda { program: "postgres", packages: POSTGRES_18_PACKAGES, variable: "POSTGRES_18_BIN" };
 const JAVA: Tool = Debian(&["default-jdk-headless", "libpostgresql-jdbc-java"]);
 const GO: Tool = Debian(&["golang-github-jackc-pgx-v4-dev", "golang-go"]);
 const NODE_CLIENTS: Tool = Npm { folder: "tests/clients/node", name: "node-clients" };
 
 /// PostgreSQL's drivers and tools, and all other tests that no suite below has.
 pub const DRIVERS: Suite = Suite {
-    tools: &[POSTGRES, JAVA, GO, NODE_CLIENTS, Chromium],
+    tools: &[POSTGRES, POSTGRES_18, JAVA, GO, NODE_CLIENTS, Chromium],
     selection: &["-m", "not own_suite and not slow"],
 };
 
@@ -72,6 +75,19 @@ pub const CONSOLE: Suite = Suite {
 pub const CHANGES: Suite = Suite {
     tools: &[POSTGRES, JAVA, Pip("tests/clients/changes/requirements.txt")],
     selection: &["--timeout=900", "changes"],
+};
+
+/// Whole programs that were written for PostgreSQL: schema tools, job queues, data tools and Tryton.
+pub const PROGRAMS: Suite = Suite {
+    tools: &[
+        POSTGRES,
+        POSTGRES_18,
+        JAVA,
+        Debian(&["libdbd-pg-perl", "pgloader", "sqitch"]),
+        Pip("tests/clients/applications/requirements.txt"),
+        Npm { folder: "tests/clients/applications", name: "node-applications" },
+    ],
+    selection: &["--timeout=900", "applications"],
 };
 
 /// The .slt files on sharded tables, and clusters with shards under load.

@@ -7,17 +7,18 @@ use crate::state::audit::FlushAuditLog;
 use crate::state::database::DatabaseState;
 use crate::state::jobs::{beside, keep_running};
 use crate::state::monitoring::{Alert, MonitorHost};
-use crate::state::sequences;
 use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::state::settings::tuning::TuningSetting;
 use crate::state::tiers::MoveTiers;
 use crate::state::vector_upkeep::MaintainVectors;
+use crate::state::{catalog_cache, sequences};
 use orrery_base::jobs::JobStatus;
 use orrery_base::task::{Task, lock};
 use orrery_base::time::Micros;
 use orrery_base::{Result, SimHooks};
 use orrery_exec::methods::vector::Accelerator;
 use orrery_store::{Store, StoreStats};
+use orrery_types::catalog::locale::Locale;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -164,6 +165,24 @@ impl Database {
                 crate::statement::temporary::drop_orphans(&session, &cx, &mut session.slot.take()?, false)
                     .await
             })
+        })
+    }
+
+    /// Errors: 55000 if the database has tables and another locale.
+    pub fn set_locale(&self, locale: &Locale) -> Task<Result<()>> {
+        let session = self.session();
+        let statement = locale.statement();
+        Task::new(self.0.hooks.clone(), move |cx| async move {
+            cx.run(session.execute(&session.prepare(&statement)?, Vec::new())).await.map(drop)
+        })
+    }
+
+    /// Sets the locale if the database is new, which it is until its catalog first changes.
+    pub fn set_initial_locale(&self, locale: &Locale) -> Task<Result<()>> {
+        let db = self.0.clone();
+        let change = self.set_locale(locale);
+        Task::new(self.0.hooks.clone(), move |cx| async move {
+            if catalog_cache::newest(&db, &cx).await?.version == 0 { cx.run(change).await } else { Ok(()) }
         })
     }
 

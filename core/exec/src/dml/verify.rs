@@ -3,11 +3,12 @@
 use super::check::shown_key;
 use super::columns_of;
 use super::foreign::{converted, pick, place_of_key};
+use super::inexact_keys::{indexed_values, is_covered};
 use orrery_base::kv::{self, KeyRange, ReadMode, Transaction};
 use orrery_base::{Cx, Error, Governor, Result};
 use orrery_expr::functions::EvalContext;
 use orrery_expr::{Expr, eval};
-use orrery_types::catalog::{Catalog, Entries, ForeignKey, Index, Table};
+use orrery_types::catalog::{Catalog, Entries, ForeignKey, Index, KeyComparison, Table};
 use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
 use orrery_types::{encode, names};
@@ -136,10 +137,14 @@ impl Reference<'_> {
         for (place, part) in self.parts.iter().enumerate() {
             let own = part.columns_like(self.target, target_columns);
             let own = own.ok_or_else(|| Error::corrupt("a partition lacks a column of its table"))?;
-            let (tree, key) = place_of_key(part, &own, &values)?;
-            if let kv::Lookup::Found { .. } =
-                kv::lookup(cx, txn, tree, &key, ReadMode::Snapshot, &mut |_| {}).await?
-            {
+            let is_present = if self.key.comparison == KeyComparison::Period {
+                is_covered(cx, txn, part, &own, &values, ReadMode::Snapshot).await?
+            } else {
+                let (tree, key) = place_of_key(part, &own, &indexed_values(self.key, values.clone())?)?;
+                let found = kv::lookup(cx, txn, tree, &key, ReadMode::Snapshot, &mut |_| {}).await?;
+                matches!(found, kv::Lookup::Found { .. })
+            };
+            if is_present {
                 self.parts.swap(0, place);
                 return Ok(true);
             }

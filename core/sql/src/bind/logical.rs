@@ -1,9 +1,11 @@
 //! The binder's result for a statement that reads or changes rows, and the separate step that optimizes it.
 
 use crate::bind::binder::Binder;
+use crate::bind::system_columns::XminFlow;
 use crate::bind::writes::changes::with_changes;
 use crate::bind::writes::dml::{BoundChange, BoundInsert};
 use crate::bind::writes::merge::BoundMerge;
+use crate::bind::writes::rules::RuleActions;
 use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_plan as plan;
@@ -24,8 +26,11 @@ pub(super) struct LogicalPlan {
     /// The parts of WITH that run once, as statements of their own.
     changes: Vec<LogicalChange>,
     reads_ctid: bool,
+    reads_xmin: bool,
     /// It is a change in another statement's WITH.
     is_part: bool,
+    /// What runs beside it, or in its place.
+    pub(super) rules: Option<RuleActions>,
 }
 
 /// What a statement does with the rows of its query.
@@ -70,7 +75,12 @@ impl LogicalPlan {
             return Err(Error::unsupported("a table's row as a value in this place"));
         }
         if !binder.reading.defines {
-            super::replica_identity::check(binder.catalog, &action, relations.as_deref())?;
+            super::replica_identity::check(
+                binder.catalog,
+                &action,
+                relations.as_deref(),
+                !binder.shared.erases,
+            )?;
         }
         binder.check_orders(action.source_mut())?;
         Ok(LogicalPlan {
@@ -81,6 +91,8 @@ impl LogicalPlan {
             changes: std::mem::take(&mut binder.shared.with.changes),
             is_part: binder.shared.with.is_part,
             reads_ctid: !binder.shared.keys.ctids.is_empty(),
+            reads_xmin: binder.shared.keys.reads_xmin,
+            rules: None,
         })
     }
 
@@ -93,10 +105,10 @@ impl LogicalPlan {
             }
             Action::Insert(BoundInsert { returning, .. })
             | Action::Update(BoundChange { returning, .. })
-            | Action::Delete(BoundChange { returning, .. }) => {
+            | Action::Delete(BoundChange { returning, .. })
+            | Action::Merge(BoundMerge { returning, .. }) => {
                 returning.as_ref().map(|returning| (returning.fields.clone(), returning.types.clone()))
             }
-            Action::Merge(_) => None,
         }
     }
 
@@ -126,6 +138,73 @@ impl LogicalPlan {
             },
             query,
         ))
+    }
+
+    /// Whether it shares its snapshot with other parts of a WITH.
+    pub(super) fn has_other_parts(&self) -> bool {
+        self.is_part || !self.changes.is_empty()
+    }
+
+    /// Makes it a statement that changes no row and fires no trigger. It still locks its table.
+    pub(super) fn drop_rows(&mut self) {
+        let source = self.action.source_mut();
+        source.root = logical::Logical::no_row(source.root.columns());
+        self.relations = None;
+    }
+
+    /// `working`: where later parts of the statement find its result. Errors: 0A000 if it relies on the order of `xmin`.
+    fn check_xmin<'p>(&'p self, flow: &mut XminFlow<'p>, working: Option<usize>) -> Result<()> {
+        for change in &self.changes {
+            change.plan.check_xmin(flow, Some(change.working))?;
+        }
+        let column = |&id: &usize| Expr::Column { id, ty: self.statement.columns[id].ty };
+        let subqueries = &self.statement.subqueries;
+        let mut others: Vec<&Expr> = Vec::new();
+        // A change reads its source by position, without the row's key and the number of MERGE's action.
+        let (source, returning, key, skipped_count) = match &self.action {
+            Action::Query(query) => {
+                return flow.check(
+                    &query.root,
+                    subqueries,
+                    &Vec::from_iter(query.output.iter().map(column)),
+                    working,
+                );
+            }
+            Action::Insert(insert) => {
+                if let Some(update) = &insert.conflict_update {
+                    others.extend(update.assignments.iter().map(|(_, value)| value).chain(&update.filter));
+                }
+                (&insert.source, &insert.returning, None, 0)
+            }
+            Action::Update(change) | Action::Delete(change) => {
+                others.extend(change.assignments.iter().map(|(_, value)| value));
+                (&change.source, &change.returning, Some(change.columns.key), 1)
+            }
+            Action::Merge(merge) => {
+                for action in &merge.actions {
+                    match action {
+                        plan::MergeAction::Update(assignments) => {
+                            others.extend(assignments.iter().map(|(_, value)| value))
+                        }
+                        plan::MergeAction::Insert(values) => others.extend(values),
+                        plan::MergeAction::Delete | plan::MergeAction::Nothing => {}
+                    }
+                }
+                (&merge.source, &merge.returning, Some(merge.columns.key), 2)
+            }
+        };
+        let width = source.output.iter().take_while(|id| Some(**id) != key).count();
+        let input = |position: usize| {
+            let id = source.output.get(if position < width { position } else { position + skipped_count });
+            Some(id.map_or_else(|| super::null(SqlType::Unknown), column))
+        };
+        let exprs = returning.iter().flat_map(|returning| &returning.exprs).chain(others);
+        flow.check(
+            &source.root,
+            subqueries,
+            &Vec::from_iter(exprs.map(|expr| expr.clone().replace_columns(&input))),
+            working,
+        )
     }
 
     /// Gives each locking clause its recheck, and returns that of the rows that the statement changes.
@@ -163,6 +242,12 @@ impl LogicalPlan {
         guide: Guide,
         governor: &Arc<orrery_base::Governor>,
     ) -> Result<plan::Statement> {
+        if self.rules.is_some() {
+            return RuleActions::optimize(self, methods, governor);
+        }
+        if self.reads_xmin || self.changes.iter().any(|change| change.plan.reads_xmin) {
+            self.check_xmin(&mut XminFlow::new(governor), None)?;
+        }
         let row_recheck = self.add_rechecks();
         let carried = match &mut self.action {
             Action::Update(change) | Action::Delete(change) if self.changes.is_empty() && !self.is_part => {
@@ -230,6 +315,7 @@ impl LogicalPlan {
                 source: optimize::plan(input, it.source)?,
                 row_recheck,
                 actions: it.actions,
+                returning: it.returning,
                 generated: it.generated,
                 checks: it.checks,
                 relations,

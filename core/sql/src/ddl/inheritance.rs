@@ -6,19 +6,21 @@
 //! - INH2: who ties or loosens tables gives the parent another version: plans that read it are made anew.
 
 mod attach;
+mod foreign_keys;
 
+use super::NewTable;
 use super::alter::At;
 use super::change::Change;
 use super::rewrite::validate;
-use super::{NewTable, has_constraint};
 use crate::bind::{Alter, ITSELF, check_bound, index_name, index_words, same_type};
 use attach::{check_columns, mark_checks};
 use orrery_base::kv::TableLock;
 use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_parse::ast::{AlterAction, Constraint, ConstraintKind, Name, PartitionBound, StorageChange};
 use orrery_plan::Rule;
+use orrery_types::catalog::access::PostgresVersion;
 use orrery_types::catalog::options::ParameterScope;
-use orrery_types::catalog::{Bound, Column, ForeignKey, Index, Inheritance, Table};
+use orrery_types::catalog::{Bound, Column, Index, Inheritance, Table};
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -160,15 +162,7 @@ impl Change {
                 Some(AlterAction::AddColumn { definition, constraints, if_not_exists })
             }
             AlterAction::DropColumn { name, cascade, .. } => {
-                let is_kept = child.column(&name.text).is_none_or(|place| {
-                    let has_it = |id: &u32| {
-                        let other = self.catalog.table_by_id(*id).filter(|it| it.id != before.id);
-                        other.is_some_and(|it| it.column(&name.text).is_some())
-                    };
-                    !is_partition
-                        && (child.inheritance.local_columns.contains(&place)
-                            || child.inheritance.parents.iter().any(has_it))
-                });
+                let is_kept = self.keeps_column(before, child, name);
                 let (name, if_exists, cascade) = (name.clone(), true, *cascade);
                 (!is_kept).then_some(AlterAction::DropColumn { name, if_exists, cascade })
             }
@@ -184,9 +178,15 @@ impl Change {
             AlterAction::SetType { .. }
             | AlterAction::SetDefault { .. }
             | AlterAction::SetNotNull { .. }
+            | AlterAction::SetExpression { .. }
+            | AlterAction::DropExpression { .. }
             | AlterAction::RenameColumn { .. } => Some(action.clone()),
+            AlterAction::AlterConstraint(name, attributes) => self
+                .constraint_like(before, child, &name.text)
+                .map(|text| AlterAction::AlterConstraint(Name { text, at: 0 }, *attributes)),
             AlterAction::AddConstraint(constraint) => {
-                let is_check = matches!(constraint.kind, ConstraintKind::Check(..));
+                let is_check =
+                    matches!(constraint.kind, ConstraintKind::Check(..) | ConstraintKind::NotNull(_));
                 if constraint.no_inherit || !is_check && !is_partition {
                     return Ok(None);
                 }
@@ -228,11 +228,25 @@ impl Change {
         })
     }
 
+    /// Whether a child has nothing to drop when its parent drops this column.
+    fn keeps_column(&self, before: &Table, child: &Table, name: &Name) -> bool {
+        child.column(&name.text).is_none_or(|place| {
+            let has_it = |id: &u32| {
+                let other = self.catalog.table_by_id(*id).filter(|it| it.id != before.id);
+                other.is_some_and(|it| it.column(&name.text).is_some())
+            };
+            child.inheritance.bound.is_none()
+                && (child.inheritance.local_columns.contains(&place)
+                    || child.inheritance.parents.iter().any(has_it))
+        })
+    }
+
     /// What a constraint that its parent has just got is called in a child: a key has a name of its own there, others the same.
     fn name_for_child(&self, before: &Table, child: &Table, constraint: &Constraint) -> Option<Name> {
         if constraint.is_key() {
             return None;
         }
+        let chosen;
         let name = match (&constraint.name, &constraint.kind) {
             (None, ConstraintKind::Check(_, tree)) => {
                 // The parent has chosen it by now.
@@ -246,6 +260,11 @@ impl Change {
                     .or(added.next_back())?
                     .name
                     .as_str()
+            }
+            (None, ConstraintKind::NotNull(column)) => {
+                let parent = self.catalog.table_by_id(before.id.0)?;
+                chosen = crate::bind::not_null::name_of(parent, parent.column(&column.text)?)?;
+                chosen.as_str()
             }
             (name, _) => name.as_ref()?.text.as_str(),
         };
@@ -277,7 +296,10 @@ impl Change {
         let is_check = parent.checks.iter().any(|check| check.name == name && !check.no_inherit);
         let is_there = child.checks.iter().any(|check| check.name == own) && is_check
             || child.foreign_keys.iter().any(|key| key.name == own) && is_partition;
-        is_there.then_some(own)
+        is_there.then_some(own).or_else(|| {
+            let key = parent.foreign_keys.iter().find(|key| is_partition && key.name == name)?;
+            Some(child.foreign_keys[foreign_keys::key_like(parent, key, child)?].name.clone())
+        })
     }
 
     /// Errors: 42P16 for an action on what a table has of its parents.
@@ -295,14 +317,32 @@ impl Change {
             AlterAction::RenameColumn { from, .. } if column(from) => {
                 refuse(format!("cannot rename inherited column \"{}\"", from.text))
             }
-            AlterAction::SetNotNull { name, on: false } if table.inheritance.bound.is_some() => {
+            AlterAction::DropExpression { name, .. } if column(name) => {
+                refuse("cannot drop generation expression from inherited column".to_owned())
+            }
+            AlterAction::SetNotNull { name, on: false }
+                if table.inheritance.bound.is_some()
+                    || self.catalog.viewer.postgres_version >= PostgresVersion::V18 =>
+            {
                 let is_not_null = |it: &&Arc<Table>| {
-                    it.column(&name.text).is_some_and(|ordinal| it.columns[ordinal].not_null)
+                    it.column(&name.text).is_some_and(|ordinal| it.columns[ordinal].passes_on_not_null())
                 };
                 match parents().find(is_not_null) {
                     Some(_) => refuse(format!("column \"{}\" is marked NOT NULL in parent table", name.text)),
                     None => Ok(()),
                 }
+            }
+            AlterAction::AlterConstraint(name, _) => {
+                let has_it = |parent: &Arc<Table>| {
+                    parent.foreign_keys.iter().any(|key| {
+                        self.constraint_like(parent, table, &key.name).as_ref() == Some(&name.text)
+                    })
+                };
+                if !parents().any(has_it) {
+                    return Ok(());
+                }
+                let message = format!("cannot alter inherited constraint \"{}\"", names::last(&name.text));
+                wrong(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
             }
             AlterAction::AddColumn { .. } if table.inheritance.bound.is_some() => {
                 wrong(SqlState::WRONG_OBJECT_TYPE, "cannot add column to a partition".to_owned())
@@ -422,7 +462,7 @@ impl Change {
             return Err(Error::new(SqlState::DATATYPE_MISMATCH, message)
                 .with_detail("The new partition may contain only the columns present in parent."));
         }
-        check_columns(parent, &child)?;
+        check_columns(&self.catalog, parent, &child)?;
         let bound = Alter::new(&self.catalog, parent).under(at.ctx.format).bound(bound, &child.name)?;
         let mut new = (*child).clone();
         mark_checks(parent, &mut new, true);
@@ -432,7 +472,9 @@ impl Change {
         self.put_altered(new)?;
         let child = self.newest(child.id.0)?;
         let message = format!("partition constraint of relation \"{shown}\" is violated by some row");
-        self.check_partition(at, &child, &message).await?;
+        if let Err(error) = self.check_partition(at, &child, &message).await {
+            Box::pin(self.attach_by_first_hash(at, parent, error)).await?;
+        }
         let mut all = vec![child.clone()];
         all.extend(self.catalog.descendants(&child));
         for part in all {
@@ -458,26 +500,7 @@ impl Change {
         // What was the partition's is the default's from now on.
         let default = self.catalog.children(parent).into_iter().find(is_default).map(|it| it.id.0);
         default.into_iter().chain([parent.id.0]).try_for_each(|id| self.touch(id))?;
-        let left = self.catalog.partition_line(parent);
-        for table in self.catalog.tables.values() {
-            for key in table.foreign_keys.iter().filter(|key| left.iter().any(|it| it.id.0 == key.target)) {
-                orrery_exec::check_foreign_key(at.cx, at.ctx, &self.catalog, table, key).await.map_err(
-                    |error| {
-                        let (child, name) = (names::last(&child.name), names::last(&key.name));
-                        let message = format!(
-                            "removing partition \"{child}\" violates foreign key constraint \"{name}\""
-                        );
-                        match error.code() {
-                            SqlState::FOREIGN_KEY_VIOLATION => {
-                                Error::new(SqlState::FOREIGN_KEY_VIOLATION, message)
-                            }
-                            _ => error,
-                        }
-                    },
-                )?;
-            }
-        }
-        Ok(())
+        self.check_detached(at, parent, &child).await
     }
 
     /// Plans of a table's changes must know what refers to it now, and those of its partitions.
@@ -518,7 +541,7 @@ impl Change {
                 }
                 crate::bind::check_persistence(&child.name, &parent, false)?;
                 self.check_circle(&parent, child)?;
-                check_columns(&parent, child)?;
+                check_columns(&self.catalog, &parent, child)?;
                 mark_checks(&parent, &mut new, false);
                 if new.inheritance.parents.is_empty() {
                     new.inheritance.local_columns = new.visible().map(|it| it.0).collect();
@@ -590,20 +613,20 @@ impl Change {
     pub(super) async fn complete_keys(&mut self, at: At<'_>, parent: &Arc<Table>, id: u32) -> Result<()> {
         let lost = || Error::internal("a partition without a column of its table");
         let table = self.newest(id)?;
-        if parent.primary_key_name.is_some() {
+        let lacks_primary_key = match parent.primary_index() {
+            Some(index) => table.index_like(parent, index).is_none(),
+            None => parent.primary_key_name.is_some() && !table.has_primary_key_of(parent),
+        };
+        if lacks_primary_key && (table.primary_key_name.is_some() || table.primary_index().is_some()) {
+            let message =
+                format!("multiple primary keys for table \"{}\" are not allowed", names::last(&table.name));
+            return wrong(SqlState::INVALID_TABLE_DEFINITION, message);
+        }
+        if lacks_primary_key && parent.primary_key_name.is_some() {
             let key = table.columns_like(parent, &parent.primary_key).ok_or_else(lost)?;
-            if table.primary_key_name.is_some() && table.primary_key != key {
-                let message = format!(
-                    "multiple primary keys for table \"{}\" are not allowed",
-                    names::last(&table.name)
-                );
-                return wrong(SqlState::INVALID_TABLE_DEFINITION, message);
-            }
-            if table.primary_key_name.is_none() {
-                let taken = |name: &str| self.catalog.is_taken(name);
-                let name = crate::bind::free_name(&table.name, &[], "pkey", taken);
-                self.add_primary_key(at, &table, key, Some(name)).await?;
-            }
+            let taken = |name: &str| self.catalog.is_taken(name);
+            let name = crate::bind::free_name(&table.name, &[], "pkey", taken);
+            self.add_primary_key(at, &table, key, Some(name)).await?;
         }
         for index in &parent.indexes {
             self.txn.begin_statement()?;
@@ -632,24 +655,7 @@ impl Change {
             new.indexes.push(made);
             self.put_altered(new)?;
         }
-        let table = self.newest(id)?;
-        let mut new = (*table).clone();
-        for key in &parent.foreign_keys {
-            let columns = table.columns_like(parent, &key.columns).ok_or_else(lost)?;
-            let is_it = |own: &ForeignKey| {
-                own.columns == columns && own.target == key.target && own.target_columns == key.target_columns
-            };
-            if table.foreign_keys.iter().any(is_it) {
-                continue;
-            }
-            let delete_columns = table.columns_like(parent, &key.delete_columns).ok_or_else(lost)?;
-            let base = format!("{}{}", names::prefix_of(&table.name), names::last(&key.name));
-            let name = crate::bind::first_free(&base, |name| has_constraint(&new, name));
-            let key = ForeignKey { name, columns, delete_columns, ..key.clone() };
-            orrery_exec::check_foreign_key(at.cx, at.ctx, &self.catalog, &table, &key).await?;
-            new.foreign_keys.push(key);
-        }
-        if new.foreign_keys.len() == table.foreign_keys.len() { Ok(()) } else { self.put_altered(new) }
+        self.complete_foreign_keys(at, parent, id).await
     }
 
     /// An index of a partition as its table's. The columns of its expressions are the last ones, from `next_hidden` on.
@@ -674,7 +680,7 @@ impl Change {
         }
         made.include = table.columns_like(parent, &index.include).ok_or_else(lost)?;
         let words = index_words(parent, index)?;
-        made.name = index_name(&self.catalog, table, &words, index.is_constraint);
+        made.name = index_name(&self.catalog, table, &words, index);
         made.tree = TreeId(self.next_id()?);
         Ok(made)
     }

@@ -26,6 +26,17 @@ pub struct Partitioning {
     /// How rows are told apart.
     pub strategy: Strategy,
     pub keys: Vec<PartitionKey>,
+    pub hash: HashVersion,
+}
+
+/// The function that chooses a row's hash partition.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum HashVersion {
+    /// That of formats before 12. It is PostgreSQL's for integers, texts, times and UUIDs, and hashes the key's bytes otherwise.
+    #[default]
+    First,
+    /// PostgreSQL's for every type.
+    Postgres,
 }
 
 /// A part of a partition key.
@@ -36,6 +47,12 @@ pub struct PartitionKey {
     /// It is a column, not an expression.
     pub is_column: bool,
     pub ty: SqlType,
+    /// What COLLATE names after the key.
+    pub collation: Option<String>,
+    /// The tag of the language that decides where a text belongs. The bounds are then sort keys.
+    pub language: Option<String>,
+    /// Texts that the language sorts alike are equal.
+    pub is_nondeterministic: bool,
 }
 
 /// How rows are told apart.
@@ -109,7 +126,7 @@ impl Partitioning {
                 Edge::Max => key.push(EDGES[2]),
                 Edge::Value(value) => {
                     key.push(EDGES[1]);
-                    encode::push_key(&mut key, value, part.ty, false)?;
+                    part.push_bound(&mut key, value)?;
                     continue;
                 }
             }
@@ -121,7 +138,7 @@ impl Partitioning {
     /// The bytes of a value of a list.
     pub fn list_key(&self, value: &Datum) -> Result<Vec<u8>> {
         let mut key = Vec::new();
-        encode::push_key(&mut key, value, self.keys[0].ty, false)?;
+        self.keys[0].push_bound(&mut key, value)?;
         Ok(key)
     }
 
@@ -232,7 +249,36 @@ impl Catalog {
     }
 }
 
+/// In a sort key it stands between the weights and the text.
+pub const SORT_KEY_SEPARATOR: char = '\u{1}';
+
 impl PartitionKey {
+    /// A key whose texts, if it has any, compare by bytes.
+    pub fn new(expression: super::Definition, is_column: bool, ty: SqlType) -> PartitionKey {
+        PartitionKey {
+            expression,
+            is_column,
+            ty,
+            collation: None,
+            language: None,
+            is_nondeterministic: false,
+        }
+    }
+
+    /// Appends a value of a bound in the form in which rows are compared with it.
+    fn push_bound(&self, out: &mut Vec<u8>, value: &Datum) -> Result<()> {
+        match value {
+            Datum::Text(key) if self.is_nondeterministic => encode::push_key(
+                out,
+                &Datum::Text(key.split(SORT_KEY_SEPARATOR).next().unwrap_or_default().into()),
+                SqlType::Text,
+                false,
+            ),
+            Datum::Text(_) if self.language.is_some() => encode::push_key(out, value, SqlType::Text, false),
+            _ => encode::push_key(out, value, self.ty, false),
+        }
+    }
+
     /// Its column's name, if it is a column.
     pub fn column(&self) -> Option<String> {
         match self.expression.uses().next() {

@@ -5,6 +5,7 @@ use super::syntax::{self, list, literal, name, path, type_name};
 use orrery_sql::bind::print::{self, Style};
 use orrery_sql::system::function_definition;
 use orrery_types::SqlType;
+use orrery_types::catalog::declared::collate_clause;
 use orrery_types::catalog::{Catalog, Check, Function, UserType, UserTypeKind};
 use orrery_types::text_backed::TextBacked;
 
@@ -60,6 +61,7 @@ fn type_statement(catalog: &Catalog, ty: &UserType) -> Option<String> {
             let parent = domain.parent.and_then(|id| catalog.types.get(&id));
             let base = parent.map_or_else(|| type_name(catalog, domain.base), |it| path(catalog, &it.name));
             let mut text = format!("CREATE DOMAIN {shown} AS {base}");
+            text.push_str(&collate_clause(domain.collation.as_deref()));
             if let Some(default) = &domain.default {
                 text.push_str(&format!(" DEFAULT {}", syntax::default_text(catalog, default)));
             }
@@ -103,6 +105,29 @@ pub(super) fn trigger_statements(catalog: &Catalog) -> Vec<String> {
                 .comment
                 .iter()
                 .map(|it| format!("COMMENT ON TRIGGER {} ON {on} IS {}", name(&trigger.name), literal(it))),
+        );
+    }
+    all
+}
+
+/// Like triggers, rules come after the rows.
+pub(super) fn rule_statements(catalog: &Catalog) -> Vec<String> {
+    let mut all = Vec::new();
+    for (id, rule) in catalog.rules() {
+        let Some(stored) =
+            catalog.relation_name(id).filter(|stored| !orrery_types::catalog::is_temporary(stored))
+        else {
+            continue;
+        };
+        let on = path(catalog, stored);
+        all.push(print::rule(catalog, id, rule, Style::Script));
+        if rule.firing != orrery_types::catalog::triggers::Firing::Origin {
+            all.push(format!("ALTER TABLE {on} {} RULE {}", rule.firing.clause(), name(&rule.name)));
+        }
+        all.extend(
+            rule.comment
+                .iter()
+                .map(|text| format!("COMMENT ON RULE {} ON {on} IS {}", name(&rule.name), literal(text))),
         );
     }
     all

@@ -4,10 +4,11 @@ use crate::bind::access::Edit;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::scram;
 use orrery_parse::ast::{
-    AccessStatement, DatabaseOption, Granting, Name, RoleName, RoleOption, StoredSetting,
+    AccessStatement, DatabaseOption, Granting, MembershipOption, Name, RoleName, RoleOption, StoredSetting,
 };
 use orrery_types::catalog::access::{
-    Attribute, DATABASE, DatabaseFlags, Membership, Role, RoleId, SUPERUSER_SETTINGS, StoredSettings,
+    Attribute, DATABASE, DatabaseFlags, Membership, MembershipOptions, PostgresVersion, Role, RoleId,
+    SUPERUSER_SETTINGS, StoredSettings,
 };
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, text};
@@ -28,6 +29,11 @@ impl Edit<'_> {
             None => RoleId(self.new_id()),
         };
         self.access.roles.insert(id, Arc::new(Role::new(id, &name.text)));
+        if self.has_limited_createrole() {
+            let membership =
+                Membership { group: id, grantor: RoleId::BUILT_IN, options: MembershipOptions::ADMIN_ONLY };
+            self.set_membership(self.user, id, Some(membership));
+        }
         options.iter().try_for_each(|option| self.set_option(id, option))
     }
 
@@ -40,7 +46,7 @@ impl Edit<'_> {
                 .require_superuser("alter superuser or replication roles, or change such attributes")?;
         }
         if id != self.user || !matches!(options, [RoleOption::Password(_)]) {
-            self.require_createrole("alter role")?;
+            self.require_power_over(id, "alter")?;
         }
         options.iter().try_for_each(|option| self.set_option(id, option))
     }
@@ -140,8 +146,8 @@ impl Edit<'_> {
         for group in self.roles(groups)? {
             for member in self.roles(&granting.grantees)? {
                 match granting.is_revoke {
-                    true => self.leave(member, group, granting.option)?,
-                    false => self.join(member, Membership { group, grantor, is_admin: granting.option })?,
+                    true => self.leave(member, group, &granting.membership)?,
+                    false => self.join(member, group, grantor, &granting.membership)?,
                 }
             }
         }
@@ -151,6 +157,9 @@ impl Edit<'_> {
     /// Errors: 42501, 42704, 3D000. Whether there is such a setting, the engine knows.
     pub(super) fn store_setting(&mut self, setting: &StoredSetting) -> Result<()> {
         let StoredSetting { role, database, name, value } = setting;
+        if name.as_deref() == Some(Role::CREATEROLE_NEEDS_ADMIN) {
+            return self.store_createrole_rule(setting);
+        }
         let database = database.as_ref().map(|it| self.catalog.database_id(&it.text)).transpose()?;
         name.iter().try_for_each(|it| self.catalog.require_setting(it))?;
         // Policies read settings of the program's own, which a role's sessions must not get unasked.
@@ -159,8 +168,9 @@ impl Edit<'_> {
         }
         let keeps_custom = !self.access.is_superuser(self.user);
         let change = |all: &mut StoredSettings| match (name, value) {
-            (None, _) => all.retain(|it| {
-                keeps_custom && (it.0.contains('.') || SUPERUSER_SETTINGS.contains(&it.0.as_str()))
+            (None, _) => all.retain(|(known, _)| {
+                known == Role::CREATEROLE_NEEDS_ADMIN
+                    || keeps_custom && (known.contains('.') || SUPERUSER_SETTINGS.contains(&known.as_str()))
             }),
             (Some(name), None) => all.retain(|it| it.0 != *name),
             (Some(name), Some(value)) => match all.iter_mut().find(|it| it.0 == *name) {
@@ -195,11 +205,43 @@ impl Edit<'_> {
         Ok(())
     }
 
+    /// Errors: 42501, 42704, 22023.
+    fn store_createrole_rule(&mut self, setting: &StoredSetting) -> Result<()> {
+        let name = Role::CREATEROLE_NEEDS_ADMIN;
+        self.catalog.require_superuser(&format!("change {name}"))?;
+        let invalid = |why: &str| Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("{name} {why}"));
+        let StoredSetting { role: Some(role), database: None, value, .. } = setting else {
+            return Err(invalid("is set with ALTER ROLE, for all databases"));
+        };
+        let parse = |value: &str| text::parse_bool(value).ok_or_else(|| invalid("requires a Boolean value"));
+        let is_on = value.as_deref().map(parse).transpose()?;
+        let id = self.changeable(role)?;
+        self.access.update_role(id, |role| role.set_createrole_needs_admin(is_on));
+        Ok(())
+    }
+
     fn set_option(&mut self, id: RoleId, option: &RoleOption) -> Result<()> {
         let grantor = self.user;
         match option {
             RoleOption::Attribute(Attribute::Superuser, false) if id == RoleId::BUILT_IN => {
                 return Err(Error::denied("the built-in superuser must stay one"));
+            }
+            RoleOption::Attribute(Attribute::CreateDb, true)
+                if self.has_limited_createrole() && !self.access.may(self.user, Attribute::CreateDb) =>
+            {
+                return Err(Error::denied("only roles with CREATEDB may give that attribute"));
+            }
+            // A limited role must not get around its limit by way of another role.
+            RoleOption::Attribute(Attribute::CreateRole, true)
+                if self.has_limited_createrole()
+                    || self.catalog.viewer.postgres_version >= PostgresVersion::V18 =>
+            {
+                self.access.update_role(id, |role| {
+                    if !role.has(Attribute::CreateRole) {
+                        role.attributes[Attribute::CreateRole as usize] = true;
+                        role.set_createrole_needs_admin(Some(true));
+                    }
+                })
             }
             RoleOption::Attribute(attribute, is_on) => {
                 self.access.update_role(id, |it| it.attributes[*attribute as usize] = *is_on)
@@ -232,45 +274,82 @@ impl Edit<'_> {
             }
             RoleOption::Groups(groups) => {
                 for group in self.roles(groups)? {
-                    self.join(id, Membership { group, grantor, is_admin: false })?;
+                    self.join(id, group, grantor, &[])?;
                 }
             }
             RoleOption::Members(members) | RoleOption::Admins(members) => {
-                let is_admin = matches!(option, RoleOption::Admins(_));
+                let admin =
+                    matches!(option, RoleOption::Admins(_)).then_some((MembershipOption::Admin, true));
                 for member in self.roles(members)? {
-                    self.join(member, Membership { group: id, grantor, is_admin })?;
+                    self.join(member, id, grantor, admin.as_slice())?;
                 }
             }
         }
         Ok(())
     }
 
-    fn join(&mut self, member: RoleId, new: Membership) -> Result<()> {
-        self.require_admin(new.group)?;
-        let (own, group) = (self.access.name_of(member), self.access.name_of(new.group));
+    fn join(
+        &mut self,
+        member: RoleId,
+        group: RoleId,
+        grantor: RoleId,
+        said: &[(MembershipOption, bool)],
+    ) -> Result<()> {
+        self.require_admin(group)?;
+        let role = self.access.role(member).ok_or_else(|| Error::internal("a member that is no role"))?;
+        let group_name = self.access.name_of(group);
         let refuse = |message: &str| Err(Error::new(SqlState::INVALID_GRANT_OPERATION, message));
-        if [member, new.group].contains(&RoleId::DATABASE_OWNER) {
+        if [member, group].contains(&RoleId::DATABASE_OWNER) {
             return refuse("role \"pg_database_owner\" cannot have explicit members, nor be a member");
         }
-        if self.access.groups(new.group).contains(&member) {
-            return refuse(&format!("role \"{group}\" is a member of role \"{own}\""));
+        if self.access.groups(group).contains(&member) {
+            return refuse(&format!("role \"{group_name}\" is a member of role \"{}\"", role.name));
         }
-        match self.membership(member, new.group) {
-            Some(known) if known.is_admin || !new.is_admin => {
-                self.notices.push(format!("role \"{own}\" is already a member of role \"{group}\""));
-            }
-            _ => self.set_membership(member, new.group, Some(new)),
+        // PostgreSQL records what any superuser grants under one grantor.
+        let is_grantor = |other: RoleId| {
+            other == grantor || self.access.is_superuser(other) && self.access.is_superuser(grantor)
+        };
+        let known = self.membership(member, group);
+        let new = with_options(MembershipOptions::default(), said);
+        let options = match known {
+            None => new,
+            Some(known) if is_grantor(known.grantor) => with_options(known.options, said),
+            // There, the grants of several grantors stand side by side, and the member has what any of them gives.
+            Some(Membership { options: old, .. }) => MembershipOptions {
+                is_admin: old.is_admin || new.is_admin,
+                inherit: if old.inherits(role) { old.inherit } else { new.inherit },
+                refuses_set: old.refuses_set && new.refuses_set,
+            },
+        };
+        if known.is_some_and(|known| known.options == options) {
+            self.notices.push(format!("role \"{}\" is already a member of role \"{group_name}\"", role.name));
+        } else {
+            self.set_membership(member, group, Some(Membership { group, grantor, options }));
         }
         Ok(())
     }
 
-    fn leave(&mut self, member: RoleId, group: RoleId, only_option: bool) -> Result<()> {
+    fn leave(&mut self, member: RoleId, group: RoleId, said: &[(MembershipOption, bool)]) -> Result<()> {
         self.require_admin(group)?;
         match self.membership(member, group) {
+            // A creator takes back only what it has granted itself, and stays the role's administrator.
+            Some(known)
+                if member == self.user
+                    && known.options.is_admin
+                    && said.is_empty()
+                    && self.has_limited_createrole() =>
+            {
+                self.set_membership(
+                    member,
+                    group,
+                    Some(Membership { options: MembershipOptions::ADMIN_ONLY, ..known }),
+                )
+            }
             Some(known) => self.set_membership(
                 member,
                 group,
-                only_option.then_some(Membership { is_admin: false, ..known }),
+                (!said.is_empty())
+                    .then(|| Membership { options: with_options(known.options, said), ..known }),
             ),
             None => {
                 let (own, group) = (self.access.name_of(member), self.access.name_of(group));
@@ -295,8 +374,8 @@ impl Edit<'_> {
         if self.access.is_superuser(group) {
             return self.catalog.require_superuser("alter superusers");
         }
-        if self.access.may(self.user, Attribute::CreateRole) || self.catalog.access.is_admin(self.user, group)
-        {
+        let is_new = self.catalog.access.role(group).is_none();
+        if is_new || self.catalog.access.may_grant(self.user, group) {
             return Ok(());
         }
         Err(Error::denied(format!("must have admin option on role \"{}\"", self.access.name_of(group))))
@@ -309,10 +388,17 @@ impl Edit<'_> {
         }
     }
 
+    /// See [`Role::CREATEROLE_NEEDS_ADMIN`].
+    fn has_limited_createrole(&self) -> bool {
+        let access = &self.catalog.access;
+        access.may(self.user, Attribute::CreateRole) && !access.manages_all_roles(self.user)
+    }
+
     fn require_power_over(&self, role: RoleId, verb: &str) -> Result<()> {
         match self.access.is_superuser(role) {
             true => self.catalog.require_superuser(&format!("{verb} superusers")),
-            false => self.require_createrole(&format!("{verb} role")),
+            false if self.catalog.access.manages(self.user, role) => Ok(()),
+            false => Err(Error::denied(format!("permission denied to {verb} role"))),
         }
     }
 
@@ -336,6 +422,17 @@ impl Edit<'_> {
             None => Ok(()),
         }
     }
+}
+
+fn with_options(mut options: MembershipOptions, said: &[(MembershipOption, bool)]) -> MembershipOptions {
+    for &(option, is_on) in said {
+        match option {
+            MembershipOption::Admin => options.is_admin = is_on,
+            MembershipOption::Inherit => options.inherit = Some(is_on),
+            MembershipOption::Set => options.refuses_set = !is_on,
+        }
+    }
+    options
 }
 
 /// Whether only superusers give and take it.

@@ -1,13 +1,15 @@
 //! CREATE TABLE … INHERITS and PARTITION OF: what a table has of the tables that it inherits from. Columns and constraints are copied, as
 //! PostgreSQL does; ALTER TABLE keeps them alike.
 
+use super::not_null;
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::{first_free, free_name};
 use crate::bind::expressions::names as shown_names;
 use crate::ddl::{Ddl, NewIndex, NewTable};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{self, ConstraintKind, Name};
-use orrery_types::catalog::{Bound, Check, Column, ForeignKey, IndexColumn, Table, is_temporary};
+use orrery_types::catalog::declared::DeclaredNotNull;
+use orrery_types::catalog::{Bound, Catalog, Check, Column, ForeignKey, IndexColumn, Table, is_temporary};
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -33,7 +35,7 @@ impl DdlBinder<'_, '_> {
                 table.touched.push(default);
             }
             table.inheritance.bound = Some(self.partition_bound(&parent, bound, &table.name)?);
-            return take_over(table, &parent, &create.columns);
+            return take_over(self.catalog, table, &parent, &create.columns);
         }
         for name in parents {
             let parent = self.parent(table, name, false)?;
@@ -42,7 +44,7 @@ impl DdlBinder<'_, '_> {
                     format!("relation \"{}\" would be inherited from more than once", name.own().text);
                 return refuse(SqlState::DUPLICATE_TABLE, message);
             }
-            take_over(table, &parent, &create.columns)?;
+            take_over(self.catalog, table, &parent, &create.columns)?;
         }
         Ok(())
     }
@@ -101,9 +103,28 @@ impl DdlBinder<'_, '_> {
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, message).at(name.at));
         }
         table.inheritance.local_columns.push(place);
-        if *serial || identity.is_some() || generated.is_some() || table.columns[place].generated.is_some() {
-            return Err(
-                Error::unsupported("serial, identity or generated column that is inherited, too").at(name.at)
+        let inherited = table.columns[place].clone();
+        let fits = match inherited.generated {
+            Some(_) => {
+                default.is_none()
+                    && identity.is_none()
+                    && (generated.is_none() || declared.is_virtual == inherited.declared.is_virtual)
+            }
+            None => generated.is_none(),
+        };
+        if !fits {
+            return refuse(
+                SqlState::INVALID_COLUMN_DEFINITION,
+                format!("column \"{}\" is not generated in the way that the inherited column is", name.text),
+            );
+        }
+        if *serial || identity.is_some() {
+            return Err(Error::unsupported("serial or identity column that is inherited, too").at(name.at));
+        }
+        if inherited.not_null && declared.not_null.no_inherit {
+            return refuse(
+                SqlState::DATATYPE_MISMATCH,
+                format!("cannot define not-null constraint with NO INHERIT on column \"{}\"", name.text),
             );
         }
         if !is_partition {
@@ -112,6 +133,9 @@ impl DdlBinder<'_, '_> {
             same_type(&table.columns[place], &own, "column")?;
             table.columns[place].declared = declared.of_type(meant.ty);
         }
+        table.columns[place].declared.is_virtual = inherited.declared.is_virtual;
+        table.columns[place].declared.not_null =
+            if *not_null { declared.not_null.clone() } else { inherited.declared.not_null };
         if *null && table.columns[place].not_null && is_partition {
             let message = format!("conflicting NULL/NOT NULL declarations for column \"{}\"", name.text);
             return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(name.at));
@@ -173,8 +197,8 @@ impl DdlBinder<'_, '_> {
             }
             let shown = index_words(parent, index)?;
             let shown: Vec<&str> = shown.iter().map(String::as_str).collect();
-            let suffix = if index.is_constraint { "key" } else { "idx" };
-            let name = self.relation_name(table, None, &shown, suffix, 0)?;
+            let (shown, suffix) = name_parts(index, &shown);
+            let name = self.relation_name(table, None, shown, suffix, 0)?;
             table.indexes.push(NewIndex {
                 nulls_equal: index.nulls_equal,
                 timing: index.timing,
@@ -290,7 +314,12 @@ impl DdlBinder<'_, '_> {
         };
         let is_like = match place.map(|at| &table.indexes[at]) {
             _ if is_placeholder(&table, name) || is_placeholder(&partition, part) => {
-                is_placeholder(&table, name) && is_placeholder(&partition, part)
+                // One of the two may have been built, and the other not yet.
+                let is_built = |table: &Table, place: Option<usize>| {
+                    place.is_some_and(|place| table.indexes[place].kind.is_gist_or_brin())
+                };
+                (is_placeholder(&table, name) || is_built(&table, place))
+                    && (is_placeholder(&partition, part) || is_built(&partition, of_partition))
             }
             None => of_partition.is_none() && partition.has_primary_key_of(&table),
             Some(index) => of_partition.is_some() && partition.index_like(&table, index) == of_partition,
@@ -346,15 +375,35 @@ impl DdlBinder<'_, '_> {
         if !self.catalog.has_children(table) {
             return Ok(parts);
         }
+        // The key of a partition is a part of its table's key, so ONLY does not spare it.
+        let drops_key = |action: &ast::AlterAction| match action {
+            ast::AlterAction::DropConstraint { name, .. } => {
+                table.checks.iter().all(|check| check.name != name.text)
+                    && super::not_null::named(table, &name.text).is_none()
+            }
+            _ => false,
+        };
+        if table.is_partitioned() && alter.actions.iter().all(drops_key) {
+            alter.only = false;
+        }
         if !alter.only {
             parts.extend(self.catalog.descendants(table));
             return Ok(parts);
         }
+        self.check_only(table, alter).map(|()| parts)
+    }
+
+    /// Refuses what ALTER TABLE ONLY cannot do to a table that has children. Errors: 42P16, 0A000.
+    fn check_only(&self, table: &Arc<Table>, alter: &ast::AlterTable) -> Result<()> {
         for action in &alter.actions {
             let message = match action {
                 ast::AlterAction::AddColumn { .. } => "column must be added to child tables too".to_owned(),
                 ast::AlterAction::AddConstraint(constraint)
-                    if !constraint.no_inherit && matches!(constraint.kind, ConstraintKind::Check(..)) =>
+                    if !constraint.no_inherit
+                        && matches!(
+                            constraint.kind,
+                            ConstraintKind::Check(..) | ConstraintKind::NotNull(_)
+                        ) =>
                 {
                     "constraint must be added to child tables too".to_owned()
                 }
@@ -378,6 +427,18 @@ impl DdlBinder<'_, '_> {
                     self.check_only_key(table, constraint)?;
                     continue;
                 }
+                ast::AlterAction::DropExpression { name, .. } => {
+                    return Err(Error::unsupported("DROP EXPRESSION without the child tables").at(name.at));
+                }
+                // The partitions keep their own constraints.
+                ast::AlterAction::SetNotNull { on: false, .. } if not_null::are_named(self.catalog) => {
+                    continue;
+                }
+                ast::AlterAction::DropConstraint { name, .. }
+                    if not_null::named(table, &name.text).is_some() =>
+                {
+                    continue;
+                }
                 ast::AlterAction::AddConstraint(_)
                 | ast::AlterAction::DropConstraint { .. }
                 | ast::AlterAction::SetNotNull { .. }
@@ -391,22 +452,35 @@ impl DdlBinder<'_, '_> {
             };
             return refuse(SqlState::INVALID_TABLE_DEFINITION, message);
         }
-        Ok(parts)
+        Ok(())
     }
 }
 
 /// The columns of one parent, and its checks. `own`: the columns that the statement defines.
-fn take_over(table: &mut NewTable, parent: &Arc<Table>, own: &[ast::ColumnDef]) -> Result<()> {
+fn take_over(
+    catalog: &Catalog,
+    table: &mut NewTable,
+    parent: &Arc<Table>,
+    own: &[ast::ColumnDef],
+) -> Result<()> {
     table.inheritance.parents.push(parent.id.0);
-    for (_, column) in parent.visible() {
+    for (_, column) in not_null::with_names(catalog, parent).visible() {
         let Some(known) = table.columns.iter_mut().find(|known| known.name == column.name) else {
             let missing = orrery_types::datum::Datum::Null;
-            table.columns.push(Column { identity: None, missing, ..column.clone() });
+            let mut own =
+                Column { identity: None, missing, not_null: column.passes_on_not_null(), ..column.clone() };
+            own.declared.not_null = DeclaredNotNull {
+                name: column.declared.not_null.name.clone().filter(|_| own.not_null),
+                ..DeclaredNotNull::default()
+            };
+            table.columns.push(own);
             continue;
         };
         same_type(known, column, "inherited column")?;
-        known.not_null |= column.not_null;
-        if known.generated != column.generated {
+        known.not_null |= column.passes_on_not_null();
+        let is_overridden = known.generated.is_some() == column.generated.is_some()
+            && own.iter().any(|own| own.name.text == column.name && own.generated.is_some());
+        if known.generated != column.generated && !is_overridden {
             let message = format!("inherited column \"{}\" has a generation conflict", column.name);
             return refuse(SqlState::INVALID_COLUMN_DEFINITION, message);
         }
@@ -425,7 +499,7 @@ fn take_over(table: &mut NewTable, parent: &Arc<Table>, own: &[ast::ColumnDef]) 
         let name = format!("{}{}", names::prefix_of(&table.name), names::last(&check.name));
         match table.checks.iter().find(|known| known.name == name) {
             None => {
-                let (unchecked, inherited) = (false, true);
+                let (unchecked, inherited) = (check.not_enforced, true);
                 table.checks.push(Check { name, unchecked, inherited, ..check.clone() });
             }
             Some(known) if known.expression == check.expression => {}
@@ -457,6 +531,10 @@ impl DdlBinder<'_, '_> {
             return Ok(false);
         };
         let is_same = self.check(table, tree)?.0 == table.checks[place].expression;
+        if is_same && !constraint.not_enforced {
+            table.checks[place].not_enforced = false;
+            table.checks[place].unchecked = false;
+        }
         // A partition's constraints are its table's.
         table.checks[place].inherited &= !(is_same && table.inheritance.bound.is_none());
         Ok(is_same)
@@ -484,16 +562,29 @@ pub(crate) fn index_words(table: &Table, index: &orrery_types::catalog::Index) -
     Ok(words)
 }
 
+/// The words and the suffix in the name of a copy of an index.
+fn name_parts<'w>(
+    index: &orrery_types::catalog::Index,
+    words: &'w [&'w str],
+) -> (&'w [&'w str], &'static str) {
+    match (index.is_constraint, index.is_key()) {
+        _ if index.declared.is_primary => (&[], "pkey"),
+        (true, true) => (words, "key"),
+        (true, false) => (words, "excl"),
+        (false, _) => (words, "idx"),
+    }
+}
+
 /// The name that an index gets that belongs to one of a parent.
 pub(crate) fn index_name(
-    catalog: &orrery_types::catalog::Catalog,
+    catalog: &Catalog,
     table: &Table,
     words: &[String],
-    is_constraint: bool,
+    index: &orrery_types::catalog::Index,
 ) -> String {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let suffix = if is_constraint { "key" } else { "idx" };
-    free_name(&table.name, &words, suffix, |name| catalog.is_taken(name))
+    let (words, suffix) = name_parts(index, &words);
+    free_name(&table.name, words, suffix, |name| catalog.is_taken(name))
 }
 
 /// Errors: 42804 for columns of one name and two types.

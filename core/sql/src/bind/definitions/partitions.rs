@@ -5,12 +5,15 @@ use crate::bind::expressions::expr::location;
 use crate::bind::state::Level;
 use crate::bind::stored::{Place, print};
 use crate::ddl::NewTable;
+use crate::system::collations::{check_declared, rules};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_expr::functions::collations::{Ties, key_of};
 use orrery_expr::functions::{CastContext, partitions};
 use orrery_parse::ast::{self, BoundValues, ExprKind, IndexKey, Name};
 use orrery_types::catalog::{
-    Bound, Catalog, Column, Definition, Edge, PartitionKey, Partitioning, Strategy, Table,
+    Bound, Catalog, Column, Definition, Edge, HashVersion, IndexKind, PartitionKey, Partitioning, Strategy,
+    Table,
 };
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, names};
@@ -24,7 +27,7 @@ fn wrong(state: SqlState, message: impl Into<String>) -> Error {
 impl DdlBinder<'_, '_> {
     /// PARTITION BY of a table that is being made. Errors: 42P17, 42703, 42P16, 0A000.
     pub(crate) fn partitioning(&mut self, table: &NewTable, by: &ast::PartitionBy) -> Result<Partitioning> {
-        let ast::PartitionBy { strategy, keys, at } = by;
+        let ast::PartitionBy { strategy, keys, collations, at } = by;
         if *strategy == Strategy::List && keys.len() > 1 {
             let message = "cannot use \"list\" partition strategy with more than one column";
             return Err(wrong(SqlState::INVALID_OBJECT_DEFINITION, message));
@@ -36,9 +39,12 @@ impl DdlBinder<'_, '_> {
             );
             return Err(wrong(SqlState::INVALID_TABLE_DEFINITION, message));
         }
+        if table.columns.iter().any(|column| column.declared.not_null.no_inherit) {
+            return Err(Error::unsupported("NOT NULL NO INHERIT on a partitioned table").at(*at));
+        }
         let mut made = Vec::with_capacity(keys.len());
         for (place, key) in keys.iter().enumerate() {
-            let key = match key {
+            let mut key = match key {
                 IndexKey::Column(name) => partition_column(&table.columns, name)?,
                 IndexKey::Expr(_, tree) => match &tree.kind {
                     // A column in parentheses is a column.
@@ -51,21 +57,28 @@ impl DdlBinder<'_, '_> {
             {
                 return Err(Error::unsupported(format!("partition key of type {}", key.ty.name())).at(*at));
             }
-            for column in table.columns.iter().filter(|it| key.expression.reads(&it.name)) {
-                if let Some(name) = &column.declared.collation
-                    && crate::system::collations::language_tag(self.catalog, name)?.is_some()
-                {
-                    return Err(Error::unsupported(format!("COLLATE \"{name}\" in a partition key")).at(*at));
-                }
-            }
-            if key.expression.code().contains(" COLLATE ")
-                && !key.expression.code().contains(" COLLATE \"C\"")
-            {
-                return Err(Error::unsupported("this COLLATE in a partition key").at(*at));
+            let scope = self.binder.row_scope(&table.name, &table.columns);
+            let value = self
+                .binder
+                .for_stored_text()
+                .expr(&scope, &orrery_parse::stored::expression(&key.expression)?)?;
+            key.collation.clone_from(&collations[place]);
+            check_declared(self.catalog, key.collation.as_deref(), key.ty)?;
+            let rules = key
+                .collation
+                .as_ref()
+                .map_or_else(|| self.binder.rules_of([&value]), |name| rules(self.catalog, name))?;
+            key.is_nondeterministic = rules.is_nondeterministic;
+            key.language = rules.language.filter(|_| *strategy == Strategy::Range || key.is_nondeterministic);
+            if key.is_nondeterministic && key.ty.element().is_some() && *strategy != Strategy::Hash {
+                return Err(
+                    Error::unsupported("bounds that are arrays under a nondeterministic collation").at(*at)
+                );
             }
             made.push(key);
         }
-        let partitioning = Partitioning { strategy: *strategy, keys: made };
+        let hash = if *strategy == Strategy::Hash { HashVersion::Postgres } else { HashVersion::default() };
+        let partitioning = Partitioning { strategy: *strategy, keys: made, hash };
         check_keys(table, &partitioning)?;
         if table.foreign_keys.iter().any(|key| key.target == crate::bind::ITSELF) {
             return Err(Error::unsupported("partitioned table that refers to itself").at(*at));
@@ -93,7 +106,14 @@ impl DdlBinder<'_, '_> {
             return refuse("cannot use constant expression as partition key");
         }
         let expression = self.binder.resolve_expression(tree, Place::Row(&table.name, &table.columns))?;
-        Ok(PartitionKey { expression, is_column: false, ty: bound.ty().layout() })
+        if table
+            .columns
+            .iter()
+            .any(|column| !column.hidden && column.generated.is_some() && expression.reads(&column.name))
+        {
+            return refuse("cannot use generated column in partition key");
+        }
+        Ok(PartitionKey::new(expression, false, bound.ty().layout()))
     }
 
     /// FOR VALUES of a partition. Errors: 42P16, 42P17, 42804; 0A000 for what is no constant.
@@ -171,6 +191,7 @@ impl DdlBinder<'_, '_> {
                         let message = "cannot specify NULL in range bound";
                         return Err(wrong(SqlState::INVALID_TABLE_DEFINITION, message));
                     }
+
                     value => Edge::Value(value),
                 },
             };
@@ -217,6 +238,14 @@ impl DdlBinder<'_, '_> {
                 wrong(SqlState::DATATYPE_MISMATCH, message).at(location(tree))
             })?;
         match value {
+            Expr::Literal { value: Datum::Text(padded), .. }
+                if let (Some(language), SqlType::Char(_)) = (&key.language, key.ty) =>
+            {
+                key_of(&Datum::Text(padded.trim_end_matches(' ').into()), language, Ties::ByBytes)
+            }
+            Expr::Literal { value, .. } if let Some(language) = &key.language => {
+                key_of(&value, language, Ties::ByBytes)
+            }
             Expr::Literal { value, .. } => Ok(value),
             _ => Err(Error::unsupported("a partition bound that is no constant").at(location(tree))),
         }
@@ -243,14 +272,18 @@ fn partition_column(columns: &[Column], name: &Name) -> Result<PartitionKey> {
         let detail = format!("Column \"{}\" is a generated column.", column.name);
         return Err(wrong(SqlState::INVALID_OBJECT_DEFINITION, message).with_detail(detail).at(name.at));
     }
-    Ok(PartitionKey { expression: Definition::column(&column.name), is_column: true, ty: column.ty })
+    Ok(PartitionKey::new(Definition::column(&column.name), true, column.ty))
 }
 
 /// Errors: 0A000 for keys that do not have all columns of the partition key: no partition alone could hold them.
 pub(crate) fn check_keys(table: &NewTable, partitioning: &Partitioning) -> Result<()> {
     let primary = table.primary_key_name.iter().map(|_| ("PRIMARY KEY", table.primary_key.clone()));
-    let unique = table.indexes.iter().filter(|index| index.unique);
+    let unique = table.indexes.iter().filter(|index| index.unique || index.kind.is_exclusion());
     let unique = unique.map(|index| {
+        if let IndexKind::Exclusion { operators, .. } = &index.kind {
+            let equal = index.columns.iter().zip(operators).filter(|(_, operator)| *operator == "=");
+            return ("EXCLUDE", equal.map(|(key, _)| key.ordinal).collect());
+        }
         let word = if index.is_constraint { "UNIQUE" } else { "UNIQUE INDEX" };
         (word, index.columns.iter().map(|it| it.ordinal).collect())
     });
@@ -263,7 +296,14 @@ pub(crate) fn check_keys(table: &NewTable, partitioning: &Partitioning) -> Resul
                 return Err(wrong(SqlState::FEATURE_NOT_SUPPORTED, message).with_detail(detail));
             }
             let shown = key.column().unwrap_or_default();
-            if !ordinals.iter().any(|&at| table.columns[at].name == shown) {
+            // An index on a column's collation key serves if the partitions go by the same collation.
+            let declared = |at: usize| {
+                table.columns[at]
+                    .keyed_column(&table.columns)
+                    .filter(|_| key.collation.is_none())
+                    .unwrap_or(at)
+            };
+            if !ordinals.iter().any(|&at| table.columns[declared(at)].name == shown) {
                 let message = "unique constraint on partitioned table must include all partitioning columns";
                 let detail = format!(
                     "{word} constraint on table \"{}\" lacks column \"{shown}\" which is part of the partition key.",

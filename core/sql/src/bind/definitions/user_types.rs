@@ -10,6 +10,7 @@ use crate::bind::stored::Place;
 use crate::ddl::Ddl;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_expr::functions::extensions::Members;
 use orrery_parse::ast::{self, Name, NewType, TypeName};
 use orrery_types::catalog::{Check, Column, Definition, Domain, UserType, UserTypeKind};
 use orrery_types::datum::Datum;
@@ -57,12 +58,18 @@ impl DdlBinder<'_, '_> {
                 UserTypeKind::Enum(labels.clone())
             }
             NewType::Composite(fields) => UserTypeKind::Composite(self.new_fields(fields)?),
-            NewType::Domain { base, default, not_null, checks } => {
+            NewType::Domain { base, default, not_null, checks, collation } => {
                 let Meant { ty, domain } = self.names.meant(base)?;
                 if domain.as_ref().is_some_and(|it| self.catalog.is_array_of_domain(ty, it.id)) {
                     return Err(Error::unsupported("a domain over an array of a domain").at(name.at));
                 }
                 let mut new = Domain {
+                    collation: crate::system::collations::of_new_domain(
+                        self.catalog,
+                        collation.as_deref(),
+                        ty,
+                        domain.as_ref().map(|parent| parent.id),
+                    )?,
                     base: ty,
                     parent: domain.map(|it| it.id),
                     not_null: *not_null,
@@ -131,6 +138,11 @@ impl DdlBinder<'_, '_> {
     /// Errors: 0A000 for a type whose values cannot be stored.
     pub(crate) fn refuse_row_type(&self, ty: SqlType, at: u32) -> Result<()> {
         match ty.element().unwrap_or(ty) {
+            SqlType::TextBacked(TextBacked::Cstring) => Err(Error::new(
+                SqlState::INVALID_TABLE_DEFINITION,
+                "a column cannot have the pseudo-type cstring",
+            )
+            .at(at)),
             _ if ty.is_vector() => Err(Error::unsupported(format!("column of type {}", ty.name())).at(at)),
             SqlType::Record(id)
                 if self

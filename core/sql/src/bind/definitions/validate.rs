@@ -76,13 +76,23 @@ impl DdlBinder<'_, '_> {
             let message = "cannot use subquery in column generation expression";
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).at(tree.at));
         }
+        if !bound.columns_all(|id| id - first < columns.len()) {
+            return refuse("cannot use whole-row variable in column generation expression");
+        }
         if !bound.columns_all(|id| columns[id - first].generated.is_none() && id - first != ordinal) {
             return refuse("cannot use generated column in column generation expression");
         }
         if !self.binder.is_immutable(&bound, bind)? {
             return refuse("generation expression is not immutable");
         }
-        self.binder.resolve_expression(tree, Place::Row(table, columns))
+        let expression = self.binder.resolve_expression(tree, Place::Row(table, columns))?;
+        if column.domain.is_some()
+            || self.catalog.type_id(column.ty.element().unwrap_or(column.ty)).is_some()
+            || !expression.objects().is_empty()
+        {
+            super::keys::refuse_virtual([column].into_iter(), "user-defined types and functions")?;
+        }
+        Ok(expression)
     }
 
     /// A CHECK of a table that is being made, and the one column that it is about, if there is one.

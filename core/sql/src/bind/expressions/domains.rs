@@ -47,10 +47,12 @@ impl ExprBinder<'_, '_> {
                 .domains
                 .insert(index, crate::system::declared_oid(self.binder.catalog, ty, Some(domain.id)) as u32);
         }
+        let inner = self.binder.with_users_cast(inner, ty, CastContext::Explicit, at_input)?;
         let cast = self.binder.coerce(inner, ty, CastContext::Explicit, at)?;
         match domain {
             Some(domain) => {
-                Ok(Typed { expr: self.binder.checked(cast, &domain, at)?, domain: Some(domain.id) })
+                let checked = self.binder.checked(cast, &domain, at)?;
+                Ok(Typed { expr: self.binder.with_collation_of(domain.id, checked), domain: Some(domain.id) })
             }
             None => Ok(cast.into()),
         }

@@ -168,7 +168,7 @@ impl Grouping {
             let in_set = Expr::InList { input: Box::new(binder.column_expr(number)), list: having };
             let otherwise = Box::new(Expr::Literal { value: Datum::Null, ty });
             let value = Expr::Case { branches: vec![(in_set, group)], otherwise, ty };
-            let shown = binder.column(ty);
+            let shown = binder.column_of(&value);
             binder.shared.literals.casts.push((shown, declared[place]));
             exprs.push((shown, value));
             keys.push((id, binder.column_expr(shown)));
@@ -223,9 +223,8 @@ impl Grouping {
     fn is_keyed(&self, binder: &Binder<'_>, id: ColumnId) -> bool {
         let columns = &binder.shared.statement.columns;
         let Some((occurrence, _)) = columns[id].origin else { return false };
-        let table = &binder.shared.statement.tables[occurrence];
-        !table.primary_key.is_empty()
-            && table.primary_key.iter().all(|ordinal| {
+        let key = binder.shared.statement.tables[occurrence].identifying_columns();
+        !key.is_empty() && key.iter().all(|ordinal| {
                 self.groups.iter().any(|(_, group)| {
                     matches!(group, Expr::Column { id, .. } if columns[*id].origin == Some((occurrence, *ordinal)))
                 })

@@ -22,6 +22,12 @@ impl RoleId {
     pub const READ_ALL_STATS: Self = Self(14);
     pub const MONITOR: Self = Self(15);
     pub const SIGNAL_BACKEND: Self = Self(16);
+    pub const MAINTAIN: Self = Self(17);
+
+    /// Whether it is a predefined role that releases before format 12 lack.
+    pub fn needs_format_12(self) -> bool {
+        self >= Self::MAINTAIN && !self.is_created()
+    }
 
     /// Whether CREATE ROLE made it.
     pub fn is_created(self) -> bool {
@@ -87,8 +93,37 @@ pub struct Role {
 pub struct Membership {
     pub group: RoleId,
     pub grantor: RoleId,
+    pub options: MembershipOptions,
+}
+
+/// What a member may do. The default is that of a GRANT without options.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MembershipOptions {
     /// WITH ADMIN OPTION
     pub is_admin: bool,
+    /// WITH INHERIT. `None`: the member's attribute INHERIT decides, as in PostgreSQL 15.
+    pub inherit: Option<bool>,
+    /// WITH SET FALSE
+    pub refuses_set: bool,
+}
+
+impl MembershipOptions {
+    /// The member may grant the role, but neither use its privileges nor become it.
+    pub const ADMIN_ONLY: Self = Self { is_admin: true, inherit: Some(false), refuses_set: true };
+
+    /// Whether the member has the group's privileges without SET ROLE.
+    pub fn inherits(self, member: &Role) -> bool {
+        self.inherit.unwrap_or(member.has(Attribute::Inherit))
+    }
+
+    /// Whether a GRANT without INHERIT and SET would give the member more.
+    pub fn is_restricted(self, member: &Role) -> bool {
+        self.refuses_set || member.has(Attribute::Inherit) && !self.inherits(member)
+    }
+
+    pub fn needs_format_12(self) -> bool {
+        self.inherit.is_some() || self.refuses_set
+    }
 }
 
 /// What is granted on the objects that a role will make.
@@ -101,6 +136,10 @@ pub struct DefaultAcl {
 }
 
 impl Role {
+    /// The stored setting that gives a role's CREATEROLE the rules of PostgreSQL 16. It belongs to the role, and to no session or
+    /// database, because a role can choose those.
+    pub const CREATEROLE_NEEDS_ADMIN: &str = "orrery.createrole_needs_admin";
+
     /// One as CREATE ROLE makes it without options.
     pub fn new(id: RoleId, name: &str) -> Role {
         let attributes = Attribute::ALL.map(|it| it.0 == Attribute::Inherit);
@@ -129,8 +168,31 @@ impl Role {
         self
     }
 
+    /// Whether releases before format 12 would misread its row.
+    pub fn needs_format_12(&self) -> bool {
+        let is_new = |membership: &Membership| {
+            membership.group.needs_format_12() || membership.options.needs_format_12()
+        };
+        self.id.needs_format_12()
+            || self.createrole_needs_admin()
+            || self.memberships.iter().any(is_new)
+            || self.default_acls.iter().any(|default| default.acl.needs_format_12())
+    }
+
     pub fn has(&self, attribute: Attribute) -> bool {
         self.attributes[attribute as usize]
+    }
+
+    /// See [`Role::CREATEROLE_NEEDS_ADMIN`].
+    pub fn createrole_needs_admin(&self) -> bool {
+        self.settings.iter().any(|(name, value)| name == Self::CREATEROLE_NEEDS_ADMIN && value == "on")
+    }
+
+    /// `None` removes the setting.
+    pub fn set_createrole_needs_admin(&mut self, is_on: Option<bool>) {
+        self.settings.retain(|(name, _)| name != Self::CREATEROLE_NEEDS_ADMIN);
+        let value = is_on.map(|is_on| if is_on { "on" } else { "off" });
+        self.settings.extend(value.map(|value| (Self::CREATEROLE_NEEDS_ADMIN.to_owned(), value.to_owned())));
     }
 
     /// What ALTER DEFAULT PRIVILEGES has made of [`DefaultAcl::acl`].
@@ -143,8 +205,12 @@ impl Role {
     }
 }
 
-static PREDEFINED: LazyLock<[Role; 7]> = LazyLock::new(|| {
-    let statistics = Membership { group: RoleId::READ_ALL_STATS, grantor: RoleId::BUILT_IN, is_admin: false };
+static PREDEFINED: LazyLock<[Role; 17]> = LazyLock::new(|| {
+    let statistics = Membership {
+        group: RoleId::READ_ALL_STATS,
+        grantor: RoleId::BUILT_IN,
+        options: MembershipOptions::default(),
+    };
     [
         Role { attributes: [true; 7], ..Role::new(RoleId::BUILT_IN, ROLE_NAME) },
         Role::new(RoleId::DATABASE_OWNER, "pg_database_owner"),
@@ -153,6 +219,17 @@ static PREDEFINED: LazyLock<[Role; 7]> = LazyLock::new(|| {
         Role::new(RoleId::READ_ALL_STATS, "pg_read_all_stats"),
         Role { memberships: vec![statistics], ..Role::new(RoleId::MONITOR, "pg_monitor") },
         Role::new(RoleId::SIGNAL_BACKEND, "pg_signal_backend"),
+        Role::new(RoleId::MAINTAIN, "pg_maintain"),
+        // The rest give no rights here. They exist so that dumps can grant them.
+        Role::new(RoleId(18), "pg_checkpoint"),
+        Role::new(RoleId(19), "pg_create_subscription"),
+        Role::new(RoleId(20), "pg_execute_server_program"),
+        Role::new(RoleId(21), "pg_read_all_settings"),
+        Role::new(RoleId(22), "pg_read_server_files"),
+        Role::new(RoleId(23), "pg_signal_autovacuum_worker"),
+        Role::new(RoleId(24), "pg_stat_scan_tables"),
+        Role::new(RoleId(25), "pg_use_reserved_connections"),
+        Role::new(RoleId(26), "pg_write_server_files"),
     ]
 });
 
@@ -220,14 +297,19 @@ impl Access {
 
     /// The roles whose privileges a role has without SET ROLE: itself first, PUBLIC last.
     pub fn inherited(&self, role: RoleId) -> Vec<RoleId> {
-        let mut all = self.reached(role, |it| it.has(Attribute::Inherit));
+        let mut all = self.reached(role, MembershipOptions::inherits);
         all.push(RoleId::PUBLIC);
         all
     }
 
     /// A role, and those that it is a member of, directly or not.
     pub fn groups(&self, role: RoleId) -> Vec<RoleId> {
-        self.reached(role, |_| true)
+        self.reached(role, |_, _| true)
+    }
+
+    /// A role, and those that its memberships let it become.
+    pub fn settable(&self, role: RoleId) -> Vec<RoleId> {
+        self.reached(role, |options, _| !options.refuses_set)
     }
 
     /// Whether a role has the privileges of another.
@@ -236,24 +318,45 @@ impl Access {
     }
 
     /// Whether a role may become another.
-    pub fn is_member(&self, role: RoleId, group: RoleId) -> bool {
-        self.is_superuser(role) || self.groups(role).contains(&group)
+    pub fn can_set_role(&self, role: RoleId, group: RoleId) -> bool {
+        self.is_superuser(role) || self.settable(role).contains(&group)
     }
 
-    /// Whether a role has the ADMIN OPTION on another.
-    pub fn is_admin(&self, role: RoleId, group: RoleId) -> bool {
-        let mut all =
-            self.groups(role).into_iter().filter_map(|id| self.role(id)).flat_map(|it| &it.memberships);
-        self.is_superuser(role) || all.any(|it| it.group == group && it.is_admin)
+    /// Whether a role has CREATEROLE over all roles, as in PostgreSQL 15.
+    pub fn manages_all_roles(&self, role: RoleId) -> bool {
+        self.is_superuser(role)
+            || self
+                .role(role)
+                .is_some_and(|role| role.has(Attribute::CreateRole) && !role.createrole_needs_admin())
     }
 
-    fn reached(&self, role: RoleId, goes_on: fn(&Role) -> bool) -> Vec<RoleId> {
+    /// Whether a role's CREATEROLE reaches another role. The caller must still protect superusers.
+    pub fn manages(&self, role: RoleId, other: RoleId) -> bool {
+        self.manages_all_roles(role)
+            || self.may(role, Attribute::CreateRole) && self.has_admin_among(&self.groups(role), other)
+    }
+
+    /// Whether a role may grant and revoke another. A group's ADMIN option does not pass through a membership WITH INHERIT FALSE.
+    pub fn may_grant(&self, role: RoleId, group: RoleId) -> bool {
+        self.manages_all_roles(role)
+            || self.has_admin_among(&self.reached(role, |options, _| options.inherit != Some(false)), group)
+    }
+
+    fn has_admin_among(&self, roles: &[RoleId], group: RoleId) -> bool {
+        let mut memberships = roles.iter().filter_map(|id| self.role(*id)).flat_map(|role| &role.memberships);
+        memberships.any(|membership| membership.group == group && membership.options.is_admin)
+    }
+
+    fn reached(&self, role: RoleId, goes_on: fn(MembershipOptions, &Role) -> bool) -> Vec<RoleId> {
         let (mut all, mut seen, mut next) = (vec![role], std::collections::BTreeSet::new(), 0);
         while let Some(&id) = all.get(next) {
             next += 1;
-            let Some(role) = self.role(id).filter(|it| goes_on(it)) else { continue };
-            let implied = (id == self.of(DATABASE).owner).then_some(RoleId::DATABASE_OWNER);
-            for group in role.memberships.iter().map(|it| it.group).chain(implied) {
+            let Some(role) = self.role(id) else { continue };
+            let owns_database = id == self.of(DATABASE).owner;
+            let implied = (owns_database && goes_on(MembershipOptions::default(), role))
+                .then_some(RoleId::DATABASE_OWNER);
+            let followed = role.memberships.iter().filter(|membership| goes_on(membership.options, role));
+            for group in followed.map(|membership| membership.group).chain(implied) {
                 if group != all[0] && seen.insert(group) {
                     all.push(group);
                 }
