@@ -31,6 +31,7 @@ const FORMAT_10: &str = "released-6028f4c.tar.gz";
 const FORMAT_10_REINDEXED: &str = "released-b1e78e1.tar.gz";
 const FORMAT_11: &str = "released-1f05188.tar.gz";
 const FORMAT_11_LONG: &str = "released-bc902d3.tar.gz";
+const FORMAT_12: &str = "released-c90f55b.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -61,6 +62,7 @@ fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
         "reindexed" => FORMAT_10_REINDEXED,
         "chunked" => FORMAT_11,
         "long" => FORMAT_11_LONG,
+        "moved" => FORMAT_12,
         _ => FORMAT_0,
     };
     unpack(archive, name, home.path());
@@ -278,6 +280,11 @@ fn chunked_column_leaves() {
 #[test]
 fn long_values_out_of_line() {
     opens_whole("long");
+}
+
+#[test]
+fn a_locale_gist_brin_and_the_definitions_of_postgresql_18() {
+    opens_whole("moved");
 }
 
 #[test]
