@@ -118,7 +118,8 @@ async fn add_row(at: IndexAccess<'_>, context: &ExecContext, row: &[Datum], key:
         // The entries of a deferrable constraint end in the row's key.
         index.unique
             && index.timing.0
-            && !index.columns.iter().any(|it| row[it.ordinal].is_null())
+            && (index.nulls_equal && index.predicate.is_none()
+                || !index.columns.iter().any(|key| row[key.ordinal].is_null()))
             && at
                 .first(KeyRange::prefix(&entry.bytes[..entry.bytes.len() - key.len()]), false)
                 .await?

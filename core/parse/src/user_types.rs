@@ -25,7 +25,10 @@ impl Parser<'_> {
             let fields = if self.is_punct(b')')? {
                 Vec::new()
             } else {
-                self.list(|parser| Ok((parser.name()?, parser.any_type_name()?)))?
+                self.list(|parser| {
+                    let field = (parser.name()?, parser.any_type_name()?);
+                    parser.refuse_word("collate", "COLLATE in a composite type").map(|()| field)
+                })?
             };
             self.expect_punct(b')')?;
             NewType::Composite(fields)

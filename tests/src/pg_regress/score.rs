@@ -45,11 +45,12 @@ pub fn file(dir: &Path, name: &str, version: &str) -> Result<Score, String> {
     Ok(score)
 }
 
+const OPTIONS: [(&str, &str); 3] =
+    [("datestyle", "Postgres, MDY"), ("timezone", "PST8PDT"), ("intervalstyle", "postgres_verbose")];
+
 /// The settings that `pg_regress` connects with. What is not built stays as it is, and shows in the score.
 pub(crate) fn set_options(connection: &mut Connection) {
-    for (setting, value) in
-        [("datestyle", "Postgres, MDY"), ("timezone", "PST8PDT"), ("intervalstyle", "postgres_verbose")]
-    {
+    for (setting, value) in OPTIONS {
         let _ = connection.set(setting, value);
     }
 }
@@ -116,7 +117,9 @@ fn run(
             let _ = connection.run("rollback to before_uncounted");
         }
         // RESET goes back to what the connection began with.
-        if sql.get(..6).is_some_and(|word| word.eq_ignore_ascii_case("reset ")) {
+        if let Some(name) = sql.to_ascii_lowercase().strip_prefix("reset ").map(|name| name.replace(' ', ""))
+            && (name == "all" || OPTIONS.iter().any(|(setting, _)| *setting == name))
+        {
             set_suite_options(connection, version)?;
         }
         match reason {

@@ -237,7 +237,9 @@ impl<'a> Referential<'a> {
             let ordinals: Vec<usize> = index.columns.iter().map(|it| it.ordinal).collect();
             let values = pick(new, &ordinals);
             let is_new = old.is_none_or(|old| !same(&pick(old, &ordinals), &values));
-            if is_new && !values.iter().any(Datum::is_null) {
+            if is_new
+                && (index.nulls_equal && index.predicate.is_none() || !values.iter().any(Datum::is_null))
+            {
                 self.queue.push_back(Event::Repeats { table: table.id.0, index: place, values });
             }
         }
@@ -506,7 +508,14 @@ pub(super) async fn must_be_one(
         context.txn.lock(cx, index.tree, &key, RowLock::Update, Wait::Block).await?;
     }
     let ordinals: Vec<usize> = index.columns.iter().map(|it| it.ordinal).collect();
-    if referring(cx, context, table, &ordinals, values).await?.len() < 2 {
+    // Another index on these columns may keep its NULLs elsewhere.
+    let is_single = if values.iter().any(Datum::is_null) {
+        let at = IndexAccess { cx, txn: &*context.txn, table, index };
+        at.first(KeyRange::prefix(&key), false).await? == at.first(KeyRange::prefix(&key), true).await?
+    } else {
+        referring(cx, context, table, &ordinals, values).await?.len() < 2
+    };
+    if is_single {
         return Ok(());
     }
     let message = format!("duplicate key value violates unique constraint \"{}\"", index.name);

@@ -16,6 +16,10 @@ use orrery_types::datum::Datum;
 pub static COLLATE: Scalar =
     typed_entry("collate", &[Text, Text], Text, true, |call| Ok(call.args[0].clone()));
 
+/// The same for a cast to a domain with a collation, which a COLLATE clause overrides.
+pub static COLLATE_OF_DOMAIN: Scalar =
+    typed_entry("collate of domain", &[Text, Text], Text, true, |call| Ok(call.args[0].clone()));
+
 /// What is compared in place of a text or an array of texts: the value, a language tag, and [`collation::VERSION`]. An index of another
 /// version has another expression, so no query uses it.
 pub static SORT_KEY: Scalar =

@@ -8,7 +8,7 @@ use super::simplify::simplify;
 use crate::logical::PartitionedScan;
 use crate::{Op, PlanNode, Pruning};
 use orrery_expr::Expr;
-use orrery_expr::functions::collations::EQUALITY_KEY;
+use orrery_expr::functions::collations::{EQUALITY_KEY, SORT_KEY};
 use orrery_expr::functions::compare::Comparison;
 use orrery_types::SqlType;
 use orrery_types::catalog::hypertable::time_of;
@@ -172,6 +172,13 @@ impl Partition<'_> {
 
 /// `part = value`, or `part IS NULL`: the value.
 fn value_of(part: &Expr, predicate: &Expr) -> Option<Expr> {
+    // Equal texts have equal sort keys.
+    if let Expr::Call { function, args, ty, position } = part
+        && std::ptr::eq(*function, &SORT_KEY)
+    {
+        let args = [value_of(&args[0], predicate)?].into_iter().chain(args[1..].iter().cloned()).collect();
+        return Some(Expr::Call { function, args, ty: *ty, position: *position });
+    }
     match predicate {
         Expr::Call { function, args, .. } if function.is_equality() => match args.as_slice() {
             [a, b] if a.same(part) && is_constant(b) && b.ty() == part.ty() => Some(b.clone()),

@@ -133,6 +133,6 @@ fn check_served(table: &Table, index: &Index) -> Result<()> {
 
 /// Whether an error comes from what a definition says, and not from who runs it or when.
 fn is_about_definition(error: &Error) -> bool {
-    error.code() != SqlState::INSUFFICIENT_PRIVILEGE
+    !matches!(error.code(), SqlState::INSUFFICIENT_PRIVILEGE | SqlState::INVALID_PARAMETER_VALUE)
         && ["0A", "22", "3F", "42", "54"].iter().any(|class| error.code().as_str().starts_with(class))
 }

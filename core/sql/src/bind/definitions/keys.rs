@@ -2,6 +2,7 @@
 
 use super::DdlBinder;
 use super::ddl::key_columns;
+use crate::bind::binder::BindContext;
 use crate::ddl::{NewIndex, NewTable};
 use crate::system::collations::equality_language;
 use orrery_base::{Error, Result, SqlState};
@@ -24,11 +25,8 @@ impl DdlBinder<'_, '_> {
             let message = format!("multiple primary keys for table \"{}\" are not allowed", table.name);
             return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message).at(at));
         }
-        if key.nulls_equal && (is_deferrable || has_period) {
-            return Err(Error::unsupported(
-                "NULLS NOT DISTINCT of a deferrable constraint, or of one WITHOUT OVERLAPS",
-            )
-            .at(at));
+        if key.nulls_equal && has_period {
+            return Err(Error::unsupported("NULLS NOT DISTINCT of a key WITHOUT OVERLAPS").at(at));
         }
         let (what, suffix) = if is_primary { ("primary key", "pkey") } else { ("unique", "key") };
         let ordinals = key_columns(table, &key.columns, what)?;
@@ -90,6 +88,13 @@ pub(super) fn use_collation_keys(catalog: &Catalog, table: &Table, index: &mut N
         let Some(column) = table.columns.get(index.columns[place].ordinal).filter(|_| !names_another) else {
             continue;
         };
+        let is_row = matches!(column.ty.element().unwrap_or(column.ty), SqlType::Record(_));
+        if is_row
+            && index.unique
+            && BindContext::unchecked(catalog).binder().has_nondeterministic([&crate::bind::null(column.ty)])
+        {
+            return Err(Error::unsupported("a key of rows whose fields have a nondeterministic collation"));
+        }
         if equality_language(catalog, column)?.is_some() {
             let key = Definition::column(&column.name).collation_key(VERSION);
             index.columns[place].ordinal =

@@ -135,7 +135,7 @@ fn check_concurrently(table: &Table, populated: bool, with_data: bool, name: &Na
     let is_plain = |index: &orrery_types::catalog::Index| {
         index.unique
             && index.predicate.is_none()
-            && index.columns.iter().all(|it| !table.columns[it.ordinal].hidden)
+            && index.columns.iter().all(|key| !table.columns[table.declared_column(key.ordinal)].hidden)
     };
     if !table.indexes.iter().any(is_plain) {
         let message = format!("cannot refresh materialized view \"{}\" concurrently", name.own().text);

@@ -297,13 +297,18 @@ pub(crate) fn check_keys(table: &NewTable, partitioning: &Partitioning) -> Resul
             }
             let shown = key.column().unwrap_or_default();
             // An index on a column's collation key serves if the partitions go by the same collation.
-            let declared = |at: usize| {
-                table.columns[at]
-                    .keyed_column(&table.columns)
-                    .filter(|_| key.collation.is_none())
-                    .unwrap_or(at)
+            let serves = |held: &Column| match held
+                .keyed_column(&table.columns)
+                .map(|ordinal| &table.columns[ordinal])
+            {
+                Some(column) => {
+                    column.name == shown
+                        && (key.collation.is_none() || key.collation == column.declared.collation)
+                }
+                None if held.hidden => held.generated.as_ref() == Some(&key.expression),
+                None => held.name == shown,
             };
-            if !ordinals.iter().any(|&at| table.columns[declared(at)].name == shown) {
+            if !ordinals.iter().any(|&at| serves(&table.columns[at])) {
                 let message = "unique constraint on partitioned table must include all partitioning columns";
                 let detail = format!(
                     "{word} constraint on table \"{}\" lacks column \"{shown}\" which is part of the partition key.",

@@ -11,7 +11,7 @@ use crate::system::collations::{INDEX_KEY, rules};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::collations::{
-    COLLATE, EQUALITY_KEY, ORIGINAL, SORT_KEY, depends_on_case, unicode_set, variant,
+    COLLATE, COLLATE_OF_DOMAIN, EQUALITY_KEY, ORIGINAL, SORT_KEY, depends_on_case, unicode_set, variant,
 };
 use orrery_expr::functions::extensions::citext::CITEXT;
 use orrery_expr::functions::sets::SetFunction;
@@ -162,7 +162,7 @@ impl Binder<'_> {
             return value;
         }
         let ty = value.ty();
-        call(&COLLATE, vec![value, text(&name)], ty)
+        call(&COLLATE_OF_DOMAIN, vec![value, text(&name)], ty)
     }
 
     /// Gives a new column the collation of the values that it is computed from.
@@ -303,6 +303,12 @@ impl Binder<'_> {
         if let Some([_, Expr::Literal { value: Datum::Text(name), .. }]) = arguments_of(value, &COLLATE) {
             return Some(Derived { is_explicit: true, collation: Collation::Named(name.clone()) });
         }
+        if let Some([input, Expr::Literal { value: Datum::Text(name), .. }]) =
+            arguments_of(value, &COLLATE_OF_DOMAIN)
+        {
+            let own = Derived { is_explicit: false, collation: Collation::Named(name.clone()) };
+            return self.derive(input).filter(|inner| inner.is_explicit).or(Some(own));
+        }
         // Keys and the names in the catalog compare by their bytes, whatever the database's locale is.
         let is_name =
             matches!(value.ty().element().unwrap_or(value.ty()), SqlType::Name | SqlType::QuotedChar);
@@ -357,7 +363,10 @@ pub(super) fn is_key(value: &Expr) -> bool {
 }
 
 pub(super) fn without_collate(value: Expr) -> Expr {
-    arguments_of(&value, &COLLATE).map(|args| args[0].clone()).unwrap_or(value)
+    arguments_of(&value, &COLLATE)
+        .or(arguments_of(&value, &COLLATE_OF_DOMAIN))
+        .map(|args| args[0].clone())
+        .unwrap_or(value)
 }
 
 fn key_of_version(value: Expr, rules: &TextRules, version: &str) -> Expr {

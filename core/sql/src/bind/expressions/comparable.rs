@@ -66,7 +66,15 @@ impl Binder<'_> {
         for query in subqueries.iter_mut().chain([query]) {
             check(&self.shared.statement.columns, &query.root)?;
             self.order_enums(&mut query.root)?;
-            if self.shared.has_collation {
+            // The fields of a row have collations that the statement need not meet.
+            if self.shared.has_collation
+                || self
+                    .shared
+                    .statement
+                    .columns
+                    .iter()
+                    .any(|column| matches!(column.ty, SqlType::Record(1..)))
+            {
                 self.gather_by_keys(&mut query.root)?;
             }
         }

@@ -118,6 +118,11 @@ impl Binder<'_> {
                 *arg = keys.remove(0);
                 return Ok(Some(if matches!(ty, SqlType::Char(_)) { ty } else { SqlType::Text }));
             }
+            ("min" | "max", _) if self.field_languages([&*arg], KeyUse::Order)?.is_some() => {
+                return Err(
+                    Error::unsupported(format!("{name} of rows whose texts a language orders")).at(*at)
+                );
+            }
             ("min" | "max", ty) if is_enum(ty) => self.ranked(arg.clone())?,
 
             ("min" | "max" | "sum", _) if is_money => {
@@ -160,7 +165,8 @@ impl Binder<'_> {
             return self.built_in_operator(op, sides, at).map(Some);
         }
         if matches!(op, "<" | "<=" | ">" | ">=")
-            && let (SqlType::Record(_), SqlType::Record(_)) = (a.ty(), b.ty())
+            && (matches!((a.ty(), b.ty()), (SqlType::Record(_), SqlType::Record(_)))
+                || a.ty() == b.ty() && self.field_languages([a, b], KeyUse::Order)?.is_some())
         {
             let sides = Vec::from_iter(
                 self.ranked_together(vec![a.clone(), b.clone()])?.into_iter().zip([*at_a, *at_b]),
@@ -168,7 +174,7 @@ impl Binder<'_> {
             let is_other = sides.iter().zip(args).any(|(ranked, given)| !ranked.0.same(&given.0));
             return if is_other { self.built_in_operator(op, sides, at).map(Some) } else { Ok(None) };
         }
-        if matches!(op, "=" | "<>")
+        if matches!(op, "=" | "<>" | "@>" | "<@" | "&&")
             && b.ty() != SqlType::Unknown
             && let Some(languages) = self.field_languages([a, b], KeyUse::Equality)?
         {

@@ -28,11 +28,10 @@ pub(super) fn no_search(function: &Scalar, at: u32) -> Error {
 
 impl Binder<'_> {
     pub(crate) fn has_nondeterministic<'e>(&self, values: impl IntoIterator<Item = &'e Expr>) -> bool {
-        self.shared.has_collation
-            && values.into_iter().any(|value| {
-                self.rules_of([value]).is_ok_and(|rules| rules.is_nondeterministic)
-                    || matches!(self.field_languages([value], KeyUse::Equality), Ok(Some(_)))
-            })
+        values.into_iter().any(|value| {
+            self.shared.has_collation && self.rules_of([value]).is_ok_and(|rules| rules.is_nondeterministic)
+                || matches!(self.field_languages([value], KeyUse::Equality), Ok(Some(_)))
+        })
     }
 
     /// What is tested for equality in place of these values. Errors: 42P21, 42P22.

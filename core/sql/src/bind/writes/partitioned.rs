@@ -393,7 +393,11 @@ fn arbiters(table: &Table, member: &Table, own: &[Option<usize>], named: &Arbite
     for index in table.indexes.iter().filter(|index| indexes.contains(&index.tree)) {
         let key_count = index.columns.len() - usize::from(index.predicate.is_some());
         let key = placed(&mut index.columns[..key_count].iter().map(|it| it.ordinal));
-        wanted.push((key, index.predicate.as_ref()));
+        match member.index_like(table, index).filter(|_| key.is_none()) {
+            // An expression has no ordinal in common with the partition.
+            Some(place) => trees.push(member.indexes[place].tree),
+            None => wanted.push((key, index.predicate.as_ref())),
+        }
     }
     for (key, predicate) in wanted {
         let key = key.ok_or_else(|| Error::unsupported("ON CONFLICT by an expression in partitions"))?;

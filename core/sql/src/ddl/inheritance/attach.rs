@@ -6,7 +6,7 @@ use crate::ddl::change::Change;
 use crate::system::collations;
 use orrery_base::kv::{TableLock, Wait};
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::catalog::{Catalog, Column, HashVersion, Table};
+use orrery_types::catalog::{Catalog, HashVersion, Table};
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -22,10 +22,8 @@ pub(super) fn check_columns(catalog: &Catalog, parent: &Table, child: &Table) ->
             let (child, name) = (names::last(&child.name), &column.name);
             return refuse(format!("child table \"{child}\" has different type for column \"{name}\""));
         }
-        let rules = |column: &Column| {
-            collations::rules(catalog, column.declared.collation.as_deref().unwrap_or("default"))
-        };
-        if rules(own)? != rules(column)? {
+        // Earlier releases attached tables that only sort differently, and their exports must load.
+        if collations::equality_language(catalog, own)? != collations::equality_language(catalog, column)? {
             let message = format!(
                 "child table \"{}\" has different collation for column \"{}\"",
                 names::last(&child.name),

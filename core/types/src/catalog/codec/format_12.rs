@@ -10,8 +10,12 @@ impl Table {
     pub fn needs_format_12(&self) -> bool {
         self.columns.iter().any(|column| {
             column.declared.is_virtual || column.declared.not_null != DeclaredNotNull::default()
-        }) || self.indexes.iter().any(|index| index.declared.is_primary || index.declared.has_period)
-            || self.checks.iter().any(|check| check.not_enforced)
+        }) || self.indexes.iter().any(|index| {
+            let (is_deferrable, _) = index.timing;
+            index.declared.is_primary
+                || index.declared.has_period
+                || index.is_constraint && index.nulls_equal && is_deferrable
+        }) || self.checks.iter().any(|check| check.not_enforced)
             || self.foreign_keys.iter().any(|key| key.not_enforced || key.comparison != KeyComparison::Exact)
             || self.inheritance.partitioning.as_ref().is_some_and(|by| {
                 by.hash != HashVersion::First

@@ -82,14 +82,7 @@ fn table() -> Table {
             partitioning: Some(Partitioning {
                 hash: Default::default(),
                 strategy: Strategy::List,
-                keys: vec![PartitionKey {
-                    collation: None,
-                    language: None,
-                    is_nondeterministic: false,
-                    expression: Definition::text("a"),
-                    is_column: true,
-                    ty: SqlType::Int4,
-                }],
+                keys: vec![PartitionKey::new(Definition::text("a"), true, SqlType::Int4)],
             }),
             local_columns: vec![1],
         },
