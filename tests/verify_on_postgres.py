@@ -4,7 +4,8 @@
     python3 tests/verify_on_postgres.py [--port 5432] [--write] [FILE.slt ...]
 
 Without files it runs every .slt below tests/slt, and fails if too few records were checked. Without `--port` it starts a
-scratch server. Each file gets a fresh database with the C locale, unless it sets another. `--write` replaces the expected results by the server's.
+scratch server. Each file gets a fresh database with the C locale, unless it sets another.
+`--write` replaces the expected results by the server's.
 tests/README.md describes the marks that leave a record or a file out.
 """
 
