@@ -131,7 +131,10 @@ impl ExprBinder<'_, '_> {
             )
             .at(at));
         }
-        self.binder.shared.has_collation |= rules != TextRules::default();
+        // A cast that is yet to be bound may bring the collation of a domain, which even "C" overrides.
+        let is_collated = |id: &u32| crate::system::collations::of_domain(catalog, Some(*id)).is_some();
+        self.binder.shared.has_collation |=
+            rules != TextRules::default() || catalog.types.keys().any(is_collated);
         if !self.binder.has_collation() || !is_collatable {
             return Ok(Some(bound));
         }

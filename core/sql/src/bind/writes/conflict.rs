@@ -152,8 +152,10 @@ impl DmlBinder<'_, '_> {
             }
         }
         // ON CONFLICT names a text, and not its collation key.
-        for (_, stored) in &mut hidden {
-            if let Expr::Call { function, args, .. } = stored
+        for (ordinal, stored) in &mut hidden {
+            if let Some(id) = table.columns[*ordinal].keyed_column(&table.columns) {
+                *stored = Expr::Column { id, ty: table.columns[id].ty };
+            } else if let Expr::Call { function, args, .. } = stored
                 && std::ptr::eq(*function, &EQUALITY_KEY)
             {
                 *stored = args.swap_remove(0);
