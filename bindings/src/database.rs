@@ -437,9 +437,9 @@ impl Database {
     /// anything was ever defined keeps the locale that it has. Errors: 22023 for a malformed name.
     ///
     /// ```
-    /// let database = orrerydb::Database::open(":memory:")?;
+    /// let database = orrerydb::Database::in_memory()?;
     /// database.set_initial_locale("C.UTF-8")?;
-    /// # orrerydb::Result::Ok(())
+    /// # Ok::<(), orrerydb::Error>(())
     /// ```
     pub fn set_initial_locale(&self, locale: &str) -> Result<()> {
         let locale = Locale::parse(locale)?;
