@@ -103,6 +103,9 @@ pub struct BindSettings {
     pub format: FormatSettings,
     /// The texts of functions are not looked at when they are made (`check_function_bodies = off`): they may read what comes later.
     pub trusts_bodies: bool,
+    /// New tables take the first version of the partition hash, by which the dumps of earlier releases have placed their rows.
+    pub legacy_partition_hash: bool,
+
     /// The statement is bound only to find the errors in a function's body, and will not run.
     pub is_validation: bool,
     /// Results keep enums, rows and `oid`, which the protocol has numbers for; programs in the process get texts and `bigint`.

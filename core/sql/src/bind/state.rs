@@ -56,6 +56,9 @@ pub(super) struct Reading {
     pub(super) format: FormatSettings,
     /// See [`super::BindSettings::trusts_bodies`].
     pub(super) trusts_bodies: bool,
+    /// See [`super::BindSettings::legacy_partition_hash`].
+    pub(super) legacy_partition_hash: bool,
+
     /// See [`super::BindSettings::keeps_types`].
     pub(super) keeps_types: bool,
 

@@ -171,6 +171,7 @@ impl Attempt {
         let mut context = BindContext::new(catalog, param_types, parsed.param_count as usize);
         context.reading.format = settings.format;
         context.reading.trusts_bodies = settings.trusts_bodies;
+        context.reading.legacy_partition_hash = settings.legacy_partition_hash;
         context.reading.keeps_types = settings.keeps_types;
         context.reading.is_validation = settings.is_validation || self.recorder.is_some();
         if !settings.methods.inline_functions && !defines(&parsed.statement) {

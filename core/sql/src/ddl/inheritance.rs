@@ -465,6 +465,7 @@ impl Change {
         check_columns(&self.catalog, parent, &child)?;
         let bound = Alter::new(&self.catalog, parent).under(at.ctx.format).bound(bound, &child.name)?;
         let mut new = (*child).clone();
+        self.presume_hash(parent)?;
         mark_checks(parent, &mut new, true);
         new.inheritance.parents = vec![parent.id.0];
         new.inheritance.bound = Some(bound);

@@ -17,7 +17,7 @@
 //!             check" and "skips actions" for each column, index and foreign key; versions 5 and 6 end here, version 7 has:
 //!             bool captured; for each column bits virtual, NOT NULL NO INHERIT and NOT NULL NOT VALID, opt str name of its NOT NULL;
 //!             for each index bits primary and WITHOUT OVERLAPS; for each check bool not enforced; for each foreign key bits not
-//!             enforced and PERIOD, list opt str language; if it is partitioned, bool PostgreSQL's hash, and for each key opt str collation, opt str
+//!             enforced and PERIOD, list opt str language; if it is partitioned, bits PostgreSQL's hash and presumed, and for each key opt str collation, opt str
 //!             language and bool nondeterministic
 //! decl. col.  opt str collation, bool precision 6, opt str storage, opt u32 statistics target
 //! decl. index list (opt str collation, opt str operator class), list str options

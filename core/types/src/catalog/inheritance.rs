@@ -37,6 +37,9 @@ pub enum HashVersion {
     First,
     /// PostgreSQL's for every type.
     Postgres,
+    /// PostgreSQL's, unless the rows of a partition that is attached show that they were placed by the first. That is the state of a table
+    /// whose first partition was attached, as in an export, which does not name its hash.
+    Presumed,
 }
 
 /// A part of a partition key.

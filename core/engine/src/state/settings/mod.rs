@@ -82,6 +82,8 @@ pub struct Settings {
     pub path: Option<SearchPath>,
     /// `check_function_bodies` is off.
     pub trusts_bodies: bool,
+    pub(crate) legacy_partition_hash: bool,
+
     /// Set if the session logged in with a token.
     pub(crate) token: Option<Arc<VerifiedToken>>,
     /// `method:role` if the client has proved who it is, and otherwise empty.
@@ -148,6 +150,7 @@ impl Default for Settings {
             search_path: table::SEARCH_PATH.to_owned(),
             path: None,
             trusts_bodies: false,
+            legacy_partition_hash: false,
             token: None,
             system_user: String::new(),
             assumed: Default::default(),
@@ -363,6 +366,7 @@ impl Settings {
             executor: self.executor,
             format: self.format,
             trusts_bodies: self.trusts_bodies,
+            legacy_partition_hash: self.legacy_partition_hash,
             is_validation: false,
             keeps_types: self.is_served && !self.is_attached,
             files: Default::default(),

@@ -169,6 +169,10 @@ static TABLE: &[Setting] = &[
         .about(CLIENT, "Whether CREATE FUNCTION checks the function's body.")
         .set(|s, to| to.parse(boolean).map(|on| s.trusts_bodies = !on))
         .show(|it| switch(!it.session.trusts_bodies)),
+    Setting::new("orrery.legacy_partition_hash", "off", Bool)
+        .about(CLIENT, "Whether new tables choose hash partitions as formats before 12 did.")
+        .set(|settings, to| to.parse(boolean).map(|on| settings.legacy_partition_hash = on))
+        .show(|shown| switch(shown.session.legacy_partition_hash)),
     Setting::new("orrery.postgres_version", "15", Enum(PostgresVersion::NAMES))
         .about(VERSIONS, "The version that the session reports, and whose system catalog it shows.")
         .set(|settings, to| {

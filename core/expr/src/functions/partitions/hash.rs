@@ -27,7 +27,7 @@ pub(super) fn of_key(key: &[Datum], types: &[SqlType], version: HashVersion) -> 
     for (value, &ty) in key.iter().zip(types).filter(|(value, _)| !value.is_null()) {
         let own = match version {
             HashVersion::First => first_version(value, ty)?,
-            HashVersion::Postgres => postgres(value, ty)?,
+            HashVersion::Postgres | HashVersion::Presumed => postgres(value, ty)?,
         };
         all ^= own.wrapping_add(0x49a0_f4dd_15e5_a8e3).wrapping_add(all << 54).wrapping_add(all >> 7);
     }

@@ -77,7 +77,11 @@ impl DdlBinder<'_, '_> {
             }
             made.push(key);
         }
-        let hash = if *strategy == Strategy::Hash { HashVersion::Postgres } else { HashVersion::default() };
+        let hash = if *strategy == Strategy::Hash && !self.binder.reading.legacy_partition_hash {
+            HashVersion::Postgres
+        } else {
+            HashVersion::default()
+        };
         let partitioning = Partitioning { strategy: *strategy, keys: made, hash };
         check_keys(table, &partitioning)?;
         if table.foreign_keys.iter().any(|key| key.target == crate::bind::ITSELF) {

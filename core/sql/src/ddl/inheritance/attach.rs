@@ -8,7 +8,6 @@ use orrery_base::kv::{TableLock, Wait};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::{Catalog, HashVersion, Table};
 use orrery_types::names;
-use std::sync::Arc;
 
 /// INH1 for a table that was made by itself. Errors: 42804.
 pub(super) fn check_columns(catalog: &Catalog, parent: &Table, child: &Table) -> Result<()> {
@@ -68,9 +67,28 @@ pub(super) fn mark_checks(parent: &Table, child: &mut Table, is_partition: bool)
     }
 }
 
+fn has_hash(table: &Table, version: HashVersion) -> bool {
+    table.inheritance.partitioning.as_ref().is_some_and(|partitioning| partitioning.hash == version)
+}
+
 impl Change {
-    /// An export fills its partitions and then attaches them, and does not say by which hash. So where PostgreSQL's has refused a partition, the
-    /// table takes the first version if that has every row where it is. Errors: the refusal otherwise.
+    fn set_hash(&mut self, table: &Table, version: HashVersion) -> Result<()> {
+        let mut new = table.clone();
+        new.inheritance.partitioning.iter_mut().for_each(|partitioning| partitioning.hash = version);
+        self.put_altered(new)
+    }
+
+    /// Is called before a partition is attached. See [`HashVersion::Presumed`].
+    pub(super) fn presume_hash(&mut self, parent: &Table) -> Result<()> {
+        let parent = self.newest(parent.id.0)?;
+        if has_hash(&parent, HashVersion::Postgres) && !self.catalog.has_children(&parent) {
+            self.set_hash(&parent, HashVersion::Presumed)?;
+        }
+        Ok(())
+    }
+
+    /// Where a presumed hash has refused a partition, the table takes the first version if that has every row where it is. Errors: the refusal
+    /// otherwise.
     pub(super) async fn attach_by_first_hash(
         &mut self,
         at: At<'_>,
@@ -78,31 +96,14 @@ impl Change {
         refusal: Error,
     ) -> Result<()> {
         let line = self.catalog.partition_line(&*self.newest(parent.id.0)?);
-        let is_hashed = |table: &&Arc<Table>| {
-            table
-                .inheritance
-                .partitioning
-                .as_ref()
-                .is_some_and(|partitioning| partitioning.hash == HashVersion::Postgres)
-        };
-        let Some(top) = line.iter().rfind(is_hashed).filter(|_| refusal.code() == SqlState::CHECK_VIOLATION)
-        else {
+        let top = line.iter().rfind(|table| has_hash(table, HashVersion::Presumed));
+        let Some(top) = top.filter(|_| refusal.code() == SqlState::CHECK_VIOLATION) else {
             return Err(refusal);
         };
-        // Attaching alters a table. So a partition in its first version was made by PARTITION OF, which no export writes.
-        let partitions = self.catalog.descendants(top);
-        if partitions.iter().any(|partition| partition.schema_version == 1) {
-            return Err(refusal);
-        }
-        for table in partitions.iter().chain([top]) {
+        for table in self.catalog.descendants(top).iter().chain([top]) {
             // No writer may go on placing rows by the other hash.
             self.txn.lock_table(at.cx, table.id, TableLock::AccessExclusive, Wait::Block).await?;
-            let mut new = (**table).clone();
-            new.inheritance
-                .partitioning
-                .iter_mut()
-                .for_each(|partitioning| partitioning.hash = HashVersion::First);
-            self.put_altered(new)?;
+            self.set_hash(table, HashVersion::First)?;
         }
         self.check_partition(at, top, refusal.message()).await
     }

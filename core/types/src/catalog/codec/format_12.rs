@@ -42,7 +42,7 @@ pub(super) fn encode(out: &mut Writer, table: &Table) {
         );
     }
     if let Some(partitioning) = &table.inheritance.partitioning {
-        out.bool(partitioning.hash == HashVersion::Postgres);
+        out.bits(&[partitioning.hash != HashVersion::First, partitioning.hash == HashVersion::Presumed]);
         for key in &partitioning.keys {
             word(out, &key.collation);
             word(out, &key.language);
@@ -76,7 +76,12 @@ pub(super) fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
         };
     }
     if let Some(partitioning) = &mut table.inheritance.partitioning {
-        partitioning.hash = if input.bool()? { HashVersion::Postgres } else { HashVersion::First };
+        partitioning.hash = match input.bits()? {
+            [false, false] => HashVersion::First,
+            [true, false] => HashVersion::Postgres,
+            [true, true] => HashVersion::Presumed,
+            [false, true] => return Err(damaged()),
+        };
         for key in &mut partitioning.keys {
             key.collation = input.opt(Reader::str)?;
             key.language = input.opt(Reader::str)?;
