@@ -564,6 +564,8 @@ pub struct OrderItem {
     pub descending: bool,
     /// NULLS FIRST or LAST; when not said: last for ASC, first for DESC.
     pub nulls_first: Option<bool>,
+    /// USING `~<~` or `~>~`: texts sort by their bytes, whatever their collation.
+    pub by_bytes: bool,
 }
 
 /// Something in FROM.

@@ -162,7 +162,7 @@ impl Parser<'_> {
         self.expect("by")?;
         self.list(|parser| {
             let expr = parser.expr()?;
-            let descending = parser.sort_direction()?;
+            let (descending, by_bytes) = parser.sort_direction()?;
             let nulls_first = if parser.accept("nulls")? {
                 let first = parser.accept("first")?;
                 if !first {
@@ -172,12 +172,12 @@ impl Parser<'_> {
             } else {
                 None
             };
-            Ok(OrderItem { expr, descending, nulls_first })
+            Ok(OrderItem { expr, descending, nulls_first, by_bytes })
         })
     }
 
-    /// ASC, DESC or USING an operator: whether descending. Errors: 42809 for operators that do not order.
-    fn sort_direction(&mut self) -> Result<bool> {
+    /// ASC, DESC or USING an operator: whether descending, and whether by bytes. Errors: 42809 for operators that do not order.
+    fn sort_direction(&mut self) -> Result<(bool, bool)> {
         if self.accept("using")? {
             let token = self.peek()?;
             let is_qualified = self.accept_all(&["operator"])?;
@@ -193,10 +193,11 @@ impl Parser<'_> {
             if is_qualified {
                 self.expect_punct(b')')?;
             }
-            // Those with tildes compare bytes, as the plain ones do here.
             return match self.slice(operator) {
-                "<" | "~<~" => Ok(false),
-                ">" | "~>~" => Ok(true),
+                "<" => Ok((false, false)),
+                ">" => Ok((true, false)),
+                "~<~" => Ok((false, true)),
+                "~>~" => Ok((true, true)),
                 other => {
                     let message = format!("operator {other} is not a valid ordering operator");
                     let hint =
@@ -209,7 +210,7 @@ impl Parser<'_> {
         if !descending {
             self.accept("asc")?;
         }
-        Ok(descending)
+        Ok((descending, false))
     }
 
     fn set_expr(&mut self) -> Result<SetExpr> {

@@ -44,7 +44,8 @@ impl ExprBinder<'_, '_> {
         let captured: Vec<usize> = self.binder.outer.iter().map(|outer| outer.captures.len()).collect();
         self.binder.level.in_aggregate = true;
         let parts = self.aggregate_parts(args, filter.as_ref(), is_ordered_set);
-        let keys = self.aggregate_keys(if is_ordered_set { within } else { order_by });
+        let items = if is_ordered_set { within } else { order_by };
+        let keys = self.aggregate_keys(items);
         self.binder.level.in_aggregate = false;
         let (Arguments { values: mut bound, domains }, filter) = parts?;
         let mut keys = keys?;
@@ -84,13 +85,7 @@ impl ExprBinder<'_, '_> {
             Some(order) => vec![order],
             None => argument_order(computed, &mut args, keys, &written)?,
         };
-        for key in &mut order_by {
-            let ranked = self.binder.ranked(args[key.arg].clone())?;
-            if !ranked.same(&args[key.arg]) {
-                args.push(ranked);
-                key.arg = args.len() - 1;
-            }
-        }
+        self.binder.rank_arguments(&mut args, &mut order_by, items)?;
         let call = orrery_expr::AggregateCall {
             function: aggregate,
             args,
@@ -154,7 +149,7 @@ impl ExprBinder<'_, '_> {
     /// The keys of ORDER BY inside an aggregate's parentheses, and where each stands. Numbers are no columns here.
     fn aggregate_keys(&mut self, order_by: &[ast::OrderItem]) -> Result<Vec<(Expr, u32, bool, bool)>> {
         let mut keys = Vec::with_capacity(order_by.len());
-        for ast::OrderItem { expr, descending, nulls_first } in order_by {
+        for ast::OrderItem { expr, descending, nulls_first, by_bytes: _ } in order_by {
             let at = location(expr);
             let bound = self.expr(expr)?;
             let bound = self.binder.known(bound, at)?;
@@ -185,6 +180,26 @@ impl ExprBinder<'_, '_> {
 }
 
 impl Binder<'_> {
+    /// Makes an aggregate sort by ranks and collation keys, which become further arguments. `items` is its ORDER BY, if it has one.
+    fn rank_arguments(
+        &self,
+        args: &mut Vec<Expr>,
+        order: &mut [ArgumentOrder],
+        items: &[ast::OrderItem],
+    ) -> Result<()> {
+        for (place, key) in order.iter_mut().enumerate() {
+            if items.get(place).is_some_and(|item| item.by_bytes) {
+                continue;
+            }
+            let ranked = self.ranked(args[key.arg].clone())?;
+            if !ranked.same(&args[key.arg]) {
+                args.push(ranked);
+                key.arg = args.len() - 1;
+            }
+        }
+        Ok(())
+    }
+
     /// An aggregate of the current query. One that is written twice is computed once.
     fn own_aggregate(&mut self, call: orrery_expr::AggregateCall) -> Expr {
         if let Some((id, _)) = self.level.aggregates.iter().find(|(_, known)| known.same(&call)) {

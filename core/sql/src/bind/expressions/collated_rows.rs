@@ -6,7 +6,9 @@ use crate::bind::binder::Binder;
 use crate::system::collations::rules;
 use orrery_base::Result;
 use orrery_expr::Expr;
+use orrery_expr::functions::Aggregate;
 use orrery_expr::functions::enums::RANK;
+use orrery_expr::functions::extensions::time_series::{FIRST, LAST};
 use orrery_types::datum::Datum;
 use orrery_types::{Collation, LogicalType, SqlType};
 
@@ -47,6 +49,18 @@ impl Binder<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// The aggregate that computes `min` or `max` from each row and its key. `None`: the call is another, or needs no keys.
+    pub(super) fn extreme_of_rows(&self, name: &str, value: &Expr) -> Result<Option<&'static Aggregate>> {
+        let function = match name {
+            "min" => &FIRST,
+            "max" => &LAST,
+            _ => return Ok(None),
+        };
+        let needs_keys = matches!(value.ty(), SqlType::Record(_))
+            || self.field_languages([value], KeyUse::Order)?.is_some();
+        Ok(needs_keys.then_some(function))
     }
 
     fn languages_in(&self, value: &LogicalType, purpose: KeyUse) -> Result<Datum> {

@@ -273,6 +273,16 @@ impl Binder<'_> {
         Ok((call(&COLLATE, vec![value, text("C")], SqlType::Text), at))
     }
 
+    /// The value of an ORDER BY item, with the collation that it sorts by.
+    pub(crate) fn sorted_value(&self, value: Expr, item: &ast::OrderItem) -> Expr {
+        let ty = value.ty();
+        if item.by_bytes && self.has_collation() && is_collatable(ty) {
+            call(&COLLATE, vec![value, text("C")], ty)
+        } else {
+            value
+        }
+    }
+
     /// The rules of the collation that these values have together. Errors: 42P21, 42P22.
     pub(crate) fn rules_of<'e>(
         &self,

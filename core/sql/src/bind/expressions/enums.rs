@@ -118,11 +118,6 @@ impl Binder<'_> {
                 *arg = keys.remove(0);
                 return Ok(Some(if matches!(ty, SqlType::Char(_)) { ty } else { SqlType::Text }));
             }
-            ("min" | "max", _) if self.field_languages([&*arg], KeyUse::Order)?.is_some() => {
-                return Err(
-                    Error::unsupported(format!("{name} of rows whose texts a language orders")).at(*at)
-                );
-            }
             ("min" | "max", ty) if is_enum(ty) => self.ranked(arg.clone())?,
 
             ("min" | "max" | "sum", _) if is_money => {

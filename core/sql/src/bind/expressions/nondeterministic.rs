@@ -123,7 +123,7 @@ impl Binder<'_> {
     }
 
     /// The column that has a value in the rows of a plan, which is extended if it has none.
-    fn computed(&mut self, plan: &mut Logical, value: Expr) -> ColumnId {
+    pub(crate) fn computed(&mut self, plan: &mut Logical, value: Expr) -> ColumnId {
         if let Expr::Column { id, .. } = value {
             return id;
         }

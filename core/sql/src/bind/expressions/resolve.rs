@@ -415,6 +415,11 @@ impl Binder<'_> {
             let ty = result_type(function.result, &args);
             return Ok((function, args, ty));
         }
+        if let [(row, _)] = &args[..]
+            && let Some(function) = self.extreme_of_rows(name, row)?
+        {
+            return Ok((function, vec![row.clone(), self.ranked(row.clone())?], row.ty()));
+        }
         let (name, args) = self.as_json(name, args)?;
         let types: Vec<SqlType> = args.iter().map(|(expr, _)| expr.ty().base()).collect();
         let of_arrays = functions::aggregates(name).iter().find(|it| it.args == [SqlType::ANY_ARRAY]);

@@ -129,9 +129,14 @@ impl Build {
 
     /// Whether the key of a row sorts before the argument.
     fn before(&self, key: &OrderItem, arg: &Expr) -> Expr {
-        let OrderItem { expr, descending, nulls_first } = key;
+        let OrderItem { expr, descending, nulls_first, by_bytes } = key;
         let op = if *descending { ">" } else { "<" };
-        let smaller = self.op(op, expr.clone(), arg.clone());
+        let mut value = expr.clone();
+        if *by_bytes {
+            let args = vec![value, self.expr(ExprKind::String("C".to_owned()))];
+            value = self.expr(orrery_parse::call(Name { text: "collate".to_owned(), at: self.at }, args));
+        }
+        let smaller = self.op(op, value, arg.clone());
         let nulls_first = nulls_first.unwrap_or(*descending);
         // Of a NULL and another value, which one is first.
         let by_null = self.all(vec![self.is_null(expr, !nulls_first), self.is_null(arg, nulls_first)]);

@@ -206,9 +206,10 @@ impl ExprBinder<'_, '_> {
             }
         }
         let mut order = Vec::with_capacity(spec.order_by.len());
-        for OrderItem { expr, descending, nulls_first } in &spec.order_by {
-            let bound = self.window_key(expr)?;
-            order.push((bound, *descending, nulls_first.unwrap_or(*descending)));
+        for item in &spec.order_by {
+            let bound = self.window_key(&item.expr)?;
+            let bound = self.binder.sorted_value(bound, item);
+            order.push((bound, item.descending, item.nulls_first.unwrap_or(item.descending)));
         }
         typed.call.frame = self.frame(spec.frame.as_ref(), &order, at)?;
         Ok((partition, order, typed))

@@ -191,6 +191,7 @@ impl Extractor<'_> {
                 expr: column(ROWS, &names[arrays.len()]),
                 descending: false,
                 nulls_first: None,
+                by_bytes: false,
             });
         }
         let call = Box::new(FunctionCall {

@@ -12,7 +12,7 @@ use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind, Locking, Name, OrderItem, Select, SelectItem, SetExpr, TableExpr};
 use orrery_plan::ROW_KEY;
 use orrery_plan::Returning;
-use orrery_plan::logical::{LockRows, Logical, LogicalKey, Query, RowMark};
+use orrery_plan::logical::{LockRows, Logical, Query, RowMark};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use std::rc::Rc;
@@ -148,10 +148,10 @@ impl Binder<'_> {
         }
         self.level.forbidden = Some("ORDER BY");
         let (mut keys, mut exprs) = (Vec::with_capacity(order_by.len()), Vec::new());
-        for (tree, OrderItem { expr, descending, nulls_first }) in order_by {
+        for (tree, item) in order_by {
             let bound = self.expr(&scope.scope, tree)?;
-            let bound = self.known(bound, expr.at)?;
-            let column = match bound {
+            let bound = self.known(bound, item.expr.at)?;
+            let column = match self.sorted_value(bound, item) {
                 Expr::Column { id, .. } => id,
                 other => {
                     let id = self.column_of(&other);
@@ -159,8 +159,7 @@ impl Binder<'_> {
                     id
                 }
             };
-            let nulls_first = nulls_first.unwrap_or(*descending);
-            keys.push(LogicalKey { column, descending: *descending, nulls_first });
+            keys.push(super::sort_keys::logical_key(column, item));
         }
         let mut root = root;
         if !exprs.is_empty() {

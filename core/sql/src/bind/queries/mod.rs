@@ -19,6 +19,7 @@ pub(crate) mod sampled;
 pub(crate) mod scope;
 pub(crate) mod select;
 pub(crate) mod set_returning;
+mod sort_keys;
 mod tablefunc;
 pub(crate) mod versions;
 pub(crate) mod views;

@@ -6,6 +6,7 @@ use crate::bind::expressions::expr::{Located, location};
 use crate::bind::expressions::logical_types::common_domain;
 use crate::bind::queries::scope::Scope;
 use crate::bind::queries::select::{Output, output_by_name, ranking};
+use crate::bind::queries::sort_keys::SortItem;
 use crate::bind::state::{Cte, Level};
 use crate::bind::stored::record::Meaning;
 use orrery_base::limits::NESTING_DEPTH_MAX;
@@ -14,7 +15,7 @@ use orrery_expr::functions::{CastContext, aggregates};
 use orrery_expr::{AggregateCall, Expr, Stage, WindowFunction};
 use orrery_parse::ast::{self, ExprKind, OrderItem, SetExpr, SetKind};
 use orrery_plan::SeriesCall;
-use orrery_plan::logical::{ColumnId, Logical, LogicalKey, Query};
+use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::{Field, JoinKind};
 use orrery_types::datum::Datum;
 use orrery_types::{LogicalType, SqlType};
@@ -583,8 +584,9 @@ impl Binder<'_> {
                 cast: None,
             })
             .collect();
-        let mut keys: Vec<LogicalKey> = Vec::with_capacity(order_by.len());
-        for OrderItem { expr, descending, nulls_first } in order_by {
+        let mut items = Vec::with_capacity(order_by.len());
+        for written in order_by {
+            let expr = &written.expr;
             let Some(index) = output_by_name(&outputs, expr, "ORDER BY")? else {
                 if let ExprKind::Column { table: None, name } = &expr.kind {
                     return Err(crate::bind::queries::scope::no_column(None, name));
@@ -595,16 +597,13 @@ impl Binder<'_> {
                     .at(location(expr)));
             };
             self.record_meaning(expr.at, || Meaning::Output(index));
-            let key = LogicalKey {
-                column: query.output[index],
-                descending: *descending,
-                nulls_first: nulls_first.unwrap_or(*descending),
-            };
-            if !keys.iter().any(|known| known.column == key.column) {
-                keys.push(key);
+            let item = SortItem { column: query.output[index], written };
+            if !item.repeats(&items) {
+                items.push(item);
             }
         }
-        if !keys.is_empty() {
+        if !items.is_empty() {
+            let keys = self.keys_of_items(&mut query.root, &items);
             let input = Box::new(std::mem::replace(&mut query.root, Logical::one_row()));
             query.root = Logical::Sort { input, keys };
         }

@@ -7,6 +7,7 @@ use crate::bind::expressions::names::output_name;
 use crate::bind::queries::duckdb::without_excluded;
 use crate::bind::queries::group::{Grouping, grouping_sets};
 use crate::bind::queries::scope::{Scope, no_from_entry};
+use crate::bind::queries::sort_keys::SortItem;
 use crate::bind::state::Level;
 use crate::bind::stored::record::{ColumnUse, Expansion, Meaning};
 use crate::bind::writes::DmlBinder;
@@ -15,7 +16,7 @@ use orrery_expr::{Expr, Frame, FrameBound, FrameExclude, FrameMode, WindowCall, 
 use orrery_parse::ast::{self, ExprKind, OrderItem, Select, SelectItem};
 use orrery_plan::Field;
 use orrery_plan::Returning;
-use orrery_plan::logical::{ColumnId, Logical, LogicalKey, Query};
+use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_types::LogicalType;
 use orrery_types::datum::Datum;
 use orrery_types::{Element, SqlType};
@@ -290,7 +291,7 @@ impl Binder<'_> {
         &mut self,
         root: Logical,
         outputs: Vec<Output>,
-        keys: Vec<(SortBy, (bool, bool))>,
+        keys: Vec<(SortBy, &OrderItem)>,
         distinct: bool,
         on: Vec<SortBy>,
     ) -> Result<Query> {
@@ -334,8 +335,8 @@ impl Binder<'_> {
                 once.push(column);
             }
         }
-        let mut sort: Vec<LogicalKey> = Vec::with_capacity(keys.len());
-        for (by, (descending, nulls_first)) in keys {
+        let mut sort: Vec<SortItem<'_>> = Vec::with_capacity(keys.len());
+        for (by, written) in keys {
             let (column, at) = match by {
                 SortBy::Output(index) => (output[index], 0),
                 SortBy::Expr(Expr::Literal { .. }, _) => continue,
@@ -346,8 +347,9 @@ impl Binder<'_> {
                 let message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
                 return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(at));
             }
-            if !sort.iter().any(|key| key.column == column) {
-                sort.push(LogicalKey { column, descending, nulls_first });
+            let item = SortItem { column, written };
+            if !item.repeats(&sort) {
+                sort.push(item);
             }
         }
         let mut root = self.output_rows(root, exprs, once, &sort)?;
@@ -358,7 +360,8 @@ impl Binder<'_> {
             root = Logical::Distinct { input: Box::new(root), columns };
         }
         if !sort.is_empty() {
-            root = Logical::Sort { input: Box::new(root), keys: sort };
+            let keys = self.keys_of_items(&mut root, &sort);
+            root = Logical::Sort { input: Box::new(root), keys };
         }
         Ok(Query { root, output, fields })
     }
@@ -370,7 +373,7 @@ impl Binder<'_> {
         mut root: Logical,
         mut exprs: Vec<(ColumnId, Expr)>,
         mut once: Vec<ColumnId>,
-        sort: &[LogicalKey],
+        sort: &[SortItem<'_>],
     ) -> Result<Logical> {
         let extended = |root, exprs: Vec<(ColumnId, Expr)>| match exprs.is_empty() {
             true => root,
@@ -396,11 +399,12 @@ impl Binder<'_> {
     /// DISTINCT ON: of the rows that are equal in `once` the first in the order wanted.
     pub(crate) fn first_of_each(
         &mut self,
-        root: Logical,
+        mut root: Logical,
         once: Vec<ColumnId>,
-        sort: &[LogicalKey],
+        sort: &[SortItem<'_>],
     ) -> Result<Logical> {
-        let order = sort.iter().filter(|key| !once.contains(&key.column)).copied().collect();
+        let items = Vec::from_iter(sort.iter().filter(|key| !once.contains(&key.column)).copied());
+        let order = self.keys_of_items(&mut root, &items);
         let number = self.column(SqlType::Int8);
         let call = ranking(WindowFunction::RowNumber);
         let calls = vec![(number, call)];
@@ -540,16 +544,15 @@ impl Binder<'_> {
         Ok(Returning { exprs, fields, types })
     }
 
-    fn order_items(
+    fn order_items<'o>(
         &mut self,
         scope: &Rc<Scope>,
         outputs: &[Output],
-        order_by: &[OrderItem],
-    ) -> Result<Vec<(SortBy, (bool, bool))>> {
+        order_by: &'o [OrderItem],
+    ) -> Result<Vec<(SortBy, &'o OrderItem)>> {
         let mut keys = Vec::with_capacity(order_by.len());
-        for OrderItem { expr, descending, nulls_first } in order_by {
-            let by = self.sort_by(scope, outputs, expr, "ORDER BY")?;
-            keys.push((by, (*descending, nulls_first.unwrap_or(*descending))));
+        for item in order_by {
+            keys.push((self.sort_by(scope, outputs, &item.expr, "ORDER BY")?, item));
         }
         Ok(keys)
     }
@@ -635,7 +638,7 @@ impl DmlBinder<'_, '_> {
 }
 
 /// The columns of DISTINCT ON must lead the order. Errors: 42P10.
-fn check_order(column: ColumnId, at: u32, sort: &[LogicalKey], once: &[ColumnId]) -> Result<()> {
+fn check_order(column: ColumnId, at: u32, sort: &[SortItem<'_>], once: &[ColumnId]) -> Result<()> {
     let leads = sort.iter().all(|key| once.contains(&key.column)) && once.contains(&column);
     let missing = once.iter().any(|id| sort.iter().all(|key| key.column != *id));
     if !missing || leads {

@@ -265,12 +265,16 @@ impl<'t> Printer<'t> {
 
     /// `select`: the query whose output columns a number stands for.
     pub(super) fn order(&mut self, items: &'t [OrderItem], select: Option<&'t Select>) {
-        self.separated(items, ", ", |printer, OrderItem { expr, descending, nulls_first }| {
+        self.separated(items, ", ", |printer, OrderItem { expr, descending, nulls_first, by_bytes }| {
             match (&expr.kind, select) {
                 (ExprKind::Number(digits), None) => printer.push(digits),
                 _ => printer.sort_key(expr, select),
             }
-            printer.push_if(*descending, " DESC");
+            if *by_bytes {
+                printer.push(if *descending { " USING ~>~" } else { " USING ~<~" });
+            } else {
+                printer.push_if(*descending, " DESC");
+            }
             match nulls_first.filter(|first| first != descending) {
                 Some(true) => printer.push(" NULLS FIRST"),
                 Some(false) => printer.push(" NULLS LAST"),
