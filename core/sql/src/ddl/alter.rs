@@ -78,6 +78,7 @@ impl Change {
     ) -> Result<()> {
         let at = At { cx, ctx };
         let current = Arc::new(self.current(table)?);
+        let local_not_nulls = self.local_not_nulls(&current, &alter.actions);
         let actions = self.with_not_null_columns(&current, &alter.actions);
         let alter = &AlterTable { actions, ..alter.clone() };
         let below = if alter.only { Vec::new() } else { self.catalog.descendants(&current) };
@@ -108,6 +109,7 @@ impl Change {
             self.is_inherited = true;
             self.txn.begin_statement()?;
         }
+        self.keep_local(&local_not_nulls)?;
         self.alter_table_access(table, &alter.actions)?;
         self.check_keys_of_retyped(at, &changed, &alter.actions).await
     }

@@ -218,7 +218,10 @@ impl Change {
         }
         if self.catalog.format < CatalogFormat::V12 {
             // Earlier releases took these definitions too, and kept less of them.
-            table.columns.iter_mut().for_each(|column| column.declared.not_null.name = None);
+            for column in &mut table.columns {
+                column.declared.not_null.name = None;
+                column.declared.not_null.is_redeclared = false;
+            }
             if let Some(partitioning) = &mut table.inheritance.partitioning {
                 partitioning.hash = HashVersion::First;
                 partitioning.keys.iter_mut().for_each(|key| key.collation = None);

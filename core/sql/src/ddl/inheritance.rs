@@ -175,6 +175,15 @@ impl Change {
                 );
                 (!changes.is_empty()).then_some(AlterAction::Storage(None, StorageChange::Options(changes)))
             }
+            // From version 18 on, a child keeps the constraint that it has declared itself.
+            AlterAction::SetNotNull { name, on: false }
+                if self.catalog.viewer.postgres_version >= PostgresVersion::V18
+                    && child
+                        .column(&name.text)
+                        .is_some_and(|ordinal| child.columns[ordinal].declared.not_null.is_redeclared) =>
+            {
+                None
+            }
             AlterAction::SetType { .. }
             | AlterAction::SetDefault { .. }
             | AlterAction::SetNotNull { .. }
@@ -467,6 +476,7 @@ impl Change {
         let mut new = (*child).clone();
         self.presume_hash(parent)?;
         mark_checks(parent, &mut new, true);
+        new.columns.iter_mut().for_each(|column| column.declared.not_null.is_redeclared = false);
         new.inheritance.parents = vec![parent.id.0];
         new.inheritance.bound = Some(bound);
         new.inheritance.local_columns = Vec::new();

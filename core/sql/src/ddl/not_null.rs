@@ -5,7 +5,7 @@ use super::change::Change;
 use super::rewrite::validate;
 use crate::bind::{Alter, not_null};
 use orrery_base::{Error, Result, SqlState};
-use orrery_parse::ast::{AlterAction, Name};
+use orrery_parse::ast::{AlterAction, Constraint, ConstraintKind, Name};
 use orrery_types::catalog::Table;
 use orrery_types::catalog::access::PostgresVersion;
 use std::sync::Arc;
@@ -37,6 +37,50 @@ impl Change {
             worded.push(of_column.unwrap_or_else(|| action.clone()));
         }
         worded
+    }
+
+    /// The constraints, as table ids and column names, that must be local after these actions on `table`, even if a parent then has them too.
+    pub(super) fn local_not_nulls(&self, table: &Arc<Table>, actions: &[AlterAction]) -> Vec<(u32, String)> {
+        let mut local = Vec::new();
+        for action in actions {
+            match action {
+                AlterAction::SetNotNull { name, on: true }
+                | AlterAction::AddConstraint(Constraint { kind: ConstraintKind::NotNull(name), .. }) => {
+                    local.push((table.id.0, name.text.clone()));
+                    for child in self.catalog.descendants(table) {
+                        if let Some(ordinal) = child.column(&name.text)
+                            && not_null::is_local(&self.catalog, &child, &child.columns[ordinal])
+                        {
+                            local.push((child.id.0, name.text.clone()));
+                        }
+                    }
+                }
+                AlterAction::Inherit(..) => {
+                    let own = table
+                        .visible()
+                        .filter(|(_, column)| not_null::is_local(&self.catalog, table, column));
+                    local.extend(own.map(|(_, column)| (table.id.0, column.name.clone())));
+                }
+                _ => {}
+            }
+        }
+        local
+    }
+
+    /// Marks those of [`Change::local_not_nulls`] that would now pass for merely inherited.
+    pub(super) fn keep_local(&mut self, not_nulls: &[(u32, String)]) -> Result<()> {
+        for (id, name) in not_nulls {
+            if let Some(table) = self.catalog.table_by_id(*id)
+                && let Some(ordinal) = table.column(name)
+                && table.columns[ordinal].refuses_nulls()
+                && !not_null::is_local(&self.catalog, table, &table.columns[ordinal])
+            {
+                let mut new = (**table).clone();
+                new.columns[ordinal].declared.not_null.is_redeclared = true;
+                self.put_altered(new)?;
+            }
+        }
+        Ok(())
     }
 
     /// Errors: 23502 for a row that is NULL; 42601 or 42P16 if an identity or a key needs the constraint.

@@ -73,19 +73,16 @@ fn constraint_rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
             let parents = table.inheritance.parents.iter().filter_map(|id| catalog.table_by_id(*id));
             let parent = (kind != "c").then(|| parent_constraint(catalog, table, &name)).flatten();
             let parent_count = match kind {
-                _ if let Some(column) = not_null => parents
-                    .filter(|parent| {
-                        parent
-                            .column(&column.name)
-                            .is_some_and(|ordinal| parent.columns[ordinal].passes_on_not_null())
-                    })
-                    .count(),
+                _ if let Some(column) = not_null => {
+                    crate::bind::not_null::parent_count(catalog, table, column)
+                }
                 "c" => parents.filter(|it| it.checks.iter().any(is_like)).count(),
                 _ => usize::from(parent.is_some()),
             };
             let check_is_local =
                 table.checks.iter().find(|it| kind == "c" && it.name == name).is_none_or(|it| !it.inherited);
-            let is_local = check_is_local && (kind == "c" || parent_count == 0);
+            let is_redeclared = not_null.is_some_and(|column| column.declared.not_null.is_redeclared);
+            let is_local = check_is_local && (kind == "c" || parent_count == 0 || is_redeclared);
             let is_valid = !check.is_some_and(|it| it.unchecked)
                 && !key.is_some_and(|it| it.unchecked)
                 && not_null.is_none_or(|column| column.not_null);

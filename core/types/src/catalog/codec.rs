@@ -15,7 +15,7 @@
 //!             version 4 ends here, version 5 has: list str options, bool unlogged, opt str replica identity, list u32 columns that
 //!             the primary key includes, list str its options, then a declared column, a declared index and the bits "skips the
 //!             check" and "skips actions" for each column, index and foreign key; versions 5 and 6 end here, version 7 has:
-//!             bool captured; for each column bits virtual, NOT NULL NO INHERIT and NOT NULL NOT VALID, opt str name of its NOT NULL;
+//!             bool captured; for each column bits virtual, and NO INHERIT, NOT VALID and redeclared of its NOT NULL, opt str name of that;
 //!             for each index bits primary and WITHOUT OVERLAPS; for each check bool not enforced; for each foreign key bits not
 //!             enforced and PERIOD, list opt str language; if it is partitioned, bits PostgreSQL's hash and presumed, and for each key opt str collation, opt str
 //!             language and bool nondeterministic

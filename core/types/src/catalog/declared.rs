@@ -34,6 +34,8 @@ pub struct DeclaredNotNull {
     pub no_inherit: bool,
     /// NOT VALID. Then [`Column::not_null`] is false, since older rows may be NULL.
     pub unchecked: bool,
+    /// The table has declared it itself, although it also inherits it.
+    pub is_redeclared: bool,
 }
 
 impl DeclaredColumn {

@@ -74,6 +74,9 @@ impl<'a> ChildTable<'a> {
             }
             match (column.not_null, parent.not_null) {
                 (true, false) if !is_own => changes.push(format!("{alter} SET NOT NULL")),
+                (true, true) if !is_own && column.declared.not_null.is_redeclared => {
+                    changes.push(format!("{alter} SET NOT NULL"))
+                }
                 (false, true) => changes.push(format!("{alter} DROP NOT NULL")),
                 _ => {}
             }

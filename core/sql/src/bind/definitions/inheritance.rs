@@ -134,8 +134,11 @@ impl DdlBinder<'_, '_> {
             table.columns[place].declared = declared.of_type(meant.ty);
         }
         table.columns[place].declared.is_virtual = inherited.declared.is_virtual;
-        table.columns[place].declared.not_null =
-            if *not_null { declared.not_null.clone() } else { inherited.declared.not_null };
+        table.columns[place].declared.not_null = if *not_null {
+            DeclaredNotNull { is_redeclared: inherited.not_null, ..declared.not_null.clone() }
+        } else {
+            inherited.declared.not_null
+        };
         if *null && table.columns[place].not_null && is_partition {
             let message = format!("conflicting NULL/NOT NULL declarations for column \"{}\"", name.text);
             return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(name.at));

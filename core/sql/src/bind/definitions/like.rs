@@ -198,6 +198,7 @@ impl DdlBinder<'_, '_> {
         };
         definition.declared.is_virtual &= definition.generated.is_some();
         definition.declared.not_null.unchecked = false;
+        definition.declared.not_null.is_redeclared = false;
         if let Some(domain) = column.domain.and_then(|id| self.catalog.types.get(&id)) {
             let text = names::written(self.catalog.schema_name(&domain.name), names::last(&domain.name));
             definition.ty.named = Some(Box::new(NamedType {

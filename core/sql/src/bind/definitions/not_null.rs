@@ -41,6 +41,22 @@ pub(crate) fn name_of(table: &Table, ordinal: usize) -> Option<String> {
     constraints(table).find(|(own, _)| *own == ordinal).map(|(_, name)| name)
 }
 
+/// From how many parents a column of this table inherits the constraint.
+pub(crate) fn parent_count(catalog: &Catalog, table: &Table, column: &Column) -> usize {
+    let parents = table.inheritance.parents.iter().filter_map(|id| catalog.table_by_id(*id));
+    parents
+        .filter(|parent| {
+            parent.column(&column.name).is_some_and(|ordinal| parent.columns[ordinal].passes_on_not_null())
+        })
+        .count()
+}
+
+/// Whether a column has the constraint by itself, and not only from parents.
+pub(crate) fn is_local(catalog: &Catalog, table: &Table, column: &Column) -> bool {
+    column.refuses_nulls()
+        && (column.declared.not_null.is_redeclared || parent_count(catalog, table, column) == 0)
+}
+
 /// The table with the names of its constraints stated, so that they outlast a renaming or a copy where a session can see them.
 pub(crate) fn with_names(catalog: &Catalog, table: &Table) -> Table {
     let mut new = table.clone();
@@ -107,6 +123,7 @@ pub(super) fn add(table: &mut NewTable, constraint: &Constraint, name: &Name) ->
     }
     // A column has one such constraint at most, so a second one is merged into the first.
     if is_new_table || !column.refuses_nulls() {
+        column.declared.not_null.is_redeclared = column.not_null && !table.inheritance.parents.is_empty();
         column.not_null = is_new_table || !constraint.not_valid;
         let declared = &mut column.declared.not_null;
         declared.name = given.or(declared.name.take());

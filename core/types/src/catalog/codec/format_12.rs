@@ -28,8 +28,8 @@ pub(super) fn encode(out: &mut Writer, table: &Table) {
     let word = |out: &mut Writer, word: &Option<String>| out.opt(word.as_ref(), |out, word| out.str(word));
     out.bool(table.declared.is_captured);
     for column in &table.columns {
-        let DeclaredNotNull { name, no_inherit, unchecked } = &column.declared.not_null;
-        out.bits(&[column.declared.is_virtual, *no_inherit, *unchecked]);
+        let DeclaredNotNull { name, no_inherit, unchecked, is_redeclared } = &column.declared.not_null;
+        out.bits(&[column.declared.is_virtual, *no_inherit, *unchecked, *is_redeclared]);
         word(out, name);
     }
     table.indexes.iter().for_each(|index| out.bits(&[index.declared.is_primary, index.declared.has_period]));
@@ -54,9 +54,10 @@ pub(super) fn encode(out: &mut Writer, table: &Table) {
 pub(super) fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
     table.declared.is_captured = input.bool()?;
     for column in &mut table.columns {
-        let [is_virtual, no_inherit, unchecked] = input.bits()?;
+        let [is_virtual, no_inherit, unchecked, is_redeclared] = input.bits()?;
         column.declared.is_virtual = is_virtual;
-        column.declared.not_null = DeclaredNotNull { name: input.opt(Reader::str)?, no_inherit, unchecked };
+        column.declared.not_null =
+            DeclaredNotNull { name: input.opt(Reader::str)?, no_inherit, unchecked, is_redeclared };
     }
     for index in &mut table.indexes {
         [index.declared.is_primary, index.declared.has_period] = input.bits()?;
