@@ -39,6 +39,7 @@ impl Parser<'_> {
     /// The options after AS RANGE. `subtype_diff` only guides PostgreSQL's GiST, so it is not kept.
     fn range_type(&mut self) -> Result<NewType> {
         let (mut subtype, mut multirange) = (None, None);
+        let mut is_in_byte_order = false;
         self.expect_punct(b'(')?;
         self.list(|parser| {
             let option = parser.label()?;
@@ -47,14 +48,18 @@ impl Parser<'_> {
                 "subtype" => subtype = Some(parser.any_type_name()?),
                 "multirange_type_name" => multirange = Some(parser.table_name()?),
                 "subtype_diff" => drop(parser.text_option_value()?),
-                "collation" if matches!(&*parser.text_option_value()?, "C" | "POSIX" | "default") => {}
+                "collation" => match parser.text_option_value()?.as_str() {
+                    "C" | "POSIX" => is_in_byte_order = true,
+                    "default" => {}
+                    _ => return parser.refuse("a range type with this collation"),
+                },
                 other => return parser.refuse(&format!("a range type with this {other}")),
             }
             Ok(())
         })?;
         self.expect_punct(b')')?;
         let missing = || Error::new(SqlState::SYNTAX_ERROR, "type attribute \"subtype\" is required");
-        Ok(NewType::Range { subtype: subtype.ok_or_else(missing)?, multirange })
+        Ok(NewType::Range { subtype: subtype.ok_or_else(missing)?, multirange, is_in_byte_order })
     }
 
     /// CREATE DOMAIN name [AS] type …; the words CREATE DOMAIN are taken.

@@ -49,6 +49,8 @@ pub enum NewType {
     Range {
         subtype: TypeName,
         multirange: Option<Name>,
+        /// It names the collation `"C"` or `"POSIX"`.
+        is_in_byte_order: bool,
     },
     /// Its labels, in order.
     Enum(Vec<String>),

@@ -603,11 +603,10 @@ fn ranges(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let row = |own| {
         let TextBacked::Range(span) = own else { return None };
         let multirange = oids::text_backed(TextBacked::Multirange(span)).0;
-        Some(
-            [oids::text_backed(own).0, type_oid(span.element()), multirange, collation(span.element())]
-                .map(oid)
-                .to_vec(),
-        )
+        // Bounds compare by bytes, which a dump must say where that is not the database's order.
+        let differs = span.element() == SqlType::Text && catalog.locale.rules.language.is_some();
+        let order = if differs { super::collations::number(catalog, "C") } else { collation(span.element()) };
+        Some([oids::text_backed(own).0, type_oid(span.element()), multirange, order].map(oid).to_vec())
     };
     built_in().map(|it| it.own).chain(users).filter_map(row).collect()
 }

@@ -36,8 +36,9 @@ fn type_statement(catalog: &Catalog, ty: &UserType) -> Option<String> {
     Some(match &ty.kind {
         UserTypeKind::Backed(TextBacked::Range(span)) => {
             let multirange = type_name(catalog, SqlType::TextBacked(TextBacked::Multirange(*span)));
+            let collation = if span.element() == SqlType::Text { ", collation = \"C\"" } else { "" };
             format!(
-                "CREATE TYPE {shown} AS RANGE (subtype = {}, multirange_type_name = {multirange})",
+                "CREATE TYPE {shown} AS RANGE (subtype = {}{collation}, multirange_type_name = {multirange})",
                 span.element()
             )
         }

@@ -41,8 +41,8 @@ impl DdlBinder<'_, '_> {
             return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
         }
         let kind = match kind {
-            NewType::Range { subtype, multirange } => {
-                return self.create_range(name, subtype, multirange.as_ref());
+            NewType::Range { subtype, multirange, is_in_byte_order } => {
+                return self.create_range(name, subtype, multirange.as_ref(), *is_in_byte_order);
             }
             NewType::Enum(labels) => {
                 let mut seen = std::collections::BTreeSet::new();
@@ -91,11 +91,22 @@ impl DdlBinder<'_, '_> {
         Ok(Ddl::CreateType(UserType { id: 0, name: name.text.clone(), kind }))
     }
 
-    fn create_range(&self, name: &Name, subtype: &TypeName, multirange: Option<&Name>) -> Result<Ddl> {
+    fn create_range(
+        &self,
+        name: &Name,
+        subtype: &TypeName,
+        multirange: Option<&Name>,
+        is_in_byte_order: bool,
+    ) -> Result<Ddl> {
         let Meant { ty, domain } = self.names.meant(subtype)?;
         let element = ty.base();
         if domain.is_some() || UserSpan::new(0, element).is_none() {
             return Err(Error::unsupported("a range type with this subtype").at(name.at));
+        }
+        if element == SqlType::Text && !is_in_byte_order && self.catalog.locale.rules.language.is_some() {
+            return Err(Error::unsupported("a range of texts in a language's order")
+                .with_hint("Add collation = \"C\" to compare its bounds by bytes.")
+                .at(name.at));
         }
         let (prefix, own) = (names::prefix_of(&name.text), names::last(&name.text));
         let multirange = match multirange {
