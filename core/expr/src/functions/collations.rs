@@ -1,6 +1,7 @@
 //! What the binder writes into a plan for texts that have a collation.
 
 use super::arrays::text_of;
+use super::extras::paths;
 use super::kernel;
 use super::sets::SetFunction;
 use super::text_search::Cached;
@@ -58,6 +59,10 @@ pub fn variant(function: &Scalar, rules: &TextRules) -> Option<&'static Scalar> 
         CaseMapping::Ascii => return None,
         CaseMapping::Simple => &SIMPLE_CASE,
         CaseMapping::Full => &FULL_CASE,
+        CaseMapping::Libc => &LIBC_CASE,
+        CaseMapping::Icu => &ICU_CASE,
+        CaseMapping::LibcTurkic => &LIBC_TURKIC_CASE,
+        CaseMapping::IcuTurkic => &ICU_TURKIC_CASE,
     };
     let by_classes =
         [&by_case.initcap].into_iter().chain(regexps::UNICODE_ENTRIES).filter(|_| rules.has_unicode_classes);
@@ -76,6 +81,27 @@ pub fn depends_on_case(function: &Scalar) -> bool {
 /// The variant of a set-returning function under rules that have Unicode's classes.
 pub fn unicode_set(function: &SetFunction) -> Option<&'static SetFunction> {
     regexps::UNICODE_SETS.iter().find(|variant| has_signature_of(&variant.signature, &function.signature))
+}
+
+/// What takes the place of a function that runs a JSON path. Its `like_regex` follows the database's rules, whatever the arguments are.
+pub fn path_variant(function: &Scalar, database: &TextRules) -> Option<&'static Scalar> {
+    let variants = database.has_unicode_classes.then_some(paths::UNICODE_ENTRIES)?;
+    variants.iter().find(|variant| has_signature_of(variant, function))
+}
+
+/// The same for a set-returning function.
+pub fn path_set_variant(function: &SetFunction, database: &TextRules) -> Option<&'static SetFunction> {
+    let variants = database.has_unicode_classes.then_some(paths::UNICODE_SETS)?;
+    variants.iter().find(|variant| has_signature_of(&variant.signature, &function.signature))
+}
+
+/// Whether a [`variant`] takes `I` for the capital of `ı`.
+pub fn is_turkic(function: &Scalar) -> bool {
+    LIBC_TURKIC_CASE
+        .others
+        .iter()
+        .chain(&ICU_TURKIC_CASE.others)
+        .any(|variant| std::ptr::eq(variant, function))
 }
 
 fn has_signature_of(variant: &Scalar, function: &Scalar) -> bool {
@@ -116,6 +142,10 @@ macro_rules! case_functions {
 
 static SIMPLE_CASE: CaseFunctions = case_functions!(CaseMapping::Simple);
 static FULL_CASE: CaseFunctions = case_functions!(CaseMapping::Full);
+static LIBC_CASE: CaseFunctions = case_functions!(CaseMapping::Libc);
+static ICU_CASE: CaseFunctions = case_functions!(CaseMapping::Icu);
+static LIBC_TURKIC_CASE: CaseFunctions = case_functions!(CaseMapping::LibcTurkic);
+static ICU_TURKIC_CASE: CaseFunctions = case_functions!(CaseMapping::IcuTurkic);
 
 fn mapped(call: &TypedCall<'_>, case: CaseMapping, map: fn(CaseMapping, &str) -> String) -> Result<Value> {
     kernel::texts(call.args, call.row_count, |row, out| {

@@ -9,6 +9,7 @@ use super::statistics::{Tables, table_pages, table_rows};
 use crate::logical::ColumnId;
 use crate::{Estimates, IndexSearch, KeyBounds, KeyMatch, SearchCondition};
 use orrery_expr::Expr;
+use orrery_expr::functions::collations::is_turkic;
 use orrery_expr::gin::{OperatorClass, keeps_terms};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Index, IndexKind, Table};
@@ -111,6 +112,10 @@ impl Planner {
 
     fn operator_answer(&self, index: &Index, keys: &[Key], predicate: &Expr) -> Option<Answer> {
         let Expr::Call { function, args, .. } = predicate else { return None };
+        // Trigrams have `i` for `I`, so they would miss rows that a Turkish ILIKE matches.
+        if is_turkic(function) {
+            return None;
+        }
         let (input, operator, value) = match args.as_slice() {
             [a, b] if is_stable(b) => (a, function.name, b),
             [a, b] if is_stable(a) => (b, commuted(function.name)?, a),

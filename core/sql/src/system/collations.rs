@@ -28,7 +28,7 @@ pub fn rules(catalog: &Catalog, name: &str) -> Result<TextRules> {
     rules.is_nondeterministic = !is_deterministic(&object)?;
     // Without a locale, the collations of releases before format 12 keep their rules, since indexes and stored columns hold results.
     if catalog.locale.is_plain() && provider != Provider::Builtin && !NEWER.contains(&name) {
-        rules.case = if rules.language.is_some() { CaseMapping::Full } else { CaseMapping::Ascii };
+        rules.case = if rules.language.is_some() { CaseMapping::Icu } else { CaseMapping::Ascii };
         rules.has_unicode_classes = false;
     }
     Ok(rules)

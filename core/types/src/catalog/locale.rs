@@ -56,6 +56,14 @@ pub enum CaseMapping {
     Simple,
     /// Unicode's, where `ß` becomes `SS`.
     Full,
+    /// As `Simple`, but folding only lowers.
+    Libc,
+    /// As `Full`, but `don't` is one word.
+    Icu,
+    /// As `Libc`, but `i` pairs with `İ` and `ı` with `I`, as in Turkish and Azeri.
+    LibcTurkic,
+    /// As `Icu`, with the same pairs.
+    IcuTurkic,
 }
 
 /// What a locale or a collation does to texts. The default is that of `C`.
@@ -95,8 +103,12 @@ impl Locale {
     /// Errors: 22023 for a name that the provider cannot have.
     pub fn new(provider: Provider, collate: &str, ctype: &str) -> Result<Locale> {
         let ctype = if provider == Provider::Libc { ctype } else { collate };
+        let is_turkic = matches!(ctype.split(['-', '_', '@', '.']).next(), Some("tr" | "az"));
         let (language, case) = match (provider, collate) {
-            (Provider::Icu, _) => (Some(icu_language(collate)), CaseMapping::Full),
+            (Provider::Icu, _) => (
+                Some(icu_language(collate)),
+                if is_turkic { CaseMapping::IcuTurkic } else { CaseMapping::Icu },
+            ),
             (Provider::Builtin, "C") => (None, CaseMapping::Ascii),
             (Provider::Builtin, "C.UTF-8" | "C.UTF8") => (None, CaseMapping::Simple),
             (Provider::Builtin, "PG_UNICODE_FAST") => (None, CaseMapping::Full),
@@ -105,7 +117,11 @@ impl Locale {
                 libc_language(ctype)?;
                 (
                     libc_language(collate)?,
-                    if matches!(ctype, "C" | "POSIX") { CaseMapping::Ascii } else { CaseMapping::Simple },
+                    match ctype {
+                        "C" | "POSIX" => CaseMapping::Ascii,
+                        _ if is_turkic => CaseMapping::LibcTurkic,
+                        _ => CaseMapping::Libc,
+                    },
                 )
             }
         };
@@ -298,13 +314,14 @@ mod tests {
     fn a_locale_reads_back_from_its_name() {
         for (name, language, case) in [
             ("C", None, CaseMapping::Ascii),
-            ("C.UTF-8", None, CaseMapping::Simple),
-            ("de_AT.utf8", Some("de-AT"), CaseMapping::Simple),
-            ("LC_COLLATE=C;LC_CTYPE=en_US.UTF-8", None, CaseMapping::Simple),
+            ("C.UTF-8", None, CaseMapping::Libc),
+            ("de_AT.utf8", Some("de-AT"), CaseMapping::Libc),
+            ("tr_TR.UTF-8", Some("tr-TR"), CaseMapping::LibcTurkic),
+            ("LC_COLLATE=C;LC_CTYPE=en_US.UTF-8", None, CaseMapping::Libc),
             (
                 "@colStrength=secondary;colNumeric=yes-x-icu",
                 Some("und-u-ks-level2-kn-true"),
-                CaseMapping::Full,
+                CaseMapping::Icu,
             ),
             ("pg_c_utf8", None, CaseMapping::Simple),
             ("pg_unicode_fast", None, CaseMapping::Full),

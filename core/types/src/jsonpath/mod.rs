@@ -208,7 +208,7 @@ impl Conversion {
 }
 
 /// The expression of `like_regex`. Errors: 2201B, 0A000.
-pub fn regex(pattern: &str, flags: &str) -> Result<Regex> {
+pub fn regex(pattern: &str, flags: &str, is_unicode: bool) -> Result<Regex> {
     let has = |flag: char| flags.contains(flag);
     if has('x') && !has('q') {
         let message = "XQuery \"x\" flag (expanded regular expressions) is not implemented";
@@ -216,6 +216,7 @@ pub fn regex(pattern: &str, flags: &str) -> Result<Regex> {
     }
     let options = Options {
         fold_case: has('i'),
+        is_unicode,
         literal: has('q'),
         stops_at_newline: !has('s') && !has('q'),
         anchors_at_newline: has('m') && !has('q'),

@@ -377,7 +377,7 @@ impl Reader<'_> {
                 .with_detail(detail));
         }
         let flags: String = "ismxq".chars().filter(|c| given.contains(*c)).collect();
-        super::regex(&pattern, &flags)?;
+        super::regex(&pattern, &flags, false)?;
         Ok(Step::LikeRegex(input, pattern, flags))
     }
 

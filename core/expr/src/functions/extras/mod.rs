@@ -7,7 +7,7 @@ pub mod geometry;
 mod money;
 mod names;
 mod network;
-mod paths;
+pub(super) mod paths;
 mod positions;
 pub mod ranges;
 mod timetz;

@@ -2,13 +2,12 @@
 
 use crate::eval::sizes::ITEM_BYTES;
 use crate::functions::arrays::text_of;
-use crate::functions::jsonpath::{Evaluator, Item, Stop, array_text};
+use crate::functions::jsonpath::{Evaluator, Item, SessionZone, Stop, array_text};
 use crate::functions::jsons::source;
 use crate::functions::sets::{SetCall, SetFunction, set};
 use crate::functions::{ResultType, Scalar, TypedCall, Value, Volatility, typed_entry};
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType::{self, Bool, Jsonb};
-use orrery_types::civil::Zone;
 use orrery_types::datum::Datum;
 use orrery_types::json::in_place::{Kind, Part};
 use orrery_types::jsonpath::{self, JsonPath};
@@ -25,7 +24,9 @@ struct Search<'a> {
     /// Errors are kept quiet.
     is_silent: bool,
     /// The session's, for the functions that end in `_tz`.
-    zone: Option<Zone>,
+    zone: Option<SessionZone>,
+    /// See [`Evaluator::is_unicode`].
+    is_unicode: bool,
     governor: &'a Governor,
 }
 
@@ -39,8 +40,9 @@ impl<'a> Search<'a> {
                     "Jsonpath parameters should be encoded as key-value pairs of \"vars\" object.",
                 ));
         }
-        match Evaluator::new(self.path, self.document, variables, self.zone, self.governor)?.all(only_whether)
-        {
+        let mut evaluator = Evaluator::new(self.path, self.document, variables, self.zone, self.governor)?;
+        evaluator.is_unicode = self.is_unicode;
+        match evaluator.all(only_whether) {
             (_, Some(Stop::Hard(error))) => Err(error),
             (found, stop) => Ok((found, stop.map(Stop::error))),
         }
@@ -101,16 +103,16 @@ fn first(search: Search<'_>) -> Result<Datum> {
 
 /// One function with and without its last arguments, and with the session's zone.
 macro_rules! paths {
-    ($($name:literal, $zoned:literal => $result:expr, $body:expr;)*) => { &[$(
-        typed_entry($name, &[Jsonb, PATH], $result, true, |call| run(call, None, $body)),
-        typed_entry($name, &[Jsonb, PATH, Jsonb], $result, true, |call| run(call, None, $body)),
-        typed_entry($name, &[Jsonb, PATH, Jsonb, Bool], $result, true, |call| run(call, None, $body)),
-        zoned($zoned, &[Jsonb, PATH], $result, |call| run(call, Some(call.context.zone()), $body)),
-        zoned($zoned, &[Jsonb, PATH, Jsonb], $result, |call| run(call, Some(call.context.zone()), $body)),
-        zoned($zoned, &[Jsonb, PATH, Jsonb, Bool], $result, |call| run(call, Some(call.context.zone()), $body)),
+    ($($name:literal, $zoned:literal => $result:expr, $body:expr;)*) => { [$(
+        typed_entry($name, &[Jsonb, PATH], $result, true, |call| run(call, None, UNICODE, $body)),
+        typed_entry($name, &[Jsonb, PATH, Jsonb], $result, true, |call| run(call, None, UNICODE, $body)),
+        typed_entry($name, &[Jsonb, PATH, Jsonb, Bool], $result, true, |call| run(call, None, UNICODE, $body)),
+        zoned($zoned, &[Jsonb, PATH], $result, |call| run_zoned(call, UNICODE, $body)),
+        zoned($zoned, &[Jsonb, PATH, Jsonb], $result, |call| run_zoned(call, UNICODE, $body)),
+        zoned($zoned, &[Jsonb, PATH, Jsonb, Bool], $result, |call| run_zoned(call, UNICODE, $body)),
     )*
-        typed_entry("@?", &[Jsonb, PATH], Bool, true, |call| run(call, None, |search| exists(Search { is_silent: true, ..search }))),
-        typed_entry("@@", &[Jsonb, PATH], Bool, true, |call| run(call, None, |search| matches(Search { is_silent: true, ..search }))),
+        typed_entry("@?", &[Jsonb, PATH], Bool, true, |call| run(call, None, UNICODE, |search| exists(Search { is_silent: true, ..search }))),
+        typed_entry("@@", &[Jsonb, PATH], Bool, true, |call| run(call, None, UNICODE, |search| matches(Search { is_silent: true, ..search }))),
     ] };
 }
 
@@ -123,7 +125,16 @@ const fn zoned(
     Scalar { volatility: Volatility::Stable, ..typed_entry(name, args, result, true, typed) }
 }
 
-fn run(call: &TypedCall<'_>, zone: Option<Zone>, body: fn(Search<'_>) -> Result<Datum>) -> Result<Value> {
+fn run_zoned(call: &TypedCall<'_>, is_unicode: bool, body: fn(Search<'_>) -> Result<Datum>) -> Result<Value> {
+    run(call, Some(SessionZone::of(call.context.settings())), is_unicode, body)
+}
+
+fn run(
+    call: &TypedCall<'_>,
+    zone: Option<SessionZone>,
+    is_unicode: bool,
+    body: fn(Search<'_>) -> Result<Datum>,
+) -> Result<Value> {
     let mut path = None;
     call.strict_rows(&mut |row, results| {
         results.push(&body(Search {
@@ -132,48 +143,67 @@ fn run(call: &TypedCall<'_>, zone: Option<Zone>, body: fn(Search<'_>) -> Result<
             variables: (call.args.len() > 2).then(|| call.text_at(2, row)),
             is_silent: call.args.len() > 3 && call.datum_at(3, row)? == Datum::Bool(true),
             zone,
+            is_unicode,
             governor: call.context.governor,
         })?)
     })
 }
 
-pub(in crate::functions) static ENTRIES: &[Scalar] = paths!(
-    "jsonb_path_exists", "jsonb_path_exists_tz" => Bool, exists;
-    "jsonb_path_match", "jsonb_path_match_tz" => Bool, matches;
-    "jsonb_path_query_array", "jsonb_path_query_array_tz" => Jsonb, array;
-    "jsonb_path_query_first", "jsonb_path_query_first_tz" => Jsonb, first;
-);
+pub(in crate::functions) static ENTRIES: &[Scalar] = &entries::<false>();
 
-fn query_rows(values: &[Datum], call: &SetCall<'_>, zone: Option<Zone>) -> Result<Vec<Datum>> {
+/// The same functions in a database whose locale has Unicode's classes.
+pub(in crate::functions) static UNICODE_ENTRIES: &[Scalar] = &entries::<true>();
+
+const fn entries<const UNICODE: bool>() -> [Scalar; 26] {
+    paths!(
+        "jsonb_path_exists", "jsonb_path_exists_tz" => Bool, exists;
+        "jsonb_path_match", "jsonb_path_match_tz" => Bool, matches;
+        "jsonb_path_query_array", "jsonb_path_query_array_tz" => Jsonb, array;
+        "jsonb_path_query_first", "jsonb_path_query_first_tz" => Jsonb, first;
+    )
+}
+
+fn query_rows(
+    values: &[Datum],
+    call: &SetCall<'_>,
+    zone: Option<SessionZone>,
+    is_unicode: bool,
+) -> Result<Vec<Datum>> {
     query(Search {
         document: source(&values[0])?,
         path: &jsonpath::read(text_of(&values[1])?)?,
         variables: values.get(2).map(source).transpose()?,
         is_silent: values.get(3) == Some(&Datum::Bool(true)),
         zone,
+        is_unicode,
         governor: call.governor,
     })
 }
 
-const fn rows(args: &'static [SqlType]) -> SetFunction {
+const fn rows<const UNICODE: bool>(args: &'static [SqlType]) -> SetFunction {
     set("jsonb_path_query", args, ResultType::Fixed(Jsonb), true, |values, call| {
-        query_rows(values, call, None)
+        query_rows(values, call, None, UNICODE)
     })
 }
 
-const fn zoned_rows(args: &'static [SqlType]) -> SetFunction {
+const fn zoned_rows<const UNICODE: bool>(args: &'static [SqlType]) -> SetFunction {
     let mut function = set("jsonb_path_query_tz", args, ResultType::Fixed(Jsonb), true, |values, call| {
-        query_rows(values, call, Some(call.settings.zone))
+        query_rows(values, call, Some(SessionZone::of(call.settings)), UNICODE)
     });
     function.signature.volatility = Volatility::Stable;
     function
 }
 
-pub(in crate::functions) static SETS: &[SetFunction] = &[
-    rows(&[Jsonb, PATH]),
-    rows(&[Jsonb, PATH, Jsonb]),
-    rows(&[Jsonb, PATH, Jsonb, Bool]),
-    zoned_rows(&[Jsonb, PATH]),
-    zoned_rows(&[Jsonb, PATH, Jsonb]),
-    zoned_rows(&[Jsonb, PATH, Jsonb, Bool]),
-];
+pub(in crate::functions) static SETS: &[SetFunction] = &sets::<false>();
+pub(in crate::functions) static UNICODE_SETS: &[SetFunction] = &sets::<true>();
+
+const fn sets<const UNICODE: bool>() -> [SetFunction; 6] {
+    [
+        rows::<UNICODE>(&[Jsonb, PATH]),
+        rows::<UNICODE>(&[Jsonb, PATH, Jsonb]),
+        rows::<UNICODE>(&[Jsonb, PATH, Jsonb, Bool]),
+        zoned_rows::<UNICODE>(&[Jsonb, PATH]),
+        zoned_rows::<UNICODE>(&[Jsonb, PATH, Jsonb]),
+        zoned_rows::<UNICODE>(&[Jsonb, PATH, Jsonb, Bool]),
+    ]
+}

@@ -1,9 +1,9 @@
 //! The methods that convert an item: `.integer()`, `.string()`, `.timestamp_tz()` and the like.
 
-use super::datetimes::{DateTime, needs_zone};
+use super::datetimes::{DateTime, SessionZone, needs_zone};
 use super::{Item, Stop};
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::civil::{DAY, Zone};
+use orrery_types::civil::DAY;
 use orrery_types::datum::Datum;
 use orrery_types::jsonpath::Conversion;
 use orrery_types::numeric::Numeric;
@@ -14,7 +14,7 @@ pub(super) fn convert<'d>(
     item: &Item<'d>,
     conversion: Conversion,
     arguments: &[i64],
-    zone: Option<Zone>,
+    zone: Option<SessionZone>,
 ) -> Result<Item<'d>, Stop> {
     let name = conversion.name();
     let code = if conversion.is_datetime() {
@@ -88,7 +88,7 @@ fn decimal(item: &Item<'_>, arguments: &[i64]) -> Result<Option<Numeric>, Stop> 
 }
 
 /// `None`: there is no such cast. Errors: 0A000 if it needs the zone and has none.
-fn cast(value: DateTime, to: Conversion, zone: Option<Zone>) -> Result<Option<DateTime>> {
+fn cast(value: DateTime, to: Conversion, zone: Option<SessionZone>) -> Result<Option<DateTime>> {
     use DateTime::{Date, Time, Timestamp, Timestamptz, Timetz};
     let session = || zone.ok_or_else(|| needs_zone(value.type_name(), to.name()));
     Ok(Some(match (value, to) {
@@ -100,21 +100,20 @@ fn cast(value: DateTime, to: Conversion, zone: Option<Zone>) -> Result<Option<Da
         (Date(days), Conversion::Timestamp | Conversion::TimestampTz) => {
             return cast(Timestamp(i64::from(days) * DAY), to, zone);
         }
-        // A time has no date, so it takes the zone's offset at the epoch, as it does in comparisons.
-        (Time(micros), Conversion::TimeTz) => Timetz(micros, session()?.offset_at(0)),
+        (Time(micros), Conversion::TimeTz) => Timetz(micros, session()?.offset_today(micros)?),
         (Timetz(micros, _), Conversion::Time) => session().map(|_| Time(micros))?,
         (Timestamp(micros), Conversion::Date) => Date(micros.div_euclid(DAY) as i32),
         (Timestamp(micros), Conversion::Time) => Time(micros.rem_euclid(DAY)),
         (Timestamp(micros), Conversion::TimestampTz) => {
-            let utc = session()?.to_utc(micros)?;
-            Timestamptz(utc, session()?.offset_at(utc))
+            let utc = session()?.zone.to_utc(micros)?;
+            Timestamptz(utc, session()?.zone.offset_at(utc))
         }
         (Timestamptz(utc, _), Conversion::TimeTz) => {
             // PostgreSQL allows this cast in immutable functions too. Those use UTC here, so that their result never changes.
-            let zone = zone.unwrap_or_default();
+            let zone = zone.map(|session| session.zone).unwrap_or_default();
             Timetz(zone.to_local(utc)?.rem_euclid(DAY), zone.offset_at(utc))
         }
-        (Timestamptz(utc, _), _) => return cast(Timestamp(session()?.to_local(utc)?), to, zone),
+        (Timestamptz(utc, _), _) => return cast(Timestamp(session()?.zone.to_local(utc)?), to, zone),
         _ => return Ok(None),
     }))
 }

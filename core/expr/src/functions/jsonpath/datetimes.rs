@@ -5,6 +5,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::civil::{self, DAY, DateOrder, DateStyle, ParsedDateTime as Read, Zone};
 use orrery_types::datum::Datum;
+use orrery_types::text::FormatSettings;
 use orrery_types::text_backed::{TextBacked, timetz};
 use std::cmp::Ordering;
 
@@ -21,6 +22,26 @@ pub enum DateTime {
     Timestamp(i64),
     /// µs since 1970 UTC, and the zone it was written in.
     Timestamptz(i64, i32),
+}
+
+/// What dates and times without a zone get one from.
+#[derive(Clone, Copy)]
+pub struct SessionZone {
+    pub(super) zone: Zone,
+    /// The transaction's start, in µs since 1970 UTC.
+    now: i64,
+}
+
+impl SessionZone {
+    pub fn of(settings: FormatSettings) -> SessionZone {
+        SessionZone { zone: settings.zone, now: settings.now.unwrap_or(0) }
+    }
+
+    /// The seconds east that hold today at this time of day.
+    pub(super) fn offset_today(self, micros: i64) -> Result<i32> {
+        let local = self.zone.to_local(self.now)?.div_euclid(DAY) * DAY + micros;
+        Ok(((local - self.zone.to_utc(local)?) / civil::SECOND) as i32)
+    }
 }
 
 fn invalid(message: String) -> Error {
@@ -156,12 +177,12 @@ impl DateTime {
 
     /// The order of two timestamps. `None`: they do not compare. `session`: the zone of those without one; without it they do not
     /// become others. Errors: 0A000.
-    pub fn order(&self, other: &DateTime, session: Option<Zone>) -> Result<Option<Ordering>> {
+    pub fn order(&self, other: &DateTime, session: Option<SessionZone>) -> Result<Option<Ordering>> {
         let utc = |datetime: &DateTime| -> Result<i64> {
             let session = |from| session.ok_or_else(|| needs_zone(from, "timestamptz"));
             match datetime {
-                DateTime::Date(days) => session("date")?.to_utc(i64::from(*days).saturating_mul(DAY)),
-                DateTime::Timestamp(micros) => session("timestamp")?.to_utc(*micros),
+                DateTime::Date(days) => session("date")?.zone.to_utc(i64::from(*days).saturating_mul(DAY)),
+                DateTime::Timestamp(micros) => session("timestamp")?.zone.to_utc(*micros),
                 DateTime::Timestamptz(micros, _) => Ok(*micros),
                 DateTime::Time(_) | DateTime::Timetz(..) => Err(Error::internal("a time is not a timestamp")),
             }
@@ -171,8 +192,8 @@ impl DateTime {
                 DateTime::Timetz(micros, east) => Ok((micros - i64::from(*east) * civil::SECOND, *east)),
                 DateTime::Time(micros) => {
                     let zone = session.ok_or_else(|| needs_zone("time", "timetz"))?;
-                    let east = zone.to_local(0)? / civil::SECOND;
-                    Ok((micros - east * civil::SECOND, east as i32))
+                    let east = zone.offset_today(*micros)?;
+                    Ok((micros - i64::from(east) * civil::SECOND, east))
                 }
                 _ => Err(Error::internal("a timestamp is no time")),
             }

@@ -2,12 +2,11 @@
 //! silent.
 
 use super::conversions::convert;
-use super::datetimes::DateTime;
+use super::datetimes::{DateTime, SessionZone};
 use super::item::{Item, Navigator};
 use crate::eval::sizes::ITEM_BYTES;
 use crate::functions::datetime_pattern::check_template_size;
 use orrery_base::{Error, Governor, Result, SqlState};
-use orrery_types::civil::Zone;
 use orrery_types::json::in_place::{Part, unescaped};
 use orrery_types::json::{self, Node, Value};
 use orrery_types::jsonpath::{JsonPath, Method, Operator, Path, Step};
@@ -56,7 +55,9 @@ pub struct Evaluator<'d> {
     /// The variables that are dates or times, which JSON cannot hold. They hide members of the same name.
     pub datetimes: &'d [(Arc<str>, DateTime)],
     /// The zone for timestamps without one, where they may be compared with others.
-    pub zone: Option<Zone>,
+    pub zone: Option<SessionZone>,
+    /// `like_regex` knows the case and the classes of letters beyond ASCII.
+    pub is_unicode: bool,
     governor: &'d Governor,
     navigator: Navigator<'d>,
     /// Where the value's objects would be, by where their texts begin: what `keyvalue` calls them by.
@@ -84,7 +85,7 @@ impl<'d> Evaluator<'d> {
         path: &'d JsonPath,
         document: &'d str,
         variables: Part<'d>,
-        zone: Option<Zone>,
+        zone: Option<SessionZone>,
         governor: &'d Governor,
     ) -> Result<Evaluator<'d>> {
         let root = Item::of(Part::new(document))?;
@@ -96,6 +97,7 @@ impl<'d> Evaluator<'d> {
             variables,
             datetimes: &[],
             zone,
+            is_unicode: false,
             governor,
             navigator,
             offsets: std::cell::OnceCell::new(),
@@ -523,7 +525,8 @@ impl<'d> Evaluator<'d> {
             }
             Step::LikeRegex(input, pattern, flags) => {
                 let Some(items) = quiet(input, true)? else { return Ok(None) };
-                let regex = orrery_types::jsonpath::regex(pattern, flags).map_err(Stop::Hard)?;
+                let regex =
+                    orrery_types::jsonpath::regex(pattern, flags, self.is_unicode).map_err(Stop::Hard)?;
                 let matches = |item: &Item<'d>| match item {
                     Item::String(text) => {
                         let chars: Vec<char> = text.chars().collect();

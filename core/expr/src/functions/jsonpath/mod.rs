@@ -5,6 +5,6 @@ mod datetimes;
 mod eval;
 mod item;
 
-pub use datetimes::DateTime;
+pub use datetimes::{DateTime, SessionZone};
 pub use eval::{Evaluator, Stop};
 pub use item::{Item, array_text};

@@ -6,7 +6,7 @@ use super::{Variants, bad_plan};
 use crate::functions::arrays::{special, text_of};
 use crate::functions::input_checks::is_bad_input;
 use crate::functions::json_build::write_value;
-use crate::functions::jsonpath::{DateTime, Evaluator, Item, Stop, array_text};
+use crate::functions::jsonpath::{DateTime, Evaluator, Item, SessionZone, Stop, array_text};
 use crate::functions::jsons::source;
 use crate::functions::{Scalar, TypedCall, Value, records};
 use orrery_base::{Error, Result, SqlState};
@@ -63,17 +63,27 @@ pub struct Options {
     pub keeps_json_spelling: bool,
     pub raises_on_empty: bool,
     pub raises_on_error: bool,
+    /// The database's locale gives `like_regex` Unicode's classes.
+    pub is_unicode: bool,
 }
 
 impl Options {
     pub fn encode(self) -> Datum {
-        let flags = [self.omits_quotes, self.keeps_json_spelling, self.raises_on_empty, self.raises_on_error];
+        let flags = [
+            self.omits_quotes,
+            self.keeps_json_spelling,
+            self.raises_on_empty,
+            self.raises_on_error,
+            self.is_unicode,
+        ];
         Vec::from_iter([self.kind as u8, self.wrapper as u8].into_iter().chain(flags.map(u8::from))).into()
     }
 
     fn decode(encoded: &Datum) -> Result<Options> {
         let Datum::Bytea(bytes) = encoded else { return Err(bad_plan()) };
-        let &[kind, wrapper, quotes, spelling, on_empty, on_error] = &**bytes else { return Err(bad_plan()) };
+        let &[kind, wrapper, quotes, spelling, on_empty, on_error, unicode] = &**bytes else {
+            return Err(bad_plan());
+        };
         Ok(Options {
             kind: QueryKind::ALL[usize::from(kind)],
             wrapper: Wrapper::ALL[usize::from(wrapper)],
@@ -81,6 +91,7 @@ impl Options {
             keeps_json_spelling: spelling != 0,
             raises_on_empty: on_empty != 0,
             raises_on_error: on_error != 0,
+            is_unicode: unicode != 0,
         })
     }
 }
@@ -127,12 +138,19 @@ impl<'a> Environment<'a> {
         path: &'d JsonPath,
         document: &'d str,
         only_whether: bool,
+        is_unicode: bool,
     ) -> Result<Vec<Item<'d>>, Stop> {
         let Converter { settings, governor } = self.converter;
-        let mut evaluator =
-            Evaluator::new(path, document, Part::new(&self.variables), Some(settings.zone), governor)
-                .map_err(Stop::Hard)?;
+        let mut evaluator = Evaluator::new(
+            path,
+            document,
+            Part::new(&self.variables),
+            Some(SessionZone::of(settings)),
+            governor,
+        )
+        .map_err(Stop::Hard)?;
         evaluator.datetimes = &self.datetimes;
+        evaluator.is_unicode = is_unicode;
         match evaluator.all(only_whether) {
             // In lax mode the first item decides, whatever comes after it.
             (items, Some(Stop::Soft(_))) if only_whether && !path.strict && !items.is_empty() => Ok(items),
@@ -159,7 +177,7 @@ impl Query {
 
     pub(super) fn answer(&self, document: &str, environment: &Environment<'_>) -> Result<Answer> {
         let is_test = self.options.kind == QueryKind::Exists;
-        let converted = match environment.items(&self.path, document, is_test) {
+        let converted = match environment.items(&self.path, document, is_test, self.options.is_unicode) {
             Ok(items) if is_test || !items.is_empty() => self.convert(&items, environment.converter),
             Ok(_) if self.options.raises_on_empty => {
                 return Err(Error::new(

@@ -19,7 +19,8 @@ use orrery_types::jsonpath::{self, JsonPath};
 use orrery_types::value_bytes::{read_datum, write_datum};
 use std::ops::Range;
 
-/// Arguments: the plan, whether errors of row paths are raised, the document, and the names and values of PASSING in turn.
+/// Arguments: the plan, whether errors of row paths are raised, [`super::Options::is_unicode`], the document, and
+/// the names and values of PASSING in turn.
 ///
 /// The plan is one flat row value. It has a row path, the number of its columns, the columns, the number of its nested paths, and then
 /// the same of each of those. A column is NULL for FOR ORDINALITY, or else the first three arguments of [`super::VALUE`].
@@ -86,6 +87,7 @@ impl RowPath {
 struct Scan<'a> {
     environment: &'a Environment<'a>,
     raises_errors: bool,
+    is_unicode: bool,
     /// `None` is FOR ORDINALITY.
     columns: Vec<Option<Query>>,
     /// The row that is being made.
@@ -99,7 +101,7 @@ impl Scan<'_> {
     fn add_rows(&mut self, row_path: &RowPath, document: &str) -> Result<()> {
         let environment = self.environment;
         let governor = environment.converter.governor;
-        let items = match environment.items(&row_path.path, document, false) {
+        let items = match environment.items(&row_path.path, document, false, self.is_unicode) {
             Err(Stop::Soft(_)) if !self.raises_errors => return Ok(()),
             found => found.map_err(Stop::error)?,
         };
@@ -141,18 +143,21 @@ impl Scan<'_> {
 }
 
 fn rows(values: &[Datum], call: &SetCall<'_>) -> Result<Vec<Datum>> {
-    let [Datum::Record(plan), Datum::Bool(raises_errors), document, passing @ ..] = values else {
+    let [Datum::Record(plan), Datum::Bool(raises_errors), Datum::Bool(is_unicode), document, passing @ ..] =
+        values
+    else {
         return Err(bad_plan());
     };
     let Datum::Jsonb(document) = document else { return Ok(Vec::new()) };
     let mut columns = Vec::new();
     let root = RowPath::read(&mut plan.fields.iter().map(|field| &field.value), &mut columns)?;
     let converter = Converter { settings: call.settings, governor: call.governor };
-    let environment = Environment::new(passing, &call.types[3..], converter)?;
+    let environment = Environment::new(passing, &call.types[4..], converter)?;
     let width = columns.len();
     let mut scan = Scan {
         environment: &environment,
         raises_errors: *raises_errors,
+        is_unicode: *is_unicode,
         columns,
         cells: vec![Vec::new(); width],
         rows: Vec::new(),

@@ -11,7 +11,8 @@ use crate::system::collations::{INDEX_KEY, rules};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::collations::{
-    COLLATE, COLLATE_OF_DOMAIN, EQUALITY_KEY, ORIGINAL, SORT_KEY, depends_on_case, unicode_set, variant,
+    COLLATE, COLLATE_OF_DOMAIN, EQUALITY_KEY, ORIGINAL, SORT_KEY, depends_on_case, path_set_variant,
+    path_variant, unicode_set, variant,
 };
 use orrery_expr::functions::extensions::citext::CITEXT;
 use orrery_expr::functions::sets::SetFunction;
@@ -156,16 +157,20 @@ impl Binder<'_> {
     }
 
     /// A value that is cast to a domain takes its collation.
-    pub(super) fn with_collation_of(&mut self, domain: u32, value: Expr) -> Expr {
-        let Some(name) = crate::system::collations::of_domain(self.catalog, Some(domain)) else {
-            return value;
-        };
-        self.meet_collation(&Collation::named(Some(&name)));
+    pub(crate) fn with_collation_of(&mut self, domain: u32, value: Expr) -> Expr {
+        let name = crate::system::collations::of_domain(self.catalog, Some(domain));
+        self.with_collation(&Collation::named(name.as_deref()), value)
+    }
+
+    /// Gives a value the collation of its domain or field, which a COLLATE clause overrides.
+    pub(super) fn with_collation(&mut self, collation: &Collation, value: Expr) -> Expr {
+        let Collation::Named(name) = collation else { return value };
+        self.meet_collation(collation);
         if !self.has_collation() {
             return value;
         }
         let ty = value.ty();
-        call(&COLLATE_OF_DOMAIN, vec![value, text(&name)], ty)
+        call(&COLLATE_OF_DOMAIN, vec![value, text(name)], ty)
     }
 
     /// Gives a new column the collation of the values that it is computed from.
@@ -203,6 +208,7 @@ impl Binder<'_> {
         ty: SqlType,
         at: u32,
     ) -> Result<Expr> {
+        let function = path_variant(function, &self.catalog.locale.rules).unwrap_or(function);
         let called = |function, args| Ok(Expr::Call { function, args, ty, position: at });
         if !self.has_collation() || !args.first().is_some_and(|first| is_collatable(first.ty())) {
             return called(function, args);
@@ -250,6 +256,7 @@ impl Binder<'_> {
         args: &[Expr],
         at: u32,
     ) -> Result<&'static SetFunction> {
+        let function = path_set_variant(function, &self.catalog.locale.rules).unwrap_or(function);
         let Some(variant) = unicode_set(function) else { return Ok(function) };
         let rules = self.rules_of(args).map_err(|error| error.at(at))?;
         if rules.is_nondeterministic {

@@ -1,6 +1,7 @@
 //! Row values: `ROW(…)`, a table's name as a value, fields. A row value says at run time what it is made of; here its fields'
 //! names and types are known, if they can be.
 
+use super::logical_types::field_type;
 use super::object_names::with_numbers;
 use crate::bind::binder::Binder;
 use crate::bind::expressions::comparable::is_enum;
@@ -310,12 +311,15 @@ impl Binder<'_> {
     }
 
     pub(crate) fn field_at(&mut self, row: Expr, shape: &Shape, place: usize, at: u32) -> Result<Expr> {
+        // A part or a constant no longer tells which field it was, so it is given the field's collation.
+        let collation =
+            field_type(self.catalog, row.ty(), place).map(|field| field.collation).unwrap_or_default();
         // Of a row that is put together here, the part itself.
         if let Expr::Call { function, args, .. } = &row
             && std::ptr::eq(*function, &records::ROW)
             && !row.is_volatile()
         {
-            return Ok(args[place + 1].clone());
+            return Ok(self.with_collation(&collation, args[place + 1].clone()));
         }
         let number = Expr::Literal { value: Datum::Int4(place as i32), ty: SqlType::Int4 };
         let ty = shape[place].1.layout();
@@ -325,7 +329,10 @@ impl Binder<'_> {
             ty,
             position: at,
         });
-        self.fold(field.expr)
+        Ok(match self.fold(field.expr)? {
+            constant @ Expr::Literal { .. } => self.with_collation(&collation, constant),
+            computed => computed,
+        })
     }
 
     /// A value as a row of the type `id`: field by field. Errors: 42846, 22P02.

@@ -127,6 +127,7 @@ impl Binder<'_> {
             let mut value = Expr::Case { branches: vec![(has, found)], otherwise, ty };
             if let Some(domain) = &field.domain {
                 value = self.checked(value, domain, at)?;
+                value = self.with_collation_of(domain.id, value);
             }
             values.push(value);
         }

@@ -250,6 +250,7 @@ impl Binder<'_> {
             keeps_json_spelling: meant.domain.as_ref().is_some_and(|domain| has_checks(domain.id)),
             raises_on_empty: query.on_empty == Some(JsonBehavior::Error),
             raises_on_error: query.on_error == Some(JsonBehavior::Error),
+            is_unicode: self.catalog.locale.rules.has_unicode_classes,
         };
         Ok(Output { options, target: input_target(self.catalog, meant.ty, at)?, meant, at })
     }

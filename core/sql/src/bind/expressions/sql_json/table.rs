@@ -80,7 +80,8 @@ impl Binder<'_> {
             binder.json_input(&call.args, input)
         })?;
         let plan = row_of(table.plan.into_iter().map(|entry| (String::new(), entry)).collect());
-        let args = [constant(plan), Expr::bool(raises_errors)].into_iter().chain(input).collect();
+        let is_unicode = Expr::bool(self.catalog.locale.rules.has_unicode_classes);
+        let args = [constant(plan), Expr::bool(raises_errors), is_unicode].into_iter().chain(input).collect();
         let scan = Logical::series(SeriesCall { function: Some(&ROWS), args, position: call.name.at }, row);
         Ok((Logical::Extend { input: Box::new(scan), exprs: table.exprs }, table.columns))
     }
