@@ -5,12 +5,13 @@ use super::change::Change;
 use super::rewrite::validate;
 use super::{TYPES, codec};
 use crate::bind::Alter;
-use crate::system::collations::INDEX_KEY;
+use crate::system::collations::{INDEX_KEY, rules};
 use orrery_base::{Error, Result, SqlState};
 use orrery_plan::Rule;
 use orrery_types::SqlType;
 use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::declared::COLLATIONS;
+use orrery_types::catalog::locale::TextRules;
 use orrery_types::catalog::{
     Catalog, CatalogFormat, Column, Definition, Node, Table, Use, UserType, UserTypeKind, ValueType,
 };
@@ -19,8 +20,18 @@ use orrery_types::text_backed::{Span, TextBacked, UserSpan};
 use std::sync::Arc;
 
 impl Change {
-    /// Errors: 42710, 42P07.
+    /// Errors: 42710, 42P07, 55000.
     pub(super) fn create_type(&mut self, mut new: UserType) -> Result<()> {
+        if let UserTypeKind::Domain(domain) = &mut new.kind
+            && let Some(name) = &domain.collation
+            && let Err(refusal) = self.catalog.format.require(CatalogFormat::V12, "a collation of a domain")
+        {
+            if rules(&self.catalog, name)? != TextRules::default() {
+                return Err(refusal);
+            }
+            // Earlier releases took a collation that changes nothing there, and did not keep it.
+            domain.collation = None;
+        }
         new.id = self.new_type_id(&new.name)?;
         self.put_type(new)
     }

@@ -9,7 +9,7 @@ use orrery_types::catalog::access::PostgresVersion;
 use orrery_types::catalog::declared::{COLLATIONS, DeclaredColumn};
 use orrery_types::catalog::locale::{CaseMapping, ICU_SUFFIX, Locale, Provider, TextRules, is_language};
 use orrery_types::catalog::text_objects::{TextKind, TextObject};
-use orrery_types::catalog::{Catalog, CatalogFormat, Column};
+use orrery_types::catalog::{Catalog, Column};
 use orrery_types::datum::Datum;
 use std::collections::BTreeSet;
 
@@ -84,7 +84,7 @@ pub fn declared_in(
     Ok(DeclaredColumn { collation: own.collation.or_else(|| of_domain(catalog, domain)), ..own })
 }
 
-/// The collation that a new domain keeps. Errors: 42704, 0A000, 55000.
+/// The collation that a new domain keeps. Errors: 42704, 0A000.
 pub fn of_new_domain(
     catalog: &Catalog,
     name: Option<&str>,
@@ -92,12 +92,7 @@ pub fn of_new_domain(
     parent: Option<u32>,
 ) -> Result<Option<String>> {
     let declared = DeclaredColumn { collation: name.map(str::to_owned), ..DeclaredColumn::default() };
-    let Some(name) = declared_in(catalog, &declared, base, parent)?.collation else { return Ok(None) };
-    match catalog.format.require(CatalogFormat::V12, "a collation of a domain") {
-        // Earlier releases took a collation that changes nothing there, and did not keep it.
-        Err(_) if rules(catalog, &name)? == TextRules::default() => Ok(None),
-        allowed => allowed.map(|()| Some(name)),
-    }
+    Ok(declared_in(catalog, &declared, base, parent)?.collation)
 }
 
 /// CREATE COLLATION with its options in normal form. Errors: 42601, 42P17, 42704, 22023, 0A000.
