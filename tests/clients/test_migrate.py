@@ -349,6 +349,17 @@ def test_createrole_keeps_its_reach(source: Source, theirs: Connection, sides: t
             ours.execute(f"GRANT pg_signal_backend TO {manager}")
 
 
+def test_writes_that_would_fail_after_the_switch_are_named(theirs: Connection, sides: tuple[str, str]) -> None:
+    theirs.execute(f"""{SIMPLE}; CREATE TABLE child (id int PRIMARY KEY REFERENCES t ON DELETE CASCADE);
+        CREATE RULE reached AS ON DELETE TO child DO INSTEAD NOTHING; CREATE RULE idle AS ON UPDATE TO child DO INSTEAD NOTHING;
+        CREATE FUNCTION place() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN /* OLD.xmin */ RAISE 'OLD.xmax -- %', OLD.ctid; END $$;
+        CREATE TRIGGER placed AFTER UPDATE ON child FOR EACH ROW EXECUTE FUNCTION place()""")
+    said = migrate(*sides, "--check", status=1)
+    assert "fires rule reached on public.child" in said and "rule idle" not in said
+    assert "trigger placed on public.child reads ctid" in said
+    migrate(*sides, "--check", "--exclude-table", "child")
+
+
 def test_large_objects_arrive(theirs: Connection, connection: Connection, sides: tuple[str, str]) -> None:
     theirs.execute("SELECT lo_from_bytea(n, 'old') FROM generate_series(1, 4) n; SELECT lo_put(1, 1 << 20, 'second chunk')")
     assert "4 large objects: 4 copied" in migrate(*sides, "--rehearse")

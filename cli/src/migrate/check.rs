@@ -7,7 +7,7 @@ use super::settings::{self, Setting};
 use super::source::Source;
 use super::sql::Sql;
 use super::tables::{Following, Tables, USER_RELATIONS};
-use super::{is_unsupported, large_objects, privileges, refused, roles, say, target};
+use super::{is_unsupported, large_objects, privileges, refused, refused_writes, roles, say, target};
 use orrerydb::{Database, Result};
 use std::collections::BTreeSet;
 
@@ -124,6 +124,7 @@ impl Plan {
         }
         let settings = settings::read(source)?;
         self.try_schema(source, scratch, &settings)?;
+        self.losses.extend(refused_writes::find(source)?);
         self.try_settings(scratch, &settings, &known_roles);
         if source.major_version > 15 {
             self.database_statements

@@ -14,6 +14,7 @@ mod partitions;
 mod pgoutput;
 mod privileges;
 mod publication;
+mod refused_writes;
 mod roles;
 mod rows;
 mod run;
