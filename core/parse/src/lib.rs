@@ -103,6 +103,8 @@ const STATEMENT_BYTES: usize = 1200;
 pub struct Parsed {
     /// Its own text, from its first token to its last. Positions count from its start.
     pub text: Arc<str>,
+    /// The comments before its first token, with the blanks after them.
+    pub leading_comments: Option<Arc<str>>,
     /// Where it begins in the whole text, in characters (0-based): add it to a position to get PostgreSQL's.
     pub offset_chars: u32,
     /// Where it begins in the whole text, in bytes.
@@ -120,6 +122,16 @@ pub struct Parsed {
     pub is_cursor: bool,
     /// The first parts of names that have three: they must be the database's own name.
     pub databases: Vec<ast::Name>,
+}
+
+impl Parsed {
+    /// Its text as `current_query()` shows it. Applications pass marks to their triggers in comments.
+    pub fn commented_text(&self) -> Arc<str> {
+        match &self.leading_comments {
+            Some(comments) => format!("{comments}{}", self.text).into(),
+            None => self.text.clone(),
+        }
+    }
 }
 
 /// Parses all statements of a text; empty ones are left out. A syntax error's position counts from the start of the
@@ -146,6 +158,7 @@ fn statements_in(text: &str, dialect: parser::Dialect, governor: Option<&Governo
         let skipped = lexer::skip_blank(rest).map_err(|error| shift(error, offset_chars))?;
         offset_chars += char_count(&rest[..skipped]);
         offset_bytes += skipped;
+        let comments = rest[..skipped].trim_ascii_start();
         rest = &rest[skipped..];
         if rest.is_empty() {
             return Ok(all);
@@ -159,7 +172,8 @@ fn statements_in(text: &str, dialect: parser::Dialect, governor: Option<&Governo
         let first = parser::statement(rest, dialect, governor).map_err(|error| shift(error, offset_chars))?;
         governor.map_or(Ok(()), |it| it.hold(STATEMENT_BYTES))?;
         let len = first.len;
-        all.push(first.parsed(rest, offset_chars, offset_bytes));
+        let leading_comments = (!comments.is_empty()).then(|| Arc::from(comments));
+        all.push(Parsed { leading_comments, ..first.parsed(rest, offset_chars, offset_bytes) });
         offset_chars += char_count(&rest[..len]);
         offset_bytes += len;
         rest = &rest[len..];

@@ -84,6 +84,7 @@ impl First {
     pub(super) fn parsed(self, rest: &str, offset_chars: u32, offset_bytes: usize) -> Parsed {
         Parsed {
             text: Arc::from(&rest[..self.len]),
+            leading_comments: None,
             offset_chars,
             offset_bytes,
             statement: Arc::new(self.statement),

@@ -110,7 +110,11 @@ impl StatementImage {
         let columns = statement.description.fields.iter().flatten();
         let hash = columns.fold(0, |hash, it| hash64(hash ^ type_oid(it.ty) as u64, it.name.as_bytes()));
         StatementImage {
-            text: statement.prepared.as_ref().map_or("", |it| it.text()).to_owned(),
+            text: statement
+                .prepared
+                .as_ref()
+                .map(|prepared| prepared.parsed.commented_text().to_string())
+                .unwrap_or_default(),
             declared_oids: declared.map(|(ty, oid)| if *ty == SqlType::Unknown { 0 } else { *oid }).collect(),
             parameter_oids: statement.parameter_oids.clone(),
             columns_hash: statement.mirrored_columns.unwrap_or(hash),

@@ -148,6 +148,8 @@ impl Session {
         let cached = |prepared: Arc<Prepared>| {
             let offset = prepared.parsed.offset_chars;
             let prepared = view.plans.adopt(&prepared.parsed);
+            // The positions in its errors already count its leading comments.
+            let offset = offset - prepared.offset_chars();
             (ForText { prepared, params: Vec::new(), places: Places::default() }, offset)
         };
         Ok(self.parse(text)?.into_iter().map(cached).collect())

@@ -58,11 +58,14 @@ impl PlanCache {
 
     /// Caches one statement of a script as if it had been sent alone.
     pub(crate) fn adopt(&self, parsed: &Parsed) -> Arc<Prepared> {
-        self.known(&parsed.text).unwrap_or_else(|| {
-            let alone = Parsed { offset_chars: 0, offset_bytes: 0, ..parsed.clone() };
+        let text = parsed.commented_text();
+        self.known(&text).unwrap_or_else(|| {
+            let offset_bytes = text.len() - parsed.text.len();
+            let offset_chars = text[..offset_bytes].chars().count() as u32;
+            let alone = Parsed { offset_chars, offset_bytes, ..parsed.clone() };
             let prepared = Arc::new(Prepared::new(Arc::new(alone), Vec::new()));
-            if parsed.text.len() <= CACHED_TEXT_BYTES_MAX {
-                self.insert(parsed.text.clone(), prepared.clone());
+            if text.len() <= CACHED_TEXT_BYTES_MAX {
+                self.insert(text.clone(), prepared.clone());
             }
             prepared
         })

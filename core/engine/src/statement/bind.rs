@@ -74,7 +74,7 @@ async fn bind_and_lock(
         }
         drop(timer);
         if scope.governor.produced_bytes() > CACHED_CONSTANT_BYTES_MAX {
-            scope.view.plans.forget(prepared.text());
+            scope.view.plans.forget(&prepared.parsed.commented_text());
         }
         privileges::check_bound(scope, &catalog, &planned.bound)?;
         if scope.read_only && rebuilds_sound_indexes(&planned.bound) {

@@ -113,14 +113,13 @@ fn row(environment: &StatementEnvironment, session: &SeenSession, waits: &BTreeM
         Some(_) => Some(("IPC", "Admission")),
         None => waits.get(&txn).filter(|_| has_txn).map(|it| ("Lock", *it)),
     };
-    let statement = activity
-        .job
-        .get()
-        .or(latest.queued.as_ref())
-        .map(String::as_str)
-        .or(latest.statement.as_ref().map(|it| it.text()));
+    let latest_text = latest.statement.as_ref().map(|prepared| prepared.parsed.commented_text());
+    let statement =
+        activity.job.get().or(latest.queued.as_ref()).map(String::as_str).or(latest_text.as_deref());
     let address = connection.and_then(|it| it.address.as_ref());
     let is_readable = session.is_readable(environment);
+    // `current_query()` reads this view, also after SET ROLE and in a SECURITY DEFINER function.
+    let shows_query = is_readable || Arc::ptr_eq(activity, &environment.activity);
     let private = |value| if is_readable { value } else { Datum::Null };
     vec![
         number_of(environment, &session.db),
@@ -143,7 +142,7 @@ fn row(environment: &StatementEnvironment, session: &SeenSession, waits: &BTreeM
         if has_txn { int(txn) } else { Datum::Null },
         Datum::Null,
         Datum::Null,
-        if is_readable { opt(statement.map(orrery_parse::without_password)) } else { text(HIDDEN) },
+        if shows_query { opt(statement.map(orrery_parse::without_password)) } else { text(HIDDEN) },
         private(text(if activity.is_background() { "autovacuum worker" } else { "client backend" })),
     ]
 }
