@@ -360,6 +360,18 @@ def test_writes_that_would_fail_after_the_switch_are_named(theirs: Connection, s
     migrate(*sides, "--check", "--exclude-table", "child")
 
 
+def test_a_trigger_sees_the_comment_before_its_statement(theirs: Connection, connection: Connection) -> None:
+    for side in (theirs, connection):
+        side.execute(f"""{SIMPLE}; CREATE TABLE seen (query text); GRANT ALL ON t, seen TO PUBLIC;
+            CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO seen SELECT current_query(); RETURN NULL; END';
+            CREATE TRIGGER noted BEFORE DELETE ON t EXECUTE FUNCTION note(); SET ROLE pg_read_all_data""")
+        queries = ["/* a */ DELETE FROM t", "DELETE FROM t", "/**/DELETE FROM t"]
+        for is_prepared in (False, True):
+            for query in queries:
+                side.execute(query, prepare=is_prepared)
+                assert side.execute("DELETE FROM seen RETURNING query").fetchall() == [(query,)]
+
+
 def test_large_objects_arrive(theirs: Connection, connection: Connection, sides: tuple[str, str]) -> None:
     theirs.execute("SELECT lo_from_bytea(n, 'old') FROM generate_series(1, 4) n; SELECT lo_put(1, 1 << 20, 'second chunk')")
     assert "4 large objects: 4 copied" in migrate(*sides, "--rehearse")

@@ -87,6 +87,8 @@ pub enum ExprKind {
     QuantifiedArray {
         input: Box<Expr>,
         op: String,
+        /// The symbol may mean a user's operator in `search_path`.
+        searches_path: bool,
         all: bool,
         array: Box<Expr>,
     },

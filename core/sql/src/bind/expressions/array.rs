@@ -265,6 +265,7 @@ impl ExprBinder<'_, '_> {
 
         input: &ast::Expr,
         (op, all): (&str, bool),
+        searches_path: bool,
         array: &ast::Expr,
         at: u32,
     ) -> Result<Expr> {
@@ -306,8 +307,17 @@ impl ExprBinder<'_, '_> {
                 return Ok(negate_if(test, all));
             }
         }
+        let users_operator = match searches_path {
+            true => self.binder.operator_of_elements(op, [input.ty(), element], at)?,
+            false => None,
+        };
+        let compare = |binder: &mut Binder<'_>, sides: Vec<Located>| match &users_operator {
+            // No subquery can run for each element, so a function that needs one is called.
+            Some(operator) => binder.outside_plans().operator_call(operator, sides, at),
+            None => binder.operator(op, sides, at),
+        };
         let (input, array, element) = match element {
-            SqlType::Enum(_) if !matches!(op, "=" | "<>") => {
+            SqlType::Enum(_) if users_operator.is_none() && !matches!(op, "=" | "<>") => {
                 let input = self.binder.coerce(input, element, CastContext::Implicit, at_input)?;
                 (self.binder.ranked(input)?, self.binder.ranked(array)?, SqlType::Int4)
             }
@@ -317,12 +327,13 @@ impl ExprBinder<'_, '_> {
         let stand_in = self.binder.column(element);
         self.binder.inherit_type(stand_in, [&array]);
         let sides = vec![(input.clone(), at_input), (Expr::Column { id: stand_in, ty: element }, at_array)];
-        let test = self.binder.operator(op, sides, at)?;
+        let test = compare(&mut *self.binder, sides)?;
         if test.ty() != SqlType::Bool {
             let message = "op ANY/ALL (array) requires operator to yield boolean";
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
-        if !self.binder.has_own_operator(op, element)
+        if users_operator.is_none()
+            && !self.binder.has_own_operator(op, element)
             && let Some(call) = self.binder.quantified_call(&test, (&array, at_array), all, at)?
         {
             return Ok(call);
@@ -332,9 +343,7 @@ impl ExprBinder<'_, '_> {
         let shared = self.binder.share(&mut input);
         let sides = vec![(input, at_input), (Expr::Column { id: stand_in, ty: element }, at_array)];
         let each = EachElement::new(stand_in, element);
-        let test = self
-            .binder
-            .operator(op, sides, at)?
+        let test = compare(&mut *self.binder, sides)?
             .replace_columns(&|id| (id == stand_in).then(|| each.placeholder.clone()));
         Ok(shared.within(negate_if(each.passes(array, negate_if(test, !all)), !all)))
     }

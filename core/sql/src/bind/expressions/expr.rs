@@ -156,8 +156,8 @@ impl ExprBinder<'_, '_> {
             ExprKind::Quantified { input, op, all, query } => {
                 self.bound_once(expr, |it| it.quantified(input, (op, *all), query, at))
             }
-            ExprKind::QuantifiedArray { input, op, all, array } => {
-                self.quantified_array(input, (op, *all), array, at)
+            ExprKind::QuantifiedArray { input, op, searches_path, all, array } => {
+                self.quantified_array(input, (op, *all), *searches_path, array, at)
             }
             ExprKind::Array(items) => return self.array_constructor(items, None, at),
             ExprKind::ArrayQuery(query) => return self.typed_array_query(expr, query),

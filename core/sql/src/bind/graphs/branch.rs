@@ -244,7 +244,13 @@ impl<'p> Branch<'p> {
             .extend(rivals.map(|it| Rc::new(is_not_true(self.pattern.have_one_key(&it.0, &new.0)))));
         if let Some(array) = self.visited.0.clone().map(Box::new) {
             let input = Box::new(self.pattern.identity(&new));
-            self.require(node(ExprKind::QuantifiedArray { input, op: "<>".to_owned(), all: true, array }));
+            self.require(node(ExprKind::QuantifiedArray {
+                input,
+                searches_path: false,
+                op: "<>".to_owned(),
+                all: true,
+                array,
+            }));
         }
         self.visited.1.push(new);
     }

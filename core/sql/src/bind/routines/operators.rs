@@ -48,6 +48,21 @@ impl Binder<'_> {
         }
     }
 
+    /// The user's operator that `op ANY (array)` applies to an input and an element, if no built-in one takes their types. A definition
+    /// has none, because it could not note which. Errors: 42725.
+    pub(crate) fn operator_of_elements(
+        &self,
+        op: &str,
+        types: [SqlType; 2],
+        at: u32,
+    ) -> Result<Option<Arc<Function>>> {
+        let all = self.names().users_operators(op);
+        if all.is_empty() || self.shared.recorder.is_some() || self.has_built_in_operator(op, &types) {
+            return Ok(None);
+        }
+        self.operator_overload(op, &all, &types.map(|ty| (crate::bind::null(ty), at)), false, at)
+    }
+
     /// The operator by which the owner of a composite type has replaced that of all rows.
     fn operator_of_row(&self, op: &str, args: &[Located], at: u32) -> Result<Option<Arc<Function>>> {
         if !args.iter().any(|(operand, _)| self.has_own_operator(op, operand.ty())) {

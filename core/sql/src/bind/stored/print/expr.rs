@@ -215,7 +215,7 @@ impl<'t> Printer<'t> {
                 self.push(&format!(" {op} {} ", if *all { "ALL" } else { "ANY" }));
                 self.subquery(query);
             }
-            ExprKind::QuantifiedArray { input, op, all, array } => {
+            ExprKind::QuantifiedArray { input, op, all, array, .. } => {
                 let op = self.operator(op, &[input]);
                 self.expr(input, SIGN);
                 self.push(&format!(" {op} {} (", if *all { "ALL" } else { "ANY" }));
