@@ -312,7 +312,9 @@ pub struct CopyIn {
 
 impl CopyIn {
     pub(crate) async fn begin(session: &SessionHandle, cx: &Cx, prepared: &Arc<Prepared>) -> Result<CopyIn> {
-        CopyIn::try_begin(session, cx, prepared).await.map_err(shown_error)
+        CopyIn::try_begin(session, cx, prepared)
+            .await
+            .map_err(|error| shown_error(error).shifted(prepared.offset_chars()))
     }
 
     async fn try_begin(session: &SessionHandle, cx: &Cx, prepared: &Arc<Prepared>) -> Result<CopyIn> {

@@ -95,7 +95,27 @@ pub fn rank_type(order: &Datum) -> Option<SqlType> {
     }
 }
 
+/// A `char(n)`, or an array of them, as `text`.
+fn without_padding(value: &Datum) -> Datum {
+    match value {
+        Datum::Text(text) => Datum::Text(text.trim_end_matches(' ').into()),
+        Datum::Array(array) => {
+            let items = array.items.iter().map(without_padding).collect();
+            Datum::Array(ArrayValue { element: Text, dimensions: array.dimensions.clone(), items }.into())
+        }
+        other => other.clone(),
+    }
+}
+
 fn rank_field(field: &Field, order: &Datum) -> Result<Field> {
+    if !order.is_null() && matches!(field.ty.element().unwrap_or(field.ty), SqlType::Char(_)) {
+        let ty = field.ty.element().and(Text.array()).unwrap_or(Text);
+        return Ok(Field {
+            name: field.name.clone(),
+            ty,
+            value: rank(&without_padding(&field.value), order)?,
+        });
+    }
     let ty = match rank_type(order) {
         Some(ty) if field.ty.element().is_some() => ty.array().unwrap_or(ty),
         ty => ty.unwrap_or(field.ty),

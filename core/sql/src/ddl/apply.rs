@@ -338,6 +338,7 @@ impl Change {
             self.change_comment(&Commented { object: id.0, part }, Some(text))?;
         }
         self.joined_parents(At { cx, ctx }, &parents, id.0, is_partition).await?;
+        self.settle_hash(id.0)?;
         if let Some((view, populated)) = materialized {
             self.create_materialized(id.0, view, populated)?;
         }

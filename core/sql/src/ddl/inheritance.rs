@@ -175,15 +175,7 @@ impl Change {
                 );
                 (!changes.is_empty()).then_some(AlterAction::Storage(None, StorageChange::Options(changes)))
             }
-            // From version 18 on, a child keeps the constraint that it has declared itself.
-            AlterAction::SetNotNull { name, on: false }
-                if self.catalog.viewer.postgres_version >= PostgresVersion::V18
-                    && child
-                        .column(&name.text)
-                        .is_some_and(|ordinal| child.columns[ordinal].declared.not_null.is_redeclared) =>
-            {
-                None
-            }
+            AlterAction::SetNotNull { name, on: false } if self.keeps_not_null(child, name) => None,
             AlterAction::SetType { .. }
             | AlterAction::SetDefault { .. }
             | AlterAction::SetNotNull { .. }

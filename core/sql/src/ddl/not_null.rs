@@ -47,13 +47,13 @@ impl Change {
                 AlterAction::SetNotNull { name, on: true }
                 | AlterAction::AddConstraint(Constraint { kind: ConstraintKind::NotNull(name), .. }) => {
                     local.push((table.id.0, name.text.clone()));
-                    for child in self.catalog.descendants(table) {
-                        if let Some(ordinal) = child.column(&name.text)
-                            && not_null::is_local(&self.catalog, &child, &child.columns[ordinal])
-                        {
-                            local.push((child.id.0, name.text.clone()));
-                        }
-                    }
+                    local.extend(self.local_below(table, name));
+                }
+                AlterAction::AddConstraint(Constraint {
+                    kind: ConstraintKind::PrimaryKey(columns, _),
+                    ..
+                }) => {
+                    local.extend(columns.iter().flat_map(|name| self.local_below(table, name)));
                 }
                 AlterAction::Inherit(..) => {
                     let own = table
@@ -65,6 +65,25 @@ impl Change {
             }
         }
         local
+    }
+
+    /// From version 18 on, a child keeps the constraint that it has declared itself when its parent drops it.
+    pub(super) fn keeps_not_null(&self, child: &Table, column: &Name) -> bool {
+        self.catalog.viewer.postgres_version >= PostgresVersion::V18
+            && child
+                .column(&column.text)
+                .is_some_and(|ordinal| child.columns[ordinal].declared.not_null.is_redeclared)
+    }
+
+    /// The descendants in which a column's constraint is local.
+    fn local_below(&self, table: &Arc<Table>, column: &Name) -> Vec<(u32, String)> {
+        let is_local = |child: &Arc<Table>| {
+            child
+                .column(&column.text)
+                .is_some_and(|ordinal| not_null::is_local(&self.catalog, child, &child.columns[ordinal]))
+        };
+        let children = self.catalog.descendants(table).into_iter().filter(is_local);
+        children.map(|child| (child.id.0, column.text.clone())).collect()
     }
 
     /// Marks those of [`Change::local_not_nulls`] that would now pass for merely inherited.

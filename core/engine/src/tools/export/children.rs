@@ -50,6 +50,12 @@ impl<'a> ChildTable<'a> {
             || self.parent_column(&self.table.columns[ordinal]).is_none()
     }
 
+    /// Whether a NOT NULL in the column's declaration would make the parent's constraint local.
+    pub(super) fn only_inherits_not_null(&self, column: &Column) -> bool {
+        !column.declared.not_null.is_redeclared
+            && self.parent_column(column).is_some_and(|parent| parent.not_null && parent.passes_on_not_null())
+    }
+
     /// ` INHERITS (…)`
     pub(super) fn clause(&self) -> String {
         format!(" INHERITS ({})", list(self.parents.iter().map(|parent| path(self.catalog, &parent.name))))

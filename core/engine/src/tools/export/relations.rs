@@ -31,8 +31,12 @@ impl Script<'_> {
     fn table(&mut self, table: &Table) {
         let child = children::ChildTable::new(self.catalog, table);
         let is_own = |it: &(usize, &Column)| child.as_ref().is_none_or(|child| child.is_own(it.0));
-        let mut parts: Vec<String> =
-            table.visible().filter(is_own).map(|(_, it)| column(self.catalog, it)).collect();
+        let declaration = |(_, own): (usize, &Column)| {
+            let not_null =
+                own.not_null && !child.as_ref().is_some_and(|child| child.only_inherits_not_null(own));
+            column(self.catalog, &Column { not_null, ..own.clone() })
+        };
+        let mut parts: Vec<String> = table.visible().filter(is_own).map(declaration).collect();
         if !table.primary_key.is_empty() {
             let constraint = constraint(table.primary_key_name.as_deref());
             let (key, options) = (primary_key_columns(table), table.declared.key_options.clause());

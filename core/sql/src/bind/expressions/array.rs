@@ -274,6 +274,9 @@ impl ExprBinder<'_, '_> {
         let array = self.expr(array)?;
         let array = if array.ty() == SqlType::Unknown {
             let element = match input.ty() {
+                ty if searches_path && let Some(element) = self.binder.right_operand_type(op, ty, at)? => {
+                    element
+                }
                 SqlType::Unknown => SqlType::Text,
                 VECTOR if op == "@@" => QUERY,
                 ty @ SqlType::Reg(_) if matches!(array, Expr::Literal { .. }) => ty,

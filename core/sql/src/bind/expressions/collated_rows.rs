@@ -65,7 +65,7 @@ impl Binder<'_> {
 
     fn languages_in(&self, value: &LogicalType, purpose: KeyUse) -> Result<Datum> {
         Ok(match value.ty.element().unwrap_or(value.ty) {
-            SqlType::Text | SqlType::Varchar(_) => {
+            SqlType::Text | SqlType::Varchar(_) | SqlType::Char(_) => {
                 let rules = match &value.collation {
                     Collation::Named(name) => rules(self.catalog, name)?,
                     Collation::Default | Collation::Indeterminate => self.catalog.locale.rules.clone(),

@@ -63,6 +63,12 @@ impl Binder<'_> {
         self.operator_overload(op, &all, &types.map(|ty| (crate::bind::null(ty), at)), false, at)
     }
 
+    /// The type that such an operator gives to the elements of an array without a type. Errors: 42725.
+    pub(crate) fn right_operand_type(&self, op: &str, left: SqlType, at: u32) -> Result<Option<SqlType>> {
+        let operator = self.operator_of_elements(op, [left, SqlType::Unknown], at)?;
+        Ok(operator.and_then(|operator| operator.parameters.last()?.ty.plain()))
+    }
+
     /// The operator by which the owner of a composite type has replaced that of all rows.
     fn operator_of_row(&self, op: &str, args: &[Located], at: u32) -> Result<Option<Arc<Function>>> {
         if !args.iter().any(|(operand, _)| self.has_own_operator(op, operand.ty())) {

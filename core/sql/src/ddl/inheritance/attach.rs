@@ -87,6 +87,16 @@ impl Change {
         Ok(())
     }
 
+    /// Is called for a new table. No export says PARTITION OF, so the tables above it have PostgreSQL's hash for good.
+    pub(crate) fn settle_hash(&mut self, id: u32) -> Result<()> {
+        for table in self.catalog.partition_line(&*self.newest(id)?) {
+            if has_hash(&table, HashVersion::Presumed) {
+                self.set_hash(&table, HashVersion::Postgres)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Where a presumed hash has refused a partition, the table takes the first version if that has every row where it is. Errors: the refusal
     /// otherwise.
     pub(super) async fn attach_by_first_hash(
