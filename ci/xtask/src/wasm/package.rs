@@ -106,7 +106,8 @@ const PASSES: &[&str] = &[
     "--skip-pass=local-cse",
     // V8 compiles a function whole at its first call: what is inlined and never runs is paid for at every start.
     "--one-caller-inline-max-function-size=100",
-    "--reorder-functions",
+    // The instances of a generic function then lie side by side, where they compress best.
+    "--reorder-functions-by-name",
     "--strip-debug",
 ];
 
