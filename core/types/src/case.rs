@@ -73,7 +73,7 @@ impl CaseMapping {
     fn word_length(self, text: &str) -> usize {
         let ends_word = |&(at, c): &(usize, char)| match (self, c) {
             (Ascii, _) => !c.is_ascii_alphanumeric(),
-            // ICU's words go on over underscores, combining accents, and some marks between letters (Unicode's annex 29).
+            // ICU's words go on over underscores, combining accents, and some marks between letters (UAX #29).
             (Icu | IcuTurkic, '_' | '\u{300}'..='\u{36F}') => at == 0,
             (Icu | IcuTurkic, '\'' | '‘' | '’' | '.' | ':' | '·') => {
                 !text[..at].ends_with(char::is_alphabetic)
