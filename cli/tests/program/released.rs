@@ -32,6 +32,7 @@ const FORMAT_10_REINDEXED: &str = "released-b1e78e1.tar.gz";
 const FORMAT_11: &str = "released-1f05188.tar.gz";
 const FORMAT_11_LONG: &str = "released-bc902d3.tar.gz";
 const FORMAT_12: &str = "released-c90f55b.tar.gz";
+const FORMAT_12_ATTACHED: &str = "released-6b29670.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -63,6 +64,8 @@ fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
         "chunked" => FORMAT_11,
         "long" => FORMAT_11_LONG,
         "moved" => FORMAT_12,
+        "attached" => FORMAT_12_ATTACHED,
+
         _ => FORMAT_0,
     };
     unpack(archive, name, home.path());
@@ -285,6 +288,7 @@ fn long_values_out_of_line() {
 #[test]
 fn a_locale_gist_brin_and_the_definitions_of_postgresql_18() {
     opens_whole("moved");
+    opens_whole("attached");
 }
 
 #[test]
