@@ -49,7 +49,7 @@ def dump_after(address: Address, path: Path, selected: list[Record]) -> str:
         control = stack.enter_context(closing(Connection(address, "postgres")))
         before = roles(control)
         stack.callback(drop_new_roles, control, path, before)
-        database = stack.enter_context(fresh_database(control))
+        database = stack.enter_context(fresh_database(control, path))
         temp = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         temp.chmod(0o777)
         for table in path.parent.glob("*.csv"):
@@ -68,7 +68,7 @@ def dump_after(address: Address, path: Path, selected: list[Record]) -> str:
 def errors_of_restore(postgres: Address, path: Path, script: str) -> list[str]:
     with closing(Connection(postgres, "postgres")) as control:
         before = roles(control)
-        with fresh_database(control) as database:
+        with fresh_database(control, path) as database:
             said = client("psql", postgres, database, "-Xq", script=script).stderr
         drop_new_roles(control, path, before)
     return re.findall(r"(?:ERROR|FATAL|error): +(.*)", said)
