@@ -221,6 +221,37 @@ fn rows_that_name_indexes_load() {
 }
 
 #[test]
+fn children_keep_their_not_nulls_and_defaults() {
+    const SCHEMA: &str = "
+        CREATE TABLE p (a int NOT NULL DEFAULT 1, b int NOT NULL, c int NOT NULL NO INHERIT, d int);
+        CREATE TABLE c_declared (a int, b int NOT NULL) INHERITS (p);
+        CREATE TABLE c_altered () INHERITS (p);
+        ALTER TABLE c_altered ALTER c SET NOT NULL, ADD CONSTRAINT named NOT NULL d NO INHERIT;
+        CREATE TABLE other_default (a int DEFAULT 3);
+        CREATE TABLE c_conflict (a int NOT NULL, b int NOT NULL) INHERITS (p);
+        ALTER TABLE c_conflict INHERIT other_default;
+        CREATE TABLE only_default (d int DEFAULT 4);
+        CREATE TABLE c_second () INHERITS (p, only_default);
+        ALTER TABLE c_second ALTER d DROP DEFAULT;
+        CREATE TABLE q (a int);
+        CREATE TABLE c_nullable (b int, z int) INHERITS (q);
+        INSERT INTO c_nullable VALUES (1, 1, NULL);
+        ALTER TABLE q ADD z int NOT NULL";
+    const FACTS: &str = "SET orrery.postgres_version = 18;
+        SELECT conrelid::regclass::text, conkey, conname = 'named', conislocal, connoinherit FROM pg_constraint WHERE contype = 'n' ORDER BY 1, 2;
+        SELECT adrelid::regclass::text, adnum, pg_get_expr(adbin, adrelid) FROM pg_attrdef ORDER BY 1, 2;
+        TABLE q";
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    assert_eq!(run(home, &["a.db"], SCHEMA).status, 0);
+    let loaded = run(home, &["b.db"], &run(home, &["export", "a.db"], "").ok());
+    assert_eq!(loaded.status, 0, "{loaded:?}");
+    let facts = |database| run(home, &[database, "--format", "csv"], FACTS).ok();
+    assert!(facts("a.db").contains("c_altered,{4},t,t,t"));
+    assert_eq!(facts("a.db"), facts("b.db"));
+}
+
+#[test]
 fn a_script_makes_the_same_database_anew() {
     let home = tempfile::tempdir().unwrap();
     let home = home.path();

@@ -27,6 +27,14 @@ fn one(connection: &mut Connection, sql: &str) -> String {
 }
 
 #[test]
+fn positions_in_copy_count_its_leading_comment() {
+    let mut connection = connection();
+    let mut position = |sql| connection.copy_in(sql).err().unwrap().position().unwrap();
+    assert_eq!(position("copy t from stdin where nosuch"), 25);
+    assert_eq!(position("/* é */ copy t from stdin where nosuch"), 33);
+}
+
+#[test]
 fn ten_megabytes_of_statement() {
     let mut connection = connection();
     // One literal.

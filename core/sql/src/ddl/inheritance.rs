@@ -39,6 +39,12 @@ fn wrong<T>(state: SqlState, message: String) -> Result<T> {
     Err(Error::new(state, message))
 }
 
+/// Keys and foreign keys reach only partitions.
+fn is_inherited(constraint: &Constraint, child: &Table) -> bool {
+    let is_check = matches!(constraint.kind, ConstraintKind::Check(..) | ConstraintKind::NotNull(_));
+    !constraint.no_inherit && (is_check || child.inheritance.bound.is_some())
+}
+
 impl Change {
     /// Whether the parents of a table to be made are still as they were when it was bound. Errors: 42P01, 42P17.
     pub(super) fn check_parents(&self, name: &str, inheritance: &Inheritance) -> Result<()> {
@@ -126,7 +132,20 @@ impl Change {
                 _ => None,
             };
             inherited.extend(self.inherited_action(before, child, action, place)?);
+            // A column that is merged into the child's still brings its constraints.
+            if let AlterAction::AddColumn { definition, constraints, .. } = action
+                && place.is_some()
+                && before.column(&definition.name.text).is_none()
+            {
+                for added in constraints.iter().cloned().map(AlterAction::AddConstraint) {
+                    inherited.extend(self.inherited_action(before, child, &added, None)?);
+                }
+            }
         }
+        if child.inheritance.bound.is_none() {
+            inherited.extend(self.implied_not_nulls(before, child));
+        }
+
         Ok(inherited)
     }
 
@@ -154,7 +173,7 @@ impl Change {
                     return Ok(None);
                 }
                 let mut constraints = constraints.clone();
-                constraints.retain(|it| is_partition || !it.is_key() && !it.no_inherit);
+                constraints.retain(|constraint| is_inherited(constraint, child));
                 for constraint in &mut constraints {
                     constraint.name = self.name_for_child(before, child, constraint);
                 }
@@ -186,9 +205,7 @@ impl Change {
                 .constraint_like(before, child, &name.text)
                 .map(|text| AlterAction::AlterConstraint(Name { text, at: 0 }, *attributes)),
             AlterAction::AddConstraint(constraint) => {
-                let is_check =
-                    matches!(constraint.kind, ConstraintKind::Check(..) | ConstraintKind::NotNull(_));
-                if constraint.no_inherit || !is_check && !is_partition {
+                if !is_inherited(constraint, child) {
                     return Ok(None);
                 }
                 if constraint.is_key() && self.has_new_key(before, child) {

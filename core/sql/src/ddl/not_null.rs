@@ -10,6 +10,11 @@ use orrery_types::catalog::Table;
 use orrery_types::catalog::access::PostgresVersion;
 use std::sync::Arc;
 
+fn is_in_primary_key(table: &Table, ordinal: usize) -> bool {
+    table.primary_key.contains(&ordinal)
+        || table.primary_index().is_some_and(|index| table.declared_keys(index).contains(&ordinal))
+}
+
 impl Change {
     /// Words the actions that name such a constraint as actions on its column, by which it is found in a child table too.
     pub(super) fn with_not_null_columns(&self, table: &Table, actions: &[AlterAction]) -> Vec<AlterAction> {
@@ -55,6 +60,17 @@ impl Change {
                 }) => {
                     local.extend(columns.iter().flat_map(|name| self.local_below(table, name)));
                 }
+                AlterAction::AddConstraint(Constraint {
+                    kind: ConstraintKind::UsingIndex(_, true), ..
+                }) => {
+                    // Only those of the index's columns will need the mark.
+                    for (_, column) in table.visible() {
+                        local.extend(self.local_below(table, &Name { text: column.name.clone(), at: 0 }));
+                    }
+                }
+                AlterAction::AddColumn { definition, .. } => {
+                    local.extend(self.local_below(table, &definition.name))
+                }
                 AlterAction::Inherit(..) => {
                     let own = table
                         .visible()
@@ -67,12 +83,34 @@ impl Change {
         local
     }
 
-    /// From version 18 on, a child keeps the constraint that it has declared itself when its parent drops it.
-    pub(super) fn keeps_not_null(&self, child: &Table, column: &Name) -> bool {
+    /// From version 18 on, a child keeps the constraint that its parent has dropped if it has declared it, or has it from another.
+    pub(super) fn keeps_not_null(&self, child: &Table, name: &Name) -> bool {
         self.catalog.viewer.postgres_version >= PostgresVersion::V18
-            && child
-                .column(&column.text)
-                .is_some_and(|ordinal| child.columns[ordinal].declared.not_null.is_redeclared)
+            && child.column(&name.text).map(|ordinal| &child.columns[ordinal]).is_some_and(|column| {
+                column.declared.not_null.is_redeclared
+                    || not_null::parent_count(&self.catalog, child, column) > 0
+            })
+    }
+
+    /// What `before` has just got by actions that a child does not inherit: the NOT NULL of a primary key, and from version 18 on
+    /// that of a new column which the child has already.
+    pub(super) fn implied_not_nulls(&self, before: &Table, child: &Table) -> Vec<AlterAction> {
+        let Some(parent) = self.catalog.table_by_id(before.id.0) else { return Vec::new() };
+        let merges = self.catalog.viewer.postgres_version >= PostgresVersion::V18;
+        let is_implied = |ordinal: usize, name: &str| match before.columns.get(ordinal) {
+            Some(old) => !old.not_null && is_in_primary_key(parent, ordinal),
+            None => is_in_primary_key(parent, ordinal) || merges && child.column(name).is_some(),
+        };
+        parent
+            .visible()
+            .filter(|(ordinal, column)| {
+                column.not_null && column.passes_on_not_null() && is_implied(*ordinal, &column.name)
+            })
+            .map(|(_, column)| AlterAction::SetNotNull {
+                name: Name { text: column.name.clone(), at: 0 },
+                on: true,
+            })
+            .collect()
     }
 
     /// The descendants in which a column's constraint is local.
@@ -120,9 +158,7 @@ impl Change {
             let message =
                 format!("column \"{}\" of relation \"{}\" is an identity column", column.name, table.name);
             return Err(Error::new(SqlState::SYNTAX_ERROR, message));
-        } else if table.primary_key.contains(&ordinal)
-            || table.primary_index().is_some_and(|index| table.declared_keys(index).contains(&ordinal))
-        {
+        } else if is_in_primary_key(table, ordinal) {
             return Err(Error::new(
                 SqlState::INVALID_TABLE_DEFINITION,
                 format!("column \"{}\" is in a primary key", column.name),

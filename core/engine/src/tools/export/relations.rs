@@ -56,7 +56,10 @@ impl Script<'_> {
             table.declared.options.clause(),
         );
         self.out.before.push(format!("CREATE {kind} {shown} {open}{parts}{close}{inherits}{by}{options}"));
-        self.out.before.extend(child.iter().flat_map(|it| it.changes()));
+        self.out.before.extend(match &child {
+            Some(child) => child.changes(),
+            None => children::early_attachment(self.catalog, table),
+        });
         self.made.insert(table.name.clone());
         self.identities(table);
         self.made.extend(table.primary_key_name.clone());
@@ -124,12 +127,7 @@ impl Script<'_> {
         let mut late = Vec::new();
         for table in &tables {
             for (_, column) in table.visible().filter(|(_, column)| column.declared.not_null.unchecked) {
-                let named = constraint(column.declared.not_null.name.as_deref());
-                self.out.after.push(format!(
-                    "ALTER TABLE {} ADD {named}{}",
-                    path(self.catalog, &table.name),
-                    not_null_text(column)
-                ));
+                self.out.after.push(add_not_null(self.catalog, table, column));
             }
             for key in &table.foreign_keys {
                 let statement = foreign_key(self.catalog, table, key);
@@ -159,7 +157,9 @@ impl Script<'_> {
     fn ties(&mut self, tables: &[Table]) {
         for table in tables {
             let parents = table.inheritance.parents.iter().filter_map(|id| self.catalog.table_by_id(*id));
-            for parent in parents.filter(|_| children::ChildTable::new(self.catalog, table).is_none()) {
+            let is_alone = children::ChildTable::new(self.catalog, table).is_none()
+                && children::early_attachment(self.catalog, table).is_empty();
+            for parent in parents.filter(|_| is_alone) {
                 let (parent, child) = (path(self.catalog, &parent.name), path(self.catalog, &table.name));
                 self.out.after.push(match bound_text(self.catalog, table) {
                     Some(bound) => format!("ALTER TABLE {parent} ATTACH PARTITION {child} {bound}"),
@@ -202,6 +202,11 @@ fn column(catalog: &Catalog, column: &Column) -> String {
         ));
     }
     text
+}
+
+pub(super) fn add_not_null(catalog: &Catalog, table: &Table, column: &Column) -> String {
+    let named = constraint(column.declared.not_null.name.as_deref());
+    format!("ALTER TABLE {} ADD {named}{}", path(catalog, &table.name), not_null_text(column))
 }
 
 fn columns(table: &Table, ordinals: &[usize]) -> String {
