@@ -167,10 +167,10 @@ def main() -> bool:
     counts = Counts()
     with postgres_for(args) as address, closing(Connection(address, args.database)) as control:
         lacking = [requirement for requirement in REQUIREMENTS if not control.run(requirement.query).rows]
-        if lacking and args.strict:
-            raise SystemExit(f"the server lacks {', '.join(requirement.name for requirement in lacking)}")
         for path in files:
             selected = select_records(path, lacking, counts)
+            if counts.lacking and args.strict:
+                raise SystemExit(f"the server lacks {', '.join(counts.lacking)}, which {path} needs")
             if selected and (found := differences(control, address, path, selected)):
                 counts.differing += len(found)
                 (rewrite if args.write else report)(path, found)
