@@ -1,8 +1,8 @@
 //! Cuts a stream of text into statements and backslash commands, as text arrives.
 //!
 //! It knows just enough of the lexical rules of PostgreSQL's dialect to tell a `;` that ends a statement from one inside
-//! a string, a quoted name, a dollar quote, a comment (block comments nest) or a function's `BEGIN ATOMIC … END`. It does not
-//! check anything: an unfinished string is found by the parser. The scan never goes back, so a statement of many megabytes that
+//! a string, a quoted name, a dollar quote, a comment (block comments nest), a rule's actions or a function's `BEGIN ATOMIC … END`.
+//! It does not check anything: an unfinished string is found by the parser. The scan never goes back, so a statement of many megabytes that
 //! arrives line by line costs its length once.
 
 /// What was cut off.
@@ -40,13 +40,14 @@ enum State {
     Dollar(Vec<u8>),
 }
 
-/// What the words of a statement say of a `;`: those in the body of CREATE FUNCTION … BEGIN ATOMIC … END end no statement.
+/// What the words of a statement say of a `;`: those between a rule's actions, and in CREATE FUNCTION … BEGIN ATOMIC … END, end none.
 #[derive(Debug, Default)]
 struct Body {
     word_count: usize,
-    /// The words so far may begin CREATE [OR REPLACE] FUNCTION or PROCEDURE.
+    /// The words so far may begin CREATE [OR REPLACE] FUNCTION, PROCEDURE or RULE.
     creates: bool,
     is_routine: bool,
+    is_rule: bool,
     /// Parentheses that are open: a parameter may be called `begin`.
     parentheses: usize,
     /// How many BEGIN and CASE wait for their END.
@@ -54,12 +55,18 @@ struct Body {
 }
 
 impl Body {
+    /// In other statements a `;` in parentheses is a mistake, which must not swallow the rest of a script.
+    fn is_open(&self) -> bool {
+        self.depth > 0 || self.is_rule && self.parentheses > 0
+    }
+
     fn see(&mut self, word: &[u8]) {
         let is = |it: &str| word.eq_ignore_ascii_case(it.as_bytes());
         self.word_count += 1;
         match self.word_count {
             1 => self.creates = is("create"),
             2 | 4 if self.creates && (is("function") || is("procedure")) => self.is_routine = true,
+            2 | 4 if self.creates && !self.is_routine && is("rule") => self.is_rule = true,
             2 | 3 if !self.is_routine => {
                 self.creates &= is(if self.word_count == 2 { "or" } else { "replace" })
             }
@@ -191,7 +198,7 @@ impl Splitter {
         let bytes = &self.buffer.as_bytes()[self.start..];
         let mut at = self.scanned;
         while at < bytes.len() {
-            let ends = bytes[at] == b';' && self.body.depth == 0 || bytes[at] == b'\\';
+            let ends = bytes[at] == b';' && !self.body.is_open() || bytes[at] == b'\\';
             if self.state == State::Plain && ends {
                 self.scanned = 0;
                 return Some(at);
@@ -404,6 +411,17 @@ mod tests {
             check(&format!("{whole}; x"), &[(whole, 1), ("x", 1)]);
         }
         check("CREATE FUNCTION g() AS 'begin;'; x", &[("CREATE FUNCTION g() AS 'begin;'", 1), ("x", 1)]);
+    }
+
+    #[test]
+    fn the_actions_of_a_rule_stay_together() {
+        for create in ["CREATE", "create or replace"] {
+            let rule = format!(
+                "{create} RULE r AS ON INSERT TO v DO INSTEAD (INSERT INTO t VALUES (1); DELETE FROM u;)"
+            );
+            check(&format!("{rule}; x"), &[(&rule, 1), ("x", 1)]);
+        }
+        check("SELECT (1; x", &[("SELECT (1", 1), ("x", 1)]);
     }
 
     #[test]
