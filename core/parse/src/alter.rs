@@ -28,20 +28,8 @@ impl Parser<'_> {
             return self.alter_view();
         }
         if self.accept_all(&["materialized", "view"])? {
-            let if_exists = self.accept_all(&["if", "exists"])?;
-            let name = self.table_name()?;
-            let action = match self.rename_action()? {
-                Some(action) => action,
-                None if self.accept_all(&["set", "schema"])? => AlterAction::SetSchema(self.name()?),
-                None if let Some(action) = self.storage_action()? => action,
-                None => return self.refuse("ALTER MATERIALIZED VIEW of this kind"),
-            };
-            return Ok(Statement::AlterTable(AlterTable {
-                name,
-                only: false,
-                if_exists,
-                actions: vec![action],
-            }));
+            // The binder knows which actions a materialized view takes.
+            return self.alter_table().map(Statement::AlterTable);
         }
         if self.accept("schema")? {
             return self.alter_schema();

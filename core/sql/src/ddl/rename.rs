@@ -41,7 +41,7 @@ impl Change {
         })
     }
 
-    /// Gives a table, its indexes and the sequences of its columns the names that they have in another schema.
+    /// Gives a table, its indexes, its constraints and the sequences of its columns the names that they have in another schema.
     pub(super) fn move_table(&mut self, table: &Arc<Table>, to: &Name) -> Result<()> {
         if to.text == table.name {
             return Ok(());
@@ -55,6 +55,10 @@ impl Change {
         {
             *name = moved(name);
             self.check_free(name)?;
+        }
+        let checks = new.checks.iter_mut().map(|check| &mut check.name);
+        for name in checks.chain(new.foreign_keys.iter_mut().map(|key| &mut key.name)) {
+            *name = moved(name);
         }
         self.put_altered(new)?;
         let of_columns = |it: &&Sequence| it.owner.is_some_and(|owner| owner.0 == table.id.0);

@@ -218,7 +218,7 @@ impl DdlBinder<'_, '_> {
         let stored = self.names.stored(&name.text).into_owned();
         let renames = |it: &ast::AlterAction| {
             use ast::AlterAction::{Access, RenameColumn, RenameTo, SetSchema, Storage};
-            matches!(it, RenameTo(_) | RenameColumn { .. } | SetSchema(_) | Storage(None, _))
+            matches!(it, RenameTo(_) | RenameColumn { .. } | SetSchema(_) | Storage(..))
                 || matches!(it, Access(ast::TableAccess::Owner(_)))
         };
         if self.catalog.table(&stored).is_some_and(|it| self.catalog.materialized.contains_key(&it.id.0))
@@ -297,6 +297,12 @@ impl DdlBinder<'_, '_> {
         }
         let prefix = names::prefix_of(&stored);
         alter.actions.iter_mut().flat_map(names_given).for_each(|name| name.text.insert_str(0, prefix));
+        // In older files, the checks and foreign keys of a table that has moved have the schema that it was made in.
+        for name in alter.actions.iter_mut().filter_map(constraint_meant) {
+            if let Some(stored) = table.constraint_named(names::last(&name.text)) {
+                name.text = stored.to_owned();
+            }
+        }
         let parts = self.altered_parts(&table, &mut alter)?;
         let notices = self.access_notices(table.id.0, actions)?;
         Ok(Ddl::AlterTable { table, alter: Arc::new(alter), others, parts, notices })
@@ -504,6 +510,17 @@ fn names_given(action: &mut ast::AlterAction) -> Vec<&mut Name> {
         ast::AlterAction::RenameConstraint { from, to } => vec![from, to],
         ast::AlterAction::RenameTo(to) => vec![to],
         _ => Vec::new(),
+    }
+}
+
+/// The name of the existing constraint that an action changes.
+fn constraint_meant(action: &mut ast::AlterAction) -> Option<&mut Name> {
+    match action {
+        ast::AlterAction::DropConstraint { name, .. }
+        | ast::AlterAction::ValidateConstraint(name)
+        | ast::AlterAction::AlterConstraint(name, _)
+        | ast::AlterAction::RenameConstraint { from: name, .. } => Some(name),
+        _ => None,
     }
 }
 
