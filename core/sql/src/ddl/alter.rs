@@ -92,7 +92,7 @@ impl Change {
         }
         let changed: Vec<TreeId> = below.iter().chain([&current]).map(|table| table.id).collect();
         // Each table, as it was, with what it is to do; then those that inherit from it.
-        let mut open = vec![(current, alter.actions.clone())];
+        let mut open = vec![(current.clone(), alter.actions.clone())];
         while let Some((table, actions)) = open.pop() {
             cx.charge(64 * changed.len()).await?;
             self.alter_one(at, &table, &actions).await?;
@@ -109,6 +109,8 @@ impl Change {
             self.is_inherited = true;
             self.txn.begin_statement()?;
         }
+        self.settle_new_not_nulls(&current, &alter.actions)?;
+        self.adopt_orphaned_checks(&current)?;
         self.keep_local(&local_not_nulls)?;
         self.alter_table_access(table, &alter.actions)?;
         self.check_keys_of_retyped(at, &changed, &alter.actions).await

@@ -20,7 +20,7 @@ use orrery_parse::ast::{AlterAction, Constraint, ConstraintKind, Name, Partition
 use orrery_plan::Rule;
 use orrery_types::catalog::access::PostgresVersion;
 use orrery_types::catalog::options::ParameterScope;
-use orrery_types::catalog::{Bound, Column, Index, Inheritance, Table};
+use orrery_types::catalog::{Bound, Check, Column, Index, Inheritance, Table};
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -43,6 +43,16 @@ fn wrong<T>(state: SqlState, message: String) -> Result<T> {
 fn is_inherited(constraint: &Constraint, child: &Table) -> bool {
     let is_check = matches!(constraint.kind, ConstraintKind::Check(..) | ConstraintKind::NotNull(_));
     !constraint.no_inherit && (is_check || child.inheritance.bound.is_some())
+}
+
+fn drops_column(action: &AlterAction, column: &Name) -> bool {
+    matches!(action, AlterAction::DropColumn { name, .. } if name.text == column.text)
+}
+
+/// The stored name of a table's CHECK that is called as another table's. A stored name may have the schema that its table was made in.
+fn check_like<'a>(table: &'a Table, other: &str) -> Option<&'a str> {
+    let mut stored = table.checks.iter().map(|check| check.name.as_str());
+    stored.find(|name| names::last(name) == names::last(other))
 }
 
 impl Change {
@@ -121,10 +131,7 @@ impl Change {
         let (drops, others): (Vec<_>, Vec<_>) =
             actions.iter().partition(|it| matches!(it, AlterAction::DropColumn { .. }));
         for action in drops.into_iter().chain(others) {
-            let is_gone = |name: &Name| {
-                let is_it = |it: &AlterAction| matches!(it, AlterAction::DropColumn { name: gone, .. } if gone.text == name.text);
-                inherited.iter().any(is_it)
-            };
+            let is_gone = |name: &Name| inherited.iter().any(|earlier| drops_column(earlier, name));
             let place = match action {
                 AlterAction::AddColumn { definition, .. } if !is_gone(&definition.name) => {
                     child.column(&definition.name.text)
@@ -135,7 +142,8 @@ impl Change {
             // A column that is merged into the child's still brings its constraints.
             if let AlterAction::AddColumn { definition, constraints, .. } = action
                 && place.is_some()
-                && before.column(&definition.name.text).is_none()
+                && (before.column(&definition.name.text).is_none()
+                    || actions.iter().any(|other| drops_column(other, &definition.name)))
             {
                 for added in constraints.iter().cloned().map(AlterAction::AddConstraint) {
                     inherited.extend(self.inherited_action(before, child, &added, None)?);
@@ -219,7 +227,7 @@ impl Change {
                 let found = self.constraint_like(before, child, &name.text);
                 let text = found.filter(|it| {
                     let check = child.checks.iter().find(|check| check.name == *it);
-                    check.is_none_or(|check| check.inherited)
+                    check.is_none_or(|check| check.inherited && !self.inherits_check(child, &check.name))
                 });
                 let drop = |text| AlterAction::DropConstraint {
                     name: Name { text, at: 0 },
@@ -234,9 +242,11 @@ impl Change {
                     text: format!("{}{}", names::prefix_of(&child.name), names::last(&name.text)),
                     at: 0,
                 };
-                let (from, to) = (own(from), own(to));
-                let is_there = child.checks.iter().any(|check| check.name == from.text);
-                (is_check && is_there).then_some(AlterAction::RenameConstraint { from, to })
+                let from = check_like(child, &from.text).filter(|_| is_check);
+                from.map(|from| AlterAction::RenameConstraint {
+                    from: Name { text: from.to_owned(), at: 0 },
+                    to: own(to),
+                })
             }
             AlterAction::ValidateConstraint(name) => {
                 let found = self.constraint_like(before, child, &name.text);
@@ -244,6 +254,30 @@ impl Change {
             }
             _ => None,
         })
+    }
+
+    /// Whether one of a table's parents, as they are now, passes on a CHECK of this name.
+    fn inherits_check(&self, child: &Table, name: &str) -> bool {
+        let parents = child.inheritance.parents.iter().filter_map(|id| self.catalog.table_by_id(*id));
+        parents
+            .flat_map(|parent| &parent.checks)
+            .any(|check| !check.no_inherit && names::last(&check.name) == names::last(name))
+    }
+
+    /// Makes the checks of a table's children their own where no parent has them any more, so that dumps keep them.
+    pub(super) fn adopt_orphaned_checks(&mut self, parent: &Table) -> Result<()> {
+        for child in self.catalog.descendants(parent) {
+            let is_orphan = |check: &Check| check.inherited && !self.inherits_check(&child, &check.name);
+            if child.checks.iter().any(is_orphan) {
+                let mut new = (*child).clone();
+                new.checks
+                    .iter_mut()
+                    .filter(|check| is_orphan(check))
+                    .for_each(|check| check.inherited = false);
+                self.put_altered(new)?;
+            }
+        }
+        Ok(())
     }
 
     /// Whether a child has nothing to drop when its parent drops this column.
@@ -312,8 +346,10 @@ impl Change {
         }
         let own = format!("{}{}", names::prefix_of(&child.name), names::last(name));
         let is_check = parent.checks.iter().any(|check| check.name == name && !check.no_inherit);
-        let is_there = child.checks.iter().any(|check| check.name == own) && is_check
-            || child.foreign_keys.iter().any(|key| key.name == own) && is_partition;
+        if let Some(check) = check_like(child, name).filter(|_| is_check) {
+            return Some(check.to_owned());
+        }
+        let is_there = child.foreign_keys.iter().any(|key| key.name == own) && is_partition;
         is_there.then_some(own).or_else(|| {
             let key = parent.foreign_keys.iter().find(|key| is_partition && key.name == name)?;
             Some(child.foreign_keys[foreign_keys::key_like(parent, key, child)?].name.clone())

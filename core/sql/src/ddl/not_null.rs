@@ -113,6 +113,51 @@ impl Change {
             .collect()
     }
 
+    /// From version 18 on, a child has each NOT NULL that its parent passes on. This holds those to it that `before` has just got, which
+    /// ALTER TABLE ONLY does not hand down. Errors: 42P16 if a child lacks one that a key needs; 55000 if a child's is NO INHERIT.
+    pub(super) fn settle_new_not_nulls(&mut self, before: &Table, actions: &[AlterAction]) -> Result<()> {
+        let Some(table) = self.catalog.table_by_id(before.id.0).cloned() else { return Ok(()) };
+        if self.catalog.viewer.postgres_version < PostgresVersion::V18 || table.is_partitioned() {
+            return Ok(());
+        }
+        let children = self.catalog.descendants(&table);
+        for (ordinal, column) in table.visible() {
+            if !column.passes_on_not_null() || before.columns.get(ordinal).is_none_or(|old| old.not_null) {
+                continue;
+            }
+            let is_set = |action: &AlterAction| matches!(action, AlterAction::SetNotNull { name, on: true } if name.text == column.name);
+            for child in &children {
+                let Some(own) = child.column(&column.name).map(|place| &child.columns[place]) else {
+                    continue;
+                };
+                let shown = format!(
+                    "column \"{}\" of table \"{}\"",
+                    own.name,
+                    orrery_types::names::last(&child.name)
+                );
+                if own.declared.not_null.no_inherit {
+                    let message =
+                        format!("cannot change NO INHERIT status of the NOT NULL constraint of {shown}");
+                    return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+                }
+                if own.refuses_nulls() {
+                    continue;
+                }
+                if !actions.iter().any(is_set) {
+                    return Err(Error::new(
+                        SqlState::INVALID_TABLE_DEFINITION,
+                        format!("{shown} is not marked NOT NULL"),
+                    ));
+                }
+                let mut new = self.current(&table)?;
+                new.columns[ordinal].declared.not_null.no_inherit = true;
+                self.put_altered(new)?;
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// The descendants in which a column's constraint is local.
     fn local_below(&self, table: &Arc<Table>, column: &Name) -> Vec<(u32, String)> {
         let is_local = |child: &Arc<Table>| {
