@@ -71,6 +71,7 @@ impl DdlBinder<'_, '_> {
             };
             self.refuse_row_type(ty, name.at)?;
             let mut column = Column::new(column, ty);
+            self.binder.keep_precision(&bound, ordinal, &mut column);
             // Nobody writes to a materialized view, and a domain must not fail its refresh.
             let domain = self.binder.shared.statement.columns[bound.output[ordinal]].domain;
             let domain = domain.filter(|&id| keeps_domain(self.catalog, &bound.root, ty, id));

@@ -122,12 +122,20 @@ pub(crate) fn view_columns(catalog: &Catalog, view: &Arc<View>) -> Vec<Column> {
             column.declared = declared.of_type(column.ty);
         }
     }
+    for (output, column) in columns.iter_mut().enumerate() {
+        binder.keep_precision(&query, output, column);
+    }
     columns
 }
 
 /// Tools read all columns of all views, and binding a view costs far more than this.
 fn may_have_declared_types(catalog: &Catalog, view: &View) -> bool {
-    let is_declared = |column: &Column| column.domain.is_some() || column.declared.collation.is_some();
+    let is_declared = |column: &Column| {
+        column.domain.is_some()
+            || column.modifier.is_some()
+            || column.declared.has_full_precision
+            || column.declared.collation.is_some()
+    };
     let mut open = vec![view.id];
     let mut visited = BTreeSet::new();
     while let Some(id) = open.pop() {

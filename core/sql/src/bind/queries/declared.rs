@@ -6,11 +6,39 @@ use orrery_expr::Expr;
 use orrery_expr::functions::extremes::{GREATEST, LEAST};
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_types::SqlType;
+use orrery_types::catalog::Column;
 
 impl Binder<'_> {
     /// The type of an output column.
     pub(crate) fn declared_type(&self, query: &Query, output: usize) -> SqlType {
         self.declared_column(&query.root, query.output[output])
+    }
+
+    /// Gives a new column the precision that only a table's column has, such as that of `timestamp(3)`, if the output shows one unchanged.
+    pub(crate) fn keep_precision(&self, query: &Query, output: usize, new: &mut Column) {
+        let shown = self.shown_column(&query.root, query.output[output]);
+        if let Some(shown) = shown.filter(|shown| shown.ty == new.ty && shown.domain.is_none()) {
+            new.modifier = shown.modifier;
+            new.declared.has_full_precision = shown.declared.has_full_precision;
+        }
+    }
+
+    /// The table's column whose values a column has. All inputs of a set operation must have the same precision.
+    fn shown_column(&self, root: &Logical, id: ColumnId) -> Option<&Column> {
+        let statement = &self.shared.statement;
+        if let Some((occurrence, ordinal)) = statement.columns[id].origin {
+            return statement.tables[occurrence].columns.get(ordinal);
+        }
+        match definition(root, id)? {
+            Definition::Expr(input, Expr::Column { id, .. }) => self.shown_column(input, *id),
+            Definition::Arms(arms) => {
+                let precision = |column: &Column| (column.modifier, column.declared.has_full_precision);
+                let mut shown = arms.iter().map(|(arm, id)| self.shown_column(arm, *id));
+                let first = shown.next()??;
+                shown.all(|other| other.map(precision) == Some(precision(first))).then_some(first)
+            }
+            Definition::Expr(..) | Definition::Rows(_) => None,
+        }
     }
 
     fn declared_column(&self, root: &Logical, id: ColumnId) -> SqlType {
