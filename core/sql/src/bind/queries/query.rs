@@ -77,7 +77,8 @@ impl Binder<'_> {
             return;
         }
         let parameters = &mut self.shared.parameters;
-        let mut probe = BindContext::new(self.catalog, &parameters.types, parameters.types.len());
+        let mut probe = BindContext::new(self.catalog, &[], 0);
+        probe.shared.parameters.types.clone_from(&parameters.types);
         probe.reading.format = self.reading.format;
         probe.shared.limits = self.shared.limits.clone();
         probe.ctes.clone_from(self.ctes);

@@ -65,7 +65,8 @@ impl<'a> Binder<'a> {
 
     /// A context for a part of WITH, which has columns and subqueries of its own.
     pub(super) fn part(&self) -> BindContext<'a> {
-        let mut part = BindContext::new(self.catalog, &self.shared.parameters.types, 0);
+        let mut part = BindContext::new(self.catalog, &[], 0);
+        part.shared.parameters.types.clone_from(&self.shared.parameters.types);
         part.shared.parameters.read.clone_from(&self.shared.parameters.read);
         part.shared.limits = self.shared.limits.clone();
         part.reading.format = self.reading.format;
