@@ -1,6 +1,6 @@
 //! Arrays in expressions: constructors, subscripts, `op ANY (array)`; and arguments by name.
 
-use super::ast::{Expr, ExprKind, Name, Subscript};
+use super::ast::{Expr, ExprKind, Name, OperatorLookup, Subscript};
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
@@ -13,7 +13,7 @@ impl Parser<'_> {
     }
 
     /// `ANY (…)` and the like after an operator.
-    pub(super) fn quantified(&mut self, left: Expr, op: String, searches_path: bool) -> Result<ExprKind> {
+    pub(super) fn quantified(&mut self, left: Expr, op: String, lookup: OperatorLookup) -> Result<ExprKind> {
         let all = self.is_word("all")?;
         self.take()?;
         self.expect_punct(b'(')?;
@@ -27,7 +27,7 @@ impl Parser<'_> {
                     ExprKind::InSubquery { input, query, negated: false }
                 }
                 ExprKind::Subquery(query) => ExprKind::Quantified { input, op, all, query },
-                _ => ExprKind::QuantifiedArray { input, op, searches_path, all, array },
+                _ => ExprKind::QuantifiedArray { input, op, lookup, all, array },
             });
         }
         let query = Box::new(self.query()?);

@@ -189,7 +189,7 @@ impl Parser<'_> {
                     (false, true) => "~~*",
                     (true, true) => "!~~*",
                 };
-                self.quantified(left, op.to_owned(), false)?
+                self.quantified(left, op.to_owned(), OperatorLookup::BuiltIn)?
             }
             Infix::Like { fold_case } => {
                 let pattern = Box::new(self.expr_above(power)?);
@@ -264,7 +264,7 @@ impl Parser<'_> {
             _ => (self.whole_symbol(token)?, self.operator_lookup()),
         };
         if self.is_quantifier()? {
-            return self.quantified(left, op, lookup == OperatorLookup::Path);
+            return self.quantified(left, op, lookup);
         }
         let mut right = Box::new(self.expr_above(power)?);
         // `(a, b) = (SELECT …)`: a row of the subquery's columns.

@@ -275,7 +275,7 @@ impl Clauses {
         let mut new: Vec<Expr> = self.search.iter().map(search).collect();
         if let Some(Cycle { columns: by, values, path, .. }) = &self.cycle {
             let seen = self.expr(ExprKind::QuantifiedArray {
-                searches_path: false,
+                lookup: crate::ast::OperatorLookup::BuiltIn,
                 input: Box::new(self.row(by)),
                 op: "=".to_owned(),
                 all: false,

@@ -87,8 +87,7 @@ pub enum ExprKind {
     QuantifiedArray {
         input: Box<Expr>,
         op: String,
-        /// The symbol may mean a user's operator in `search_path`.
-        searches_path: bool,
+        lookup: super::OperatorLookup,
         all: bool,
         array: Box<Expr>,
     },

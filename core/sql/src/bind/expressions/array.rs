@@ -265,7 +265,7 @@ impl ExprBinder<'_, '_> {
 
         input: &ast::Expr,
         (op, all): (&str, bool),
-        searches_path: bool,
+        lookup: &ast::OperatorLookup,
         array: &ast::Expr,
         at: u32,
     ) -> Result<Expr> {
@@ -274,9 +274,7 @@ impl ExprBinder<'_, '_> {
         let array = self.expr(array)?;
         let array = if array.ty() == SqlType::Unknown {
             let element = match input.ty() {
-                ty if searches_path && let Some(element) = self.binder.right_operand_type(op, ty, at)? => {
-                    element
-                }
+                ty if let Some(element) = self.binder.right_operand_type(op, lookup, ty, at)? => element,
                 SqlType::Unknown => SqlType::Text,
                 VECTOR if op == "@@" => QUERY,
                 ty @ SqlType::Reg(_) if matches!(array, Expr::Literal { .. }) => ty,
@@ -310,10 +308,7 @@ impl ExprBinder<'_, '_> {
                 return Ok(negate_if(test, all));
             }
         }
-        let users_operator = match searches_path {
-            true => self.binder.operator_of_elements(op, [input.ty(), element], at)?,
-            false => None,
-        };
+        let users_operator = self.binder.operator_of_elements(op, lookup, [input.ty(), element], at)?;
         let compare = |binder: &mut Binder<'_>, sides: Vec<Located>| match &users_operator {
             // No subquery can run for each element, so a function that needs one is called.
             Some(operator) => binder.outside_plans().operator_call(operator, sides, at),

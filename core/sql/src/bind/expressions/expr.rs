@@ -156,8 +156,8 @@ impl ExprBinder<'_, '_> {
             ExprKind::Quantified { input, op, all, query } => {
                 self.bound_once(expr, |it| it.quantified(input, (op, *all), query, at))
             }
-            ExprKind::QuantifiedArray { input, op, searches_path, all, array } => {
-                self.quantified_array(input, (op, *all), *searches_path, array, at)
+            ExprKind::QuantifiedArray { input, op, lookup, all, array } => {
+                self.quantified_array(input, (op, *all), lookup, array, at)
             }
             ExprKind::Array(items) => return self.array_constructor(items, None, at),
             ExprKind::ArrayQuery(query) => return self.typed_array_query(expr, query),
@@ -207,10 +207,10 @@ impl ExprBinder<'_, '_> {
         } else {
             ty
         };
-        let mut inner = match (&input.kind, ty) {
+        let mut inner = match (&input.kind, ty.layout()) {
             // The elements are cast, not the array.
-            (ExprKind::Array(items), SqlType::Array(_)) => {
-                self.array_constructor(items, ty.element(), at_input)?.expr
+            (ExprKind::Array(items), SqlType::Array(element)) => {
+                self.array_constructor(items, Some(element.ty()), at_input)?.expr
             }
             _ => self.expr(input)?,
         };

@@ -246,7 +246,7 @@ impl<'p> Branch<'p> {
             let input = Box::new(self.pattern.identity(&new));
             self.require(node(ExprKind::QuantifiedArray {
                 input,
-                searches_path: false,
+                lookup: orrery_parse::ast::OperatorLookup::BuiltIn,
                 op: "<>".to_owned(),
                 all: true,
                 array,

@@ -49,23 +49,42 @@ impl Binder<'_> {
     }
 
     /// The user's operator that `op ANY (array)` applies to an input and an element, if no built-in one takes their types. A definition
-    /// has none, because it could not note which. Errors: 42725.
+    /// has none, because it could not note which. Errors: 42725, 42501.
     pub(crate) fn operator_of_elements(
         &self,
         op: &str,
+        lookup: &OperatorLookup,
         types: [SqlType; 2],
         at: u32,
     ) -> Result<Option<Arc<Function>>> {
-        let all = self.names().users_operators(op);
-        if all.is_empty() || self.shared.recorder.is_some() || self.has_built_in_operator(op, &types) {
+        let all = match lookup {
+            OperatorLookup::BuiltIn | OperatorLookup::OfOperands => Vec::new(),
+            OperatorLookup::Path => self.names().users_operators(op),
+            OperatorLookup::Schema(schema) => self.names().users_operators(&names::written(schema, op)),
+        };
+        if all.is_empty()
+            || self.shared.recorder.is_some()
+            || *lookup == OperatorLookup::Path && self.has_built_in_operator(op, &types)
+        {
             return Ok(None);
         }
-        self.operator_overload(op, &all, &types.map(|ty| (crate::bind::null(ty), at)), false, at)
+        let operator =
+            self.operator_overload(op, &all, &types.map(|ty| (crate::bind::null(ty), at)), false, at)?;
+        if let Some(operator) = &operator {
+            self.access().require_usage(&operator.name)?;
+        }
+        Ok(operator)
     }
 
     /// The type that such an operator gives to the elements of an array without a type. Errors: 42725.
-    pub(crate) fn right_operand_type(&self, op: &str, left: SqlType, at: u32) -> Result<Option<SqlType>> {
-        let operator = self.operator_of_elements(op, [left, SqlType::Unknown], at)?;
+    pub(crate) fn right_operand_type(
+        &self,
+        op: &str,
+        lookup: &OperatorLookup,
+        left: SqlType,
+        at: u32,
+    ) -> Result<Option<SqlType>> {
+        let operator = self.operator_of_elements(op, lookup, [left, SqlType::Unknown], at)?;
         Ok(operator.and_then(|operator| operator.parameters.last()?.ty.plain()))
     }
 
