@@ -63,6 +63,7 @@ pub mod row_identity;
 mod running;
 pub mod sampling;
 pub mod scram;
+mod send;
 mod sequence;
 pub mod sets;
 mod signals;
@@ -535,6 +536,7 @@ static SCALARS: LazyLock<Index<Scalar>> = LazyLock::new(|| {
         array_order::ENTRIES,
         uuids::ENTRIES,
         zoned::ENTRIES,
+        send::ENTRIES,
     ]);
     let mut index: Index<Scalar> = BTreeMap::new();
     for scalar in all

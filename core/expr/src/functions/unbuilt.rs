@@ -4,8 +4,6 @@
 /// Sorted.
 const NAMES: &[&str] = &[
     "convert",
-    "float4send",
-    "float8send",
     "json_to_record",
     "json_to_recordset",
     "jsonb_to_record",

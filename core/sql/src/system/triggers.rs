@@ -4,7 +4,9 @@ use super::{
     BOOL, CatalogView, INT2, INT2_VECTOR, INT4, NAME, OID, TEXT, int2, int4, oid, oids, opt_text, relations,
     text,
 };
+use crate::bind::print::extensions::unsearched_schema;
 use crate::bind::print::{self, Style};
+use orrery_expr::functions::extensions;
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
 use orrery_types::catalog::triggers::{AppliedTrigger, Operation, Trigger, TriggerFunction, TriggerKind};
@@ -181,7 +183,11 @@ fn action(catalog: &Catalog, trigger: &Trigger, style: Style) -> String {
         TriggerFunction::User(id) => {
             catalog.functions.get(id).map(|it| shown(catalog, &it.name)).unwrap_or_default()
         }
-        TriggerFunction::BuiltIn(name) => name.clone(),
+        TriggerFunction::BuiltIn(name) => {
+            let schema = extensions::of_function(name)
+                .and_then(|extension| unsearched_schema(catalog, extension.name));
+            schema.map_or_else(|| name.clone(), |schema| format!("{schema}.{name}"))
+        }
     };
     format!(
         "EXECUTE FUNCTION {function}({})",

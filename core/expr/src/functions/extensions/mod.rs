@@ -12,6 +12,7 @@ pub mod hstore;
 mod intarray;
 mod ltree;
 mod members;
+pub mod moddatetime;
 pub mod system_rows;
 pub mod tablefunc;
 pub mod time_series;
@@ -102,6 +103,7 @@ pub fn registry() -> impl Iterator<Item = &'static Extension> {
         &ltree::EXTENSION,
         &system_rows::EXTENSION,
         &tablefunc::EXTENSION,
+        &moddatetime::EXTENSION,
     ];
     MODULES.iter().copied().chain(built_in::EXTENSIONS)
 }

@@ -5,6 +5,7 @@ use crate::bind::stored::Place;
 use crate::bind::writes::dml::target_columns;
 use crate::bind::writes::triggers::{BUILT_IN_FUNCTIONS, relation_as_table, rows_of_condition};
 use orrery_base::{Error, Result, SqlState};
+use orrery_expr::functions::extensions::moddatetime;
 use orrery_parse::ast::{CreateTrigger, Expr, ExprKind, Name, Objects, TriggerChange};
 use orrery_parse::walk::{Node, walk};
 use orrery_types::catalog::access::{ObjectKind, Privileges};
@@ -111,7 +112,10 @@ impl Edit<'_> {
         let function =
             match binder.names().users_functions(&name.text).into_iter().find(|it| it.inputs().is_empty()) {
                 Some(found) => found,
-                None if BUILT_IN_FUNCTIONS.contains(&own.as_str()) => {
+                None if BUILT_IN_FUNCTIONS.contains(&own.as_str())
+                    || own == moddatetime::FUNCTION
+                        && binder.catalog.extensions.contains_key(moddatetime::EXTENSION.name) =>
+                {
                     return Ok(TriggerFunction::BuiltIn(own));
                 }
                 None => {

@@ -7,6 +7,7 @@ use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::{TableScope, without_positions};
 use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_expr::Expr;
+use orrery_expr::functions::extensions::moddatetime;
 use orrery_expr::functions::records;
 use orrery_expr::routine::{Routine, TriggerDescription};
 use orrery_parse::ast::{self, Name};
@@ -292,6 +293,15 @@ fn built_in_function(name: &str, arguments: &[String]) -> Result<Function> {
     let field = |column: &String| format!("NEW.\"{}\"", column.replace('"', "\"\""));
     let statement = match arguments {
         _ if name == BUILT_IN_FUNCTIONS[0] => "IF NEW::text = OLD::text THEN RETURN NULL; END IF".to_owned(),
+        [column] if name == moddatetime::FUNCTION => format!(
+            "IF (TG_WHEN, TG_OP, TG_LEVEL) <> ('BEFORE', 'UPDATE', 'ROW') THEN
+                RAISE internal_error USING MESSAGE = 'moddatetime must be fired before an update, for each row';
+            END IF; {} := pg_catalog.now()",
+            field(column)
+        ),
+        _ if name == moddatetime::FUNCTION => {
+            return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("{name} takes the name of one column")));
+        }
         [vector, configuration, texts @ ..] if !texts.is_empty() => {
             let configuration = if name == BUILT_IN_FUNCTIONS[2] {
                 field(configuration)
