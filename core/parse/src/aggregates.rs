@@ -82,7 +82,15 @@ impl Parser<'_> {
     pub(super) fn support_function(&mut self) -> Result<Name> {
         match self.peek()?.kind {
             Kind::String => Ok(Name { at: self.at()?, text: self.string()? }),
-            _ => self.called_name(),
+            _ => {
+                let name = self.called_name()?;
+                // PostgreSQL reads a list after the name as a type's modifiers, and ignores it.
+                if self.accept_punct(b'(')? {
+                    self.list(Self::value_type)?;
+                    self.expect_punct(b')')?;
+                }
+                Ok(name)
+            }
         }
     }
 

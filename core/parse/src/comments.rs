@@ -39,6 +39,10 @@ impl Parser<'_> {
             self.expect("on")?;
             let of_domain = self.accept("domain")?;
             Commented::Constraint { name, table: self.table_name()?, of_domain }
+        } else if self.accept("policy")? {
+            let name = self.name()?;
+            self.expect("on")?;
+            Commented::Policy { name, table: self.table_name()? }
         } else if self.accept_all(&["materialized", "view"])? {
             Commented::MaterializedView(self.table_name()?)
         } else if let Some(kind) = self.routine_word()? {

@@ -7,6 +7,7 @@ use orrery_base::Result;
 
 const NO_CLUSTERING: &str = "rows are always stored in the order of their primary key";
 const NO_STATISTICS: &str = "ANALYZE and self-tuning choose their statistics themselves";
+const BUILT_IN_LANGUAGES: &str = "SQL and PL/pgSQL are built in, and every role may use them";
 const NO_TABLESPACES: &str = "a database is stored in one file";
 
 pub(super) fn statement(tag: &'static str, relation: Option<Name>, reason: &'static str) -> Statement {
@@ -39,6 +40,16 @@ impl Parser<'_> {
             "drop" if self.accept("tablespace")? => ("DROP TABLESPACE", NO_TABLESPACES),
             "alter" if self.accept_all(&["table", "all", "in"])? => ("ALTER TABLE", NO_TABLESPACES),
             "alter" if self.accept_all(&["index", "all", "in"])? => ("ALTER INDEX", NO_TABLESPACES),
+            "create" if self.accept_language(&["or", "replace"])? || self.accept_language(&[])? => {
+                ("CREATE LANGUAGE", BUILT_IN_LANGUAGES)
+            }
+            "alter" if self.accept_language(&[])? => ("ALTER LANGUAGE", BUILT_IN_LANGUAGES),
+            "grant" if self.accept_language(&["usage", "on"])? || self.accept_language(&["all", "on"])? => {
+                ("GRANT", BUILT_IN_LANGUAGES)
+            }
+            "drop" if self.accept_all(&["event", "trigger", "if", "exists"])? => {
+                ("DROP EVENT TRIGGER", "there are no event triggers")
+            }
             _ => return Ok(None),
         };
         self.label()?;
@@ -46,6 +57,29 @@ impl Parser<'_> {
             self.take()?;
         }
         Ok(Some(statement(tag, None, reason)))
+    }
+
+    /// Takes these words and `[TRUSTED] [PROCEDURAL] LANGUAGE`, if the name of a built-in language follows them.
+    fn accept_language(&mut self, words: &[&str]) -> Result<bool> {
+        let mut count = 0;
+        for (word, is_optional) in words.iter().map(|word| (*word, false)).chain([
+            ("trusted", true),
+            ("procedural", true),
+            ("language", false),
+        ]) {
+            match self.is_word_at(count, word)? {
+                true => count += 1,
+                false if is_optional => {}
+                false => return Ok(false),
+            }
+        }
+        if !self.is_word_at(count, "plpgsql")? && !self.is_word_at(count, "sql")? {
+            return Ok(false);
+        }
+        for _ in 0..count {
+            self.take()?;
+        }
+        Ok(true)
     }
 
     /// After the name in ALTER INDEX. `None`: it is another action.

@@ -1,6 +1,7 @@
 //! CREATE, ALTER SEQUENCE, and the options that identity columns share with them.
 
 use super::ast::{AlterSequence, CreateSequence, Name, SequenceOptions, Statement};
+use super::inert;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
 
@@ -26,7 +27,13 @@ impl Parser<'_> {
         if self.is_word("owner")? {
             return self.refuse("ALTER SEQUENCE OWNER TO");
         }
-        self.refuse_word("set", "ALTER SEQUENCE SET")?;
+        if self.accept_all(&["set", "logged"])? || self.accept_all(&["set", "unlogged"])? {
+            return Ok(inert::statement(
+                "ALTER SEQUENCE",
+                (!if_exists).then_some(name),
+                "sequences are always logged",
+            ));
+        }
         let options = self.own_sequence_options()?;
         if options.is_empty() {
             let next = self.peek()?;

@@ -4,6 +4,9 @@ use super::parser::Parser;
 
 const TAGS: &[&str] = &[
     "ALTER DATABASE",
+    "ALTER LANGUAGE",
+    "CREATE LANGUAGE",
+    "DROP EVENT TRIGGER",
     "ALTER STATISTICS",
     "ALTER TABLESPACE",
     "CLUSTER",

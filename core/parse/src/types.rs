@@ -169,6 +169,14 @@ impl Parser<'_> {
         let ty = if is_oid && ty.element().is_some() { SqlType::Array(Element::OID) } else { ty };
         Ok(match named {
             None => ExprKind::Cast { input, ty },
+            // pg_dump writes this for the default of a polymorphic parameter.
+            Some(named)
+                if named.name.text == "unknown"
+                    && !named.is_array
+                    && matches!(input.kind, ExprKind::Null) =>
+            {
+                ExprKind::Null
+            }
             Some(named) => ExprKind::NamedCast { input, named },
         })
     }

@@ -139,6 +139,8 @@ pub enum CommentedPart {
     Constraint(String),
     /// A function that is built in, by its name and the types of its arguments.
     Function(String),
+    /// A table's policy of this id.
+    Policy(u32),
 }
 
 /// The schemas of `search_path`, in order, whether they exist or not.

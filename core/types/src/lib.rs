@@ -157,6 +157,23 @@ pub struct Typmod {
 pub const INTERVAL_FIELDS: [&str; 6] = ["year", "month", "day", "hour", "minute", "second"];
 
 impl Typmod {
+    /// In the tag: the type is an array of such values (format 12).
+    const ARRAY: u8 = 0x80;
+
+    /// Whether it is that of an array's elements.
+    pub const fn is_array(self) -> bool {
+        self.tag & Typmod::ARRAY != 0
+    }
+
+    /// The same modifier, of one value.
+    pub const fn of_element(self) -> Typmod {
+        Typmod { tag: self.tag & !Typmod::ARRAY, ..self }
+    }
+
+    const fn of_array(self) -> Typmod {
+        Typmod { tag: self.tag | Typmod::ARRAY, ..self }
+    }
+
     /// `numeric(precision, scale)`
     pub const fn numeric(precision: u16, scale: i16) -> Typmod {
         Typmod { tag: SqlType::Numeric.tag(), precision, scale }
@@ -183,7 +200,7 @@ impl Typmod {
     pub fn interval_fields(self) -> Option<(usize, usize)> {
         let fields = usize::try_from(self.scale).ok()?.checked_sub(1)?;
         let count = INTERVAL_FIELDS.len();
-        (self.tag == SqlType::Interval.tag()).then_some((fields / count, fields % count))
+        (self.of_element().tag == SqlType::Interval.tag()).then_some((fields / count, fields % count))
     }
 
     /// Digits of seconds, if fewer than there are.
@@ -198,6 +215,9 @@ impl Typmod {
 
     /// The other way round; `None` when there is no such modifier.
     pub fn of_parts(tag: u8, precision: u16, scale: i16) -> Option<Typmod> {
+        if tag & Typmod::ARRAY != 0 {
+            return Typmod::of_parts(tag & !Typmod::ARRAY, precision, scale).map(Typmod::of_array);
+        }
         if tag == SqlType::Numeric.tag() {
             let is_one = (1..=1000).contains(&precision) && (-1000..=1000).contains(&scale);
             return is_one.then_some(Typmod::numeric(precision, scale));
@@ -215,7 +235,8 @@ impl Typmod {
 
     /// The type without it.
     pub const fn layout(self) -> SqlType {
-        match SqlType::of_tag(self.tag) {
+        match SqlType::of_tag(self.of_element().tag) {
+            Some(ty) if self.is_array() => SqlType::Array(Element { tag: ty.tag(), modifier: 0 }),
             Some(ty) => ty,
             None => SqlType::Unknown,
         }
@@ -239,6 +260,10 @@ impl Typmod {
             Ok(round(since) + EPOCH)
         };
         Ok(match value {
+            Datum::Array(array) => {
+                let items = array.items.iter().map(|item| self.fit(item)).collect::<Result<_>>()?;
+                Datum::Array(crate::array::ArrayValue { items, ..(**array).clone() }.into())
+            }
             Datum::Numeric(value) => {
                 Datum::Numeric(value.with_modifier(u32::from(self.precision), i32::from(self.scale))?)
             }
@@ -258,6 +283,9 @@ impl Typmod {
 
     /// As SQL writes it.
     pub fn name(self) -> String {
+        if self.is_array() {
+            return format!("{}[]", self.of_element().name());
+        }
         let digits = self.precision;
         match self.layout() {
             SqlType::Numeric => format!("numeric({digits},{})", self.scale),
@@ -433,13 +461,17 @@ impl SqlType {
 
     /// The array type of this type. `None`: arrays and NULLs have none.
     pub fn array(&self) -> Option<SqlType> {
-        Element::new(*self).map(SqlType::Array)
+        match self {
+            SqlType::Typmod(typmod) => (!typmod.is_array()).then(|| SqlType::Typmod(typmod.of_array())),
+            other => Element::new(*other).map(SqlType::Array),
+        }
     }
 
     /// The element type of an array type.
     pub fn element(&self) -> Option<SqlType> {
         match self {
             SqlType::Array(element) => Some(element.ty()),
+            SqlType::Typmod(typmod) if typmod.is_array() => Some(SqlType::Typmod(typmod.of_element())),
             _ => None,
         }
     }

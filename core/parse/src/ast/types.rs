@@ -209,6 +209,7 @@ pub enum Commented {
     Schema(Name),
     Column { of: Name, column: Name },
     Constraint { name: Name, table: Name, of_domain: bool },
+    Policy { name: Name, table: Name },
     MaterializedView(Name),
     Function(FunctionName),
     Cast(super::CastTypes),

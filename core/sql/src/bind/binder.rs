@@ -319,6 +319,21 @@ impl<'a> Binder<'a> {
         self.shared.statement.subqueries.len() - 1
     }
 
+    /// For a definition, the value of an expression that depends only on the time and the settings. Any other is returned as it is.
+    pub(super) fn computed_now(&self, expr: Expr) -> Result<Expr> {
+        let needs_more = expr.any(&mut |part| match part {
+            Expr::Call { function, .. } => {
+                function.volatility == Volatility::Volatile || function.needs_statement()
+            }
+            Expr::Column { .. } | Expr::Param { .. } | Expr::Callee(_) | Expr::Subquery { .. } => true,
+            _ => false,
+        });
+        let Some(now) = self.reading.format.now.filter(|_| !needs_more) else { return Ok(expr) };
+        let context =
+            EvalContext::constant(now as u64, now as u64, self.reading.format, &self.shared.limits.governor);
+        Ok(Expr::Literal { value: eval::constant(&expr, &context)?, ty: expr.ty() })
+    }
+
     /// Constant folding. An error is left for the execution, which may never evaluate the expression.
     pub(super) fn fold(&mut self, expr: Expr) -> Result<Expr> {
         let mut constant = true;

@@ -163,25 +163,21 @@ impl NameResolver<'_> {
         Ok(Meant { ty: found.ty, domain: found.domain.and_then(|id| self.catalog.types.get(&id).cloned()) })
     }
 
-    /// Whether a statement means a function that an extension has built in. Those cannot be changed, and every role may call them.
-    pub(crate) fn means_extension_function(&mut self, function: &ast::FunctionName) -> bool {
+    /// Whether a statement means a function of the system or of an extension. Those cannot be changed, and every role may call them.
+    pub(crate) fn means_built_in_function(&mut self, function: &ast::FunctionName) -> bool {
         let argument_count =
             function.args.as_ref().map(|args| args.iter().filter(|arg| arg.mode.is_input()).count());
         matches!(function.kind, RoutineKind::Function | RoutineKind::Routine)
             && self
                 .function_to_change(function)
                 .is_err_and(|error| error.code() == SqlState::UNDEFINED_FUNCTION)
-            && crate::system::is_extension_function(
-                self.catalog,
-                names::last(&function.name.text),
-                argument_count,
-            )
+            && crate::system::is_built_in_function(self.catalog, &function.name.text, argument_count)
     }
 
-    /// [`Self::function_to_change`] for ALTER and REVOKE. Errors: 0A000 for a function of an extension.
+    /// [`Self::function_to_change`] for ALTER and REVOKE. Errors: 0A000 for a built-in function.
     pub(crate) fn function_to_alter(&mut self, function: &ast::FunctionName) -> Result<Arc<Function>> {
-        if self.means_extension_function(function) {
-            return Err(Error::unsupported("changing a function of an extension").at(function.name.at));
+        if self.means_built_in_function(function) {
+            return Err(Error::unsupported("changing a built-in function").at(function.name.at));
         }
         self.function_to_change(function)
     }
@@ -411,6 +407,16 @@ impl NameResolver<'_> {
         })
     }
 
+    /// Whether a name means a relation of `pg_catalog` or `information_schema`, and no user's.
+    pub(crate) fn is_system_relation(&self, name: &Name) -> bool {
+        let (schema, own) = names::split_written(&name.text).unwrap_or(("pg_catalog", &name.text));
+        let is_listed = crate::system::written_relation(schema, own).is_some()
+            || crate::system::view(schema, own).is_some();
+        is_listed
+            && (schema == "information_schema" || own.starts_with("pg_"))
+            && !self.catalog.is_taken(&self.stored(&name.text))
+    }
+
     /// Errors: 42704; 0A000 for an array of a domain over an array.
     pub(crate) fn named_type(&self, named: &NamedType) -> Result<Meant> {
         let NamedType { name, is_array, modifiers } = named;
@@ -449,6 +455,9 @@ impl NameResolver<'_> {
                 }
                 None if orrery_expr::functions::unbuilt::is_known_type(&name.text) => {
                     return Err(Error::unsupported(format!("type {}", name.text)).at(name.at));
+                }
+                None if self.is_system_relation(name) => {
+                    return Err(Error::unsupported("the row type of a system relation").at(name.at));
                 }
                 None if VectorKind::ALL.iter().any(|it| it.name() == name.text)
                     && !self.catalog.extensions.contains_key("vector") =>

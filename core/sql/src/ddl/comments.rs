@@ -6,7 +6,7 @@
 use super::change::Change;
 use super::{COMMENTS, codec};
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::catalog::{Catalog, Commented, CommentedPart, Table};
+use orrery_types::catalog::{Catalog, CatalogFormat, Commented, CommentedPart, Table};
 
 impl Change {
     /// Errors: 42704 when what it is on has gone.
@@ -14,6 +14,9 @@ impl Change {
         if !is_there(&self.catalog, on) {
             let message = "what the comment is on does not exist any more";
             return Err(Error::new(SqlState::UNDEFINED_OBJECT, message));
+        }
+        if matches!(on.part, CommentedPart::Policy(_)) {
+            self.catalog.format.require(CatalogFormat::V12, "a comment on a policy")?;
         }
         self.put_comment(on, text)
     }
@@ -72,7 +75,10 @@ pub(super) fn new_name(part: &CommentedPart, before: &Table, after: &Table) -> O
     let (name, is_index) = match part {
         CommentedPart::Index(name) => (name, true),
         CommentedPart::Constraint(name) => (name, false),
-        CommentedPart::Whole | CommentedPart::Column(_) | CommentedPart::Function(_) => return None,
+        CommentedPart::Whole
+        | CommentedPart::Column(_)
+        | CommentedPart::Function(_)
+        | CommentedPart::Policy(_) => return None,
     };
     let has = if is_index { has_index(after, name) } else { has_constraint(after, name) };
     if has {
@@ -124,6 +130,9 @@ fn is_there(catalog: &Catalog, on: &Commented) -> bool {
                 || catalog.functions.contains_key(object)
         }
         CommentedPart::Function(_) => true,
+        CommentedPart::Policy(id) => {
+            table.is_some() && catalog.access.of(*object).policies.iter().any(|policy| policy.id == *id)
+        }
         CommentedPart::Column(ordinal) => {
             let of_view = || catalog.relation_name(*object).is_some() || catalog.types.contains_key(object);
             table.map_or_else(of_view, |it| it.columns.get(*ordinal).is_some_and(|it| !it.hidden))

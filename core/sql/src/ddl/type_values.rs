@@ -220,6 +220,11 @@ impl Change {
             let message = "could not serialize access due to a concurrent schema change";
             return Err(Error::new(SqlState::SERIALIZATION_FAILURE, message));
         }
+        let mut keys =
+            change.tables.iter().flat_map(|table| &table.inheritance.partitioning).flat_map(|by| &by.keys);
+        if keys.any(|key| change.is_in(key.ty)) {
+            return Err(Error::unsupported("changing the values of a type that is a partition key"));
+        }
         self.follow_in_definitions(&change)?;
         self.put_type(change.ty.clone())?;
         for table in &change.tables {

@@ -92,7 +92,7 @@ impl Change {
             if queries.chain(bodies).any(orrery_parse::has_duckdb_forms) {
                 catalog.format.require(CatalogFormat::V10, "QUALIFY or median in a definition")?;
             }
-            used.extend(catalog.table_by_id(id).iter().flat_map(|it| &it.columns).map(|it| it.ty));
+            used.extend(catalog.table_by_id(id).iter().flat_map(|it| &it.columns).map(Column::assigned));
             used.extend(catalog.view_by_id(id).iter().flat_map(|it| &it.columns).map(|it| it.ty));
             if let Some(function) = catalog.functions.get(&id) {
                 used.extend(
@@ -111,10 +111,11 @@ impl Change {
             }
         }
         let is_new = |ty: &SqlType| matches!(ty.element().unwrap_or(*ty), SqlType::TextBacked(own) if own.needs_format_12() || is_format_3 && own.needs_format_4());
-        if used
-            .iter()
-            .any(|ty| ty.named_objects().is_some() && catalog.format < CatalogFormat::V10 || is_new(ty))
-        {
+        if used.iter().any(|ty| {
+            ty.named_objects().is_some() && catalog.format < CatalogFormat::V10
+                || is_new(ty)
+                || matches!(ty, SqlType::Typmod(typmod) if typmod.is_array())
+        }) {
             Err(refusal)
         } else {
             Ok(())

@@ -9,6 +9,7 @@ use orrery_types::datum::Datum;
 pub const CLASS: i64 = 1_259;
 const TYPE: i64 = 1_247;
 const CONSTRAINT: i64 = 2_606;
+const POLICY: i64 = 3_256;
 const NAMESPACE: i64 = 2_615;
 /// `pg_proc`
 const FUNCTION: i64 = 1_255;
@@ -82,6 +83,7 @@ fn place(catalog: &Catalog, on: &Commented) -> Option<(i64, i64, i64)> {
         // They have no rows in `pg_proc`.
         CommentedPart::Function(_) => return None,
         CommentedPart::Whole => (oids::of(*object), CLASS, 0),
+        CommentedPart::Policy(id) => (oids::of(*id), POLICY, 0),
         CommentedPart::Column(ordinal) => {
             let relation = if catalog.types.contains_key(object) {
                 oids::composite_relation(*object)

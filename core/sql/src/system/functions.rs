@@ -213,10 +213,14 @@ fn of_large_objects() -> impl Iterator<Item = SystemFunction> {
     })
 }
 
-/// Whether a created extension has a function of this name, with so many arguments if that is given.
-pub(crate) fn is_extension_function(catalog: &Catalog, name: &str, argument_count: Option<usize>) -> bool {
+/// Whether a created extension or the system has a function of this name as it was written, with so many arguments if that is given.
+pub(crate) fn is_built_in_function(catalog: &Catalog, written: &str, argument_count: Option<usize>) -> bool {
+    let (schema, name) = orrery_types::names::split_written(written).unwrap_or(("pg_catalog", written));
+    // pgcrypto has a copy of this one in its own schema.
+    let is_in_reach =
+        schema == "pg_catalog" || name == "gen_random_uuid" && catalog.extensions.contains_key("pgcrypto");
     of_system(catalog).any(|function| {
-        function.extension.is_some()
+        (function.extension.is_some() || is_in_reach)
             && function.name == name
             && argument_count.is_none_or(|count| count == function.args.len())
     })

@@ -50,7 +50,7 @@ pub use definitions::{
     COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, exclusion_text, foreign_key_columns, key_constraint_text,
     lookup, not_null_text, primary_key_columns,
 };
-pub(crate) use functions::is_extension_function;
+pub(crate) use functions::is_built_in_function;
 pub use lookups::PRETTY_EXPRESSION;
 pub use named::{key, known_names, named};
 pub use orrery_plan::{SystemView, SystemViewKind};

@@ -49,6 +49,10 @@ fn target(catalog: &Catalog, on: &Commented) -> Option<String> {
             format!("CONSTRAINT {} ON DOMAIN {shown}", own(constraint))
         }
         CommentedPart::Constraint(constraint) => format!("CONSTRAINT {} ON {shown}", own(constraint)),
+        CommentedPart::Policy(id) => {
+            let policy = catalog.access.of(on.object).policies.iter().find(|policy| policy.id == *id)?;
+            format!("POLICY {} ON {shown}", name(&policy.name))
+        }
         CommentedPart::Function(_) => return None,
     })
 }

@@ -18,10 +18,10 @@ impl Edit<'_> {
     ) -> Result<()> {
         let grantees = self.checked_grantees(granting)?;
         let objects = match objects {
-            // Dumps grant the functions of extensions, which every role may call already.
+            // Schemas grant built-in functions, which every role may call already.
             Objects::Functions(functions) if !granting.is_revoke => {
                 let mut others = functions.clone();
-                others.retain(|function| !self.context().binder().names().means_extension_function(function));
+                others.retain(|function| !self.context().binder().names().means_built_in_function(function));
                 &Objects::Functions(others)
             }
             _ => objects,

@@ -64,6 +64,7 @@ impl DdlBinder<'_, '_> {
                 }
                 Commented { object, part: CommentedPart::Constraint(name.text.clone()) }
             }
+            ast::Commented::Policy { name, table } => self.commented_policy(name, table)?,
             ast::Commented::Cast(types) => whole(self.named_cast(types)?.id),
             ast::Commented::Function(function) => self.commented_function(function)?,
             ast::Commented::MaterializedView(name) => {
@@ -157,6 +158,20 @@ impl DdlBinder<'_, '_> {
         }
         let part = CommentedPart::Function(format!("{name}({})", types.join(",")));
         Ok(Commented { object: 0, part })
+    }
+
+    fn commented_policy(&self, name: &Name, of: &Name) -> Result<Commented> {
+        let table = self.catalog.table(&self.commented(of)?);
+        let found = table.and_then(|table| {
+            let policies = &self.catalog.access.of(table.id.0).policies;
+            let policy = policies.iter().find(|policy| policy.name == name.text)?;
+            Some(Commented { object: table.id.0, part: CommentedPart::Policy(policy.id) })
+        });
+        found.ok_or_else(|| {
+            let message =
+                format!("policy \"{}\" for table \"{}\" does not exist", name.text, names::last(&of.text));
+            Error::new(SqlState::UNDEFINED_OBJECT, message)
+        })
     }
 
     fn commented_constraint(&self, name: &Name, of: &Name) -> Result<Commented> {

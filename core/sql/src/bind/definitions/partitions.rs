@@ -52,7 +52,9 @@ impl DdlBinder<'_, '_> {
                     _ => self.partition_expr(table, tree, place + 1)?,
                 },
             };
-            if matches!(key.ty, SqlType::Enum(_) | SqlType::Record(_))
+            // A label is stored as its text, which has neither the enum's order nor PostgreSQL's hash.
+            if matches!(key.ty, SqlType::Enum(_)) && *strategy != Strategy::List
+                || matches!(key.ty, SqlType::Record(_))
                 || key.is_column && key.ty.element().is_none() && key.ty.named_objects().is_some()
             {
                 return Err(Error::unsupported(format!("partition key of type {}", key.ty.name())).at(*at));
@@ -241,7 +243,7 @@ impl DdlBinder<'_, '_> {
                 );
                 wrong(SqlState::DATATYPE_MISMATCH, message).at(location(tree))
             })?;
-        match value {
+        match self.binder.computed_now(value)? {
             Expr::Literal { value: Datum::Text(padded), .. }
                 if let (Some(language), SqlType::Char(_)) = (&key.language, key.ty) =>
             {

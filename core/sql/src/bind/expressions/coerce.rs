@@ -175,7 +175,7 @@ impl Binder<'_> {
             return self.coerce_texts(expr, element, at);
         }
         if let SqlType::Typmod(typmod) = target {
-            let plain = match (&expr, typmod.interval_fields()) {
+            let plain = match (&expr, typmod.interval_fields().filter(|_| !typmod.is_array())) {
                 // The fields say what a bare number counts.
                 (
                     Expr::Literal { value: Datum::Text(written), ty: SqlType::Unknown },

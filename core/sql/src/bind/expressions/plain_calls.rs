@@ -120,8 +120,19 @@ impl Binder<'_> {
         if let Some(call) = self.own_type_call(&name.text, &bound, at)? {
             return Ok(call);
         }
+        if let ([_], Some(ty)) = (bound.as_slice(), type_without_function(&name.text)) {
+            let (arg, at_arg) = bound.pop().expect("there is one");
+            return self.coerce(arg, ty, CastContext::Explicit, at_arg);
+        }
         self.named_function(&name.text, bound, &types, at)
     }
+}
+
+/// A further built-in type whose name, called with one argument, can only be a cast.
+fn type_without_function(name: &str) -> Option<SqlType> {
+    let text_backed = orrery_types::text_backed::TextBacked::named(name).map(SqlType::TextBacked);
+    let reg = || Reg::NAMED.into_iter().map(SqlType::Reg).find(|ty| ty.base_name() == name);
+    text_backed.or_else(reg).filter(|_| functions::scalars(name).is_empty())
 }
 
 /// Types that may be called like a function.

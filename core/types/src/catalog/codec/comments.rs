@@ -13,6 +13,10 @@ pub fn encode_commented(on: &Commented) -> Vec<u8> {
             key.push(1);
             key.extend_from_slice(&(*ordinal as u32).to_be_bytes());
         }
+        CommentedPart::Policy(id) => {
+            key.push(5);
+            key.extend_from_slice(&id.to_be_bytes());
+        }
         CommentedPart::Index(name) | CommentedPart::Constraint(name) | CommentedPart::Function(name) => {
             key.push(match on.part {
                 CommentedPart::Index(_) => 2,
@@ -36,6 +40,7 @@ pub fn decode_commented(key: &[u8]) -> Result<Commented> {
         (2, _) => CommentedPart::Index(name()?),
         (3, _) => CommentedPart::Constraint(name()?),
         (4, _) => CommentedPart::Function(name()?),
+        (5, &[a, b, c, d]) => CommentedPart::Policy(u32::from_be_bytes([a, b, c, d])),
         _ => return Err(damaged()),
     };
     Ok(Commented { object: u32::from_be_bytes(*object), part })
@@ -65,6 +70,7 @@ mod tests {
         let parts = [
             CommentedPart::Whole,
             CommentedPart::Column(258),
+            CommentedPart::Policy(259),
             CommentedPart::Index("\u{0}7\u{0}i".into()),
             CommentedPart::Constraint(String::new()),
             CommentedPart::Function("lower(text)".into()),

@@ -19,7 +19,11 @@ impl Table {
             || self.foreign_keys.iter().any(|key| key.not_enforced || key.comparison != KeyComparison::Exact)
             || self.inheritance.partitioning.as_ref().is_some_and(|by| {
                 by.hash != HashVersion::First
-                    || by.keys.iter().any(|key| key.language.is_some() || key.collation.is_some())
+                    || by.keys.iter().any(|key| {
+                        key.language.is_some()
+                            || key.collation.is_some()
+                            || matches!(key.ty, crate::SqlType::Enum(_))
+                    })
             })
     }
 }
