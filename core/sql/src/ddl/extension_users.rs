@@ -1,11 +1,12 @@
-//! Finds the stored queries that use an extension's functions written in SQL, or its sampling method. Those have no ids, so the
-//! graph of dependencies does not show them.
+//! Finds the stored queries that use an extension's functions written in SQL or its sampling method, and the triggers that call
+//! its function. Those have no ids, so the graph of dependencies does not show them.
 
 use orrery_base::{Error, Result, SqlState};
-use orrery_expr::functions::extensions::system_rows;
+use orrery_expr::functions::extensions::{self, system_rows};
 use orrery_parse::ast::{Expr, ExprKind, TableExpr};
 use orrery_parse::stored;
 use orrery_parse::walk::{self, walk};
+use orrery_types::catalog::triggers::TriggerFunction;
 use orrery_types::catalog::{Catalog, Definition, Node};
 
 /// What must be dropped with an extension. Errors: 2BP01 if there is any, without CASCADE; 42501.
@@ -20,6 +21,13 @@ pub(super) fn dropped_with(catalog: &Catalog, extension: &str, cascade: bool) ->
     users.extend(functions.map(|function| Node::Object(function.id)));
     let rules = catalog.rules().filter(|(_, rule)| rule.definitions().any(is_user));
     users.extend(rules.map(|(id, rule)| Node::Rule(id, rule.name.clone())));
+    for (id, trigger) in catalog.triggers() {
+        if let TriggerFunction::BuiltIn(function) = &trigger.function
+            && extensions::of_function(function).is_some_and(|found| found.name == extension)
+        {
+            users.push(Node::Trigger(id, trigger.name.clone()));
+        }
+    }
     for (id, object) in catalog.access.objects.iter().filter(|(id, _)| catalog.table_by_id(**id).is_some()) {
         let policies =
             object.policies.iter().filter(|policy| policy.using.iter().chain(&policy.check).any(is_user));

@@ -58,7 +58,7 @@ impl Printer<'_> {
 /// The extension's schema, unless it is in `search_path`.
 pub(crate) fn unsearched_schema(catalog: &Catalog, extension: &str) -> Option<String> {
     let schema = catalog.extensions.get(extension)?.schema;
-    let path = catalog.searched(catalog.viewer.current, catalog.path.as_ref())?;
+    let path = catalog.searched(catalog.viewer.current, catalog.path.as_ref()).unwrap_or_else(|| vec![None]);
     (!path.contains(&schema))
         .then(|| quoted(schema.and_then(|id| catalog.schemas.get(&id)).map_or("public", String::as_str)))
 }
