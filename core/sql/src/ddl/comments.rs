@@ -49,7 +49,8 @@ impl Change {
                 .iter_from(&Commented { object, part: CommentedPart::Whole })
                 .take_while(move |it| it.0.object == object)
         };
-        for (on, _) in self.txn.redefined().into_iter().flat_map(on_object) {
+        let changed = &self.txn.redefined() | &self.txn.with_changed_security();
+        for (on, _) in changed.into_iter().flat_map(on_object) {
             let before = self.before.table_by_id(on.object);
             let after = self.catalog.table_by_id(on.object);
             let renamed = before.zip(after).and_then(|(before, after)| new_name(&on.part, before, after));
