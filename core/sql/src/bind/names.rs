@@ -407,8 +407,16 @@ impl NameResolver<'_> {
         })
     }
 
+    /// The type of a variable. A system relation has no row type here, so such a variable takes the fields of the row that it is given.
+    pub(crate) fn variable_type(&self, name: &TypeName) -> Result<Meant> {
+        if name.named.as_ref().is_some_and(|named| !named.is_array && self.is_system_relation(&named.name)) {
+            return Ok(Meant { ty: SqlType::Record(0), domain: None });
+        }
+        self.meant(name)
+    }
+
     /// Whether a name means a relation of `pg_catalog` or `information_schema`, and no user's.
-    pub(crate) fn is_system_relation(&self, name: &Name) -> bool {
+    fn is_system_relation(&self, name: &Name) -> bool {
         let (schema, own) = names::split_written(&name.text).unwrap_or(("pg_catalog", &name.text));
         let is_listed = crate::system::written_relation(schema, own).is_some()
             || crate::system::view(schema, own).is_some();

@@ -308,7 +308,7 @@ fn column_row(
         _ => None,
     };
     let number = |value: Option<i64>| value.map_or(Datum::Null, int4);
-    let (data_type, mut udt_schema, mut udt_name) = type_words(catalog, ty);
+    let (data_type, mut udt_schema, mut udt_name) = type_words(catalog, ty.layout());
     let mut refuses_null = is_version_18(catalog) && column.refuses_nulls();
     if let Some(domain) = column.domain.and_then(|id| catalog.types.get(&id)) {
         if catalog.is_array_of_domain(ty, domain.id) {

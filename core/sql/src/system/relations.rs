@@ -494,7 +494,7 @@ fn attribute(
         int4(declared.and_then(|it| it.statistics_target).map_or(-1, i64::from)),
         Datum::Int2(length),
         int2(number),
-        int4(i64::from(matches!(ty, SqlType::Array(_)))),
+        int4(i64::from(ty.element().is_some())),
         int4(match column {
             Some(column) if column.domain.is_some() => -1,
             Some(column) => types::column_modifier(column),

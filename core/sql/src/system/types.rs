@@ -175,6 +175,7 @@ fn plain(ty: SqlType) -> SqlType {
 /// The number of a type.
 pub fn type_oid(ty: SqlType) -> i64 {
     match ty {
+        SqlType::Typmod(typmod) => type_oid(typmod.layout()),
         SqlType::Enum(id) => oids::of(id),
         SqlType::Record(0) | SqlType::Unknown => 2249,
         SqlType::Record(id) => oids::of(id),

@@ -21,14 +21,7 @@ pub struct RoutineResolver;
 
 impl Resolver for RoutineResolver {
     fn named_type(&self, catalog: &Catalog, name: &TypeName) -> Result<Type> {
-        let mut context = BindContext::new(catalog, &[], 0);
-        let binder = context.binder();
-        let names = binder.names();
-        // A system relation has no row type here, so such a variable takes the fields of the row that it is given.
-        if name.named.as_ref().is_some_and(|named| !named.is_array && names.is_system_relation(&named.name)) {
-            return Ok(Type { ty: orrery_types::SqlType::Record(0), domain: None });
-        }
-        let meant = names.meant(name)?;
+        let meant = BindContext::new(catalog, &[], 0).binder().names().variable_type(name)?;
         Ok(Type { ty: meant.ty, domain: meant.domain.map(|it| it.id) })
     }
 

@@ -36,7 +36,7 @@ impl Binder<'_> {
     pub(crate) fn validate_plpgsql(&self, function: &Function) -> Result<()> {
         for variable in plpgsql::compile(function, &self.shared.limits.governor)?.variables {
             if let VariableType::Named(name) = &variable.ty {
-                self.names().meant(name).map_err(|error| error.moved_to(None))?;
+                self.names().variable_type(name).map_err(|error| error.moved_to(None))?;
             }
         }
         Ok(())
