@@ -49,7 +49,10 @@ impl Change {
                 .iter_from(&Commented { object, part: CommentedPart::Whole })
                 .take_while(move |it| it.0.object == object)
         };
-        let changed = &self.txn.redefined() | &self.txn.with_changed_security();
+        // Policies are not in the row of their table.
+        let mut changed = self.txn.redefined();
+        changed
+            .extend(self.before.access.objects.difference(&self.catalog.access.objects).map(|(id, _)| *id));
         for (on, _) in changed.into_iter().flat_map(on_object) {
             let before = self.before.table_by_id(on.object);
             let after = self.catalog.table_by_id(on.object);

@@ -84,11 +84,6 @@ impl CatalogWriter {
     pub(super) fn redefined(&self) -> BTreeSet<u32> {
         lock(&self.written).iter().filter(|it| DEFINITIONS.contains(&it.0)).map(|it| id_of(&it.1)).collect()
     }
-
-    /// The objects whose owner, privileges, policies or triggers were changed.
-    pub(super) fn with_changed_security(&self) -> BTreeSet<u32> {
-        lock(&self.written).iter().filter(|(tree, _)| *tree == SECURITY).map(|(_, key)| id_of(key)).collect()
-    }
 }
 
 impl Deref for CatalogWriter {

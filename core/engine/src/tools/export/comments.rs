@@ -4,9 +4,18 @@ use super::syntax::text_object;
 use super::syntax::{literal, name, own, path};
 use orrery_types::catalog::{Catalog, Commented, CommentedPart, UserTypeKind, is_temporary};
 
-/// The statements, in an order that does not depend on ids.
+/// The statements for all but policies, which a script creates later.
 pub(super) fn statements(catalog: &Catalog) -> Vec<String> {
-    let comments = catalog.comments.iter();
+    statements_for(catalog, |part| !matches!(part, CommentedPart::Policy(_)))
+}
+
+pub(super) fn policy_statements(catalog: &Catalog) -> Vec<String> {
+    statements_for(catalog, |part| matches!(part, CommentedPart::Policy(_)))
+}
+
+/// The statements, in an order that does not depend on ids.
+fn statements_for(catalog: &Catalog, is_wanted: fn(&CommentedPart) -> bool) -> Vec<String> {
+    let comments = catalog.comments.iter().filter(|(on, _)| is_wanted(&on.part));
     let mut statements: Vec<String> = comments
         .filter_map(|(on, text)| Some(format!("COMMENT ON {} IS {}", target(catalog, on)?, literal(text))))
         .collect();

@@ -101,6 +101,7 @@ async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
     script.out.after.extend(comments::statements(&catalog));
     script.positions(&positions);
     script.out.after.extend(access::statements(&catalog));
+    script.out.after.extend(comments::policy_statements(&catalog));
     script.out.after.append(&mut script.refreshes);
     Ok(script.out)
 }
