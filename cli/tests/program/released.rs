@@ -33,6 +33,7 @@ const FORMAT_11: &str = "released-1f05188.tar.gz";
 const FORMAT_11_LONG: &str = "released-bc902d3.tar.gz";
 const FORMAT_12: &str = "released-c90f55b.tar.gz";
 const FORMAT_12_ATTACHED: &str = "released-6b29670.tar.gz";
+const FORMAT_12_MODIFIERS: &str = "released-1fdb414.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -65,6 +66,7 @@ fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
         "long" => FORMAT_11_LONG,
         "moved" => FORMAT_12,
         "attached" => FORMAT_12_ATTACHED,
+        "modifiers" => FORMAT_12_MODIFIERS,
 
         _ => FORMAT_0,
     };
@@ -289,6 +291,8 @@ fn long_values_out_of_line() {
 fn a_locale_gist_brin_and_the_definitions_of_postgresql_18() {
     opens_whole("moved");
     opens_whole("attached");
+    opens_whole("modifiers");
+    old_export_is_equal("modifiers");
 }
 
 #[test]
