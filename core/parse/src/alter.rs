@@ -9,6 +9,12 @@ use super::parser::Parser;
 use orrery_base::{Error, Result};
 use orrery_types::keywords;
 
+fn suits_materialized_view(action: &AlterAction) -> bool {
+    use AlterAction::{Access, RenameColumn, RenameConstraint, RenameTo, SetSchema, Storage};
+    matches!(action, RenameTo(_) | RenameColumn { .. } | RenameConstraint { .. } | SetSchema(_) | Storage(..))
+        || matches!(action, Access(super::ast::TableAccess::Owner(_)))
+}
+
 impl Parser<'_> {
     /// What follows ALTER.
     pub(super) fn alter(&mut self, at: u32) -> Result<Statement> {
@@ -28,8 +34,13 @@ impl Parser<'_> {
             return self.alter_view();
         }
         if self.accept_all(&["materialized", "view"])? {
-            // The binder knows which actions a materialized view takes.
-            return self.alter_table().map(Statement::AlterTable);
+            let at = self.at()?;
+            let alter = self.alter_table()?;
+            // The name may be a table's, which must not lose a column or a constraint by this statement.
+            if !alter.actions.iter().all(suits_materialized_view) {
+                return Err(orrery_base::Error::unsupported("ALTER MATERIALIZED VIEW of this kind").at(at));
+            }
+            return Ok(Statement::AlterTable(alter));
         }
         if self.accept("schema")? {
             return self.alter_schema();
