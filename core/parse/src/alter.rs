@@ -9,12 +9,6 @@ use super::parser::Parser;
 use orrery_base::{Error, Result};
 use orrery_types::keywords;
 
-fn suits_materialized_view(action: &AlterAction) -> bool {
-    use AlterAction::{Access, RenameColumn, RenameConstraint, RenameTo, SetSchema, Storage};
-    matches!(action, RenameTo(_) | RenameColumn { .. } | RenameConstraint { .. } | SetSchema(_) | Storage(..))
-        || matches!(action, Access(super::ast::TableAccess::Owner(_)))
-}
-
 impl Parser<'_> {
     /// What follows ALTER.
     pub(super) fn alter(&mut self, at: u32) -> Result<Statement> {
@@ -34,13 +28,10 @@ impl Parser<'_> {
             return self.alter_view();
         }
         if self.accept_all(&["materialized", "view"])? {
-            let at = self.at()?;
-            let alter = self.alter_table()?;
-            // The name may be a table's, which must not lose a column or a constraint by this statement.
-            if !alter.actions.iter().all(suits_materialized_view) {
-                return Err(orrery_base::Error::unsupported("ALTER MATERIALIZED VIEW of this kind").at(at));
-            }
-            return Ok(Statement::AlterTable(alter));
+            return Ok(Statement::AlterTable(AlterTable {
+                is_materialized_view: true,
+                ..self.alter_table()?
+            }));
         }
         if self.accept("schema")? {
             return self.alter_schema();
@@ -94,7 +85,7 @@ impl Parser<'_> {
             None if self.accept_all(&["set", "schema"])? => vec![AlterAction::SetSchema(self.name()?)],
             None => self.list(|parser| parser.alter_action())?,
         };
-        Ok(AlterTable { name, only, if_exists, actions })
+        Ok(AlterTable { name, only, if_exists, is_materialized_view: false, actions })
     }
 
     pub(super) fn rename_action(&mut self) -> Result<Option<AlterAction>> {

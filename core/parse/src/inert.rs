@@ -44,7 +44,11 @@ impl Parser<'_> {
                 ("CREATE LANGUAGE", BUILT_IN_LANGUAGES)
             }
             "alter" if self.accept_language(&[])? => ("ALTER LANGUAGE", BUILT_IN_LANGUAGES),
-            "grant" if self.accept_language(&["usage", "on"])? || self.accept_language(&["all", "on"])? => {
+            "grant"
+                if self.accept_language(&["usage", "on"])?
+                    || self.accept_language(&["all", "on"])?
+                    || self.accept_language(&["all", "privileges", "on"])? =>
+            {
                 ("GRANT", BUILT_IN_LANGUAGES)
             }
             "drop" if self.accept_all(&["event", "trigger", "if", "exists"])? => {

@@ -219,6 +219,8 @@ pub struct AlterTable {
     pub only: bool,
     /// IF EXISTS
     pub if_exists: bool,
+    /// The statement says MATERIALIZED VIEW.
+    pub is_materialized_view: bool,
     pub actions: Vec<AlterAction>,
 }
 

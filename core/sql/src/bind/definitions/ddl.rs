@@ -214,16 +214,22 @@ impl DdlBinder<'_, '_> {
     }
 
     pub(crate) fn alter_table(&mut self, alter: &ast::AlterTable) -> Result<Ddl> {
-        let ast::AlterTable { name, only: _, if_exists, actions } = alter;
+        let ast::AlterTable { name, only: _, if_exists, is_materialized_view, actions } = alter;
         let stored = self.names.stored(&name.text).into_owned();
         let renames = |it: &ast::AlterAction| {
             use ast::AlterAction::{Access, RenameColumn, RenameTo, SetSchema, Storage};
             matches!(it, RenameTo(_) | RenameColumn { .. } | SetSchema(_) | Storage(..))
                 || matches!(it, Access(ast::TableAccess::Owner(_)))
         };
-        if self.catalog.table(&stored).is_some_and(|it| self.catalog.materialized.contains_key(&it.id.0))
-            && !actions.iter().all(renames)
-        {
+        let is_materialized = self
+            .catalog
+            .table(&stored)
+            .is_some_and(|table| self.catalog.materialized.contains_key(&table.id.0));
+        if *is_materialized_view && !is_materialized && is_taken(self.catalog, &stored) {
+            let message = format!("\"{}\" is not a materialized view", names::last(&stored));
+            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(name.at));
+        }
+        if is_materialized && !actions.iter().all(renames) {
             return Err(Error::unsupported("ALTER TABLE of a materialized view").at(name.at));
         }
         let Some(table) = self.catalog.table(&stored).cloned() else {
@@ -412,7 +418,13 @@ impl DdlBinder<'_, '_> {
         };
         let actions = vec![action];
         let name = Name { text: table.name.clone(), at: 0 };
-        let alter = Arc::new(ast::AlterTable { name, only: true, if_exists: false, actions });
+        let alter = Arc::new(ast::AlterTable {
+            name,
+            only: true,
+            if_exists: false,
+            is_materialized_view: false,
+            actions,
+        });
         Ok(Ddl::AlterTable { table, alter, others: Vec::new(), parts: Vec::new(), notices: Vec::new() })
     }
 

@@ -331,7 +331,13 @@ impl DdlBinder<'_, '_> {
             return refuse(SqlState::INVALID_OBJECT_DEFINITION, message);
         }
         let name = Name { text: table.name.clone(), at: 0 };
-        let alter = Arc::new(ast::AlterTable { name, only: true, if_exists: false, actions: Vec::new() });
+        let alter = Arc::new(ast::AlterTable {
+            name,
+            only: true,
+            if_exists: false,
+            is_materialized_view: false,
+            actions: Vec::new(),
+        });
         Ok(Ddl::AlterTable { table, alter, others: Vec::new(), parts: Vec::new(), notices: Vec::new() })
     }
 
