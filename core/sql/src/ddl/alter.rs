@@ -91,10 +91,32 @@ impl Change {
             }
         }
         let changed: Vec<TreeId> = below.iter().chain([&current]).map(|table| table.id).collect();
+        // A child keeps a CHECK while any parent has one of that name, so the old ones go everywhere before a new one comes.
+        let drops_check = |action: &AlterAction| matches!(action, AlterAction::DropConstraint { name, .. } if current.checks.iter().any(|check| check.name == name.text));
+        let (drops, others): (Vec<_>, Vec<_>) = alter.actions.iter().cloned().partition(drops_check);
+        if below.is_empty() || drops.is_empty() || others.is_empty() {
+            self.alter_hierarchy(at, current.clone(), alter).await?;
+        } else {
+            for actions in [drops, others] {
+                let table = Arc::new(self.current(&current)?);
+                self.alter_hierarchy(at, table, &AlterTable { actions, ..alter.clone() }).await?;
+            }
+        }
+        self.settle_new_not_nulls(&current, &alter.actions)?;
+        self.adopt_orphaned_checks(&current)?;
+        self.keep_local(&local_not_nulls)?;
+        self.alter_table_access(table, &alter.actions)?;
+        self.check_keys_of_retyped(at, &changed, &alter.actions).await
+    }
+
+    /// Alters a table and, without ONLY, all that inherit from it.
+    async fn alter_hierarchy(&mut self, at: At<'_>, top: Arc<Table>, alter: &AlterTable) -> Result<()> {
+        let was_inherited = self.is_inherited;
+        let table_count = if alter.only { 1 } else { self.catalog.descendants(&top).len() + 1 };
         // Each table, as it was, with what it is to do; then those that inherit from it.
-        let mut open = vec![(current.clone(), alter.actions.clone())];
+        let mut open = vec![(top, alter.actions.clone())];
         while let Some((table, actions)) = open.pop() {
-            cx.charge(64 * changed.len()).await?;
+            at.cx.charge(64 * table_count).await?;
             self.alter_one(at, &table, &actions).await?;
             if alter.only {
                 break;
@@ -109,11 +131,8 @@ impl Change {
             self.is_inherited = true;
             self.txn.begin_statement()?;
         }
-        self.settle_new_not_nulls(&current, &alter.actions)?;
-        self.adopt_orphaned_checks(&current)?;
-        self.keep_local(&local_not_nulls)?;
-        self.alter_table_access(table, &alter.actions)?;
-        self.check_keys_of_retyped(at, &changed, &alter.actions).await
+        self.is_inherited = was_inherited;
+        Ok(())
     }
 
     /// Foreign keys around columns that got another type hold as before: rows are looked up by other bytes now. Errors: 42804, 23503;
