@@ -131,6 +131,8 @@ pub(super) struct Literals {
     pub(super) bare: Vec<(ColumnId, Expr, u32)>,
     /// The types of casts, as written: with a length or a precision.
     pub(super) casts: Vec<(ColumnId, SqlType)>,
+    /// Columns that also stand for an expression which needs no computation but has no precision, as `u::timestamp` has none.
+    pub(super) without_precision: Vec<ColumnId>,
 }
 
 /// Keys of rows: `ctid`, and what finds a row again.

@@ -63,7 +63,7 @@ impl ExprBinder<'_, '_> {
             args.push(self.binder.coerce(expr, ty, context, at)?);
         }
         let is_of_oids = ty == SqlType::Reg(Reg::Oid) && self.binder.has_catalog_types();
-        let ty = ty.array().unwrap_or(ty);
+        let ty = ty.array().unwrap_or(ty).layout();
         let array =
             self.binder.fold(Expr::Call { function: &arrays::CONSTRUCTOR, args, ty, position: at })?;
         let expr = if is_of_oids {

@@ -590,8 +590,8 @@ pub(crate) fn read_text(catalog: &Catalog, text: Expr, ty: SqlType, at: u32) -> 
 /// See [`records::READ`].
 pub(super) fn made_of(catalog: &Catalog, ty: SqlType, field_count: &mut usize) -> Result<Datum> {
     Ok(match ty {
-        SqlType::Array(element) => {
-            row_of(vec![(String::new(), made_of(catalog, element.ty(), field_count)?)])
+        _ if let Some(element) = ty.element() => {
+            row_of(vec![(String::new(), made_of(catalog, element, field_count)?)])
         }
         SqlType::Record(id) if field_domains(catalog, id).iter().any(Option::is_some) => {
             return Err(Error::unsupported("cast of a text to a type with domains inside another type"));

@@ -26,7 +26,7 @@ impl ExprBinder<'_, '_> {
         }
         let Meant { ty, domain } = self.binder.names().named_type(named)?;
         let at_input = location(input);
-        let inner = match (&input.kind, ty) {
+        let inner = match (&input.kind, ty.layout()) {
             (ast::ExprKind::Array(items), SqlType::Array(_)) => {
                 self.array_constructor(items, ty.element(), at_input)?.expr
             }

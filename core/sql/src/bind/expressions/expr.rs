@@ -209,8 +209,8 @@ impl ExprBinder<'_, '_> {
         };
         let mut inner = match (&input.kind, ty.layout()) {
             // The elements are cast, not the array.
-            (ExprKind::Array(items), SqlType::Array(element)) => {
-                self.array_constructor(items, Some(element.ty()), at_input)?.expr
+            (ExprKind::Array(items), SqlType::Array(_)) => {
+                self.array_constructor(items, ty.element(), at_input)?.expr
             }
             _ => self.expr(input)?,
         };

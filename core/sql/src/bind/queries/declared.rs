@@ -23,19 +23,31 @@ impl Binder<'_> {
         }
     }
 
-    /// The table's column whose values a column has. All inputs of a set operation must have the same precision.
+    /// Whether both are columns of tables, and were declared with one precision.
+    pub(super) fn have_same_precision(&self, one: ColumnId, other: ColumnId) -> bool {
+        let columns = self.table_column(one).zip(self.table_column(other));
+        columns.is_some_and(|(one, other)| is_same_precision(one, other))
+    }
+
+    fn table_column(&self, id: ColumnId) -> Option<&Column> {
+        let (occurrence, ordinal) = self.shared.statement.columns[id].origin?;
+        self.shared.statement.tables[occurrence].columns.get(ordinal)
+    }
+
+    /// The table's column whose values and precision a column has. All inputs of a set operation must have the same precision.
     fn shown_column(&self, root: &Logical, id: ColumnId) -> Option<&Column> {
-        let statement = &self.shared.statement;
-        if let Some((occurrence, ordinal)) = statement.columns[id].origin {
-            return statement.tables[occurrence].columns.get(ordinal);
+        if self.shared.literals.without_precision.contains(&id) {
+            return None;
+        }
+        if let Some(column) = self.table_column(id) {
+            return Some(column);
         }
         match definition(root, id)? {
             Definition::Expr(input, Expr::Column { id, .. }) => self.shown_column(input, *id),
             Definition::Arms(arms) => {
-                let precision = |column: &Column| (column.modifier, column.declared.has_full_precision);
                 let mut shown = arms.iter().map(|(arm, id)| self.shown_column(arm, *id));
                 let first = shown.next()??;
-                shown.all(|other| other.map(precision) == Some(precision(first))).then_some(first)
+                shown.all(|other| other.is_some_and(|other| is_same_precision(first, other))).then_some(first)
             }
             Definition::Expr(..) | Definition::Rows(_) => None,
         }
@@ -96,6 +108,10 @@ impl Binder<'_> {
             _ => ty.base_of_value(),
         }
     }
+}
+
+fn is_same_precision(one: &Column, other: &Column) -> bool {
+    one.modifier == other.modifier && one.declared.has_full_precision == other.declared.has_full_precision
 }
 
 fn is_null(expr: &Expr) -> bool {

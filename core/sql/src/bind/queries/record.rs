@@ -184,7 +184,7 @@ impl Binder<'_> {
         let FieldType { name, ty, domain: _ } = field;
         let ty = *ty;
         let is_json = |ty: SqlType| matches!(ty, SqlType::Json | SqlType::Jsonb);
-        let function = match ty {
+        let function = match ty.layout() {
             SqlType::Array(element) if is_json(element.ty()) => "json field of json",
             SqlType::Array(_) => "json field array",
             SqlType::Record(_) => "json field",
@@ -255,6 +255,10 @@ impl NameResolver<'_> {
 
 fn typed_fields(catalog: &Catalog, shape: Shape, id: u32) -> Vec<FieldType> {
     let domains = field_domains(catalog, id);
+    // A table's shape lacks the precision of its columns.
+    let shape = catalog.table_by_id(id).map_or(shape, |table| {
+        table.visible().map(|(_, column)| (column.name.clone(), column.assigned())).collect()
+    });
     let field = |(place, (name, ty)): (usize, (String, SqlType))| FieldType {
         name,
         ty,

@@ -442,6 +442,11 @@ impl Binder<'_> {
                         ExprKind::Cast { ty, .. } => Some(*ty),
                         _ => None,
                     };
+                    if let Expr::Column { id, .. } = value
+                        && !matches!(expr.kind, ExprKind::Column { .. })
+                    {
+                        self.shared.literals.without_precision.push(id);
+                    }
                     outputs.push(Output { expr: value, domain, name, at: location(expr), cast });
                 }
             }

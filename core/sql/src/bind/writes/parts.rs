@@ -142,6 +142,12 @@ impl DmlBinder<'_, '_> {
         let old =
             if rest.is_empty() { Expr::Literal { value: Datum::Null, ty: shape[place].1 } } else { old };
         let mut new = self.with_part(scope, column, old, rest, value)?;
+        // A changed element is rounded with its whole array.
+        if let target @ SqlType::Typmod(_) = shape[place].1
+            && !rest.is_empty()
+        {
+            new = self.coerce_part(column, target, (new, column.at))?;
+        }
         if let Some(domain) = field_domains(self.catalog, id).get(place).cloned().flatten() {
             new = self.binder.checked(new, &domain, column.at)?;
         }

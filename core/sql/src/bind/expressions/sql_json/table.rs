@@ -121,7 +121,7 @@ impl ExprBinder<'_, '_> {
         let declared = query.returning.as_ref().expect("the parser gives each column a type");
         let meant = self.binder.json_output(declared, at)?;
         let holds_json = is_json(meant.ty)
-            || matches!(meant.ty, SqlType::Array(_) | SqlType::Record(_))
+            || matches!(meant.ty.layout(), SqlType::Array(_) | SqlType::Record(_))
             || declared.format != JsonFormat::Unspecified
             || query.wrapper.is_some()
             || query.omits_quotes.is_some();
