@@ -96,7 +96,7 @@ impl Change {
         }
     }
 
-    fn remove_extensions(&mut self, names: Vec<String>) -> Result<()> {
+    pub(super) fn remove_extensions(&mut self, names: Vec<String>) -> Result<()> {
         names.iter().try_for_each(|name| {
             self.catalog.extensions.remove(name);
             self.txn.delete(EXTENSIONS, name.as_bytes())

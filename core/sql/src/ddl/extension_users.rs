@@ -11,6 +11,20 @@ use orrery_types::catalog::{Catalog, Definition, Node};
 
 /// What must be dropped with an extension. Errors: 2BP01 if there is any, without CASCADE; 42501.
 pub(super) fn dropped_with(catalog: &Catalog, extension: &str, cascade: bool) -> Result<Vec<Node>> {
+    let users = of(catalog, extension);
+    if !cascade && let Some(user) = users.first() {
+        let message = format!("cannot drop extension {extension} because other objects depend on it");
+        return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message)
+            .with_detail(format!("{} depends on extension {extension}", catalog.describe_node(user)))
+            .with_hint("Use DROP ... CASCADE to drop the dependent objects too."));
+    }
+    // An extension has no owner, so dropping it gives no right over the objects of others.
+    users.iter().try_for_each(|user| catalog.require_owner(user.object()))?;
+    Ok(users)
+}
+
+/// The users of an extension.
+pub(super) fn of(catalog: &Catalog, extension: &str) -> Vec<Node> {
     let is_user = |definition: &Definition| {
         definition.is_resolved() && has_node(definition, &|node| is_use(node, extension))
     };
@@ -33,15 +47,7 @@ pub(super) fn dropped_with(catalog: &Catalog, extension: &str, cascade: bool) ->
             object.policies.iter().filter(|policy| policy.using.iter().chain(&policy.check).any(is_user));
         users.extend(policies.map(|policy| Node::Policy(*id, policy.name.clone())));
     }
-    if !cascade && let Some(user) = users.first() {
-        let message = format!("cannot drop extension {extension} because other objects depend on it");
-        return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message)
-            .with_detail(format!("{} depends on extension {extension}", catalog.describe_node(user)))
-            .with_hint("Use DROP ... CASCADE to drop the dependent objects too."));
-    }
-    // An extension has no owner, so dropping it gives no right over the objects of others.
-    users.iter().try_for_each(|user| catalog.require_owner(user.object()))?;
-    Ok(users)
+    users
 }
 
 /// Whether any node of a definition's syntax tree passes a test.

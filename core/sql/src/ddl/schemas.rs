@@ -5,12 +5,12 @@
 
 use super::alter::At;
 use super::change::Change;
-use super::{SCHEMAS, SchemaChange, codec};
+use super::{SCHEMAS, SchemaChange, codec, extension_users};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::Name;
 use orrery_types::catalog::access::{ObjectKind, PUBLIC_SCHEMA, schema_id};
 use orrery_types::catalog::text_objects::TextObject;
-use orrery_types::catalog::{Commented, CommentedPart, Function, Sequence, UserType, View};
+use orrery_types::catalog::{Commented, CommentedPart, Function, Node, Sequence, UserType, View, hypertable};
 use orrery_types::names;
 
 impl Change {
@@ -30,8 +30,39 @@ impl Change {
                 self.check_schema(&names::stored_in(id, ""))?;
                 self.put_schema(id, name)
             }
-            SchemaChange::Drop { ids, cascade, tables: _ } => self.drop_ids(at, ids, cascade).await,
+            SchemaChange::Drop { ids, cascade, tables: _ } => self.drop_schemas(at, ids, cascade).await,
         }
+    }
+
+    /// Drops schemas with the extensions in them. Errors: 2BP01 without CASCADE.
+    async fn drop_schemas(&mut self, at: At<'_>, ids: Vec<u32>, cascade: bool) -> Result<()> {
+        let extensions = self.catalog.extensions.values();
+        let inside = extensions.filter(|extension| ids.contains(&extension.schema.unwrap_or(PUBLIC_SCHEMA)));
+        let mut extensions = Vec::from_iter(inside.map(|extension| extension.name.clone()));
+        let mut roots = Vec::from_iter(ids.into_iter().map(Node::Object));
+        if !cascade && let Some(name) = extensions.first() {
+            let message = "cannot drop schema because other objects depend on it";
+            return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                .with_detail(format!("extension {name} depends on the schema"))
+                .with_hint("Use DROP ... CASCADE to drop the dependent objects too."));
+        }
+        // What goes with the schema anyway needs no further right.
+        let going = self.catalog.cascade(&roots).order;
+        for name in &extensions {
+            let users = extension_users::of(&self.catalog, name);
+            for user in users
+                .into_iter()
+                .filter(|user| !going.contains(user) && !going.contains(&Node::Object(user.object())))
+            {
+                self.catalog.require_owner(user.object())?;
+                roots.push(user);
+            }
+        }
+        self.drop_nodes(at, &roots, cascade).await?;
+        // Hypertables in other schemas stay, and their dumps need the extension.
+        extensions
+            .retain(|name| name != hypertable::EXTENSION || self.catalog.hypertables().next().is_none());
+        self.remove_extensions(extensions)
     }
 
     /// Errors: 3F000 when the schema of a stored name is gone.

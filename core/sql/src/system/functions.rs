@@ -219,9 +219,14 @@ pub(crate) fn is_built_in_function(catalog: &Catalog, written: &str, argument_co
     // pgcrypto has a copy of this one in its own schema.
     let is_in_reach =
         schema == "pg_catalog" || name == "gen_random_uuid" && catalog.extensions.contains_key("pgcrypto");
-    of_system(catalog).any(|function| {
+    let mut listed = of_system(catalog).filter(|function| function.name == name).peekable();
+    if listed.peek().is_none() {
+        // The binder writes some functions of extensions itself, and `pg_proc` does not list those.
+        return functions::extensions::of_function(name)
+            .is_some_and(|extension| catalog.extensions.contains_key(extension.name));
+    }
+    listed.any(|function| {
         (function.extension.is_some() || is_in_reach)
-            && function.name == name
             && argument_count.is_none_or(|count| count == function.args.len())
     })
 }
