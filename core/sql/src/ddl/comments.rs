@@ -7,6 +7,7 @@ use super::change::Change;
 use super::{COMMENTS, codec};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::{Catalog, CatalogFormat, Commented, CommentedPart, Table};
+use orrery_types::names;
 
 impl Change {
     /// Errors: 42704 when what it is on has gone.
@@ -84,6 +85,13 @@ pub(super) fn new_name(part: &CommentedPart, before: &Table, after: &Table) -> O
         | CommentedPart::Function(_)
         | CommentedPart::Policy(_) => return None,
     };
+    // A NOT NULL is found by its own name, whatever schema the stored name has.
+    if !is_index
+        && names::prefix_of(&before.name) != names::prefix_of(&after.name)
+        && let Some(ordinal) = crate::bind::not_null::named(before, name)
+    {
+        return crate::bind::not_null::name_of(after, ordinal).map(CommentedPart::Constraint);
+    }
     let has = if is_index { has_index(after, name) } else { has_constraint(after, name) };
     if has {
         return None;

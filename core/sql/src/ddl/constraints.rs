@@ -230,6 +230,14 @@ impl Change {
             let message = format!("multiple primary keys for table \"{table}\" are not allowed");
             return wrong(SqlState::INVALID_TABLE_DEFINITION, message);
         }
+        let mut key_columns = keys.iter().map(|&ordinal| &table.columns[ordinal]);
+        if is_primary && let Some(column) = key_columns.find(|column| column.declared.not_null.no_inherit) {
+            let message = format!(
+                "cannot create primary key on column \"{}\", whose NOT NULL is NO INHERIT",
+                column.name
+            );
+            return wrong(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
+        }
         let has_collation_keys = found.columns.iter().any(|key| table.columns[key.ordinal].hidden);
         if !is_primary || constraint.deferrable.0 || has_collation_keys {
             if is_primary {

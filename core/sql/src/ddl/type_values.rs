@@ -220,9 +220,12 @@ impl Change {
             let message = "could not serialize access due to a concurrent schema change";
             return Err(Error::new(SqlState::SERIALIZATION_FAILURE, message));
         }
-        let mut keys =
-            change.tables.iter().flat_map(|table| &table.inheritance.partitioning).flat_map(|by| &by.keys);
-        if keys.any(|key| change.is_in(key.ty)) {
+        // A key that is an expression may have the type although no column has.
+        let has_such_key = |table: &Arc<Table>| {
+            let mut keys = table.inheritance.partitioning.iter().flat_map(|partitioning| &partitioning.keys);
+            keys.any(|key| change.is_in(key.ty))
+        };
+        if self.catalog.tables.values().any(has_such_key) {
             return Err(Error::unsupported("changing the values of a type that is a partition key"));
         }
         self.follow_in_definitions(&change)?;

@@ -51,7 +51,7 @@ fn of_bound(catalog: &Catalog, parent: &Table, partitioning: &Partitioning, boun
             let (key, ty) = (shown(catalog, &keys[0]), keys[0].ty);
             let known = values.iter().filter(|it| !it.is_null());
             let known: Vec<String> =
-                known.map(|stored| typed_value(&written_edge(&keys[0], stored), ty)).collect();
+                known.map(|stored| typed_value(catalog, &written_edge(&keys[0], stored), ty)).collect();
             let has_null = known.len() < values.len();
             let among = match known.as_slice() {
                 [] => return vec![format!("({key} IS NULL)")],
@@ -81,7 +81,7 @@ fn end(catalog: &Catalog, keys: &[PartitionKey], edges: &[Edge], is_lower: bool)
     let (mut arms, mut equal) = (Vec::new(), Vec::new());
     for (place, (key, edge)) in keys.iter().zip(edges).enumerate() {
         let Edge::Value(value) = edge else { break };
-        let (key, value) = (shown(catalog, key), typed_value(&written_edge(key, value), key.ty));
+        let (key, value) = (shown(catalog, key), typed_value(catalog, &written_edge(key, value), key.ty));
         let operator = match (is_lower, edges.get(place + 1)) {
             (true, None | Some(Edge::Min)) => ">=",
             (true, _) => ">",

@@ -8,7 +8,7 @@ use orrery_expr::Expr;
 use orrery_types::SqlType;
 use orrery_types::catalog::declared::collate_clause;
 use orrery_types::catalog::{
-    Bound, Catalog, Edge, HashVersion, Index, PartitionKey, Partitioning, Strategy, Table,
+    Bound, Catalog, Edge, HashVersion, Index, PartitionKey, Partitioning, Strategy, Table, ValueType,
 };
 use orrery_types::datum::Datum;
 use orrery_types::text::{self as texts, FormatSettings};
@@ -142,7 +142,11 @@ pub fn key_list(catalog: &Catalog, table: &Table, style: Style) -> String {
 }
 
 /// A value in an expression.
-pub(super) fn typed_value(value: &Datum, ty: SqlType) -> String {
+pub(super) fn typed_value(catalog: &Catalog, value: &Datum, ty: SqlType) -> String {
+    if let SqlType::Enum(_) = ty {
+        let name = super::type_text(catalog, ValueType::Plain(ty));
+        return format!("{}::{name}", self::value(value, ty));
+    }
     crate::explain::print(&Expr::Literal { value: value.clone(), ty }, &[])
 }
 
