@@ -8,7 +8,9 @@ use sqllogictest::{DB, DBOutput, Record};
 use std::path::Path;
 
 /// Queries with these words change what the next run gives, or see the view.
-const UNSTABLE: [&str; 13] = [
+const UNSTABLE: [&str; 15] = [
+    "lo_create",
+    "lo_open",
     "txid_",
     "nextval",
     "setval",
@@ -91,6 +93,8 @@ fn file(path: &Path, failures: &mut Vec<String>) -> usize {
     let (database, temp) = (Database::in_memory().unwrap(), tempfile::tempdir().unwrap());
     let session = TestSession::new(database.connect(), temp.path().to_owned());
     let (mut trial, mut count) = (Trial { session, observer: database.connect() }, 0);
+    // A file may change its role, which must still be able to make the view.
+    trial.session.run("grant create on schema public to public").unwrap();
     for record in sqllogictest::parse_file::<Letter>(path).unwrap() {
         let (Record::Statement { sql, loc, .. } | Record::Query { sql, loc, .. }) = &record else { continue };
         let lower = sql.to_lowercase();

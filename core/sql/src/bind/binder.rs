@@ -162,7 +162,7 @@ impl<'a> Binder<'a> {
         // A definition may have been accepted because of what its functions' bodies are made of.
         let inlining =
             if self.reading.inlining == Inlining::Nothing { Inlining::All } else { self.reading.inlining };
-        Binder { reading: Reading { is_stored: true, inlining, ..self.reading }, ..self.child() }
+        Binder { reading: Reading { is_stored: true, inlining, mark: None, ..self.reading }, ..self.child() }
     }
 
     /// Binds a clause of the current SELECT that allows no aggregates. Errors call it `clause`.

@@ -71,6 +71,7 @@ pub(super) struct Reading {
     /// What is being bound was stored: its literals are read under the default settings.
     pub(super) is_stored: bool,
     pub(super) inlining: Inlining,
+    pub(super) mark: Option<crate::bind::stored::implied::OpenMark>,
 }
 
 /// `$1…`

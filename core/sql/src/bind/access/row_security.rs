@@ -107,7 +107,7 @@ impl Binder<'_> {
         let range = Ref::Range { number: 0, alias: "" }.name();
         let scope = TableScope::new(self, table, if is_resolved { &range } else { names::last(&table.name) });
         let mut child = Binder {
-            reading: Reading { is_stored: false, ..self.reading },
+            reading: Reading { is_stored: false, mark: None, ..self.reading },
             ctes: &mut Vec::new(),
             outer: &mut Vec::new(),
             hidden: &[],

@@ -291,6 +291,18 @@ impl ExprBinder<'_, '_> {
         } else {
             array
         };
+        self.quantified_elements((input, at_input), (op, all), lookup, (array, at_array), at)
+    }
+
+    /// The same of operands that are bound.
+    pub(crate) fn quantified_elements(
+        &mut self,
+        (input, at_input): Located,
+        (op, all): (&str, bool),
+        lookup: &ast::OperatorLookup,
+        (array, at_array): Located,
+        at: u32,
+    ) -> Result<Expr> {
         let Some(element) = array.ty().element() else {
             let message = "op ANY/ALL (array) requires array on right side";
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
@@ -309,9 +321,14 @@ impl ExprBinder<'_, '_> {
             }
         }
         let users_operator = self.binder.operator_of_elements(op, lookup, [input.ty(), element], at)?;
+        if let Some(operator) = &users_operator {
+            self.binder.record_implied(operator, at)?;
+        }
+        let has_own_operator = self.binder.has_own_operator(op, element);
         let compare = |binder: &mut Binder<'_>, sides: Vec<Located>| match &users_operator {
             // No subquery can run for each element, so a function that needs one is called.
             Some(operator) => binder.outside_plans().operator_call(operator, sides, at),
+            None if has_own_operator => binder.outside_plans().operator(op, sides, at),
             None => binder.operator(op, sides, at),
         };
         let (input, array, element) = match element {
@@ -331,7 +348,7 @@ impl ExprBinder<'_, '_> {
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
         if users_operator.is_none()
-            && !self.binder.has_own_operator(op, element)
+            && !has_own_operator
             && let Some(call) = self.binder.quantified_call(&test, (&array, at_array), all, at)?
         {
             return Ok(call);

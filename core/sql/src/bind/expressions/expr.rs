@@ -10,6 +10,7 @@ use crate::bind::expressions::rewritten::rewritten_aggregate;
 use crate::bind::expressions::row::parts;
 use crate::bind::expressions::subquery::compared_type;
 use crate::bind::queries::scope::{Scope, no_column, no_from_entry};
+use crate::bind::stored::implied::as_mark;
 use crate::bind::stored::record::FIRST_NODE;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
@@ -179,6 +180,11 @@ impl ExprBinder<'_, '_> {
             ExprKind::Cast { input, ty } => self.cast(input, *ty, at),
             ExprKind::NamedCast { input, named } => return self.named_cast(input, named, at),
             ExprKind::Regclass(text) => self.binder.reg_constant(text, Reg::Class, at),
+            ExprKind::Function(call)
+                if let Some((operator, construct)) = as_mark(self.binder.catalog, call) =>
+            {
+                return self.marked_construct(operator.id, construct);
+            }
             ExprKind::Function(function) => return self.function_call(function, at),
             ExprKind::Coalesce(args) => return self.coalesce(args, at),
             ExprKind::NullIf(a, b) => self.null_if(a, b, at),

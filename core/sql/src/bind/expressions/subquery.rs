@@ -55,7 +55,7 @@ impl ExprBinder<'_, '_> {
         };
         let form = form_of(expr);
         if let Some((_, first, known)) = written.iter().find(|it| it.0 == form) {
-            self.binder.record(expr.at, |it| drop(it.repeated.insert(expr.at, first.kind.clone())));
+            self.binder.record(expr.at, |recorder| recorder.repeat(expr.at, first));
             return Ok(known.clone());
         }
         let counts = |level: &Level| (level.aggregates.len(), level.windows.len(), level.series.len());
@@ -172,6 +172,14 @@ impl ExprBinder<'_, '_> {
             inputs.push((self.expr(part)?, at_part));
         }
         let at_query = query.at;
+        // A user's operator may have to call its function. The test of each element of an array can, but that of a subquery cannot.
+        if let [(only, at_only)] = inputs.as_slice()
+            && self.binder.has_own_operator(op, only.ty())
+        {
+            let rows = (self.array_query(query, at)?, at_query);
+            let lookup = ast::OperatorLookup::OfOperands;
+            return self.quantified_elements((only.clone(), *at_only), (op, all), &lookup, rows, at);
+        }
         let (query, args) = self.inner_query(query)?;
         if query.fields.len() != inputs.len() {
             let few = query.fields.len() < inputs.len();

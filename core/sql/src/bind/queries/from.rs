@@ -7,6 +7,7 @@ use crate::bind::queries::qualifier::{self, SYSTEM_RELATION};
 use crate::bind::queries::sampled::{SampledBy, sample};
 use crate::bind::queries::scope::{Scope, ScopeColumn, Source, SourceColumn, StoredTable};
 use crate::bind::state::Level;
+use crate::bind::stored::implied::marked_operator;
 use crate::bind::stored::record::{ColumnUse, Expansion, FIRST_NODE, Meaning};
 use crate::bind::system::system_view;
 use crate::bind::writes::rules::EVENT_ROWS;
@@ -15,8 +16,10 @@ use orrery_expr::Expr;
 use orrery_parse::ast::{self, Alias, JoinCondition, MergedColumn, Name, TableExpr};
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::{JoinKind, ROW_KEY};
+use orrery_types::catalog::{Catalog, Function};
 use orrery_types::{CastContext, Reg, SqlType};
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// What messages and printed definitions call a subquery without an alias.
 pub(crate) const UNNAMED_SUBQUERY: &str = "unnamed_subquery";
@@ -341,7 +344,9 @@ impl FromBinder<'_, '_> {
                 self.join_using(left_scope, right_scope, &columns, (kind, alias.as_ref()), at)?
             }
             JoinCondition::Merged(columns, alias) => {
-                let columns: Vec<_> = columns.iter().map(UsingColumn::resolved).collect();
+                let catalog = self.binder.catalog;
+                let columns: Vec<_> =
+                    columns.iter().map(|column| UsingColumn::resolved(catalog, column)).collect();
                 self.join_using(left_scope, right_scope, &columns, (kind, Some(alias)), at)?
             }
             JoinCondition::Natural => {
@@ -417,7 +422,7 @@ impl FromBinder<'_, '_> {
         let mut on = Vec::with_capacity(columns.len());
         let mut merged: Vec<ScopeColumn> = Vec::with_capacity(columns.len());
         let (mut casts, mut pairs) = (Vec::new(), Vec::new());
-        for UsingColumn { name, sides } in columns {
+        for UsingColumn { name, sides, operator } in columns {
             let find = |scope: &Scope, (table, own), side: &str| match scope.find(table, own)? {
                 Some(column) => Ok(column.clone()),
                 None => {
@@ -434,7 +439,19 @@ impl FromBinder<'_, '_> {
             pairs.push([ColumnUse::from(&a), ColumnUse::from(&b)]);
             let sides =
                 vec![(self.binder.column_expr(a.id), name.at), (self.binder.column_expr(b.id), name.at)];
-            on.push(self.binder.operator("=", sides, name.at)?);
+            let operator = match operator {
+                Some(stored) => Some(Arc::clone(stored)),
+                None => self.binder.operator_of_row("=", &sides, name.at)?,
+            };
+            on.push(match operator {
+                Some(operator) => {
+                    self.binder.record(at, |recorder| {
+                        recorder.merging_operators.insert((at, merged.len()), operator.id);
+                    });
+                    self.binder.operator_call(&operator, sides, name.at)?
+                }
+                None => self.binder.built_in_operator("=", sides, name.at)?,
+            });
             // The side that has no made-up NULLs gives the value; of an inner join, the one that has the common type.
             let ty = common_type(self.binder.catalog, "JOIN/USING", &[(a.ty, name.at), (b.ty, name.at)])?;
             let inner = matches!(kind, ast::JoinKind::Inner | ast::JoinKind::Cross);
@@ -500,19 +517,23 @@ impl FromBinder<'_, '_> {
 struct UsingColumn<'n> {
     name: &'n Name,
     sides: [(Option<&'n Name>, &'n Name); 2],
+    /// The user's `=` that a stored definition compares them by.
+    operator: Option<&'n Arc<Function>>,
 }
 
 impl<'n> UsingColumn<'n> {
     fn by_name(name: &'n Name) -> Self {
-        UsingColumn { name, sides: [(None, name); 2] }
+        UsingColumn { name, sides: [(None, name); 2], operator: None }
     }
 
-    fn resolved(MergedColumn { name, left, right }: &'n MergedColumn) -> Self {
+    fn resolved(catalog: &'n Catalog, MergedColumn { name, left, right }: &'n MergedColumn) -> Self {
+        let mark = marked_operator(catalog, right);
+        let right = mark.map_or(right, |(_, column)| column);
         let side = |expr: &'n ast::Expr| match &expr.kind {
             ast::ExprKind::Column { table, name } => (table.as_ref(), name),
             _ => (None, name),
         };
-        UsingColumn { name, sides: [side(left), side(right)] }
+        UsingColumn { name, sides: [side(left), side(right)], operator: mark.map(|(operator, _)| operator) }
     }
 }
 

@@ -35,21 +35,19 @@ impl Binder<'_> {
         self.operator_call(&operator, args, at)
     }
 
-    /// An operator that a construct implies, such as IN or BETWEEN. Errors: 42883, 42725; 0A000 for a user's in a definition.
+    /// An operator that a construct implies, such as IN or BETWEEN. Errors: 42883, 42725.
     pub(crate) fn operator(&mut self, op: &str, args: Vec<Located>, at: u32) -> Result<Expr> {
         match self.operator_of_row(op, &args, at)? {
-            // A definition has no place to note which operator the construct stands for.
-            Some(_) if self.shared.recorder.is_some() => {
-                Err(Error::unsupported(format!("a user's operator {op} in this construct of a definition"))
-                    .at(at))
+            Some(operator) => {
+                self.record_implied(&operator, at)?;
+                self.operator_call(&operator, args, at)
             }
-            Some(operator) => self.operator_call(&operator, args, at),
             None => self.built_in_operator(op, args, at),
         }
     }
 
-    /// The user's operator that `op ANY (array)` applies to an input and an element, if no built-in one takes their types. A definition
-    /// has none, because it could not note which. Errors: 42725, 42501.
+    /// The user's operator that `op ANY (array)` applies to an input and an element, if no built-in one takes their types.
+    /// Errors: 42725, 42501.
     pub(crate) fn operator_of_elements(
         &self,
         op: &str,
@@ -57,15 +55,15 @@ impl Binder<'_> {
         types: [SqlType; 2],
         at: u32,
     ) -> Result<Option<Arc<Function>>> {
+        if let Some(mark) = self.open_mark().filter(|mark| mark.at == at) {
+            return Ok(self.catalog.functions.get(&mark.operator).cloned());
+        }
         let all = match lookup {
             OperatorLookup::BuiltIn | OperatorLookup::OfOperands => Vec::new(),
             OperatorLookup::Path => self.names().users_operators(op),
             OperatorLookup::Schema(schema) => self.names().users_operators(&names::written(schema, op)),
         };
-        if all.is_empty()
-            || self.shared.recorder.is_some()
-            || *lookup == OperatorLookup::Path && self.has_built_in_operator(op, &types)
-        {
+        if all.is_empty() || *lookup == OperatorLookup::Path && self.has_built_in_operator(op, &types) {
             return Ok(None);
         }
         let operator =
@@ -89,14 +87,21 @@ impl Binder<'_> {
     }
 
     /// The operator by which the owner of a composite type has replaced that of all rows.
-    fn operator_of_row(&self, op: &str, args: &[Located], at: u32) -> Result<Option<Arc<Function>>> {
+    pub(crate) fn operator_of_row(
+        &self,
+        op: &str,
+        args: &[Located],
+        at: u32,
+    ) -> Result<Option<Arc<Function>>> {
         if !args.iter().any(|(operand, _)| self.has_own_operator(op, operand.ty())) {
             return Ok(None);
         }
-        self.operator_overload(op, &self.operators_of_operands(op, args), args, true, at)
+        let mut all = self.operators_of_operands(op, args);
+        all.retain(|operator| self.may_imply(operator));
+        self.operator_overload(op, &all, args, true, at)
     }
 
-    /// Whether a user's operator of this name takes this composite type. A stored definition that implies one is older than it.
+    /// Whether a user's operator of this name takes this composite type, and may be implied here.
     pub(crate) fn has_own_operator(&self, op: &str, ty: SqlType) -> bool {
         let takes_it = |function: &Arc<Function>| {
             function.is_operator()
@@ -104,8 +109,12 @@ impl Binder<'_> {
                 && function.parameters.iter().any(|parameter| parameter.ty.plain() == Some(ty))
         };
         matches!(ty, SqlType::Record(1..))
-            && !self.reads_definition()
-            && self.catalog.functions.values().any(takes_it)
+            && self.catalog.functions.values().any(|function| takes_it(function) && self.may_imply(function))
+    }
+
+    /// A stored definition implies no operator that is newer than it.
+    fn may_imply(&self, operator: &Function) -> bool {
+        self.open_mark().map_or_else(|| !self.reads_definition(), |mark| operator.id <= mark.operator)
     }
 
     /// See [`OperatorLookup::OfOperands`].

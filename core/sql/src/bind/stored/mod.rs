@@ -8,6 +8,7 @@
 //! The callers have bound the original tree before, so errors of the user's are reported with their positions there.
 
 mod annotate;
+pub(crate) mod implied;
 mod migrate;
 mod number;
 pub mod print;
@@ -126,7 +127,7 @@ impl Binder<'_> {
     pub(super) fn recording(&self, recorder: &Rc<RefCell<Recorder>>) -> BindContext<'_> {
         let mut context = BindContext::new(self.catalog, &[], 0);
         context.actor = self.access().onlooker();
-        context.reading = Reading { defines: true, ..self.reading };
+        context.reading = Reading { defines: true, mark: None, ..self.reading };
         context.views = self.views.to_vec();
         context.shared.limits = self.shared.limits.clone();
         context.shared.recorder = Some(recorder.clone());

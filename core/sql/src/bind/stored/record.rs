@@ -8,7 +8,7 @@ use orrery_parse::walk::{Node, walk};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 use orrery_types::text::{self, FormatSettings};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 /// Numbered nodes have positions from here on. No text is so long, so nothing is recorded of the views, function bodies and
@@ -98,11 +98,23 @@ pub(crate) struct Recorder {
     pub(crate) casts: BTreeMap<u32, SqlType>,
     /// The id of the user's cast that converts a node.
     pub(crate) users_casts: BTreeMap<u32, u32>,
+    /// The ids of the users' operators that each construct implies.
+    pub(crate) implied: BTreeMap<u32, BTreeSet<u32>>,
+    /// The id of the user's `=` that compares a merged column, by the join and the column's place in it.
+    pub(crate) merging_operators: BTreeMap<(u32, usize), u32>,
     /// Subqueries that were not bound, because an equal one was: that one. Also what each alias in QUALIFY stands for.
     pub(crate) repeated: BTreeMap<u32, ExprKind>,
 }
 
 impl Recorder {
+    /// The node at this position means what an equal one does, and is not bound.
+    pub(crate) fn repeat(&mut self, at: u32, first: &orrery_parse::ast::Expr) {
+        self.repeated.insert(at, first.kind.clone());
+        if let Some(operators) = self.implied.get(&first.at).cloned() {
+            self.implied.insert(at, operators);
+        }
+    }
+
     /// Puts the subqueries that were bound in place of their repetitions, so that both are resolved alike and stay equal.
     pub(crate) fn share_repeated(&self, root: Node<'_>) {
         walk(root, &mut |node| {

@@ -1,5 +1,6 @@
 //! Replaces the names of a numbered syntax tree by what the binder recorded of them.
 
+use super::implied::{self, Marker};
 use super::number::Ranges;
 use super::record::{ColumnUse, Expansion, FieldUse, Meaning, Recorder};
 use super::{annotate, targets};
@@ -14,7 +15,7 @@ use orrery_parse::ast::{
     Query, Returning, RowAlias, Select, SelectItem, SetExpr, TableExpr,
 };
 use orrery_parse::walk::{Node, walk};
-use orrery_types::catalog::Ref;
+use orrery_types::catalog::{CatalogFormat, Ref};
 use orrery_types::{Reg, SqlType, names};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,12 +60,20 @@ pub(super) fn rewrite(
             "more than {USERS_OPERATORS_MAX} uses of users' operators in a definition"
         )));
     }
+    let catalog = names.catalog;
+    if !recorder.implied.is_empty() || !recorder.merging_operators.is_empty() {
+        catalog.format.require(CatalogFormat::V12, "a user's operator that a definition implies")?;
+    }
+    let mut marker = Marker::new(recorder);
     let (distinct, fixed) = (distinct_names(recorder), BTreeSet::new());
     let mut users_casts = recorder.users_casts.clone();
     let mut rewriter = Rewriter { recorder, names, ranges, distinct, own, fixed, error: None };
     walk(root, &mut |node| match node {
+        Node::Expr(Expr { kind: ExprKind::Function(call), .. })
+            if implied::as_mark(catalog, call).is_some() => {}
         Node::Expr(expr) => match users_casts.remove(&expr.at) {
             Some(cast) => call_cast(cast, expr),
+            None if marker.mark(expr) => {}
             None => rewriter.expr(expr),
         },
         Node::Query(query) => rewriter.locks(query),
@@ -80,6 +89,7 @@ pub(super) fn rewrite(
         Node::From(item) => rewriter.item_of_from(item),
         Node::Statement(statement) => targets::rewrite(&mut rewriter, statement),
     });
+    marker.finish(catalog)?;
     let mut left =
         recorder.constants.iter().filter(|it| it.1.needs_settings && !rewriter.fixed.contains(it.0));
     if let Some((_, constant)) = left.next() {
@@ -454,14 +464,17 @@ impl Rewriter<'_> {
 
     fn join(&self, condition: &mut JoinCondition, at: u32) {
         let (Some(pairs), Some(alias)) = (self.recorder.merged.get(&at), self.range(at)) else { return };
-        let merged = |[left, right]: &[ColumnUse; 2]| MergedColumn {
-            name: name(left.name.to_string()),
-            left: node(self.column(left)),
-            right: node(self.column(right)),
+        let merged = |(place, [left, right]): (usize, &[ColumnUse; 2])| {
+            let right = node(self.column(right));
+            let right = match self.recorder.merging_operators.get(&(at, place)) {
+                Some(operator) => implied::marked(*operator, right),
+                None => right,
+            };
+            MergedColumn { name: name(left.name.to_string()), left: node(self.column(left)), right }
         };
         *condition = match pairs.is_empty() {
             true => JoinCondition::On(node(ExprKind::Bool(true))),
-            false => JoinCondition::Merged(pairs.iter().map(merged).collect(), alias),
+            false => JoinCondition::Merged(pairs.iter().enumerate().map(merged).collect(), alias),
         };
     }
 

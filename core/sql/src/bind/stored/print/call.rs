@@ -4,6 +4,7 @@ use super::expr::CAST;
 use super::{Printer, Style};
 use crate::bind::expressions::collations::collate_parts;
 use crate::bind::expressions::overloads::is_built_in;
+use crate::bind::stored::implied::{as_mark, marked_operator};
 use crate::system::collations::INDEX_KEY;
 use orrery_expr::functions;
 use orrery_parse::ast::{Callee, Expr, ExprKind, FrameClause, FrameEdge, FunctionCall, Over, WindowSpec};
@@ -48,6 +49,11 @@ impl<'t> Printer<'t> {
             };
             self.in_turn(&[("(", input)], CAST, &format!(" COLLATE {name})"));
             return;
+        }
+        if let Some((operator, construct)) =
+            as_mark(self.catalog, call).filter(|_| self.style != Style::Stored)
+        {
+            return self.marked_construct(operator, construct);
         }
         if let Some(Ref::Object(id)) = Ref::of(&call.name.text)
             && let Some(operator) =
@@ -105,12 +111,36 @@ impl<'t> Printer<'t> {
         }
     }
 
-    fn users_operator(&mut self, operator: &Function, operands: &'t [Expr]) {
+    /// Prints a construct without its mark. Where it shows an operator's symbol, that is the user's.
+    fn marked_construct(&mut self, operator: &'t Function, construct: &'t Expr) {
+        let mut inner = construct;
+        while let Some((_, within)) = marked_operator(self.catalog, inner) {
+            inner = within;
+        }
+        let outer_count = self.implied.len();
+        if let ExprKind::InList { input, .. }
+        | ExprKind::Between { input, .. }
+        | ExprKind::InSubquery { input, .. }
+        | ExprKind::Quantified { input, .. }
+        | ExprKind::QuantifiedArray { input, .. } = &inner.kind
+        {
+            self.implied.push((operator, input));
+        }
+        self.expr(construct, CAST);
+        self.implied.truncate(outer_count);
+    }
+
+    /// The symbol of a user's operator, with its schema if it could mean another.
+    pub(super) fn users_symbol(&self, operator: &Function) -> String {
         let own = names::last(&operator.name);
-        let symbol = match self.is_found(operator) && !is_built_in(own) {
-            true => format!("{own} "),
-            false => format!("OPERATOR({}) ", crate::system::operator_name(self.catalog, operator)),
-        };
+        match self.is_found(operator) && !is_built_in(own) {
+            true => own.to_owned(),
+            false => format!("OPERATOR({})", crate::system::operator_name(self.catalog, operator)),
+        }
+    }
+
+    fn users_operator(&mut self, operator: &Function, operands: &'t [Expr]) {
+        let symbol = format!("{} ", self.users_symbol(operator));
         self.push("(");
         for (place, operand) in operands.iter().enumerate() {
             self.push_if(place > 0, " ");

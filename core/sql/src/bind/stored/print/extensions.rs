@@ -19,6 +19,13 @@ impl Printer<'_> {
 
     /// The symbol, or `OPERATOR(schema.symbol)`.
     pub(super) fn operator(&self, op: &str, operands: &[&Expr]) -> String {
+        let implied = self.implied.iter().find(|(operator, left)| {
+            orrery_types::names::last(&operator.name) == op
+                && operands.first().is_some_and(|first| std::ptr::eq(*first, *left))
+        });
+        if let Some((operator, _)) = implied {
+            return self.users_symbol(operator);
+        }
         let is_symbol = self.is_like_postgres() && !op.starts_with(char::is_alphabetic);
         let extension = operands
             .iter()

@@ -2,6 +2,7 @@
 
 use super::{Printer, Style};
 use crate::bind::definitions::ddl::first_free;
+use crate::bind::stored::implied::marked_operator;
 use orrery_parse::ast::{
     Alias, Expr, ExprKind, JoinCondition, JoinKind, MergedColumn, Name, SelectItem, SetExpr, TableExpr,
     TypeName,
@@ -321,7 +322,10 @@ impl<'t> Printer<'t> {
                     self.push(" ON ");
                     self.separated(columns, " AND ", |printer, it| {
                         printer.expr(&it.left, 0);
-                        printer.push(" = ");
+                        let mark = marked_operator(printer.catalog, &it.right);
+                        let symbol = mark
+                            .map_or_else(|| "=".to_owned(), |(operator, _)| printer.users_symbol(operator));
+                        printer.push(&format!(" {symbol} "));
                         printer.expr(&it.right, 0);
                     });
                 }

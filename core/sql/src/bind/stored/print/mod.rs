@@ -63,6 +63,8 @@ struct Printer<'t> {
     names_of_rows: RowNames,
     /// Columns are OLD and NEW, whose fields need no parentheses.
     has_row_variables: bool,
+    /// The users' operators that the constructs around this place imply, each with its left operand.
+    implied: Vec<(&'t Function, &'t orrery_parse::ast::Expr)>,
 }
 
 /// A default, a check, a generated column, an index's predicate.
@@ -244,6 +246,7 @@ impl<'t> Printer<'t> {
             is_of_domain: false,
             names_of_rows: RowNames::default(),
             has_row_variables: false,
+            implied: Vec::new(),
         }
     }
 
