@@ -172,9 +172,9 @@ impl ExprBinder<'_, '_> {
             inputs.push((self.expr(part)?, at_part));
         }
         let at_query = query.at;
-        // A user's operator may have to call its function. The test of each element of an array can, but that of a subquery cannot.
+        // The test of each element of an array can call a function, but that of a subquery's rows cannot.
         if let [(only, at_only)] = inputs.as_slice()
-            && self.binder.has_own_operator(op, only.ty())
+            && self.binder.own_operator_needs_call(op, only.ty(), at)?
         {
             let rows = (self.array_query(query, at)?, at_query);
             let lookup = ast::OperatorLookup::OfOperands;

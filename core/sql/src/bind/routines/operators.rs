@@ -112,6 +112,17 @@ impl Binder<'_> {
             && self.catalog.functions.values().any(|function| takes_it(function) && self.may_imply(function))
     }
 
+    /// Whether a user's operator compares two values of this type, and its function cannot become a plain expression.
+    pub(crate) fn own_operator_needs_call(&mut self, op: &str, ty: SqlType, at: u32) -> Result<bool> {
+        if !self.has_own_operator(op, ty) {
+            return Ok(false);
+        }
+        let operands = vec![(Expr::Column { id: self.column(ty), ty }, at); 2];
+        let Some(operator) = self.operator_of_row(op, &operands, at)? else { return Ok(false) };
+        let test = self.outside_plans().operator_call(&operator, operands, at)?;
+        Ok(test.any(&mut |part| matches!(part, Expr::Callee(_))))
+    }
+
     /// A stored definition implies no operator that is newer than it.
     fn may_imply(&self, operator: &Function) -> bool {
         self.open_mark().map_or_else(|| !self.reads_definition(), |mark| operator.id <= mark.operator)

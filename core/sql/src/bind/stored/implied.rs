@@ -123,9 +123,11 @@ impl<'r> Marker<'r> {
         let operators = BTreeSet::from_iter(positions.iter().flat_map(|at| &self.recorder.implied[at]));
         self.entered.extend(positions.iter().chain([&expr.at]));
         self.marked.extend(positions);
-        // NOT IN and NOT BETWEEN would be printed with other operators, which the type may not have replaced.
+        // Only the positive forms can be printed with the very operators that they imply.
         let is_negated = match &mut expr.kind {
-            ExprKind::InList { negated, .. } | ExprKind::Between { negated, .. } => std::mem::take(negated),
+            ExprKind::InList { negated, .. }
+            | ExprKind::InSubquery { negated, .. }
+            | ExprKind::Between { negated, .. } => std::mem::take(negated),
             _ => false,
         };
         let construct = std::mem::replace(expr, Expr { kind: ExprKind::Null, at: 0 });
