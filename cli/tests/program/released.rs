@@ -34,6 +34,7 @@ const FORMAT_11_LONG: &str = "released-bc902d3.tar.gz";
 const FORMAT_12: &str = "released-c90f55b.tar.gz";
 const FORMAT_12_ATTACHED: &str = "released-6b29670.tar.gz";
 const FORMAT_12_MODIFIERS: &str = "released-1fdb414.tar.gz";
+const FORMAT_12_OPERATORS: &str = "released-df75d43.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -67,6 +68,7 @@ fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
         "moved" => FORMAT_12,
         "attached" => FORMAT_12_ATTACHED,
         "modifiers" => FORMAT_12_MODIFIERS,
+        "implied" => FORMAT_12_OPERATORS,
 
         _ => FORMAT_0,
     };
@@ -293,6 +295,8 @@ fn a_locale_gist_brin_and_the_definitions_of_postgresql_18() {
     opens_whole("attached");
     opens_whole("modifiers");
     old_export_is_equal("modifiers");
+    opens_whole("implied");
+    old_export_is_equal("implied");
 }
 
 #[test]
