@@ -180,11 +180,6 @@ impl ExprBinder<'_, '_> {
             ExprKind::Cast { input, ty } => self.cast(input, *ty, at),
             ExprKind::NamedCast { input, named } => return self.named_cast(input, named, at),
             ExprKind::Regclass(text) => self.binder.reg_constant(text, Reg::Class, at),
-            ExprKind::Function(call)
-                if let Some((operator, construct)) = as_mark(self.binder.catalog, call) =>
-            {
-                return self.marked_construct(operator.id, construct);
-            }
             ExprKind::Function(function) => return self.function_call(function, at),
             ExprKind::Coalesce(args) => return self.coalesce(args, at),
             ExprKind::NullIf(a, b) => self.null_if(a, b, at),
@@ -652,6 +647,9 @@ impl ExprBinder<'_, '_> {
     }
 
     fn function_call(&mut self, function: &FunctionCall, at: u32) -> Result<Typed> {
+        if let Some((operator, construct)) = as_mark(self.binder.catalog, function) {
+            return self.marked_construct(operator.id, construct);
+        }
         if let Some(call) = self.collation_call(function, at)? {
             return Ok(call.into());
         }
