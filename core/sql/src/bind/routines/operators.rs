@@ -119,8 +119,11 @@ impl Binder<'_> {
         }
         let operands = vec![(Expr::Column { id: self.column(ty), ty }, at); 2];
         let Some(operator) = self.operator_of_row(op, &operands, at)? else { return Ok(false) };
-        let test = self.outside_plans().operator_call(&operator, operands, at)?;
-        Ok(test.any(&mut |part| matches!(part, Expr::Callee(_))))
+        // The operator is only tried, so the statement does not keep its subqueries.
+        let subquery_count = self.shared.statement.subqueries.len();
+        let test = self.operator_call(&operator, operands, at)?;
+        self.shared.statement.subqueries.truncate(subquery_count);
+        Ok(test.any(&mut |part| matches!(part, Expr::Callee(_) | Expr::Subquery { .. })))
     }
 
     /// A stored definition implies no operator that is newer than it.
