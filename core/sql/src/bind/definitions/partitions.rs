@@ -142,7 +142,7 @@ impl DdlBinder<'_, '_> {
             (BoundValues::In(values), Strategy::List) => {
                 let mut known: Vec<Datum> = Vec::with_capacity(values.len());
                 for value in values {
-                    let value = self.bound_value(parent, &partitioning.keys[0], value)?;
+                    let value = self.bound_value(&partitioning.keys[0], value)?;
                     if !known.contains(&value) {
                         known.push(value);
                     }
@@ -157,7 +157,7 @@ impl DdlBinder<'_, '_> {
                         return Err(definition(&message));
                     }
                 }
-                Bound::Range(self.edges(parent, partitioning, from)?, self.edges(parent, partitioning, to)?)
+                Bound::Range(self.edges(partitioning, from)?, self.edges(partitioning, to)?)
             }
             (BoundValues::With(modulus, remainder), Strategy::Hash) => {
                 if *modulus <= 0 {
@@ -186,18 +186,13 @@ impl DdlBinder<'_, '_> {
         Ok(bound)
     }
 
-    fn edges(
-        &mut self,
-        parent: &Table,
-        partitioning: &Partitioning,
-        values: &[ast::Expr],
-    ) -> Result<Vec<Edge>> {
+    fn edges(&mut self, partitioning: &Partitioning, values: &[ast::Expr]) -> Result<Vec<Edge>> {
         let mut edges: Vec<Edge> = Vec::with_capacity(values.len());
         for (value, key) in values.iter().zip(&partitioning.keys) {
             let edge = match &value.kind {
                 ExprKind::Column { table: None, name } if name.text == "minvalue" => Edge::Min,
                 ExprKind::Column { table: None, name } if name.text == "maxvalue" => Edge::Max,
-                _ => match self.bound_value(parent, key, value)? {
+                _ => match self.bound_value(key, value)? {
                     Datum::Null => {
                         let message = "cannot specify NULL in range bound";
                         return Err(wrong(SqlState::INVALID_TABLE_DEFINITION, message));
@@ -217,7 +212,7 @@ impl DdlBinder<'_, '_> {
         Ok(edges)
     }
 
-    fn bound_value(&mut self, parent: &Table, key: &PartitionKey, tree: &ast::Expr) -> Result<Datum> {
+    fn bound_value(&mut self, key: &PartitionKey, tree: &ast::Expr) -> Result<Datum> {
         *self.binder.level = Level::forbidding("partition bound");
         let is_unknown =
             |error: &Error| [SqlState::UNDEFINED_COLUMN, SqlState::UNDEFINED_TABLE].contains(&error.code());
@@ -232,11 +227,8 @@ impl DdlBinder<'_, '_> {
             let message = "cannot use subquery in partition bound";
             return Err(wrong(SqlState::FEATURE_NOT_SUPPORTED, message).at(location(tree)));
         }
-        // A bound is rounded as the column's values are.
-        let column = key.column().and_then(|name| parent.column(&name));
-        let ty = column.and_then(|ordinal| parent.columns[ordinal].modifier).map_or(key.ty, SqlType::Typmod);
         let value =
-            self.binder.coerce(value, ty, CastContext::Assignment, location(tree)).map_err(|error| {
+            self.binder.coerce(value, key.ty, CastContext::Assignment, location(tree)).map_err(|error| {
                 if ![SqlState::CANNOT_COERCE, SqlState::DATATYPE_MISMATCH].contains(&error.code()) {
                     return error;
                 }
