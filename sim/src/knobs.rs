@@ -226,6 +226,19 @@ impl Knobs {
         (self.fills_up, self.injury, self.drop_per_mille) = (false, None, 0);
     }
 
+    /// A run in which nothing but its own budget keeps the memtable small (`check/memory.rs`).
+    pub fn flood_memtable(&mut self) {
+        (self.store.memtable_budget_bytes, self.store.log_budget_bytes) = (16 << 10, 4 << 20);
+        (self.checkpoint_pause_micros_max, self.buggify_per_mille) = (10_000_000, 0);
+        (self.fills_up, self.injury) = (false, None);
+        (self.op_count, self.epoch_steps_max) = (2000, 6000);
+        // Few sessions commit small transactions, so the checker has to allow little for writes that are on their way.
+        (self.session_count, self.mix.statement_count_max) = (3, 2);
+        (self.mix.value_bytes_max, self.mix.large_value_per_mille) = (1900, 0);
+        self.mix.key_count = 150;
+        self.mix.weights = [1, 1, 6, 6, 1, 1];
+    }
+
     /// A run in which it is known when a commit must be durable, whatever the clock says (`workload/interval.rs`).
     fn leave_only_the_clock(&mut self, rng: &mut Rng) {
         let sector_bytes = self.faults.sector_bytes;

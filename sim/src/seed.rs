@@ -103,6 +103,11 @@ pub fn is_archived(seed: u64) -> bool {
     seed % 5 == 3
 }
 
+/// Whether the seed's writers fill the memtable many times over between two checkpoints that the workload asks for.
+pub fn floods_memtable(seed: u64) -> bool {
+    seed % 200 == 199
+}
+
 /// What a run came to, a panic too.
 pub(crate) fn caught(run: impl FnOnce() -> SeedOutcome) -> SeedOutcome {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| SeedOutcome::Panic(panic_text(panic.as_ref())))
@@ -163,6 +168,9 @@ impl Run {
             knobs.enlarge_for_tuning();
         } else {
             knobs.store.is_archived = is_archived(seed);
+            if floods_memtable(seed) {
+                knobs.flood_memtable();
+            }
         }
         if let Some(max) = options.op_count_max {
             knobs.op_count = knobs.op_count.min(max);

@@ -93,10 +93,18 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
     ];
     let workload = workloads.into_iter().find(|it| name.starts_with(it.0)).map(|it| it.1);
     let options = SeedOptions { bug: Some(bug), workload, ..SeedOptions::default() };
-    let can_meet_it = |seed: &u64| !name.starts_with("Tail") || orrery_sim::seed::is_archived(*seed);
-    let caught = (0..seed_count_max).filter(can_meet_it).find_map(|seed| {
+    let caught = (0..seed_count_max).filter(|seed| can_meet(bug, *seed)).find_map(|seed| {
         let outcome = run_seed(seed, &options).outcome;
         (outcome != SeedOutcome::Pass).then_some((seed + 1, outcome))
     });
     Finding { name, what, caught }
+}
+
+/// Whether the seed's configuration lets the bug show. The other seeds are not worth their time.
+fn can_meet(bug: InjectedBug, seed: u64) -> bool {
+    match bug {
+        InjectedBug::TailReadsUnsynced | InjectedBug::TailIsRecycled => orrery_sim::seed::is_archived(seed),
+        InjectedBug::WritersNeverWait => orrery_sim::seed::floods_memtable(seed),
+        _ => true,
+    }
 }
