@@ -132,8 +132,10 @@ pub(super) struct Literals {
     pub(super) bare: Vec<(ColumnId, Expr, u32)>,
     /// The types of casts, as written: with a length or a precision.
     pub(super) casts: Vec<(ColumnId, SqlType)>,
-    /// Columns that also stand for an expression which needs no computation but has no precision, as `u::timestamp` has none.
+    /// Copies of columns that lack the precision of their originals, as `u::timestamp` does.
     pub(super) without_precision: Vec<ColumnId>,
+    /// The columns that stand for both sides of a USING, each with the other side's.
+    pub(super) merged_with: Vec<(ColumnId, ColumnId)>,
 }
 
 /// Keys of rows: `ctid`, and what finds a row again.

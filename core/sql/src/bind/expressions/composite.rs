@@ -185,6 +185,7 @@ impl ExprBinder<'_, '_> {
                 name,
                 at: location(input),
                 cast: None,
+                keeps_precision: true,
             });
         }
         Ok(())

@@ -23,10 +23,10 @@ impl Binder<'_> {
         }
     }
 
-    /// Whether both are columns of tables, and were declared with one precision.
-    pub(super) fn have_same_precision(&self, one: ColumnId, other: ColumnId) -> bool {
-        let columns = self.table_column(one).zip(self.table_column(other));
-        columns.is_some_and(|(one, other)| is_same_precision(one, other))
+    /// Whether a column shows a table's column that was declared with a precision of time.
+    pub(super) fn has_precision(&self, root: &Logical, id: ColumnId) -> bool {
+        self.shown_column(root, id)
+            .is_some_and(|shown| shown.modifier.is_some() || shown.declared.has_full_precision)
     }
 
     fn table_column(&self, id: ColumnId) -> Option<&Column> {
@@ -34,8 +34,17 @@ impl Binder<'_> {
         self.shared.statement.tables[occurrence].columns.get(ordinal)
     }
 
-    /// The table's column whose values and precision a column has. All inputs of a set operation must have the same precision.
+    /// The table's column whose values and precision a column has. Both sides of a USING must have the same precision.
     fn shown_column(&self, root: &Logical, id: ColumnId) -> Option<&Column> {
+        let shown = self.unmerged_column(root, id)?;
+        let agrees =
+            |other| self.unmerged_column(root, other).is_some_and(|other| is_same_precision(shown, other));
+        let mut merged = self.shared.literals.merged_with.iter();
+        merged.all(|(kept, other)| *kept != id || agrees(*other)).then_some(shown)
+    }
+
+    /// The same, whatever USING has merged the column with. All inputs of a set operation must have the same precision.
+    fn unmerged_column(&self, root: &Logical, id: ColumnId) -> Option<&Column> {
         if self.shared.literals.without_precision.contains(&id) {
             return None;
         }

@@ -484,9 +484,8 @@ impl FromBinder<'_, '_> {
             // The merged column may be that of one side, so that GROUP BY can name either. That side then loses its domain too.
             let known = &mut self.binder.shared.statement.columns;
             known[column.id].domain = common_domain([known[a.id].domain, known[b.id].domain]);
-            if !self.binder.have_same_precision(a.id, b.id) {
-                self.binder.shared.literals.without_precision.push(column.id);
-            }
+            let other = if takes_right { a.id } else { b.id };
+            self.binder.shared.literals.merged_with.push((column.id, other));
             merged.push(column);
             for column in left.columns.iter_mut().filter(|column| column.id == a.id) {
                 column.merged = true;

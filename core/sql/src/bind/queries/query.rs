@@ -583,6 +583,7 @@ impl Binder<'_> {
                 name: field.name.clone(),
                 at: 0,
                 cast: None,
+                keeps_precision: true,
             })
             .collect();
         let mut items = Vec::with_capacity(order_by.len());

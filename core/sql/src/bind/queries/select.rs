@@ -31,6 +31,8 @@ pub(crate) struct Output {
     pub(crate) at: u32,
     /// The type that a cast on top of it names.
     pub(crate) cast: Option<SqlType>,
+    /// Whether it has the precision of the column that it shows, if it shows one.
+    pub(crate) keeps_precision: bool,
 }
 
 impl Binder<'_> {
@@ -298,7 +300,7 @@ impl Binder<'_> {
         let mut exprs: Vec<(ColumnId, Expr)> = Vec::new();
         let mut output = Vec::with_capacity(outputs.len());
         let mut fields = Vec::with_capacity(outputs.len());
-        for Output { expr, domain, name, at, cast } in outputs {
+        for Output { expr, domain, name, at, cast, keeps_precision } in outputs {
             let bare = match &expr {
                 Expr::Literal { ty: SqlType::Unknown, .. } | Expr::Param { ty: SqlType::Unknown, .. } => {
                     Some(expr.clone())
@@ -311,10 +313,14 @@ impl Binder<'_> {
             let cast = cast.filter(|_| !matches!(expr, Expr::Column { .. }));
             // Each literal without a type gets its own from a set operation.
             let is_open = matches!(bare, Some(Expr::Literal { .. })) && !distinct;
-            let known = self
-                .computed_column(&exprs, &expr)?
-                .filter(|&id| !is_open && self.shared.statement.columns[id].domain == domain);
+            // A column that loses its precision is copied, so that the original keeps it.
+            let loses_precision =
+                !keeps_precision && matches!(expr, Expr::Column { id, .. } if self.has_precision(&root, id));
+            let known = self.computed_column(&exprs, &expr)?.filter(|&id| {
+                !is_open && !loses_precision && self.shared.statement.columns[id].domain == domain
+            });
             let id = known.unwrap_or_else(|| self.compute_column(&mut exprs, expr, domain));
+            self.shared.literals.without_precision.extend(loses_precision.then_some(id));
             self.shared.literals.casts.extend(
                 cast.filter(
                     |ty| !matches!(ty, SqlType::Array(it) if *it == Element::OID || it.reg().is_some()),
@@ -442,12 +448,14 @@ impl Binder<'_> {
                         ExprKind::Cast { ty, .. } => Some(*ty),
                         _ => None,
                     };
-                    if let Expr::Column { id, .. } = value
-                        && !matches!(expr.kind, ExprKind::Column { .. })
-                    {
-                        self.shared.literals.without_precision.push(id);
-                    }
-                    outputs.push(Output { expr: value, domain, name, at: location(expr), cast });
+                    outputs.push(Output {
+                        expr: value,
+                        domain,
+                        name,
+                        at: location(expr),
+                        cast,
+                        keeps_precision: keeps_precision(expr),
+                    });
                 }
             }
         }
@@ -500,6 +508,7 @@ impl Binder<'_> {
                 name: column.name.to_string(),
                 at,
                 cast: None,
+                keeps_precision: true,
             });
         }
         Ok(())
@@ -527,6 +536,7 @@ impl Binder<'_> {
                 name: column.name.to_string(),
                 at: table.at,
                 cast: None,
+                keeps_precision: true,
             });
         }
         Ok(())
@@ -540,7 +550,7 @@ impl Binder<'_> {
         let mut exprs = Vec::with_capacity(outputs.len());
         let mut fields = Vec::with_capacity(outputs.len());
         let mut types = Vec::with_capacity(outputs.len());
-        for Output { expr, domain, name, at, cast: _ } in outputs {
+        for Output { expr, domain, name, at, .. } in outputs {
             let expr = self.known(expr, at)?;
             types.push(LogicalType { domain, ..self.logical_type(&expr) });
             fields.push(Field { name, ty: expr.ty() });
@@ -708,5 +718,14 @@ pub(crate) fn output_by_name(outputs: &[Output], expr: &ast::Expr, clause: &str)
             Err(Error::new(SqlState::SYNTAX_ERROR, message).at(expr.at))
         }
         _ => Ok(None),
+    }
+}
+
+/// Whether an expression that needs no computation has the precision of its column. A cast such as `u::timestamp` does not.
+fn keeps_precision(expr: &ast::Expr) -> bool {
+    match &expr.kind {
+        ExprKind::Column { .. } | ExprKind::Field { .. } => true,
+        ExprKind::Coalesce(args) => args.iter().all(keeps_precision),
+        _ => false,
     }
 }
