@@ -55,6 +55,17 @@ fn check_like<'a>(table: &'a Table, other: &str) -> Option<&'a str> {
     stored.find(|name| names::last(name) == names::last(other))
 }
 
+/// What VALIDATE CONSTRAINT means to a child that only gets the constraint from the same statement.
+fn validation_of_added(action: &AlterAction, inherited: &[AlterAction]) -> Option<AlterAction> {
+    let AlterAction::ValidateConstraint(validated) = action else { return None };
+    let mut added = inherited.iter().filter_map(|earlier| match earlier {
+        AlterAction::AddConstraint(constraint) => constraint.name.as_ref(),
+        _ => None,
+    });
+    let name = added.find(|name| names::last(&name.text) == names::last(&validated.text))?;
+    Some(AlterAction::ValidateConstraint(name.clone()))
+}
+
 impl Change {
     /// Whether the parents of a table to be made are still as they were when it was bound. Errors: 42P01, 42P17.
     pub(super) fn check_parents(&self, name: &str, inheritance: &Inheritance) -> Result<()> {
@@ -138,7 +149,9 @@ impl Change {
                 }
                 _ => None,
             };
-            inherited.extend(self.inherited_action(before, child, action, place)?);
+            let passed_on = self.inherited_action(before, child, action, place)?;
+            let passed_on = passed_on.or_else(|| validation_of_added(action, &inherited));
+            inherited.extend(passed_on);
             // A column that is merged into the child's still brings its constraints.
             if let AlterAction::AddColumn { definition, constraints, .. } = action
                 && place.is_some()
