@@ -15,8 +15,12 @@ impl Parser<'_> {
             "create" if self.accept("extension")? => return self.create_extension().map(Some),
             "drop" if self.accept("extension")? => return self.drop_extension().map(Some),
             "alter" if self.accept("extension")? => {
-                let name = self.label()?.text;
-                format!("extension \"{name}\" stays as it is: what there is of it is built in")
+                let name = self.label()?;
+                if self.accept_all(&["set", "schema"])? {
+                    let schema = self.name()?;
+                    return Ok(Some(Statement::Extension(ExtensionStatement::SetSchema { name, schema })));
+                }
+                format!("extension \"{}\" stays as it is: what there is of it is built in", name.text)
             }
             "create" | "alter" | "drop" => {
                 return self.text_kind()?.map(|kind| self.text_statement(word, kind)).transpose();

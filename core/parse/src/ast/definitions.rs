@@ -372,10 +372,11 @@ pub enum StorageChange {
     Statistics(Option<u32>),
 }
 
-/// CREATE, DROP EXTENSION
+/// CREATE, ALTER, DROP EXTENSION
 #[derive(Clone, Debug)]
 pub enum ExtensionStatement {
     Create { name: Name, if_not_exists: bool, schema: Option<Name>, cascade: bool },
+    SetSchema { name: Name, schema: Name },
     Drop { names: Vec<Name>, if_exists: bool, cascade: bool },
 }
 

@@ -77,6 +77,7 @@ impl Change {
     pub(super) async fn change_extension(&mut self, at: At<'_>, change: ExtensionChange) -> Result<()> {
         match change {
             ExtensionChange::Create { name, schema } => self.create_extension(&name, schema),
+            ExtensionChange::Move { name, schema } => self.move_extension(&name, schema),
             ExtensionChange::Drop { names, cascade } => {
                 let members = names
                     .iter()

@@ -18,6 +18,7 @@ impl Ddl {
             Ddl::Schema(SchemaChange::Drop { .. }) => "DROP SCHEMA",
             Ddl::Comment(..) => "COMMENT",
             Ddl::Extension(ExtensionChange::Create { .. }) => "CREATE EXTENSION",
+            Ddl::Extension(ExtensionChange::Move { .. }) => "ALTER EXTENSION",
             Ddl::Extension(ExtensionChange::Drop { .. }) => "DROP EXTENSION",
             Ddl::Text(change) => change.tag(),
             Ddl::SetLocale(_) => "SET",

@@ -132,6 +132,10 @@ pub enum ExtensionChange {
         name: String,
         schema: Option<u32>,
     },
+    Move {
+        name: String,
+        schema: Option<u32>,
+    },
     Drop {
         names: Vec<String>,
         cascade: bool,

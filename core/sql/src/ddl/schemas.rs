@@ -9,6 +9,7 @@ use super::{SCHEMAS, SchemaChange, codec, extension_users};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::Name;
 use orrery_types::catalog::access::{ObjectKind, PUBLIC_SCHEMA, schema_id};
+use orrery_types::catalog::declared::Extension;
 use orrery_types::catalog::text_objects::TextObject;
 use orrery_types::catalog::{Commented, CommentedPart, Function, Node, Sequence, UserType, View, hypertable};
 use orrery_types::names;
@@ -48,8 +49,13 @@ impl Change {
         }
         // What goes with the schema anyway needs no further right.
         let going = self.catalog.cascade(&roots).order;
+        // Hypertables in other schemas stay, and their dumps need the extension.
+        let stays = |id: u32| !going.contains(&Node::Object(id));
+        if self.catalog.hypertables().any(|table| stays(table.id.0)) {
+            extensions.retain(|name| name != hypertable::EXTENSION);
+        }
         for name in &extensions {
-            let users = extension_users::of(&self.catalog, name);
+            let users = extension_users::dropped_with_schema(&self.catalog, name);
             for user in users
                 .into_iter()
                 .filter(|user| !going.contains(user) && !going.contains(&Node::Object(user.object())))
@@ -59,9 +65,6 @@ impl Change {
             }
         }
         self.drop_nodes(at, &roots, cascade).await?;
-        // Hypertables in other schemas stay, and their dumps need the extension.
-        extensions
-            .retain(|name| name != hypertable::EXTENSION || self.catalog.hypertables().next().is_none());
         self.remove_extensions(extensions)
     }
 
@@ -144,6 +147,15 @@ impl Change {
         let named = old.functions.values().filter(|function| function.cast().is_none());
         for (function, name) in named.filter_map(|it| Some((it, moved(&it.name)?))) {
             self.put_function(Function { name, ..(**function).clone() })?;
+        }
+        // The members of extensions have moved with the other types and dictionaries.
+        for extension in
+            old.extensions.values().filter(|extension| extension.schema.unwrap_or(PUBLIC_SCHEMA) == from)
+        {
+            self.put_extension(Extension {
+                schema: (to != PUBLIC_SCHEMA).then_some(to),
+                ..extension.clone()
+            })?;
         }
         self.edit_publications_of(from, |it| {
             it.schemas.remove(&from);

@@ -232,6 +232,6 @@ pub(super) const OF_EXTENSIONS: [(&str, &str); 10] = [
     ("gist__intbig_ops", "intarray"),
 ];
 
-pub(super) fn extension_of(class: &str) -> Option<&'static str> {
+pub(crate) fn extension_of(class: &str) -> Option<&'static str> {
     OF_EXTENSIONS.into_iter().find(|(name, _)| *name == class).map(|(_, extension)| extension)
 }

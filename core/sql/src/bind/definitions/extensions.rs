@@ -1,4 +1,4 @@
-//! CREATE and DROP EXTENSION. What an extension brings is built in. Most work without being created, so a statement that cannot be
+//! CREATE, ALTER and DROP EXTENSION. What an extension brings is built in. Most work without being created, so a statement that cannot be
 //! recorded gives a notice and lets a dump go on.
 
 use crate::bind::definitions::DdlBinder;
@@ -16,6 +16,7 @@ impl DdlBinder<'_, '_> {
             ExtensionStatement::Create { name, if_not_exists, schema, cascade } => {
                 self.create_extension(name, *if_not_exists, schema.as_ref(), *cascade)
             }
+            ExtensionStatement::SetSchema { name, schema } => self.move_extension(name, schema),
             ExtensionStatement::Drop { names, if_exists, cascade } => {
                 self.drop_extensions(names, *if_exists, *cascade)
             }
@@ -80,6 +81,32 @@ impl DdlBinder<'_, '_> {
             )?;
         }
         Ok(Ddl::Extension(ExtensionChange::Create { name: name.text.clone(), schema }))
+    }
+
+    fn move_extension(&self, name: &Name, schema: &Name) -> Result<Ddl> {
+        let recorded = self.catalog.extensions.get(&name.text).filter(|_| self.may_record_extensions());
+        // An extension cannot be recorded as one of a system schema.
+        let Some(extension) = recorded.filter(|_| schema.text != "pg_catalog") else {
+            let own = &name.text;
+            return Ok(Ddl::Nothing(format!(
+                "extension \"{own}\" stays as it is: what there is of it is built in"
+            )));
+        };
+        if !is_schema(self.catalog, &schema.text) {
+            return Err(no_schema(&schema.text, schema.at));
+        }
+        let schema = self.catalog.schema(&schema.text);
+        let user = self.catalog.viewer.current;
+        self.catalog.require(
+            user,
+            schema.unwrap_or(PUBLIC_SCHEMA),
+            ObjectKind::Schema,
+            Privileges::CREATE,
+        )?;
+        // An extension has no owner. Whoever could drop it with its schema may also move it.
+        self.catalog.require_owner(extension.schema.unwrap_or(PUBLIC_SCHEMA))?;
+        self.catalog.members_of(extension).into_iter().try_for_each(|id| self.catalog.require_owner(id))?;
+        Ok(Ddl::Extension(ExtensionChange::Move { name: name.text.clone(), schema }))
     }
 
     fn drop_extensions(&self, names: &[Name], if_exists: bool, cascade: bool) -> Result<Ddl> {
