@@ -13,13 +13,16 @@ pub fn of_text(text: &str) -> Vec<Trigram> {
 
 /// Trigrams that every text has which matches this pattern of LIKE or ILIKE: sorted, each once.
 pub fn of_like_pattern(pattern: &str) -> Vec<Trigram> {
-    let pattern = lowercase(pattern);
-    let mut chars = pattern.chars();
+    // Full case mapping has two small sigmas for one capital, and two characters for `İ`. So these may match other letters than a trigram has.
+    let known =
+        |(written, lower): (char, char)| (!matches!(written, 'Σ' | 'ς' | 'İ' | '\u{307}')).then_some(lower);
+    let lowered = lowercase(pattern);
+    let mut chars = pattern.chars().zip(lowered.chars());
     distinct(cut(std::iter::from_fn(|| {
         Some(match chars.next()? {
-            '%' | '_' => None,
-            '\\' => chars.next(),
-            c => Some(c),
+            ('%' | '_', _) => None,
+            ('\\', _) => chars.next().and_then(known),
+            letter => known(letter),
         })
     })))
 }
@@ -119,5 +122,7 @@ mod tests {
         check("ab_cd", &["  a", " ab", "cd "]);
         check("%ab\\%c%", &["  c", "ab "]);
         check("%ab%", &[]);
+        check("%οδος%", &["οδο"]);
+        check("%abİcde%", &["cde"]);
     }
 }
