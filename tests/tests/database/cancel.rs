@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 /// Each runs for seconds if nobody stops it.
 const LONG: [&str; 22] = [
-    "select repeat('a', 100000) ~ '(a|aa){1,200}(a*)\\2b'",
+    "select repeat('a', 100001) || 'b' ~ '^(a*)\\1(a*)\\2b'",
     "select repeat('a', 3000000) like '%' || repeat('a_', 3000) || 'b'",
     "select ('[' || repeat('1,', 100000) || '2]')::jsonb @> ('[' || repeat('2,', 100000) || '2]')::jsonb",
     "select count(*) from generate_series(1, 1000000000)",

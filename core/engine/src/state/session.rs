@@ -126,6 +126,7 @@ pub(crate) struct SessionState {
     /// See [`orrery_expr::functions::Running`].
     pub(crate) numbered_txn: Arc<AtomicU64>,
     pub(crate) row_numbers: Arc<orrery_expr::functions::row_identity::RowNumbers>,
+    pub(crate) regexes: Arc<orrery_expr::functions::RecentRegexes>,
     pub(crate) routines: super::calls::IdleRoutines,
     /// The calls of routines so far that may have written.
     pub(crate) writing_call_count: u64,

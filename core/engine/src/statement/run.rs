@@ -562,6 +562,7 @@ impl Running<'_> {
             txn,
             numbered_txn: self.state.numbered_txn.clone(),
             row_numbers: self.state.row_numbers.clone(),
+            regexes: self.state.regexes.clone(),
             sample_seed: Arc::default(),
             followed_until: store.is_following().then(|| store.published().micros()),
         }

@@ -58,6 +58,7 @@ mod pattern;
 pub mod quantified;
 mod randoms;
 pub mod records;
+mod regex_cache;
 mod regexps;
 pub mod row_identity;
 mod running;
@@ -92,6 +93,7 @@ use orrery_types::SqlType;
 use orrery_types::columns::ColumnBuilder;
 pub use randoms::EACH_ROW;
 pub use randoms::Randomness;
+pub use regex_cache::RecentRegexes;
 pub use running::{Running, asks_running};
 pub use sequence::{
     Effect, SequencePool, SequenceRange, SessionSequences, asks_sequence, nextval, not_yet_defined,

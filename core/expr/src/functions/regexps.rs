@@ -1,6 +1,8 @@
 //! Functions and operators over regular expressions, and SQL's own (`SIMILAR TO`), which become the former.
 
 use super::arrays::{int4_of, text_of};
+use super::kernel;
+use super::regex_cache::RegexCache;
 use super::sets::SetCall;
 use super::sets::{SetFunction, set};
 use super::{ResultType, Scalar, TypedCall, TypedEval, Value};
@@ -57,52 +59,28 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    fn find(self, text: &[char], from: usize) -> Result<Option<Spans>> {
+    fn find(self, text: &str, from: usize) -> Result<Option<Spans>> {
         self.regex.find(text, from, self.governor)
     }
 
-    fn is_match(self, text: &[char]) -> Result<bool> {
+    fn is_match(self, text: &str) -> Result<bool> {
         self.regex.is_match(text, self.governor)
     }
 }
 
-/// The last expression of a batch: most batches have one.
-struct Cache<'a> {
-    last: Option<(String, Options, Regex)>,
-    governor: &'a Governor,
-    is_unicode: bool,
+fn search<'a>(cache: &'a mut RegexCache<'_>, pattern: &str, options: Options) -> Result<Search<'a>> {
+    let governor = cache.governor;
+    Ok(Search { regex: cache.get(pattern, options)?, governor })
 }
 
-impl<'a> Cache<'a> {
-    fn new(governor: &'a Governor, is_unicode: bool) -> Self {
-        Cache { last: None, governor, is_unicode }
-    }
-
-    fn get(&mut self, pattern: &str, options: Options) -> Result<Search<'_>> {
-        let known = matches!(&self.last, Some((text, own, _)) if text == pattern && *own == options);
-        if !known {
-            self.governor.spend(100 * pattern.len())?;
-            self.last = Some((
-                pattern.to_owned(),
-                options,
-                Regex::new(pattern, Options { is_unicode: self.is_unicode, ..options })?,
-            ));
-        }
-        let found = self.last.as_ref().map(|it| Search { regex: &it.2, governor: self.governor });
-        found.ok_or_else(|| Error::internal("a regular expression was not kept"))
-    }
+fn text(text: &str) -> Datum {
+    Datum::Text(text.into())
 }
 
-fn read_chars(into: &mut Vec<char>, text: &Datum, governor: &Governor) -> Result<()> {
-    let text = text_of(text)?;
-    governor.check_value(size_of::<char>() * text.len())?;
-    into.clear();
-    into.extend(text.chars());
-    Ok(())
-}
-
-fn text(chars: &[char]) -> Datum {
-    Datum::Text(chars.iter().collect::<String>().into())
+/// Where the character with this number begins, counted from 1. Beyond the text's end no search finds anything.
+fn offset_of(text: &str, number: usize) -> usize {
+    let mut offsets = text.char_indices().map(|(offset, _)| offset).chain([text.len()]);
+    offsets.nth(number - 1).unwrap_or(text.len() + 1)
 }
 
 /// The text argument with a number; of none, an empty one.
@@ -122,7 +100,7 @@ fn number(values: &[Datum], index: usize, name: &str, least: i32, default: i32) 
 /// All matches one after the other, from a place on; an empty one moves the next search on by a character.
 fn each(
     regex: Search<'_>,
-    text: &[char],
+    text: &str,
     from: usize,
     mut visit: impl FnMut(&Spans) -> Result<bool>,
 ) -> Result<()> {
@@ -133,13 +111,13 @@ fn each(
         if !visit(&spans)? {
             break;
         }
-        start = end + usize::from(begin == end);
+        start = if begin < end { end } else { end + text[end..].chars().next().map_or(1, char::len_utf8) };
     }
     Ok(())
 }
 
 /// The number-th match from a place on.
-fn nth(regex: Search<'_>, text: &[char], from: usize, count: usize) -> Result<Option<Spans>> {
+fn nth(regex: Search<'_>, text: &str, from: usize, count: usize) -> Result<Option<Spans>> {
     let (mut left, mut found) = (count, None);
     each(regex, text, from, |spans| {
         left -= 1;
@@ -154,102 +132,97 @@ fn nth(regex: Search<'_>, text: &[char], from: usize, count: usize) -> Result<Op
 /// `~` and the like.
 fn matches(call: &TypedCall<'_>, is_unicode: bool, fold_case: bool, negated: bool) -> Result<Value> {
     let options = Options { fold_case, ..Options::default() };
-    let mut cache = Cache::new(call.context.governor, is_unicode);
-    let mut chars = Vec::new();
-    call.rows(true, |values| {
-        read_chars(&mut chars, &values[0], call.context.governor)?;
-        Ok(Datum::Bool(cache.get(text_of(&values[1])?, options)?.is_match(&chars)? != negated))
+    let mut cache = RegexCache::of(call.context, is_unicode);
+    kernel::rows(call.args, call.row_count, SqlType::Bool, |row, results| {
+        let is_match = search(&mut cache, row.text(1)?, options)?.is_match(row.text(0)?)?;
+        results.push(&Datum::Bool(is_match != negated))
     })
 }
 
 fn with_regex(
     call: &TypedCall<'_>,
     is_unicode: bool,
-    f: impl Fn(&mut Cache<'_>, &[char], &[Datum]) -> Result<Datum>,
+    f: impl Fn(&mut RegexCache<'_>, &str, &[Datum]) -> Result<Datum>,
 ) -> Result<Value> {
-    let mut cache = Cache::new(call.context.governor, is_unicode);
-    let mut chars = Vec::new();
-    call.rows(true, |values| {
-        read_chars(&mut chars, &values[0], call.context.governor)?;
-        f(&mut cache, &chars, values)
-    })
+    let mut cache = RegexCache::of(call.context, is_unicode);
+    call.rows(true, |values| f(&mut cache, text_of(&values[0])?, values))
 }
 
 /// `substring(text from pattern)`: the first group, or the whole match where there is none.
 fn substring(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
-    with_regex(call, is_unicode, |cache, chars, values| {
-        let regex = cache.get(text_of(&values[1])?, Options::default())?;
-        first_group(regex, chars)
+    with_regex(call, is_unicode, |cache, subject, values| {
+        let regex = search(cache, text_of(&values[1])?, Options::default())?;
+        first_group(regex, subject)
     })
 }
 
-fn first_group(regex: Search<'_>, chars: &[char]) -> Result<Datum> {
-    let Some(spans) = regex.find(chars, 0)? else { return Ok(Datum::Null) };
+fn first_group(regex: Search<'_>, subject: &str) -> Result<Datum> {
+    let Some(spans) = regex.find(subject, 0)? else { return Ok(Datum::Null) };
     let span = spans.get(1).unwrap_or(&spans[0]);
-    Ok(span.map_or(Datum::Null, |(begin, end)| text(&chars[begin..end])))
+    Ok(span.map_or(Datum::Null, |(begin, end)| text(&subject[begin..end])))
 }
 
 fn substring_similar(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
-    with_regex(call, is_unicode, |cache, chars, values| {
+    with_regex(call, is_unicode, |cache, subject, values| {
         let pattern = similar(text_of(&values[1])?, Some(text_of(&values[2])?))?;
-        first_group(cache.get(&pattern, Options::default())?, chars)
+        first_group(search(cache, &pattern, Options::default())?, subject)
     })
 }
 
 /// What a match gives as an array: its groups, or the whole where there are none.
-fn groups(spans: &Spans, chars: &[char]) -> Datum {
+fn groups(spans: &Spans, subject: &str) -> Datum {
     let own = if spans.len() > 1 { &spans[1..] } else { &spans[..] };
     let item =
-        |span: &Option<(usize, usize)>| span.map_or(Datum::Null, |(begin, end)| text(&chars[begin..end]));
+        |span: &Option<(usize, usize)>| span.map_or(Datum::Null, |(begin, end)| text(&subject[begin..end]));
     Datum::Array(ArrayValue::of(SqlType::Text, own.iter().map(item).collect()).into())
 }
 
 fn regexp_match(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
-    with_regex(call, is_unicode, |cache, chars, values| {
+    with_regex(call, is_unicode, |cache, subject, values| {
         let options = not_global(letters(values, 2)?, "regexp_match", "regexp_matches")?;
-        let found = cache.get(text_of(&values[1])?, options)?.find(chars, 0)?;
-        Ok(found.map_or(Datum::Null, |spans| groups(&spans, chars)))
+        let found = search(cache, text_of(&values[1])?, options)?.find(subject, 0)?;
+        Ok(found.map_or(Datum::Null, |spans| groups(&spans, subject)))
     })
 }
 
 fn regexp_matches(values: &[Datum], call: &SetCall<'_>, is_unicode: bool) -> Result<Vec<Datum>> {
     let (options, global) = options(letters(values, 2)?)?;
-    let (mut chars, mut all, mut bytes) = (Vec::new(), Vec::new(), 0);
-    read_chars(&mut chars, &values[0], call.governor)?;
-    each(Cache::new(call.governor, is_unicode).get(text_of(&values[1])?, options)?, &chars, 0, |spans| {
+    let (subject, mut all, mut bytes) = (text_of(&values[0])?, Vec::new(), 0);
+    let mut cache = RegexCache::new(call.governor, is_unicode);
+    each(search(&mut cache, text_of(&values[1])?, options)?, subject, 0, |spans| {
         let length = |span: &Option<(usize, usize)>| span.map_or(0, |(begin, end)| end - begin);
         bytes += ITEM_BYTES + spans.iter().map(|span| ITEM_BYTES + length(span)).sum::<usize>();
         call.governor.check_growing(bytes)?;
-        all.push(groups(spans, &chars));
+        all.push(groups(spans, subject));
         Ok(global)
     })?;
     Ok(all)
 }
 
 /// The parts between matches; empty matches at the ends or right after another one do not count.
-fn split(values: &[Datum], function: &str, governor: &Governor, is_unicode: bool) -> Result<Vec<Datum>> {
+fn split(values: &[Datum], function: &str, cache: &mut RegexCache<'_>) -> Result<Vec<Datum>> {
     let options = not_global(letters(values, 2)?, function, "")?;
-    let (mut chars, mut parts, mut last) = (Vec::new(), Vec::new(), 0);
-    read_chars(&mut chars, &values[0], governor)?;
-    each(Cache::new(governor, is_unicode).get(text_of(&values[1])?, options)?, &chars, 0, |spans| {
+    let (subject, mut parts, mut last) = (text_of(&values[0])?, Vec::new(), 0);
+    let governor = cache.governor;
+    each(search(cache, text_of(&values[1])?, options)?, subject, 0, |spans| {
         if let Some((begin, end)) = spans[0]
-            && begin < chars.len()
+            && begin < subject.len()
             && end > last
         {
             governor.check_growing(ITEM_BYTES * parts.len())?;
             allocation::reserve_items(&mut parts, 1)?;
-            parts.push(text(&chars[last..begin]));
+            parts.push(text(&subject[last..begin]));
             last = end;
         }
         Ok(true)
     })?;
-    parts.push(text(&chars[last..]));
+    parts.push(text(&subject[last..]));
     Ok(parts)
 }
 
 fn split_to_array(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
-    call.rows(true, |values| {
-        let parts = split(values, "regexp_split_to_array", call.context.governor, is_unicode)?;
+    with_regex(call, is_unicode, |cache, _, values| {
+        let parts = split(values, "regexp_split_to_array", cache)?;
         Ok(Datum::Array(ArrayValue::of(SqlType::Text, parts).into()))
     })
 }
@@ -259,7 +232,7 @@ fn replacement(
     out: &mut String,
     with: &str,
     spans: &Spans,
-    chars: &[char],
+    subject: &str,
     governor: &Governor,
 ) -> Result<()> {
     governor.spend(with.len())?;
@@ -282,33 +255,33 @@ fn replacement(
         rest.next();
         if let Some(Some((begin, end))) = spans.get(group) {
             reserve(out, end - begin, governor)?;
-            out.extend(&chars[*begin..*end]);
+            out.push_str(&subject[*begin..*end]);
         }
     }
     Ok(())
 }
 
 /// Replaces match number `count`, or all of them for 0.
-fn replace(regex: Search<'_>, chars: &[char], with: &str, from: usize, count: usize) -> Result<Datum> {
+fn replace(regex: Search<'_>, subject: &str, with: &str, from: usize, count: usize) -> Result<Datum> {
     let (mut out, mut copied, mut number) = (String::new(), 0, 0);
-    each(regex, chars, from, |spans| {
+    each(regex, subject, from, |spans| {
         number += 1;
         if count != 0 && number < count {
             return Ok(true);
         }
         if let Some((begin, end)) = spans[0] {
-            out.extend(&chars[copied..begin]);
-            replacement(&mut out, with, spans, chars, regex.governor)?;
+            out.push_str(&subject[copied..begin]);
+            replacement(&mut out, with, spans, subject, regex.governor)?;
             copied = end;
         }
         Ok(count == 0)
     })?;
-    out.extend(&chars[copied..]);
+    out.push_str(&subject[copied..]);
     Ok(Datum::Text(out.into()))
 }
 
 fn regexp_replace(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
-    with_regex(call, is_unicode, |cache, chars, values| {
+    with_regex(call, is_unicode, |cache, subject, values| {
         let with = text_of(&values[2])?;
         let letters = letters(values, 3)?;
         if letters.starts_with(|c: char| c.is_ascii_digit()) {
@@ -318,29 +291,29 @@ fn regexp_replace(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
             ));
         }
         let (options, global) = options(letters)?;
-        replace(cache.get(text_of(&values[1])?, options)?, chars, with, 0, usize::from(!global))
+        replace(search(cache, text_of(&values[1])?, options)?, subject, with, 0, usize::from(!global))
     })
 }
 
 /// With a start, and maybe a number and options.
 fn regexp_replace_from(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
-    with_regex(call, is_unicode, |cache, chars, values| {
+    with_regex(call, is_unicode, |cache, subject, values| {
         let start = number(values, 3, "start", 1, 1)?;
         let count = number(values, 4, "n", 0, 1)?;
         let (options, global) = options(letters(values, 5)?)?;
         // Without a number, `g` decides.
         let count = if global && values.len() < 5 { 0 } else { count };
-        let regex = cache.get(text_of(&values[1])?, options)?;
-        replace(regex, chars, text_of(&values[2])?, start - 1, count)
+        let regex = search(cache, text_of(&values[1])?, options)?;
+        replace(regex, subject, text_of(&values[2])?, offset_of(subject, start), count)
     })
 }
 
 fn regexp_count(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
-    with_regex(call, is_unicode, |cache, chars, values| {
+    with_regex(call, is_unicode, |cache, subject, values| {
         let start = number(values, 2, "start", 1, 1)?;
         let options = not_global(letters(values, 3)?, "regexp_count", "")?;
         let mut count = 0;
-        each(cache.get(text_of(&values[1])?, options)?, chars, start - 1, |_| {
+        each(search(cache, text_of(&values[1])?, options)?, subject, offset_of(subject, start), |_| {
             count += 1;
             Ok(true)
         })?;
@@ -349,14 +322,14 @@ fn regexp_count(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
 }
 
 fn regexp_like(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
-    with_regex(call, is_unicode, |cache, chars, values| {
+    with_regex(call, is_unicode, |cache, subject, values| {
         let options = not_global(letters(values, 2)?, "regexp_like", "")?;
-        Ok(Datum::Bool(cache.get(text_of(&values[1])?, options)?.is_match(chars)?))
+        Ok(Datum::Bool(search(cache, text_of(&values[1])?, options)?.is_match(subject)?))
     })
 }
 
 fn regexp_instr(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
-    with_regex(call, is_unicode, |cache, chars, values| {
+    with_regex(call, is_unicode, |cache, subject, values| {
         let start = number(values, 2, "start", 1, 1)?;
         let count = number(values, 3, "n", 1, 1)?;
         let side = number(values, 4, "endoption", 0, 0)?;
@@ -365,21 +338,24 @@ fn regexp_instr(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
         }
         let options = not_global(letters(values, 5)?, "regexp_instr", "")?;
         let group = number(values, 6, "subexpr", 0, 0)?;
-        let found = nth(cache.get(text_of(&values[1])?, options)?, chars, start - 1, count)?;
+        let found =
+            nth(search(cache, text_of(&values[1])?, options)?, subject, offset_of(subject, start), count)?;
         let span = found.and_then(|spans| spans.get(group).copied().flatten());
-        Ok(Datum::Int4(span.map_or(0, |(begin, end)| (if side == 1 { end } else { begin }) as i32 + 1)))
+        let offset = span.map(|(begin, end)| if side == 1 { end } else { begin });
+        Ok(Datum::Int4(offset.map_or(0, |offset| subject[..offset].chars().count() as i32 + 1)))
     })
 }
 
 fn regexp_substr(call: &TypedCall<'_>, is_unicode: bool) -> Result<Value> {
-    with_regex(call, is_unicode, |cache, chars, values| {
+    with_regex(call, is_unicode, |cache, subject, values| {
         let start = number(values, 2, "start", 1, 1)?;
         let count = number(values, 3, "n", 1, 1)?;
         let options = not_global(letters(values, 4)?, "regexp_substr", "")?;
         let group = number(values, 5, "subexpr", 0, 0)?;
-        let found = nth(cache.get(text_of(&values[1])?, options)?, chars, start - 1, count)?;
+        let found =
+            nth(search(cache, text_of(&values[1])?, options)?, subject, offset_of(subject, start), count)?;
         let span = found.and_then(|spans| spans.get(group).copied().flatten());
-        Ok(span.map_or(Datum::Null, |(begin, end)| text(&chars[begin..end])))
+        Ok(span.map_or(Datum::Null, |(begin, end)| text(&subject[begin..end])))
     })
 }
 
@@ -521,10 +497,10 @@ const fn sets<const UNICODE: bool>() -> [SetFunction; 4] {
             regexp_matches(values, call, UNICODE)
         }),
         set("regexp_split_to_table", &[TEXT, TEXT], ResultType::Fixed(TEXT), true, |values, call| {
-            split(values, "regexp_split_to_table", call.governor, UNICODE)
+            split(values, "regexp_split_to_table", &mut RegexCache::new(call.governor, UNICODE))
         }),
         set("regexp_split_to_table", &[TEXT, TEXT, TEXT], ResultType::Fixed(TEXT), true, |values, call| {
-            split(values, "regexp_split_to_table", call.governor, UNICODE)
+            split(values, "regexp_split_to_table", &mut RegexCache::new(call.governor, UNICODE))
         }),
     ]
 }

@@ -25,6 +25,7 @@ pub struct Running {
     pub numbered_txn: Arc<AtomicU64>,
     /// The `tid`s that the session's cursors have handed out.
     pub row_numbers: Arc<super::row_identity::RowNumbers>,
+    pub regexes: Arc<super::RecentRegexes>,
     /// What TABLESAMPLE without REPEATABLE chooses by: drawn when it is first asked for, one for the whole statement.
     pub sample_seed: Arc<OnceLock<u64>>,
     /// On a cluster's node that does not lead: the time of the last commit that it has applied.

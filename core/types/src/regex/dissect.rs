@@ -247,7 +247,7 @@ pub fn divide(part: &Subexpression, text: &Subject<'_>, span: (usize, usize), sp
         }),
         Kind::Sequence(parts, tails) => divide_sequence(parts, tails, text, span, spans),
         Kind::Back { number, least, most } => {
-            text.spend(span.1 - span.0) && repeats(text.chars, span, spans[*number], *least, *most)
+            text.spend(span.1 - span.0) && repeats(text.text.as_bytes(), span, spans[*number], *least, *most)
         }
         Kind::Repeat { part, groups, least, most } => {
             Iteration { part, groups, least: *least as usize, most: *most, text }.divide(span, spans)
@@ -268,6 +268,13 @@ fn divide_sequence(
     if !first.prefers_shorter {
         middles.reverse();
     }
+    if !text.has_back_references {
+        // The span is known to match, so the last candidate needs no test, and the first that passes can be divided.
+        let Some((last, others)) = middles.split_last() else { return false };
+        let middle = *others.iter().find(|middle| tail.matches(text, (**middle, end))).unwrap_or(last);
+        return divide(first, text, (begin, middle), spans)
+            && text.nested(|| divide_sequence(rest, tails, text, (middle, end), spans));
+    }
     for middle in middles {
         if !tail.matches(text, (middle, end)) {
             continue;
@@ -285,7 +292,7 @@ fn divide_sequence(
 
 /// Whether a span is what a group matched, so and so many times.
 fn repeats(
-    text: &[char],
+    text: &[u8],
     (begin, end): (usize, usize),
     group: Option<(usize, usize)>,
     least: u32,
@@ -342,7 +349,8 @@ impl Iteration<'_> {
                 continue;
             };
             let is_last = middle == end;
-            let is_needed = number < least && least - number >= end - middle;
+            let is_needed =
+                number < least && self.text.text[middle..end].chars().nth(least - number).is_none();
             if !is_last && (number >= most || middle == last.begin && !is_needed) || is_last && number < least
             {
                 continue;

@@ -3,7 +3,7 @@
 //! No crate matches as PostgreSQL does: it takes the longest match (or the shortest, where the expression prefers that), divides
 //! it among the parts from left to right, and has back references and lookaround beside. So this is an engine of our own, after
 //! Henry Spencer's: the expression is read ([`parse`]), automata say which spans its parts may have ([`nfa`]), and the spans are
-//! divided by the parts' preferences ([`dissect`]).
+//! divided by the parts' preferences ([`dissect`]). An automaton that is used much runs as a DFA ([`dfa`]).
 //!
 //! Invariants:
 //! - RGX1: a match begins as far left as any does; of those that begin there it is the longest or the shortest.
@@ -11,6 +11,8 @@
 //!
 //! What it deliberately does not do: basic regular expressions (option `b`) and collating elements of several characters: 0A000.
 
+mod alphabet;
+mod dfa;
 mod dissect;
 mod nfa;
 mod parse;
@@ -20,6 +22,7 @@ mod unicode;
 use dissect::Subexpression;
 use nfa::Automaton;
 use orrery_base::{Error, Governor, Result, SqlState};
+use parse::{Node, Place};
 use subject::Subject;
 
 /// How a pattern is read and matched.
@@ -60,7 +63,7 @@ impl Options {
     }
 }
 
-/// Where a match and its groups are, in characters; `None` for a group that took no part.
+/// Where a match and its groups are, in bytes; `None` for a group that took no part.
 pub type Spans = Vec<Option<(usize, usize)>>;
 
 /// An expression ready to match.
@@ -71,10 +74,23 @@ pub struct Regex {
     group_count: usize,
     prefers_shorter: bool,
     has_back_references: bool,
+    /// A match can only begin where the text does.
+    is_anchored: bool,
+    is_large: bool,
 }
 
 fn invalid(what: &str) -> Error {
     Error::new(SqlState::INVALID_REGULAR_EXPRESSION, format!("invalid regular expression: {what}"))
+}
+
+fn is_anchored(node: &Node) -> bool {
+    match node {
+        Node::Place(place) => *place == Place::Begin(false),
+        Node::Group(_, inner) => is_anchored(inner),
+        Node::Sequence(nodes) => nodes.first().is_some_and(is_anchored),
+        Node::Alternatives(nodes) => nodes.iter().all(is_anchored),
+        _ => false,
+    }
 }
 
 impl Regex {
@@ -91,6 +107,8 @@ impl Regex {
             group_count: parsed.group_count,
             prefers_shorter: flags.shorter,
             has_back_references: flags.back_references,
+            is_anchored: is_anchored(&parsed.node),
+            is_large: compiler.has_made_many_states(),
         })
     }
 
@@ -99,48 +117,59 @@ impl Regex {
         self.group_count
     }
 
+    /// Whether it takes too much memory to be kept when it is not in use.
+    pub fn is_large(&self) -> bool {
+        self.is_large || self.whole.has_many_dfas()
+    }
+
     /// Whether it matches somewhere.
-    pub fn is_match(&self, text: &[char], governor: &Governor) -> Result<bool> {
+    pub fn is_match(&self, text: &str, governor: &Governor) -> Result<bool> {
         if self.has_back_references {
             return Ok(self.find(text, 0, governor)?.is_some());
         }
-        let text = Subject::new(text, governor);
-        let found = self.whole.matches_somewhere(&text, 0);
+        let text = Subject::new(text, self.has_back_references, governor);
+        let found = match self.is_anchored {
+            true => self.whole.end(&text, 0, true).is_some(),
+            false => self.whole.matches_somewhere(&text, 0),
+        };
         text.finish().map(|()| found)
     }
 
-    /// The first match at or after character `from`: its span, then its groups'.
-    pub fn find(&self, text: &[char], from: usize, governor: &Governor) -> Result<Option<Spans>> {
-        let text = Subject::new(text, governor);
+    /// The first match at or after byte `from`: its span, then its groups'.
+    pub fn find(&self, text: &str, from: usize, governor: &Governor) -> Result<Option<Spans>> {
+        let text = Subject::new(text, self.has_back_references, governor);
         let found = self.search(&text, from);
         text.finish().and(found)
     }
 
     fn search(&self, text: &Subject<'_>, from: usize) -> Result<Option<Spans>> {
-        if from > text.chars.len() || !self.whole.matches_somewhere(text, from) {
+        if from > text.text.len() || !self.is_anchored && !self.whole.matches_somewhere(text, from) {
             return Ok(None);
         }
-        for begin in from..=text.chars.len() {
+        let last_begin = if self.is_anchored { 0 } else { text.text.len() };
+        for begin in (from..=last_begin).filter(|begin| text.text.is_char_boundary(*begin)) {
             text.finish()?;
-            let ends = self.whole.ends(text, begin, text.chars.len());
-            let tries: Box<dyn Iterator<Item = &usize>> =
-                if self.prefers_shorter { Box::new(ends.iter()) } else { Box::new(ends.iter().rev()) };
-            for &end in tries {
-                let mut spans: Spans = vec![None; self.group_count + 1];
-                spans[0] = Some((begin, end));
-                if self.group_count == 0 && !self.has_back_references {
+            if self.has_back_references {
+                let mut ends = self.whole.ends(text, begin, text.text.len());
+                if !self.prefers_shorter {
+                    ends.reverse();
+                }
+                if let Some(spans) = ends.into_iter().find_map(|end| self.divided(text, (begin, end))) {
                     return Ok(Some(spans));
                 }
-                if dissect::divide(&self.part, text, (begin, end), &mut spans) {
-                    return Ok(Some(spans));
-                }
-                if !self.has_back_references {
-                    // What the automaton matches can be divided.
-                    return Err(Error::internal("a match of a regular expression cannot be divided"));
-                }
+            } else if let Some(end) = self.whole.end(text, begin, self.prefers_shorter) {
+                // What the automaton matches can be divided.
+                let undivided = || Error::internal("a match of a regular expression cannot be divided");
+                return self.divided(text, (begin, end)).ok_or_else(undivided).map(Some);
             }
         }
         Ok(None)
+    }
+
+    fn divided(&self, text: &Subject<'_>, span: (usize, usize)) -> Option<Spans> {
+        let mut spans: Spans = vec![None; self.group_count + 1];
+        spans[0] = Some(span);
+        dissect::divide(&self.part, text, span, &mut spans).then_some(spans)
     }
 }
 
@@ -149,16 +178,15 @@ mod tests {
     use super::*;
 
     fn check(pattern: &str, text: &str, expected: &str) {
-        let chars: Vec<char> = text.chars().collect();
         let got = match Regex::new(pattern, Options::default())
-            .and_then(|it| it.find(&chars, 0, &Governor::default()))
+            .and_then(|it| it.find(text, 0, &Governor::default()))
         {
             Err(error) => error.code().to_string(),
             Ok(None) => "none".to_owned(),
             Ok(Some(spans)) => {
                 let span = |span: &Option<(usize, usize)>| match span {
                     None => "-".to_owned(),
-                    Some((begin, end)) => chars[*begin..*end].iter().collect(),
+                    Some((begin, end)) => text[*begin..*end].to_owned(),
                 };
                 spans.iter().map(span).collect::<Vec<_>>().join("|")
             }
@@ -199,6 +227,7 @@ mod tests {
             ("Y*([0-9]{1,3})", "XY1234Z", "Y123|123"),
             ("Y*?([0-9]{1,3})", "XY1234Z", "Y1|1"),
             ("(Y*?)([0-9]{1,3})", "XY1234Z", "Y1|Y|1"),
+            ("(é+)(?<=é)(ж|жж)\\2", "aééжжжж", "ééжжжж|éé|жж"),
             ("(", "", "2201B"),
             (")", "", "2201B"),
             ("[", "", "2201B"),

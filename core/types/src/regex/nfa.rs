@@ -1,19 +1,27 @@
 //! Automata: which spans of a text an expression, or a part of one, may have. Back references count as what their groups match:
 //! a span that the automaton refuses is no match, one that it takes still has to be divided.
 
+use super::dfa::{Dfa, GaveUp};
 use super::invalid;
 use super::parse::{Node, Parsed, Place, Set};
 use super::subject::Subject;
 use orrery_base::Result;
+use regex_automata::Anchored;
+use std::cell::{Cell, OnceCell, RefCell};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// States an expression may have in all.
 const STATE_COUNT_MAX: usize = 50_000;
 /// The work of starting a run, beside that for its states.
 const RUN_WORK: usize = 100;
+/// An automaton gets its DFA once it has done about the work that making one takes.
+const WORK_BEFORE_DFA: usize = 20_000;
+/// So many automata of an expression may have a DFA, which bounds its memory.
+const DFA_COUNT_MAX: usize = 12;
 
 #[derive(Debug)]
-enum State {
+pub(super) enum State {
     /// A character of a set, then on.
     One(Set, usize),
     /// On in two ways.
@@ -22,7 +30,7 @@ enum State {
     Look {
         ahead: bool,
         negated: bool,
-        inner: Arc<Automaton>,
+        inner: Box<Automaton>,
         next: usize,
     },
     Accept,
@@ -36,6 +44,12 @@ pub struct Automaton {
     /// The most work that one state takes for one character.
     step_work: usize,
     is_unicode: bool,
+    /// What it has done without a DFA.
+    work: Cell<usize>,
+    /// Holds `None` if it cannot have one.
+    dfa: OnceCell<Option<Box<RefCell<Dfa>>>>,
+    /// How many automata of the expression have asked for one.
+    dfa_count: Arc<AtomicUsize>,
 }
 
 /// Makes automata of the parts of one expression.
@@ -45,6 +59,7 @@ pub struct Compiler<'a> {
     visit_count: usize,
     /// Whether what a back reference stands for is being added.
     is_repeating_group: bool,
+    dfa_count: Arc<AtomicUsize>,
     is_unicode: bool,
 }
 
@@ -58,6 +73,7 @@ impl<'a> Compiler<'a> {
             state_count: 0,
             visit_count: 0,
             is_repeating_group: false,
+            dfa_count: Arc::default(),
             is_unicode: parsed.is_unicode,
         }
     }
@@ -76,7 +92,19 @@ impl<'a> Compiler<'a> {
         }
         let work = |state: &State| if let State::One(set, _) = state { set.range_count() } else { 0 };
         let step_work = 4 + states.iter().map(work).max().unwrap_or(0);
-        Ok(Automaton { states, start: next, step_work, is_unicode: self.is_unicode })
+        Ok(Automaton {
+            states,
+            start: next,
+            step_work,
+            is_unicode: self.is_unicode,
+            work: Cell::new(0),
+            dfa: OnceCell::new(),
+            dfa_count: self.dfa_count.clone(),
+        })
+    }
+
+    pub fn has_made_many_states(&self) -> bool {
+        self.state_count > STATE_COUNT_MAX / 10
     }
 
     fn push(&mut self, states: &mut Vec<State>, state: State) -> Result<usize> {
@@ -104,7 +132,7 @@ impl<'a> Compiler<'a> {
             Node::Place(_) | Node::Look { .. } if self.is_repeating_group => Ok(next),
             Node::Place(place) => self.push(states, State::Place(*place, next)),
             Node::Look { ahead, negated, node } => {
-                let inner = Arc::new(self.automaton(node)?);
+                let inner = Box::new(self.automaton(node)?);
                 self.push(states, State::Look { ahead: *ahead, negated: *negated, inner, next })
             }
             Node::Back(number) => match self.groups.get(*number).copied().flatten() {
@@ -173,15 +201,15 @@ fn collect<'a>(node: &'a Node, groups: &mut [Option<&'a Node>]) {
     }
 }
 
-fn holds(place: Place, text: &[char], at: usize, is_unicode: bool) -> bool {
-    let is_word = |c: Option<&char>| {
-        c.is_some_and(|c| c.is_ascii_alphanumeric() || *c == '_' || is_unicode && c.is_alphabetic())
+fn holds(place: Place, text: &str, at: usize, is_unicode: bool) -> bool {
+    let is_word = |c: Option<char>| {
+        c.is_some_and(|c| c.is_ascii_alphanumeric() || c == '_' || is_unicode && c.is_alphabetic())
     };
-    let before = at.checked_sub(1).and_then(|at| text.get(at));
-    let after = text.get(at);
+    let before = text[..at].chars().next_back();
+    let after = text[at..].chars().next();
     match place {
-        Place::Begin(lines) => at == 0 || lines && before == Some(&'\n'),
-        Place::End(lines) => at == text.len() || lines && after == Some(&'\n'),
+        Place::Begin(lines) => at == 0 || lines && before == Some('\n'),
+        Place::End(lines) => at == text.len() || lines && after == Some('\n'),
         Place::WordBegin => !is_word(before) && is_word(after),
         Place::WordEnd => is_word(before) && !is_word(after),
         Place::WordEdge => is_word(before) != is_word(after),
@@ -222,12 +250,13 @@ impl Automaton {
                 State::One(..) => active.list.push(state),
                 State::Fork(a, b) => stack.extend([*b, *a]),
                 State::Place(place, next) => {
-                    if holds(*place, text.chars, at, self.is_unicode) {
+                    if holds(*place, text.text, at, self.is_unicode) {
                         stack.push(*next);
                     }
                 }
                 State::Look { ahead, negated, inner, next } => {
-                    let found = if *ahead { inner.begins_at(text, at) } else { inner.ends_at(text, at) };
+                    let found =
+                        if *ahead { inner.end(text, at, true).is_some() } else { inner.ends_at(text, at) };
                     if found != *negated {
                         stack.push(*next);
                     }
@@ -246,33 +275,75 @@ impl Automaton {
         anywhere: bool,
         mut visit: impl FnMut(usize) -> bool,
     ) {
-        if !text.spend(self.states.len() + RUN_WORK) {
+        // One long text is worth a DFA at once.
+        if anywhere {
+            self.work.set(self.work.get().saturating_add(limit - begin));
+        }
+        let Some(dfa) = self.dfa() else { return self.simulate(text, begin, limit, anywhere, &mut visit) };
+        let anchored = if anywhere { Anchored::No } else { Anchored::Yes };
+        let outcome = dfa.borrow_mut().run(text, (begin, limit), anchored, &mut visit);
+        if let Err(GaveUp(reached)) = outcome {
+            self.simulate(text, begin, limit, anywhere, &mut |at| at < reached || visit(at));
+        }
+    }
+
+    /// Whether the automata of its expression have more DFAs than are worth their memory between two calls.
+    pub fn has_many_dfas(&self) -> bool {
+        self.dfa_count.load(Ordering::Relaxed) > DFA_COUNT_MAX / 4
+    }
+
+    fn dfa(&self) -> Option<&RefCell<Dfa>> {
+        if self.work.get() < WORK_BEFORE_DFA {
+            return None;
+        }
+        let make = || {
+            let is_allowed = self.dfa_count.fetch_add(1, Ordering::Relaxed) < DFA_COUNT_MAX;
+            let dfa = is_allowed.then(|| Dfa::new(&self.states, self.start, self.is_unicode))??;
+            Some(Box::new(RefCell::new(dfa)))
+        };
+        self.dfa.get_or_init(make).as_deref()
+    }
+
+    fn spend(&self, text: &Subject<'_>, units: usize) -> bool {
+        self.work.set(self.work.get().saturating_add(units));
+        text.spend(units)
+    }
+
+    /// [`Automaton::run`] without a DFA: it follows all states at once.
+    fn simulate(
+        &self,
+        text: &Subject<'_>,
+        begin: usize,
+        limit: usize,
+        anywhere: bool,
+        visit: &mut dyn FnMut(usize) -> bool,
+    ) {
+        if !self.spend(text, self.states.len() + RUN_WORK) {
             return;
         }
         let (mut now, mut then) = (Active::new(self.states.len()), Active::new(self.states.len()));
         let mut stack = Vec::new();
         self.enter(&mut now, &mut stack, self.start, text, begin);
-        for at in begin..=limit {
+        let (mut at, mut rest) = (begin, text.text[begin..limit].chars());
+        loop {
             if at > begin && anywhere {
                 self.enter(&mut now, &mut stack, self.start, text, at);
             }
-            if now.accepts && !visit(at) {
+            if now.accepts && !visit(at) || now.list.is_empty() && !anywhere {
                 return;
             }
-            if at == limit || now.list.is_empty() && !anywhere {
+            let Some(c) = rest.next() else { return };
+            if !self.spend(text, self.step_work * (now.list.len() + 1)) {
                 return;
             }
-            if !text.spend(self.step_work * (now.list.len() + 1)) {
-                return;
-            }
-            let c = text.chars[at];
+            at += c.len_utf8();
             then.list.clear();
             then.accepts = false;
             for &state in &now.list {
                 if let State::One(set, next) = &self.states[state]
                     && set.contains(c)
                 {
-                    self.enter(&mut then, &mut stack, *next, text, at + 1);
+                    self.enter(&mut then, &mut stack, *next, text, at);
                 }
             }
             std::mem::swap(&mut now, &mut then);
@@ -299,19 +370,20 @@ impl Automaton {
         last == Some(end)
     }
 
+    /// Where the longest match that begins at `begin` ends, or the shortest.
+    pub fn end(&self, text: &Subject<'_>, begin: usize, prefers_shorter: bool) -> Option<usize> {
+        let mut end = None;
+        self.run(text, begin, text.text.len(), false, |at| {
+            end = Some(at);
+            !prefers_shorter
+        });
+        end
+    }
+
     /// Whether there is a match at or after a place.
     pub fn matches_somewhere(&self, text: &Subject<'_>, from: usize) -> bool {
         let mut found = false;
-        self.run(text, from, text.chars.len(), true, |_| {
-            found = true;
-            false
-        });
-        found
-    }
-
-    fn begins_at(&self, text: &Subject<'_>, at: usize) -> bool {
-        let mut found = false;
-        self.run(text, at, text.chars.len(), false, |_| {
+        self.run(text, from, text.text.len(), true, |_| {
             found = true;
             false
         });
@@ -319,6 +391,90 @@ impl Automaton {
     }
 
     fn ends_at(&self, text: &Subject<'_>, end: usize) -> bool {
-        (0..=end).rev().take_while(|_| text.spend(1)).any(|begin| self.matches(text, (begin, end)))
+        let begins = (0..=end).rev().filter(|begin| text.text.is_char_boundary(*begin));
+        begins.take_while(|_| text.spend(1)).any(|begin| self.matches(text, (begin, end)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Options, parse};
+    use super::*;
+    use orrery_base::Governor;
+    use orrery_base::rng::Rng;
+
+    const ATOMS: [&str; 22] = [
+        "a",
+        "b",
+        "é",
+        "Ж",
+        ".",
+        "[^a]",
+        "[a-é]",
+        "[^Ж-я]",
+        "\\w",
+        "\\W",
+        "\\s",
+        "[[:upper:]]",
+        "\n",
+        " ",
+        "^",
+        "$",
+        "\\m",
+        "\\M",
+        "\\y",
+        "\\Y",
+        "()",
+        "(?=a)",
+    ];
+
+    fn pick<'a>(rng: &mut Rng, among: &[&'a str]) -> &'a str {
+        among[rng.below(among.len() as u64) as usize]
+    }
+
+    fn pattern(rng: &mut Rng, depth: u32) -> String {
+        match rng.below(if depth == 0 { 1 } else { 4 }) {
+            0 => pick(rng, &ATOMS).to_owned(),
+            1 => format!("{}{}", pattern(rng, depth - 1), pattern(rng, depth - 1)),
+            2 => format!("({}|{})", pattern(rng, depth - 1), pattern(rng, depth - 1)),
+            _ => {
+                format!("({}){}", pattern(rng, depth - 1), pick(rng, &["*", "+", "?", "{2}", "*?", "{1,3}"]))
+            }
+        }
+    }
+
+    #[test]
+    fn the_dfa_finds_the_ends_that_the_automaton_does() {
+        let (mut rng, governor, mut dfa_count) = (Rng::new(1), Governor::default(), 0);
+        for _ in 0..1500 {
+            let pattern = pattern(&mut rng, 3);
+            let [fold_case, stops_at_newline, anchors_at_newline, is_unicode] =
+                [(); 4].map(|()| rng.below(2) == 0);
+            let options =
+                Options { fold_case, stops_at_newline, anchors_at_newline, is_unicode, ..Options::default() };
+            let parsed = parse::parse(&pattern, options).unwrap();
+            let automaton = Compiler::new(&parsed).automaton(&parsed.node).unwrap();
+            automaton.work.set(WORK_BEFORE_DFA);
+            dfa_count += usize::from(automaton.dfa().is_some());
+            for _ in 0..12 {
+                let letters = ["a", "b", "A", "é", "É", "Ж", "ж", " ", "\n", "\u{2003}", "𝄞"];
+                let [before, span, after] = [2, 7, 2]
+                    .map(|most| String::from_iter((0..rng.below(most)).map(|_| pick(&mut rng, &letters))));
+                let text = format!("{before}{span}{after}");
+                let subject = Subject::new(&text, false, &governor);
+                let (begin, limit, anywhere) = (before.len(), before.len() + span.len(), rng.below(2) == 0);
+                let (mut found, mut expected) = (Vec::new(), Vec::new());
+                automaton.run(&subject, begin, limit, anywhere, |at| {
+                    found.push(at);
+                    true
+                });
+                automaton.simulate(&subject, begin, limit, anywhere, &mut |at| {
+                    expected.push(at);
+                    true
+                });
+                assert_eq!(found, expected, "{pattern:?} with {options:?} on {span:?} of {text:?}");
+            }
+        }
+        assert!(dfa_count > 1000, "{dfa_count}");
     }
 }

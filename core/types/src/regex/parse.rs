@@ -31,6 +31,27 @@ impl Set {
         (is_listed(c) || !c.is_ascii() && is_implied()) != self.negated
     }
 
+    /// Whether it has the characters beyond ASCII that are in the same ranges as `sample`, and in the classes that `is_of` accepts.
+    pub(super) fn contains_like(&self, sample: char, is_of: impl Fn(Class) -> bool) -> bool {
+        let is_listed = self.ranges.iter().any(|&(low, high)| low <= sample && sample <= high);
+        let is_implied = self.classes.iter().any(|&(class, is_negated)| is_of(class) != is_negated);
+        (is_listed || is_implied) != self.negated
+    }
+
+    /// The first character of each range, and the first one after it.
+    pub(super) fn boundaries(&self) -> impl Iterator<Item = char> {
+        self.ranges.iter().flat_map(|&(low, high)| [Some(low), (high..=char::MAX).nth(1)]).flatten()
+    }
+
+    pub(super) fn classes(&self) -> impl Iterator<Item = Class> {
+        self.classes.iter().map(|&(class, _)| class)
+    }
+
+    /// Whether a character beyond ASCII may be in it only because its other case is.
+    pub(super) fn folds_beyond_ascii(&self) -> bool {
+        self.folds_unicode && self.ranges.iter().any(|(_, high)| !high.is_ascii())
+    }
+
     pub fn range_count(&self) -> usize {
         self.ranges.len() + self.classes.len()
     }

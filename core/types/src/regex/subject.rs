@@ -8,15 +8,18 @@ const DEPTH_MAX: usize = 10_000;
 
 /// Once a limit is hit, nothing matches any more. So every search unwinds quickly, and [`Subject::finish`] reports the error.
 pub struct Subject<'a> {
-    pub chars: &'a [char],
+    /// Places in it are offsets of bytes.
+    pub text: &'a str,
+    /// Whether the expression has any. If not, whatever its automata match can be divided.
+    pub has_back_references: bool,
     governor: &'a Governor,
     depth: Cell<usize>,
     error: RefCell<Option<Error>>,
 }
 
 impl<'a> Subject<'a> {
-    pub fn new(chars: &'a [char], governor: &'a Governor) -> Self {
-        Subject { chars, governor, depth: Cell::new(0), error: RefCell::new(None) }
+    pub fn new(text: &'a str, has_back_references: bool, governor: &'a Governor) -> Self {
+        Subject { text, has_back_references, governor, depth: Cell::new(0), error: RefCell::new(None) }
     }
 
     /// Counts work. Returns whether the search may go on.

@@ -528,10 +528,7 @@ impl<'d> Evaluator<'d> {
                 let regex =
                     orrery_types::jsonpath::regex(pattern, flags, self.is_unicode).map_err(Stop::Hard)?;
                 let matches = |item: &Item<'d>| match item {
-                    Item::String(text) => {
-                        let chars: Vec<char> = text.chars().collect();
-                        regex.is_match(&chars, self.governor).map(Some).map_err(Stop::Hard)
-                    }
+                    Item::String(text) => regex.is_match(text, self.governor).map(Some).map_err(Stop::Hard),
                     _ => Ok(None),
                 };
                 self.any(items.iter().map(matches))?
