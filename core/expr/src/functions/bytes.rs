@@ -8,7 +8,11 @@ use orrery_types::datum::Datum;
 
 fn encode(bytes: &[u8], format: &str) -> Result<String> {
     match format.to_ascii_lowercase().as_str() {
-        "hex" => Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect()),
+        "hex" => {
+            let mut out = String::with_capacity(2 * bytes.len());
+            super::digests::hex(bytes, &mut out);
+            Ok(out)
+        }
         "base64" => Ok(encode_base64(bytes)),
         "escape" => {
             let mut out = String::with_capacity(bytes.len());

@@ -568,12 +568,29 @@ fn interval_offset(interval: Interval) -> Result<i32> {
     i32::try_from(interval.micros / SECOND).map_err(|_| civil::timestamp_out_of_range())
 }
 
+/// Converts the second argument by the zone that the first names. A name is looked up only where it changes.
+fn in_named_zone(
+    args: &[Value],
+    row_count: usize,
+    ty: SqlType,
+    convert: fn(Zone, i64) -> Result<Datum>,
+) -> Result<Value> {
+    let mut last: Option<(String, Zone)> = None;
+    super::kernel::rows(args, row_count, ty, |row, results| {
+        let zone = match (&last, row.text(0)?) {
+            (Some((known, zone)), name) if known == name => *zone,
+            (_, name) => last.insert((name.to_owned(), zone_of(name)?)).1,
+        };
+        results.push(&convert(zone, row.i64(1)?)?)
+    })
+}
+
 static FUNCTIONS: &[Scalar] = &[
-    op!("timezone", [Text, Timestamp] => Timestamptz, |row| {
-        zone_of(row.text(0)?)?.to_utc(row.i64(1)?).map(Datum::Timestamptz)
+    scalar!("timezone", [Text, Timestamp] => Timestamptz, |_, args, rows| {
+        in_named_zone(args, rows, SqlType::Timestamptz, |zone, local| zone.to_utc(local).map(Datum::Timestamptz))
     }),
-    op!("timezone", [Text, Timestamptz] => Timestamp, |row| {
-        zone_of(row.text(0)?)?.to_local(row.i64(1)?).map(Datum::Timestamp)
+    scalar!("timezone", [Text, Timestamptz] => Timestamp, |_, args, rows| {
+        in_named_zone(args, rows, SqlType::Timestamp, |zone, utc| zone.to_local(utc).map(Datum::Timestamp))
     }),
     op!("timezone", [Interval, Timestamp] => Timestamptz, |row| {
         shift(row.i64(1)?, -interval_offset(row.interval(0)?)?).map(Datum::Timestamptz)

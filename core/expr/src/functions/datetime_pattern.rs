@@ -373,13 +373,13 @@ fn roman_place(parts: &DateTimeFields) -> Option<usize> {
     usize::try_from(month - 1).ok()
 }
 
-fn write(parts: &DateTimeFields, template: &str) -> Result<String> {
+fn write(parts: &DateTimeFields, template: &[Node]) -> Result<String> {
     let mut out = String::new();
-    for node in parse(template)? {
+    for node in template {
         match node {
-            Node::Text(c) | Node::Separator(c) => out.push(c),
+            Node::Text(c) | Node::Separator(c) => out.push(*c),
             Node::Field(field) => {
-                let text = write_field(parts, &field)?;
+                let text = write_field(parts, field)?;
                 out.push_str(&text);
                 if let (Some(upper), true) = (field.ordinal, text.ends_with(|c: char| c.is_ascii_digit())) {
                     let ending = ordinal(&text);
@@ -398,11 +398,13 @@ fn zoned_parts(micros: i64, zone: Zone) -> Result<DateTimeFields> {
 
 /// `to_char` of a timestamp in a zone.
 pub(super) fn timestamp_text(micros: i64, zone: Zone, template: &str) -> Result<String> {
-    write(&zoned_parts(micros, zone)?, template)
+    write(&zoned_parts(micros, zone)?, &parse(template)?)
 }
 
 fn to_char(call: &TypedCall<'_>) -> Result<Value> {
     let zone = call.context.zone();
+    // Most batches have one template.
+    let (mut parsed_template, mut nodes) = (String::new(), Vec::new());
     call.rows(true, |values| {
         let infinite = |micros: i64| micros == i64::MAX || micros == i64::MIN;
         let template = template_of(call, values)?;
@@ -419,7 +421,10 @@ fn to_char(call: &TypedCall<'_>) -> Result<Value> {
         if template.is_empty() {
             return Ok(Datum::Null);
         }
-        write(&parts, template).map(|out| Datum::Text(out.into()))
+        if parsed_template != template {
+            (nodes, parsed_template) = (parse(template)?, template.to_owned());
+        }
+        write(&parts, &nodes).map(|out| Datum::Text(out.into()))
     })
 }
 

@@ -80,7 +80,7 @@ macro_rules! digest {
     };
 }
 
-fn hex(bytes: &[u8], out: &mut String) {
+pub(super) fn hex(bytes: &[u8], out: &mut String) {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     out.extend(
         bytes

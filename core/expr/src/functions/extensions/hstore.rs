@@ -142,7 +142,11 @@ fn fetch(values: &[Datum]) -> Result<Datum> {
 }
 
 fn fetch_one(values: &[Datum]) -> Result<Datum> {
-    Ok(find(&pairs(&values[0])?, text_of(&values[1])?).map_or(Datum::Null, value_of))
+    Ok(hstore::find(text_of(&values[0])?, text_of(&values[1])?).flatten().map_or(Datum::Null, text))
+}
+
+fn has_one(values: &[Datum]) -> Result<Datum> {
+    Ok(Datum::Bool(hstore::find(text_of(&values[0])?, text_of(&values[1])?).is_some()))
 }
 
 fn has_any(values: &[Datum]) -> Result<Datum> {
@@ -211,7 +215,7 @@ macro_rules! entries {
 entries! {
     "hstore", [TEXTS] => HSTORE, |values| from_array(&values[0]);
     "->" | "fetchval", [HSTORE, Text] => Text, fetch_one;
-    "?" | "exist" | "isexists", [HSTORE, Text] => Bool, has_any;
+    "?" | "exist" | "isexists", [HSTORE, Text] => Bool, has_one;
     "?|" | "exists_any", [HSTORE, TEXTS] => Bool, has_any;
     "?&" | "exists_all", [HSTORE, TEXTS] => Bool, has_all;
     "defined" | "isdefined", [HSTORE, Text] => Bool, is_defined;
