@@ -6,10 +6,12 @@
 //!
 //! Groups are numbered in the order of their first rows.
 
+mod by_hash;
 mod folds;
 mod parts;
 mod sorted;
 
+pub use by_hash::by_hash;
 pub(crate) use folds::{accumulated_types, arguments, pure_arguments};
 pub use parts::in_parts;
 
@@ -102,8 +104,9 @@ struct HashAggregate {
     only_group: Vec<u32>,
     /// There when the table is frozen.
     strangers: Option<Partitions>,
-    /// A part of a parallel aggregate never spills, since timing would decide when (EXE1). Beyond so many bytes it gives its groups,
-    /// and starts anew.
+    /// Not while it runs beside others, since timing would decide when (EXE1).
+    may_spill: bool,
+    /// Beyond so many bytes it gives its groups, and starts anew.
     flush_bytes: Option<usize>,
     level: u32,
     waiting: Vec<(SpillReader, u32)>,
@@ -126,6 +129,14 @@ impl Groups {
     pub fn new(exprs: &[Expr]) -> Groups {
         let layout = KeyLayout::new(&types_of(exprs));
         Groups { table: HashTable::default(), layout, values: vec![Vec::new(); exprs.len()], values_bytes: 0 }
+    }
+
+    pub fn len(&self) -> usize {
+        self.table.len()
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.table.memory_bytes() + self.values_bytes
     }
 
     /// The numbers of the groups of all rows, or of these. New groups are added.
@@ -154,6 +165,7 @@ impl HashAggregate {
             folds,
             only_group: Vec::new(),
             strangers: None,
+            may_spill: true,
             flush_bytes: None,
             level: 0,
             waiting: Vec::new(),
@@ -205,7 +217,7 @@ impl HashAggregate {
                 None => self.known.numbers(&columns, None)?,
             };
         self.folds.update(cx, &batch, &numbers, self.known.table.len()).await?;
-        if self.reservation.hold(self.held_bytes())? && self.level < LEVEL_MAX && self.flush_bytes.is_none() {
+        if self.reservation.hold(self.held_bytes())? && self.level < LEVEL_MAX && self.may_spill {
             self.strangers = Some(Partitions::new(&self.place, self.level));
         }
         Ok(())
@@ -231,10 +243,7 @@ impl HashAggregate {
     }
 
     fn held_bytes(&self) -> usize {
-        self.known.table.memory_bytes()
-            + self.known.values_bytes
-            + self.direct.memory_bytes()
-            + self.folds.memory_bytes()
+        self.known.memory_bytes() + self.direct.memory_bytes() + self.folds.memory_bytes()
     }
 
     /// Makes the output of the groups in the table, and empties it.

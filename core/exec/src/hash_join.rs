@@ -3,6 +3,7 @@
 //! level (keys nearly all equal) the build side is held whatever it takes.
 
 mod index;
+mod shared_out;
 
 use super::Batch;
 use super::filter::select;
@@ -16,10 +17,11 @@ use super::reads::Read;
 use super::row_widths::RowWidths;
 use super::runtime_filters::KeySet;
 use super::spill::SpillReader;
-use arrow_array::{Array, BooleanArray, NullArray, UInt32Array};
+use arrow_array::{Array, ArrayRef, BooleanArray, NullArray, UInt32Array};
 use arrow_buffer::{BooleanBuffer, NullBuffer};
 use index::JoinIndex;
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
+use orrery_base::task::SubTaskBody;
 use orrery_base::{BoxFuture, Cx, Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::eval;
@@ -48,12 +50,16 @@ pub struct Spec {
     pub is_left_smaller: bool,
     /// The left side may be cut into morsels.
     pub is_left_piped: bool,
+    /// The right side is read on several threads, and so may its table be built.
+    pub is_right_parallel: bool,
     /// How the operator above reads the columns.
     pub reads: Vec<Read>,
 }
 
 /// No row: the end of a key's entries, or a left row without a match.
 const NONE: u32 = u32::MAX;
+/// A smaller table is built on one thread.
+const PARALLEL_ROW_COUNT_MIN: usize = 32 << 10;
 
 /// See the module.
 pub struct HashJoin {
@@ -74,6 +80,7 @@ pub struct HashJoin {
     /// They are told the left keys, not the right ones.
     is_reversed: bool,
     is_left_piped: bool,
+    is_right_parallel: bool,
     /// The left side is asked first, so that no table is built if it is empty. Not with runtime filters that it has to wait for (RTF2).
     peeks: bool,
     peeked: VecDeque<Batch>,
@@ -114,6 +121,7 @@ impl HashJoin {
             unread,
             is_reversed,
             is_left_piped: spec.is_left_piped,
+            is_right_parallel: spec.is_right_parallel,
             peeks: is_reversed || spec.is_left_smaller && spec.kind != JoinKind::Full && tells.is_empty(),
             peeked: VecDeque::new(),
             peeked_memory: place.reserve(),
@@ -145,6 +153,7 @@ impl HashJoin {
         let probing = |left, peeked| HashJoin {
             left,
             is_left_piped: false,
+            is_right_parallel: false,
             right: Source::Empty,
             level: 0,
             left_keys: self.left_keys.clone(),
@@ -321,8 +330,13 @@ impl HashJoin {
                 return Ok(None);
             }
         }
-        let rows = if batches.is_empty() { empty(&self.matcher.right_types)? } else { concat(batches)? };
-        let index = JoinIndex::build(cx, self.layout()?, &rows, &self.right_keys, &self.place).await?;
+        let is_parallel = self.is_right_parallel && row_count >= PARALLEL_ROW_COUNT_MIN;
+        let rows = match batches.is_empty() {
+            true => empty(&self.matcher.right_types)?,
+            false => concat(cx, batches, is_parallel).await?,
+        };
+        let index =
+            JoinIndex::build(cx, self.layout()?, &rows, &self.right_keys, &self.place, is_parallel).await?;
         self.reservation.hold(bytes + index.memory_bytes())?;
         let matched = vec![false; if self.matcher.kind == JoinKind::Full { row_count } else { 0 }];
         Ok(Some(Build {
@@ -499,17 +513,21 @@ fn drop_unread(batch: &mut Batch, unread: &[usize], first: usize) {
 }
 
 /// The batches as one, so that rows are taken from one array a column.
-fn concat(batches: Vec<Batch>) -> Result<Batch> {
+async fn concat(cx: &Cx, batches: Vec<Batch>, is_parallel: bool) -> Result<Batch> {
     let (row_count, column_count) =
         (batches.iter().map(|batch| batch.row_count).sum(), batches[0].columns.len());
     let mut parts: Vec<_> = batches.into_iter().map(|batch| batch.columns.into_iter()).collect();
-    let mut columns = Vec::with_capacity(column_count);
-    for _ in 0..column_count {
-        // The parts of a column are dropped as soon as it is whole.
-        let arrays: Vec<_> = parts.iter_mut().filter_map(Iterator::next).collect();
-        let refs: Vec<&dyn Array> = arrays.iter().map(|array| &**array).collect();
-        columns.push(kernels::concat(&refs)?);
-    }
+    let by_column = Vec::from_iter(
+        (0..column_count).map(|_| Vec::from_iter(parts.iter_mut().filter_map(Iterator::next))),
+    );
+    // The parts of a column are dropped as soon as it is whole.
+    let whole = |arrays: Vec<ArrayRef>| kernels::concat(&Vec::from_iter(arrays.iter().map(|array| &**array)));
+    let task =
+        |arrays| -> SubTaskBody<ArrayRef> { Box::new(move |_| Box::pin(async move { whole(arrays) })) };
+    let columns = match is_parallel {
+        true => cx.join(by_column.into_iter().map(task).collect()).await?,
+        false => by_column.into_iter().map(whole).collect::<Result<_>>()?,
+    };
     Ok(Batch { columns, row_count })
 }
 

@@ -18,12 +18,21 @@ pub struct HashTable {
 const SLOT_COUNT_MIN: usize = 64;
 const CACHED_SLOT_COUNT: usize = 32 << 10;
 /// In a loop over a batch, the slot of the row so far ahead is prefetched, and the key of the row half as far.
-const AHEAD: usize = 16;
+pub const AHEAD: usize = 16;
 
 #[inline]
 fn slot_value(hash: u64, number: u32) -> u64 {
     // The low bits chose the slot and the top bits the partition: the tag is from between.
     (hash << 8) & 0xffff_ffff_0000_0000 | u64::from(number + 1)
+}
+
+/// How many tables the keys are dealt to where several threads insert them.
+pub const SHARE_COUNT: usize = 8;
+
+/// Which of those has a key. These bits choose neither a slot nor a file.
+#[inline]
+pub fn share_of(hash: u64) -> usize {
+    (hash >> 40) as usize % SHARE_COUNT
 }
 
 impl Default for HashTable {
@@ -61,11 +70,25 @@ impl HashTable {
         Ok(numbers)
     }
 
+    /// The same for some of the rows.
+    pub fn insert_rows(&mut self, keys: &Keys, rows: &[u32]) -> Result<Vec<u32>> {
+        let insert = |(place, row): (usize, &u32)| {
+            rows.get(place + AHEAD).inspect(|ahead| self.prefetch_slot(keys.hashes[**ahead as usize]));
+            self.find(keys, *row as usize).map_or_else(|| self.add(keys, *row as usize), Ok)
+        };
+        rows.iter().enumerate().map(insert).collect()
+    }
+
+    #[inline(always)]
+    pub fn prefetch_slot(&self, hash: u64) {
+        prefetch_line(self.slots.as_ptr().wrapping_add(hash as usize & (self.slots.len() - 1)).cast());
+    }
+
     #[inline(always)]
     fn prefetch(&self, keys: &Keys, row: usize) {
         if self.hashes.len() > CACHED_SLOT_COUNT / 4 && row < keys.hashes.len() {
             let slot = |row: usize| keys.hashes[row] as usize & (self.slots.len() - 1);
-            prefetch_line(self.slots.as_ptr().wrapping_add(slot(row)).cast());
+            self.prefetch_slot(keys.hashes[row]);
             self.keys.prefetch((self.slots[slot(row - AHEAD / 2)] as u32).saturating_sub(1) as usize);
         }
     }

@@ -70,6 +70,7 @@ mod window;
 
 pub use build::{CopiedColumns, CopiedRows, build_index, duplicated, refuse_newer_rows};
 pub use calls::{CallChannel, CallRequest, CallResult, ChunkRequest};
+pub use dml::referrer_tree;
 pub use dml::{
     ConstraintCheck, ConstraintModes, Deferred, Parts, Violation, change, check_foreign_key,
     has_referring_row, insert_many, repeated,
@@ -88,7 +89,7 @@ pub use orrery_expr::eval::subquery::{SubqueryResult, SubqueryResults};
 use orrery_expr::functions::{EvalContext, SequencePool, SessionSequences};
 pub use orrery_types::columns::Batch;
 use orrery_types::datum::Datum;
-pub use params::{cast_param_columns, cast_params, check_exact, constant_in, values_in};
+pub use params::{cast_param_columns, cast_param_in, cast_params, check_exact, constant_in, values_in};
 pub use query::{Operator, Query, Shared};
 pub use scan::find_key;
 pub use scan::row_format;

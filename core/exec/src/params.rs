@@ -104,6 +104,12 @@ pub fn check_exact(context: &ExecContext, value: &Datum, ty: SqlType) -> Result<
 }
 
 fn cast_param(context: &ExecContext, value: &Datum, ty: SqlType) -> Result<Datum> {
+    let (subqueries, sequences) = (SubqueryResults::none(), SequencePool::empty());
+    cast_param_in(&context.eval(&subqueries, &sequences), value, ty)
+}
+
+/// One value of [`cast_params`].
+pub fn cast_param_in(context: &functions::EvalContext<'_>, value: &Datum, ty: SqlType) -> Result<Datum> {
     let from = match value {
         Datum::Null => return Ok(Datum::Null),
         Datum::Text(text) if !matches!(ty.base(), SqlType::Text | SqlType::Unknown) => {
@@ -124,7 +130,7 @@ fn cast_param(context: &ExecContext, value: &Datum, ty: SqlType) -> Result<Datum
         return Ok(value.clone());
     }
     let input = Expr::Literal { value: value.clone(), ty: from };
-    constant_in(context, &Expr::Cast { input: Box::new(input), ty, explicit: false, position: 0 })
+    constant(&Expr::Cast { input: Box::new(input), ty, explicit: false, position: 0 }, context)
 }
 
 /// Like [`constant_in`], for expressions that may have effects or call routines.

@@ -424,6 +424,9 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place, reads: &Rea
         Op::Aggregate { groups, aggregates, .. } if is_in_parts => {
             aggregate::in_parts(input()?, node, groups.clone(), aggregates.clone(), place)
         }
+        Op::Aggregate { groups, aggregates, .. } if node.parallelism == Parallelism::ByHash => {
+            aggregate::by_hash(input()?, groups.clone(), aggregates.clone(), place)
+        }
         Op::Aggregate { groups, aggregates, sorted, .. } => {
             aggregate::open(input()?, groups.clone(), aggregates.clone(), *sorted, place)
         }
@@ -433,14 +436,18 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place, reads: &Rea
         Op::Working { working, columns } => {
             Box::new(recursive::Working::new(*working, columns.clone(), place))
         }
-        Op::Window { partition, order, calls, row_limit, input: below } => Box::new(window::Window::new(
-            crate::presorted::first_groups(input()?, order, *row_limit, &place),
-            partition.clone(),
-            order.clone(),
-            calls.clone(),
-            types(below),
-            place,
-        )),
+        Op::Window { partition, order, calls, row_limit, is_hashed, input: below } => {
+            let input = crate::presorted::first_groups(input()?, order, *row_limit, &place);
+            let window = window::Window::new(
+                input,
+                partition.clone(),
+                order.clone(),
+                calls.clone(),
+                types(below),
+                place,
+            );
+            if *is_hashed { Box::new(window::HashedWindow::new(window)) } else { Box::new(window) }
+        }
         Op::EquiJoin { left, right, left_keys, right_keys, kind, residual, sorted } => {
             let spec = hash_join::Spec {
                 left_types: types(left),
@@ -451,6 +458,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place, reads: &Rea
                 residual: residual.clone(),
                 reads: reads.columns.clone(),
                 is_left_piped: matches!(left.parallelism, Parallelism::Piped | Parallelism::Gathered),
+                is_right_parallel: right.parallelism != Parallelism::Serial,
                 is_left_smaller: left.row_estimate < right.row_estimate,
             };
             match sorted {

@@ -1,10 +1,13 @@
-//! Window functions. The input comes sorted by partition, then order; whole partitions are put together into blocks, and
+//! Window functions. The input comes partition by partition, each in its order ([`hashed`] does without a sort); whole partitions are put together into blocks, and
 //! the functions are computed over a block at a time.
 //!
 //! A partition is held in memory (its bytes are counted against the budget, so that others spill), up to the statement's limit (BUD2).
 
 mod aggregates;
 mod frames;
+mod hashed;
+
+pub use hashed::HashedWindow;
 
 use self::aggregates::{Input, aggregated};
 use self::frames::{Block, Frames};
@@ -122,13 +125,13 @@ impl Window {
             if !begins {
                 continue;
             }
-            self.hold(slice(&batch, first, row - first))?;
-            first = row;
-            if self.held_rows >= self.block_row_count {
+            if self.held_rows + row - first >= self.block_row_count {
+                self.hold(slice(&batch, first, row - first))?;
+                first = row;
                 self.block_row_count = (2 * self.block_row_count).min(BLOCK_ROW_COUNT);
                 self.close(cx).await?;
             }
-            self.starts.push(self.held_rows);
+            self.starts.push(self.held_rows + row - first);
         }
         self.last_key = Some(keys.row(batch.row_count - 1).to_vec());
         self.hold(slice(&batch, first, batch.row_count - first))

@@ -310,6 +310,22 @@ impl AggregateCall {
 }
 
 impl WindowCall {
+    /// Whether it is an aggregate of a small result whose frame is the whole partition, and whose rows may come in any order.
+    pub fn folds_whole_partitions(&self, has_order: bool) -> bool {
+        use crate::{FrameBound, FrameExclude, FrameMode, WindowFunction};
+        // Without an order, all rows are peers.
+        let is_open = |bound: &FrameBound| match bound {
+            FrameBound::Unbounded => true,
+            FrameBound::Current => self.frame.mode != FrameMode::Rows,
+            FrameBound::Count { .. } | FrameBound::Distance { .. } => false,
+        };
+        matches!(self.function, WindowFunction::Aggregate(function) if function.has_small_state())
+            && !has_order
+            && is_open(&self.frame.start)
+            && is_open(&self.frame.end)
+            && self.frame.exclude == FrameExclude::Nothing
+    }
+
     /// Whether both always give the same over one window.
     pub fn same(&self, other: &WindowCall) -> bool {
         let (own, others) = (self.exprs(), other.exprs());

@@ -28,7 +28,7 @@ pub use key_bounds::*;
 pub use outline::Outline;
 pub use partitioned::*;
 pub use physical::*;
-pub use reasons::{Basis, Chooser, Demand, Estimates, Reasons, Rival, factor, log_of};
+pub use reasons::{Basis, Chooser, Demand, Estimates, Reasons, Rival, Search, factor, log_of};
 pub use relations::*;
 pub use series::{Series, SeriesCall};
 pub use virtual_table::{SystemView, SystemViewKind, TuningView};

@@ -183,6 +183,8 @@ pub enum Parallelism {
     Gathered,
     /// An aggregate or a sort that works on parts of its input, and combines their results.
     InParts,
+    /// An aggregate whose rows are dealt to several tables by the hashes of their groups.
+    ByHash,
 }
 
 /// A column that has [`ROW_KEY`] below an [`Op::Fetch`], and a table's column above it.
@@ -321,6 +323,8 @@ pub enum Op {
         order: Vec<SortKey>,
         /// What is added.
         calls: Vec<WindowCall>,
+        /// The input comes in any order instead, and so does the output.
+        is_hashed: bool,
         /// Only this many rows and their peers are wanted, and no call looks beyond them.
         row_limit: Option<u64>,
     },

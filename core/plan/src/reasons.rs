@@ -50,6 +50,8 @@ pub struct Demand {
     pub equal: Vec<Expr>,
     /// Those that must be in a range or a list, likewise.
     pub ranges: Vec<Expr>,
+    /// What it searches by operators that no B-tree answers.
+    pub searches: Vec<Search>,
     /// Columns by which it is joined.
     pub joined: Vec<usize>,
     /// Columns by which its rows are sorted or grouped, and whether descending.
@@ -60,6 +62,14 @@ pub struct Demand {
     pub read: Vec<usize>,
     /// The column by whose distance the first rows are wanted, and the operator.
     pub nearest: Option<(usize, &'static str)>,
+}
+
+/// `key operator value`, where the value is the same for all rows.
+#[derive(Clone, Debug)]
+pub struct Search {
+    pub key: Expr,
+    pub operator: &'static str,
+    pub value_type: orrery_types::SqlType,
 }
 
 /// Of one operator, beside its rows and its cost.

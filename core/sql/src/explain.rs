@@ -349,6 +349,7 @@ impl<'a> Printer<'a> {
                 format!("Function Scan on {}", series.calls[0].name())
             }
             Op::SystemViewScan { source, .. } => source.to_string(),
+            Op::Window { is_hashed: true, .. } => "Hash WindowAgg".to_owned(),
             Op::Window { .. } => "WindowAgg".to_owned(),
             Op::With { .. } => "With".to_owned(),
             Op::Recursive { .. } => "Recursive Union".to_owned(),

@@ -16,6 +16,16 @@ pub fn to_tsvector(
     gap: usize,
     governor: &Governor,
 ) -> Result<String> {
+    write_lexemes(configuration, texts, gap, governor)?.finish()
+}
+
+/// [`to_tsvector`] before its length is checked.
+pub fn write_lexemes(
+    configuration: &Configuration,
+    texts: &[&str],
+    gap: usize,
+    governor: &Governor,
+) -> Result<Writer> {
     let (mut words, mut offset) = (Vec::new(), 0);
     for text in texts {
         let count_before = words.len();
@@ -34,7 +44,7 @@ pub fn to_tsvector(
             same.iter().take(POSITION_COUNT_MAX - 1).map(|it| Position { at: it.2, weight: 0 }),
         );
     }
-    out.finish()
+    Ok(out)
 }
 
 /// `left || right`: the positions of the right one follow those of the left one. Errors: 54000.

@@ -26,6 +26,7 @@ mod index_methods;
 mod input;
 mod jobs;
 mod join_order;
+mod large_queries;
 mod large_transactions;
 mod loads;
 mod locks;

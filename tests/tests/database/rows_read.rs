@@ -42,6 +42,10 @@ const CASES: &[(&str, &str)] = &[
     ("select k, count(*) from t group by k order by k limit $1", "3"),
     ("select distinct k from t order by k limit $1", "3"),
     ("select b.id from t a join t b on b.id between a.id and a.id + 2 where a.id = $1", "7"),
+    (
+        "select t.name from generate_series(1, $1::int) d left join t on day >= date '2021-01-01' + d and day < date '2021-01-02' + d",
+        "20",
+    ),
     ("select n from t left join totals using (k) where t.k = $1", "7"),
     ("select n from t left join totals using (k) where t.id = $1", "7"),
     ("select v from t join p using (id) where t.k = $1", "7"),

@@ -52,6 +52,7 @@ fn first_step(groups: Vec<Expr>, calls: Vec<AggregateCall>, place: Place) -> Ove
         folds.gives_states = true;
         let flush_bytes = Some(place.shared.memory.budget_bytes() / (2 * part_count));
         Box::new(HashAggregate {
+            may_spill: false,
             flush_bytes,
             ..HashAggregate::new(input, groups.clone(), folds, place.clone())
         })

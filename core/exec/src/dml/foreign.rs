@@ -597,6 +597,11 @@ pub(crate) fn prefix_tree(table: &Table, columns: &[usize]) -> Option<KeyPath> {
     [primary].into_iter().chain(indexes).find(|it| it.1.get(..columns.len()).is_some_and(has_all))
 }
 
+/// The tree through which the rows that refer to a key by these columns are found; `None` if all rows are read.
+pub fn referrer_tree(table: &Table, columns: &[usize]) -> Option<orrery_base::TreeId> {
+    prefix_tree(table, columns).map(|(tree, _)| tree)
+}
+
 /// The keys of the rows that have these values in these columns, in their newest versions: through an index that begins with the
 /// columns, if there is one, else by looking at all rows.
 pub(super) async fn referring(

@@ -34,6 +34,7 @@ mod verify;
 mod writer;
 
 pub(super) use check::shown_key;
+pub use foreign::referrer_tree;
 pub(super) use foreign::{Event, KeyPath, key_tree, prefix_tree};
 pub(super) use latest::Latest;
 pub(super) use row_locks::{is_key, upsert_lock};

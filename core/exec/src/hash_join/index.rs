@@ -3,9 +3,10 @@
 //! One integer key whose values are not too far apart needs no hashing: a bitmap says whether a value is there, and its rank among the set
 //! bits is its number. That is a small part of a hash table's size, so it stays in the processor's cache.
 
+use super::shared_out::SharedOutKeys;
 use super::{NONE, evaluate_all};
 use crate::Batch;
-use crate::hash_table::HashTable;
+use crate::hash_table::{HashTable, SHARE_COUNT};
 use crate::keys::{KeyLayout, integers};
 use crate::query::Place;
 use arrow_array::{Array, ArrayRef};
@@ -30,6 +31,7 @@ pub(super) struct JoinIndex {
 enum KeyNumbers {
     Ranked(Ranks),
     Hashed(KeyLayout, HashTable),
+    SharedOut(SharedOutKeys),
 }
 
 struct Ranks {
@@ -46,6 +48,7 @@ impl JoinIndex {
         rows: &Batch,
         exprs: &[Expr],
         place: &Place,
+        is_parallel: bool,
     ) -> Result<JoinIndex> {
         if rows.row_count >= NONE as usize {
             return Err(Error::internal("a hash join of more than 4 billion rows"));
@@ -56,22 +59,32 @@ impl JoinIndex {
             cx.charge(8 * part.row_count).await?;
             parts.push((evaluate_all(exprs, &part, place)?, part.row_count));
         }
-        let mut keys = match Ranks::of(cx, &parts, rows.row_count).await? {
-            Some(ranks) => KeyNumbers::Ranked(ranks),
-            None => KeyNumbers::Hashed(layout, HashTable::with_capacity(rows.row_count)),
-        };
         let mut numbers = Vec::with_capacity(rows.row_count);
-        for (columns, row_count) in parts {
-            cx.charge(32 * row_count).await?;
-            numbers.extend(match &mut keys {
-                KeyNumbers::Ranked(ranks) => ranks.numbers(&columns[0]),
-                KeyNumbers::Hashed(layout, table) => {
+        let keys = match Ranks::of(cx, &parts, rows.row_count).await? {
+            Some(ranks) => {
+                for (columns, row_count) in parts {
+                    cx.charge(32 * row_count).await?;
+                    numbers.extend(ranks.numbers(&columns[0]));
+                }
+                KeyNumbers::Ranked(ranks)
+            }
+            // The numbers of shared keys must fit, even if one table gets them all.
+            None if is_parallel && rows.row_count < NONE as usize / SHARE_COUNT => {
+                let keys;
+                (keys, numbers) = SharedOutKeys::build(cx, layout, &parts).await?;
+                KeyNumbers::SharedOut(keys)
+            }
+            None => {
+                let mut table = HashTable::with_capacity(rows.row_count);
+                for (columns, row_count) in parts {
+                    cx.charge(32 * row_count).await?;
                     let keys = layout.encode(&columns, row_count)?;
                     let all = table.insert_all(&keys)?.into_iter().enumerate();
-                    all.map(|(row, number)| if keys.is_null(row) { NONE } else { number }).collect()
+                    numbers.extend(all.map(|(row, number)| if keys.is_null(row) { NONE } else { number }));
                 }
-            });
-        }
+                KeyNumbers::Hashed(layout, table)
+            }
+        };
         let (first, entries) = group_rows(&numbers);
         Ok(JoinIndex { keys, first, entries })
     }
@@ -81,6 +94,7 @@ impl JoinIndex {
         let mut numbers = match &self.keys {
             KeyNumbers::Ranked(ranks) => ranks.numbers(&columns[0]),
             KeyNumbers::Hashed(layout, table) => table.find_all(&layout.encode(columns, row_count)?),
+            KeyNumbers::SharedOut(keys) => keys.find_all(columns, row_count)?,
         };
         numbers.iter_mut().for_each(|it| *it = self.first.get(*it as usize).copied().unwrap_or(NONE));
         Ok(numbers)
@@ -102,6 +116,7 @@ impl JoinIndex {
             + match &self.keys {
                 KeyNumbers::Ranked(ranks) => 8 * ranks.words.len(),
                 KeyNumbers::Hashed(_, table) => table.memory_bytes(),
+                KeyNumbers::SharedOut(keys) => keys.memory_bytes(),
             }
     }
 }

@@ -5,6 +5,7 @@ use crate::memory::Reservation;
 use arrow_array::{ArrayRef, BooleanArray, UInt32Array};
 use orrery_base::{Cx, Result};
 use orrery_expr::eval::sizes::{is_variable, longest};
+use orrery_expr::functions::aggregates::{FramedRows, SegmentTree};
 use orrery_expr::functions::{Aggregate, GroupedAccumulator, RunningGroups};
 use orrery_expr::{Expr, FrameExclude, WindowCall};
 use orrery_types::columns::ColumnBuilder;
@@ -15,6 +16,10 @@ const PAIR_COUNT: usize = 65_536;
 const PAIR_BYTES_MAX: usize = 8 << 20;
 /// Frames finished at once where each result may be long, as that of `string_agg`.
 const LONG_RESULT_COUNT: usize = 64;
+/// Frames of up to so many rows on average are folded row by row, which rounds floats as PostgreSQL does.
+const SHORT_FRAME_ROW_COUNT: usize = 32;
+/// Frames that are taken from a segment tree at once.
+const TREE_FRAME_COUNT: usize = 1024;
 
 /// What an aggregate is computed over.
 pub(super) struct Input<'a> {
@@ -35,7 +40,7 @@ impl Input<'_> {
 }
 
 /// An aggregate over frames. Frames that follow one another and are the same are computed once; frames that only grow are
-/// continued, not begun anew. Returns the frames' values, and for each row which is its own.
+/// continued, not begun anew; long ones that slide come from a segment tree. Returns the frames' values, and for each row which is its own.
 pub(super) async fn aggregated(
     cx: &Cx,
     function: &'static Aggregate,
@@ -75,10 +80,35 @@ pub(super) async fn aggregated(
             values: ColumnBuilder::new(call.ty, owners.len()),
         };
         growing.run(cx, &owners).await?
+    } else if function.has_small_state()
+        && pairs > (SHORT_FRAME_ROW_COUNT * owners.len()).max(2 * block.row_count)
+    {
+        by_segment_tree(cx, (function.accumulator)(&types), input, &owners, call.ty).await?
     } else {
         each_frame(cx, (function.accumulator)(&types), input, &owners).await?
     };
     Ok((values, UInt32Array::from(frame_of)))
+}
+
+async fn by_segment_tree(
+    cx: &Cx,
+    states: Box<dyn GroupedAccumulator>,
+    mut input: Input<'_>,
+    owners: &[usize],
+    ty: SqlType,
+) -> Result<ArrayRef> {
+    let Input { args, selected, frames, block, .. } = input;
+    let mut tree = SegmentTree::new(args, selected, block.row_count);
+    let mut values = ColumnBuilder::new(ty, owners.len());
+    // Each result may be a copy of the longest argument.
+    let row_bytes: usize = args.iter().map(|arg| longest(arg).len()).sum();
+    for owners in owners.chunks((PAIR_BYTES_MAX / row_bytes.max(1)).clamp(1, TREE_FRAME_COUNT)) {
+        cx.charge((256 + row_bytes) * owners.len()).await?;
+        let frames = Vec::from_iter(owners.iter().map(|owner| frames.ranges(block, *owner)));
+        states.over_frames(FramedRows { tree: &mut tree, args, frames: &frames }, &mut values)?;
+        input.hold(tree.memory_bytes() + values.byte_count())?;
+    }
+    values.finish()
 }
 
 async fn each_frame(

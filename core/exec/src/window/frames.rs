@@ -4,6 +4,7 @@ use super::super::Batch;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::eval;
 use orrery_expr::functions::EvalContext;
+use orrery_expr::functions::aggregates::FrameRanges;
 use orrery_expr::{Expr, Frame, FrameBound, FrameExclude, FrameMode};
 use orrery_plan::SortKey;
 use orrery_types::columns::datum_at;
@@ -101,24 +102,34 @@ impl Frames {
         let end = known(&frame.end, "ending", batch, context)?;
         let descending = order.first().is_some_and(|key| key.descending);
         let mut bounds = Vec::with_capacity(block.row_count);
+        let mut last = (0, 0);
         for row in 0..block.row_count {
-            let low = low(&start, frame.mode, descending, block, row);
-            let high = high(&end, frame.mode, descending, block, row);
+            let (last_low, last_high) = last;
+            let low = low(&start, frame.mode, descending, block, (row, last_low));
+            let high = high(&end, frame.mode, descending, block, (row, last_high));
             bounds.push((low, high.max(low)));
+            last = (low, high);
         }
         Ok(Frames { bounds, exclude: frame.exclude })
     }
 
     /// The rows of a row's frame.
-    pub fn rows<'a>(&'a self, block: &'a Block, row: usize) -> impl DoubleEndedIterator<Item = usize> + 'a {
+    pub fn rows(&self, block: &Block, row: usize) -> impl DoubleEndedIterator<Item = usize> + use<> {
+        let [before, own, after] = self.ranges(block, row);
+        before.chain(own).chain(after)
+    }
+
+    /// The same as ranges: the rows before those that are left out, the row itself if it stays among them, and the rows after them.
+    pub fn ranges(&self, block: &Block, row: usize) -> FrameRanges {
         let (low, high) = self.bounds[row];
-        let peers = block.peer_start(row)..block.peer_end(row);
-        (low..high).filter(move |other| match self.exclude {
-            FrameExclude::Nothing => true,
-            FrameExclude::CurrentRow => *other != row,
-            FrameExclude::Group => !peers.contains(other),
-            FrameExclude::Ties => *other == row || !peers.contains(other),
-        })
+        let within = |first: usize, end: usize| first.clamp(low, high)..end.clamp(low, high);
+        let left_out = match self.exclude {
+            FrameExclude::Nothing => high..high,
+            FrameExclude::CurrentRow => within(row, row + 1),
+            FrameExclude::Group | FrameExclude::Ties => within(block.peer_start(row), block.peer_end(row)),
+        };
+        let own = if self.exclude == FrameExclude::Ties { within(row, row + 1) } else { 0..0 };
+        [low..left_out.start, own, left_out.end..high]
     }
 }
 
@@ -188,8 +199,14 @@ fn is_nan(value: &Datum) -> bool {
     }
 }
 
-/// The first row of a frame.
-fn low(bound: &Known, mode: FrameMode, descending: bool, block: &Block, row: usize) -> usize {
+/// The first row of a frame. A search for it starts at `near`.
+fn low(
+    bound: &Known,
+    mode: FrameMode,
+    descending: bool,
+    block: &Block,
+    (row, near): (usize, usize),
+) -> usize {
     let (start, end) = (block.start(row), block.end(row));
     match bound {
         Known::Unbounded => start,
@@ -209,13 +226,19 @@ fn low(bound: &Known, mode: FrameMode, descending: bool, block: &Block, row: usi
         },
         Known::Distance { values, limits } => distance(values, limits, descending, block, row).map_or_else(
             || block.peer_start(row),
-            |(range, before)| range.start + partition_point(range, |other| before(other, false)),
+            |(range, before)| partition_point(range, near, |other| before(other, false)),
         ),
     }
 }
 
 /// The row after the last of a frame.
-fn high(bound: &Known, mode: FrameMode, descending: bool, block: &Block, row: usize) -> usize {
+fn high(
+    bound: &Known,
+    mode: FrameMode,
+    descending: bool,
+    block: &Block,
+    (row, near): (usize, usize),
+) -> usize {
     let (start, end) = (block.start(row), block.end(row));
     match bound {
         Known::Unbounded => end,
@@ -235,7 +258,7 @@ fn high(bound: &Known, mode: FrameMode, descending: bool, block: &Block, row: us
         },
         Known::Distance { values, limits } => distance(values, limits, descending, block, row).map_or_else(
             || block.peer_end(row),
-            |(range, before)| range.start + partition_point(range, |other| before(other, true)),
+            |(range, before)| partition_point(range, near, |other| before(other, true)),
         ),
     }
 }
@@ -248,8 +271,6 @@ fn group(block: &Block, row: usize, back: bool, count: usize) -> Option<usize> {
     (first..=last).contains(&group).then_some(group)
 }
 
-type Before<'a> = Box<dyn Fn(usize, bool) -> bool + 'a>;
-
 /// The rows of the partition whose order value is not NULL, and whether one of them is before the limit of `row` (or, when
 /// asked so, at it). `None`: the row's own value is NULL.
 fn distance<'a>(
@@ -258,7 +279,7 @@ fn distance<'a>(
     descending: bool,
     block: &Block,
     row: usize,
-) -> Option<(std::ops::Range<usize>, Before<'a>)> {
+) -> Option<(std::ops::Range<usize>, impl Fn(usize, bool) -> bool + use<'a>)> {
     if values[row].is_null() {
         return None;
     }
@@ -282,12 +303,20 @@ fn distance<'a>(
         let order = if descending { order.reverse() } else { order };
         order == Ordering::Less || at_too && order == Ordering::Equal
     };
-    Some((low..high, Box::new(before)))
+    Some((low..high, before))
 }
 
-/// How many rows of the range come before the first that does not pass.
-fn partition_point(range: std::ops::Range<usize>, passes: impl Fn(usize) -> bool) -> usize {
+/// The first row of the range that does not pass, or its end. It is found soonest if it is at `near`, or shortly after.
+fn partition_point(range: std::ops::Range<usize>, near: usize, passes: impl Fn(usize) -> bool) -> usize {
     let (mut low, mut high) = (range.start, range.end);
+    let (mut probe, mut stride) = (near.saturating_sub(1).max(low), 1);
+    while probe < high {
+        if passes(probe) {
+            (low, probe, stride) = (probe + 1, probe + stride, 2 * stride);
+        } else {
+            high = probe;
+        }
+    }
     while low < high {
         let middle = low + (high - low) / 2;
         if passes(middle) {
@@ -296,5 +325,5 @@ fn partition_point(range: std::ops::Range<usize>, passes: impl Fn(usize) -> bool
             high = middle;
         }
     }
-    low - range.start
+    low
 }

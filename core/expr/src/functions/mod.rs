@@ -55,6 +55,7 @@ mod overlaps;
 pub mod partitions;
 mod passwords;
 mod pattern;
+pub mod prices;
 pub mod quantified;
 mod randoms;
 pub mod records;
@@ -484,6 +485,10 @@ pub trait GroupedAccumulator: Send {
     fn merge(&mut self, states: &ArrayRef, groups: &[u32], group_count: usize) -> Result<()>;
     /// Appends running results: see [`RunningGroups`].
     fn run_on(&mut self, rows: &RunningGroups<'_>, into: &mut ColumnBuilder) -> Result<()>;
+    /// Appends the result of each frame. Only an aggregate that [`Aggregate::has_small_state`] can do that.
+    fn over_frames(&self, _frames: aggregates::FramedRows<'_>, _into: &mut ColumnBuilder) -> Result<()> {
+        Err(orrery_base::Error::internal("a segment tree of an aggregate whose states grow"))
+    }
     /// The results of all groups; resets.
     fn finish(&mut self, group_count: usize) -> Result<ArrayRef>;
     /// Bytes held.

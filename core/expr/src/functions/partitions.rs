@@ -1,7 +1,10 @@
 //! Which partition a row belongs to: a function of the partition key, which the binder writes into plans, and PostgreSQL's hashes of values,
 //! so that rows are stored in the partitions in which they are stored there.
 
+mod directory;
 mod hash;
+
+pub use directory::{Directory, RangeEnd};
 
 use super::{Scalar, TypedCall, Value, Volatility, typed_entry};
 use crate::Expr;
@@ -29,40 +32,47 @@ fn place(call: &TypedCall<'_>) -> Result<Value> {
         let (Datum::Array(numbers), Datum::Array(bounds)) = (&values[0], &values[1]) else {
             return Err(damaged());
         };
-        let number = |at: usize| match numbers.items.get(at) {
-            Some(Datum::Int4(number)) => Ok(*number),
-            _ => Err(damaged()),
-        };
-        let (key, types) = (&values[2..], &call.types[2..]);
-        let at = |bytes: &[u8]| {
-            bounds.items.partition_point(|it| matches!(it, Datum::Bytea(bound) if **bound <= *bytes))
-        };
-        let found = match number(0)? {
-            0 => {
-                let mut bytes = Vec::new();
-                encode::push_key(&mut bytes, &key[0], types[0], false)?;
-                match at(&bytes) {
-                    0 => 0,
-                    after if matches!(&bounds.items[after - 1], Datum::Bytea(it) if **it == *bytes) => {
-                        number(after + 1)?
-                    }
-                    _ => 0,
-                }
-            }
-            1 if key.iter().any(Datum::is_null) => 0,
-            1 => match at(&range_key(key, types)?) {
-                0 => 0,
-                after => number(after + 1)?,
-            },
-            strategy => {
-                let version = if strategy == 2 { HashVersion::First } else { HashVersion::Postgres };
-                let modulus = number(2)?;
-                number(3 + (hash::of_key(key, types, version)? % modulus as u64) as usize)?
-            }
-        };
-        let found = if found == 0 { number(1)? } else { found };
+        let found = find(&numbers.items, &bounds.items, &values[2..], &call.types[2..])?;
         Ok(if found == 0 { Datum::Null } else { Datum::Int4(found) })
     })
+}
+
+fn number_at(numbers: &[Datum], at: usize) -> Result<i32> {
+    match numbers.get(at) {
+        Some(Datum::Int4(number)) => Ok(*number),
+        _ => Err(damaged()),
+    }
+}
+
+/// The number of a key's partition, or 0.
+fn find(numbers: &[Datum], bounds: &[Datum], key: &[Datum], types: &[SqlType]) -> Result<i32> {
+    let number = |at: usize| number_at(numbers, at);
+    let at =
+        |bytes: &[u8]| bounds.partition_point(|it| matches!(it, Datum::Bytea(bound) if **bound <= *bytes));
+    let found = match number(0)? {
+        0 => {
+            let mut bytes = Vec::new();
+            encode::push_key(&mut bytes, &key[0], types[0], false)?;
+            match at(&bytes) {
+                0 => 0,
+                after if matches!(&bounds[after - 1], Datum::Bytea(it) if **it == *bytes) => {
+                    number(after + 1)?
+                }
+                _ => 0,
+            }
+        }
+        1 if key.iter().any(Datum::is_null) => 0,
+        1 => match at(&range_key(key, types)?) {
+            0 => 0,
+            after => number(after + 1)?,
+        },
+        strategy => {
+            let version = if strategy == 2 { HashVersion::First } else { HashVersion::Postgres };
+            let modulus = number(2)?;
+            number(3 + (hash::of_key(key, types, version)? % modulus as u64) as usize)?
+        }
+    };
+    if found == 0 { number(1) } else { Ok(found) }
 }
 
 /// The call that tells partitions apart, over the values of their key.
@@ -97,11 +107,14 @@ pub fn call(partitioning: &Partitioning, bounds: &[(u32, &Bound)], key: Vec<Expr
     let mut numbers = vec![strategy, default];
     if partitioning.strategy == Strategy::Hash {
         numbers.push(modulus as i32);
-        let of = |remainder: u32| {
-            let is_it = |it: &&(u32, &Bound)| matches!(it.1, Bound::Hash(m, r) if remainder % m == *r);
-            bounds.iter().find(is_it).map_or(0, |it| it.0 as i32)
-        };
-        numbers.extend((0..modulus).map(of));
+        let mut by_remainder = vec![0; modulus as usize];
+        for (id, bound) in bounds {
+            if let Bound::Hash(own_modulus, remainder) = bound {
+                let slots = by_remainder.iter_mut().skip(*remainder as usize).step_by(*own_modulus as usize);
+                slots.for_each(|slot| *slot = *id as i32);
+            }
+        }
+        numbers.extend(by_remainder);
     }
     numbers.extend(known.iter().map(|it| it.1));
     let numbers = numbers.into_iter().map(Datum::Int4).collect();

@@ -4,7 +4,7 @@ use super::bounds::{KeyPart, Matched};
 use super::cost::{Source, Step, switched};
 use super::paths::{Path, PathOp, cheapest};
 use super::statistics::{Tables, distinct_tuples, table_pages, table_rows};
-use super::{ColumnSet, Planner, Wanted, spatial};
+use super::{ColumnSet, Planner, Wanted};
 use crate::logical::{ColumnId, LogicalKey};
 use crate::{Basis, Estimates, KeyBounds, ROW_KEY};
 use orrery_expr::Expr;
@@ -232,17 +232,10 @@ impl Planner {
         let descents = self.range_count(&matched.bounds);
         let is_whole = index.is_none() && matched.bounds.is_unbounded();
         let is_on = if is_whole { self.methods.seq_scan } else { self.methods.index_scan };
-        let weight = |predicate: &Expr| match source {
-            Source::Columns if spatial::default_share(predicate).is_some() => spatial::PREDICATE_WEIGHT,
-            _ => 1,
-        };
-        let work = self.costs.of(Step::Scan {
-            source,
-            visited,
-            descents,
-            predicates: filter.iter().map(weight).sum(),
-        });
-        let total = work.total + switched(is_on);
+        let work = self.costs.of(Step::Scan { source, visited, descents, predicates: filter.len() });
+        // Of several predicates, a later one sees only the rows that are left.
+        let judged = if filter.len() > 1 { (visited * output.rows.min(visited)).sqrt() } else { visited };
+        let total = work.total + self.cost_of_calls(judged, &filter) + switched(is_on);
         let are_single =
             matched.bounds.equal.iter().flat_map(|it| std::iter::repeat_n(it.is_single(), it.width()));
         let constant: Vec<ColumnId> =

@@ -81,6 +81,11 @@ pub enum Step {
         /// Expressions for each.
         exprs: usize,
     },
+    /// Calls functions that take longer than a comparison.
+    Call {
+        /// Of all calls together, by [`orrery_expr::functions::prices`].
+        nanos: f64,
+    },
     /// Makes rows, or hands them on one by one.
     Emit { rows: f64 },
     /// Computes over windows of sorted rows.
@@ -192,6 +197,8 @@ const COLUMN_TUPLE: f64 = 0.002;
 const COLUMN_OPERATOR: f64 = 0.0005;
 /// Putting one row together from a column leaf.
 const ROW_ASSEMBLY: f64 = 0.3;
+/// A unit of cost is about so much time on the machine where the functions were measured.
+const NANOS_PER_UNIT: f64 = 1500.0;
 /// Bytes a sort or a hash table may take before it is reckoned to spill.
 const WORK_MEMORY_BYTES: f64 = 64e6;
 /// Bytes of a page, as far as prices go.
@@ -251,6 +258,7 @@ impl CostModel for FixedPrices {
             }
             Step::Apply { outer, run, rows } => all(outer * (run + ROW_FETCH) + rows * CPU_TUPLE),
             Step::Evaluate { rows, exprs } => all(rows * CPU_OPERATOR * exprs as f64),
+            Step::Call { nanos } => all(nanos / NANOS_PER_UNIT),
             Step::Emit { rows } => all(rows * CPU_TUPLE),
             Step::Window { rows, calls } => all(rows * (CPU_TUPLE + CPU_OPERATOR * calls as f64)),
             Step::Aggregate { input, groups, exprs, grouping } => {

@@ -6,7 +6,7 @@ use super::guide::is_large;
 use super::statistics::{Known, Tables};
 use super::{ColumnSet, Planner};
 use crate::logical::{ColumnId, Logical};
-use crate::{Demand, ROW_KEY};
+use crate::{Demand, ROW_KEY, Search};
 use orrery_expr::Expr;
 use orrery_expr::functions::Operator;
 use orrery_expr::functions::compare::Comparison;
@@ -107,6 +107,17 @@ impl Planner {
                 if is_equal { equal.push(key.clone()) } else { ranges.push(key.clone()) }
             }
         }
+        let search = |(predicate, _): &(Expr, f64)| {
+            let (key, operator, value) = super::search::searched(predicate)?;
+            let is_compared =
+                matches!(predicate, Expr::Call { function, .. } if function.comparison().is_some());
+            (!is_compared && key.has_columns() && is_of_the_row(key)).then(|| Search {
+                key: key.clone(),
+                operator,
+                value_type: value.ty(),
+            })
+        };
+        let searches = ranked.iter().filter_map(search).collect();
         let mut joined: Vec<usize> = above.joined.iter().filter_map(|id| ordinal(*id)).collect();
         joined.sort_unstable();
         joined.dedup();
@@ -117,6 +128,7 @@ impl Planner {
             table: table.clone(),
             equal,
             ranges,
+            searches,
             joined,
             order: above.order.iter().map_while(|it| Some((ordinal(it.0)?, it.1))).collect(),
             rare: ranked,

@@ -133,7 +133,7 @@ impl Planner {
             PathOp::Apply { left, right, kind, on, args } => {
                 self.emit_apply((left, right), *kind, on, args, path, required)
             }
-            PathOp::Window { input, partition, order, calls, row_limit } => {
+            PathOp::Window { input, partition, order, calls, row_limit, .. } => {
                 self.emit_window(input, (partition, order), calls, *row_limit, path, required)
             }
             PathOp::Recursive { anchor, step, columns, working, distinct } => {
@@ -442,7 +442,8 @@ impl Planner {
             call
         });
         let calls = calls.collect();
-        let op = Op::Window { input: Box::new(input.node), partition, order, calls, row_limit };
+        let is_hashed = matches!(path.op, PathOp::Window { is_hashed: true, .. });
+        let op = Op::Window { input: Box::new(input.node), partition, order, calls, row_limit, is_hashed };
         Emitted { node: node(op, self.fields(&layout), path), layout }
     }
 

@@ -6,7 +6,7 @@
 
 use super::cost::switched;
 use super::steering::Steering;
-use super::{Input, steered};
+use super::{Input, Methods, steered};
 use crate::logical::Query;
 use crate::{Chooser, Outline, Plan, Rival};
 use orrery_base::Result;
@@ -28,6 +28,16 @@ const RANKED_FACTOR_MAX: f64 = 4.0;
 /// Up to so many rows, any plan will do.
 pub(super) const SMALL_ROW_COUNT: u64 = 1000;
 
+/// A wrong estimate often misleads several choices at once, which a rival without one of them keeps.
+const WITHOUT_METHODS: [fn(&mut Methods); 6] = [
+    |methods| methods.nested_loop = false,
+    |methods| (methods.hash_join, methods.merge_join) = (false, false),
+    |methods| methods.index_scan = false,
+    |methods| methods.seq_scan = false,
+    |methods| methods.sort = false,
+    |methods| (methods.nested_loop, methods.merge_join, methods.index_scan) = (false, false, false),
+];
+
 /// The default says nothing.
 #[derive(Clone, Default)]
 pub struct Guide {
@@ -43,12 +53,15 @@ pub struct Guide {
     pub earlier: Option<Outline>,
     /// See [`crate::Reasons::rivals`].
     pub lists_rivals: bool,
+    /// The listed rivals include those that do without a whole method.
+    pub searches_widely: bool,
     /// See [`crate::Reasons::demands`].
     pub lists_demands: bool,
     /// For a custom plan: the values of the parameters, cast to their types.
     pub values: Arc<[Datum]>,
     /// For a statement whose parameters name files: their values, as they were given.
     pub file_arguments: Arc<[Datum]>,
+    pub partitions: super::pruning::PartitionRequest,
     /// The value of `now()` in estimates; 0 if it is unknown.
     pub now: orrery_base::time::Micros,
 }
@@ -86,6 +99,15 @@ pub(super) fn choose(input: Input, query: Query) -> Result<Plan> {
             let is_new = |plan: &Plan| plans.iter().all(|it| it.reasons.outline != plan.reasons.outline);
             let rival = attempt(Steering::Without(*choice)).ok();
             plans.extend(rival.filter(|plan| plan.cost() < switched(false) && is_new(plan)));
+        }
+    }
+    for switch_off in if guide.searches_widely { &WITHOUT_METHODS[..] } else { &[] } {
+        let mut without = input.clone();
+        switch_off(&mut without.methods);
+        let Ok(rival) = steered(without, query.clone(), Steering::Free) else { continue };
+        if plans.iter().all(|plan| plan.reasons.outline != rival.reasons.outline) {
+            // Its cost may include the penalty of a method that it could not do without.
+            plans.extend(held_to(&rival.reasons.outline).filter(|plan| plan.cost() < switched(false)));
         }
     }
     plans[1..].sort_by(|a, b| a.cost().total_cmp(&b.cost()));

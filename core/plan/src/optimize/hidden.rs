@@ -71,6 +71,17 @@ impl Hidden {
         if self.0.is_empty() { predicate.clone() } else { predicate.clone().replace_columns(&expr_of) }
     }
 
+    /// The price of computing an expression, in which columns may stand for others.
+    pub(super) fn price_of(&self, expr: &Expr) -> u32 {
+        let mut price = expr.price_nanos();
+        for (hidden, column) in &self.0 {
+            if expr.any(&mut |part| matches!(part, Expr::Column { .. }) && part.same(column)) {
+                price = price.saturating_add(hidden.price_nanos());
+            }
+        }
+        price
+    }
+
     /// The column whose order is that of an expression.
     pub(super) fn column_of(&self, expr: &Expr) -> Option<ColumnId> {
         match self.0.iter().find(|it| it.0.same(expr)).map_or(expr, |it| &it.1) {

@@ -21,6 +21,10 @@ use std::sync::Arc;
 
 /// Relations whose orders are all tried.
 const DYNAMIC_MAX: usize = 12;
+/// With fewer connected sets of relations, trying all is always worth it.
+const DENSE_SET_COUNT_MIN: usize = 256;
+/// What planning one relation's join to a set takes, in the units of plans.
+const PAIR_COST: f64 = 1.0;
 
 // Relations are bits of a u128.
 const _: () = assert!(crate::RELATION_COUNT_MAX < 128);
@@ -34,6 +38,8 @@ struct Leaf {
     columns: ColumnSet,
     table: Option<LookupTable>,
     subtree: Option<LookupSubtree>,
+    /// Those of its columns that anybody reads.
+    used: ColumnSet,
 }
 
 /// A join condition and which relations it names, as bits.
@@ -60,6 +66,8 @@ pub(super) struct Sides<'a> {
     /// The right side when it can be looked up in.
     pub(super) right_table: Option<&'a LookupTable>,
     right_subtree: Option<&'a LookupSubtree>,
+    /// The columns of `right_table` that anybody reads.
+    pub(super) right_used: Option<&'a ColumnSet>,
     pub(super) on: Vec<Expr>,
     pub(super) kind: JoinKind,
     pub(super) rows: f64,
@@ -100,17 +108,37 @@ impl Planner {
         let (mut conditions, above): (Vec<_>, Vec<_>) =
             conditions.into_iter().partition(|it| it.leaves.count_ones() > 1);
         correlate_key_columns(&leaves, &mut conditions);
-        let paths = if leaves.len() <= DYNAMIC_MAX {
+        let paths = self.without_search(&leaves, &conditions, wanted).unwrap_or_else(|| {
             self.dynamic(&leaves, &conditions, self.parts_of(&leaves, &conditions, &tables).as_ref(), wanted)
-        } else {
-            self.greedy(&leaves, &conditions, wanted)
-        };
+        });
         if above.is_empty() {
             return paths;
         }
         let share = above.iter().map(|it| it.share).product();
         let above: Vec<Expr> = above.into_iter().map(|it| it.expr).collect();
         paths.into_iter().map(|path| self.filter_path(path, above.clone(), share)).collect()
+    }
+
+    /// The greedy order, if there are too many relations to try all, or if that would take longer than its plan does.
+    fn without_search(
+        &self,
+        leaves: &[Leaf],
+        conditions: &[Condition],
+        wanted: &Wanted,
+    ) -> Option<Vec<Rc<Path>>> {
+        let count = leaves.len();
+        if count > DYNAMIC_MAX {
+            return Some(self.greedy(leaves, conditions, wanted));
+        }
+        if 1 << count <= DENSE_SET_COUNT_MIN {
+            return None;
+        }
+        // Where many relations are joined to one, or by one key, nearly every subset has to be planned.
+        let graph = Graph::new(count, conditions.iter().map(|condition| condition.leaves as usize).collect());
+        let set_count = (1_usize..1 << count).filter(|set| graph.is_connected(*set)).count();
+        let search_cost = (set_count * count) as f64 * PAIR_COST;
+        let paths = (set_count >= DENSE_SET_COUNT_MIN).then(|| self.greedy(leaves, conditions, wanted))?;
+        (super::paths::cheapest(&paths, None).total < search_cost).then_some(paths)
     }
 
     fn leaf(&self, part: &Logical, wanted: &Wanted, used: &ColumnSet) -> Leaf {
@@ -127,7 +155,9 @@ impl Planner {
             _ => None,
         };
         let subtree = table.is_none().then(|| LookupSubtree::of(part, used)).flatten();
-        Leaf { paths, columns: ColumnSet::of(part.columns()), table, subtree }
+        let columns = part.columns();
+        let used = ColumnSet::of(columns.iter().copied().filter(|id| used.contains(*id)));
+        Leaf { paths, columns: ColumnSet::of(columns), table, subtree, used }
     }
 
     fn parts_of(
@@ -260,6 +290,7 @@ impl Planner {
             right_columns: &|id| within(b.leaves, id),
             right_table: right.and_then(|it| it.table.as_ref()),
             right_subtree: right.and_then(|it| it.subtree.as_ref()),
+            right_used: right.map(|leaf| &leaf.used),
             on,
             kind: JoinKind::Inner,
             matches: basis.as_ref().map_or(rows, JoinBasis::corrected),
@@ -300,6 +331,7 @@ impl Planner {
             right_columns: &|id| b.columns.contains(id),
             right_table: b.table.as_ref(),
             right_subtree: b.subtree.as_ref(),
+            right_used: Some(&b.used),
             on: on.to_vec(),
             matches,
             kind,
@@ -391,11 +423,12 @@ impl Planner {
     fn loop_path(&self, left: &Rc<Path>, right: &Rc<Path>, sides: &Sides<'_>) -> Path {
         let pairs = left.rows * right.rows;
         let work = self.costs.of(Step::NestedLoop { pairs, conditions: sides.on.len(), rows: sides.rows });
+        let calls = self.cost_of_calls(pairs, &sides.on);
         Path {
             rows: sides.rows,
             width: output_width(left, right, sides.kind),
             startup: left.startup + right.total,
-            total: left.total + right.total + work.total + switched(self.methods.nested_loop),
+            total: left.total + right.total + work.total + calls + switched(self.methods.nested_loop),
             // Left rows are joined a batch at a time: their order does not last.
             order: Vec::new(),
             constant: left_constant(left, sides.kind),
@@ -439,7 +472,7 @@ fn correlate_key_columns(leaves: &[Leaf], conditions: &mut [Condition]) {
 }
 
 /// `a = b` with one side of each relation and types that compare as they are.
-fn equi_keys(condition: &Expr, sides: &Sides<'_>) -> Option<(Expr, Expr)> {
+pub(super) fn equi_keys(condition: &Expr, sides: &Sides<'_>) -> Option<(Expr, Expr)> {
     let Expr::Call { function, args, .. } = condition else { return None };
     let [a, b] = args.as_slice() else { return None };
     if !function.is_equality()

@@ -21,7 +21,7 @@ impl Graph {
     }
 
     /// Whether conditions lead from each relation of the set to every other, inside of it.
-    fn is_connected(&self, set: usize) -> bool {
+    pub(super) fn is_connected(&self, set: usize) -> bool {
         let mut reached = set & set.wrapping_neg();
         loop {
             let next = self

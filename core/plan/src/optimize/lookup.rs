@@ -12,7 +12,7 @@ use super::access::{key_columns, rows_per_lookup};
 use super::conditions::{as_key, equal_value, is_column};
 use super::corrected::JoinBasis;
 use super::cost::{Step, switched};
-use super::join::{LookupTable, Sides, output_width};
+use super::join::{LookupTable, Sides, equi_keys, output_width};
 use super::paths::{Lookup, Path, PathOp, cheapest};
 use super::unnest::raises;
 use super::{ColumnSet, Planner, Wanted, is_large, rules};
@@ -114,7 +114,10 @@ impl Planner {
             rows: sides.rows,
             width: output_width(outer, inner, sides.kind),
             startup: outer.startup + work.startup,
-            total: outer.total + work.total + switched(self.methods.nested_loop && self.methods.index_scan),
+            total: outer.total
+                + work.total
+                + self.cost_of_calls(outer.rows * found, &residual)
+                + switched(self.methods.nested_loop && self.methods.index_scan),
             order: outer.order.clone(),
             constant: outer.constant.clone(),
             op: PathOp::Lookup(Lookup {
@@ -143,9 +146,9 @@ impl Planner {
         if !is_worth_it || !predicates.iter().all(is_repeatable) {
             return None;
         }
+        let used = sides.right_used?;
         self.parameterized(whole, sides, &|on| {
-            let used = ColumnSet::of(columns.iter().map(|it| it.1));
-            self.access_paths(table, columns, &[&predicates[..], &on].concat(), &Wanted::default(), &used)
+            self.access_paths(table, columns, &[&predicates[..], &on].concat(), &Wanted::default(), used)
         })
     }
 
@@ -199,8 +202,14 @@ impl Planner {
         };
         let paths = paths(sides.on.iter().map(|it| it.clone().replace_columns(&param)).collect());
         // Without bounds from the outer row, it would read the same rows again and again.
-        let mut path = Some(cheapest(&paths, None))
-            .filter(|it| it.total < 0.5 * whole.total || self.methods.for_many)?;
+        let mut rival = whole.total;
+        if sides.on.iter().all(|condition| equi_keys(condition, sides).is_none()) {
+            // The other way is a nested loop, which holds each outer row against all of them.
+            let pairs = Step::NestedLoop { pairs: whole.rows, conditions: sides.on.len(), rows: 0.0 };
+            rival += self.costs.of(pairs).total + self.cost_of_calls(whole.rows, &sides.on);
+        }
+        let mut path =
+            Some(cheapest(&paths, None)).filter(|it| it.total < 0.5 * rival || self.methods.for_many)?;
         if !sides.kind.has_right() {
             path = self.limited(
                 &[path],

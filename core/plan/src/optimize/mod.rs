@@ -36,6 +36,7 @@ mod parameters;
 mod partial;
 mod partitions;
 mod paths;
+pub mod pruning;
 mod rules;
 mod runtime_filters;
 mod search;

@@ -8,13 +8,16 @@ use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
 
 use super::access::prune;
-use super::cost::{Size, Step, switched};
+use super::cost::{Grouping, Size, Step, switched};
 use super::guide::SMALL_ROW_COUNT;
 use super::paths::{Path, PathOp, cheapest};
 use super::statistics::Tables;
 use super::unique::is_determined;
 use super::{ColumnSet, Planner, Wanted};
 use crate::logical::{ColumnId, Logical, LogicalKey};
+
+/// Fewer rows are sorted for a window, which gives them in PostgreSQL's order.
+const HASHED_WINDOW_ROW_COUNT_MIN: f64 = 20_000.0;
 
 impl Planner {
     pub(super) fn sort_paths(
@@ -178,11 +181,11 @@ impl Planner {
         };
 
         let ids: Vec<ColumnId> = calls.iter().map(|it| it.0).collect();
-        let over = |input: Rc<Path>| {
+        let over = |input: Rc<Path>, is_hashed: bool| {
             let rows = row_limit.map_or(input.rows, |limit| input.rows.min(limit.max(1) as f64));
             let (reading, work) =
                 (input.cost_of(Some(rows)), self.costs.of(Step::Window { rows, calls: calls.len() }));
-            Rc::new(Path {
+            Path {
                 rows,
                 width: input.width + self.width(&ids),
                 // A partition is read whole before its first row is given.
@@ -196,9 +199,49 @@ impl Planner {
                     order: order.to_vec(),
                     calls: calls.to_vec(),
                     row_limit,
+                    is_hashed,
                 },
-            })
+            }
         };
-        prune(sorted.into_iter().map(over).collect(), &Wanted::default())
+        let hashed = match &cheapest(&sorted, None).op {
+            PathOp::Sort { input: unsorted, presorted: 0, .. } if row_limit.is_none() => {
+                self.hashed_partitions(input, unsorted, partition, !order.is_empty()).map(|work| {
+                    let window = over(unsorted.clone(), true);
+                    Path {
+                        startup: unsorted.total + work,
+                        total: window.total + work,
+                        order: Vec::new(),
+                        ..window
+                    }
+                })
+            }
+            _ => None,
+        };
+        let paths = sorted.into_iter().map(|input| over(input, false)).chain(hashed);
+        prune(paths.map(Rc::new).collect(), wanted)
+    }
+
+    /// The cost of finding a window's partitions by hashing, and of sorting each. `None` if that is not to be tried.
+    fn hashed_partitions(
+        &self,
+        node: &Logical,
+        input: &Path,
+        partition: &[ColumnId],
+        has_order: bool,
+    ) -> Option<f64> {
+        let is_large = input.rows >= HASHED_WINDOW_ROW_COUNT_MIN || self.methods.for_many;
+        if partition.is_empty() || !is_large || !self.methods.hash_aggregate {
+            return None;
+        }
+        let keys = Vec::from_iter(partition.iter().map(|&id| Expr::Column { id, ty: self.columns[id].ty }));
+        let count = self.group_count(&Vec::from_iter(&keys), input.rows, &Tables::of(node, self));
+        let groups = Size { rows: count, width: self.width(partition) };
+        let hashing =
+            Step::Aggregate { input: input.size(), groups, exprs: keys.len(), grouping: Grouping::Hashed };
+        let sorting =
+            Step::Sort { input: Size { rows: input.rows / count, width: input.width }, limit: None };
+        Some(
+            self.costs.of(hashing).total + if has_order { count * self.costs.of(sorting).total } else { 0.0 },
+        )
     }
 }

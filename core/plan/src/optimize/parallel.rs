@@ -8,6 +8,8 @@ use orrery_expr::{AggregateCall, Expr};
 const COST_MIN: f64 = 600.0;
 /// Each part of an aggregate finds most groups anew, so a group must have this many rows.
 const ROWS_PER_GROUP_MIN: f64 = 8.0;
+/// From so many groups on, their table is worth dividing.
+const DIVIDED_GROUP_COUNT_MIN: f64 = 50_000.0;
 /// From so many rows on, dividing them among tasks pays.
 const SORTED_ROW_COUNT_MIN: f64 = 32_000.0;
 /// Gathered rows wait in memory. That pays if each has cost this much: a few times what scanning it does.
@@ -52,6 +54,8 @@ impl Marker {
         }
         if self.runs_in_parts(node, consumer) {
             node.parallelism = Parallelism::InParts;
+        } else if runs_by_hash(node) {
+            node.parallelism = Parallelism::ByHash;
         }
         let passed_on = if consumer == Consumer::Limits { consumer } else { Consumer::Streams };
         let (first, others) = match &node.op {
@@ -106,6 +110,16 @@ impl Marker {
                 _ => false,
             }
     }
+}
+
+/// What tells the values of a DISTINCT aggregate apart spills by itself, which it must not do beside others.
+fn runs_by_hash(node: &PlanNode) -> bool {
+    let Op::Aggregate { input, groups, aggregates, sorted: false } = &node.op else { return false };
+    !groups.is_empty()
+        && node.row_estimate >= DIVIDED_GROUP_COUNT_MIN
+        && aggregates.iter().all(|call| !call.distinct)
+        && is_pipeline(input)
+        && is_thread_safe(node)
 }
 
 /// Whether the states of parts can be combined, or else the parts can leave out repeated values of the one argument of all.

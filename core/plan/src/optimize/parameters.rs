@@ -300,7 +300,7 @@ fn reads_label(expr: &Expr) -> bool {
     matches!(expr, Expr::Call { function, args, ty: SqlType::Enum(_), .. } if std::ptr::eq(*function, &READ) && matches!(args[0], Expr::Param { .. }))
 }
 
-fn is_computable(expr: &Expr, param_count: usize, knows_time: bool) -> bool {
+pub(super) fn is_computable(expr: &Expr, param_count: usize, knows_time: bool) -> bool {
     !expr.any(&mut |it| match it {
         Expr::Column { .. } | Expr::Subquery { .. } => true,
         Expr::Param { index, .. } => *index >= param_count,

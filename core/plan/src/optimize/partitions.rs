@@ -171,7 +171,7 @@ impl Partition<'_> {
 }
 
 /// `part = value`, or `part IS NULL`: the value.
-fn value_of(part: &Expr, predicate: &Expr) -> Option<Expr> {
+pub(super) fn value_of(part: &Expr, predicate: &Expr) -> Option<Expr> {
     // Equal texts have equal sort keys.
     if let Expr::Call { function, args, ty, position } = part
         && std::ptr::eq(*function, &SORT_KEY)

@@ -78,6 +78,7 @@ pub(super) enum PathOp {
         order: Vec<LogicalKey>,
         calls: Vec<(ColumnId, WindowCall)>,
         row_limit: Option<u64>,
+        is_hashed: bool,
     },
     Recursive {
         anchor: (Rc<Path>, Vec<ColumnId>),
@@ -455,17 +456,25 @@ impl Planner {
         }
     }
 
+    /// What the functions in the expressions cost for so many rows, beyond the simple operators that a step includes.
+    pub(super) fn cost_of_calls<'a>(&self, rows: f64, exprs: impl IntoIterator<Item = &'a Expr>) -> f64 {
+        let nanos: u32 =
+            exprs.into_iter().map(|expr| self.hidden.price_of(expr)).fold(0, u32::saturating_add);
+        self.costs.of(Step::Call { nanos: rows * f64::from(nanos) }).total
+    }
+
     pub(super) fn width(&self, columns: &[ColumnId]) -> f64 {
         columns.iter().map(|id| crate::optimize::width_of(self.columns[*id].ty)).sum()
     }
 
     pub(super) fn filter_path(&self, input: Rc<Path>, predicates: Vec<Expr>, share: f64) -> Rc<Path> {
         let work = self.costs.of(Step::Evaluate { rows: input.rows, exprs: predicates.len() });
+        let calls = self.cost_of_calls(input.rows, &predicates);
         Rc::new(Path {
             rows: (input.rows * share).max(1.0),
             width: input.width,
             startup: input.startup,
-            total: input.total + work.total,
+            total: input.total + work.total + calls,
             order: input.order.clone(),
             constant: input.constant.clone(),
             op: PathOp::Filter {
@@ -517,7 +526,9 @@ impl Planner {
             rows: input.rows,
             width: input.width + self.width(&ids),
             startup: input.startup,
-            total: input.total + self.costs.of(Step::Evaluate { rows: input.rows, exprs: exprs.len() }).total,
+            total: input.total
+                + self.costs.of(Step::Evaluate { rows: input.rows, exprs: exprs.len() }).total
+                + self.cost_of_calls(input.rows, exprs.iter().map(|(_, expr)| expr)),
             order,
             constant: input.constant.clone(),
             op: PathOp::Extend { input, exprs: exprs.to_vec() },

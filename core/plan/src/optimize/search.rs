@@ -58,6 +58,10 @@ impl Planner {
             IndexKind::Brin => self.zone_scan_cost(table, index, &answers, predicates.len(), tables),
             _ => self.fetch_cost(table, index, &mut answers, predicates.len(), tables),
         };
+        let calls = match index.kind {
+            IndexKind::Brin => self.cost_of_calls(visited, predicates),
+            _ => self.cost_of_calls(visited, &filter),
+        };
         let searches = answers.into_iter().map(|answer| self.search(answer, columns)).collect();
         let access = Access {
             table: table.clone(),
@@ -75,7 +79,7 @@ impl Planner {
             rows: other.rows,
             width: other.width,
             startup: work.startup + penalty,
-            total: work.total + penalty,
+            total: work.total + calls + penalty,
             order: Vec::new(),
             constant: Vec::new(),
         })
@@ -111,20 +115,7 @@ impl Planner {
     }
 
     fn operator_answer(&self, index: &Index, keys: &[Key], predicate: &Expr) -> Option<Answer> {
-        let Expr::Call { function, args, .. } = predicate else { return None };
-        // Trigrams have `i` for `I`, so they would miss rows that a Turkish ILIKE matches.
-        if is_turkic(function) {
-            return None;
-        }
-        let (input, operator, value) = match args.as_slice() {
-            [a, b] if is_stable(b) => (a, function.name, b),
-            [a, b] if is_stable(a) => (b, commuted(function.name)?, a),
-            _ => return None,
-        };
-        let input = match input {
-            Expr::Cast { input, ty, .. } if keeps_terms(input.ty(), *ty) => input,
-            _ => input,
-        };
+        let (input, operator, value) = searched(predicate)?;
         let column = self.hidden.column_of(input)?;
         let key =
             keys.iter().find(|key| key.column == column && supports(index, key, operator, value.ty()))?;
@@ -217,6 +208,24 @@ impl Planner {
             visited,
             Cost { startup: summaries + scan.startup, total: summaries + ZONE_SCAN_FACTOR * scan.total },
         )
+    }
+}
+
+/// A predicate as `key operator value`, where the value is the same for all rows.
+pub(super) fn searched(predicate: &Expr) -> Option<(&Expr, &'static str, &Expr)> {
+    let Expr::Call { function, args, .. } = predicate else { return None };
+    // Trigrams have `i` for `I`, so they would miss rows that a Turkish ILIKE matches.
+    if is_turkic(function) {
+        return None;
+    }
+    let (input, operator, value) = match args.as_slice() {
+        [a, b] if is_stable(b) => (a, function.name, b),
+        [a, b] if is_stable(a) => (b, commuted(function.name)?, a),
+        _ => return None,
+    };
+    match input {
+        Expr::Cast { input, ty, .. } if keeps_terms(input.ty(), *ty) => Some((input, operator, value)),
+        _ => Some((input, operator, value)),
     }
 }
 

@@ -9,8 +9,6 @@ use orrery_types::SqlType;
 use orrery_types::catalog::ColumnStatistics;
 use orrery_types::columns::array_of;
 
-/// Such an operator parses its values, which costs as much as this many comparisons of a column leaf's codes.
-pub(super) const PREDICATE_WEIGHT: usize = 20;
 /// The share of rows that overlap or contain an unknown value, and of those that lie on one side of it.
 const DEFAULT_OVERLAP: f64 = 0.001;
 const DEFAULT_SIDE: f64 = 0.1;

@@ -131,6 +131,11 @@ impl Writer {
     pub fn finish(self) -> Result<String> {
         check_total(self.total_bytes).map(|()| self.text)
     }
+
+    /// The text, even if it is longer than a `tsvector` may be.
+    pub fn finish_unlimited(self) -> String {
+        self.text
+    }
 }
 
 /// The normal text of lexemes in any order, with repetitions. Errors: 54000.

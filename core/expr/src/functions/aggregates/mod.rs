@@ -12,11 +12,15 @@ mod gathered;
 mod json;
 mod median;
 mod ordered;
+mod quantile;
 mod runs;
+mod segment_tree;
 mod spread;
 mod string_agg;
 mod sums;
 pub(super) mod vectors;
+
+pub use self::segment_tree::{FrameRanges, FramedRows, SegmentTree};
 
 use self::bits::{BitConfig, BitKind, Bits, PairKind, Pairs};
 use self::extremes::{Extreme, ExtremeConfig, Truth};
@@ -198,7 +202,8 @@ impl<S: State> GroupedAccumulator for Accumulator<S> {
     fn merge(&mut self, states: &ArrayRef, groups: &[u32], group_count: usize) -> Result<()> {
         self.states.resize(group_count.max(self.states.len()), S::default());
         let bytes = states.as_binary::<i32>();
-        for (row, &group) in groups.iter().enumerate() {
+        // An outer join gives NULL for the state of no rows.
+        for (row, &group) in groups.iter().enumerate().filter(|(row, _)| bytes.is_valid(*row)) {
             let state = &mut self.states[group as usize];
             let before = state.extra_bytes();
             state.merge(&self.config, &mut bytes.value(row)).ok_or_else(damaged)??;
@@ -227,6 +232,10 @@ impl<S: State> GroupedAccumulator for Accumulator<S> {
         })?;
         self.extra_bytes = self.states[0].extra_bytes();
         Ok(())
+    }
+
+    fn over_frames(&self, frames: FramedRows<'_>, into: &mut ColumnBuilder) -> Result<()> {
+        segment_tree::over_frames::<S>(&self.config, frames, into)
     }
 
     fn finish(&mut self, group_count: usize) -> Result<ArrayRef> {
@@ -330,6 +339,10 @@ impl GroupedAccumulator for Wrapped {
     fn run_on(&mut self, rows: &RunningGroups<'_>, into: &mut ColumnBuilder) -> Result<()> {
         let args = self.wrapped(rows.args, rows.groups.len())?;
         self.inner.run_on(&RunningGroups { args: &args, ..*rows }, into)
+    }
+    fn over_frames(&self, frames: FramedRows<'_>, into: &mut ColumnBuilder) -> Result<()> {
+        debug_assert!(self.kind == WrapKind::CountRows, "only a count needs no argument");
+        self.inner.over_frames(frames, into)
     }
     fn finish(&mut self, group_count: usize) -> Result<ArrayRef> {
         self.inner.finish(group_count)
@@ -467,6 +480,9 @@ fn second_type(args: &[SqlType]) -> SqlType {
 /// The value argument of an ordered set stands before the key.
 fn ordered(args: &[SqlType], kind: OrderedKind) -> Box<dyn GroupedAccumulator> {
     let ty = args[usize::from(kind != OrderedKind::Mode)];
+    if kind != OrderedKind::Mode && quantile::word_reader(ty).is_some() {
+        return boxed::<quantile::WordQuantile>(OrderedConfig { kind, ty }, ty);
+    }
     boxed::<OrderedSet>(OrderedConfig { kind, ty }, ty)
 }
 
@@ -590,6 +606,11 @@ static ANY_VALUE: [Aggregate; 1] = [Aggregate {
 }];
 
 impl Aggregate {
+    /// Whether its state does not grow with the rows, and two states can be combined.
+    pub fn has_small_state(&self) -> bool {
+        self.is_decomposable() || PAIRS.iter().any(|pair| std::ptr::eq(pair, self))
+    }
+
     /// See [`super::Scalar::is_recent`].
     pub fn is_recent(&self) -> bool {
         ANY_VALUE.iter().chain(&json::RECENT).any(|recent| std::ptr::eq(recent, self))

@@ -38,12 +38,22 @@ impl OrderedSet {
         self.keys.push(key);
         self.values.push(value);
     }
+}
 
-    /// The place of the fraction's value among `count` sorted ones.
-    fn discrete(fraction: f64, count: usize) -> usize {
-        // Fractions of at most 1 of a count: exact enough for the rounding that PostgreSQL does, too.
-        ((fraction * count as f64).ceil() as usize).max(1) - 1
+/// The place of the fraction's value among `count` sorted ones.
+pub(super) fn discrete_place(fraction: f64, count: usize) -> usize {
+    // Fractions of at most 1 of a count: exact enough for the rounding that PostgreSQL does, too.
+    ((fraction * count as f64).ceil() as usize).max(1) - 1
+}
+
+/// Errors: 22003.
+#[inline]
+pub(super) fn checked_fraction(fraction: f64) -> Result<f64> {
+    if !(0.0..=1.0).contains(&fraction) {
+        let message = format!("percentile value {fraction} is not between 0 and 1");
+        return Err(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, message));
     }
+    Ok(fraction)
 }
 
 fn layout(ty: SqlType) -> RowLayout {
@@ -63,12 +73,7 @@ impl State for OrderedSet {
     fn add(&mut self, config: &OrderedConfig, args: &[Arg<'_>], row: usize) -> Result<()> {
         let place = usize::from(config.kind != OrderedKind::Mode);
         if let (Arg::F64(fractions, _), true) = (&args[0], place == 1) {
-            let fraction = fractions[row];
-            if !(0.0..=1.0).contains(&fraction) {
-                let message = format!("percentile value {fraction} is not between 0 and 1");
-                return Err(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, message));
-            }
-            self.fraction = Some(fraction);
+            self.fraction = Some(checked_fraction(fractions[row])?);
         }
         let Some(Arg::Bytes(keys, _)) = args.get(place + 1) else { return Err(super::wrong_argument()) };
         self.push(keys.value(row), datum(&args[place], row, config.ty)?);
@@ -118,7 +123,7 @@ impl State for OrderedSet {
         let value = |place: usize| &self.values[order[place] as usize];
         let fraction = self.fraction.unwrap_or(0.0);
         Ok(match config.kind {
-            OrderedKind::Discrete => value(Self::discrete(fraction, order.len())).clone(),
+            OrderedKind::Discrete => value(discrete_place(fraction, order.len())).clone(),
             OrderedKind::Continuous => {
                 let at = fraction * (order.len() - 1) as f64;
                 let (low, high) = (at.floor() as usize, at.ceil() as usize);

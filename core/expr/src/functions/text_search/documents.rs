@@ -11,7 +11,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_text::headline::{Options, headline};
 use orrery_text::parser::{self, KINDS, Kind};
 use orrery_text::queries::{Syntax, to_tsquery};
-use orrery_text::vectors::to_tsvector;
+use orrery_text::vectors::{to_tsvector, write_lexemes};
 use orrery_text::{Configuration, Dictionary, Lexized, matching};
 use orrery_types::SqlType::{Bool, Int4, Int8, Json, Jsonb, Text};
 use orrery_types::datum::Datum;
@@ -37,6 +37,19 @@ fn vector(call: &TypedCall<'_>) -> Result<Value> {
     each_row(call, &mut |configuration, row| {
         to_tsvector(configuration, &[row.text(1)?], 0, call.context.governor)
     })
+}
+
+/// `to_tsvector(configuration, text)` for the entries of an automatic index, which must not refuse a long document.
+pub static UNLIMITED_VECTOR: Scalar =
+    typed_entry("to_tsvector", &[CONFIGURATION, Text], VECTOR, true, |call| {
+        each_row(call, &mut |configuration, row| {
+            Ok(write_lexemes(configuration, &[row.text(1)?], 0, call.context.governor)?.finish_unlimited())
+        })
+    });
+
+/// Whether [`UNLIMITED_VECTOR`] can take the place of a function.
+pub fn has_unlimited_form(function: &Scalar) -> bool {
+    (function.name, function.args) == (UNLIMITED_VECTOR.name, UNLIMITED_VECTOR.args)
 }
 
 fn query(call: &TypedCall<'_>, syntax: Syntax) -> Result<Value> {

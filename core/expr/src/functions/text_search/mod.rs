@@ -6,7 +6,7 @@ mod documents;
 mod queries;
 mod vectors;
 
-pub use documents::uses_default_configuration;
+pub use documents::{UNLIMITED_VECTOR, has_unlimited_form, uses_default_configuration};
 
 use super::Scalar;
 use super::sets::SetFunction;

@@ -125,7 +125,7 @@ impl Grouping {
         Ok(Expr::Case { branches, otherwise: Box::new(int(0)), ty: SqlType::Int4 })
     }
 
-    /// The aggregation: plain, or of every row once for each grouping set. `directs`: what the aggregates read of their group, in
+    /// The aggregation: plain, or of every row or finest group once for each grouping set. `directs`: what the aggregates read of their group, in
     /// terms of its columns.
     pub(crate) fn aggregate(
         self,
@@ -134,7 +134,7 @@ impl Grouping {
         mut aggregates: Vec<(ColumnId, AggregateCall)>,
         directs: Vec<(ColumnId, Expr)>,
     ) -> Result<Logical> {
-        let Grouping { groups, sets, outputs: _ } = self;
+        let Grouping { mut groups, sets, outputs: _ } = self;
         let Some((number_out, sets)) = sets else {
             if groups.is_empty() && aggregates.is_empty() && directs.is_empty() {
                 // HAVING alone: one row, whatever the table holds.
@@ -152,6 +152,18 @@ impl Grouping {
         let marker = binder.column(SqlType::Bool);
         let exprs = vec![(marker, Expr::bool(true))];
         let declared: Vec<SqlType> = groups.iter().map(|it| binder.declared(&input, &it.1)).collect();
+        let is_divisible = |(_, call): &(ColumnId, AggregateCall)| {
+            call.function.is_decomposable() && !call.distinct && call.order_by.is_empty()
+        };
+        // Under a nondeterministic collation a group's spelling is an aggregate too, and not one that comes in two stages.
+        let has_finest = sets.iter().any(|set| set.len() == groups.len())
+            && !groups.is_empty()
+            && !binder.has_nondeterministic(groups.iter().map(|(_, group)| group));
+        let input =
+            match sets.len() > 1 && has_finest && directs.is_empty() && aggregates.iter().all(is_divisible) {
+                true => finest_groups(binder, input, &mut groups, &mut aggregates),
+                false => input,
+            };
         let right = Box::new(Logical::Extend { input: Box::new(input), exprs });
         let kind = if has_empty { JoinKind::Left } else { JoinKind::Inner };
         let mut root = Logical::Join { left: numbers, right, kind, on: Vec::new() };
@@ -181,7 +193,7 @@ impl Grouping {
             return Ok(Logical::Aggregate { input: Box::new(root), groups: keys, aggregates });
         }
         let is_row = Expr::Not(Box::new(Expr::IsNull(Box::new(binder.column_expr(marker)))));
-        for (_, call) in &mut aggregates {
+        for (_, call) in aggregates.iter_mut().filter(|(_, call)| call.stage == Stage::Whole) {
             let mut all = vec![is_row.clone()];
             all.extend(call.filter.take());
             call.filter = Expr::conjunction(all);
@@ -230,6 +242,29 @@ impl Grouping {
                 })
             })
     }
+}
+
+/// Aggregates the rows by all groups at once. Afterwards `groups` and `aggregates` are over those groups and their states.
+fn finest_groups(
+    binder: &mut Binder<'_>,
+    input: Logical,
+    groups: &mut [(ColumnId, Expr)],
+    aggregates: &mut [(ColumnId, AggregateCall)],
+) -> Logical {
+    let mut finest = Vec::new();
+    for (_, group) in groups {
+        let id = binder.column_of(group);
+        let ty = group.ty();
+        finest.push((id, std::mem::replace(group, Expr::Column { id, ty })));
+    }
+    let mut states = Vec::new();
+    for (_, call) in aggregates {
+        let state = binder.column(SqlType::Bytea);
+        let (partial, last) = call.in_two(state);
+        states.push((state, partial));
+        *call = last;
+    }
+    Logical::Aggregate { input: Box::new(input), groups: finest, aggregates: states }
 }
 
 /// Puts what aggregates read of their group beside the rows of the group.
