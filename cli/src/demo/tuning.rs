@@ -22,6 +22,11 @@ const REPORT: &str = "SELECT * FROM items WHERE price_cents / 100 >= 150 ORDER B
 /// Its runs in a step.
 const REPORT_RUN_COUNT: usize = 4;
 
+/// The planner expects to meet ten such items soon on its way back from the newest. They are the oldest, though.
+const FIRST_SALES: &str = "SELECT i.id, o.status FROM items i JOIN orders o ON o.id = i.order_id
+WHERE o.placed_at < (SELECT min(placed_at) + interval '2 days' FROM orders) ORDER BY i.id DESC LIMIT 10";
+const FIRST_SALES_RUN_COUNT: usize = 12;
+
 struct Shop {
     session: Box<dyn Session>,
     stream: Statements,
@@ -53,6 +58,9 @@ pub fn run(folder: &Path) -> Result<()> {
     say(format_args!("{REPORT};\n"))?;
     shop.has_report = true;
     shop.steps(10, true)?;
+    title("4. A query that the planner misjudges tries rival plans")?;
+    say(format_args!("{FIRST_SALES};\n"))?;
+    shop.repeat(FIRST_SALES, FIRST_SALES_RUN_COUNT)?;
 
     let plot = Plot {
         title: "A shop that tunes itself",
@@ -109,13 +117,25 @@ impl Shop {
             }
             let mean = total / STEP_STATEMENT_COUNT as f64;
             self.means.push((self.statement_count as f64, mean));
-            let bar = "█".repeat((BAR_LEN * mean / self.means[0].1).clamp(1.0, 1.5 * BAR_LEN) as usize);
+            let bar = bar(mean / self.means[0].1);
             let report =
                 self.reports.last().map_or(String::new(), |it| format!("  (the report: {:.1} ms)", it.1));
             say(format_args!("{:>5} statements {mean:>6.2} ms {bar}{report}", self.statement_count))?;
             if tunes {
                 quiet(self.session.as_mut(), "TUNE")?;
             }
+            self.explain()?;
+        }
+        Ok(())
+    }
+
+    /// Shows each run of a query, and the decisions that follow it.
+    fn repeat(&mut self, query: &str, run_count: usize) -> Result<()> {
+        let mut first_millis = None;
+        for number in 1..=run_count {
+            let millis = self.time(query)?;
+            let bar = bar(millis / *first_millis.get_or_insert(millis));
+            say(format_args!("  run {number:>2} {millis:>8.2} ms {bar}"))?;
             self.explain()?;
         }
         Ok(())
@@ -151,4 +171,9 @@ impl Shop {
         self.marks.extend(mark.map(|it| (self.statement_count as f64, it)));
         Ok(())
     }
+}
+
+/// `ratio`: a time divided by the first one.
+fn bar(ratio: f64) -> String {
+    "█".repeat((BAR_LEN * ratio).clamp(1.0, 1.5 * BAR_LEN) as usize)
 }

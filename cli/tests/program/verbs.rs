@@ -251,6 +251,7 @@ fn the_demo_of_tuning_builds_indexes_and_draws() {
     let output = orrery(home.path()).args(["demo", "tuning"]).env("TMPDIR", home.path()).output().unwrap();
     let shown = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.success() && shown.contains(": CREATE INDEX "), "{shown}");
+    assert!(shown.split_once("tries rival plans").unwrap().1.contains(" to plan "), "{shown}");
     let picture = shown.lines().find_map(|line| line.split_once("The plot: ")).unwrap().1;
     let svg = std::fs::read_to_string(picture).unwrap();
     assert!(svg.matches("<polyline").count() == 2 && svg.contains(" built") && !svg.contains("NaN"), "{svg}");

@@ -50,6 +50,8 @@ pub enum Rule {
     Layout,
     /// Known: the `calls` of a statement, and the `micros` of computing one. Each: its `hits`. To cache is the second alternative.
     CacheResults,
+    /// As [`Rule::FasterPlan`], of a plan and a rival that ran with the same values. Known: how many `rivals` were tried.
+    TriedPlan,
 }
 stored!(
     enum Rule {
@@ -66,6 +68,7 @@ stored!(
         FasterSetting,
         Layout,
         CacheResults,
+        TriedPlan,
     }
 );
 
@@ -166,7 +169,9 @@ impl Question {
                     && known.value("idle_seconds") >= known.value("idle_seconds_min");
                 (is_change != is_unused).into()
             }
-            Rule::FasterPlan => margin(median(facts.values("micros").iter().copied()).into(), 20, MICROS_MIN),
+            Rule::FasterPlan | Rule::TriedPlan => {
+                margin(median(facts.values("micros").iter().copied()).into(), 20, MICROS_MIN)
+            }
             Rule::CheaperPlan => value("cost"),
             Rule::PredictedPlan => margin(value("nanos"), 25, 0),
             Rule::Trust => margin(value("error"), 15, 16),

@@ -9,10 +9,12 @@ use crate::explain::print;
 use orrery_base::hash::hash64;
 use orrery_expr::Expr;
 use orrery_expr::functions::Operator;
-use orrery_plan::Demand;
+use orrery_expr::functions::text_search::{UNLIMITED_VECTOR, has_unlimited_form};
+use orrery_expr::gin::OperatorClass;
+use orrery_plan::{Demand, Search};
 use orrery_types::SqlType;
 use orrery_types::catalog::DISTANCES;
-use orrery_types::catalog::{Catalog, Index, IndexOrigin, Table, full_name};
+use orrery_types::catalog::{Catalog, Index, IndexKind, IndexOrigin, Table, full_name};
 use orrery_types::names::{self, quoted};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -24,6 +26,8 @@ const COVERED_COUNT_MAX: usize = 3;
 const KEY_BYTES_MAX: f64 = 200.0;
 /// What an entry takes beside its key: slot, head, and the row's key twice.
 const ENTRY_BYTES: f64 = 44.0;
+/// What a term of an inverted index takes for each row that has it.
+const POSTING_BYTES: f64 = 6.0;
 /// Functions that give a value for all arguments.
 const TOTAL_FUNCTIONS: [&str; 10] =
     ["lower", "upper", "btrim", "ltrim", "rtrim", "length", "md5", "left", "->>", "->"];
@@ -40,8 +44,8 @@ pub struct Candidate {
     pub entrance: String,
     /// Ordinals of the columns that its entries depend on.
     pub columns: Vec<usize>,
-    /// Of the table's rows that have an entry.
-    pub share: f64,
+    /// The entries that one row of the table has, on average.
+    pub entries_per_row: f64,
     pub bytes: u64,
     /// Computing its entry fails for no row: else making it could make somebody's INSERT fail.
     pub is_total: bool,
@@ -84,8 +88,10 @@ pub fn candidates(catalog: &Catalog, demand: &Demand) -> Vec<Candidate> {
         let rest = own.iter().map(move |keys| keys.iter().filter(is_free).cloned().collect::<Vec<Key>>());
         rest.map(move |keys| (if keys.is_empty() { any.iter().cloned().collect() } else { keys }, Some(rare)))
     });
+    let ordered = whole.chain(partial).filter_map(|(keys, rare)| candidate(catalog, table, &keys, rare));
+    let searched = demand.searches.iter().filter_map(|search| search_candidate(catalog, table, search));
     let mut all = Vec::from_iter(vector_candidate(catalog, demand));
-    for found in whole.chain(partial).filter_map(|(keys, rare)| candidate(catalog, table, &keys, rare)) {
+    for found in ordered.chain(searched) {
         if all.iter().all(|it| it.name != found.name) {
             all.push(found);
         }
@@ -103,6 +109,7 @@ pub fn entrances(demand: &Demand) -> Vec<String> {
         .chain(demand.nearest.iter().map(|it| &it.0))
         .map(|it| names[*it].clone());
     let exprs = demand.equal.iter().chain(&demand.ranges).chain(demand.rare.iter().map(|it| &it.0));
+    let exprs = exprs.chain(demand.searches.iter().map(|search| &search.key));
     exprs.map(|it| key_text(it, &names)).chain(columns).collect()
 }
 
@@ -186,26 +193,65 @@ fn candidate(
     let predicate = rare.map_or(String::new(), |it| format!(" WHERE {}", print(&it.0, &names)));
     let texts = texts.collect::<Vec<_>>().join(", ");
     let definition = format!("ON {} ({texts}){predicate}", full_name(catalog, &table.name));
-    let exprs = || keys.iter().map(|it| &it.0).chain(rare.map(|it| &it.0));
+    let exprs = Vec::from_iter(keys.iter().map(|it| &it.0).chain(rare.map(|it| &it.0)));
+    Some(named(table, (definition, entrance), &exprs, rare.map_or(1.0, |it| it.1), key_bytes + ENTRY_BYTES))
+}
+
+/// The B-tree that finds the rows which refer to a key by these columns.
+pub fn referrer_candidate(catalog: &Catalog, table: &Arc<Table>, columns: &[usize]) -> Option<Candidate> {
+    let key = |&ordinal: &usize| (Expr::Column { id: ordinal, ty: table.columns[ordinal].ty }, false);
+    candidate(catalog, table, &Vec::from_iter(columns.iter().map(key)), None)
+}
+
+/// GIN for a key that has parts, GiST for one that has an extent.
+fn search_candidate(catalog: &Catalog, table: &Arc<Table>, search: &Search) -> Option<Candidate> {
+    let Search { key, operator, value_type } = search;
+    let answers = |class: OperatorClass| class.supports(operator, *value_type);
+    // The third figure is the bytes of the key's columns that give one term, about.
+    let (method, class, term_bytes) = match (key.ty(), OperatorClass::of_gist(key.ty())) {
+        (SqlType::Jsonb, _) if answers(OperatorClass::JsonbPath) => ("gin", " jsonb_path_ops", 24.0),
+        (SqlType::Jsonb, _) if answers(OperatorClass::Jsonb) => ("gin", "", 12.0),
+        (SqlType::Text | SqlType::Varchar(_), _) if answers(OperatorClass::Trigram) => {
+            ("gin", " gin_trgm_ops", 1.0)
+        }
+        (_, class) if !answers(class) => return None,
+        (_, OperatorClass::Array | OperatorClass::Tsvector | OperatorClass::Hstore) => ("gin", "", 10.0),
+        _ => ("gist", "", f64::INFINITY),
+    };
+    let mut key_bytes = 0.0;
+    key.each_column(&mut |ordinal| key_bytes += bytes_of(&Expr::Column { id: ordinal, ty: key.ty() }, table));
+    let entrance = key_text(key, &column_names(table));
+    let definition = format!("ON {} USING {method} ({entrance}{class})", full_name(catalog, &table.name));
+    let term_count = (key_bytes / term_bytes).max(1.0);
+    Some(named(table, (definition, entrance), &[key], term_count, POSTING_BYTES + ENTRY_BYTES / term_count))
+}
+
+/// `exprs`: its keys and its predicate.
+fn named(
+    table: &Arc<Table>,
+    (definition, entrance): (String, String),
+    exprs: &[&Expr],
+    entries_per_row: f64,
+    entry_bytes: f64,
+) -> Candidate {
     let mut columns = Vec::new();
-    exprs()
-        .for_each(|expr| expr.each_column(&mut |id| columns.extend((!columns.contains(&id)).then_some(id))));
+    for expr in exprs {
+        expr.each_column(&mut |id| columns.extend((!columns.contains(&id)).then_some(id)));
+    }
     let words =
         std::iter::once(names::last(&table.name)).chain(columns.iter().map(|it| &*table.columns[*it].name));
     let words = words.collect::<Vec<_>>().join("_");
-    let name = format!("{}_orrery_{:04x}", names::cut(&words, 50), hash64(0, definition.as_bytes()) >> 48);
-    let share = rare.map_or(1.0, |it| it.1);
-    Some(Candidate {
+    Candidate {
         table: table.clone(),
-        name,
+        name: format!("{}_orrery_{:04x}", names::cut(&words, 50), hash64(0, definition.as_bytes()) >> 48),
         definition,
         entrance,
         columns,
-        share,
-        bytes: (table.assumed_rows() as f64 * share * (key_bytes + ENTRY_BYTES)) as u64,
-        is_total: exprs().all(|expr| !expr.any(&mut may_raise)),
+        entries_per_row,
+        bytes: (table.assumed_rows() as f64 * entries_per_row * entry_bytes) as u64,
+        is_total: exprs.iter().all(|expr| !expr.any(&mut may_raise)),
         is_approximate: false,
-    })
+    }
 }
 
 /// An inverted file where there is a class for it, since that costs least to build and keep.
@@ -229,7 +275,7 @@ fn vector_candidate(catalog: &Catalog, Demand { table, nearest, .. }: &Demand) -
         ),
         entrance,
         columns: vec![ordinal],
-        share: 1.0,
+        entries_per_row: 1.0,
         bytes: (table.assumed_rows() as f64 * entry_bytes) as u64,
         is_total: true,
         is_approximate: true,
@@ -264,7 +310,7 @@ pub fn takes_every_row(catalog: &Catalog, table: &Arc<Table>, index: &Index) -> 
     };
     let is_total = |(ordinal, expr): &(usize, Expr)| !is_own(*ordinal) || !expr.any(&mut may_raise);
     !index.unique
-        && index.kind.is_ordered()
+        && (index.kind.is_ordered() || matches!(index.kind, IndexKind::Gin | IndexKind::Gist))
         && bind::Alter::new(catalog, table).generated().is_ok_and(|all| all.iter().all(is_total))
 }
 
@@ -287,11 +333,24 @@ pub fn is_named_as_candidate(catalog: &Catalog, table: &Arc<Table>, index: &Inde
     candidate(catalog, table, &keys, rare.as_ref()).is_some_and(|own| own.name == names::last(&index.name))
 }
 
+/// Makes the key of an automatic index take values that are too long for its type.
+pub(crate) fn lift_limits(key: &mut Expr) {
+    if let Expr::Call { function, .. } = key
+        && has_unlimited_form(function)
+    {
+        *function = &UNLIMITED_VECTOR;
+    }
+    key.children_mut(lift_limits);
+}
+
 /// By itself, whatever its operands do.
 fn may_raise(expr: &Expr) -> bool {
     match expr {
         // A `json` value keeps escapes that no text can hold, such as \u0000, and they fail whatever reads it.
         Expr::Call { args, .. } if args.iter().any(|arg| arg.ty() == SqlType::Json) => true,
+        // See `lift_limits`.
+        Expr::Call { function, args, .. } if has_unlimited_form(function) => args[0].has_columns(),
+        Expr::Call { function, ty: SqlType::Text, .. } if function.name == "||" => false,
         Expr::Call { function, .. } => {
             !matches!(function.operator, Some(Operator::Compare(_)))
                 && !TOTAL_FUNCTIONS.contains(&function.name)

@@ -30,6 +30,7 @@ mod large_queries;
 mod large_transactions;
 mod loads;
 mod locks;
+mod many_partitions;
 mod mixed;
 mod online_index;
 mod queries_as_views;

@@ -121,14 +121,15 @@ impl DatabaseState {
     }
 
     /// Decides whether self-tuning steers a statement: not if it is off, or if the session forces planner
-    /// methods.
+    /// methods. Whether it uses threads changes no plan.
     pub(crate) fn guided(
         &self,
         settings: &Settings,
         logged: impl FnOnce() -> Arc<LoggedStatement>,
     ) -> Option<Guided> {
         let switches = self.tuning.switches(settings.tuning);
-        let is_steered = !switches.is_off() && settings.methods == Methods::default();
+        let is_steered =
+            !switches.is_off() && Methods { parallel: true, ..settings.methods } == Methods::default();
         is_steered.then(|| Guided { logged: logged(), switches, is_explained: false })
     }
 

@@ -7,6 +7,8 @@
 use crate::state::custom_plans::CustomPlans;
 use crate::state::params::ParamTypes;
 use crate::state::params::Params;
+use crate::state::partition_plans::PartitionPlans;
+use crate::state::referrer_lookups;
 use crate::state::statement_log::LoggedStatement;
 use crate::state::tuning_hooks::{Profile, Stamp, Steering};
 use orrery_base::kv::Transaction;
@@ -18,6 +20,7 @@ use orrery_parse as parse;
 use orrery_parse::ast;
 use orrery_parse::{AsOf, Parsed};
 use orrery_plan::optimize::Guide;
+use orrery_plan::optimize::pruning::{PartitionChoice, PartitionRequest};
 use orrery_plan::{Field, Plan, Statement};
 use orrery_sql::bind::{self, BindSettings, Bound, ParamUse, Signature};
 use orrery_types::SqlType;
@@ -74,6 +77,10 @@ pub(crate) struct Planned {
     pub(crate) rows: Option<Arc<RowPlan>>,
     /// Set if this is a generic plan, and the values of parameters may lead to a better one.
     pub(crate) custom: Option<Arc<CustomPlans>>,
+    /// The plans that run in its place, if it is a template.
+    pub(crate) partition_plans: Arc<PartitionPlans>,
+    /// The partitions that it was bound with.
+    partitions: PartitionRequest,
     /// The parameter types that it was bound with.
     pub(crate) given_types: Arc<[SqlType]>,
     /// Its tables, each with the row count that the plan assumes, and whether in column leaves.
@@ -108,6 +115,16 @@ const ROW_COUNT_SMALL: u64 = 250;
 impl Planned {
     pub(crate) fn statement(&self) -> Option<&Statement> {
         if let Bound::Dml(statement) = &*self.bound { Some(statement) } else { None }
+    }
+
+    /// Whether it has only the partitions that one run needs.
+    pub(crate) fn is_narrowed(&self) -> bool {
+        matches!(self.partitions, PartitionRequest::Only(_))
+    }
+
+    /// See [`crate::state::partition_plans`].
+    pub(crate) fn is_template(&self) -> bool {
+        self.signature.partition_tests.is_some()
     }
 
     /// Whether it may run under these. It may be carried over for that.
@@ -151,7 +168,13 @@ impl Planned {
 
     pub(super) fn under(&self, catalog: &Arc<Catalog>) -> Planned {
         let custom = self.custom.as_ref().map(|plans| Arc::new(plans.under(catalog)));
-        Planned { catalog: catalog.clone(), custom, cached_query: Arc::default(), ..self.clone() }
+        Planned {
+            catalog: catalog.clone(),
+            custom,
+            partition_plans: Arc::default(),
+            cached_query: Arc::default(),
+            ..self.clone()
+        }
     }
 
     /// Whether self-tuning would still steer the planner in the same way.
@@ -761,7 +784,21 @@ impl Prepared {
         types: &[SqlType],
         planning: Planning<'_>,
     ) -> Result<Planned> {
-        self.plan_with(catalog, settings, (types, &Guide::default()), planning)
+        let known = Guide { partitions: PartitionRequest::Deferred, ..Guide::default() };
+        self.plan_with(catalog, settings, (types, &known), planning)
+    }
+
+    /// Makes the generic plan of a template for these partitions.
+    pub(crate) fn plan_partitions(
+        &self,
+        template: &Planned,
+        choice: Arc<PartitionChoice>,
+        planning: Planning<'_>,
+    ) -> Result<Planned> {
+        let known = Guide { partitions: PartitionRequest::Only(choice), ..Guide::default() };
+        let planned =
+            self.plan_with(&template.catalog, template.settings, (&template.given_types, &known), planning)?;
+        Ok(Planned { is_exact: template.is_exact, ..planned })
     }
 
     /// Makes a custom plan for values that are cast to the generic plan's types.
@@ -771,13 +808,34 @@ impl Prepared {
         values: &Arc<[Datum]>,
         planning: Planning<'_>,
     ) -> Result<Planned> {
-        let known = Guide { values: values.clone(), ..Guide::default() };
+        let known =
+            Guide { values: values.clone(), partitions: generic.partitions.clone(), ..Guide::default() };
         let custom =
             self.plan_with(&generic.catalog, generic.settings, (&generic.given_types, &known), planning)?;
         Ok(Planned { is_exact: generic.is_exact, custom: None, ..custom })
     }
 
-    /// Of `known`, only the values of parameters count.
+    /// Plans a query again under another guide. Nothing keeps the result.
+    pub(crate) fn plan_rival(
+        &self,
+        planned: &Planned,
+        guide: &Guide,
+        governor: &Arc<Governor>,
+    ) -> Result<Option<Arc<Plan>>> {
+        let reading =
+            BindSettings { format: self.format.unwrap_or(planned.settings.format), ..planned.settings };
+        let (bound, ..) = bind::bind_with_uses(
+            &self.parsed,
+            &planned.catalog,
+            &planned.given_types,
+            reading,
+            guide,
+            governor,
+        )?;
+        Ok(if let Bound::Dml(Statement::Query(plan)) = bound { Some(plan) } else { None })
+    }
+
+    /// Of `known`, only the values of parameters and the partitions count.
     fn plan_with(
         &self,
         catalog: &Arc<Catalog>,
@@ -798,6 +856,7 @@ impl Prepared {
                 &Guide {
                     values: known.values.clone(),
                     file_arguments: known.file_arguments.clone(),
+                    partitions: known.partitions.clone(),
                     ..guide.clone()
                 },
                 governor,
@@ -812,6 +871,8 @@ impl Prepared {
         }
         let bound = Arc::new(bound);
         let statement = if let Bound::Dml(statement) = &*bound { Some(statement) } else { None };
+        // A template never runs.
+        let statement = statement.filter(|_| signature.partition_tests.is_none());
         // The row executor reads only the current snapshot, and would run ERASE as a DELETE.
         let rows = statement
             .filter(|_| {
@@ -820,7 +881,8 @@ impl Prepared {
             .and_then(|it| RowPlan::new(it, settings.executor))
             .map(Arc::new);
         let custom = statement.filter(|it| !it.source().guards.is_empty()).map(|_| Arc::default());
-        let with_choice = statement.filter(|it| !it.is_point());
+        let with_choice = statement
+            .filter(|it| !it.is_point() || referrer_lookups::of(it).iter().any(|lookup| lookup.is_tunable()));
         let tables =
             with_choice.into_iter().flat_map(Statement::parts).flat_map(|part| &part.source().tables);
         let sizes = tables
@@ -835,6 +897,11 @@ impl Prepared {
             bound,
             rows,
             custom,
+            partition_plans: Arc::default(),
+            partitions: match &known.partitions {
+                PartitionRequest::Deferred => PartitionRequest::ByLiterals,
+                request => request.clone(),
+            },
             given_types: types.into(),
             sizes,
             uses,

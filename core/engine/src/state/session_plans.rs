@@ -121,7 +121,9 @@ impl SessionPlans {
         if let Some(index) = self.position(prepared) {
             let entry = &mut self.entries[index].1;
             entry.unobserved_rows = 0;
-            entry.epoch.take_if(|_| !Arc::ptr_eq(&entry.planned.bound, &generic.bound));
+            entry.epoch.take_if(|_| {
+                !entry.planned.is_template() && !Arc::ptr_eq(&entry.planned.bound, &generic.bound)
+            });
         }
     }
 

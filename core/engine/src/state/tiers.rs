@@ -33,7 +33,9 @@ pub(crate) fn trees_of(table: &Table) -> impl Iterator<Item = TreeId> {
 pub(crate) fn apply(db: &DatabaseState, catalog: &Catalog) {
     // A node must be able to go back to its old release until all have the new one.
     let may_offload = db.store.member().is_none() || catalog.format >= CatalogFormat::V4;
-    let tables = catalog.tables.values().map(|it| (it, tier_of(catalog, it)));
+    // Every schema change comes here, and asking the parents of all partitions takes long.
+    let has_tiers = catalog.tables.values().any(|table| own_tier(table).is_some());
+    let tables = catalog.tables.values().take_while(|_| has_tiers).map(|it| (it, tier_of(catalog, it)));
     let tables = tables.filter(|it| it.1 != Tier::Cached && (it.1 != Tier::Object || may_offload));
     let trees = tables.flat_map(|(table, tier)| trees_of(table).map(move |tree| (tree, tier)));
     db.store.tier_mover().set_tiers(Arc::new(trees.collect()));

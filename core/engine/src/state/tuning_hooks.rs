@@ -4,6 +4,7 @@
 use crate::state::database::DatabaseState;
 use crate::state::monitoring::Alert;
 use crate::state::prepared::{Prepared, Ready};
+use crate::state::referrer_lookups;
 use crate::state::settings::tuning::{Overrides, Switches, TuningSetting};
 use crate::state::statement_log::{LoggedStatement, Measured, StatementRun};
 use crate::state::transaction::Scope;
@@ -57,6 +58,14 @@ pub(crate) trait TuningHooks: Send + Sync {
         prepared: &Prepared,
         ready: &Ready,
     );
+
+    /// Tries rivals of the watched plan, if [`Watch::has_trial_due`]. Errors: 57014.
+    fn try_rivals<'a>(
+        &'a self,
+        watch: &'a Watch,
+        logged: &'a LoggedStatement,
+        track: &'a mut dyn TrialTrack,
+    ) -> BoxFuture<'a, Result<()>>;
 
     /// Called when a watched execution has ended.
     fn after_run(&self, watch: &Watch, logged: &LoggedStatement, measured: Measured);
@@ -159,6 +168,18 @@ pub(crate) trait TuningHooks: Send + Sync {
     fn run_in_background<'a>(&'a self, db: &'a Arc<DatabaseState>, cx: &'a Cx) -> BoxFuture<'a, ()>;
 }
 
+/// Plans and runs the rivals of a query that is about to run, with its values and in its snapshot. Their rows go nowhere.
+pub(crate) trait TrialTrack: Send {
+    /// `None` if the query cannot be planned so.
+    fn plan(&self, guide: Guide) -> Option<Arc<Plan>>;
+
+    /// How long a plan takes; `None` if it fails, or is stopped at the limit. Errors: 57014 if the statement itself must end.
+    fn run<'a>(&'a mut self, plan: &'a Arc<Plan>, limit_micros: u64) -> BoxFuture<'a, Result<Option<u64>>>;
+
+    /// Gives way, and returns the time since the trials of this call began.
+    fn elapsed_micros(&mut self) -> BoxFuture<'_, u64>;
+}
+
 /// The result of a tuning command.
 pub(crate) enum CommandOutput {
     Done {
@@ -209,6 +230,8 @@ pub(crate) struct Profile {
     pub(crate) era: u64,
     /// The indexes of its permanent tables, and whether it reads each.
     pub(crate) indexes: Vec<(TreeId, bool)>,
+    /// The unqualified names of those that it reads.
+    pub(crate) index_names: Vec<String>,
     /// How often it ran on the general path, where self-tuning observes it.
     pub(crate) observed_runs: AtomicU64,
 }
@@ -230,7 +253,8 @@ impl Profile {
             .chain(tables().map(|it| it.assumed_rows()));
         Some(Profile {
             observed_runs: AtomicU64::new(0),
-            is_large: tables().any(|table| is_large(table)),
+            is_large: tables().any(|table| is_large(table)) || !referrer_lookups::of(statement).is_empty(),
+            index_names: referrer_lookups::indexes_read(statement),
             era: changes.fold(catalog.version, |era, it: u64| hash64(era, &it.to_le_bytes())),
             indexes: lasting.map(|index| (index.tree, read.contains(&index.tree))).collect(),
         })
@@ -243,6 +267,8 @@ pub(crate) struct Watch {
     pub(crate) switches: Switches,
     /// Its time counts towards the next round.
     pub(crate) is_auto: bool,
+    /// The statement has earned a trial of its plan's rivals.
+    pub(crate) has_trial_due: bool,
     pub(crate) bound: Arc<Bound>,
     pub(crate) text: Arc<str>,
     pub(crate) profile: Arc<Profile>,

@@ -4,6 +4,7 @@ use crate::state::catalog_cache::{keeps_trees, same_definition};
 use crate::state::cluster::with_leader;
 use crate::state::database::DatabaseState;
 use crate::state::params::Params;
+use crate::state::partition_plans::{self, Run};
 use crate::state::prepared::{Planning, Prepared, Ready};
 use crate::state::session::{SessionHandle, StateGuard};
 use crate::state::transaction::{OwnCatalog, Scope};
@@ -11,6 +12,7 @@ use crate::state::tuning_hooks::Steering;
 use crate::statement::{privileges, run};
 use orrery_base::kv::{Isolation, TableLock, Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
+use orrery_expr::functions::EvalContext;
 use orrery_plan::{Plan, Relations, Statement, With};
 use orrery_sql::bind::{Bound, Control};
 use orrery_sql::ddl;
@@ -33,17 +35,37 @@ pub(crate) async fn prepare_to_run(
     prepared: &Prepared,
     params: &Params,
 ) -> Result<Ready> {
-    let ready = bind_and_lock(db, cx, scope, prepared, params).await;
+    let ready = bind_and_lock(db, cx, scope, (prepared, params), Runs::Any).await;
     super::hooks::planned(cx, scope, prepared, &ready).await?;
     ready
+}
+
+/// Like [`prepare_to_run`], for a plan that runs once, in this transaction and with these values. It may lack partitions that other runs need.
+pub(crate) async fn prepare_one_run(
+    db: &Arc<DatabaseState>,
+    cx: &Cx,
+    scope: &mut Scope,
+    prepared: &Prepared,
+    params: &Params,
+) -> Result<Ready> {
+    let ready = bind_and_lock(db, cx, scope, (prepared, params), Runs::One).await;
+    super::hooks::planned(cx, scope, prepared, &ready).await?;
+    ready
+}
+
+/// The runs that a plan must be right for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Runs {
+    One,
+    Any,
 }
 
 async fn bind_and_lock(
     db: &Arc<DatabaseState>,
     cx: &Cx,
     scope: &mut Scope,
-    prepared: &Prepared,
-    params: &Params,
+    (prepared, params): (&Prepared, &Params),
+    runs: Runs,
 ) -> Result<Ready> {
     let (mut held, mut settings, mut adopted_version) = (Vec::new(), scope.settings, None);
     if orrery_sql::bind::defines(&prepared.parsed.statement) {
@@ -64,8 +86,19 @@ async fn bind_and_lock(
         let catalog = privileges::current(db, cx, scope, &base).await?;
         let steering = scope.guided.as_ref().map(|guided| Steering { tuning: &*db.tuning, guided });
         let planning = Planning { steering, governor: &scope.governor };
-        let bind =
-            || db.binding(prepared, &catalog, || prepared.bind_for(&catalog, settings, params, planning));
+        let bind = || {
+            db.binding(prepared, &catalog, || {
+                let context =
+                    EvalContext::constant(scope.start, scope.start, settings.format, &scope.governor);
+                let run = (runs == Runs::One).then(|| Run { context, values: params.values() });
+                partition_plans::runnable(
+                    prepared,
+                    prepared.bind_for(&catalog, settings, params, planning)?,
+                    run,
+                    planning,
+                )
+            })
+        };
         let timer = time_planning(scope);
         let mut planned = bind()?;
         if planned.has_stale_sizes(&*scope.txn, &db.store) {

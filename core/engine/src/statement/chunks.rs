@@ -102,7 +102,7 @@ impl Running<'_> {
                 hypertables_of(&ready.bound).iter().try_for_each(|it| self.adopt_chunks(&newest, it.id))?;
             }
             let generic =
-                bind::prepare_to_run(&self.session.db, self.cx, self.scope, prepared, params).await?;
+                bind::prepare_one_run(&self.session.db, self.cx, self.scope, prepared, params).await?;
             ready = self.plan_for_values(prepared, generic, params.values())?;
         }
         Err(outdated())

@@ -110,7 +110,7 @@ async fn plan(
 ) -> Result<Ready> {
     let was_read_only = running.scope.read_only;
     running.scope.read_only &= options.analyze || running.scope.is_time_travel;
-    let ready = bind::prepare_to_run(&running.session.db, running.cx, running.scope, prepared, params).await;
+    let ready = bind::prepare_one_run(&running.session.db, running.cx, running.scope, prepared, params).await;
     running.scope.read_only = was_read_only;
     ready
 }

@@ -240,7 +240,7 @@ fn run(
     state.view(db);
     let SessionState { settings, view, plans, explicit, activity, random, sequences, features, .. } = state;
     let index = plans.find(db, prepared, settings, view)?;
-    let entry = &mut *plans.entries[index].1;
+    let entry = Some(&mut *plans.entries[index].1).filter(|entry| !entry.planned.is_template())?;
     let params = fitting(entry.planned.statement()?.param_types(), given, &mut plans.params)?;
     let viewpoint = &view.from;
     match hooks::admit_fast(FastStatement {

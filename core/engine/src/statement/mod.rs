@@ -42,5 +42,6 @@ pub(crate) mod temporary;
 mod tenants;
 mod tiers;
 pub(crate) mod time_travel;
+mod trial_track;
 pub(crate) mod tuning_commands;
 mod two_phase;

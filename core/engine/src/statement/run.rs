@@ -341,17 +341,17 @@ impl Running<'_> {
         params.check_texts()?;
         let positioned = cursors::positioned(self.state, prepared)?;
         let prepared = positioned.as_ref().unwrap_or(prepared);
-        let ready = match bind::prepare_to_run(&self.session.db, self.cx, self.scope, prepared, &params).await
-        {
-            Ok(ready) => ready,
-            Err(error) => {
-                let start = self.scope.txn.savepoint();
-                return Box::pin(tuning_commands::retry_with_freed_name(
-                    self, error, start, prepared, params,
-                ))
-                .await;
-            }
-        };
+        let ready =
+            match bind::prepare_one_run(&self.session.db, self.cx, self.scope, prepared, &params).await {
+                Ok(ready) => ready,
+                Err(error) => {
+                    let start = self.scope.txn.savepoint();
+                    return Box::pin(tuning_commands::retry_with_freed_name(
+                        self, error, start, prepared, params,
+                    ))
+                    .await;
+                }
+            };
         self.state.plans.observed(prepared, &ready);
         let fill = match hooks::look_up(self, PlannedStatement { prepared, ready: &ready, params: &params })?
         {
@@ -367,6 +367,9 @@ impl Running<'_> {
         if let Some(run) = &self.state.run {
             let db = &self.session.db;
             db.tuning.before_run(db, run, self.scope, prepared, &ready);
+            if run.watch.get().is_some_and(|watch| watch.has_trial_due) {
+                Box::pin(self.try_rivals(prepared, &ready, params.values())).await?;
+            }
         }
         if let Some(outcome) =
             hooks::surround(self, PlannedStatement { prepared, ready: &ready, params: &params }).await

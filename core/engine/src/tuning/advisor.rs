@@ -5,6 +5,7 @@
 
 use super::Tuner;
 use crate::state::plan_cache::parse_one;
+use crate::state::referrer_lookups;
 use crate::state::statement_log::days::DAY_MICROS;
 use crate::state::statement_log::plan_history::{EXAMPLE_COUNT_MAX, Example, Writes, hundredths};
 use crate::state::statement_log::{Counters, LoggedStatement};
@@ -19,7 +20,7 @@ use orrery_plan::{Demand, Outline};
 use orrery_sql::bind::{self, Bound};
 use orrery_sql::candidates::{self, Candidate};
 use orrery_types::SqlType;
-use orrery_types::catalog::{Catalog, is_temporary};
+use orrery_types::catalog::{Catalog, Index, is_temporary};
 use orrery_types::names;
 
 /// The most statements that are considered, and the most indexes that are advised at once.
@@ -32,6 +33,8 @@ pub(super) const MEMORY_MICROS: Micros = 8 * DAY_MICROS;
 /// In the planner's units: maintaining one index entry, and building one.
 const UPKEEP_COST: f64 = 2.0;
 const BUILD_COST: f64 = 1.2;
+/// An index that begins like an automatic one is advised only for statements that it makes so many times as cheap.
+const TWIN_SPEEDUP_MIN: f64 = 4.0;
 /// After this long the advisor tries no further candidates, and chooses among those that it has priced.
 const TIME_BUDGET_MICROS: Micros = 2_000_000;
 
@@ -83,6 +86,8 @@ struct Priced {
     indexes: Vec<String>,
     /// What each example asks of its tables.
     demands: Vec<Vec<Demand>>,
+    /// The indexes that its foreign keys lack.
+    for_referrers: Vec<Candidate>,
 }
 
 /// A candidate, and each statement's cost with it where that is known.
@@ -110,6 +115,8 @@ struct Advisor<'a> {
     unit_micros: f64,
     deadline: Micros,
     budget_bytes: u64,
+    /// The names of the candidates that `catalog` has as if they were built.
+    taken: Vec<String>,
 }
 
 impl Tuner {
@@ -134,6 +141,7 @@ impl Tuner {
             unit_micros: 1.0,
             deadline: cx.now().saturating_add(TIME_BUDGET_MICROS),
             budget_bytes,
+            taken: Vec::new(),
         };
         advisor.read_log(self).await?;
         let blocked_indexes = self.state().blocked_indexes.clone();
@@ -231,7 +239,9 @@ impl Advisor<'_> {
         let keys = |it: &Demand| {
             candidates::entrances(it).into_iter().map(|key| (it.table.id.0, key)).collect::<Vec<_>>()
         };
-        let entrances = priced.demands.iter().flatten().flat_map(keys).collect();
+        let of_referrers =
+            priced.for_referrers.iter().map(|candidate| (candidate.table.id.0, candidate.entrance.clone()));
+        let entrances = priced.demands.iter().flatten().flat_map(keys).chain(of_referrers).collect();
         let micros = latest.times.median() as f64 * share;
         Ok(Some(PricedStatement {
             id: logged.id,
@@ -263,11 +273,16 @@ impl Advisor<'_> {
             );
             let Ok((Bound::Dml(statement), ..)) = bound else { return Ok(None) };
             let plan = statement.source();
-            priced.cost += plan.cost() / examples.len() as f64;
+            let lookups = referrer_lookups::of(&statement);
+            let lookups_cost =
+                plan.root.row_estimate.max(1.0) * lookups.iter().map(|lookup| lookup.cost()).sum::<f64>();
+            priced.cost += (plan.cost() + lookups_cost) / examples.len() as f64;
             priced.outline = plan.reasons.outline.clone();
-            priced
-                .indexes
-                .extend(plan.indexes().iter().map(|it| names::last(&it.0.indexes[it.1].name).to_owned()));
+            priced.indexes.extend(referrer_lookups::indexes_read(&statement));
+            let scans = lookups.iter().filter(|lookup| guide.lists_demands && lookup.is_scan());
+            priced.for_referrers = scans
+                .filter_map(|scan| candidates::referrer_candidate(catalog, scan.table, scan.columns))
+                .collect();
             priced.demands.push(plan.reasons.demands.clone());
         }
         Ok(Some(priced).filter(|_| !examples.is_empty()))
@@ -277,7 +292,11 @@ impl Advisor<'_> {
         let demands = self.statements.iter().flat_map(|it| it.priced.demands.last()).flatten();
         let lasting = demands.filter(|it| !is_temporary(&it.table.name));
         let mut all: Vec<Tried> = Vec::new();
-        for candidate in lasting.flat_map(|demand| candidates::candidates(&self.catalog, demand)) {
+        let for_referrers = self.statements.iter().flat_map(|statement| &statement.priced.for_referrers);
+        let for_referrers = for_referrers.filter(|candidate| !is_temporary(&candidate.table.name)).cloned();
+        for candidate in
+            lasting.flat_map(|demand| candidates::candidates(&self.catalog, demand)).chain(for_referrers)
+        {
             if all.iter().all(|it| it.candidate.name != candidate.name) {
                 all.push(Tried { candidate, costs: vec![None; self.statements.len()] });
             }
@@ -296,12 +315,24 @@ impl Advisor<'_> {
                     && let Some(catalog) = catalog.get_or_insert_with(|| candidate.added_to(&self.catalog))
                     && let Some(priced) = self.price(&statement.examples, catalog, &self.guide).await?
                     && priced.indexes.contains(&candidate.name)
+                    && (TWIN_SPEEDUP_MIN * priced.cost <= statement.priced.cost
+                        || !self.is_near_twin(catalog, candidate))
                 {
                     *cost = Some(priced.cost);
                 }
             }
         }
         Ok(())
+    }
+
+    /// Whether another automatic index has the same first key. `catalog` has the candidate as its table's last index.
+    fn is_near_twin(&self, catalog: &Catalog, candidate: &Candidate) -> bool {
+        let Some(table) = catalog.table(&candidate.table.name) else { return false };
+        let Some((own, others)) = table.indexes.split_last() else { return false };
+        let is_advised = |index: &&Index| {
+            index.is_automatic() || self.taken.iter().any(|name| name == names::last(&index.name))
+        };
+        others.iter().filter(is_advised).any(|other| super::own_indexes::begins_alike(table, own, other))
     }
 
     /// Removes and returns the best candidate, if one pays off.
@@ -346,6 +377,7 @@ impl Advisor<'_> {
     async fn take(&mut self, candidate: &Candidate, others: &mut [Tried]) -> Result<()> {
         self.catalog = candidate.added_to(&self.catalog).unwrap_or_else(|| self.catalog.clone());
         self.budget_bytes = self.budget_bytes.saturating_sub(candidate.bytes);
+        self.taken.push(candidate.name.clone());
         for at in 0..self.statements.len() {
             if self.statements[at].could_use(candidate)
                 && let Some(priced) =
@@ -415,8 +447,10 @@ impl Advisor<'_> {
             };
             *rows as f64 * share * each
         };
-        (self.writers.iter().map(entries).sum::<f64>() * candidate.share * UPKEEP_COST * self.unit_micros)
-            as u64
+        (self.writers.iter().map(entries).sum::<f64>()
+            * candidate.entries_per_row
+            * UPKEEP_COST
+            * self.unit_micros) as u64
     }
 
     fn build_micros(&self, candidate: &Candidate) -> u64 {

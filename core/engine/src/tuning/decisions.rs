@@ -154,6 +154,7 @@ impl Decision {
             (Rule::KeepIndex, _) if self.chosen == 1 => "keep index",
             (Rule::KeepIndex | Rule::UnusedIndex, _) | (Rule::Forced, Undo::Run(..)) => "drop index",
             (Rule::FasterPlan, _) => "guard",
+            (Rule::TriedPlan, _) => "trial",
             (Rule::CheaperPlan, _) => "estimates",
             (Rule::PredictedPlan, _) => "network",
             (Rule::Trust, _) => "trust",

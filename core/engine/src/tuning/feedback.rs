@@ -13,7 +13,7 @@ use orrery_learn::Network;
 use orrery_learn::fixed::{ONE, exp2, log2};
 use orrery_learn::trust::Trust;
 use orrery_plan::nodes::{inputs, node_count};
-use orrery_plan::{Basis, Op, Plan, PlanNode, factor, log_of};
+use orrery_plan::{Basis, Op, Plan, PlanNode, Rival, factor, log_of};
 use std::sync::Arc;
 
 /// If both the estimate and the count are below this, the error does not affect a plan that matters.
@@ -25,6 +25,8 @@ const SAMPLE_NODE_COUNT_MAX: usize = 32;
 const FIRST_RUN_MICROS_MIN: u64 = 2000;
 /// The calibration is a moving average over about this many runs.
 const CALIBRATION_RUN_COUNT: u32 = 16;
+/// What a unit of cost is taken to last until runs have been measured.
+const USUAL_NANOS_PER_COST: u64 = 1500;
 
 /// How far the corrections have moved from those that a plan was made with.
 #[derive(Clone, Copy, Default)]
@@ -91,6 +93,19 @@ impl Tuner {
         let mut state = self.state();
         let offset = state.calibration.map_or(0, |it| it.network);
         switches.has(Feature::Network).then(|| Predictor { network: state.network().clone(), offset })
+    }
+
+    /// How many microseconds a rival may hope to take: by the network if that was asked, else by its cost.
+    pub(super) fn rival_timer(&self) -> impl Fn(&Rival) -> f64 + use<> {
+        let usual = Calibration { network: 0, cost: log2(USUAL_NANOS_PER_COST) };
+        let measured = self.state().calibration.unwrap_or(usual);
+        // A plan that is far slower than its cost makes the machine look slow, and that must not rule out its own rivals.
+        let calibration =
+            Calibration { network: measured.network.min(usual.network), cost: measured.cost.min(usual.cost) };
+        move |rival| match rival.predicted_nanos {
+            Some(nanos) => nanos as f64 * factor(calibration.network) / 1e3,
+            None => rival.cost * factor(calibration.cost) / 1e3,
+        }
     }
 
     /// Learns from what a plan's operators counted.

@@ -9,7 +9,7 @@ use crate::state::settings::tuning::{Overrides, Switches, TuningSetting};
 use crate::state::statement_log::{LoggedStatement, Measured, StatementRun};
 use crate::state::transaction::Scope;
 use crate::state::tuning_hooks::{
-    BindOutput, CommandOutput, Guided, Profile, Stamp, TableIndex, TuningHooks, Watch,
+    BindOutput, CommandOutput, Guided, Profile, Stamp, TableIndex, TrialTrack, TuningHooks, Watch,
 };
 use orrery_base::kv::Transaction;
 use orrery_base::time::Micros;
@@ -58,6 +58,15 @@ impl TuningHooks for Tuner {
         ready: &Ready,
     ) {
         self.start_watch(db, run, scope, prepared, ready);
+    }
+
+    fn try_rivals<'a>(
+        &'a self,
+        watch: &'a Watch,
+        logged: &'a LoggedStatement,
+        track: &'a mut dyn TrialTrack,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.run_trials(watch, logged, track))
     }
 
     fn after_run(&self, watch: &Watch, logged: &LoggedStatement, measured: Measured) {

@@ -3,6 +3,7 @@
 //!
 //! It sees a statement twice: before planning ([`steering`]) and after execution ([`watch`]). The
 //! measurements feed the plan guard, the cardinality corrections and the learned cost model ([`feedback`]).
+//! A query that runs often has its rival plans tried ([`trials`]).
 //! The index [`advisor`] proposes indexes, which [`rounds`] build and drop. Every decision is recorded in
 //! [`decisions`]. The [`monitor`] records metrics, forecasts them, raises alerts and acts ahead of time.
 //!
@@ -29,6 +30,7 @@ mod schema_advice;
 mod settings;
 mod shard_advice;
 mod steering;
+mod trials;
 mod views;
 mod watch;
 mod why;

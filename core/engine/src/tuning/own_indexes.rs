@@ -135,21 +135,34 @@ impl Tuner {
     }
 }
 
-/// Whether a user's index does all that an automatic one does.
+/// Whether an index does all that an automatic one does. If it is automatic too, it has more keys.
 pub(super) fn replaces(table: &Table, index: &Index, own: &Index) -> bool {
-    let expression = |it: &IndexColumn| {
-        table.columns[it.ordinal].generated.as_ref().filter(|_| table.columns[it.ordinal].hidden)
+    let is_same = |(key, own_key): (&IndexColumn, &IndexColumn)| {
+        key.descending == own_key.descending && is_same_key(table, key, own_key)
     };
-    let is_same = |(a, b): (&IndexColumn, &IndexColumn)| {
-        a.descending == b.descending
-            && (a.ordinal == b.ordinal || expression(a).is_some() && expression(a) == expression(b))
+    let class = |index: &Index| index.declared.keys.first().and_then(|key| key.class.clone());
+    let is_of_method = match own.kind.is_ordered() {
+        true => index.kind.is_ordered(),
+        false => index.kind == own.kind && class(index) == class(own),
     };
     own.is_automatic()
-        && index.kind.is_ordered()
-        && !index.is_automatic()
+        && is_of_method
         && index.predicate == own.predicate
-        && index.key_column_count() >= own.key_column_count()
+        && index.key_column_count() >= own.key_column_count() + usize::from(index.is_automatic())
         && index.columns.iter().zip(&own.columns[..own.key_column_count()]).all(is_same)
+}
+
+/// Whether two indexes have the same method and first key.
+pub(super) fn begins_alike(table: &Table, index: &Index, other: &Index) -> bool {
+    index.kind == other.kind && is_same_key(table, &index.columns[0], &other.columns[0])
+}
+
+fn is_same_key(table: &Table, key: &IndexColumn, other: &IndexColumn) -> bool {
+    let expression = |key: &IndexColumn| {
+        let column = &table.columns[key.ordinal];
+        column.generated.as_ref().filter(|_| column.hidden)
+    };
+    key.ordinal == other.ordinal || expression(key).is_some() && expression(key) == expression(other)
 }
 
 pub(super) fn drop_statement(catalog: &Catalog, index: &Index) -> String {

@@ -259,14 +259,17 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Drops the automatic indexes that a user has since created, too.
+    /// Drops the automatic indexes that a user has since created too, or with which a longer one begins that has passed its trial.
     async fn drop_replaced(&mut self) -> Result<()> {
+        let on_trial = Vec::from_iter(self.tuner.state().trials.iter().map(|trial| trial.index.clone()));
         let catalog = catalog_cache::newest(self.db, self.cx).await?;
         for table in catalog.tables.values() {
             for own in &table.indexes {
-                if let Some(index) =
-                    table.indexes.iter().find(|it| super::own_indexes::replaces(table, it, own))
-                {
+                let replaces = |index: &&Index| {
+                    super::own_indexes::replaces(table, index, own)
+                        && !on_trial.iter().any(|name| name == names::last(&index.name))
+                };
+                if let Some(index) = table.indexes.iter().find(replaces) {
                     let (subject, reason) = (
                         catalog.shown_name(&table.name),
                         format!("{} does the same", names::last(&index.name)),

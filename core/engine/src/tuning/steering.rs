@@ -1,10 +1,11 @@
 //! Steers the planner: what it is told before it plans a statement, and when a cached plan becomes stale.
 
-use super::Tuner;
 use super::decisions::{Decision, Undo};
+use super::{Tuner, trials};
 use crate::state::settings::tuning::{Feature, Switches};
 use crate::state::statement_log::LoggedStatement;
 use crate::state::statement_log::plan_history::hundredths;
+use crate::state::statement_log::plan_trials::Winner;
 use crate::state::tuning_hooks::{BindOutput, Guided};
 use orrery_base::Result;
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
@@ -49,7 +50,15 @@ impl Tuner {
         if matches!(plan.reasons.chooser, Chooser::Outline) {
             return Ok(bound);
         }
-        let held = logged.record().history.guard.in_place_of(&plan.reasons.outline).cloned();
+        let held = {
+            let history = &logged.record().history;
+            let is_proven = |winner: &&Winner| {
+                winner.outline != plan.reasons.outline
+                    && winner.proven_for == Some(trials::proof_key(text, plan))
+            };
+            let winner = trials::held_winner(history).filter(is_proven).map(|winner| &winner.outline);
+            winner.or(history.guard.in_place_of(&plan.reasons.outline)).cloned()
+        };
         if held.is_some() && switches.has(Feature::Guard) {
             return bind(&Guide { outline: held, earlier: None, ..guide });
         }

@@ -1,8 +1,8 @@
 //! Observes the execution of a plan: what is recorded when it starts, and which features learn from it when
 //! it ends.
 
-use super::Tuner;
 use super::decisions::{Decision, Undo};
+use super::{Tuner, trials};
 use crate::state::database::DatabaseState;
 use crate::state::prepared::{Prepared, Ready};
 use crate::state::settings::tuning::{Feature, Overrides};
@@ -59,7 +59,11 @@ impl Tuner {
             self.switches(Overrides::default()).is_auto()
                 || ready.catalog.access.is_superuser(ready.catalog.viewer.current)
         };
+        let has_trial_due = profile.is_large
+            && switches.has(Feature::Guard)
+            && trials::is_due(history, counters.calls, ready);
         run.watch.get_or_init(|| Watch {
+            has_trial_due,
             tuning: db.tuning.clone(),
             switches,
             is_auto: switches.is_auto() && switches.has(Feature::Indexes) && profile.is_large && may_build(),
@@ -80,10 +84,13 @@ impl Tuner {
         if let Some(shift) = shift {
             // One large error may be chance, so count again in the next run.
             history.uncounted_rows = if shift.is_surprising { UNCOUNTED_ROW_COUNT_MAX } else { 0 };
-            if shift.is_far() {
+            // A plan that has won by its times does not lose by estimates.
+            let has_won =
+                trials::held_winner(history).is_some_and(|winner| winner.outline == plan.reasons.outline);
+            if shift.is_far() && !has_won {
                 history.guard.release();
             }
-            if shift.matters() && !history.guard.is_pinned() {
+            if shift.matters() && !history.guard.is_pinned() && !has_won {
                 history.corrected = Some((watch.text.clone(), plan.reasons.outline.clone()));
                 logged.replan();
             }
@@ -95,7 +102,7 @@ impl Tuner {
             self.has_learned.store(true, Ordering::Relaxed);
         }
         let (is_known_to_model, is_followed) = (history.is_known_to_model, history.following.is_some());
-        let record = history.ran(plan, measured.begun);
+        let record = history.ran(plan, &watch.profile.index_names, measured.begun);
         let Some(micros) = measured.micros else { return };
         if measured.is_complete {
             record.times.push(micros);
@@ -103,7 +110,9 @@ impl Tuner {
                 self.learn_time(logged.id, plan, (record.calls, micros), is_known_to_model);
             }
         }
-        if let Some(median) = (is_followed && record.times.is_telling()).then(|| record.times.median())
+        let telling_median = (is_followed && record.times.is_telling()).then(|| record.times.median());
+        history.trials.earned_micros += micros;
+        if let Some(median) = telling_median
             && let Some((decision, _)) = history.following.take_if(|it| it.1 == plan.reasons.outline)
         {
             self.state().decisions.measured(decision, median);

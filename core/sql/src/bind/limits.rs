@@ -30,6 +30,7 @@ pub(super) struct Limits {
     pub(super) files: Rc<FileUse>,
     /// See [`super::Signature::reads_catalog`].
     pub(super) reads_catalog: Rc<std::cell::Cell<bool>>,
+    pub(super) narrowing: Rc<super::narrowing::Narrowing>,
     depth: usize,
     node_count: usize,
     folded_bytes: usize,
@@ -42,7 +43,15 @@ impl Limits {
         arguments: Arc<[orrery_types::datum::Datum]>,
     ) -> Self {
         let files = Rc::new(FileUse { access, arguments, ..FileUse::default() });
-        Limits { governor, files, reads_catalog: Rc::default(), depth: 0, node_count: 0, folded_bytes: 0 }
+        Limits {
+            governor,
+            files,
+            reads_catalog: Rc::default(),
+            narrowing: Rc::default(),
+            depth: 0,
+            node_count: 0,
+            folded_bytes: 0,
+        }
     }
 
     /// Checks an expression of which there will be so many copies. Errors: 54001, 53200, 57014.

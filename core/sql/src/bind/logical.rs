@@ -123,6 +123,33 @@ impl LogicalPlan {
             || self.changes.iter().any(|change| change.plan.writes_or_waits())
     }
 
+    /// Itself and the changes in its WITH; `None` if rules add other statements.
+    pub(super) fn parts(&self) -> Option<Vec<&LogicalPlan>> {
+        let mut parts = vec![self];
+        for change in &self.changes {
+            parts.extend(change.plan.parts()?);
+        }
+        self.rules.is_none().then_some(parts)
+    }
+
+    /// Its source and its subqueries.
+    pub(super) fn queries(&self) -> impl Iterator<Item = &Query> {
+        let (Action::Query(source)
+        | Action::Insert(BoundInsert { source, .. })
+        | Action::Update(BoundChange { source, .. })
+        | Action::Delete(BoundChange { source, .. })
+        | Action::Merge(BoundMerge { source, .. })) = &self.action;
+        self.statement.subqueries.iter().chain([source])
+    }
+
+    /// Its source, if it is the INSERT into these tables.
+    pub(super) fn source_of_insert(&self, members: &Arc<plan::PartitionedChange>) -> Option<&Query> {
+        let Action::Insert(BoundInsert { source, members: Some(own), .. }) = &self.action else {
+            return None;
+        };
+        Arc::ptr_eq(own, members).then_some(source)
+    }
+
     /// `None` unless it is a query that runs as one plan.
     pub(super) fn into_query(self) -> Option<(optimize::Input, Query)> {
         let (Action::Query(query), true) = (self.action, self.changes.is_empty()) else { return None };

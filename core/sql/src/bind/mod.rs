@@ -27,6 +27,7 @@ mod limits;
 mod logical;
 pub mod maintain;
 mod names;
+mod narrowing;
 
 mod queries;
 mod replica_identity;

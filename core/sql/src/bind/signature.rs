@@ -33,6 +33,8 @@ pub struct Signature {
     pub files: Vec<std::sync::Arc<orrery_plan::external::FileScan>>,
     /// The plan depends on objects that the statement does not name, as one over `pg_class` does. Filled for every statement too.
     pub reads_catalog: bool,
+    /// Set if the plan must not run, because the values of a run decide which partitions to bind. Filled for every statement too.
+    pub partition_tests: Option<std::sync::Arc<orrery_plan::optimize::pruning::PartitionTests>>,
 }
 
 /// Where a column of a result comes from.

@@ -1,6 +1,7 @@
 //! The entry points: binds a statement by its kind, checks that the user may run it, then optimizes it.
 
 use super::limits::Limits;
+use super::narrowing::{Narrowing, Verdict};
 use crate::bind::binder::{BindContext, Binder};
 use crate::bind::definitions::temporary::all_tables;
 use crate::bind::definitions::{DdlBinder, alter, lock_table};
@@ -48,17 +49,34 @@ pub fn bind_with_uses(
 ) -> Result<(Bound, Vec<ParamUse>, Signature)> {
     access::admit(catalog, parsed)?;
     super::frames::check_targets(catalog, &parsed.statement)?;
-    let mut attempt = Attempt {
-        limits: Limits::new(governor.clone(), settings.files, guide.file_arguments.clone()),
-        ..Attempt::default()
+    let mut narrowing = match *parsed.statement {
+        ast::Statement::Query(_)
+        | ast::Statement::Insert(_)
+        | ast::Statement::Update(_)
+        | ast::Statement::Delete(_)
+        | ast::Statement::Merge(_) => Narrowing::new(&guide.partitions, settings.methods.for_many),
+        _ => Narrowing::default(),
     };
-    let bound = match bind_in_attempts(parsed, catalog, param_types, settings, &mut attempt)? {
+    let (unoptimized, attempt, partition_tests) = loop {
+        let mut limits = Limits::new(governor.clone(), settings.files, guide.file_arguments.clone());
+        limits.narrowing = Rc::new(narrowing);
+        let mut attempt = Attempt { limits, ..Attempt::default() };
+        let unoptimized = bind_in_attempts(parsed, catalog, param_types, settings, &mut attempt)?;
+        let plan = if let Unoptimized::Rows(plan) = &unoptimized { Some(plan) } else { None };
+        match attempt.limits.narrowing.verdict(catalog, plan, &guide.partitions)? {
+            Verdict::Done => break (unoptimized, attempt, None),
+            Verdict::Deferred(tests) => break (unoptimized, attempt, Some(Arc::new(tests))),
+            Verdict::Again(next) => narrowing = next,
+        }
+    };
+    let bound = match unoptimized {
         Unoptimized::Rows(plan) => Bound::Dml(plan.optimize(settings.methods, guide.clone(), governor)?),
         Unoptimized::Other(bound) => access::authorize(catalog, &parsed.statement, bound)?,
     };
     let signature = Signature {
         files: attempt.limits.files.opened.take(),
         reads_catalog: attempt.limits.reads_catalog.get(),
+        partition_tests,
         ..attempt.signature.take()
     };
     Ok((bound, attempt.param_uses.all(parsed.param_count as usize), signature))
@@ -106,6 +124,7 @@ fn bind_in_attempts(
     let mut first_error = None;
     loop {
         let known = attempt.cte_uses.finding_count();
+        attempt.limits.narrowing.restart();
         let outcome = bind_once(parsed, attempt.context(parsed, catalog, param_types, settings));
         let uses = &attempt.cte_uses;
         let param_uses = match outcome {

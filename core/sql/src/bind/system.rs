@@ -205,6 +205,9 @@ impl NameResolver<'_> {
         if let Some((system::SYSTEM_VIEW_SCHEMA, own)) = names::split_written(name) {
             return oids::system_views().find(|it| it.1.name == own).map(|it| it.0);
         }
+        if let Some(table) = self.catalog.table(&self.stored(name)) {
+            return Some(oids::of(table.id.0));
+        }
         let by_name = self.catalog.memoized("relations by name", || {
             let all = oids::relations(self.catalog).into_iter().rev();
             Ok(Arc::new(BTreeMap::from_iter(all.map(|(number, name)| (name.to_owned(), number)))))
@@ -272,15 +275,24 @@ impl Binder<'_> {
         {
             return Err(Error::denied(format!("permission denied for table {}", view.name)));
         }
+        let shown_catalog = || {
+            let mut shown = crate::candidates::without_hidden(self.catalog);
+            if shown.has_time_series() && !system::shows_chunks(view) {
+                shown.to_mut().fold_hypertables();
+            }
+            shown
+        };
+        let keyed = system::keyed(view.name).filter(|_| view.schema == "pg_catalog");
         let rows = if self.reading.describes_view {
             Arc::new(CatalogRows::new(view.name, view.columns, &[])?)
+        } else if let Some((keyed, ids)) = keyed.zip(self.described_tables(view.name)) {
+            let rows = if ids.is_empty() { Vec::new() } else { keyed.rows_of(&shown_catalog(), &ids) };
+            let rows = Arc::new(CatalogRows::new(view.name, view.columns, &rows)?);
+            self.shared.limits.narrowing.add(super::narrowing::Site::Catalog(rows.clone()));
+            rows
         } else {
             self.catalog.memoized((view.schema, view.name), || {
-                let mut shown = crate::candidates::without_hidden(self.catalog);
-                if shown.has_time_series() && !system::shows_chunks(view) {
-                    shown.to_mut().fold_hypertables();
-                }
-                CatalogRows::new(view.name, view.columns, &(view.rows)(&shown)).map(Arc::new)
+                CatalogRows::new(view.name, view.columns, &(view.rows)(&shown_catalog())).map(Arc::new)
             })?
         };
         let columns = view.columns.iter().zip(&ids).map(|((name, ty), id)| (*name, *id, *ty));

@@ -104,7 +104,7 @@ impl TableBinder<'_, '_> {
         };
         Ok(child
             .for_table(table)
-            .generated(&scope)?
+            .generated_as_declared(&scope)?
             .into_iter()
             .filter(|it| table.columns[it.0].hidden)
             .collect())
@@ -141,6 +141,23 @@ impl TableBinder<'_, '_> {
 
     /// The generated columns: ordinals and expressions by ordinal.
     pub(crate) fn generated(&mut self, scope: &TableScope) -> Result<Vec<(usize, Expr)>> {
+        let mut generated = self.generated_as_declared(scope)?;
+        for (ordinal, expr) in generated.iter_mut().filter(|(ordinal, _)| self.table.columns[*ordinal].hidden)
+        {
+            let mut readers = self
+                .table
+                .indexes
+                .iter()
+                .filter(|index| index.columns.iter().any(|key| key.ordinal == *ordinal));
+            if readers.all(|index| index.is_automatic()) {
+                crate::candidates::lift_limits(expr);
+            }
+        }
+        Ok(generated)
+    }
+
+    /// The same as queries spell it.
+    fn generated_as_declared(&mut self, scope: &TableScope) -> Result<Vec<(usize, Expr)>> {
         let table = self.table;
         let mut generated = Vec::new();
         for (ordinal, column) in table.columns.iter().enumerate() {
@@ -245,10 +262,19 @@ impl Binder<'_> {
 
     /// The call that tells the partitions of a table apart, by their tables' ids, over the columns of `scope`.
     pub(crate) fn partition_call(&mut self, parent: &Table, scope: &TableScope) -> Result<Expr> {
+        self.partition_call_among(parent, &self.catalog.children(parent), scope)
+    }
+
+    /// The same, for keys that are known to belong to one of these partitions.
+    pub(crate) fn partition_call_among(
+        &mut self,
+        parent: &Table,
+        children: &[&Arc<Table>],
+        scope: &TableScope,
+    ) -> Result<Expr> {
         let Some(partitioning) = &parent.inheritance.partitioning else {
             return Err(Error::internal("partitions of a table without any"));
         };
-        let children = self.catalog.children(parent);
         let bound = |child: &&Arc<Table>| Some((child.id.0, child.inheritance.bound.clone()?));
         let bounds: Vec<(u32, Bound)> = children.iter().filter_map(bound).collect();
         let bounds: Vec<(u32, &Bound)> = bounds.iter().map(|it| (it.0, &it.1)).collect();

@@ -9,6 +9,7 @@ use orrery_types::SqlType;
 use orrery_types::catalog::{Action, Catalog, Check, Index, KeyComparison, Table};
 use orrery_types::datum::Datum;
 use orrery_types::names;
+use std::sync::Arc;
 
 const SMALLINTS: SqlType = array_of(SqlType::Int2);
 const PG: &str = "pg_catalog";
@@ -48,7 +49,7 @@ pub(super) const VIEWS: &[CatalogView] = &[
         schema: PG,
         name: "pg_attrdef",
         columns: &[("oid", OID), ("adrelid", OID), ("adnum", INT2), ("adbin", TEXT)],
-        rows: defaults,
+        rows: |catalog| table_defaults(catalog, &relations::seen_tables(catalog)),
     },
 ];
 
@@ -62,9 +63,9 @@ fn letter(action: Action) -> &'static str {
     }
 }
 
-fn constraint_rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
+pub(super) fn table_constraints(catalog: &Catalog, tables: &[&Arc<Table>]) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
-    for table in catalog.tables.values().filter(|it| relations::is_seen(catalog, &it.name)) {
+    for table in tables {
         for Constraint { number, name, kind, index, columns, check, timing, key, .. } in
             constraints(catalog, table)
         {
@@ -129,6 +130,11 @@ fn constraint_rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
             ]);
         }
     }
+    rows
+}
+
+fn constraint_rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
+    let mut rows = table_constraints(catalog, &relations::seen_tables(catalog));
     rows.extend(domain_checks(catalog).into_iter().map(|it| domain_row(catalog, it)));
     rows
 }
@@ -176,9 +182,9 @@ fn parent_constraint(catalog: &Catalog, table: &Table, name: &str) -> Option<i64
     constraints(catalog, parent).into_iter().find(|it| it.name == *found).map(|it| it.number)
 }
 
-fn defaults(catalog: &Catalog) -> Vec<Vec<Datum>> {
+pub(super) fn table_defaults(catalog: &Catalog, tables: &[&Arc<Table>]) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
-    for table in catalog.tables.values().filter(|it| relations::is_seen(catalog, &it.name)) {
+    for table in tables {
         for (ordinal, column) in table.visible() {
             if let Some(definition) = column.generated.as_ref().or(column.default.as_ref()) {
                 let shown = print::expression(catalog, definition, Style::Catalog);

@@ -19,6 +19,7 @@ pub mod extensions;
 mod functions;
 mod info;
 mod jobs;
+mod keyed;
 pub mod large_objects;
 pub mod lookups;
 mod named;
@@ -51,6 +52,7 @@ pub use definitions::{
     lookup, not_null_text, primary_key_columns,
 };
 pub(crate) use functions::is_built_in_function;
+pub use keyed::keyed;
 pub use lookups::PRETTY_EXPRESSION;
 pub use named::{key, known_names, named};
 pub use orrery_plan::{SystemView, SystemViewKind};

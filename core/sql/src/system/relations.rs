@@ -119,7 +119,7 @@ pub(super) const VIEWS: &[CatalogView] = &[
             ("indexprs", TEXT),
             ("indpred", TEXT),
         ],
-        rows: indexes,
+        rows: |catalog| table_indexes(catalog, &seen_tables(catalog)),
     },
     CatalogView {
         schema: PG,
@@ -350,11 +350,16 @@ fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum
     ]
 }
 
-fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
+pub(super) fn seen_tables(catalog: &Catalog) -> Vec<&Arc<Table>> {
+    catalog.tables.values().filter(|table| is_seen(catalog, &table.name)).collect()
+}
+
+pub(super) fn table_classes(catalog: &Catalog, tables: &[&Arc<Table>]) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
+    let around = catalog.tables_around(tables.iter().map(|table| table.id));
     let referred =
-        BTreeSet::from_iter(catalog.tables.values().flat_map(|it| &it.foreign_keys).map(|key| key.target));
-    for table in catalog.tables.values().filter(|it| is_seen(catalog, &it.name)) {
+        BTreeSet::from_iter(around.into_iter().flat_map(|table| &table.foreign_keys).map(|key| key.target));
+    for table in tables {
         let security = catalog.access.of(table.id.0);
         rows.push(class(
             catalog,
@@ -386,6 +391,11 @@ fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
         ));
         rows.extend(index_classes(catalog, table));
     }
+    rows
+}
+
+fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
+    let mut rows = table_classes(catalog, &seen_tables(catalog));
     let plain = |id, name, kind, row_type, column_count| {
         let number = if kind == "c" { oids::composite_relation(id) } else { oids::of(id) };
         class(
@@ -536,9 +546,9 @@ const IS_LOCAL: usize = 18;
 /// Where `attacl` is.
 const ACL: usize = 21;
 
-fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
+pub(super) fn table_attributes(catalog: &Catalog, tables: &[&Arc<Table>]) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
-    for table in catalog.tables.values().filter(|it| is_seen(catalog, &it.name)) {
+    for table in tables {
         let numbered = table.columns.iter().enumerate().filter(|it| !it.1.is_of_index()).zip(1..);
         for ((ordinal, column), place) in numbered {
             let (number, ty) = (oids::of(table.id.0), column.assigned());
@@ -579,6 +589,11 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
             }
         }
     }
+    rows
+}
+
+fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
+    let mut rows = table_attributes(catalog, &seen_tables(catalog));
     for view in seen_views(catalog) {
         for (place, column) in crate::bind::view_columns(catalog, view).iter().enumerate() {
             let mut row = attribute(
@@ -611,9 +626,9 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
     rows
 }
 
-fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
+pub(super) fn table_indexes(catalog: &Catalog, tables: &[&Arc<Table>]) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
-    for table in catalog.tables.values().filter(|it| is_seen(catalog, &it.name)) {
+    for table in tables {
         let mut add = |number: i64, of: Option<&Index>, keys: &[IndexColumn]| {
             let printed = |it| print::expression(catalog, it, Style::Catalog);
             let (unique, predicate) =

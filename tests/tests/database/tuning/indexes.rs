@@ -46,6 +46,58 @@ fn indexes_of_each_kind_are_advised() {
     }
 }
 
+fn with_documents() -> Bench {
+    let mut bench = Bench::empty();
+    bench.run(
+        "create extension pg_trgm;
+         create table notes (id int primary key, body text, labels text[], extra jsonb, during int4range);
+         insert into notes select n, 'about part' || n, array['l' || n % 900, 'all'], jsonb_build_object('order', 'o' || n), int4range(n, n + 3)
+         from generate_series(1, 2000) n;
+         create table marks (id int primary key, note int references notes on delete cascade);
+         insert into marks select n, n from generate_series(1, 2000) n; checkpoint; analyze",
+    );
+    bench.wait(1_000_000);
+    bench
+}
+
+#[test]
+fn searches_and_cascades_get_indexes_of_their_methods() {
+    let mut bench = with_documents();
+    let cases = [
+        ("select id from notes where extra ->> 'order' = 'o#'", "((extra ->> 'order'::text))"),
+        (r#"select id from notes where extra @> '{"order": "o#"}'"#, "USING gin (extra jsonb_path_ops)"),
+        ("select id from notes where labels @> '{l#}'", "USING gin (labels)"),
+        ("select id from notes where body ilike '%rt1#7%'", "USING gin (body gin_trgm_ops)"),
+        (
+            "select id from notes where to_tsvector('english', body) @@ 'part#'",
+            "USING gin ((to_tsvector('english'::regconfig, body)))",
+        ),
+        ("select id from notes where during @> #", "USING gist (during)"),
+        ("delete from notes where id = 1000 + #", "marks (note)"),
+    ];
+    cases.iter().for_each(|(sql, _)| bench.repeat(12, 1000, sql));
+    bench.run("tune");
+    let built = bench.lines("select definition from orrery.indexes");
+    assert!(cases.iter().all(|(_, end)| built.iter().any(|index| index.ends_with(end))), "{built:#?}");
+    assert_eq!(built.len(), cases.len(), "{built:#?}");
+    // No write and no change of the schema fails for them.
+    bench.run("insert into notes (id, body) select 0, string_agg(repeat('x', 200) || n, ' ') from generate_series(1, 5500) n");
+    assert_eq!(
+        bench.code("create table vectors as select to_tsvector('english', body) from notes where id = 0"),
+        SqlState::PROGRAM_LIMIT_EXCEEDED
+    );
+    bench.run("drop extension pg_trgm; alter table notes alter labels type varchar[]; alter table notes drop during");
+}
+
+#[test]
+fn an_automatic_index_gets_no_near_twin() {
+    let mut bench = Bench::with_orders();
+    bench.repeat(30, 1000, BY_CUSTOMER);
+    bench.run("tune");
+    bench.repeat(500, 1000, "select total from orders where customer = #");
+    assert_eq!(bench.lines("select statement from orrery.advice"), [""; 0]);
+}
+
 #[test]
 fn what_does_not_pay_is_not_advised() {
     assert_eq!(advice_after("select * from orders where total > #"), "");

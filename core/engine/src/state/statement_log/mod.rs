@@ -14,6 +14,7 @@ pub(crate) mod days;
 pub(crate) mod key_sample;
 pub(crate) mod plan_guard;
 pub(crate) mod plan_history;
+pub(crate) mod plan_trials;
 pub(crate) mod usage;
 
 use crate::state::prepared::Prepared;
@@ -179,6 +180,7 @@ impl StatementLog {
             begun: now,
             offset_chars: prepared.parsed.offset_chars,
             micros,
+            trial_micros: AtomicU64::new(0),
             is_timed,
             rows,
             spilled_bytes,
@@ -301,6 +303,8 @@ pub(crate) struct StatementRun {
     /// Where the statement begins in its text.
     offset_chars: u32,
     micros: AtomicU64,
+    /// The part of `micros` that went into trials of other plans.
+    pub(crate) trial_micros: AtomicU64,
     is_timed: AtomicBool,
     rows: AtomicU64,
     spilled_bytes: AtomicU64,
@@ -399,7 +403,9 @@ impl Drop for StatementRun {
             fill.finish(&self.logged, self.begun, micros);
         }
         if let Some(watch) = self.watch.take() {
-            watch.tuning.after_run(&watch, &self.logged, measured);
+            let own_micros =
+                measured.micros.map(|micros| micros.saturating_sub(*self.trial_micros.get_mut()));
+            watch.tuning.after_run(&watch, &self.logged, Measured { micros: own_micros, ..measured });
         }
     }
 }

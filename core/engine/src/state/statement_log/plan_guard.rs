@@ -122,6 +122,25 @@ impl Guard {
         (self.accepted, self.phase) = (Some(outline.clone()), Phase::Stable);
     }
 
+    /// Holds the statement to a rival that was measured to be faster than the plan that it runs, `loser`, whose runs took `median_micros`.
+    pub(crate) fn prefer(
+        &mut self,
+        (rival, times): (Outline, Window),
+        loser: &Outline,
+        median_micros: u64,
+        era: u64,
+    ) {
+        self.reject(loser, median_micros);
+        self.adopt(Runs { outline: rival, times, era });
+        self.rejection_count += 1;
+        self.phase = Phase::Stable;
+    }
+
+    /// Whether this plan was exempted from the guard by hand.
+    pub(crate) fn has_accepted(&self, outline: &Outline) -> bool {
+        self.accepted.as_ref() == Some(outline)
+    }
+
     /// Records a run. An incomplete run counts only if it was already slow.
     pub(crate) fn ran(&mut self, outline: &Outline, era: u64, micros: u64, is_complete: bool) -> Outcome {
         let is_long = self.baseline.as_ref().is_some_and(|it| micros > 2 * it.times.median());
@@ -168,23 +187,27 @@ impl Guard {
             self.phase = Phase::Watching(runs);
             return Outcome::Nothing;
         }
+        // The plan of other literals must not take the place of one that is held for the rejected plans.
+        if !self.rejected.is_empty() && self.baseline.as_ref().is_some_and(|held| held.era == runs.era) {
+            return Outcome::Nothing;
+        }
         let is_worse = |it: &Runs| it.era != runs.era && question(&runs.times, &it.times).answer() == 1;
         if self.accepted.as_ref() == Some(&runs.outline) || !self.baseline.as_ref().is_some_and(is_worse) {
             self.adopt(runs);
             return Outcome::Nothing;
         }
-        self.rejected.retain(|it| it.outline != runs.outline);
+        self.reject(&runs.outline, runs.times.median());
+        self.phase = Phase::Trying { suspect: runs, times: Window::default() };
+        Outcome::Replan
+    }
+
+    fn reject(&mut self, outline: &Outline, median_micros: u64) {
+        self.rejected.retain(|it| it.outline != *outline);
         if self.rejected.len() >= REJECTED_COUNT_MAX {
             self.rejected.remove(0);
         }
         let runs_left = HOLD_RUN_COUNT << (2 * self.rejection_count.min(8));
-        self.rejected.push(Rejected {
-            outline: runs.outline.clone(),
-            median_micros: runs.times.median(),
-            runs_left,
-        });
-        self.phase = Phase::Trying { suspect: runs, times: Window::default() };
-        Outcome::Replan
+        self.rejected.push(Rejected { outline: outline.clone(), median_micros, runs_left });
     }
 
     fn tried(&mut self, suspect: Runs, mut times: Window, era: u64, micros: u64) -> Outcome {

@@ -3,12 +3,13 @@
 
 use crate::state::catalog_view::Viewpoint;
 use crate::state::statement_log::plan_guard::Guard;
+use crate::state::statement_log::plan_trials::Trials;
 use orrery_base::stored;
 use orrery_base::time::Micros;
 use orrery_learn::times::Window;
 use orrery_plan::{Outline, Plan, Statement};
 use orrery_sql::bind::BindSettings;
-use orrery_types::{SqlType, names};
+use orrery_types::SqlType;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -41,8 +42,9 @@ pub(crate) struct PlanHistory {
     pub(crate) corrected: Option<(Arc<str>, Outline)>,
     /// When it last ran with another plan than before.
     pub(crate) changed_at: Micros,
+    pub(crate) trials: Trials,
 }
-stored!(PlanHistory { plans, guard, writes, generic, is_known_to_model, following; examples, uncounted_rows, corrected, changed_at });
+stored!(PlanHistory { plans, guard, writes, generic, is_known_to_model, following; examples, uncounted_rows, corrected, changed_at, trials });
 
 /// One plan of a statement.
 #[derive(Clone)]
@@ -105,7 +107,7 @@ impl PlanHistory {
     }
 
     /// Makes a plan's record the latest.
-    pub(crate) fn ran(&mut self, plan: &Plan, now: Micros) -> &mut PlanRecord {
+    pub(crate) fn ran(&mut self, plan: &Plan, indexes: &[String], now: Micros) -> &mut PlanRecord {
         if self.plans.last().is_some_and(|it| it.outline != plan.reasons.outline) {
             self.changed_at = now;
         }
@@ -120,6 +122,10 @@ impl PlanHistory {
             }
         }
         let record = self.plans.last_mut().expect("it was put there");
+        // The lookups of foreign keys may get an index while the plan stays the same.
+        if record.indexes != indexes {
+            (record.indexes, record.times) = (indexes.to_vec(), Window::default());
+        }
         (record.calls, record.cost, record.last_seen) = (record.calls + 1, hundredths(plan.cost()), now);
         record
     }
@@ -127,14 +133,7 @@ impl PlanHistory {
 
 impl PlanRecord {
     fn of(plan: &Plan) -> Self {
-        let indexes = plan
-            .indexes()
-            .into_iter()
-            .map(|(table, place)| names::last(&table.indexes[place].name).to_owned());
-        let mut indexes: Vec<String> = indexes.collect();
-        indexes.sort();
-        indexes.dedup();
-        let (cost, calls, times, last_seen) = Default::default();
+        let (cost, indexes, calls, times, last_seen) = Default::default();
         PlanRecord {
             outline: plan.reasons.outline.clone(),
             sketch: plan.sketch(),

@@ -11,7 +11,6 @@ use crate::bind::queries::scope::Scope;
 use crate::bind::state::KeyRequests;
 use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::TableScope;
-use crate::bind::writes::partitioned::tables_with_rows;
 use crate::system::oids;
 use orrery_base::kv::{RowLock, Wait};
 use orrery_base::{Error, Result, SqlState};
@@ -110,7 +109,7 @@ impl Binder<'_> {
         }
         self.marked(table, shown)?;
         let members =
-            tables_with_rows(self.catalog, table).into_iter().map(|it| (oids::of(it.id.0), it)).collect();
+            self.family(table)?.tables_with_rows().into_iter().map(|it| (oids::of(it.id.0), it)).collect();
         Ok(self.shared.keys.marks.found.last_mut().map(|mark| {
             (mark.key, mark.members) = (key.unwrap_or(mark.key), Some((row_table, Arc::new(members))));
             mark.key

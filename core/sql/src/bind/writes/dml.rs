@@ -3,6 +3,7 @@
 use crate::bind::access::Secured;
 use crate::bind::expressions::expr::location;
 use crate::bind::logical::{Action, LogicalPlan};
+use crate::bind::narrowing::Site;
 use crate::bind::queries::scope::Scope;
 use crate::bind::state::Level;
 use crate::bind::writes::DmlBinder;
@@ -152,7 +153,14 @@ impl DmlBinder<'_, '_> {
             let (skip, conflict_update) = (skip.as_ref(), conflict_update.as_ref());
             let (returning, view_checks) = (returning.as_ref(), view_checks.as_slice());
             let change = Change { returning, skip, conflict_update, view_checks, ..Change::default() };
-            members = Some(self.members(&table, &change)?);
+            let family = self
+                .binder
+                .written_family(&table, conflict_update.map_or(&[], |update| &update.assignments))?;
+            let change = self.members_of(&family, &change)?;
+            if family.is_narrowed() {
+                self.binder.shared.limits.narrowing.add(Site::Insert(table.clone(), change.clone()));
+            }
+            members = Some(change);
         }
         Ok(BoundInsert { table, source, generated, checks, skip, conflict_update, returning, members })
     }
@@ -558,7 +566,8 @@ impl DmlBinder<'_, '_> {
         if scope.is_of_several(&table) {
             let (returning, view_checks) = (returning.as_ref(), view_checks.as_slice());
             let change = Change { assignments: &assignments, returning, view_checks, ..Change::default() };
-            members = Some(self.members(&table, &change)?);
+            let family = self.binder.written_family(&table, &assignments)?;
+            members = Some(self.members_of(&family, &change)?);
         }
         let source = self.source_query(root, output, keyed_fields(&table, &scope));
         Ok(BoundChange {

@@ -2,6 +2,7 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::definitions::temporary::descendants;
+use crate::bind::narrowing::Site;
 use crate::bind::system_columns::number_of;
 use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::{TableScope, without_positions};
@@ -13,6 +14,7 @@ use orrery_plan::{
     Arbiters, ConflictUpdate, Insert, Member, MergeAction, Next, PartitionedChange, Plan, ROW_KEY, Relations,
     Returning, Router, RouterNode, Rule,
 };
+use orrery_types::catalog::triggers::{Timing, TriggerKind};
 use orrery_types::catalog::{Bound, Catalog, Definition, Index, Table};
 use orrery_types::{Reg, SqlType};
 use std::collections::BTreeMap;
@@ -31,7 +33,79 @@ pub(crate) struct Change<'a> {
     pub(crate) actions: &'a [MergeAction],
 }
 
-impl Binder<'_> {
+/// A table with those of its descendants that a statement binds.
+pub(crate) struct Family<'a> {
+    catalog: &'a Catalog,
+    root: Arc<Table>,
+    /// The root's own partitions, if not all of them.
+    narrowed: Option<Vec<Arc<Table>>>,
+}
+
+impl<'a> Family<'a> {
+    pub(crate) fn whole(catalog: &'a Catalog, root: &Arc<Table>) -> Self {
+        Family { catalog, root: root.clone(), narrowed: None }
+    }
+
+    pub(crate) fn is_narrowed(&self) -> bool {
+        self.narrowed.is_some()
+    }
+
+    fn children(&self, parent: &Table) -> Vec<&Arc<Table>> {
+        match &self.narrowed {
+            Some(children) if parent.id == self.root.id => children.iter().collect(),
+            _ => self.catalog.children(parent),
+        }
+    }
+
+    pub(crate) fn tables_with_rows(&self) -> Vec<Arc<Table>> {
+        let Some(children) = &self.narrowed else { return tables_with_rows(self.catalog, &self.root) };
+        children.iter().flat_map(|child| tables_with_rows(self.catalog, child)).collect()
+    }
+
+    /// The root comes first.
+    fn partitioned_tables(&self) -> Vec<Arc<Table>> {
+        let Some(children) = &self.narrowed else { return partitioned_tables(self.catalog, &self.root) };
+        let below = children.iter().flat_map(|child| partitioned_tables(self.catalog, child));
+        [self.root.clone()].into_iter().chain(below).collect()
+    }
+
+    /// Whether a trigger may give a row another key before it is stored.
+    fn has_before_triggers(&self) -> bool {
+        let changes_rows = |kind: &TriggerKind| kind.is_for_row && kind.timing == Timing::Before;
+        let has_one = |table: &Arc<Table>| {
+            self.catalog.triggers_of(table.id.0).iter().any(|applied| changes_rows(&applied.trigger.kind))
+        };
+        has_one(&self.root) || self.tables_with_rows().iter().any(has_one)
+    }
+}
+
+impl<'a> Binder<'a> {
+    /// What a scan of the table binds.
+    pub(crate) fn family(&self, table: &Arc<Table>) -> Result<Family<'a>> {
+        Ok(Family { narrowed: self.narrowed_partitions(table)?, ..Family::whole(self.catalog, table) })
+    }
+
+    /// The tables that a change may write. If it `assigns` to the key, or a trigger does, a row may go to any.
+    pub(crate) fn written_family(
+        &mut self,
+        table: &Arc<Table>,
+        assigns: &[(usize, Expr)],
+    ) -> Result<Family<'a>> {
+        let family = self.family(table)?;
+        if !family.is_narrowed() {
+            return Ok(family);
+        }
+        let scope = TableScope::new(self, table, &table.name);
+        let call =
+            scope.by_ordinal(self.partition_call_among(table, &family.children(table), &scope)?, table);
+        let keeps_key = call.columns_all(|ordinal| assigns.iter().all(|(assigned, _)| *assigned != ordinal));
+        if keeps_key && !family.has_before_triggers() {
+            return Ok(family);
+        }
+        self.shared.limits.narrowing.add(Site::Whole(table.clone()));
+        Ok(Family::whole(self.catalog, table))
+    }
+
     /// The rows of all of them, as rows of the one, whose columns are `ids`; with the number of the table that each is in, and its key
     /// there.
     pub(crate) fn whole_table(
@@ -45,7 +119,8 @@ impl Binder<'_> {
         let mut columns: Vec<ColumnId> = visible.iter().map(|&ordinal| ids[ordinal]).collect();
         columns.push(row_table);
         columns.extend(key);
-        let members = tables_with_rows(self.catalog, table);
+        let family = self.family(table)?;
+        let members = family.tables_with_rows();
         let mut inputs = Vec::with_capacity(members.len());
         for member in &members {
             let own = self.table_columns(member);
@@ -75,9 +150,12 @@ impl Binder<'_> {
             inputs.push((Logical::Extend { input: Box::new(scan), exprs }, given));
         }
         let partitions = match table.is_partitioned() {
-            true => Some(Arc::new(self.partitioned_scan(table, ids, &members)?)),
+            true => Some(Arc::new(self.partitioned_scan(&family, ids, &members)?)),
             false => None,
         };
+        if let Some(scan) = partitions.as_ref().filter(|_| family.is_narrowed()) {
+            self.shared.limits.narrowing.add(Site::Scan(table.clone(), scan.clone()));
+        }
         let mut root = if inputs.is_empty() {
             Logical::no_row(columns)
         } else {
@@ -116,10 +194,11 @@ impl Binder<'_> {
     /// What the partitioned tables between one and its members say of the members' rows.
     fn partitioned_scan(
         &mut self,
-        table: &Arc<Table>,
+        family: &Family<'_>,
         ids: &[ColumnId],
         members: &[Arc<Table>],
     ) -> Result<PartitionedScan> {
+        let table = &family.root;
         let scope = TableScope::new(self, table, &table.name);
         let own = scope.ids.clone();
         let moved = |expr: Expr| {
@@ -129,11 +208,15 @@ impl Binder<'_> {
             })
         };
         let mut levels = Vec::new();
-        for node in partitioned_tables(self.catalog, table) {
+        for node in family.partitioned_tables() {
             if node.id != table.id {
                 self.shared.statement.tables.push(node.clone());
             }
-            let call = moved(without_positions(self.partition_call(&node, &scope)?));
+            let call = moved(without_positions(self.partition_call_among(
+                &node,
+                &family.children(&node),
+                &scope,
+            )?));
             levels.push((node.id.0, PartitionLevel { call }));
         }
         let mut inputs = Vec::with_capacity(members.len());
@@ -164,10 +247,20 @@ impl DmlBinder<'_, '_> {
         table: &Arc<Table>,
         change: &Change<'_>,
     ) -> Result<Arc<PartitionedChange>> {
-        let router = if table.is_partitioned() { Some(self.router(table)?) } else { None };
+        self.members_of(&Family::whole(self.catalog, table), change)
+    }
+
+    /// The same for some of them.
+    pub(crate) fn members_of(
+        &mut self,
+        family: &Family<'_>,
+        change: &Change<'_>,
+    ) -> Result<Arc<PartitionedChange>> {
+        let table = &family.root;
+        let router = if table.is_partitioned() { Some(self.router(family)?) } else { None };
         let (router, targets) = match router {
             Some((router, targets)) => (Some(router), targets),
-            None => (None, tables_with_rows(self.catalog, table)),
+            None => (None, family.tables_with_rows()),
         };
         let decides = |ordinal: &usize| router.as_ref().is_some_and(|it| it.columns.contains(ordinal));
         let updated = change.conflict_update.iter().flat_map(|it| &it.assignments);
@@ -282,23 +375,26 @@ impl DmlBinder<'_, '_> {
     }
 
     /// What tells partitions apart, and the tables that it leads to.
-    fn router(&mut self, table: &Arc<Table>) -> Result<(Router, Vec<Arc<Table>>)> {
+    fn router(&mut self, family: &Family<'_>) -> Result<(Router, Vec<Arc<Table>>)> {
+        let table = &family.root;
         let scope = TableScope::new(self.binder, table, &table.name);
         let checks = self.binder.for_table(table).partition_checks(&scope)?;
         let mut targets = Vec::new();
-        let tables = partitioned_tables(self.catalog, table);
+        let tables = family.partitioned_tables();
         let mut nodes = Vec::with_capacity(tables.len());
         let mut columns = Vec::new();
         checks.iter().for_each(|check| check.1.each_column(&mut |ordinal| columns.push(ordinal)));
         for node in &tables {
-            let call = scope.by_ordinal(without_positions(self.binder.partition_call(node, &scope)?), table);
+            let children = family.children(node);
+            let call = self.binder.partition_call_among(node, &children, &scope)?;
+            let call = scope.by_ordinal(without_positions(call), table);
             call.each_column(&mut |ordinal| columns.push(ordinal));
             let Expr::Call { args, .. } = &call else {
                 return Err(Error::internal("partitions that no call tells apart"));
             };
             let key = args[2..].to_vec();
             let mut partitions = BTreeMap::new();
-            for child in self.catalog.children(node) {
+            for child in children {
                 let next = match tables.iter().position(|it| it.id == child.id) {
                     Some(place) => Next::Node(place),
                     None => {
