@@ -57,6 +57,7 @@ pub(crate) fn runnable(
     let narrowed = prepared.plan_partitions(&planned, choice.clone(), planning)?;
     let mut kept = lock(&planned.partition_plans.0);
     let partition_count: usize = choice.values().map(|ids| ids.len().max(1)).sum();
+    // When the plans bind too many partitions, all go but the one for whole tables, whose choice is empty.
     if kept.partition_count + partition_count > PARTITION_COUNT_MAX {
         kept.plans.retain(|choice, _| choice.is_empty());
         kept.partition_count = 0;

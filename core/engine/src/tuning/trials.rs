@@ -109,6 +109,7 @@ impl Tuner {
             let rival = track.plan(Guide { outline: Some(outline.clone()), ..guide.clone() })?;
             (rival.reasons.outline == *outline && *outline != plan.reasons.outline).then_some(rival)
         };
+        // Once all rivals have run, the fastest one races the statement's own plan again, in this later call.
         if search.rivals.is_empty()
             && let Some((leader, first_micros)) = search.leader.take()
             && let Some(rival) = held_to(track, &leader)
@@ -122,6 +123,7 @@ impl Tuner {
             && trials.has_time(elapsed)
             && let Some(outline) = search.rivals.pop_front()
         {
+            // A rival must beat the fastest one so far, or the statement's own plan if none has won yet.
             let leader =
                 search.leader.as_ref().and_then(|(leader, micros)| Some((held_to(track, leader)?, *micros)));
             let (champion, micros) = leader.unwrap_or((plan.clone(), median));

@@ -101,6 +101,7 @@ impl ByHash {
         {
             bytes += 1 + crate::query::batch_bytes(&batch);
             let Some(shares) = batch.columns.pop() else { unreachable!("the dealer adds a column") };
+            // The dealer has put the rows of a share side by side, so each run of one share is a slice.
             let mut first = 0;
             for run in shares.as_primitive::<UInt32Type>().values().chunk_by(|left, right| left == right) {
                 wave[run[0] as usize].push(batch.slice(first, run.len()));

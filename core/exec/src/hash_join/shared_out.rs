@@ -37,12 +37,14 @@ impl SharedOutKeys {
             Vec::from_iter((0..SHARE_COUNT).map(|_| HashTable::with_capacity(row_count / SHARE_COUNT)));
         let mut numbers = Vec::with_capacity(row_count);
         for wave in batches.chunks(WAVE_BATCH_COUNT) {
+            // Tasks first encode the keys batch by batch, and then insert them table by table.
             let dealing = wave.chunks(TASK_BATCH_COUNT).map(|batches| deal(layout.clone(), batches.to_vec()));
             let dealt = Arc::new(Vec::from_iter(cx.join(dealing.collect()).await?.into_iter().flatten()));
             let inserting =
                 tables.drain(..).enumerate().map(|(share, table)| insert(table, share, dealt.clone()));
             let inserted: Vec<Vec<Vec<u32>>>;
             (tables, inserted) = cx.join(inserting.collect()).await?.into_iter().unzip();
+            // Each table has numbered only its own rows, so those numbers are put back into the order of all rows.
             for (batch, Dealt { keys, rows }) in dealt.iter().enumerate() {
                 let first = numbers.len();
                 numbers.resize(first + keys.hashes.len(), NONE);

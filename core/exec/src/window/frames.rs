@@ -309,6 +309,7 @@ fn distance<'a>(
 /// The first row of the range that does not pass, or its end. It is found soonest if it is at `near`, or shortly after.
 fn partition_point(range: std::ops::Range<usize>, near: usize, passes: impl Fn(usize) -> bool) -> usize {
     let (mut low, mut high) = (range.start, range.end);
+    // A galloping search narrows the range with strides that double, and a binary search finishes.
     let (mut probe, mut stride) = (near.saturating_sub(1).max(low), 1);
     while probe < high {
         if passes(probe) {

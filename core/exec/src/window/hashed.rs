@@ -74,6 +74,7 @@ async fn start(cx: &Cx, mut window: Window) -> Result<BoxOperator> {
         if values.len() == window.calls.len() {
             return Ok(Replay::boxed(rows, values));
         }
+        // The states did not fit. A sorted window holds those of only a few partitions at once.
         rows.reservation.set(row_bytes);
         return Ok(by_sort(cx, Window { input: Replay::boxed(rows, Vec::new()), ..window }));
     }
@@ -254,6 +255,7 @@ impl Clustered {
         let exprs = Vec::from_iter(self.order.iter().map(|key| &key.expr));
         let forms = Vec::from_iter(self.order.iter().map(form));
         let keys = encode_sort(&evaluate_all(&exprs, &batch, &self.place.eval())?, &forms, batch.row_count)?;
+        // Most comparisons are decided by the first word of the keys, which is kept beside the row's number.
         let mut sorted = Vec::from_iter((0..batch.row_count).map(|row| (keys.word(row, 0), row)));
         for partition in partitions {
             sorted[partition].sort_by(|(left_prefix, left), (right_prefix, right)| {

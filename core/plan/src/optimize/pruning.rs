@@ -69,6 +69,7 @@ pub fn narrowed_scans(root: &Logical) -> Vec<(NarrowedScan, Vec<Expr>)> {
     put_placeholders(&mut root, &mut scans);
     // Should a rule drop a scan, it still counts, as one that needs no rows.
     found.extend(scans.iter().map(|scan| (NarrowedScan::Partitions(scan.clone()), vec![Expr::bool(false)])));
+    // The optimizer's own rules move the conditions down on this copy, where they come to rest just above each placeholder.
     simplify::tree(&mut root);
     collect(&rules::push_down(root, Vec::new()), &[], &scans, &mut found);
     found

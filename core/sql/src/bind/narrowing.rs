@@ -125,6 +125,7 @@ impl Narrowing {
         if sites.is_empty() {
             return Ok(Verdict::Done);
         }
+        // If the plan does not show what a site needs, the statement is bound again with nothing left out.
         let Some(needs) = plan.map(|plan| Needs::of(catalog, plan, &sites)).transpose()?.flatten() else {
             return Ok(Verdict::Again(Narrowing::default()));
         };

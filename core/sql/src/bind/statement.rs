@@ -57,6 +57,7 @@ pub fn bind_with_uses(
         | ast::Statement::Merge(_) => Narrowing::new(&guide.partitions, settings.methods.for_many),
         _ => Narrowing::default(),
     };
+    // A pass that has narrowed a table or a system relation says what the next one must bind. Most statements take one pass.
     let (unoptimized, attempt, partition_tests) = loop {
         let mut limits = Limits::new(governor.clone(), settings.files, guide.file_arguments.clone());
         limits.narrowing = Rc::new(narrowing);

@@ -77,6 +77,7 @@ impl State for WordQuantile {
             OrderedKind::Continuous => fraction * (items.len() - 1) as f64,
             _ => discrete_place(fraction, items.len()) as f64,
         };
+        // Selection leaves the greater items unsorted, so the least of them is the neighbour to interpolate with.
         let (_, low, above) = items.select_nth_unstable_by_key(exact_place as usize, |item| item.key);
         let high = above.iter().min_by_key(|item| item.key).unwrap_or(low);
         between(&value(low.bits), &value(high.bits), exact_place - exact_place.floor())
