@@ -26,7 +26,7 @@ const LONG: [&str; 22] = [
     "select sum(length((3::numeric ^ (20000 + g))::text)) from generate_series(1, 5000) g",
     "select sum(length(factorial(3000 + g)::text)) from generate_series(1, 5000) g",
     "select count(*) from generate_series(1, 5000000) g where repeat('ab', 50) || g ~ '(a|b)*(ab)+c$'",
-    "select count(*) from generate_series(1, 2000) g where repeat('a', 2000) || g ~ '(a*)*(a*)*b'",
+    "select count(*) from generate_series(1, 2000000) g where repeat('a', 2000) || g ~ '(a*)*(a*)*b'",
     "select sum(length(repeat(g::text, 100000))) from generate_series(1, 50000) g",
     "select count(*) from generate_series(1, 100000) g, lateral (select g + b from generate_series(1, 1000) b) q",
     "select sum((select count(*) from generate_series(1, 10000) b where b > a)) from generate_series(1, 100000) a",
