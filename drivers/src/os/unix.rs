@@ -49,6 +49,17 @@ fn identity_in(found: Metadata) -> Identity {
 /// How many names it has; 0 once it is deleted.
 #[allow(clippy::useless_conversion, reason = "the field's type differs between processors")]
 pub fn link_count(file: &File) -> io::Result<u64> {
+    // Once somebody has asked for a file's times, Linux gives its next write a new time, and the next sync must then write the inode too.
+    // Some sandboxes refuse `statx`.
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{AtFlags, StatxFlags, statx};
+        if let Ok(found) = statx(file, c"", AtFlags::EMPTY_PATH, StatxFlags::NLINK)
+            && found.stx_mask & StatxFlags::NLINK.bits() != 0
+        {
+            return Ok(found.stx_nlink.into());
+        }
+    }
     Ok(rustix::fs::fstat(file)?.st_nlink.into())
 }
 
