@@ -121,8 +121,7 @@ pub fn is_hidden(catalog: &Catalog, index: &Index) -> bool {
 /// The catalog that the relations of `pg_catalog` list.
 pub(crate) fn without_hidden(catalog: &Catalog) -> Cow<'_, Catalog> {
     let mut shown = Cow::Borrowed(catalog);
-    for table in catalog.tables.values().filter(|table| table.indexes.iter().any(|it| is_hidden(catalog, it)))
-    {
+    for table in catalog.tables_with_automatic_indexes().filter(|_| !catalog.viewer.sees_automatic_indexes) {
         let mut table = Table::clone(table);
         table.indexes.retain(|it| !is_hidden(catalog, it));
         shown.to_mut().insert_table(table);

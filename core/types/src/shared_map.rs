@@ -124,6 +124,14 @@ impl<K: Ord, V> SharedMap<K, V> {
     }
 }
 
+impl<V> SharedMap<String, V> {
+    /// The values of the keys that begin so, by key.
+    pub fn values_under<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a V> {
+        self.iter_from(&prefix.to_owned())
+            .map_while(move |(key, value)| key.starts_with(prefix).then_some(value))
+    }
+}
+
 impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     /// Puts a value under a key; the one before comes back.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {

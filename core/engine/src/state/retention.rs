@@ -10,7 +10,11 @@ use std::collections::BTreeMap;
 
 pub(crate) fn apply(db: &DatabaseState, catalog: &Catalog) {
     let mut by_tree = BTreeMap::new();
-    for (table, retention) in catalog.tables.values().filter_map(|it| Some((it, retention_of(it)?))) {
+    let mut keeping =
+        Vec::from_iter(catalog.tables_with_options().filter_map(|table| Some((table, retention_of(table)?))));
+    // A table below two that keep history gets the time of the last by name.
+    keeping.sort_by_key(|(table, _)| &table.name);
+    for (table, retention) in keeping {
         for member in catalog.descendants(table).iter().filter(|it| retention_of(it).is_none()).chain([table])
         {
             by_tree.extend(

@@ -34,7 +34,7 @@ pub(crate) fn apply(db: &DatabaseState, catalog: &Catalog) {
     // A node must be able to go back to its old release until all have the new one.
     let may_offload = db.store.member().is_none() || catalog.format >= CatalogFormat::V4;
     // Every schema change comes here, and asking the parents of all partitions takes long.
-    let has_tiers = catalog.tables.values().any(|table| own_tier(table).is_some());
+    let has_tiers = catalog.tables_with_options().any(|table| own_tier(table).is_some());
     let tables = catalog.tables.values().take_while(|_| has_tiers).map(|it| (it, tier_of(catalog, it)));
     let tables = tables.filter(|it| it.1 != Tier::Cached && (it.1 != Tier::Object || may_offload));
     let trees = tables.flat_map(|(table, tier)| trees_of(table).map(move |tree| (tree, tier)));
@@ -44,7 +44,7 @@ pub(crate) fn apply(db: &DatabaseState, catalog: &Catalog) {
 /// The notice for a schema change that asks for object storage where there is none. It is no error, so that a dump can be restored anywhere.
 pub(crate) fn notice(db: &DatabaseState, before: &Catalog, after: &Catalog) -> Option<String> {
     let count = |catalog: &Catalog| {
-        catalog.tables.values().filter(|table| own_tier(table) == Some(Tier::Object)).count()
+        catalog.tables_with_options().filter(|table| own_tier(table) == Some(Tier::Object)).count()
     };
     (!db.store.tier_mover().has_object_store() && count(after) > count(before))
         .then(|| "no object storage is configured, so the table stays in the data file".to_owned())

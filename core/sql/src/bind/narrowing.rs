@@ -8,7 +8,7 @@
 use super::binder::Binder;
 use super::logical::LogicalPlan;
 use crate::system::{self, oids};
-use orrery_base::Result;
+use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::functions::partitions::Directory;
 use orrery_plan::PartitionedChange;
@@ -68,28 +68,27 @@ pub(super) enum Verdict {
 /// The direct partitions of a table.
 struct Partitions {
     directory: Arc<Directory>,
-    /// In the order of their bounds.
-    tables: Vec<Arc<Table>>,
+    /// By id: where each stands in the order of their bounds.
     places: BTreeMap<u32, usize>,
+    /// The id of the first in that order.
+    first: u32,
     descendant_count: usize,
 }
 
 impl Partitions {
     /// `None` unless the table has several.
     fn of(catalog: &Catalog, table: &Table) -> Result<Option<Arc<Partitions>>> {
-        #[derive(PartialEq)]
-        struct OfTable(u32);
         let Some(partitioning) = &table.inheritance.partitioning else { return Ok(None) };
-        catalog.memoized(OfTable(table.id.0), || {
-            let tables = Vec::from_iter(catalog.children(table).into_iter().cloned());
+        catalog.memoized_for_family(table, || {
+            let tables = catalog.children(table);
             let bounds = Vec::from_iter(
                 tables.iter().filter_map(|child| Some((child.id.0, child.inheritance.bound.as_ref()?))),
             );
             let directory = Arc::new(Directory::new(partitioning, &bounds)?);
             let places = tables.iter().map(|child| child.id.0).zip(0..).collect();
             let descendant_count = tables.iter().map(|child| 1 + catalog.descendants(child).len()).sum();
-            Ok((tables.len() > 1)
-                .then(|| Arc::new(Partitions { directory, tables, places, descendant_count })))
+            let [first, _, ..] = tables[..] else { return Ok(None) };
+            Ok(Some(Arc::new(Partitions { directory, places, first: first.id.0, descendant_count })))
         })
     }
 }
@@ -253,13 +252,16 @@ impl Binder<'_> {
         let is_large =
             |all: &Arc<Partitions>| narrowing.for_many || all.descendant_count >= PARTITION_COUNT_MIN;
         let Some(all) = Partitions::of(self.catalog, table)?.filter(is_large) else { return Ok(None) };
-        let mut places = Vec::from_iter(ids.iter().filter_map(|id| all.places.get(id).copied()));
-        places.sort_unstable();
+        let mut ids = Vec::from_iter(ids.iter().copied().filter(|id| all.places.contains_key(id)));
+        ids.sort_unstable_by_key(|id| all.places[id]);
         // Without any, the scan would vanish from the plan.
-        if places.is_empty() {
-            places.push(0);
+        if ids.is_empty() {
+            ids.push(all.first);
         }
-        Ok(Some(places.into_iter().map(|place| all.tables[place].clone()).collect()))
+        let partition = |id| {
+            self.catalog.table_by_id(id).cloned().ok_or_else(|| Error::internal("a partition is missing"))
+        };
+        ids.into_iter().map(partition).collect::<Result<_>>().map(Some)
     }
 
     /// The ids of the tables whose rows in a system relation this pass binds; `None` for all.

@@ -1,9 +1,10 @@
 //! Finds tables and sequences by other keys than those of the catalog's maps, without a search.
 
-use orrery_base::TreeId;
+use orrery_base::{Result, TreeId};
 use std::sync::Arc;
 
-use super::{Catalog, Sequence, Table};
+use super::memo::Memo;
+use super::{Catalog, Index, Sequence, Table};
 use crate::shared_map::SharedMap;
 
 /// The secondary indexes of a catalog.
@@ -14,6 +15,11 @@ pub struct Lookups {
     sequence_ids: SharedMap<String, u32>,
     /// Pairs of an object and a table or sequence that depends on it. Schemas and policies are left out.
     users: SharedMap<(u32, u32), ()>,
+    /// The ids of the tables that have storage options, and of those that have an automatic index.
+    with_options: SharedMap<u32, ()>,
+    with_automatic_indexes: SharedMap<u32, ()>,
+    /// For each partitioned table. Versions of the catalog share one until that table or a partition below it changes.
+    family_memos: SharedMap<u32, Arc<Memo>>,
 }
 
 impl Catalog {
@@ -48,6 +54,47 @@ impl Catalog {
         tables
     }
 
+    /// The tables that have any storage option of their own, by id.
+    pub fn tables_with_options(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.lookups.with_options.keys().filter_map(|id| self.table_by_id(*id))
+    }
+
+    /// The tables on which self-tuning has an index, by id.
+    pub fn tables_with_automatic_indexes(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.lookups.with_automatic_indexes.keys().filter_map(|id| self.table_by_id(*id))
+    }
+
+    /// The ids of the tables, views and sequences whose stored names begin so.
+    pub(super) fn relations_under<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = u32> {
+        let tables = self.tables.values_under(prefix).map(|table| table.id.0);
+        let views = self.views.values_under(prefix).map(|view| view.id);
+        tables.chain(views).chain(self.lookups.sequence_ids.values_under(prefix).copied())
+    }
+
+    /// Like [`Catalog::memoized`], for a value that depends only on a partitioned table and the partitions below it. Such a value outlasts
+    /// the changes of other tables.
+    pub fn memoized_for_family<V: Clone + Send + 'static>(
+        &self,
+        table: &Table,
+        compute: impl FnOnce() -> Result<V>,
+    ) -> Result<V> {
+        match self.lookups.family_memos.get(&table.id.0) {
+            Some(memo) => memo.get_or_compute((), compute),
+            None => compute(),
+        }
+    }
+
+    /// Gives the partitioned tables above a table empty memos.
+    fn forget_families_above(&mut self, table: &Table) {
+        let mut parent = self.partition_parent(table).cloned();
+        // A damaged catalog may have a cycle of parents, which no walk up is longer than without repeating itself.
+        for _ in 0..=self.lookups.family_memos.len() {
+            let Some(above) = parent else { return };
+            self.lookups.family_memos.insert(above.id.0, Arc::new(Memo::started()));
+            parent = self.partition_parent(&above).cloned();
+        }
+    }
+
     /// Adds a table with its indexes, or replaces the one of that name.
     pub fn insert_table(&mut self, table: Table) {
         self.remove_table(&table.name);
@@ -64,6 +111,16 @@ impl Catalog {
         for used in self.used_by_table(&table) {
             self.lookups.users.insert((used, table.id.0), ());
         }
+        if table.declared.options.iter().next().is_some() {
+            self.lookups.with_options.insert(table.id.0, ());
+        }
+        if table.indexes.iter().any(Index::is_automatic) {
+            self.lookups.with_automatic_indexes.insert(table.id.0, ());
+        }
+        if table.is_partitioned() {
+            self.lookups.family_memos.insert(table.id.0, Arc::new(Memo::started()));
+        }
+        self.forget_families_above(&table);
         self.lookups.table_names.insert(table.id.0, table.name.clone());
         self.tables.insert(table.name.clone(), Arc::new(table));
     }
@@ -71,6 +128,10 @@ impl Catalog {
     pub fn remove_table(&mut self, name: &str) {
         let Some(table) = self.tables.remove(name) else { return };
         self.lookups.table_names.remove(&table.id.0);
+        self.lookups.with_options.remove(&table.id.0);
+        self.lookups.with_automatic_indexes.remove(&table.id.0);
+        self.lookups.family_memos.remove(&table.id.0);
+        self.forget_families_above(&table);
         for used in self.used_by_table(&table) {
             self.lookups.users.remove(&(used, table.id.0));
         }

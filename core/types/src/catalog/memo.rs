@@ -43,7 +43,22 @@ impl Catalog {
         K: PartialEq + Send + 'static,
         V: Clone + Send + 'static,
     {
-        let Some(pairs) = self.memo.pairs.get() else { return compute() };
+        self.memo.get_or_compute(key, compute)
+    }
+}
+
+impl Memo {
+    /// One that keeps its values from the start.
+    pub(super) fn started() -> Memo {
+        Memo { pairs: OnceLock::from(Mutex::default()), committed: OnceLock::new() }
+    }
+
+    pub(super) fn get_or_compute<K, V>(&self, key: K, compute: impl FnOnce() -> Result<V>) -> Result<V>
+    where
+        K: PartialEq + Send + 'static,
+        V: Clone + Send + 'static,
+    {
+        let Some(pairs) = self.pairs.get() else { return compute() };
         let find = |pairs: &[Box<dyn Any + Send>]| {
             let mut typed = pairs.iter().filter_map(|pair| pair.downcast_ref::<(K, V)>());
             typed.find(|pair| pair.0 == key).map(|pair| pair.1.clone())

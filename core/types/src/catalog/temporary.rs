@@ -96,7 +96,14 @@ impl Catalog {
 
     /// The objects whose names have a prefix, and the sequences of those tables' row ids.
     fn ids_under(&self, prefix: &str) -> BTreeSet<u32> {
-        let named = self.objects().filter(|object| object.name.starts_with(prefix)).map(|object| object.id);
+        let types = self.types.values().map(|ty| (ty.id, &ty.name));
+        let text_objects = self.text_objects.values().map(|object| (object.id, &object.name));
+        let functions = self.functions.values().filter(|function| function.cast().is_none());
+        let others = types.chain(text_objects).chain(functions.map(|function| (function.id, &function.name)));
+        let named = others
+            .filter(|(_, name)| name.starts_with(prefix))
+            .map(|(id, _)| id)
+            .chain(self.relations_under(prefix));
         named
             .flat_map(|id| [Some(id), self.table_by_id(id).and_then(|table| table.row_id_sequence)])
             .flatten()
