@@ -65,7 +65,16 @@ fn reads_one_row(node: &PlanNode, takes_first: bool) -> bool {
     }
 }
 
+/// The node below a filter that is evaluated once. With a literal in the place of its parameter, that filter would have been folded away.
+fn below_one_time_filter(node: &PlanNode) -> &PlanNode {
+    match &node.op {
+        Op::Filter { input, predicate } if !predicate.has_columns() && !predicate.is_volatile() => input,
+        _ => node,
+    }
+}
+
 fn is_like(a: &PlanNode, b: &PlanNode) -> bool {
+    let (a, b) = (below_one_time_filter(a), below_one_time_filter(b));
     let (below, other_below) = (inputs(a), inputs(b));
     std::mem::discriminant(&a.op) == std::mem::discriminant(&b.op)
         && way(&a.op) == way(&b.op)

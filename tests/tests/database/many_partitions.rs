@@ -98,6 +98,7 @@ fn only_the_partitions_of_a_run_are_locked() {
         ("select count(*) from seen where k between 30 and 49", 2),
         ("execute reading(31)", 1),
         ("execute reading(52)", 1),
+        ("explain execute reading(52)", 1),
         ("execute changing(52)", 1),
         ("execute adding(61)", 1),
         ("delete from whole where k in (11, 21)", 2),
@@ -142,6 +143,47 @@ fn a_prepared_statement_follows_its_partitions() {
     );
     assert_eq!(count_after("alter table whole detach partition late", 300), 0);
     assert_eq!(count_after("insert into whole values (300), (300)", 300), 2);
+}
+
+#[test]
+fn texts_that_share_a_statement_get_their_own_partitions() {
+    let mut connection = tables("range");
+    for change in [
+        "select",
+        "alter table whole detach partition others; delete from plain where k % 10 > 7 or k not between 0 and 239",
+    ] {
+        connection.run(change).unwrap();
+        for key in (-5..255).step_by(7) {
+            let text = |table| format!("select count(*) from {table} where k = {key} and id > {}", key / 2);
+            connection.run("begin").unwrap();
+            assert_eq!(
+                number(&mut connection, &text("whole")),
+                number(&mut connection, &text("plain")),
+                "{key}"
+            );
+            assert!(number(&mut connection, LOCKED) <= 1, "{key}");
+            connection.run("commit").unwrap();
+        }
+    }
+}
+
+#[test]
+fn the_bounds_follow_a_rollback_and_a_change_below_a_partition() {
+    let mut connection = tables("range");
+    let count = |connection: &mut Connection| number(connection, "select count(*) from whole where k = 300");
+    let late = "create table late partition of whole for values from (300) to (400) partition by list (id)";
+    connection
+        .run(&format!(
+            "begin; {late}; create table late0 partition of late default; insert into whole values (300)"
+        ))
+        .unwrap();
+    assert_eq!(count(&mut connection), 1);
+    connection.run("rollback; insert into whole values (300), (300)").unwrap();
+    assert_eq!(count(&mut connection), 2);
+    connection.run(&format!("delete from whole where k = 300; {late}")).unwrap();
+    assert_eq!(count(&mut connection), 0);
+    connection.run("create table late0 partition of late default; insert into whole values (300); alter table late rename to later").unwrap();
+    assert_eq!(count(&mut connection), 1);
 }
 
 #[test]

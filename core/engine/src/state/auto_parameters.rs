@@ -4,7 +4,7 @@
 //! - AUTOPARAM1: the shared statement replaces a text only if the text's own plan would be the same. That
 //!   holds when the planner has no choice (a row by its full key, rows of VALUES), or when [`SEEN_COUNT`]
 //!   texts with different literals all got that plan. A text with another plan is tolerated if both plans
-//!   cost less than planning does.
+//!   cost less than planning does. Where the literals choose partitions, a text is compared with the plan for its own partitions.
 //! - AUTOPARAM2: a literal becomes a parameter only if the parameter's type holds its exact value. Any other
 //!   text is parsed as written and raises its own errors.
 //! - AUTOPARAM3: an entry is valid only in the schema epoch in which it was made. Statistics are part of the
@@ -12,10 +12,12 @@
 
 use crate::state::catalog_view::CatalogView;
 use crate::state::database::DatabaseState;
+use crate::state::partition_plans::{self, Run};
 use crate::state::plan_cache::parse_one;
-use crate::state::prepared::Prepared;
-use orrery_base::Error;
+use crate::state::prepared::{Planned, Planning, Prepared};
 use orrery_base::task::lock;
+use orrery_base::{Error, Governor};
+use orrery_expr::functions::EvalContext;
 use orrery_expr::functions::cast::cast_datum;
 use orrery_parse as parse;
 use orrery_parse::Shape;
@@ -164,18 +166,43 @@ fn general(
         if seen.len() < SEEN_COUNT {
             return Some(Verdict::Wait);
         }
-        let is_like = |plan: &Plan| plan.is_like(statement.source());
-        let is_cheap = |plan: &Plan| plan.cost() < PLANNING_COST;
-        let guide = Guide { outline: Some(statement.source().reasons.outline.clone()), ..Guide::default() };
-        let is_cheap_like_it = |text: &Prepared| {
-            let held = bind_with_uses(&text.parsed, &catalog, &[], settings, &guide, &governor);
-            matches!(held, Ok((Bound::Dml(it), ..)) if is_like(it.source()) && is_cheap(it.source()))
+        let is_served_well = |text: &Arc<Prepared>| {
+            let Some(shared) = plan_for_text(&general, &planned, text, &types, &governor) else {
+                return false;
+            };
+            let Some(shared) = shared.statement().map(Statement::source) else { return false };
+            let is_like = |plan: &Plan| plan.is_like(shared);
+            let is_cheap = |plan: &Plan| plan.cost() < PLANNING_COST;
+            let is_cheap_like_it = || {
+                let guide = Guide { outline: Some(shared.reasons.outline.clone()), ..Guide::default() };
+                let held = bind_with_uses(&text.parsed, &catalog, &[], settings, &guide, &governor);
+                matches!(held, Ok((Bound::Dml(held), ..)) if is_like(held.source()) && is_cheap(held.source()))
+            };
+            text.has_plan(is_like) || text.has_plan(is_cheap) && is_cheap_like_it()
         };
-        if !seen.iter().all(|it| it.has_plan(is_like) || it.has_plan(is_cheap) && is_cheap_like_it(it)) {
+        if !seen.iter().all(is_served_well) {
             return None;
         }
     }
     Some(Verdict::Same(Arc::new(general), types))
+}
+
+/// The plan of the shared statement that would run for the literals of a text.
+fn plan_for_text(
+    shared: &Prepared,
+    planned: &Planned,
+    text: &Prepared,
+    types: &[SqlType],
+    governor: &Arc<Governor>,
+) -> Option<Planned> {
+    if !planned.is_template() {
+        return Some(planned.clone());
+    }
+    let format = planned.settings.format;
+    let values = literals_as_params(&parse::shape(&text.parsed.commented_text())?, types, format)?;
+    // If the time chooses partitions too, the text's own plan is a template, which this one is not like.
+    let run = Run { context: EvalContext::constant(0, 0, format, governor), values: &values };
+    partition_plans::runnable(shared, planned.clone(), Some(run), Planning { steering: None, governor }).ok()
 }
 
 /// Whether the statement only stores its literals in columns.

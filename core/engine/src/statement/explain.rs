@@ -39,7 +39,7 @@ pub(crate) async fn explain(
     let mut params = given.values().to_vec();
     if let Bound::Control(Control::Execute { name, args, into: None }) = &*ready.bound {
         (prepared, params) = control::prepared_with_arguments(running, name, args, &ready).await?;
-        ready = plan(running, options, &prepared, &Params::NONE).await?;
+        ready = plan(running, options, &prepared, &Params::Cast(params.clone())).await?;
     }
     let ready = running.plan_for_values(&prepared, ready, &params)?;
     let Bound::Dml(planned) = &*ready.bound else {
