@@ -12,7 +12,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::types as arrow;
 use arrow_array::{
     Array, ArrayRef, BinaryArray, BooleanArray, Decimal128Array, FixedSizeBinaryArray, NullArray,
-    PrimitiveArray, StringArray,
+    PrimitiveArray,
 };
 use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow_schema::DataType;
@@ -217,7 +217,9 @@ impl ColumnBuilder {
             (Values::Bytes(..), Datum::Array(value)) => return self.push_bytes(&value.encode()),
             (Values::Bytes(..), Datum::Record(value)) => return self.push_bytes(&value.encode()),
             (Values::Bytes(..), Datum::Bytea(value)) => return self.push_bytes(value),
-            (Values::Bytes(..), Datum::Numeric(value)) => return self.push_bytes(&value.to_wide()),
+            (Values::Bytes(..), Datum::Numeric(value)) => {
+                return value.with_wide(|wide| self.push_bytes(wide));
+            }
             _ => return Err(wrong_type(self.ty)),
         }
         self.valid.append(true);
@@ -264,14 +266,14 @@ impl ColumnBuilder {
                     | SqlType::Array(_)
                     | SqlType::Vector(..)
                     | SqlType::Record(_) => Arc::new(BinaryArray::new(offsets, bytes, nulls)),
-                    _ => Arc::new(StringArray::try_new(offsets, bytes, nulls).map_err(not_utf8)?),
+                    _ => Arc::new(crate::kernels::texts(offsets, bytes, nulls).ok_or_else(not_utf8)?),
                 }
             }
         })
     }
 }
 
-fn not_utf8(_: arrow_schema::ArrowError) -> Error {
+fn not_utf8() -> Error {
     Error::new(SqlState::CHARACTER_NOT_IN_REPERTOIRE, "invalid byte sequence for encoding \"UTF8\"")
 }
 

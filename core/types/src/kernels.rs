@@ -6,7 +6,10 @@
 //!
 //! [`SqlType::arrow`]: crate::SqlType::arrow
 
-#![allow(unsafe_code, reason = "texts copied whole out of texts need no second look for UTF-8 (G2)")]
+#![allow(
+    unsafe_code,
+    reason = "texts that were checked, or copied whole out of texts, need no second look for UTF-8 (G2)"
+)]
 
 use crate::allocation;
 use arrow_array::cast::AsArray;
@@ -46,6 +49,21 @@ pub fn take(array: &dyn Array, rows: &UInt32Array) -> Result<ArrayRef> {
 /// Rows of several arrays of one type: by array and number.
 pub fn interleave(parts: &[&dyn Array], places: &[(usize, usize)]) -> Result<ArrayRef> {
     gather(parts, &Picks::Places(places))
+}
+
+/// Texts of these bytes; `None` unless each is UTF-8. Arrow's own check takes several times as long outside ASCII.
+pub(crate) fn texts(
+    ends: OffsetBuffer<i32>,
+    bytes: Buffer,
+    nulls: Option<NullBuffer>,
+) -> Option<StringArray> {
+    assert!(nulls.as_ref().is_none_or(|nulls| nulls.len() + 1 == ends.len()), "each text is NULL or not");
+    let all = simdutf8::basic::from_utf8(&bytes).ok()?;
+    if !ends.iter().all(|end| all.is_char_boundary(*end as usize)) {
+        return None;
+    }
+    // SAFETY: the bytes are UTF-8, and each end is between two of their characters or after the last. An `OffsetBuffer` ascends.
+    Some(unsafe { StringArray::new_unchecked(ends, bytes, nulls) })
 }
 
 /// Arrays of one type, end to end; at least one.
@@ -322,6 +340,16 @@ mod tests {
     use crate::SqlType;
     use crate::columns::{array_of, datum_at};
     use crate::datum::{Datum, Interval};
+
+    #[test]
+    fn each_text_must_be_utf8_by_itself() {
+        let made =
+            |ends: &[i32], bytes: &[u8]| texts(OffsetBuffer::new(ends.to_vec().into()), bytes.into(), None);
+        assert_eq!(made(&[0, 2, 2, 3], "éa".as_bytes()), Some(StringArray::from(vec!["é", "", "a"])));
+        assert_eq!(made(&[0, 1, 3], "éa".as_bytes()), None, "an end within a character");
+        assert_eq!(made(&[0, 4], "éa".as_bytes()), None, "an end beyond the bytes");
+        assert_eq!(made(&[0, 2], b"a\xff"), None);
+    }
 
     /// For each layout some values, NULLs among them.
     fn columns() -> Vec<(SqlType, Vec<Datum>)> {

@@ -130,12 +130,13 @@ impl<'a> KeyWriter<'a> {
                 return;
             }
             let start = bytes.len();
-            let (digits, exponent) = value.key_digits();
-            bytes.extend_from_slice(&(exponent ^ i32::MIN).to_be_bytes());
-            for pair in digits.as_bytes().chunks(2) {
-                let low = pair.get(1).map_or(0, |digit| digit - b'0');
-                bytes.push((pair[0] - b'0') * 10 + low + 1);
-            }
+            value.with_key_digits(|digits, exponent| {
+                bytes.extend_from_slice(&(exponent ^ i32::MIN).to_be_bytes());
+                for pair in digits.chunks(2) {
+                    let low = pair.get(1).map_or(0, |digit| digit - b'0');
+                    bytes.push((pair[0] - b'0') * 10 + low + 1);
+                }
+            });
             bytes.push(0);
             if class == CLASS_NEGATIVE {
                 invert(&mut bytes[start..]);

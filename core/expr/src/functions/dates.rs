@@ -10,6 +10,7 @@ use orrery_types::SqlType;
 use orrery_types::civil::{self, Civil, DAY, HOUR, MINUTE, SECOND, Zone};
 use orrery_types::datum::{Datum, Interval};
 use orrery_types::numeric::Numeric;
+use std::cell::LazyCell;
 
 fn is_infinite(micros: i64) -> bool {
     micros == i64::MAX || micros == i64::MIN
@@ -165,7 +166,7 @@ fn micros_as(micros: i64, scale: u16) -> Numeric {
 /// EXTRACT of a local timestamp; `utc` is the same timestamp in UTC.
 fn timestamp_field(field: &str, local: i64, utc: i64, ty: SqlType, zone: i32) -> Result<Numeric> {
     let (days, time) = civil::split_timestamp(local);
-    let date = civil::civil_from_days(days);
+    let date = LazyCell::new(|| civil::civil_from_days(days));
     let is_date = ty == SqlType::Date;
     Ok(match field {
         "year" => whole(shown_year(date.year)),
@@ -249,7 +250,7 @@ fn extract(context: &EvalContext<'_>, row: &Row<'_>, ty: SqlType) -> Result<Opti
         let interval = row.interval(1)?;
         let value = interval_field(&field, interval)?;
         // Unlike those of a timestamp, the days and hours of an interval grow without end, as its epoch does.
-        let like = if matches!(field.as_str(), "day" | "hour") { "epoch" } else { field.as_str() };
+        let like = if matches!(&*field, "day" | "hour") { "epoch" } else { &field };
         return Ok(if interval.is_finite() {
             Some(value)
         } else {
@@ -296,7 +297,7 @@ fn extract_float(context: &EvalContext<'_>, args: &[Value], rows: usize, ty: Sql
 /// `date_trunc` of a local timestamp.
 fn truncate(field: &str, local: i64, ty: SqlType) -> Result<i64> {
     let (days, time) = civil::split_timestamp(local);
-    let date = civil::civil_from_days(days);
+    let date = LazyCell::new(|| civil::civil_from_days(days));
     let start = |year: i64, month: u32| {
         civil::timestamp_from(civil::days_from_civil(Civil { year, month, day: 1 }), 0)
     };

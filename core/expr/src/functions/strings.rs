@@ -147,8 +147,17 @@ fn split_part<'a>(text: &'a str, delimiter: &str, field: i32) -> Result<&'a str>
         return Ok(if field == 1 || field == -1 { text } else { "" });
     }
     let index = field.unsigned_abs() as usize - 1;
-    Ok(if field > 0 { text.split(delimiter).nth(index) } else { text.rsplit(delimiter).nth(index) }
-        .unwrap_or(""))
+    let part = match (delimiter.as_bytes(), field > 0) {
+        // A search for one byte needs none of the tables that one for a text makes for each row.
+        (&[byte], true) => {
+            let mut ends = text.bytes().enumerate().filter(|(_, own)| *own == byte).map(|(end, _)| end);
+            let start = if index == 0 { Some(0) } else { ends.nth(index - 1).map(|end| end + 1) };
+            start.map(|start| &text[start..ends.next().unwrap_or(text.len())])
+        }
+        (_, true) => text.split(delimiter).nth(index),
+        (_, false) => text.rsplit(delimiter).nth(index),
+    };
+    Ok(part.unwrap_or(""))
 }
 
 fn translate(out: &mut String, text: &str, (from, to): (&str, &str), governor: &Governor) -> Result<()> {

@@ -1,5 +1,7 @@
 //! The spellings of units in `extract`, `date_part` and `date_trunc`.
 
+use std::borrow::Cow;
+
 /// Each unit's name, then PostgreSQL's other spellings of it.
 const SPELLINGS: [&[&str]; 14] = [
     &["century", "c", "cent", "centuries"],
@@ -19,11 +21,12 @@ const SPELLINGS: [&[&str]; 14] = [
 ];
 
 /// The name of the unit that a text spells; any other text in lower case.
-pub(super) fn unit(text: &str) -> String {
+pub(super) fn unit(text: &str) -> Cow<'_, str> {
     // The usual spelling needs no search.
-    if matches!(text, "year" | "month" | "day" | "hour" | "minute" | "second" | "epoch") {
-        return text.to_owned();
+    if matches!(text, "year" | "month" | "week" | "day" | "dow" | "hour" | "minute" | "second" | "epoch") {
+        return text.into();
     }
     let lower = text.to_ascii_lowercase();
-    SPELLINGS.iter().find(|it| it.contains(&lower.as_str())).map_or(lower, |it| it[0].to_owned())
+    let spellings = SPELLINGS.iter().find(|spellings| spellings.contains(&lower.as_str()));
+    spellings.map_or(lower.into(), |spellings| spellings[0].into())
 }

@@ -55,6 +55,7 @@ pub(super) fn is_searchable(spelling: &str) -> bool {
 
 /// The opening quote of a key in the rest of an object. `bytes` begin with a member's value.
 pub(super) fn key_start(bytes: &[u8], spelling: &str) -> Option<usize> {
+    const NEAR_BYTES: usize = 1024;
     debug_assert!(is_searchable(spelling));
     let finder = memmem::Finder::new(spelling);
     // A quote after a backslash is escaped or ends a string, since no backslash stands outside of one.
@@ -62,6 +63,12 @@ pub(super) fn key_start(bytes: &[u8], spelling: &str) -> Option<usize> {
         matches!(bytes[..*start], [.., before, b'"'] if before != b'\\')
             && matches!(&bytes[start + spelling.len()..], [b'"', after @ ..] if after.trim_ascii_start().starts_with(b":"))
     };
+    // Most keys are near, with no brace before them. It need not be known then which braces are within strings.
+    let near = &bytes[..bytes.len().min(NEAR_BYTES)];
+    let plain = &near[..memchr::memchr2(b'{', b'}', near).unwrap_or(near.len())];
+    if let Some(start) = finder.find_iter(plain).find(is_whole_key) {
+        return Some(start - 1);
+    }
     let mut at = 0;
     loop {
         // Up to the next brace, every key is one of this object.

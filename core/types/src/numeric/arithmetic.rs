@@ -309,14 +309,17 @@ pub(super) fn quotient_rounding(numerator: &Coefficient, denominator: &Coefficie
 
 /// PostgreSQL thinks in digits of base 10,000: the weight of the first one that is not zero, and its value.
 pub(super) fn base_10000_head(value: &Numeric) -> (i64, i64) {
-    let (digits, exponent) = value.key_digits();
+    value.with_key_digits(head_of_digits)
+}
+
+fn head_of_digits(digits: &[u8], exponent: i32) -> (i64, i64) {
     if digits.is_empty() {
         return (0, 0);
     }
     // The first decimal digit stands for 10^(exponent - 1).
     let weight = (i64::from(exponent) - 1).div_euclid(4);
     let head_len = ((i64::from(exponent) - 1).rem_euclid(4) + 1) as usize;
-    let head = digits.bytes().chain(std::iter::repeat(b'0')).take(head_len);
+    let head = digits.iter().copied().chain(std::iter::repeat(b'0')).take(head_len);
     (weight, head.fold(0, |value, digit| value * 10 + i64::from(digit - b'0')))
 }
 
@@ -335,6 +338,22 @@ fn division_scale(left: &Numeric, right: &Numeric) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_forms_on_the_stack_are_the_allocated_ones() {
+        let powers = (0..127).map(|bits| 1_i128 << bits).chain((0..38).map(|digits| 10_i128.pow(digits)));
+        for coefficient in powers.flat_map(|power| [power - 1, power, -power, -power - 1]) {
+            let value = Numeric::from_parts(coefficient, 3);
+            let (digits, exponent) = value.key_digits();
+            assert_eq!(
+                value.with_key_digits(|digits, exponent| (digits.to_vec(), exponent)),
+                (digits.into_bytes(), exponent)
+            );
+            let shortest = BigInt::from(coefficient).to_signed_bytes_le();
+            assert_eq!(value.to_wide(), [&[0, 3, 0], &shortest[..]].concat());
+            assert_eq!(value.with_wide(<[u8]>::to_vec), value.to_wide());
+        }
+    }
 
     fn n(text: &str) -> Numeric {
         text.parse().unwrap()

@@ -312,6 +312,24 @@ impl Numeric {
         (digits, exponent)
     }
 
+    /// Calls `take` with what [`Numeric::key_digits`] gives. For a coefficient of up to 64 bits it allocates nothing.
+    pub(crate) fn with_key_digits<T>(&self, take: impl FnOnce(&[u8], i32) -> T) -> T {
+        if let Numeric::Finite { coefficient: Coefficient::Small(small), scale } = self
+            && let Ok(mut rest @ 1..) = u64::try_from(small.unsigned_abs())
+        {
+            let mut digits = [b'0'; u64::MAX.ilog10() as usize + 1];
+            let count = rest.ilog10() as usize + 1;
+            for digit in digits[..count].iter_mut().rev() {
+                *digit += (rest % 10) as u8;
+                rest /= 10;
+            }
+            let zero_count = digits[..count].iter().rev().take_while(|digit| **digit == b'0').count();
+            return take(&digits[..count - zero_count], count as i32 - i32::from(*scale));
+        }
+        let (digits, exponent) = self.key_digits();
+        take(digits.as_bytes(), exponent)
+    }
+
     /// The inverse of [`Numeric::key_digits`], at the smallest scale.
     pub(crate) fn from_key_digits(negative: bool, digits: &str, exponent: i32) -> Option<Self> {
         let missing = exponent - digits.len() as i32;

@@ -9,6 +9,12 @@
 use super::{Coefficient, Numeric, SCALE_MAX};
 use num_bigint::BigInt;
 
+/// How many bytes hold a coefficient and its sign bit.
+fn shortest_len(small: i128) -> usize {
+    let magnitude = if small < 0 { !small } else { small };
+    (i128::BITS - magnitude.leading_zeros()) as usize / 8 + 1
+}
+
 impl Numeric {
     /// Appends the wide form to `into`.
     pub fn write_wide(&self, into: &mut Vec<u8>) {
@@ -21,15 +27,7 @@ impl Numeric {
         into.push(0);
         into.extend_from_slice(&scale.to_le_bytes());
         match coefficient {
-            Coefficient::Small(small) => {
-                let bytes = small.to_le_bytes();
-                let sign: u8 = if *small < 0 { 0xff } else { 0 };
-                let mut len = 16;
-                while len > 1 && bytes[len - 1] == sign && (bytes[len - 2] ^ sign) & 0x80 == 0 {
-                    len -= 1;
-                }
-                into.extend_from_slice(&bytes[..len]);
-            }
+            Coefficient::Small(small) => into.extend_from_slice(&small.to_le_bytes()[..shortest_len(*small)]),
             Coefficient::Big(big) => into.extend_from_slice(&big.to_signed_bytes_le()),
         }
     }
@@ -39,6 +37,17 @@ impl Numeric {
         let mut bytes = Vec::with_capacity(19);
         self.write_wide(&mut bytes);
         bytes
+    }
+
+    /// Calls `take` with the wide form, which is on the stack unless the coefficient is big.
+    pub(crate) fn with_wide<T>(&self, take: impl FnOnce(&[u8]) -> T) -> T {
+        let Numeric::Finite { coefficient: Coefficient::Small(small), scale } = self else {
+            return take(&self.to_wide());
+        };
+        let mut bytes = [0; 19];
+        bytes[1..3].copy_from_slice(&scale.to_le_bytes());
+        bytes[3..].copy_from_slice(&small.to_le_bytes());
+        take(&bytes[..3 + shortest_len(*small)])
     }
 
     /// Reads the wide form; `None` when the bytes are no such form.

@@ -42,6 +42,11 @@ impl Dfa {
         Some(Dfa { cache: dfa.create_cache(), dfa, alphabet, state_count: states.len() })
     }
 
+    /// What its states take now.
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.cache.memory_usage()
+    }
+
     /// Tells `visit` of each place up to `limit` where a match ends, until it returns false.
     pub(super) fn run(
         &mut self,

@@ -119,7 +119,7 @@ impl Regex {
 
     /// Whether it takes too much memory to be kept when it is not in use.
     pub fn is_large(&self) -> bool {
-        self.is_large || self.whole.has_many_dfas()
+        self.is_large || self.whole.has_large_dfas()
     }
 
     /// Whether it matches somewhere.

@@ -19,6 +19,8 @@ const RUN_WORK: usize = 100;
 const WORK_BEFORE_DFA: usize = 20_000;
 /// So many automata of an expression may have a DFA, which bounds its memory.
 const DFA_COUNT_MAX: usize = 12;
+/// An expression whose DFAs have grown beyond this is not kept between two calls.
+const KEPT_DFA_BYTES_MAX: usize = 768 << 10;
 
 #[derive(Debug)]
 pub(super) enum State {
@@ -48,8 +50,16 @@ pub struct Automaton {
     work: Cell<usize>,
     /// Holds `None` if it cannot have one.
     dfa: OnceCell<Option<Box<RefCell<Dfa>>>>,
-    /// How many automata of the expression have asked for one.
-    dfa_count: Arc<AtomicUsize>,
+    dfa_use: Arc<DfaUse>,
+}
+
+/// What all automata of one expression have of DFAs.
+#[derive(Debug, Default)]
+struct DfaUse {
+    /// How many have asked for one.
+    count: AtomicUsize,
+    /// How much their states have grown, with those that a full DFA has forgotten.
+    grown_bytes: AtomicUsize,
 }
 
 /// Makes automata of the parts of one expression.
@@ -59,7 +69,7 @@ pub struct Compiler<'a> {
     visit_count: usize,
     /// Whether what a back reference stands for is being added.
     is_repeating_group: bool,
-    dfa_count: Arc<AtomicUsize>,
+    dfa_use: Arc<DfaUse>,
     is_unicode: bool,
 }
 
@@ -73,7 +83,7 @@ impl<'a> Compiler<'a> {
             state_count: 0,
             visit_count: 0,
             is_repeating_group: false,
-            dfa_count: Arc::default(),
+            dfa_use: Arc::default(),
             is_unicode: parsed.is_unicode,
         }
     }
@@ -99,7 +109,7 @@ impl<'a> Compiler<'a> {
             is_unicode: self.is_unicode,
             work: Cell::new(0),
             dfa: OnceCell::new(),
-            dfa_count: self.dfa_count.clone(),
+            dfa_use: self.dfa_use.clone(),
         })
     }
 
@@ -281,15 +291,19 @@ impl Automaton {
         }
         let Some(dfa) = self.dfa() else { return self.simulate(text, begin, limit, anywhere, &mut visit) };
         let anchored = if anywhere { Anchored::No } else { Anchored::Yes };
+        let bytes_before = dfa.borrow().memory_bytes();
         let outcome = dfa.borrow_mut().run(text, (begin, limit), anchored, &mut visit);
+        if let grown_bytes @ 1.. = dfa.borrow().memory_bytes().saturating_sub(bytes_before) {
+            self.dfa_use.grown_bytes.fetch_add(grown_bytes, Ordering::Relaxed);
+        }
         if let Err(GaveUp(reached)) = outcome {
             self.simulate(text, begin, limit, anywhere, &mut |at| at < reached || visit(at));
         }
     }
 
-    /// Whether the automata of its expression have more DFAs than are worth their memory between two calls.
-    pub fn has_many_dfas(&self) -> bool {
-        self.dfa_count.load(Ordering::Relaxed) > DFA_COUNT_MAX / 4
+    /// Whether the automata of its expression have larger DFAs than are worth their memory between two calls.
+    pub fn has_large_dfas(&self) -> bool {
+        self.dfa_use.grown_bytes.load(Ordering::Relaxed) > KEPT_DFA_BYTES_MAX
     }
 
     fn dfa(&self) -> Option<&RefCell<Dfa>> {
@@ -297,7 +311,7 @@ impl Automaton {
             return None;
         }
         let make = || {
-            let is_allowed = self.dfa_count.fetch_add(1, Ordering::Relaxed) < DFA_COUNT_MAX;
+            let is_allowed = self.dfa_use.count.fetch_add(1, Ordering::Relaxed) < DFA_COUNT_MAX;
             let dfa = is_allowed.then(|| Dfa::new(&self.states, self.start, self.is_unicode))??;
             Some(Box::new(RefCell::new(dfa)))
         };
@@ -441,6 +455,22 @@ mod tests {
                 format!("({}){}", pattern(rng, depth - 1), pick(rng, &["*", "+", "?", "{2}", "*?", "{1,3}"]))
             }
         }
+    }
+
+    #[test]
+    fn an_expression_is_kept_until_its_dfas_are_large() {
+        let (mut rng, governor) = (Rng::new(1), Governor::default());
+        let mut is_large_after = |pattern: &str| {
+            let regex = crate::regex::Regex::new(pattern, crate::regex::Options::default()).unwrap();
+            for _ in 0..150 {
+                let text = String::from_iter((0..400).map(|_| *rng.pick(&['a', 'b'])));
+                regex.find(&text, 0, &governor).unwrap();
+            }
+            assert!(regex.whole.dfa_use.count.load(Ordering::Relaxed) >= 1);
+            regex.is_large()
+        };
+        assert!(!is_large_after("^([ab]*)a([ab]*)b([ab]*)a(.*)$"));
+        assert!(is_large_after("a[ab]{16}c"), "its DFA has a state for each of 65,536 ends of a text");
     }
 
     #[test]

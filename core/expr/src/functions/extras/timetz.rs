@@ -32,7 +32,7 @@ fn in_zone(time: &Datum, east: i32) -> Result<Datum> {
 fn field(values: &[Datum]) -> Result<Number> {
     let name = crate::functions::units::unit(text_of(&values[0])?);
     let (micros, east) = parts(&values[1])?;
-    Ok(match name.as_str() {
+    Ok(match &*name {
         "timezone" => Number::from_i64(east.into()),
         "timezone_hour" => Number::from_i64((east / 3600).into()),
         "timezone_minute" => Number::from_i64((east / 60 % 60).into()),
