@@ -7,6 +7,7 @@ use super::probe::{Matcher, Outer};
 use super::query::{BoxOperator, Operator, Place, batch_bytes, build};
 use crate::function_scan::Lateral;
 use crate::nearest::QueryBatch;
+use crate::row::Subplan;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int32Type;
 use arrow_array::{Array, ArrayRef};
@@ -29,6 +30,7 @@ pub struct Apply {
     left: BoxOperator,
     /// The inner side, and its first node's number in the metrics.
     right: (PlanNode, usize),
+    subplan: Subplan,
     args: Vec<(usize, Expr)>,
     /// The inner side, if it can run for many rows at once.
     lateral: Option<Lateral>,
@@ -71,6 +73,7 @@ impl Apply {
             lateral: Lateral::of(&right.0, &args, &place.shared),
             left,
             right,
+            subplan: Subplan::default(),
             args,
             unread,
             matcher,
@@ -163,9 +166,17 @@ impl Apply {
                 let values = at.tuples.row(row)?;
                 let params: Vec<_> =
                     self.args.iter().zip(values).map(|(arg, value)| (arg.0, value.0)).collect();
-                let shared = self.place.shared.with_params(&params);
-                let shared = at.queries.clone().map(|it| shared.with_query_batch(it)).unwrap_or(shared);
-                at.running = Some((build(&self.right.0, &shared, self.right.1)?, key, Some(Vec::new())));
+                let (node, number) = &self.right;
+                let inner = match self.subplan.run_with_params(cx, &self.place.shared, node, &params) {
+                    Some(finished) => finished,
+                    None => {
+                        let shared = self.place.shared.with_params(&params);
+                        let shared =
+                            at.queries.clone().map(|it| shared.with_query_batch(it)).unwrap_or(shared);
+                        build(node, &shared, *number)?
+                    }
+                };
+                at.running = Some((inner, key, Some(Vec::new())));
                 continue;
             };
             match operator.next(cx).await? {

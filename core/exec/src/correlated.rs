@@ -11,6 +11,7 @@ use super::memory::{Memory, Reservation};
 use super::query::{Shared, build};
 use super::subquery::{self, Demand};
 use crate::common_table::CommonTable;
+use crate::row::Subplan;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{ArrayRef, Int64Array};
@@ -38,6 +39,7 @@ pub struct Correlated {
     numbers: Vec<usize>,
     /// What each must give, and whether that can wait until somebody asks.
     pub demands: Vec<(Demand, bool)>,
+    subplans: Vec<Subplan>,
     kept: Mutex<Kept>,
     kept_bytes_max: usize,
 }
@@ -58,11 +60,16 @@ impl Correlated {
         let numbers = plan.subqueries.iter().scan(root_count, number).collect();
         Correlated {
             demands: subquery::demands(&plan),
+            subplans: plan.subqueries.iter().map(|_| Subplan::default()).collect(),
             plan,
             numbers,
             kept: Mutex::new(kept),
             kept_bytes_max: memory.budget_bytes() / KEPT_SHARE,
         }
+    }
+
+    pub(crate) fn plan(&self) -> &Plan {
+        &self.plan
     }
 
     /// Whether the plan still has the subquery. One that became a join is left without columns and rows.
@@ -94,6 +101,16 @@ impl Correlated {
     fn subplan(&self, index: usize) -> Result<(&PlanNode, usize)> {
         let node = self.plan.subqueries.get(index).zip(self.numbers.get(index).copied());
         node.ok_or_else(|| Error::internal("a subquery that is not in the plan"))
+    }
+}
+
+/// Puts values at the numbers of their parameters.
+pub(crate) fn set_params(params: &mut Vec<Datum>, values: &[(usize, Datum)]) {
+    for (index, value) in values {
+        if params.len() <= *index {
+            params.resize(index + 1, Datum::Null);
+        }
+        params[*index] = value.clone();
     }
 }
 
@@ -271,12 +288,7 @@ impl Shared {
     /// What operators share that run below with parameters set.
     pub fn with_params(&self, values: &[(usize, Datum)]) -> Arc<Shared> {
         let mut params = self.context.params.to_vec();
-        for (index, value) in values {
-            if params.len() <= *index {
-                params.resize(index + 1, Datum::Null);
-            }
-            params[*index] = value.clone();
-        }
+        set_params(&mut params, values);
         let mut context = self.context.clone();
         context.params = params.into();
         let splits_batches = self.splits_batches || values.iter().any(|it| is_wide(&it.1));
@@ -324,8 +336,11 @@ impl Shared {
         subplan_call: &SubplanCall,
     ) -> Result<Datum> {
         let (node, number) = correlated.subplan(index)?;
-        let shared = self.with_params(&subplan_call.params);
-        let mut root = build(node, &shared, number)?;
+        let shared = std::sync::LazyLock::new(|| self.with_params(&subplan_call.params));
+        // The other probes stop at the first row that decides them, and a run of the row executor would read all.
+        let by_rows = matches!(subplan_call.probe, Probe::Scalar { .. })
+            .then(|| correlated.subplans[index].run_with_params(cx, self, node, &subplan_call.params));
+        let mut root = by_rows.flatten().map_or_else(|| build(node, &shared, number), Ok)?;
         let mut row_count = 0;
         let (mut value, mut unknown) = (Datum::Null, false);
         loop {

@@ -129,6 +129,8 @@ pub struct ExecContext {
     pub deferred: Option<Arc<Deferred>>,
     /// Counters of the operators, for EXPLAIN ANALYZE ([`ExecContext::with_metrics`]).
     pub metrics: Option<Arc<metrics::Metrics>>,
+    /// Which executor runs the parts of the plan that run again and again.
+    pub executor: row::ExecutorChoice,
 }
 
 impl ExecContext {

@@ -66,12 +66,24 @@ impl Counters {
 
 /// The counters of all operators of a statement.
 #[derive(Debug, Default)]
-pub struct Metrics(Mutex<Vec<Arc<Counters>>>);
+pub struct Metrics {
+    nodes: Mutex<Vec<Arc<Counters>>>,
+    skips_subplans: bool,
+}
 
 impl Metrics {
+    /// Counters that may miss the runs of correlated subqueries, of the inner sides of dependent joins and of the steps of recursions.
+    pub fn without_subplans() -> Metrics {
+        Metrics { skips_subplans: true, ..Metrics::default() }
+    }
+
+    pub(crate) fn counts_subplans(&self) -> bool {
+        !self.skips_subplans
+    }
+
     /// The counters of a node.
     pub fn node(&self, number: usize) -> Arc<Counters> {
-        let mut nodes = lock(&self.0);
+        let mut nodes = lock(&self.nodes);
         if nodes.len() <= number {
             nodes.resize_with(number + 1, Arc::default);
         }
@@ -92,7 +104,7 @@ impl Metrics {
             is_complete: counters.ends.load(Ordering::Relaxed)
                 >= counters.opens.load(Ordering::Relaxed).max(1),
         };
-        RunMetrics { nodes: lock(&self.0).iter().map(read).collect() }
+        RunMetrics { nodes: lock(&self.nodes).iter().map(read).collect() }
     }
 }
 

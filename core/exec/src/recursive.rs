@@ -6,6 +6,7 @@ use super::distinct::Deduplicator;
 use super::memory::Reservation;
 use super::partition::{LEVEL_MAX, take};
 use super::query::{BoxOperator, Operator, Place, batch_bytes, build};
+use crate::row::Subplan;
 use orrery_base::limits::BATCH_ROW_COUNT;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
 use orrery_plan::PlanNode;
@@ -22,6 +23,7 @@ pub struct Recursive {
     running: Option<BoxOperator>,
     /// The step, and its first node's number in the metrics.
     step: (PlanNode, usize),
+    subplan: Subplan,
     working: usize,
     /// UNION: the rows that came before.
     seen: Option<Deduplicator>,
@@ -52,6 +54,7 @@ impl Recursive {
         Recursive {
             running: Some(anchor),
             step,
+            subplan: Subplan::default(),
             working,
             seen,
             key_count: distinct.unwrap_or(0),
@@ -72,8 +75,12 @@ impl Recursive {
                 self.last_bytes = std::mem::take(&mut self.fresh_bytes);
                 self.running = None;
                 if !rows.is_empty() {
-                    let shared = self.place.shared.with_working(self.working, rows);
-                    self.running = Some(build(&self.step.0, &shared, self.step.1)?);
+                    let ((node, number), shared) = (&self.step, &self.place.shared);
+                    self.running =
+                        Some(match self.subplan.run_step(cx, shared, node, (self.working, &rows)) {
+                            Some(finished) => finished,
+                            None => build(node, &shared.with_working(self.working, rows), *number)?,
+                        });
                 }
                 continue;
             };

@@ -227,6 +227,7 @@ pub fn context(work_memory_bytes: usize) -> ExecContext {
         parts: None,
         deferred: None,
         metrics: None,
+        executor: crate::row::ExecutorChoice::Batch,
     }
     .with_metrics()
 }

@@ -24,6 +24,7 @@ use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec as exec;
 use orrery_types::catalog::triggers::Timing;
 
+use orrery_exec::row::ExecutorChoice;
 use orrery_exec::{DmlOutcome, ExecContext, Parts, Query};
 
 use orrery_parse::ast::{Level, Statement as Ast};
@@ -542,6 +543,12 @@ impl Running<'_> {
             parts: None,
             deferred: self.state.explicit.as_ref().map(|explicit| explicit.deferred.clone()),
             metrics: None,
+            // The row executor reads only the current snapshot.
+            executor: if self.scope.is_time_travel {
+                ExecutorChoice::Batch
+            } else {
+                self.state.settings.executor
+            },
         };
         // A routine's values have their types already.
         context.params = if self.scope.calls.frame.is_some() {
@@ -575,7 +582,7 @@ impl Running<'_> {
         let types = param_types(statement);
         // Only the batch executor counts the rows of each operator.
         let metrics = self.state.run.as_ref().and_then(|run| run.watch.get()?.counters_of(&ready.bound));
-        let is_counted = metrics.is_some() && self.state.settings.executor != exec::row::ExecutorChoice::Row;
+        let is_counted = metrics.is_some() && self.state.settings.executor != ExecutorChoice::Row;
         if !is_counted && let Some((row_count, rows)) = self.run_by_rows(statement, ready, params).await? {
             return self.finished_by_rows(statement, row_count, rows).await;
         }

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use orrery_base::Result;
 use orrery_expr::functions;
-use orrery_types::columns::{array_of, datum_at};
-use orrery_types::datum::Datum;
+use orrery_types::columns::datum_at;
 
 use super::cell::Cell;
 use super::expr::{KERNEL_WORK, RowExpr};
@@ -37,7 +36,7 @@ struct Groups {
     /// For each row that a call takes: the call's position, and the row's group.
     rows: Vec<(usize, u32)>,
     /// The arguments of those rows, with the call's position.
-    args: Vec<(usize, Datum)>,
+    args: Vec<(usize, Cell)>,
 }
 
 impl Aggregate {
@@ -45,9 +44,12 @@ impl Aggregate {
     pub(super) fn run<'a>(&self, frame: &mut Frame<'a>, sink: Sink<'_, 'a>) -> Step<bool> {
         let mut groups = Groups::default();
         let wants_more = self.input.run(frame, &mut |frame| {
+            if self.keys.is_empty() {
+                return self.collect(0, &mut groups, frame).map(|()| true);
+            }
             frame.group_key(&self.keys)?;
             let mut group = groups.numbers.get(&frame.scratch.key).copied();
-            if group.is_none() && !self.keys.is_empty() {
+            if group.is_none() {
                 let key = frame.scratch.key.clone();
                 if self.sorted && !self.give(&std::mem::take(&mut groups), frame, sink)? {
                     return Ok(false);
@@ -68,7 +70,11 @@ impl Aggregate {
             }
             if !call.function.is_count() {
                 for arg in &call.args {
-                    groups.args.push((position, arg.datum(frame)?));
+                    let cell = arg.eval(frame)?;
+                    if let Cell::Bytes(span) = cell {
+                        frame.spend_bytes(span.len())?;
+                    }
+                    groups.args.push((position, cell));
                 }
             } else if let Some(arg) = call.args.first()
                 && arg.eval(frame)? == Cell::Null
@@ -113,16 +119,14 @@ impl Call {
             return Ok(());
         }
         let types: Vec<_> = self.args.iter().map(|it| it.ty).collect();
-        let values = || groups.args.iter().filter(|it| it.0 == position).map(|it| &it.1);
-        let columns =
-            types.iter().enumerate().map(|(arg, ty)| array_of(values().skip(arg).step_by(types.len()), *ty));
+        let values = || groups.args.iter().filter(|it| it.0 == position).map(|(_, cell)| *cell);
+        let rows = Vec::from_iter(rows);
+        let column = |(arg, ty): (usize, &_)| {
+            frame.scratch.arena.column(values().skip(arg).step_by(types.len()), *ty, rows.len())
+        };
+        let columns = types.iter().enumerate().map(column);
         let mut accumulator = (self.function.accumulator)(&types);
-        accumulator.update(
-            &columns.collect::<Result<Vec<_>>>()?,
-            &rows.collect::<Vec<_>>(),
-            None,
-            results.len(),
-        )?;
+        accumulator.update(&columns.collect::<Result<Vec<_>>>()?, &rows, None, results.len())?;
         let array = accumulator.finish(results.len())?;
         for (group, result) in results.iter_mut().enumerate() {
             *result =

@@ -2,7 +2,10 @@
 
 use std::cmp::Ordering;
 
+use arrow_array::ArrayRef;
+use arrow_buffer::NullBufferBuilder;
 use orrery_base::{Error, Result};
+use orrery_types::columns::ColumnBuilder;
 use orrery_types::datum::Datum;
 use orrery_types::key::KeyWriter;
 use orrery_types::value_ref::ValueRef;
@@ -29,6 +32,12 @@ pub(super) struct Span {
 /// The bytes of a run. It only grows until the run ends, so cells stay valid.
 #[derive(Clone, Default)]
 pub(super) struct Arena(pub(super) Vec<u8>);
+
+impl Span {
+    pub(super) fn len(self) -> usize {
+        (self.end - self.start) as usize
+    }
+}
 
 impl Cell {
     pub(super) const TRUE: Cell = Cell::Word(1);
@@ -96,6 +105,45 @@ impl Arena {
         let start = self.0.len() as u32;
         self.0.extend_from_slice(bytes);
         Span { start, end: self.0.len() as u32 }
+    }
+
+    pub(super) fn concatenate(&mut self, left: Span, right: Span) -> Span {
+        let start = self.0.len() as u32;
+        for part in [left, right] {
+            self.0.extend_from_within(part.start as usize..part.end as usize);
+        }
+        Span { start, end: self.0.len() as u32 }
+    }
+
+    /// A column of these cells, which are about `count`. Errors: XX001, 22021.
+    pub(super) fn column(
+        &self,
+        cells: impl Iterator<Item = Cell>,
+        ty: SqlType,
+        count: usize,
+    ) -> Result<ArrayRef> {
+        // A `numeric(p,s)` has the same bytes in a row and in an array.
+        if let SqlType::Decimal { .. } = ty {
+            let (mut values, mut nulls) = (Vec::with_capacity(count), NullBufferBuilder::new(count));
+            for cell in cells {
+                let bytes = match cell {
+                    Cell::Bytes(span) => self.get(span).try_into().map_err(|_| mistyped())?,
+                    Cell::Null => [0; 16],
+                    Cell::Unset | Cell::Word(_) => return Err(mistyped()),
+                };
+                values.push(i128::from_le_bytes(bytes));
+                nulls.append(cell != Cell::Null);
+            }
+            return columns::decimal_array(values, nulls.finish(), ty);
+        }
+        let mut builder = ColumnBuilder::new(ty, count);
+        for cell in cells {
+            match self.value(cell, ty)? {
+                ValueRef::Text(text) => builder.push_bytes(text.as_bytes())?,
+                value => builder.push(&value.into())?,
+            }
+        }
+        builder.finish()
     }
 
     /// Errors: XX000 for a value of another type.

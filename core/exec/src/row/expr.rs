@@ -1,4 +1,4 @@
-//! Expressions over registers. Control flow, comparisons and integer arithmetic are computed here; any other call goes to its kernel.
+//! Expressions over registers. Control flow, comparisons, integer arithmetic and `||` are computed here; any other call goes to its kernel.
 
 use orrery_base::Governor;
 use orrery_expr::functions::EvalContext;
@@ -31,6 +31,10 @@ pub(super) enum Node {
     /// A cast that keeps the cell if it fits: between integer types, or to `varchar`.
     Fit(Box<RowExpr>),
     Integer(fn(i64, i64) -> Option<i64>, Box<[RowExpr; 2]>),
+    /// `||` of two texts.
+    Concatenate(Box<[RowExpr; 2]>),
+    /// An integer as text.
+    Digits(Box<RowExpr>),
     Compare(Comparison, Box<[RowExpr; 2]>),
     /// AND or OR, with the value that decides it.
     Connective(Cell, Vec<RowExpr>),
@@ -132,6 +136,17 @@ impl RowExpr {
                     _ => Cell::Null,
                 }
             }
+            Node::Concatenate(operands) => match (operands[0].eval(frame)?, operands[1].eval(frame)?) {
+                (Cell::Bytes(left), Cell::Bytes(right)) => {
+                    frame.spend_bytes(left.len() + right.len())?;
+                    Cell::Bytes(frame.scratch.arena.concatenate(left, right))
+                }
+                _ => Cell::Null,
+            },
+            Node::Digits(input) => match input.eval(frame)? {
+                Cell::Word(word) => Cell::Bytes(frame.scratch.arena.push(word.to_string().as_bytes())),
+                _ => Cell::Null,
+            },
             Node::Compare(comparison, operands) => {
                 let cells = [operands[0].eval(frame)?, operands[1].eval(frame)?];
                 let order = frame.scratch.arena.compare(cells, [operands[0].ty, operands[1].ty])?;
@@ -201,6 +216,7 @@ fn connective(deciding: Cell, operands: &[RowExpr], frame: &mut Frame<'_>) -> St
 
 #[inline(never)]
 fn kernel(expr: &Expr, args: &[RowExpr], frame: &mut Frame<'_>) -> Step<Cell> {
+    frame.spend_kernel_call()?;
     let params = args.iter().map(|it| it.datum(frame)).collect::<Step<Vec<_>>>()?;
     let governor = Governor::bounded(256 * frame.budget.work as u64, frame.budget.bytes);
     let at = frame.context;

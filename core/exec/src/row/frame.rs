@@ -14,6 +14,7 @@ use orrery_types::text::FormatSettings;
 
 use super::RowOutcome;
 use super::cell::{Arena, Cell, Span};
+use crate::Batch;
 use crate::dml::{Deferred, Event};
 
 /// An idle session keeps buffers up to this size.
@@ -124,12 +125,16 @@ pub(super) struct Slot {
 pub(super) struct Budget {
     pub(super) work: usize,
     pub(super) bytes: usize,
+    /// A kernel costs about as much for one row as for a batch, so beyond this many calls the batch executor is the faster.
+    pub(super) kernel_calls: usize,
 }
 
 pub(super) struct Frame<'a> {
     pub(super) context: &'a RowContext<'a>,
     pub(super) scratch: &'a mut RowScratch,
     pub(super) budget: Budget,
+    /// In a step of a recursion: the rows that the last round gave.
+    pub(super) working: &'a [Batch],
 }
 
 impl<'a> Frame<'a> {
@@ -145,7 +150,7 @@ impl<'a> Frame<'a> {
         scratch.registers.clear();
         scratch.registers.resize(register_count, Cell::Unset);
         scratch.scanned_rows = 0;
-        Frame { context, scratch, budget }
+        Frame { context, scratch, budget, working: &[] }
     }
 
     #[inline]
@@ -186,6 +191,12 @@ impl<'a> Frame<'a> {
     pub(super) fn spend(&mut self, work: usize) -> Step {
         self.budget.work = self.budget.work.checked_sub(work).ok_or(Stop::OverBudget)?;
         if self.scratch.arena.0.len() > self.budget.bytes { Err(Stop::OverBudget) } else { Ok(()) }
+    }
+
+    #[inline]
+    pub(super) fn spend_kernel_call(&mut self) -> Step {
+        self.budget.kernel_calls = self.budget.kernel_calls.checked_sub(1).ok_or(Stop::OverBudget)?;
+        Ok(())
     }
 
     /// Counts the work of copying or comparing bytes.

@@ -17,6 +17,7 @@ mod frame;
 mod operator;
 mod result;
 mod scan;
+mod subplan;
 mod table;
 mod triggers;
 mod write;
@@ -27,10 +28,12 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use orrery_base::PagePtr;
 use orrery_plan::{Field, Statement};
 
+use crate::Batch;
 use frame::{Budget, Frame, Slot, Step, Stop};
 pub use frame::{RowContext, RowScratch, RowSequences};
 use operator::RowOp;
 pub use result::{OwnedRows, ResultRow, RowSet};
+pub(crate) use subplan::Subplan;
 
 /// After a run has exceeded its budget, this many go straight to the batch executor.
 const SKIPPED_RUN_COUNT: u32 = 64;
@@ -105,6 +108,18 @@ impl RowPlan {
 
     /// Runs it once.
     pub fn run(&self, context: &RowContext<'_>, scratch: &mut RowScratch, take: TakeRows<'_>) -> RowOutcome {
+        self.run_over(context, &[], scratch, take)
+    }
+
+    /// The same for a step of a recursion, whose last round gave the `working` rows.
+    #[inline]
+    fn run_over(
+        &self,
+        context: &RowContext<'_>,
+        working: &[Batch],
+        scratch: &mut RowScratch,
+        take: TakeRows<'_>,
+    ) -> RowOutcome {
         if let skipped @ 1.. = self.skipped_runs.load(Relaxed) {
             self.skipped_runs.store(skipped - 1, Relaxed);
             return RowOutcome::Fallback;
@@ -114,7 +129,7 @@ impl RowPlan {
             return RowOutcome::Fallback;
         }
         let start = self.takes_locks.then(|| context.txn.savepoint());
-        let mut frame = Frame::new(context, scratch, self.register_count, self.budget);
+        let mut frame = Frame { working, ..Frame::new(context, scratch, self.register_count, self.budget) };
         match self.produce(&mut frame, take) {
             Ok(row_count) => {
                 frame.finish();

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use orrery_plan::JoinKind;
+use orrery_types::columns::datum_at;
 
 use super::aggregate::Aggregate;
 use super::cell::Cell;
@@ -14,6 +15,8 @@ use super::write::Write;
 pub(super) enum RowOp {
     Values(Vec<Vec<Assignment>>),
     Scan(Box<Scan>),
+    /// The rows of [`Frame::working`]: for each register, which of their columns it gets.
+    Working(Vec<(usize, Slot)>),
     Filter(Box<RowOp>, RowExpr),
     Project(Box<RowOp>, Vec<Assignment>),
     Join(Box<Join>),
@@ -53,6 +56,7 @@ impl RowOp {
         match self {
             RowOp::Values(rows) => each(rows, |row| frame.assign(row).and_then(|()| sink(frame))),
             RowOp::Scan(scan) => scan.run(frame, sink),
+            RowOp::Working(columns) => working(columns, frame, sink),
             RowOp::Filter(input, predicate) => input.run(frame, &mut |frame| {
                 if predicate.eval(frame)? == Cell::TRUE { sink(frame) } else { Ok(true) }
             }),
@@ -79,6 +83,20 @@ pub(super) fn each<T>(items: impl IntoIterator<Item = T>, mut f: impl FnMut(T) -
         }
     }
     Ok(true)
+}
+
+#[inline(never)]
+fn working<'a>(columns: &[(usize, Slot)], frame: &mut Frame<'a>, sink: Sink<'_, 'a>) -> Step<bool> {
+    each(frame.working, |batch| {
+        each(0..batch.row_count, |row| {
+            frame.spend(1)?;
+            for (column, slot) in columns {
+                let cell = frame.store(&datum_at(&*batch.columns[*column], slot.ty, row)?, slot.ty)?;
+                frame.set(*slot, cell);
+            }
+            sink(frame)
+        })
+    })
 }
 
 #[inline(never)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use orrery_base::Result;
 use orrery_plan::Field;
-use orrery_types::columns::{Batch, ColumnBuilder, datum_at};
+use orrery_types::columns::{Batch, datum_at};
 use orrery_types::value_ref::ValueRef;
 
 use super::cell::{Arena, Cell, is_integer, is_string};
@@ -69,14 +69,8 @@ impl<'a> RowSet<'a> {
     pub fn batch(&self, first: usize) -> Result<Option<Batch>> {
         let Some(fields) = self.fields().filter(|_| first < self.row_count) else { return Ok(None) };
         let column = |(index, field): (usize, &Field)| {
-            let mut builder = ColumnBuilder::new(field.ty, self.row_count - first);
-            for row in self.rows().skip(first) {
-                match row.value(index)? {
-                    ValueRef::Text(text) => builder.push_bytes(text.as_bytes())?,
-                    value => builder.push(&value.into())?,
-                }
-            }
-            builder.finish()
+            let cells = self.cells[first * fields.len() + index..].iter().step_by(fields.len());
+            self.arena.column(cells.copied(), field.ty, self.row_count - first)
         };
         Ok(Some(Batch {
             columns: fields.iter().enumerate().map(column).collect::<Result<_>>()?,

@@ -14,6 +14,12 @@ pub enum Operator {
     Subtract,
     /// `*`
     Multiply,
+    /// `/`
+    Divide,
+    /// `%`
+    Remainder,
+    /// `||`
+    Concatenate,
     /// LIKE
     Like,
     /// NOT LIKE
@@ -45,6 +51,9 @@ impl Operator {
             b"+" => Operator::Add,
             b"-" => Operator::Subtract,
             b"*" => Operator::Multiply,
+            b"/" => Operator::Divide,
+            b"%" => Operator::Remainder,
+            b"||" => Operator::Concatenate,
             b"~~" => Operator::Like,
             b"!~~" => Operator::NotLike,
             b"~~*" => Operator::LikeFolded,

@@ -6,8 +6,8 @@ use orrery_expr::{Expr, SubqueryUse};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 
-use super::Compiler;
-use crate::row::cell::{Arena, Cell, have_same_form, is_comparable, is_integer, is_word};
+use super::{Compiler, Unit};
+use crate::row::cell::{Arena, Cell, have_same_form, is_comparable, is_integer, is_string, is_word};
 use crate::row::expr::{Node, RowExpr};
 use crate::row::frame::Slot;
 
@@ -32,7 +32,12 @@ impl Compiler<'_> {
         let compiled = RowExpr { node: self.nested(|it| it.expr_node(expr, row))?, ty };
         let is_costly = match compiled.node {
             Node::Param(_) => !is_word(ty),
-            Node::Literal(_) | Node::Kernel(..) | Node::Exists(_) | Node::Scalar(..) => true,
+            Node::Literal(_)
+            | Node::Concatenate(_)
+            | Node::Digits(_)
+            | Node::Kernel(..)
+            | Node::Exists(_)
+            | Node::Scalar(..) => true,
             _ => false,
         };
         let is_outer =
@@ -65,7 +70,12 @@ impl Compiler<'_> {
             Expr::Literal { value, .. } => Node::Literal(value.clone()),
             Expr::Param { index, .. } if *index < self.plan.param_types.len() => Node::Param(*index),
             Expr::Param { index, .. } => {
-                RowExpr::of(self.outer.iter().rfind(|it| it.0 == *index)?.1).into_type(ty).node
+                match (self.outer.iter().rfind(|(own, _)| own == index), self.unit) {
+                    (Some((_, slot)), _) => RowExpr::of(*slot).into_type(ty).node,
+                    // The batch executor has put the values of its own outer rows after the statement's parameters.
+                    (None, Unit::Subplan { .. }) => Node::Param(*index),
+                    (None, Unit::Statement) => return None,
+                }
             }
             Expr::Column { id, .. } => RowExpr::of(*row.get(*id)?).into_type(ty).node,
             Expr::And(operands) => Node::Connective(Cell::FALSE, self.all_as(operands, ty, row)?),
@@ -88,6 +98,9 @@ impl Compiler<'_> {
             Expr::Cast { input, ty, explicit, .. } if keeps_cell(input.ty(), *ty, *explicit) => {
                 Node::Fit(self.boxed(input, row)?)
             }
+            Expr::Cast { input, ty: SqlType::Text, .. } if is_integer(input.ty()) => {
+                Node::Digits(self.boxed(input, row)?)
+            }
             Expr::InList { list, .. } if list.len() > super::EXPRESSION_COUNT_MAX => return None,
             Expr::InList { input, list }
                 if is_comparable(input.ty()) && !list.is_empty() && !list.iter().any(Datum::is_null) =>
@@ -98,6 +111,8 @@ impl Compiler<'_> {
             }
             Expr::Cast { .. } | Expr::InList { .. } | Expr::IsNotDistinct(..) => self.kernel(expr, row)?,
             Expr::Call { function, args, .. } => self.call(expr, function, args, row)?,
+            // The batch executor runs it once for the whole statement.
+            Expr::Subquery { args, .. } if args.is_empty() && self.unit != Unit::Statement => return None,
             Expr::Subquery { index, kind, args, .. } => {
                 let node = self.plan.subqueries.get(*index)?;
                 match kind {
@@ -134,6 +149,17 @@ impl Compiler<'_> {
                 }
                 Some(Operator::Multiply) if on_integers => {
                     return Some(Node::Integer(i64::checked_mul, operands()?));
+                }
+                Some(Operator::Divide) if on_integers => {
+                    return Some(Node::Integer(i64::checked_div, operands()?));
+                }
+                Some(Operator::Remainder) if on_integers => {
+                    return Some(Node::Integer(i64::checked_rem, operands()?));
+                }
+                Some(Operator::Concatenate)
+                    if function.args == [SqlType::Text; 2] && is_string(a.ty()) && is_string(b.ty()) =>
+                {
+                    return Some(Node::Concatenate(operands()?));
                 }
                 _ => {}
             }

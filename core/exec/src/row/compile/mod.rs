@@ -5,7 +5,7 @@ mod query;
 mod write;
 
 use orrery_expr::Expr;
-use orrery_plan::{Field, Plan, Statement};
+use orrery_plan::{Field, Plan, PlanNode, Statement};
 use orrery_types::SqlType;
 
 use super::expr::{Assignment, Node, RowExpr};
@@ -21,14 +21,28 @@ const DEPTH_MAX: usize = 32;
 const OPERATOR_COUNT_MAX: usize = 48;
 const EXPRESSION_COUNT_MAX: usize = 4096;
 
-const BUDGET: Budget = Budget { work: 1 << 13, bytes: 1 << 20 };
-const FORCED_BUDGET: Budget = Budget { work: 1 << 16, bytes: 4 << 20 };
+const BUDGET: Budget = Budget { work: 1 << 13, bytes: 1 << 20, kernel_calls: usize::MAX };
+const FORCED_BUDGET: Budget = Budget { work: 1 << 16, bytes: 4 << 20, kernel_calls: usize::MAX };
+/// So many calls of kernels take as long as the batch executor needs to begin a query, or to build the operators of a subplan.
+const QUERY_KERNEL_CALLS_MAX: usize = 48;
+const SUBPLAN_KERNEL_CALLS_MAX: usize = 12;
 
 /// An operator, and the registers of its columns.
 type Compiled = (RowOp, Vec<Slot>);
 
+/// What is being compiled.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Unit {
+    Statement,
+    /// A part of a plan that the batch executor runs. If it is the step of a recursion, it may read that recursion's working table.
+    Subplan {
+        working: Option<usize>,
+    },
+}
+
 struct Compiler<'a> {
     plan: &'a Plan,
+    unit: Unit,
     checks_estimates: bool,
     is_write: bool,
     /// The registers of the parameters that stand for columns of outer rows, the innermost last.
@@ -53,17 +67,7 @@ pub(super) fn statement(statement: &Statement, choice: ExecutorChoice) -> Option
         return None;
     }
     let is_write = statement.target().is_some();
-    let mut compiler = Compiler {
-        plan,
-        checks_estimates,
-        is_write,
-        outer: Vec::new(),
-        register_count: 0,
-        operator_count: 0,
-        expression_count: 0,
-        depth: 0,
-        calls_functions: false,
-    };
+    let mut compiler = Compiler { is_write, ..Compiler::new(plan, Unit::Statement, checks_estimates) };
     let rows = match statement {
         Statement::Query(_) => compiler.node(&plan.root, None),
         Statement::Insert(insert) => compiler.insert(insert),
@@ -77,26 +81,79 @@ pub(super) fn statement(statement: &Statement, choice: ExecutorChoice) -> Option
         Some(returning) => (compiler.project(rows, &returning.exprs)?, Some(&returning.fields[..])),
         None => (rows, (!is_write).then_some(&plan.root.fields[..])),
     };
-    let (root, output) = compiler.convert(rows, types_of(fields.unwrap_or_default()));
     Some(RowPlan {
-        root,
-        output,
-        fields: fields.map(Into::into),
-        register_count: compiler.register_count,
-        budget: if choice == ExecutorChoice::Row { FORCED_BUDGET } else { BUDGET },
         takes_locks: is_write || plan.locks_rows(),
-        calls_functions: compiler.calls_functions,
         has_triggers: statement.relations().is_some_and(|it| !it.triggers.is_empty()),
         is_point,
-        skipped_runs: 0.into(),
+        ..compiler.finish(rows, fields, choice)
     })
+}
+
+/// Compiles a node of a plan, as [`Unit::Subplan`].
+pub(super) fn subplan(
+    plan: &Plan,
+    node: &PlanNode,
+    working: Option<usize>,
+    choice: ExecutorChoice,
+) -> Option<RowPlan> {
+    let checks_estimates = choice == ExecutorChoice::Auto;
+    if choice == ExecutorChoice::Batch
+        || plan.tables.iter().any(|table| table.is_maintained())
+        || checks_estimates && node.cost_estimate > COST_MAX
+    {
+        return None;
+    }
+    let mut compiler = Compiler::new(plan, Unit::Subplan { working }, checks_estimates);
+    let rows = compiler.node(node, None)?;
+    Some(compiler.finish(rows, Some(&node.fields), choice))
 }
 
 fn types_of(fields: &[Field]) -> impl Iterator<Item = SqlType> {
     fields.iter().map(|it| it.ty)
 }
 
-impl Compiler<'_> {
+impl<'a> Compiler<'a> {
+    fn new(plan: &'a Plan, unit: Unit, checks_estimates: bool) -> Self {
+        Compiler {
+            plan,
+            unit,
+            checks_estimates,
+            is_write: false,
+            outer: Vec::new(),
+            register_count: 0,
+            operator_count: 0,
+            expression_count: 0,
+            depth: 0,
+            calls_functions: false,
+        }
+    }
+
+    /// A plan that gives these rows, and takes no locks.
+    fn finish(mut self, rows: Compiled, fields: Option<&[Field]>, choice: ExecutorChoice) -> RowPlan {
+        let (root, output) = self.convert(rows, types_of(fields.unwrap_or_default()));
+        let budget = match self.unit {
+            _ if choice == ExecutorChoice::Row => FORCED_BUDGET,
+            Unit::Subplan { .. } => Budget { kernel_calls: SUBPLAN_KERNEL_CALLS_MAX, ..BUDGET },
+            Unit::Statement if self.checks_estimates && !self.is_write && !self.plan.locks_rows() => {
+                Budget { kernel_calls: QUERY_KERNEL_CALLS_MAX, ..BUDGET }
+            }
+            // Changes and locks cost far more in batches than their kernels save, and one row by its key gains nothing from a batch.
+            Unit::Statement => BUDGET,
+        };
+        RowPlan {
+            root,
+            output,
+            fields: fields.map(Into::into),
+            register_count: self.register_count,
+            budget,
+            takes_locks: false,
+            calls_functions: self.calls_functions,
+            has_triggers: false,
+            is_point: false,
+            skipped_runs: 0.into(),
+        }
+    }
+
     fn slot(&mut self, ty: SqlType) -> Slot {
         self.register_count += 1;
         Slot { register: self.register_count - 1, ty }

@@ -8,7 +8,7 @@ use orrery_types::catalog::{Entries, Table};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
 
-use super::{Compiled, Compiler, ROW_COUNT_MAX, types_of};
+use super::{Compiled, Compiler, ROW_COUNT_MAX, Unit, types_of};
 use crate::row::aggregate::{Aggregate, Call};
 use crate::row::cell::{have_same_form, is_integer};
 use crate::row::expr::RowExpr;
@@ -108,11 +108,19 @@ impl Compiler<'_> {
             Op::Distinct { input } => self
                 .node(input, wanted)
                 .map(|(input, row)| (RowOp::Distinct(Box::new(input), row.clone()), row))?,
-            Op::Append { inputs, pruning: None } => self.append(node, inputs, wanted)?,
-            Op::LockRows { input, .. } => {
+            // The filter of a partition that would be pruned lets no row pass.
+            Op::Append { inputs, pruning } if pruning.is_none() || inputs.len() == 1 => {
+                self.append(node, inputs, wanted)?
+            }
+            Op::Working { working, columns } if self.unit == (Unit::Subplan { working: Some(*working) }) => {
+                let slots = self.slots(types_of(&node.fields));
+                (RowOp::Working(columns.iter().copied().zip(slots.iter().copied()).collect()), slots)
+            }
+            Op::LockRows { input, .. } if self.unit == Unit::Statement => {
                 self.node(input, wanted).and_then(|rows| self.lock_rows(rows, &node.op))?
             }
             Op::Append { .. }
+            | Op::LockRows { .. }
             | Op::SystemViewScan { .. }
             | Op::GenerateSeries { .. }
             | Op::Fetch { .. }
