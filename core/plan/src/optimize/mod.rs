@@ -37,6 +37,7 @@ mod partial;
 mod partitions;
 mod paths;
 pub mod pruning;
+mod reduced_aggregates;
 mod rules;
 mod runtime_filters;
 mod search;
@@ -333,6 +334,8 @@ impl Planner {
         }
         self.hidden.put_in(&mut root, &self.parameters);
         self.parameters.guard_estimates(&root);
+        let read = used(&root);
+        self.reduce_aggregates(&mut root, &read);
         self.group_early(&mut root);
         let paths = self.paths(&root, &Wanted::default(), &used(&root));
         let best = paths::cheapest(&paths, None);
