@@ -8,10 +8,12 @@
 //! | 20 to 23 | bytes of a row, its own cost times ten, parts of its expressions, columns of variable length |
 //! | 24, 25 | rows and columns of its table |
 //! | 26 to 30 | 64 if it runs in parallel, keeps the first rows only, is the root, gets a runtime filter, is of a subquery |
+//! | 31 | 64 if its table is in column leaves |
 //!
-//! Counts are 4 log2(1 + n). Rows are those that are asked for: below a LIMIT, a share of the estimate.
+//! Its own cost has the prices of its functions and cache misses in it. Counts are 4 log2(1 + n). Rows are those that are asked for: below a LIMIT, a share of the estimate.
 
 use crate::nodes::{inputs, own_exprs};
+use crate::optimize::cost::without_penalties;
 use crate::optimize::width_of;
 use crate::reasons::log_of;
 use crate::{Op, Parallelism, Plan, PlanNode};
@@ -45,7 +47,8 @@ fn add(node: &PlanNode, share: f64, all: &mut Vec<Features>) {
         _ => share,
     };
     let rows_of = |place: usize| below.get(place).map_or(0.0, |it| it.row_estimate * share_of(place));
-    let own_cost = node.cost_estimate - below.iter().map(|it| it.cost_estimate).sum::<f64>();
+    let own_cost = without_penalties(node.cost_estimate)
+        - below.iter().map(|input| without_penalties(input.cost_estimate)).sum::<f64>();
     let mut part_count = 0;
     own_exprs(node, &mut |expr| {
         expr.any(&mut |_| {
@@ -54,11 +57,11 @@ fn add(node: &PlanNode, share: f64, all: &mut Vec<Features>) {
         });
     });
     let widths = || node.fields.iter().map(|it| width_of(it.ty));
-    let (table_rows, table_columns) = match &node.op {
+    let table = match &node.op {
         Op::TableScan { table, .. } | Op::IndexScan { table, .. } | Op::IndexJoin { table, .. } => {
-            (table.assumed_rows() as f64, table.columns.len() as f64)
+            Some(table)
         }
-        _ => (0.0, 0.0),
+        _ => None,
     };
     let counts = [
         node.row_estimate * share,
@@ -69,8 +72,8 @@ fn add(node: &PlanNode, share: f64, all: &mut Vec<Features>) {
         10.0 * own_cost.max(0.0) * if below.is_empty() { share } else { share_of(0) },
         f64::from(part_count),
         widths().filter(|width| *width > 16.0).count() as f64,
-        table_rows,
-        table_columns,
+        table.map_or(0.0, |table| table.assumed_rows() as f64),
+        table.map_or(0.0, |table| table.columns.len() as f64),
     ];
     let mut features = [0; FEATURE_COUNT];
     features[kind(&node.op)] = SET;
@@ -79,6 +82,7 @@ fn add(node: &PlanNode, share: f64, all: &mut Vec<Features>) {
     }
     features[26] = flag(node.parallelism != Parallelism::Serial);
     features[27] = flag(matches!(node.op, Op::Sort { limit: Some(_), .. }));
+    features[31] = flag(table.is_some_and(|table| table.live_rows.are_in_columns()));
     all.push(features);
     below.iter().enumerate().for_each(|(place, input)| add(input, share_of(place), all));
 }

@@ -199,6 +199,9 @@ const COLUMN_OPERATOR: f64 = 0.0005;
 const ROW_ASSEMBLY: f64 = 0.3;
 /// A unit of cost is about so much time on the machine where the functions were measured.
 const NANOS_PER_UNIT: f64 = 1500.0;
+/// A hash table beyond this size misses the processor's cache. A miss takes so long, though the table prefetches.
+const CACHE_BYTES: f64 = 2e6;
+const CACHE_MISS_NANOS: f64 = 25.0;
 /// Bytes a sort or a hash table may take before it is reckoned to spill.
 const WORK_MEMORY_BYTES: f64 = 64e6;
 /// Bytes of a page, as far as prices go.
@@ -207,6 +210,11 @@ pub(super) const PAGE_BYTES: f64 = 8192.0;
 /// Bytes written out and read again.
 fn spilled(bytes: f64) -> f64 {
     2.0 * bytes / PAGE_BYTES * SEQ_PAGE
+}
+
+/// What one access to a hash table of this size costs in cache misses.
+fn cache_misses(table_bytes: f64) -> f64 {
+    (1.0 - CACHE_BYTES / table_bytes.max(CACHE_BYTES)) * CACHE_MISS_NANOS / NANOS_PER_UNIT
 }
 
 /// log2 of a row count, by its integer part: the same bits on every platform.
@@ -236,12 +244,13 @@ impl CostModel for FixedPrices {
             }
             Step::HashJoin { probe, build, keys, residual, rows } => {
                 let keys = keys as f64;
-                let startup = build.rows * (CPU_OPERATOR * keys + CPU_TUPLE);
                 let bytes = build.rows * (build.width + 16.0);
+                let access = CPU_OPERATOR * keys + cache_misses(bytes);
+                let startup = build.rows * (access + CPU_TUPLE);
                 let spill =
                     if bytes > WORK_MEMORY_BYTES { spilled(bytes + probe.rows * probe.width) } else { 0.0 };
                 let work = rows * (CPU_TUPLE + CPU_OPERATOR * residual as f64);
-                Cost { startup, total: startup + probe.rows * CPU_OPERATOR * keys + work + spill }
+                Cost { startup, total: startup + probe.rows * access + work + spill }
             }
             Step::MergeJoin { compared, keys, residual, rows } => {
                 all(compared * CPU_OPERATOR * keys as f64
@@ -263,11 +272,12 @@ impl CostModel for FixedPrices {
             Step::Window { rows, calls } => all(rows * (CPU_TUPLE + CPU_OPERATOR * calls as f64)),
             Step::Aggregate { input, groups, exprs, grouping } => {
                 let is_hashed = grouping == Grouping::Hashed;
-                let spills =
-                    grouping != Grouping::Sorted && groups.rows * (groups.width + 32.0) > WORK_MEMORY_BYTES;
+                let bytes = groups.rows * (groups.width + 32.0);
+                let spills = grouping != Grouping::Sorted && bytes > WORK_MEMORY_BYTES;
                 let spill = if spills { spilled(input.rows * input.width) } else { 0.0 };
                 // A hash table costs a little more a row than comparing with the row before.
-                let each = CPU_OPERATOR * exprs as f64 + if is_hashed { CPU_OPERATOR } else { 0.0 };
+                let each = CPU_OPERATOR * exprs as f64
+                    + if is_hashed { CPU_OPERATOR + cache_misses(bytes) } else { 0.0 };
                 let total = input.rows * each + groups.rows * CPU_TUPLE + spill;
                 Cost { startup: if grouping == Grouping::Sorted { 0.0 } else { total }, total }
             }
@@ -288,6 +298,13 @@ impl CostModel for FixedPrices {
 /// What a method costs that is switched off: more than any work.
 pub(super) fn switched(is_on: bool) -> f64 {
     if is_on { 0.0 } else { 1e10 }
+}
+
+/// A cost without the penalties of methods that are switched off.
+pub fn without_penalties(cost: f64) -> f64 {
+    // A difference of two costs may fall just short of a penalty, and must then count as 0.
+    let penalty_count = (cost / switched(false)).round();
+    (cost - penalty_count * switched(false)).max(0.0)
 }
 
 #[cfg(test)]
