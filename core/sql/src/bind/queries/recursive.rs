@@ -10,6 +10,7 @@ use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_types::CastContext;
 use orrery_types::LogicalType;
 use orrery_types::RowFields;
+use orrery_types::SqlType;
 
 fn refuse(message: String, at: u32) -> Error {
     Error::new(SqlState::INVALID_RECURSION, message).at(at)
@@ -100,12 +101,8 @@ impl Binder<'_> {
         right: &SetExpr,
         at: u32,
     ) -> Result<Option<(Query, Query)>> {
-        let anchor = self.set_operand(left)?;
-        let mut fields = anchor.fields.clone();
-        for (field, name) in fields.iter_mut().zip(&definition.columns) {
-            field.name.clone_from(&name.text);
-        }
-        let mut step = self.step_after(&anchor, fields, right)?;
+        let mut anchor = self.set_operand(left)?;
+        let mut step = self.step_after(&mut anchor, &definition.columns, right, at)?;
         if self.shared.with.recursions.last().is_none_or(|it| it.used_at.is_none()) {
             return Ok(None);
         }
@@ -131,31 +128,41 @@ impl Binder<'_> {
         Ok(Some((anchor, step)))
     }
 
-    /// Binds the recursive term. It first assumes that the anonymous rows of all steps have the fields of the first.
-    fn step_after(
-        &mut self,
-        anchor: &Query,
-        fields: Vec<orrery_plan::Field>,
-        term: &SetExpr,
-    ) -> Result<Query> {
-        // The rows of later steps need not be of the domains of the first.
-        let mut types = Vec::from_iter(
-            self.column_types(&anchor.output).into_iter().map(|ty| LogicalType { domain: None, ..ty }),
-        );
+    /// Binds the recursive term. It first assumes that the anonymous rows of all steps have the fields of the first, and that their values
+    /// have its precisions and lengths. Where they do not, the anchor's column loses that limit.
+    fn step_after(&mut self, anchor: &mut Query, names: &[Name], term: &SetExpr, at: u32) -> Result<Query> {
+        let mut are_fields_known = true;
         loop {
+            let mut fields = anchor.fields.clone();
+            for (field, name) in fields.iter_mut().zip(names) {
+                field.name.clone_from(&name.text);
+            }
+            // The rows of later steps need not be of the domains of the first.
+            let mut types = Vec::from_iter(
+                self.column_types(&anchor.output).into_iter().map(|ty| LogicalType { domain: None, ..ty }),
+            );
+            if !are_fields_known {
+                types.iter_mut().for_each(|ty| ty.fields = RowFields::Unknown);
+            }
             let subquery_count = self.shared.statement.subqueries.len();
             let parameters = self.shared.parameters.saved_parameters();
             let recursion = self.shared.with.recursions.last_mut().expect("it was just pushed");
-            recursion.fields = Some((fields.clone(), types.clone()));
+            recursion.fields = Some((fields, types.clone()));
             recursion.used_at = None;
             let step = self.set_operand(term)?;
             let mut pairs = types.iter().zip(self.column_types(&step.output));
-            if pairs.all(|(assumed, given)| given.fields.merged(assumed.fields.clone()) == assumed.fields) {
+            let has_assumed_fields =
+                pairs.all(|(assumed, given)| given.fields.merged(assumed.fields.clone()) == assumed.fields);
+            let widened = widened_types(anchor, &step);
+            if has_assumed_fields && widened.is_none() {
                 return Ok(step);
             }
-            types.iter_mut().for_each(|ty| ty.fields = RowFields::Unknown);
+            are_fields_known &= has_assumed_fields;
             self.shared.statement.subqueries.truncate(subquery_count);
             self.shared.parameters.restore_parameters(parameters);
+            if let Some(widened) = widened {
+                self.cast_output(anchor, &widened, CastContext::Implicit, at)?;
+            }
         }
     }
 
@@ -202,4 +209,17 @@ impl Binder<'_> {
         self.level.reads_recursion = true;
         Ok(Some(self.working_rows(working, fields, &types)))
     }
+}
+
+/// The anchor's types without the modifiers that the step's values do not keep, if there are such. The literal `1.0` has a scale of 1, and
+/// to keep that would round every later row.
+fn widened_types(anchor: &Query, step: &Query) -> Option<Vec<SqlType>> {
+    let own_types = Vec::from_iter(anchor.fields.iter().map(|field| field.ty));
+    let mut types = own_types.clone();
+    for (ty, given) in types.iter_mut().zip(&step.fields).filter(|(ty, given)| **ty != given.ty) {
+        if given.ty != SqlType::Unknown {
+            *ty = ty.base_of_value();
+        }
+    }
+    (types != own_types).then_some(types)
 }
