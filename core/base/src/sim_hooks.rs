@@ -188,6 +188,7 @@ injected_bugs! {
     RollbackKeepsWrites = "ROLLBACK TO leaves the writes made after the savepoint",
     ReleaseLocksBeforeInstall = "release row locks before the commit is installed",
     FallbackKeepsWrites = "the row executor leaves its writes when it gives a statement up",
+    TrialRepeatsEffects = "try rivals of a query that draws values of a sequence",
     PublishIndexEarly = "publish an index that was built online without its last catch-up",
     GinKeepsOldPostings = "leave a changed row in the posting lists of keys that it lost",
     GistSkipsPendingEntries = "search a GiST index without its pending entries",

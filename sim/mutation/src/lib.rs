@@ -88,6 +88,7 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
         ("Erasure", Workload::Erasure),
         ("LongValue", Workload::Erasure),
         ("Monitor", Workload::Forecasts),
+        ("Trial", Workload::Tuning),
         ("Nonce", Workload::KeyValue),
         ("Rotation", Workload::Erasure),
     ];

@@ -21,12 +21,13 @@ const OP_COUNT_MAX: u64 = 200;
 const STEP_COUNT_MAX: u64 = 5_000_000;
 
 /// What is counted of a recovery's decisions: a kind or a state, and its probe.
-const PROBES: [(&str, &str); 8] = [
+const PROBES: [(&str, &str); 9] = [
     ("warm up", "tuning: caches warmed up"),
     ("setting", "tuning: a setting tried"),
     ("create index", "tuning: an index built"),
     ("keep index", "tuning: an index judged"),
     ("guard", "tuning: a plan tried again"),
+    ("trial", "tuning: a rival plan has won"),
     ("estimates", "tuning: a plan changed by corrections"),
     ("undone", "tuning: a decision undone"),
     ("reverted", "tuning: a decision reverted"),

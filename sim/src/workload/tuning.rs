@@ -1,7 +1,7 @@
 //! The sessions of a database that tunes itself: users, whose tables have no index but their keys, and an operator who tunes, pins and
 //! reverts by chance. A statement takes as long as the scheduler happens to let it, so all that is measured here is a lie.
 //!
-//! What must hold: a query gives the rows that it gives without tuning; a user meets no error but the disk's; a decision has the answer
+//! What must hold: a query gives the rows that it gives without tuning, and has its effects once; a user meets no error but the disk's; a decision has the answer
 //! that it had when it is put again; and the decisions that TUNE has told of outlive a crash.
 
 use super::kv::{self, Legal};
@@ -18,6 +18,11 @@ const ORDER_COUNT: u64 = 1500;
 const CUSTOMER_COUNT: u64 = 300;
 /// Between two statements of a user, at most.
 const PAUSE_MICROS_MAX: u64 = 100_000;
+/// A report runs often enough in a row to earn trials of rival plans.
+const REPORT_RUN_COUNT: usize = 8;
+/// The planner expects to meet such lines early on its way back through them, and few are so.
+const REPORT: &str =
+    "FROM lines l JOIN orders o ON o.id = l.order_id WHERE o.id / 4 < 1 ORDER BY l.id DESC LIMIT 3";
 
 /// What the sessions have found, through all epochs.
 #[derive(Default)]
@@ -62,6 +67,7 @@ pub async fn prepare(cx: &Cx, db: &Database) -> Result<()> {
         &format!(
             "INSERT INTO lines SELECT n, 1 + n * n % {ORDER_COUNT}, n % 5 FROM generate_series(1, 2000) AS s(n)"
         ),
+        "CREATE SEQUENCE draws",
         "ANALYZE",
     ] {
         query(cx, &session, statement).await?;
@@ -102,14 +108,43 @@ pub async fn user(cx: Cx, shared: Shared, (place, count): (u64, u64), mut rng: R
     loop {
         kv::pause(&cx, rng.range(1..PAUSE_MICROS_MAX)).await;
         lock(&shared.findings).op_count += 1;
-        let outcome = match rng.chance(1, 4) {
-            true => query(&cx, &session, &change(&mut rng, place, count)).await.map(drop),
-            false => compare(&cx, &session, &question(&mut rng)).await,
+        let outcome = match rng.below(40) {
+            0 => repeat_report(&cx, &session).await,
+            1 if place == 0 => repeat_draws(&cx, &session).await,
+            2..12 => query(&cx, &session, &change(&mut rng, place, count)).await.map(drop),
+            _ => compare(&cx, &session, &question(&mut rng)).await,
         };
         if let Err(error) = outcome {
             note(&shared, "a user", &error, &[]);
             drop(query(&cx, &session, "ROLLBACK").await);
         }
+    }
+}
+
+/// Runs one query again and again in one snapshot, so that its rivals are tried. It must give the same rows each time.
+async fn repeat_report(cx: &Cx, session: &Session) -> Result<()> {
+    let text = format!("SELECT l.id, o.amount {REPORT}");
+    query(cx, session, "BEGIN ISOLATION LEVEL REPEATABLE READ").await?;
+    let first = query(cx, session, &text).await?;
+    for _ in 1..REPORT_RUN_COUNT {
+        let rows = query(cx, session, &text).await?;
+        if rows != first {
+            return Err(Error::internal(format!("{text} gives {first:?}, and then {rows:?}")));
+        }
+    }
+    query(cx, session, "COMMIT").await.map(drop)
+}
+
+/// The same with a value of a sequence for each run, which nobody else draws from. A rival that ran would leave a gap.
+async fn repeat_draws(cx: &Cx, session: &Session) -> Result<()> {
+    let text = format!("SELECT nextval('draws'), count(*) FROM (SELECT l.id {REPORT}) AS report");
+    let mut drawn = Vec::new();
+    for _ in 0..REPORT_RUN_COUNT {
+        drawn.push(number(&query(cx, session, &text).await?[0][0]));
+    }
+    match drawn.iter().copied().eq(drawn[0]..drawn[0] + REPORT_RUN_COUNT as u64) {
+        true => Ok(()),
+        false => Err(Error::internal(format!("{text} has drawn {drawn:?}"))),
     }
 }
 

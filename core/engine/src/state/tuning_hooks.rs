@@ -176,6 +176,12 @@ pub(crate) trait TrialTrack: Send {
     /// How long a plan takes; `None` if it fails, or is stopped at the limit. Errors: 57014 if the statement itself must end.
     fn run<'a>(&'a mut self, plan: &'a Arc<Plan>, limit_micros: u64) -> BoxFuture<'a, Result<Option<u64>>>;
 
+    /// The session's `orrery.rank_by_network`.
+    fn ranks_by_network(&self) -> bool;
+
+    /// Does long work that cannot give way, where it holds up no other session.
+    fn off_thread(&self, work: &mut dyn FnMut());
+
     /// Gives way, and returns the time since the trials of this call began.
     fn elapsed_micros(&mut self) -> BoxFuture<'_, u64>;
 }

@@ -26,6 +26,7 @@ struct Track<'a> {
     context: ExecContext,
     /// The values that custom plans are made for.
     peeked: Arc<[Datum]>,
+    ranks_by_network: bool,
     begun: Micros,
 }
 
@@ -57,6 +58,7 @@ impl Running<'_> {
             ready,
             context,
             peeked,
+            ranks_by_network: self.state.settings.ranks_by_network,
             begun: self.cx.now(),
         };
         let outcome = watch.tuning.try_rivals(watch, &run.logged, &mut track).await;
@@ -105,6 +107,14 @@ impl TrialTrack for Track<'_> {
             // Another order of evaluation may meet an error that the statement's own plan avoids. Such a rival just loses.
             Ok(outcome.is_ok().then(|| cx.now().saturating_sub(begun)))
         })
+    }
+
+    fn ranks_by_network(&self) -> bool {
+        self.ranks_by_network
+    }
+
+    fn off_thread(&self, work: &mut dyn FnMut()) {
+        self.db.off_thread_if(true, work);
     }
 
     fn elapsed_micros(&mut self) -> BoxFuture<'_, u64> {

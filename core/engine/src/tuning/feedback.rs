@@ -9,10 +9,11 @@ use crate::state::statement_log::plan_history::hundredths;
 use orrery_base::stored;
 use orrery_base::task::lock;
 use orrery_exec::RunMetrics;
-use orrery_learn::Network;
 use orrery_learn::fixed::{ONE, exp2, log2};
 use orrery_learn::trust::Trust;
+use orrery_learn::{Features, Network};
 use orrery_plan::nodes::{inputs, node_count};
+use orrery_plan::optimize::cost::without_penalties;
 use orrery_plan::{Basis, Op, Plan, PlanNode, Rival, factor, log_of};
 use std::sync::Arc;
 
@@ -147,7 +148,7 @@ impl Tuner {
         if is_scored {
             let above = Calibration {
                 network: log2(nanos) - state.network().plan(&features),
-                cost: log2(nanos) - log_of(1.0 + plan.cost()),
+                cost: log2(nanos) - log_of(1.0 + without_penalties(plan.cost())),
             };
             // At first it is a plain mean, so that one cold run does not linger.
             let count = if is_known { u32::MAX } else { state.network_trust.count.saturating_add(1) };
@@ -160,13 +161,13 @@ impl Tuner {
                 self.score(&mut state, Feature::Network, own, other);
             }
         }
-        if features.len() <= SAMPLE_NODE_COUNT_MAX {
-            if state.samples.len() >= SAMPLE_COUNT_MAX {
-                state.samples.pop_front();
-            }
-            let nodes = features.as_flattened().iter().map(|it| *it as u8).collect();
-            state.samples.push_back(Sample { statement, nodes, nanos, cost: hundredths(plan.cost()) });
-        }
+        state.add_sample(statement, plan, &features, nanos);
+    }
+
+    /// Keeps the time of a rival that has run to its end in a trial.
+    pub(super) fn learn_rival_time(&self, statement: u64, rival: &Plan, micros: u64) {
+        let features = rival.features();
+        self.state().add_sample(statement, rival, &features, micros.max(1).saturating_mul(1000));
     }
 
     fn score(&self, state: &mut State, feature: Feature, own: i32, other: i32) {
@@ -195,6 +196,23 @@ impl Tuner {
 }
 
 impl State {
+    fn add_sample(&mut self, statement: u64, plan: &Plan, features: &[Features], nanos: u64) {
+        if features.len() > SAMPLE_NODE_COUNT_MAX {
+            return;
+        }
+        if self.samples.len() >= SAMPLE_COUNT_MAX {
+            self.samples.pop_front();
+        }
+        let nodes = features.as_flattened().iter().map(|feature| feature.cast_unsigned()).collect();
+        self.samples.push_back(Sample {
+            statement,
+            nodes,
+            nanos,
+            cost: hundredths(without_penalties(plan.cost())),
+        });
+        self.fine_tuned.fresh_count += 1;
+    }
+
     /// The trust record of the cost model or of the corrections.
     pub(super) fn trust(&mut self, feature: Feature) -> &mut Trust {
         if feature == Feature::Network { &mut self.network_trust } else { &mut self.corrections_trust }

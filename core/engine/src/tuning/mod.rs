@@ -23,6 +23,7 @@ mod hooks;
 mod layouts;
 mod monitor;
 mod own_indexes;
+mod ranking;
 mod result_cache;
 mod rounds;
 mod saved;
@@ -80,9 +81,10 @@ struct State {
     blocked_indexes: BTreeMap<String, u64>,
     /// The parsed `model`, loaded on first use.
     network: Option<Arc<Network>>,
+    fine_tuned: ranking::FineTuned,
 }
 stored!(State {
-    corrections_trust, network_trust, model, calibration, samples, budget, decisions, trials, blocked_indexes; network
+    corrections_trust, network_trust, model, calibration, samples, budget, decisions, trials, blocked_indexes; network, fine_tuned
 });
 
 impl Default for State {
@@ -101,6 +103,7 @@ impl Default for State {
             trials,
             blocked_indexes,
             network,
+            fine_tuned: ranking::FineTuned::default(),
         }
     }
 }

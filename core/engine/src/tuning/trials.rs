@@ -8,17 +8,18 @@
 use super::Tuner;
 use super::decisions::{Decision, Undo};
 use crate::state::prepared::Ready;
+use crate::state::settings::tuning::Feature;
 use crate::state::statement_log::LoggedStatement;
 use crate::state::statement_log::plan_history::PlanHistory;
 use crate::state::statement_log::plan_trials::{Search, Stage, Winner};
 use crate::state::tuning_hooks::{TrialTrack, Watch};
-use orrery_base::Result;
 use orrery_base::hash::hash64;
+use orrery_base::{Result, SimHooks, injected_bug};
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
 use orrery_learn::times::Window;
 use orrery_plan::nodes::{inputs, own_exprs};
 use orrery_plan::optimize::Guide;
-use orrery_plan::{Outline, Plan, PlanNode, Rival, Statement};
+use orrery_plan::{Outline, Plan, PlanNode, Statement};
 use orrery_sql::bind::Bound;
 use std::sync::Arc;
 
@@ -26,8 +27,6 @@ use std::sync::Arc;
 const RUN_COUNT_MIN: usize = 3;
 /// A shorter statement cannot gain what planning its rivals costs.
 const MICROS_MIN: u64 = 400;
-/// A rival is tried if it is expected to take at most so many times as long as the plan was measured to.
-const EXPECTED_FACTOR_MAX: f64 = 3.0;
 
 /// Two plans' times for the same values. That of the slower may be where it was stopped.
 struct Heat {
@@ -36,7 +35,7 @@ struct Heat {
 }
 
 /// Whether this run of a statement is to try rivals.
-pub(super) fn is_due(history: &PlanHistory, calls: u64, ready: &Ready) -> bool {
+pub(super) fn is_due(hooks: &SimHooks, history: &PlanHistory, calls: u64, ready: &Ready) -> bool {
     let Some(Statement::Query(plan)) = ready.statement() else { return false };
     let outline = &plan.reasons.outline;
     let is_slow = |times: &Window| times.times().len() >= RUN_COUNT_MIN && times.median() >= MICROS_MIN;
@@ -48,7 +47,7 @@ pub(super) fn is_due(history: &PlanHistory, calls: u64, ready: &Ready) -> bool {
         // The outlines of other values would name other partitions, and files would be opened again.
         && !ready.is_narrowed()
         && ready.signature.files.is_empty()
-        && is_repeatable(plan)
+        && (is_repeatable(plan) || injected_bug!(hooks, TrialRepeatsEffects))
 }
 
 /// TRIAL1
@@ -121,7 +120,7 @@ impl Tuner {
         let mut elapsed = track.elapsed_micros().await;
         while elapsed < median
             && trials.has_time(elapsed)
-            && let Some(outline) = search.rivals.pop_front()
+            && let Some((outline, _)) = search.rivals.pop_front()
         {
             // A rival must beat the fastest one so far, or the statement's own plan if none has won yet.
             let leader =
@@ -130,6 +129,8 @@ impl Tuner {
             if let Some(rival) = held_to(track, &outline) {
                 search.tried_count += 1;
                 if let Some(heat) = race(track, &champion, &rival, micros).await? {
+                    self.learn_rival_time(logged.id, &rival, heat.rival_micros);
+                    search.rivals.retain(|(_, expected_micros)| *expected_micros <= heat.rival_micros);
                     search.leader = Some((outline, heat.rival_micros));
                 }
             }
@@ -145,15 +146,15 @@ impl Tuner {
 
     /// The rivals that may be faster than a plan whose runs take `median_micros`.
     fn list_rivals(&self, watch: &Watch, plan: &Plan, median_micros: u64, track: &dyn TrialTrack) -> Search {
-        let guide = Guide { lists_rivals: true, searches_widely: true, ..self.guide(watch.switches) };
+        let mut guide = Guide { lists_rivals: true, searches_widely: true, ..self.guide(watch.switches) };
+        if track.ranks_by_network() && watch.switches.has(Feature::Network) {
+            guide.network = Some(self.ranking_network(track));
+        }
+        let network = guide.network.clone();
         // With its own outline forced, the planner's choice is among the rivals too.
         let listed = track.plan(Guide { outline: Some(plan.reasons.outline.clone()), ..guide });
-        let expected_micros = self.rival_timer();
-        let timed = |rival: &Rival| (expected_micros(rival), rival.outline.clone());
-        let mut rivals = Vec::from_iter(listed.iter().flat_map(|listed| &listed.reasons.rivals).map(timed));
-        rivals.retain(|(micros, _)| *micros <= EXPECTED_FACTOR_MAX * median_micros as f64);
-        rivals.sort_by(|(left, _), (right, _)| left.total_cmp(right));
-        Search { rivals: rivals.into_iter().map(|(_, outline)| outline).collect(), ..Search::default() }
+        let rivals = listed.map(|listed| self.ranked_rivals(&listed, median_micros, network.as_deref()));
+        Search { rivals: rivals.unwrap_or_default().into(), ..Search::default() }
     }
 
     /// Hands a rival that has won twice to the guard.

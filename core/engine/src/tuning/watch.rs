@@ -13,6 +13,7 @@ use crate::state::statement_log::plan_history::{
 use crate::state::statement_log::{LoggedStatement, Measured, Record, StatementRun};
 use crate::state::transaction::Scope;
 use crate::state::tuning_hooks::{TuningHooks as _, Watch};
+use orrery_exec::metrics::Metrics;
 use orrery_learn::decision::Question;
 use orrery_plan::{Outline, Statement};
 use orrery_sql::bind::Bound;
@@ -61,7 +62,7 @@ impl Tuner {
         };
         let has_trial_due = profile.is_large
             && switches.has(Feature::Guard)
-            && trials::is_due(history, counters.calls, ready);
+            && trials::is_due(&db.hooks, history, counters.calls, ready);
         run.watch.get_or_init(|| Watch {
             has_trial_due,
             tuning: db.tuning.clone(),
@@ -70,7 +71,7 @@ impl Tuner {
             bound: ready.bound.clone(),
             text: prepared.parsed.text.clone(),
             profile,
-            metrics: counts.then(Arc::default),
+            metrics: counts.then(|| Arc::new(Metrics::without_subplans())),
         });
     }
 

@@ -18,8 +18,12 @@ fn with_visits() -> Bench {
 
 /// Runs a query, and returns how long the clock says that took.
 fn micros(bench: &mut Bench, query: &str) -> u64 {
+    micros_in_steps(bench, 100, query)
+}
+
+fn micros_in_steps(bench: &mut Bench, step: u64, query: &str) -> u64 {
     let begun = bench.driver.now.load(std::sync::atomic::Ordering::Relaxed);
-    assert_eq!(bench.timed(100, query), ["10", "9", "8", "7", "6", "5", "4", "3", "2", "1"]);
+    assert_eq!(bench.timed(step, query), ["10", "9", "8", "7", "6", "5", "4", "3", "2", "1"]);
     bench.driver.now.load(std::sync::atomic::Ordering::Relaxed) - begun
 }
 
@@ -44,6 +48,22 @@ fn a_rival_that_wins_twice_takes_over_until_that_is_reverted() {
     let reverted = Vec::from_iter((0..12).map(|_| micros(&mut bench, QUERY)));
     assert!(3 * reverted[11] > 2 * times[1], "{reverted:?}");
     assert_eq!(bench.value(TRIALS), "1");
+}
+
+#[test]
+fn the_model_ranks_rivals_when_it_is_asked_to() {
+    let mut bench = with_visits();
+    bench.run("set orrery.rank_by_network = on");
+    // These statements give it enough different plans to be fine-tuned on.
+    for width in 1..=40 {
+        let sums = vec!["sum(order_id)"; width].join(", ");
+        bench.timed(100, &format!("select {sums} from visits where id <= {}", 500 * width));
+    }
+    assert_eq!(bench.value("select count(*) >= 32 from orrery.plan_samples"), "t");
+    // The model predicts a real machine's times, and the query must be slower than those.
+    let times = Vec::from_iter((0..20).map(|_| micros_in_steps(&mut bench, 1000, QUERY)));
+    assert_eq!(bench.value(TRIALS), "1", "{times:?}");
+    assert!(3 * times[19] < 2 * times[1], "{times:?}");
 }
 
 #[test]

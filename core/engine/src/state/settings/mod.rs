@@ -65,6 +65,8 @@ pub struct Settings {
     pub(crate) on_changed_row: OnChangedRow,
     /// `orrery.executor`
     pub(crate) executor: ExecutorChoice,
+    /// `orrery.rank_by_network`
+    pub(crate) ranks_by_network: bool,
     /// `orrery.result_cache`
     pub(crate) result_cache: CacheMode,
     /// `orrery.result_cache_ttl`
@@ -141,6 +143,7 @@ impl Default for Settings {
             methods: Methods::default(),
             on_changed_row: OnChangedRow::Auto,
             executor: ExecutorChoice::Auto,
+            ranks_by_network: false,
             result_cache: CacheMode::Auto,
             result_cache_ttl_ms: TTL_MS_DEFAULT,
             plan_cache_mode: PlanCacheMode::Auto,

@@ -334,6 +334,10 @@ static TABLE: &[Setting] = &[
                 .map(|at| s.executor = [ExecutorChoice::Auto, ExecutorChoice::Row, ExecutorChoice::Batch][at])
         })
         .show(|it| text(EXECUTORS[it.session.executor as usize])),
+    Setting::new("orrery.rank_by_network", "off", Bool)
+        .about(PLANNER, "Whether the learned cost model decides which rival plans are tried.")
+        .set(|settings, to| to.parse(boolean).map(|on| settings.ranks_by_network = on))
+        .show(|shown| switch(shown.session.ranks_by_network)),
     Setting::new("orrery.result_cache", "auto", Enum(CacheMode::NAMES))
         .about(PLANNER, "Which results of queries are cached.")
         .set(|s, to| {

@@ -33,8 +33,8 @@ pub(crate) enum Stage {
 
 #[derive(Clone, Default)]
 pub(crate) struct Search {
-    /// Those not tried yet, the most promising first.
-    pub(crate) rivals: VecDeque<Outline>,
+    /// Those not tried yet, the most promising first. Each has the time that it is expected to take.
+    pub(crate) rivals: VecDeque<(Outline, u64)>,
     pub(crate) tried_count: u64,
     /// The fastest so far, with its time.
     pub(crate) leader: Option<(Outline, u64)>,
