@@ -4,6 +4,7 @@
     python3 bench/plan_samples.py target/dist/orrery samples.jsonl
 
 The work is the streams of `orrery workload`, and random queries over their tables and over random schemas, each with and without indexes.
+The same queries run on both sides of that, so that a statement has two plans for the model to rank.
 No table or query of a benchmark is among it. Only a plan's shortest run is kept, since other processes can only lengthen a run.
 """
 
@@ -62,6 +63,8 @@ class Sampler:
 
     def measure(self, texts: list[str], run_count: int) -> None:
         for start in range(0, len(texts), BATCH_SIZE):
+            # The guard would hold a query to its first plan, and the result cache would answer without any.
+            run(self.engine, "SET orrery.tuning_guard = off; SET orrery.result_cache = off; SET max_parallel_workers_per_gather = 0")
             run(self.engine, "SET work_mem = '64MB'; SET statement_timeout = 400")
             for text in texts[start : start + BATCH_SIZE]:
                 all(run(self.engine, text) for _ in range(run_count))
@@ -85,9 +88,10 @@ def sample_workload(sampler: Sampler, args: argparse.Namespace, name: str) -> No
     references = [(table, column, target) for table, column, target in (it.split(".") for it in REFERENCES[name].split())]
     queries = random_queries.Queries(engine.admin, references, Random(f"{name} {args.seed}"))
     stream = [it for it in script("statements").splitlines() if not it.startswith("--")]
+    drawn = [queries.query() for _ in range(args.queries)]
     for indexes, texts in (("", stream[: len(stream) // 2]), (script("indexes"), stream[len(stream) // 2 :])):
         engine.load(indexes)
-        sampler.measure([queries.query() for _ in range(args.queries)], RUN_COUNT)
+        sampler.measure(drawn, RUN_COUNT)
         sampler.measure(texts, 1)
 
 
@@ -95,9 +99,10 @@ def sample_schema(sampler: Sampler, random: Random, row_count: int, query_count:
     statements, references = random_queries.schema(random, row_count)
     sampler.engine.load(";".join(statements))
     queries = random_queries.Queries(sampler.engine.admin, references, random)
-    sampler.measure([queries.query() for _ in range(query_count)], RUN_COUNT)
+    drawn = [queries.query() for _ in range(query_count)]
+    sampler.measure(drawn, RUN_COUNT)
     sampler.engine.load(";".join(queries.indexes()))
-    sampler.measure([queries.query() for _ in range(query_count)], RUN_COUNT)
+    sampler.measure(drawn, RUN_COUNT)
 
 
 def main() -> None:

@@ -1,5 +1,6 @@
 //! Gradient descent, by burn. Only a plan's whole time is measured, so the error is the difference between log₂ of
 //! the sum of 2^output over its nodes, and log₂ of that time. The loss is its pseudo-Huber function.
+//! A hinge loss is added for each two plans of a statement that are not predicted to be far enough apart, so that it learns to rank rivals.
 //!
 //! All that is random comes from our own generator: burn's is one for the whole process.
 
@@ -15,7 +16,7 @@ use orrery_learn::FEATURE_COUNT;
 use orrery_learn::network::{FIRST_WIDTH, SECOND_WIDTH};
 
 use crate::float::{Dense, FloatNetwork, dot};
-use crate::samples::{Sample, mean};
+use crate::samples::{Pair, Sample, mean, rival_groups, rival_pairs};
 
 const BATCH_SIZE: usize = 32;
 const PEAK_LEARNING_RATE: f64 = 0.01;
@@ -28,6 +29,8 @@ const OUTPUT_SCALE: f64 = 4.0;
 const ERROR_MAX: f64 = 100.0;
 /// In doublings: beyond this the loss is linear. Larger errors come from wrong row estimates, which no weight can explain.
 const HUBER_DELTA: f64 = 0.5;
+/// In doublings: the slower of two rivals should be predicted so much slower, unless it is less so.
+const RANKING_MARGIN: f64 = 1.0;
 
 /// Trains on so many batches.
 pub fn fit(samples: &[Sample], seed: u64, steps: u64) -> Result<FloatNetwork, String> {
@@ -35,13 +38,18 @@ pub fn fit(samples: &[Sample], seed: u64, steps: u64) -> Result<FloatNetwork, St
     let centre = Centre::of(samples);
     let mut model = Model::new(&centre, &mut rng, &device);
     let mut optimizer = AdamWConfig::new().with_weight_decay(WEIGHT_DECAY).init();
-    let mut epoch: Vec<&Sample> = Vec::new();
+    let groups = rival_groups(samples);
+    let mut epoch: Vec<&Vec<&Sample>> = Vec::new();
     for step in 0..steps {
-        if epoch.len() < BATCH_SIZE {
-            epoch = samples.iter().collect();
-            rng.shuffle(&mut epoch);
+        // A statement's plans stay together, so that a batch has pairs of rivals.
+        let mut batch: Vec<&Sample> = Vec::new();
+        while batch.len() < BATCH_SIZE.min(samples.len()) {
+            if epoch.is_empty() {
+                epoch = groups.iter().collect();
+                rng.shuffle(&mut epoch);
+            }
+            batch.extend(epoch.pop().into_iter().flatten());
         }
-        let batch = epoch.split_off(epoch.len().saturating_sub(BATCH_SIZE));
         let gradients = GradientsParams::from_grads(model.loss(&batch, &centre, &device).backward(), &model);
         model = optimizer.step(learning_rate(step, steps), model, gradients);
     }
@@ -103,7 +111,12 @@ impl Model {
         let shares = (logs - targets).clamp(-ERROR_MAX, ERROR_MAX).mul_scalar(LN_2).exp();
         let sums =
             Tensor::<1>::zeros([batch.len()], device).select_assign(0, owners, shares, IndexingUpdateOp::Add);
-        sums.log().div_scalar(LN_2).square().add_scalar(HUBER_DELTA * HUBER_DELTA).sqrt().mean()
+        let errors = sums.log().div_scalar(LN_2);
+        let of_times = errors.clone().square().add_scalar(HUBER_DELTA * HUBER_DELTA).sqrt().mean();
+        match ranking_loss(batch, errors, device) {
+            Some(of_ranks) => of_times + of_ranks,
+            None => of_times,
+        }
     }
 
     /// Folds centring and scaling into the first and the last layer.
@@ -117,6 +130,24 @@ impl Model {
         output.biases[0] = output.biases[0] * OUTPUT_SCALE + centre.log_nanos;
         Ok(FloatNetwork { first, second: dense(&self.second)?, output })
     }
+}
+
+/// `errors` are the samples' predicted doublings less the measured ones. `None` if the batch has no rivals.
+fn ranking_loss(batch: &[&Sample], errors: Tensor<1>, device: &Device) -> Option<Tensor<1>> {
+    let pairs = Some(rival_pairs(batch)).filter(|pairs| !pairs.is_empty())?;
+    let errors_at = |place: fn(&Pair) -> usize| {
+        let places: Vec<i32> = pairs.iter().map(|pair| place(pair) as i32).collect();
+        errors.clone().select(0, Tensor::<1, Int>::from_data(TensorData::new(places, [pairs.len()]), device))
+    };
+    // The predicted gap of a pair may fall short of the measured one by all that is beyond the margin.
+    let slack = |pair: &Pair| {
+        ((batch[pair.slower].nanos / batch[pair.faster].nanos).log2() - RANKING_MARGIN).max(0.0) as f32
+    };
+    let slacks = Tensor::<1>::from_data(
+        TensorData::new(pairs.iter().map(slack).collect::<Vec<f32>>(), [pairs.len()]),
+        device,
+    );
+    Some(relu(errors_at(|pair| pair.faster) - errors_at(|pair| pair.slower) - slacks).mean())
 }
 
 /// Rises during the first twentieth of the steps, and falls to nothing at the end.

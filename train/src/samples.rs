@@ -7,6 +7,17 @@ use std::path::Path;
 use orrery_learn::{FEATURE_COUNT, Features, is_held_out};
 use serde_json::Value;
 
+const GROUP_SIZE_MAX: usize = 8;
+/// A trial is won by this much.
+const CLEAR_FACTOR: f64 = 1.2;
+
+/// Two places in a list of samples.
+#[derive(Clone, Copy, Debug)]
+pub struct Pair {
+    pub slower: usize,
+    pub faster: usize,
+}
+
 /// One execution of a plan.
 #[derive(Debug)]
 pub struct Sample {
@@ -46,9 +57,31 @@ pub fn split(samples: Vec<Sample>) -> Result<Split, String> {
     let (held_out, training): (Vec<_>, Vec<_>) =
         samples.into_iter().partition(|it| is_held_out(it.statement));
     if training.is_empty() {
-        return Err("too few statements: those whose ids 5 divides are held out, and there is no other".to_owned());
+        return Err(
+            "too few statements: those whose ids 5 divides are held out, and there is no other".to_owned()
+        );
     }
     Ok(Split { training, held_out })
+}
+
+/// The samples of each statement, in groups of a size that fits a batch.
+pub fn rival_groups(samples: &[Sample]) -> Vec<Vec<&Sample>> {
+    let mut sorted: Vec<&Sample> = samples.iter().collect();
+    sorted.sort_by_key(|sample| sample.statement);
+    let statements = sorted.chunk_by(|left, right| left.statement == right.statement);
+    statements.flat_map(|own| own.chunks(GROUP_SIZE_MAX)).map(<[&Sample]>::to_vec).collect()
+}
+
+/// The places of each slower and faster plan of one statement, where a trial would tell them apart.
+pub fn rival_pairs(samples: &[&Sample]) -> Vec<Pair> {
+    let is_pair = |pair: &Pair| {
+        let (slower, faster) = (samples[pair.slower], samples[pair.faster]);
+        slower.statement == faster.statement
+            && slower.nodes != faster.nodes
+            && slower.nanos >= CLEAR_FACTOR * faster.nanos
+    };
+    let with_each = |slower| (0..samples.len()).map(move |faster| Pair { slower, faster });
+    (0..samples.len()).flat_map(with_each).filter(is_pair).collect()
 }
 
 /// The mean of what is not empty.

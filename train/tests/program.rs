@@ -23,6 +23,10 @@ fn it_learns_the_law_and_quantising_loses_little() {
     assert!(integer[0] < 1.15 && integer[1] < 1.5);
     assert!(integer[0] < float[0] * 1.02 && integer[1] < float[1] * 1.04);
     assert!(baseline[0] > 1.5 && baseline[1] > 4.0);
+    assert!(
+        integer[2] > 0.97 && integer[2] > baseline[2],
+        "the network ranks rivals better than their costs do"
+    );
 
     // A feature that no sample had changes nothing.
     let network = Network::from_bytes(&fs::read(folder.join("model.bin")).unwrap()).unwrap();
