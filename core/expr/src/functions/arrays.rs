@@ -422,8 +422,11 @@ fn first_type(types: &[SqlType]) -> SqlType {
     types[0]
 }
 
-fn second_type(types: &[SqlType]) -> SqlType {
-    types[1]
+/// The type of an array that has the elements of all arguments. It keeps a precision or a length only if all of them have it.
+fn merged_type(types: &[SqlType]) -> SqlType {
+    let array = types.iter().copied().find(|ty| ty.element().is_some()).unwrap_or(types[0]);
+    let is_alike = |ty: &SqlType| *ty == array || Some(*ty) == array.element();
+    if types.iter().all(is_alike) { array } else { array.base_of_value() }
 }
 
 fn array_of_first(types: &[SqlType]) -> SqlType {
@@ -448,7 +451,7 @@ const fn whole(name: &'static str, args: &'static [SqlType], result: ResultType,
 }
 
 const FIRST: ResultType = ResultType::From(first_type);
-const SECOND: ResultType = ResultType::From(second_type);
+const MERGED: ResultType = ResultType::From(merged_type);
 const INT4: ResultType = ResultType::Fixed(SqlType::Int4);
 const BOOL: ResultType = ResultType::Fixed(SqlType::Bool);
 const TEXT: ResultType = ResultType::Fixed(SqlType::Text);
@@ -464,12 +467,12 @@ fn prepended(call: &TypedCall<'_>) -> Result<Value> {
 }
 
 pub(super) static ENTRIES: &[Scalar] = &[
-    typed!("||", &[ARRAY, ARRAY], FIRST, strict false, |values| concatenate(&values[0], &values[1])),
-    whole("||", &[ARRAY, ANY], FIRST, appended),
-    whole("||", &[ANY, ARRAY], SECOND, prepended),
-    typed!("array_cat", &[ARRAY, ARRAY], FIRST, strict false, |values| concatenate(&values[0], &values[1])),
-    whole("array_append", &[ARRAY, ANY], FIRST, appended),
-    whole("array_prepend", &[ANY, ARRAY], SECOND, prepended),
+    typed!("||", &[ARRAY, ARRAY], MERGED, strict false, |values| concatenate(&values[0], &values[1])),
+    whole("||", &[ARRAY, ANY], MERGED, appended),
+    whole("||", &[ANY, ARRAY], MERGED, prepended),
+    typed!("array_cat", &[ARRAY, ARRAY], MERGED, strict false, |values| concatenate(&values[0], &values[1])),
+    whole("array_append", &[ARRAY, ANY], MERGED, appended),
+    whole("array_prepend", &[ANY, ARRAY], MERGED, prepended),
     Scalar::of_types("array_length", &[ARRAY, SqlType::Int4], INT4, |call| {
         of_dimension(call, |dimension| dimension.length as i32)
     }),
@@ -527,7 +530,7 @@ pub(super) static ENTRIES: &[Scalar] = &[
         Datum::Array(array) => replace(array, &values[1], None),
         _ => Ok(Datum::Null),
     }),
-    typed!("array_replace", &[ARRAY, ANY, ANY], FIRST, strict false, |values| match &values[0] {
+    typed!("array_replace", &[ARRAY, ANY, ANY], MERGED, strict false, |values| match &values[0] {
         Datum::Array(array) => replace(array, &values[1], Some(&values[2])),
         _ => Ok(Datum::Null),
     }),
