@@ -57,7 +57,7 @@ fn the_model_ranks_rivals_when_it_is_asked_to() {
     // These statements give it enough different plans to be fine-tuned on.
     for width in 1..=40 {
         let sums = vec!["sum(order_id)"; width].join(", ");
-        bench.timed(100, &format!("select {sums} from visits where id <= {}", 500 * width));
+        bench.repeat(3, 100, &format!("select {sums} from visits where id <= {}", 1000 * width));
     }
     assert_eq!(bench.value("select count(*) >= 32 from orrery.plan_samples"), "t");
     // The model predicts a real machine's times, and the query must be slower than those.
