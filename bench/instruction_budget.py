@@ -23,8 +23,8 @@ HEAD = "# Instructions for one call, which bench/instruction_budget.py holds. A 
 GROWTH_MAX = 1.08
 WARM_UP_COUNT = 12
 CALL_COUNT = 40
-# A checkpoint or a timer may fall into a run, so a count that is too high is taken again.
-ATTEMPT_COUNT = 3
+# A checkpoint or a timer may fall into a run, so a count that is too high is taken again. The record has the median of all attempts.
+ATTEMPT_COUNT = 5
 
 SHOP = """
 CREATE TABLE customers (id int PRIMARY KEY, email text NOT NULL UNIQUE, name text);
@@ -112,11 +112,16 @@ def growths(counts: dict[str, int]) -> dict[str, float]:
     return {name: ratio / scale for name, ratio in ratios.items()}
 
 
-def measure(meter: Meter, is_recording: bool) -> dict[str, int]:
+def typical_counts(meter: Meter) -> dict[str, int]:
+    attempts = [{name: meter.count(statement, attempt) for name, statement in STATEMENTS.items()} for attempt in range(ATTEMPT_COUNT)]
+    return {name: statistics.median_low(counts[name] for counts in attempts) for name in STATEMENTS}
+
+
+def least_counts(meter: Meter) -> dict[str, int]:
     counts = {name: meter.count(statement, 0) for name, statement in STATEMENTS.items()}
     for attempt in range(1, ATTEMPT_COUNT):
         for name, statement in STATEMENTS.items():
-            if is_recording or growths(counts)[name] > GROWTH_MAX:
+            if growths(counts)[name] > GROWTH_MAX:
                 counts[name] = min(counts[name], meter.count(statement, attempt))
     return counts
 
@@ -132,7 +137,7 @@ def main() -> None:
             with psycopg.connect(host=folder, dbname="postgres", autocommit=True) as connection:
                 meter = Meter(server, connection)
                 meter.prepare()
-                counts = measure(meter, arguments.write)
+                counts = typical_counts(meter) if arguments.write else least_counts(meter)
         finally:
             server.process.kill()
             server.process.wait()

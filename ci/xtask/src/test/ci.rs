@@ -25,6 +25,7 @@ pub const STEPS: &[Step] = &[
     }),
     Step::new("tpch", || ignored(&[Need::Shared("corpora/tpch")], &["at_a_hundredth"])),
     Step::new("estimates", || ignored(&[Need::Shared("data/stats")], &["real_data_are"])),
+    Step::new("instructions", instructions),
     Step::new("c", bindings::c::run),
     Step::new("files", || suites::FILES.run(Dev)),
     Step::new("slt-on-postgres", slt_on_postgres),
@@ -70,6 +71,12 @@ fn clippy() -> Result<Outcome, Failure> {
         cargo(&["clippy", "--workspace", "--features", "orrerydb/full", "--examples"]).args(suite::TARGETS),
     )?;
     check(cargo(&["clippy", "--locked", "-p", "orrerydb", "--no-default-features"]))
+}
+
+/// Holds ten statements to the instruction counts in `ci/instructions.txt`.
+fn instructions() -> Result<Outcome, Failure> {
+    let python = clients::python_with(&[clients::Tool::Debian(&["valgrind"])])?;
+    python.args(["bench/instruction_budget.py"]).args([Dev.build("orrery")?]).run()
 }
 
 /// Checks the .slt files against PostgreSQL 15, and those that need a later version against 18.
