@@ -6,6 +6,7 @@ mod apply;
 mod build;
 mod calls;
 mod catalog_scan;
+mod coalesce;
 mod common_table;
 mod correlated;
 mod dictionary;

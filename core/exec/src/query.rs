@@ -20,6 +20,7 @@ use super::{
     hash_join, index, limit, lock_rows, merge_join, nested_loop, project, recursive, scan, system_view_scan,
     values, versions, window,
 };
+use crate::coalesce::Coalesce;
 use crate::common_table::CommonTable;
 use crate::nearest;
 use arrow_array::{Array, ArrayRef};
@@ -330,6 +331,11 @@ fn build_bare(node: &PlanNode, place: Place, reads: &Reads) -> Result<BoxOperato
             operators.push(build_for(input, shared, next_number, &input_reads)?);
         }
         next_number += node_count(input);
+    }
+    if node.parallelism == Parallelism::ByHash {
+        // Each batch is cut into a piece for every share, so a short one would leave pieces of a row or two.
+        operators =
+            operators.into_iter().map(|input| Box::new(Coalesce::new(input)) as BoxOperator).collect();
     }
     let mut pace = Pace::default();
     if shared.splits_batches {

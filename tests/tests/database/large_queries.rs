@@ -49,6 +49,8 @@ fn tables_that_threads_fill_give_what_one_does() {
     let mut connection = with_rows();
     for query in [
         "select (name, sum(amount), array_agg(id)) from t group by name",
+        // The planner expects nearly all rows to pass, and each batch has a few.
+        "select (name, sum(amount), array_agg(id)) from t where id % 50 / 49 <> 0 group by name",
         "select (a.id, b.id) from t a left join t b on a.name = b.name",
     ] {
         check(&mut connection, query, "set max_parallel_workers_per_gather = 0");
