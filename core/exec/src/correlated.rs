@@ -20,8 +20,8 @@ use orrery_base::{Cx, Error, Result};
 use orrery_expr::eval::sizes::{datum_bytes, is_wide};
 use orrery_expr::eval::subquery::{Answers, Key, Probe, SubplanCall, any, too_many_rows};
 use orrery_expr::functions::{Effect, EvalContext, not_yet_defined};
-use orrery_plan::nodes::node_count;
-use orrery_plan::{BatchedSubquery, Plan, PlanNode};
+use orrery_plan::nodes::{inputs, node_count};
+use orrery_plan::{BatchedSubquery, Op, Plan, PlanNode};
 use orrery_types::columns::{array_of, datum_at};
 use orrery_types::datum::Datum;
 use std::collections::BTreeMap;
@@ -102,6 +102,27 @@ impl Correlated {
         let node = self.plan.subqueries.get(index).zip(self.numbers.get(index).copied());
         node.ok_or_else(|| Error::internal("a subquery that is not in the plan"))
     }
+
+    /// Whether so many questions are cheaper together. The second plan was made for many, and may read a whole table for a few.
+    fn pays_to_batch(&self, batched: &BatchedSubquery, question_count: usize) -> Result<bool> {
+        let (single, _) = self.subplan(batched.subquery)?;
+        let (together, _) = self.subplan(batched.plan)?;
+        let fixed_cost = fixed_cost(together, batched.working).unwrap_or(0.0);
+        Ok(question_count > 1 && question_count as f64 * single.cost_estimate >= fixed_cost)
+    }
+}
+
+/// The cost of the inputs that a plan reads whole, however few rows its working table has. `None` if it does not read that table.
+fn fixed_cost(node: &PlanNode, working_table: usize) -> Option<f64> {
+    let sides = match &node.op {
+        Op::Working { working, .. } => return (*working == working_table).then_some(0.0),
+        // Its right side runs once for each row of the left.
+        Op::Apply { left, .. } => vec![&**left],
+        _ => inputs(node),
+    };
+    let costs = Vec::from_iter(sides.iter().map(|side| fixed_cost(side, working_table)));
+    let total = sides.iter().zip(&costs).map(|(side, cost)| cost.unwrap_or(side.cost_estimate)).sum();
+    costs.iter().any(Option::is_some).then_some(total)
 }
 
 /// Puts values at the numbers of their parameters.
@@ -194,7 +215,9 @@ impl Shared {
     ) -> Result<Vec<Datum>> {
         let index = subplan_calls[0].0.0;
         let second = correlated.plan.batched.iter().find(|it| it.subquery == index);
-        if let Some(batched) = second.filter(|_| subplan_calls.len() > 1) {
+        if let Some(batched) = second
+            && correlated.pays_to_batch(batched, subplan_calls.len())?
+        {
             return self.answer_together(cx, correlated, batched, subplan_calls).await;
         }
         let mut answers = Vec::with_capacity(subplan_calls.len());

@@ -48,6 +48,7 @@ const CASES: &[(&str, &str)] = &[
     ),
     ("select n from t left join totals using (k) where t.k = $1", "7"),
     ("select n from t left join totals using (k) where t.id = $1", "7"),
+    ("select id, (select count(*) from t u where u.k = t.id::bigint) from t order by id limit $1", "5"),
     ("select v from t join p using (id) where t.k = $1", "7"),
     ("select id, sum(id) over (order by day) from t order by day, id limit $1", "5"),
     ("select id from t order by day fetch first ($1) rows with ties", "5"),
