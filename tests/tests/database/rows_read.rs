@@ -99,3 +99,24 @@ fn indexes_bound_the_rows_that_are_read() {
     }
     assert_eq!(wasteful, []);
 }
+
+#[test]
+fn a_common_value_does_not_spoil_the_plan_of_a_rare_one() {
+    let setup = "create table t (id int primary key, tenant int, name text);
+        insert into t select n, case when n % 2 = 0 then 0 else n % 200 end, 'N' || n from generate_series(1, 4000) n;
+        create index on t (tenant); analyze";
+    let scanned = "select sum(rows_scanned) from orrery.statements where statement not like '%rows_scanned%'";
+    for (condition, common, rare) in [
+        ("tenant = $1 or tenant is null", "0", "7"),
+        ("tenant = $1 or id = $2", "0, 5", "7, 5"),
+        ("tenant = any($1)", "'{0}'", "NULL"),
+    ] {
+        let mut connection = database(setup).connect();
+        connection.run(&format!("prepare q as select max(name) from t where {condition}")).unwrap();
+        connection.run(&format!("execute q({common});").repeat(3)).unwrap();
+        let before = number(&mut connection, scanned);
+        connection.run(&format!("execute q({rare})")).unwrap();
+        let count = number(&mut connection, scanned) - before;
+        assert!(count < 100, "{condition}: {count}");
+    }
+}

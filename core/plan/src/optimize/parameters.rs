@@ -220,6 +220,12 @@ fn conditions_on(id: ColumnId, known: Known<'_>, predicates: &[&Expr]) -> Vec<Co
             all.push(Condition::OneOf(vec![array.clone()]));
         } else if let Some((_, kind, pattern)) = conditions::pattern(predicate).filter(|it| it.0 == id) {
             all.push(Condition::Matches(kind, pattern.clone()));
+        } else if let Expr::Or(arms) = predicate {
+            // Each arm may get an index scan of its own, so the values of each matter.
+            for arm in arms {
+                let parts = if let Expr::And(parts) = arm { parts } else { std::slice::from_ref(arm) };
+                all.extend(conditions_on(id, known, &Vec::from_iter(parts)));
+            }
         }
     }
     if lower.is_some() || upper.is_some() {
@@ -275,6 +281,7 @@ impl Condition {
                 .map(|it| {
                     Some(match peek(it)? {
                         Datum::Array(array) => known.one_of(&array.items),
+                        Datum::Null => 0.0,
                         value => known.equal(Some(&value)),
                     })
                 })

@@ -252,15 +252,17 @@ impl Planner {
     }
 
     pub(super) fn array_length(&self, array: &Expr) -> f64 {
-        match self.estimated(array) {
+        match self.parameters.peek(array) {
             Some(Datum::Array(array)) => array.items.len().max(1) as f64,
+            Some(Datum::Null) => 1.0,
             _ => DEFAULT_ARRAY_LENGTH,
         }
     }
 
     /// `input = ANY (array)`
     fn membership(&self, input: &Expr, array: &Expr, tables: &Tables<'_>) -> f64 {
-        match (self.known(input, tables).and_then(|it| it.1), self.estimated(array)) {
+        match (self.known(input, tables).and_then(|it| it.1), self.parameters.peek(array)) {
+            (_, Some(Datum::Null)) => 0.0,
             (Some(known), Some(Datum::Array(array))) => known.one_of(&array.items),
             (known, _) => {
                 (known.map_or(DEFAULT_EQUAL, |it| it.equal(None)) * self.array_length(array)).min(1.0)
@@ -409,6 +411,15 @@ impl Planner {
         }
     }
 
+    fn share_equal_to(&self, known: Known<'_>, value: &Expr) -> f64 {
+        match self.parameters.peek(value) {
+            // A guard puts NULL into one class with the rare values. Without skew there is no guard, and the plan serves all values.
+            Some(Datum::Null) if known.is_skewed() => 0.0,
+            Some(Datum::Null) | None => known.equal(None),
+            Some(value) => known.equal(Some(&value)),
+        }
+    }
+
     fn equality(&self, a: &Expr, b: &Expr, tables: &Tables<'_>) -> f64 {
         match (self.known(a, tables), self.known(b, tables)) {
             (Some((_, a)), Some((_, b))) => {
@@ -416,8 +427,8 @@ impl Planner {
                 let nulls = |known: Option<Known<'_>>| known.map_or(0.0, |it| it.null_fraction());
                 (1.0 - nulls(a)) * (1.0 - nulls(b)) / distinct(a).max(distinct(b))
             }
-            (Some((_, Some(known))), None) if !b.has_columns() => known.equal(self.estimated(b).as_ref()),
-            (None, Some((_, Some(known)))) if !a.has_columns() => known.equal(self.estimated(a).as_ref()),
+            (Some((_, Some(known))), None) if !b.has_columns() => self.share_equal_to(known, b),
+            (None, Some((_, Some(known)))) if !a.has_columns() => self.share_equal_to(known, a),
             _ => DEFAULT_EQUAL,
         }
     }
