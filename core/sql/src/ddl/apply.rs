@@ -174,6 +174,8 @@ pub async fn set_statistics(
         .await?;
         let table = change.current(table)?;
         change.txn.put(STATISTICS, &table.id.0.to_be_bytes(), &codec::encode_statistics(&statistics))?;
+        // Planning goes by this count, which otherwise follows the table only in large steps.
+        table.live_rows.set(statistics.row_count);
         change.catalog.insert_table(Table { statistics: Some(statistics.clone()), ..table });
         if let Some(changed) = change.finish(cx, &mut held).await? {
             return Ok(changed);
