@@ -112,7 +112,7 @@ impl Correlated {
     }
 }
 
-/// The cost of the inputs that a plan reads whole, however few rows its working table has. `None` if it does not read that table.
+/// What a plan spends on the inputs that it reads whole, however few rows its working table has. `None` if it does not read that table.
 fn fixed_cost(node: &PlanNode, working_table: usize) -> Option<f64> {
     let sides = match &node.op {
         Op::Working { working, .. } => return (*working == working_table).then_some(0.0),
@@ -121,7 +121,11 @@ fn fixed_cost(node: &PlanNode, working_table: usize) -> Option<f64> {
         _ => inputs(node),
     };
     let costs = Vec::from_iter(sides.iter().map(|side| fixed_cost(side, working_table)));
-    let total = sides.iter().zip(&costs).map(|(side, cost)| cost.unwrap_or(side.cost_estimate)).sum();
+    let mut total = sides.iter().zip(&costs).map(|(side, cost)| cost.unwrap_or(side.cost_estimate)).sum();
+    if matches!(node.op, Op::EquiJoin { .. }) && costs.contains(&None) {
+        // Most of the join's own work is for the rows of the side that is read whole.
+        total += node.cost_estimate - sides.iter().map(|side| side.cost_estimate).sum::<f64>();
+    }
     costs.iter().any(Option::is_some).then_some(total)
 }
 
