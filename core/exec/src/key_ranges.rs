@@ -76,6 +76,24 @@ fn is_null_by(expr: &Expr, params: &[Datum]) -> bool {
     }
 }
 
+/// The parameters of which any one, if it is NULL, keeps a condition from being true for any row.
+pub(crate) fn strict_params(condition: &Expr) -> Vec<&Expr> {
+    fn add<'a>(expr: &'a Expr, found: &mut Vec<&'a Expr>) {
+        match expr {
+            Expr::Param { .. } => found.push(expr),
+            Expr::Call { function, args, .. } if function.strict => {
+                args.iter().for_each(|arg| add(arg, found))
+            }
+            Expr::Cast { input, .. } | Expr::Not(input) => add(input, found),
+            _ => {}
+        }
+    }
+    let parts = if let Expr::And(parts) = condition { parts } else { std::slice::from_ref(condition) };
+    let mut found = Vec::new();
+    parts.iter().for_each(|part| add(part, &mut found));
+    found
+}
+
 /// [`key_ranges`] of evaluated bounds.
 pub fn ranges_of(bounds: &KeyBounds<Datum>, key_columns: &[KeyColumn], zone: Zone) -> Result<Vec<KeyRange>> {
     if bounds.is_unbounded() {

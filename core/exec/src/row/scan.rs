@@ -37,6 +37,8 @@ pub(super) struct Scan {
     pub(super) columns: Vec<(usize, Slot)>,
     pub(super) row_key: Option<Slot>,
     pub(super) filter: Option<RowExpr>,
+    /// If one of these is NULL, no row passes the filter, so none is read.
+    pub(super) strict_params: Vec<RowExpr>,
 }
 
 /// Where the columns come from.
@@ -50,6 +52,11 @@ pub(super) enum Source {
 
 impl Scan {
     pub(super) fn run<'a>(&self, frame: &mut Frame<'a>, sink: Sink<'_, 'a>) -> Step<bool> {
+        for param in &self.strict_params {
+            if matches!(param.eval(frame)?, Cell::Null) {
+                return Ok(true);
+            }
+        }
         match self.is_one_prefix {
             true if !self.make_prefix(frame)? => Ok(true),
             true if self.is_unique => self.look_up(frame, sink),

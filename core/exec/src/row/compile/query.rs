@@ -54,6 +54,10 @@ impl Compiler<'_> {
                 let bounds = bounds.try_map(&mut |it| self.expr(it, &[]))?;
                 let (mut scan, slots) = self.scan(table, index, bounds, columns, wanted)?;
                 (scan.filter, scan.reverse) = (self.optional(filter, &slots)?, *reverse);
+                if !scan.is_unique {
+                    let params = filter.iter().flat_map(crate::key_ranges::strict_params);
+                    scan.strict_params = params.map(|param| self.expr(param, &[])).collect::<Option<_>>()?;
+                }
                 (RowOp::Scan(scan), slots)
             }
             Op::Filter { input, predicate } => {
@@ -209,6 +213,7 @@ impl Compiler<'_> {
             columns,
             row_key: slot_of(ROW_KEY),
             filter: None,
+            strict_params: Vec::new(),
         };
         Some((Box::new(scan), slots))
     }
