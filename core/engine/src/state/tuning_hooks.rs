@@ -57,6 +57,7 @@ pub(crate) trait TuningHooks: Send + Sync {
         scope: &Scope,
         prepared: &Prepared,
         ready: &Ready,
+        values: &[Datum],
     );
 
     /// Tries rivals of the watched plan, if [`Watch::has_trial_due`]. Errors: 57014.
@@ -82,7 +83,7 @@ pub(crate) trait TuningHooks: Send + Sync {
         now: Micros,
     );
 
-    /// The lines that EXPLAIN (WHY) adds. Errors: 57014.
+    /// The lines that EXPLAIN (WHY) adds. `values` are those of a custom plan, and empty for a generic one. Errors: 57014.
     fn explain_why<'a>(
         &'a self,
         cx: &'a Cx,
@@ -90,6 +91,7 @@ pub(crate) trait TuningHooks: Send + Sync {
         prepared: &'a Prepared,
         catalog: &'a Catalog,
         plan: &'a Plan,
+        values: Arc<[Datum]>,
     ) -> BoxFuture<'a, Result<Vec<String>>>;
 
     /// How long the learned cost model expects a statement to take on this machine, unless it is switched off.
@@ -275,6 +277,8 @@ pub(crate) struct Watch {
     pub(crate) is_auto: bool,
     /// The statement has earned a trial of its plan's rivals.
     pub(crate) has_trial_due: bool,
+    /// Its rows are counted, and one of its parameters is NULL.
+    pub(crate) has_null_parameter: bool,
     pub(crate) bound: Arc<Bound>,
     pub(crate) text: Arc<str>,
     pub(crate) profile: Arc<Profile>,

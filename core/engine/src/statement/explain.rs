@@ -41,6 +41,7 @@ pub(crate) async fn explain(
         (prepared, params) = control::prepared_with_arguments(running, name, args, &ready).await?;
         ready = plan(running, options, &prepared, &Params::Cast(params.clone())).await?;
     }
+    let generic = ready.bound.clone();
     let ready = running.plan_for_values(&prepared, ready, &params)?;
     let Bound::Dml(planned) = &*ready.bound else {
         return Err(Error::unsupported("EXPLAIN of this kind of statement"));
@@ -54,7 +55,12 @@ pub(crate) async fn explain(
     let why = match options.why {
         true => {
             let (tuning, plan) = (&running.session.db.tuning, planned.source());
-            tuning.explain_why(running.cx, running.scope, &prepared, &ready.catalog, plan).await?
+            // The rivals of a custom plan are made for the same values.
+            let values = match Arc::ptr_eq(&generic, &ready.bound) {
+                true => Arc::default(),
+                false => running.context(&ready.catalog, planned.param_types(), &params)?.params,
+            };
+            tuning.explain_why(running.cx, running.scope, &prepared, &ready.catalog, plan, values).await?
         }
         false => Vec::new(),
     };

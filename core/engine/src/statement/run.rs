@@ -367,7 +367,7 @@ impl Running<'_> {
         }
         if let Some(run) = &self.state.run {
             let db = &self.session.db;
-            db.tuning.before_run(db, run, self.scope, prepared, &ready);
+            db.tuning.before_run(db, run, self.scope, prepared, &ready, params.values());
             if run.watch.get().is_some_and(|watch| watch.has_trial_due) {
                 Box::pin(self.try_rivals(prepared, &ready, params.values())).await?;
             }

@@ -110,9 +110,11 @@ impl Tuner {
     }
 
     /// Learns from what a plan's operators counted.
-    pub(super) fn learn_rows(&self, plan: &Plan, metrics: &RunMetrics) -> Shift {
+    pub(super) fn learn_rows(&self, plan: &Plan, metrics: &RunMetrics, has_null_parameter: bool) -> Shift {
         let mut counted = Vec::new();
         add_counted(plan, &plan.root, 0, metrics, &mut counted);
+        // No row is equal to NULL, which says nothing about the other values that the estimate serves.
+        counted.retain(|(_, rows)| *rows > 0 || !has_null_parameter);
         let (mut shift, mut errors) = (Shift::default(), Vec::new());
         let mut corrections = lock(&self.corrections);
         for (basis, rows) in counted {

@@ -56,8 +56,9 @@ impl TuningHooks for Tuner {
         scope: &Scope,
         prepared: &Prepared,
         ready: &Ready,
+        values: &[Datum],
     ) {
-        self.start_watch(db, run, scope, prepared, ready);
+        self.start_watch(db, run, scope, prepared, ready, values);
     }
 
     fn try_rivals<'a>(
@@ -94,8 +95,9 @@ impl TuningHooks for Tuner {
         prepared: &'a Prepared,
         catalog: &'a Catalog,
         plan: &'a Plan,
+        values: Arc<[Datum]>,
     ) -> BoxFuture<'a, Result<Vec<String>>> {
-        Box::pin(super::why::explain(self, cx, scope, prepared, catalog, plan))
+        Box::pin(super::why::explain(self, cx, scope, prepared, catalog, plan, values))
     }
 
     fn predicted_millis(&self, statement: &Statement, overrides: Overrides) -> Option<f64> {

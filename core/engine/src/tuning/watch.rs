@@ -17,6 +17,7 @@ use orrery_exec::metrics::Metrics;
 use orrery_learn::decision::Question;
 use orrery_plan::{Outline, Statement};
 use orrery_sql::bind::Bound;
+use orrery_types::datum::Datum;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -36,6 +37,7 @@ impl Tuner {
         scope: &Scope,
         prepared: &Prepared,
         ready: &Ready,
+        values: &[Datum],
     ) {
         let (Some(guided), Bound::Dml(statement)) = (&scope.guided, &*ready.bound) else { return };
         let switches = guided.switches;
@@ -65,6 +67,7 @@ impl Tuner {
             && trials::is_due(&db.hooks, history, counters.calls, ready);
         run.watch.get_or_init(|| Watch {
             has_trial_due,
+            has_null_parameter: counts && values.iter().any(Datum::is_null),
             tuning: db.tuning.clone(),
             switches,
             is_auto: switches.is_auto() && switches.has(Feature::Indexes) && profile.is_large && may_build(),
@@ -79,12 +82,16 @@ impl Tuner {
     pub(super) fn finish_watch(&self, watch: &Watch, logged: &LoggedStatement, measured: Measured) {
         let Bound::Dml(statement) = &*watch.bound else { return };
         let plan = statement.source();
-        let shift = watch.metrics.as_ref().map(|metrics| self.learn_rows(plan, &metrics.read()));
+        let shift = watch
+            .metrics
+            .as_ref()
+            .map(|metrics| self.learn_rows(plan, &metrics.read(), watch.has_null_parameter));
         let history = &mut logged.record().history;
         history.uncounted_rows += measured.scanned_rows;
         if let Some(shift) = shift {
-            // One large error may be chance, so count again in the next run.
-            history.uncounted_rows = if shift.is_surprising { UNCOUNTED_ROW_COUNT_MAX } else { 0 };
+            // One large error may be chance, and so may a count that changes the plan, so count again in the next run.
+            let counts_again = shift.is_surprising || shift.matters();
+            history.uncounted_rows = if counts_again { UNCOUNTED_ROW_COUNT_MAX } else { 0 };
             // A plan that has won by its times does not lose by estimates.
             let has_won =
                 trials::held_winner(history).is_some_and(|winner| winner.outline == plan.reasons.outline);

@@ -12,7 +12,9 @@ use orrery_plan::{Chooser, Plan, PlanNode, Rival};
 use orrery_sql::bind::{self, Bound};
 use orrery_sql::candidates::without_index;
 use orrery_types::catalog::Catalog;
+use orrery_types::datum::Datum;
 use orrery_types::names;
+use std::sync::Arc;
 
 /// Returns the explanation of `plan`. It yields between plannings. Errors: 57014.
 pub(super) async fn explain(
@@ -22,6 +24,7 @@ pub(super) async fn explain(
     prepared: &Prepared,
     catalog: &Catalog,
     plan: &Plan,
+    values: Arc<[Datum]>,
 ) -> Result<Vec<String>> {
     let guided = scope.guided.as_ref();
     let switches = guided.map_or(Switches::default(), |it| it.switches);
@@ -36,7 +39,7 @@ pub(super) async fn explain(
                 catalog,
                 types,
                 scope.settings,
-                &guide,
+                &Guide { values: values.clone(), ..guide },
                 &scope.governor,
             ) {
                 Ok((Bound::Dml(statement), ..)) => Some(statement.source().clone()),

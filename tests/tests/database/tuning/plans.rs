@@ -105,3 +105,16 @@ fn texts_keep_their_plan_when_their_literals_become_parameters() {
     let calls = "select plan, calls from orrery.plans where statement like 'select city%' order by 1";
     assert_eq!(bench.lines(calls), ["index narrow|20"]);
 }
+
+#[test]
+fn the_rivals_of_a_custom_plan_are_priced_for_its_values() {
+    let mut bench = Bench::with_orders();
+    bench.run("create index on orders (total); prepare q as select email from orders where total < $1");
+    let rivals =
+        |why: Vec<String>| Vec::from_iter(why.into_iter().filter(|line| line.starts_with("  Lost: ")));
+    let of_literal = rivals(bench.lines("explain (why) select email from orders where total < 20"));
+    assert!(!of_literal.is_empty());
+    assert_eq!(rivals(bench.lines("explain (why) execute q(20)")), of_literal);
+    let of_literal = rivals(bench.lines("explain (why) select email from orders where total < 4000"));
+    assert_eq!(rivals(bench.lines("explain (why) execute q(4000)")), of_literal);
+}
