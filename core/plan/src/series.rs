@@ -27,6 +27,11 @@ impl SeriesCall {
     pub fn name(&self) -> &'static str {
         self.function.map_or("generate_series", |function| function.signature.name)
     }
+
+    /// The array whose elements are its rows.
+    pub fn unnested(&self) -> Option<&Expr> {
+        self.args.first().filter(|arg| self.name() == "unnest" && arg.ty().element().is_some())
+    }
 }
 
 impl From<SeriesCall> for Series {

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use orrery_tests::sessions::{database, number, value};
+use orrerydb::{Connection, Value};
 
 const SETUP: &str = "create type state as enum ('open', 'done');
     create table t (id int primary key, k int, name text, day date, state state);
@@ -100,23 +101,154 @@ fn indexes_bound_the_rows_that_are_read() {
     assert_eq!(wasteful, []);
 }
 
+fn rows_read_so_far(connection: &mut Connection) -> i64 {
+    let scanned = "select coalesce(sum(rows_scanned), 0) from orrery.statements where statement not like '%rows_scanned%'";
+    number(connection, scanned)
+}
+
+fn rows_read(connection: &mut Connection, sql: &str) -> i64 {
+    let before = rows_read_so_far(connection);
+    connection.run(sql).unwrap();
+    rows_read_so_far(connection) - before
+}
+
 #[test]
 fn a_common_value_does_not_spoil_the_plan_of_a_rare_one() {
     let setup = "create table t (id int primary key, tenant int, name text);
         insert into t select n, case when n % 2 = 0 then 0 else n % 200 end, 'N' || n from generate_series(1, 4000) n;
         create index on t (tenant); analyze";
-    let scanned = "select sum(rows_scanned) from orrery.statements where statement not like '%rows_scanned%'";
+    let long_array = format!("'{{{}}}'", Vec::from_iter((1..2000).map(|id| id.to_string())).join(","));
     for (condition, common, rare) in [
         ("tenant = $1 or tenant is null", "0", "7"),
         ("tenant = $1 or id = $2", "0, 5", "7, 5"),
         ("tenant = any($1)", "'{0}'", "NULL"),
+        ("tenant between $1 and $2", "0, 0", "7, 7"),
+        ("tenant < $1", "NULL", "-5"),
+        ("id in (select unnest($1::int[]))", &long_array, "'{7}'"),
     ] {
         let mut connection = database(setup).connect();
         connection.run(&format!("prepare q as select max(name) from t where {condition}")).unwrap();
         connection.run(&format!("execute q({common});").repeat(3)).unwrap();
-        let before = number(&mut connection, scanned);
-        connection.run(&format!("execute q({rare})")).unwrap();
-        let count = number(&mut connection, scanned) - before;
+        let count = rows_read(&mut connection, &format!("execute q({rare})"));
         assert!(count < 100, "{condition}: {count}");
     }
+}
+
+#[test]
+fn a_value_is_common_by_its_rows_in_all_partitions() {
+    let partition = |number| {
+        format!("create table p{number} partition of p for values with (modulus 20, remainder {number});")
+    };
+    let partitions: String = (0..20).map(partition).collect();
+    let setup = format!(
+        "create table p (id int primary key, k int) partition by hash (id); {partitions}
+        insert into p select n, case when n % 10 = 0 then 0 else n end from generate_series(1, 8000) n;
+        create table t (id int primary key, ref int); insert into t select n, n from generate_series(1, 4000) n;
+        create index on p (k); create index on t (ref); analyze"
+    );
+    let mut connection = database(&setup).connect();
+    connection.run("prepare q as select count(*) from p where k = $1 and not exists (select from t where t.ref = p.id)").unwrap();
+    connection.run("execute q(0); execute q(0)").unwrap();
+    let count = rows_read(&mut connection, "execute q(7)");
+    assert!(count < 100, "{count}");
+}
+
+#[test]
+fn a_small_table_is_not_read_whole_for_a_twentieth_of_it() {
+    let setup = "create table t (id int primary key, a int, b int, name text);
+        insert into t select n, n * 37 % 100, n * 53 % 997, 'N' || n from generate_series(1, 4000) n;
+        create index on t (a); create index on t (b); analyze";
+    let mut connection = database(setup).connect();
+    for query in [
+        "select max(name) from t where a between 1 and 5",
+        "select max(name) from t where a < 6 or b = 1 or id = 5",
+        "set orrery.executor = batch; select (select count(*) from t u where u.b = t.id) from t order by id limit 36",
+    ] {
+        let count = rows_read(&mut connection, query);
+        assert!(count < 1000, "{query}: {count}");
+    }
+}
+
+#[test]
+fn a_table_is_not_read_through_an_index_whose_keys_are_slower_to_decode() {
+    let setup = "create table t (id int primary key, k int, name text, note text);
+        insert into t select n, n % 100, 'N' || n, repeat('x', 100) from generate_series(1, 4000) n; create index on t (name, k); analyze";
+    let mut connection = database(setup).connect();
+    assert_eq!(value(&mut connection, "explain (costs off) select k from t"), "Seq Scan on t");
+    let narrow = value(&mut connection, "explain (costs off) select k from t where name < 'N11'");
+    assert!(narrow.starts_with("Index Only Scan"), "{narrow}");
+}
+
+#[test]
+fn analyze_tells_the_planner_how_many_rows_there_are() {
+    let mut connection =
+        database("create table t (id int primary key); insert into t select generate_series(1, 3000)")
+            .connect();
+    connection
+        .run("select count(*) from t; insert into t select generate_series(3001, 5000); analyze t")
+        .unwrap();
+    let plan = value(&mut connection, "explain select * from t");
+    assert!(plan.contains("rows=5000 "), "{plan}");
+}
+
+#[test]
+fn one_value_without_rows_does_not_decide_the_plan_of_all_others() {
+    let setup = "create table t (id int primary key, k numeric(9, 0) not null);
+        insert into t select n, n * 37 % 4000 from generate_series(1, 4000) n; create index on t (k); analyze";
+    let (high, low) = (Some(1e20), Some(-1e20));
+    for earlier in [&[high, high, None][..], &[high, high, low, high]] {
+        let mut connection = database(setup).connect();
+        let statement = connection.prepare("select max(k) from t where k <= $1::float8").unwrap();
+        let mut rows_read_for = |limit: Option<f64>| {
+            let before = rows_read_so_far(&mut connection);
+            connection.execute_prepared(&statement, &[limit.map_or(Value::Null, Value::from)]).unwrap();
+            rows_read_so_far(&mut connection) - before
+        };
+        for limit in earlier {
+            rows_read_for(*limit);
+        }
+        let count = rows_read_for(Some(1e19));
+        assert!(count < 1000, "after {earlier:?}: {count}");
+    }
+}
+
+#[test]
+fn a_range_has_the_rows_of_its_ends() {
+    let setup =
+        "create table t (k int); insert into t select n % 500 from generate_series(1, 5000) n; analyze";
+    let plan = value(&mut database(setup).connect(), "explain select * from t where k between 333 and 333");
+    assert!(plan.contains("rows=10 "), "{plan}");
+}
+
+#[test]
+fn a_comparison_with_a_null_parameter_reads_no_row() {
+    let setup = "create table t (id int primary key, k numeric(9, 0)); insert into t select n, n from generate_series(1, 400) n";
+    let mut connection = database(setup).connect();
+    for executor in ["row", "batch"] {
+        connection.run(&format!("deallocate all; set orrery.executor = {executor}")).unwrap();
+        connection.run("prepare q as select count(*) from t where k >= $1::int").unwrap();
+        connection
+            .run("prepare either as select count(*) from t where not (k >= $1::int and k > 100)")
+            .unwrap();
+        assert_eq!(rows_read(&mut connection, "execute q(null)"), 0, "{executor}");
+        assert_eq!(number(&mut connection, "execute q(301)"), 100, "{executor}");
+        assert_eq!(number(&mut connection, "execute either(null)"), 100, "{executor}");
+    }
+}
+
+#[test]
+fn estimates_read_a_local_time_in_the_zone_of_the_session() {
+    let setup = "create table t (at timestamptz);
+        create table days as select date '2024-03-01' + greatest(n - 2500, 0) as day from generate_series(1, 5000) n;
+        insert into t select timestamptz '2024-03-01 00:00+00' + greatest(n - 2500, 0) * interval '1 minute' from generate_series(1, 5000) n;
+        analyze";
+    let mut connection = database(setup).connect();
+    let query = "explain select * from t where at = timestamp '2024-03-01 00:00'";
+    assert!(value(&mut connection, query).contains("rows=2500 "));
+    connection.run("set timezone = 'America/New_York'").unwrap();
+    let plan = value(&mut connection, query);
+    assert!(plan.contains("rows=1 "), "{plan}");
+    let plan =
+        value(&mut connection, "explain select * from days where day = timestamptz '2024-03-01 00:00'");
+    assert!(plan.contains("rows=2500 "), "{plan}");
 }

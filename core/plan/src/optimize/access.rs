@@ -1,9 +1,9 @@
 //! Ways into one table: its own tree, bounded by the primary key, or a secondary index.
 
 use super::bounds::{KeyPart, Matched};
-use super::cost::{Source, Step, switched};
+use super::cost::{Operands, Source, Step, switched};
 use super::paths::{Path, PathOp, cheapest};
-use super::statistics::{Tables, distinct_tuples, table_pages, table_rows};
+use super::statistics::{Tables, distinct_tuples, table_leaves, table_pages, table_rows};
 use super::{ColumnSet, Planner, Wanted};
 use crate::logical::{ColumnId, LogicalKey};
 use crate::{Basis, Estimates, KeyBounds, ROW_KEY};
@@ -219,20 +219,22 @@ impl Planner {
             None if table.live_rows.are_in_columns() => Source::Columns,
             None => Source::Rows { pages: (pages * visited / all).ceil() },
             // Entries are smaller than rows.
-            Some(_) if covering => Source::Entries { pages: (0.3 * pages * visited / all).ceil() },
+            Some(index) if covering => Source::Entries {
+                pages: (0.3 * pages * visited / all).ceil(),
+                decoded: decoded_values(table, index, columns, &filter, used),
+            },
             Some(index) => {
                 // Where the index order is the table's order, neighbours share pages.
                 let scattered = 1.0 - correlation(table, table.indexes[index].columns[0].ordinal);
-                Source::References {
-                    scattered: scattered.max(0.1),
-                    in_columns: table.live_rows.are_in_columns(),
-                }
+                Source::References { scattered: scattered.max(0.1), leaves: table_leaves(table) }
             }
         };
         let descents = self.range_count(&matched.bounds);
         let is_whole = index.is_none() && matched.bounds.is_unbounded();
         let is_on = if is_whole { self.methods.seq_scan } else { self.methods.index_scan };
-        let work = self.costs.of(Step::Scan { source, visited, descents, predicates: filter.len() });
+        let mut compared = Operands::default();
+        filter.iter().for_each(|predicate| add_comparisons(predicate, &mut compared));
+        let work = self.costs.of(Step::Scan { source, visited, descents, compared });
         // Of several predicates, a later one sees only the rows that are left.
         let judged = if filter.len() > 1 { (visited * output.rows.min(visited)).sqrt() } else { visited };
         let total = work.total + self.cost_of_calls(judged, &filter) + switched(is_on);
@@ -284,13 +286,11 @@ impl Planner {
         used: &ColumnSet,
     ) -> bool {
         let Some(index) = index else { return false };
-        let needed =
-            |id: ColumnId| used.contains(id) || filter.iter().any(|it| !it.columns_all(|other| other != id));
         let entry = &table.indexes[index].columns;
         entry.iter().all(|it| encode::is_invertible(table.columns[it.ordinal].ty))
             && columns
                 .iter()
-                .filter(|it| needed(it.1))
+                .filter(|(_, id)| is_needed(*id, filter, used))
                 .all(|(ordinal, _)| *ordinal == ROW_KEY || entry.iter().any(|it| it.ordinal == *ordinal))
     }
 }
@@ -298,6 +298,37 @@ impl Planner {
 impl Path {
     fn is_covering(&self) -> bool {
         matches!(&self.op, PathOp::Access(access) if access.covering)
+    }
+}
+
+/// Whether the filter or anything above it looks at a column.
+fn is_needed(id: ColumnId, filter: &[Expr], used: &ColumnSet) -> bool {
+    used.contains(id) || filter.iter().any(|predicate| !predicate.columns_all(|other| other != id))
+}
+
+/// What a covering scan decodes: the columns of the key up to the last one that is needed.
+fn decoded_values(
+    table: &Table,
+    index: usize,
+    columns: &[(usize, ColumnId)],
+    filter: &[Expr],
+    used: &ColumnSet,
+) -> Operands {
+    let key = &table.indexes[index].columns;
+    let needed = columns.iter().filter(|(_, id)| is_needed(*id, filter, used));
+    let places = needed.filter_map(|(ordinal, _)| key.iter().position(|part| part.ordinal == *ordinal));
+    let count = places.max().map_or(0, |last| last + 1);
+    let mut decoded = Operands::default();
+    key[..count].iter().for_each(|part| decoded.add(table.columns[part.ordinal].ty));
+    decoded
+}
+
+/// A disjunction takes as long as its arms together.
+fn add_comparisons(predicate: &Expr, compared: &mut Operands) {
+    match predicate {
+        Expr::And(parts) | Expr::Or(parts) => parts.iter().for_each(|part| add_comparisons(part, compared)),
+        Expr::Call { function, args, .. } if function.comparison().is_some() => compared.add(args[0].ty()),
+        _ => compared.fixed += 1,
     }
 }
 

@@ -1,6 +1,9 @@
 //! What the steps of a plan cost. The planner says what a step does; how much that is, one [`CostModel`] says. Nothing else in the planner
 //! knows a price, so that another model can take this one's place.
 
+use orrery_types::SqlType;
+use orrery_types::codec::PhysicalType;
+use orrery_types::encode::physical_type;
 use std::fmt::Debug;
 
 /// What a step does beside what its inputs do. Numbers of rows are estimates.
@@ -14,8 +17,8 @@ pub enum Step {
         visited: f64,
         /// Places at which it begins to read.
         descents: f64,
-        /// Predicates for each row.
-        predicates: usize,
+        /// What is compared in each row.
+        compared: Operands,
     },
     /// Joins by equal keys with a hash table of the right side.
     HashJoin {
@@ -58,8 +61,8 @@ pub enum Step {
         found: f64,
         /// By a secondary index: the row is elsewhere.
         by_index: bool,
-        /// The rows are put together from column leaves.
-        in_columns: bool,
+        /// Where the rows are.
+        leaves: Leaves,
         /// Conditions beside the key.
         residual: usize,
         /// Rows it gives.
@@ -138,14 +141,53 @@ pub enum Source {
     Entries {
         /// Pages read in order.
         pages: f64,
+        /// What is decoded from each key.
+        decoded: Operands,
     },
     /// An index says where they are.
     References {
         /// How far neighbours in the index are apart in the table: 0 to 1.
         scattered: f64,
-        /// The rows are put together from column leaves.
-        in_columns: bool,
+        /// Where the rows are.
+        leaves: Leaves,
     },
+}
+
+/// The values of one row that a step works on.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Operands {
+    /// How many are of a fixed length, as integers are.
+    pub fixed: usize,
+    /// How many are of a variable length, as texts are.
+    pub variable: usize,
+}
+
+impl Operands {
+    /// So many of a fixed length.
+    pub(super) fn fixed(count: usize) -> Self {
+        Self { fixed: count, variable: 0 }
+    }
+
+    pub(super) fn add(&mut self, ty: SqlType) {
+        match physical_type(ty) {
+            PhysicalType::Bytes => self.variable += 1,
+            _ => self.fixed += 1,
+        }
+    }
+
+    /// The work on them, where one of a fixed length takes 1.
+    fn work(self) -> f64 {
+        self.fixed as f64 + self.variable as f64 * VARIABLE_LENGTH_FACTOR
+    }
+}
+
+/// What single rows are fetched from.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Leaves {
+    /// So many pages of whole rows.
+    Rows { pages: f64 },
+    /// Column leaves, from which each row is put together.
+    Columns,
 }
 
 /// How groups are found.
@@ -190,8 +232,16 @@ const SEQ_PAGE: f64 = 1.0;
 const CPU_TUPLE: f64 = 0.01;
 const CPU_INDEX_TUPLE: f64 = 0.005;
 const CPU_OPERATOR: f64 = 0.0025;
+/// An entry of an index that is read in place of its row, and one value that is decoded from its key.
+const COVERING_TUPLE: f64 = 0.02;
+const KEY_VALUE: f64 = 0.02;
+/// How many times as long as an integer a text takes to compare or to decode.
+const VARIABLE_LENGTH_FACTOR: f64 = 3.0;
 /// One descent of a tree to one row.
 const ROW_FETCH: f64 = 0.5;
+/// In a small table it is less: so much, and so much more each time that the table doubles.
+const SMALLEST_ROW_FETCH: f64 = 0.1;
+const ROW_FETCH_BY_DOUBLING: f64 = 0.032;
 /// A row of a scan of column leaves, and a predicate over its codes.
 const COLUMN_TUPLE: f64 = 0.002;
 const COLUMN_OPERATOR: f64 = 0.0005;
@@ -217,6 +267,23 @@ fn cache_misses(table_bytes: f64) -> f64 {
     (1.0 - CACHE_BYTES / table_bytes.max(CACHE_BYTES)) * CACHE_MISS_NANOS / NANOS_PER_UNIT
 }
 
+impl Leaves {
+    /// What it costs to reach a row that an index names.
+    fn descent(self) -> f64 {
+        match self {
+            Leaves::Rows { pages } => {
+                (SMALLEST_ROW_FETCH + log2(pages) * ROW_FETCH_BY_DOUBLING).min(ROW_FETCH)
+            }
+            Leaves::Columns => ROW_FETCH,
+        }
+    }
+
+    /// What it costs to have a row in one piece, once it is reached.
+    fn assembly(self) -> f64 {
+        if self == Leaves::Columns { ROW_ASSEMBLY } else { 0.0 }
+    }
+}
+
 /// log2 of a row count, by its integer part: the same bits on every platform.
 fn log2(rows: f64) -> f64 {
     f64::from((rows.max(2.0) as u64).ilog2()).max(1.0)
@@ -226,21 +293,22 @@ impl CostModel for FixedPrices {
     fn of(&self, step: Step) -> Cost {
         let all = |total| Cost { startup: 0.0, total };
         match step {
-            Step::Scan { source, visited, descents, predicates } => {
+            Step::Scan { source, visited, descents, compared } => {
                 let operator = if source == Source::Columns { COLUMN_OPERATOR } else { CPU_OPERATOR };
                 let visit = match source {
                     // No less than the one page that a few rows take in a row leaf.
                     Source::Columns => visited * COLUMN_TUPLE + visited.min(1.0) * (SEQ_PAGE + CPU_TUPLE),
                     Source::Rows { pages } => visited * CPU_TUPLE + pages * SEQ_PAGE,
-                    // Decoded from keys.
-                    Source::Entries { pages } => visited * CPU_TUPLE * 1.2 + pages * SEQ_PAGE,
-                    Source::References { scattered, in_columns } => {
-                        let assembly = if in_columns { ROW_ASSEMBLY } else { 0.0 };
-                        visited * (CPU_INDEX_TUPLE + CPU_TUPLE + assembly) + visited * ROW_FETCH * scattered
+                    Source::Entries { pages, decoded } => {
+                        visited * (COVERING_TUPLE + KEY_VALUE * decoded.work()) + pages * SEQ_PAGE
+                    }
+                    Source::References { scattered, leaves } => {
+                        visited * (CPU_INDEX_TUPLE + CPU_TUPLE + leaves.assembly())
+                            + visited * leaves.descent() * scattered
                     }
                 };
                 let startup = ROW_FETCH * descents;
-                Cost { startup, total: startup + visit + visited * operator * predicates as f64 }
+                Cost { startup, total: startup + visit + visited * operator * compared.work() }
             }
             Step::HashJoin { probe, build, keys, residual, rows } => {
                 let keys = keys as f64;
@@ -259,9 +327,8 @@ impl CostModel for FixedPrices {
             Step::NestedLoop { pairs, conditions, rows } => {
                 all(pairs * CPU_OPERATOR * conditions.max(1) as f64 + rows * CPU_TUPLE)
             }
-            Step::Lookup { outer, found, by_index, in_columns, residual, rows } => {
-                let fetch = if by_index { ROW_FETCH } else { CPU_TUPLE }
-                    + if in_columns { ROW_ASSEMBLY } else { 0.0 };
+            Step::Lookup { outer, found, by_index, leaves, residual, rows } => {
+                let fetch = if by_index { leaves.descent() } else { CPU_TUPLE } + leaves.assembly();
                 let each = ROW_FETCH + found * (fetch + CPU_INDEX_TUPLE + CPU_OPERATOR * residual as f64);
                 Cost { startup: each, total: outer * each + rows * CPU_TUPLE }
             }
@@ -322,10 +389,12 @@ mod tests {
     #[test]
     fn a_row_by_key_is_cheaper_than_a_table() {
         let scan = |source, visited, descents| {
-            FixedPrices.of(Step::Scan { source, visited, descents, predicates: 1 }).total
+            FixedPrices.of(Step::Scan { source, visited, descents, compared: Operands::fixed(1) }).total
         };
         let whole = scan(Source::Rows { pages: 100.0 }, 1e4, 0.0);
-        assert!(scan(Source::References { scattered: 1.0, in_columns: false }, 1.0, 1.0) < whole);
-        assert!(scan(Source::References { scattered: 1.0, in_columns: false }, 1e4, 1.0) > whole);
+        let by_index = |pages| Source::References { scattered: 1.0, leaves: Leaves::Rows { pages } };
+        assert!(scan(by_index(100.0), 1.0, 1.0) < whole);
+        assert!(scan(by_index(100.0), 1e4, 1.0) > whole);
+        assert!(scan(by_index(1e5), 1e4, 1.0) > 1.5 * scan(by_index(100.0), 1e4, 1.0));
     }
 }

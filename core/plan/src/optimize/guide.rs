@@ -64,6 +64,8 @@ pub struct Guide {
     pub partitions: super::pruning::PartitionRequest,
     /// The value of `now()` in estimates; 0 if it is unknown.
     pub now: orrery_base::time::Micros,
+    /// The time zone in estimates. The binder sets it to the session's.
+    pub zone: orrery_types::civil::Zone,
 }
 
 /// Whether it matters how a table is read: nothing is learned of statements over none such.

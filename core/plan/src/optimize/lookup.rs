@@ -14,6 +14,7 @@ use super::corrected::JoinBasis;
 use super::cost::{Step, switched};
 use super::join::{LookupTable, Sides, equi_keys, output_width};
 use super::paths::{Lookup, Path, PathOp, cheapest};
+use super::statistics::table_leaves;
 use super::unnest::raises;
 use super::{ColumnSet, Planner, Wanted, is_large, rules};
 use crate::JoinKind;
@@ -105,7 +106,7 @@ impl Planner {
             outer: outer.rows,
             found,
             by_index: index.is_some(),
-            in_columns: table.live_rows.are_in_columns(),
+            leaves: table_leaves(table),
             residual: residual.len(),
             rows: sides.rows,
         });

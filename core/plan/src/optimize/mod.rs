@@ -150,7 +150,7 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
     let mut parameters = parameters::Parameters {
         count: if peeks { param_types.len() } else { 0 },
         values: guide.values.clone(),
-        now: guide.now,
+        clock: parameters::Clock { now: guide.now, zone: guide.zone },
         guards: Default::default(),
     };
     for query in subqueries.iter_mut().chain([&mut query]) {

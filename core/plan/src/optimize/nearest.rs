@@ -5,7 +5,7 @@
 
 use super::access::Access;
 use super::conditions::is_stable;
-use super::cost::{Source, Step, switched};
+use super::cost::{Leaves, Operands, Source, Step, switched};
 use super::paths::{Path, PathOp};
 use super::statistics::{table_pages, table_rows};
 use super::{ColumnSet, Planner, Wanted, limits};
@@ -203,10 +203,14 @@ impl Planner {
 
     /// Until the first row, and of all `rows` that pass.
     fn nearest_costs(&self, table: &Table, index: Option<usize>, predicates: usize, rows: f64) -> (f64, f64) {
+        let compared = Operands::fixed(predicates);
         let cost =
-            |source, visited| self.costs.of(Step::Scan { source, visited, descents: 1.0, predicates }).total;
+            |source, visited| self.costs.of(Step::Scan { source, visited, descents: 1.0, compared }).total;
         let (all, fetched) = (table_rows(table).max(1.0), |rows| {
-            cost(Source::References { scattered: 1.0, in_columns: false }, rows)
+            cost(
+                Source::References { scattered: 1.0, leaves: Leaves::Rows { pages: table_pages(table) } },
+                rows,
+            )
         });
         let Some(index) = index else {
             let scan = cost(
@@ -218,7 +222,8 @@ impl Planner {
         };
         let entries = if table.indexes[index].predicate.is_some() { rows } else { all };
         let startup =
-            cost(Source::Entries { pages: 0.0 }, 16.0 * entries.sqrt()) + switched(self.methods.index_scan);
+            cost(Source::Entries { pages: 0.0, decoded: Operands::default() }, 16.0 * entries.sqrt())
+                + switched(self.methods.index_scan);
         (startup, startup + fetched(CANDIDATE_FACTOR * entries))
     }
 

@@ -8,12 +8,15 @@ use std::sync::Arc;
 
 use orrery_base::Governor;
 use orrery_base::time::Micros;
+use orrery_expr::functions::compare::Comparison;
 use orrery_expr::functions::records::READ;
 use orrery_expr::functions::{EvalContext, Volatility};
 use orrery_expr::{Expr, eval};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
+use orrery_types::civil::Zone;
 use orrery_types::datum::Datum;
+use orrery_types::text::FormatSettings;
 
 use super::bounds::is_lower_end;
 use super::conditions::{self, compared, equals_any, is_column};
@@ -21,7 +24,7 @@ use super::statistics::{Known, table_rows};
 use super::unnest::raises;
 use super::{is_large, partial};
 use crate::logical::{ColumnId, Logical};
-use crate::{PatternKind, Plan};
+use crate::{PatternKind, Plan, SeriesCall};
 
 /// Guards are checked at each execution, so there are at most this many of each sort.
 const GUARD_COUNT_MAX: usize = 16;
@@ -30,6 +33,10 @@ const PEEK_WORK_MAX: u64 = 1 << 20;
 const PEEK_BYTES_MAX: usize = 4 << 20;
 /// Estimates below this are in one class.
 const FEW_ROWS: u64 = 64;
+/// Arrays shorter than this have a class of their own, because each element may cost a lookup in every partition.
+const FEW_ELEMENTS: u64 = 4;
+/// A guard looks at the statistics of at most so many partitions, which stand for all.
+const SAMPLED_PARTITION_COUNT_MAX: usize = 16;
 
 /// One conclusion that a plan draws from the values of parameters.
 #[derive(Clone, Debug)]
@@ -37,7 +44,15 @@ pub struct ParameterGuard {
     test: Test,
     /// `None`: the values were unknown, or the test fails on them.
     class: Option<u8>,
-    now: Micros,
+    clock: Clock,
+}
+
+/// The time at which estimates are made. Strict guards must not depend on it, and take the default.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Clock {
+    /// The value of `now()`; 0 if it is unknown.
+    pub(super) now: Micros,
+    pub(super) zone: Zone,
 }
 
 #[derive(Clone, Debug)]
@@ -48,16 +63,36 @@ enum Test {
     Implies(Expr, Expr),
     /// LIMIT plus OFFSET is at most 4 to the power of the class.
     RowCount(Vec<Expr>),
-    /// The selectivity class of a condition on the column with this ordinal.
-    Selectivity(Arc<Table>, usize, Condition),
+    /// The rows that pass a condition are fewer than 4 to the power of the class plus one.
+    Selectivity(Estimate),
+    /// An array has fewer elements than 4 to the power of the class plus one.
+    Length(Expr),
+}
+
+/// How many rows pass a condition on one column, in a table or in all partitions of one.
+#[derive(Clone, Debug)]
+struct Estimate {
+    /// The tables, each with the ordinal of the column. There is at least one.
+    columns: Vec<(Arc<Table>, usize)>,
+    /// How many tables each of them stands for.
+    weight: f64,
+    condition: Condition,
 }
 
 #[derive(Clone, Debug)]
 enum Condition {
     /// It equals one of these values, or an element of one of these arrays.
     OneOf(Vec<Expr>),
-    Between(Option<Expr>, Option<Expr>),
+    Between(Option<End>, Option<End>),
     Matches(PatternKind, Expr),
+}
+
+/// One end of a range.
+#[derive(Clone, Debug)]
+struct End {
+    value: Expr,
+    /// The rows with that very value lie below the end.
+    is_after_value: bool,
 }
 
 /// What the planner knows of the parameters.
@@ -67,8 +102,7 @@ pub(super) struct Parameters {
     pub(super) count: usize,
     /// Empty for a generic plan.
     pub(super) values: Arc<[Datum]>,
-    /// The value of `now()` in estimates; 0 if it is unknown.
-    pub(super) now: Micros,
+    pub(super) clock: Clock,
     pub(super) guards: RefCell<Vec<ParameterGuard>>,
 }
 
@@ -77,7 +111,7 @@ impl Plan {
     /// would be wrong for them (PAR1).
     pub fn distance_to(&self, values: &[Datum], limit: u32) -> Option<u32> {
         self.guards.iter().try_fold(0, |sum, guard| {
-            let class = guard.test.class(values, guard.now);
+            let class = guard.test.class(values, guard.clock);
             let distance = match class.zip(guard.class) {
                 _ if class == guard.class => 0,
                 _ if guard.test.is_strict() => return None,
@@ -91,7 +125,12 @@ impl Plan {
 impl Parameters {
     /// The value of an expression without columns, for an estimate.
     pub(super) fn peek(&self, expr: &Expr) -> Option<Datum> {
-        peek(expr, &self.values, self.now)
+        peek(expr, &self.values, self.clock)
+    }
+
+    /// The length of an array that parameters give, for an estimate.
+    pub(super) fn element_count(&self, array: &Expr) -> Option<usize> {
+        self.decides(array).then(|| element_count(array, &self.values)).flatten()
     }
 
     /// An upper limit on LIMIT plus OFFSET.
@@ -162,20 +201,47 @@ impl Parameters {
         if self.count == 0 {
             return;
         }
-        node.inputs().into_iter().for_each(|input| self.guard_estimates(input));
+        let mut estimates = Vec::new();
+        self.add_estimates(node, &mut estimates);
+        for estimate in estimates {
+            self.guard(Test::Selectivity(estimate.sampled()));
+        }
+        // The length of an array decides whether its elements are looked up in a table, or the table is scanned.
+        if reads_many_rows(node) {
+            self.guard_lengths(node);
+        }
+    }
+
+    fn guard_lengths(&self, node: &Logical) {
+        node.inputs().into_iter().for_each(|input| self.guard_lengths(input));
+        let Logical::Series { series, .. } = node else { return };
+        // Arrays that are taken apart side by side are equally long, as a rule.
+        if let Some(array) =
+            series.calls.iter().filter_map(SeriesCall::unnested).find(|array| self.decides(array))
+        {
+            self.guard(Test::Length(array.clone()));
+        }
+    }
+
+    fn add_estimates(&self, node: &Logical, all: &mut Vec<Estimate>) {
+        node.inputs().into_iter().for_each(|input| self.add_estimates(input, all));
         let Logical::Filter { input, predicates } = node else { return };
         let Logical::Scan { table, columns } = &**input else { return };
         let is_pinned = |id| predicates.iter().any(|it| conditions::equal_value(it, id).is_some());
-        // Many small partitions add up.
-        if !is_large(table) && table.inheritance.parents.is_empty()
-            || super::unique::has_key(table, columns, &is_pinned)
-        {
+        if !reads_many_rows(input) || super::unique::has_key(table, columns, &is_pinned) {
             return;
         }
         let predicates: Vec<&Expr> = predicates.iter().filter(|it| self.are_in(it)).collect();
         for &(ordinal, id) in columns {
             for condition in conditions_on(id, Known::of(table, ordinal), &predicates) {
-                self.guard(Test::Selectivity(table.clone(), ordinal, condition));
+                let column = (table.clone(), ordinal);
+                if let Some(whole) =
+                    all.iter_mut().find(|known| known.is_of_sibling(table, ordinal, &condition))
+                {
+                    whole.columns.push(column);
+                } else if all.len() < GUARD_COUNT_MAX {
+                    all.push(Estimate { columns: vec![column], weight: 1.0, condition });
+                }
             }
         }
     }
@@ -198,9 +264,28 @@ impl Parameters {
         if guards.iter().filter(|it| it.test.is_strict() == test.is_strict()).count() >= GUARD_COUNT_MAX {
             return None;
         }
-        let class = test.class(&self.values, self.now).filter(|_| !self.values.is_empty());
-        guards.push(ParameterGuard { test, class, now: self.now });
+        let class = test.class(&self.values, self.clock).filter(|_| !self.values.is_empty());
+        guards.push(ParameterGuard { test, class, clock: self.clock });
         class
+    }
+}
+
+fn size_class(row_count: u64) -> u8 {
+    (row_count.max(FEW_ROWS - 1).ilog2() / 2) as u8
+}
+
+fn reads_many_rows(node: &Logical) -> bool {
+    match node {
+        // Many small partitions add up.
+        Logical::Scan { table, .. } => is_large(table) || !table.inheritance.parents.is_empty(),
+        _ => node.inputs().into_iter().any(reads_many_rows),
+    }
+}
+
+fn element_count(array: &Expr, values: &[Datum]) -> Option<usize> {
+    match peek(array, values, Clock::default())? {
+        Datum::Array(array) => Some(array.items.len()),
+        _ => Some(0),
     }
 }
 
@@ -214,8 +299,10 @@ fn conditions_on(id: ColumnId, known: Known<'_>, predicates: &[&Expr]) -> Vec<Co
         if let Some(values) = arms.iter().map(|it| conditions::equal_value(it, id).cloned()).collect() {
             all.extend(known.is_skewed().then_some(Condition::OneOf(values)));
         } else if let Some(range) = range {
-            *if is_lower_end(range.comparison) == Some(true) { &mut lower } else { &mut upper } =
-                Some(range.value.clone());
+            *if is_lower_end(range.comparison) == Some(true) { &mut lower } else { &mut upper } = Some(End {
+                value: range.value.clone(),
+                is_after_value: matches!(range.comparison, Comparison::LessEqual | Comparison::Greater),
+            });
         } else if let Some((_, array)) = equals_any(predicate).filter(|it| is_column(it.0, id)) {
             all.push(Condition::OneOf(vec![array.clone()]));
         } else if let Some((_, kind, pattern)) = conditions::pattern(predicate).filter(|it| it.0 == id) {
@@ -236,12 +323,12 @@ fn conditions_on(id: ColumnId, known: Known<'_>, predicates: &[&Expr]) -> Vec<Co
 
 impl Test {
     fn is_strict(&self) -> bool {
-        !matches!(self, Test::Selectivity(..))
+        !matches!(self, Test::Selectivity(_) | Test::Length(_))
     }
 
     fn same(&self, other: &Test) -> bool {
         match (self, other) {
-            (Test::Truth(a), Test::Truth(b)) => a.same(b),
+            (Test::Truth(a), Test::Truth(b)) | (Test::Length(a), Test::Length(b)) => a.same(b),
             (Test::Implies(a, b), Test::Implies(c, d)) => a.same(c) && b.same(d),
             (Test::RowCount(a), Test::RowCount(b)) => {
                 a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.same(b))
@@ -250,9 +337,9 @@ impl Test {
         }
     }
 
-    fn class(&self, values: &[Datum], now: Micros) -> Option<u8> {
+    fn class(&self, values: &[Datum], clock: Clock) -> Option<u8> {
         Some(match self {
-            Test::Truth(condition) => match peek(condition, values, 0)? {
+            Test::Truth(condition) => match peek(condition, values, Clock::default())? {
                 Datum::Bool(truth) => truth.into(),
                 _ => 2,
             },
@@ -264,16 +351,71 @@ impl Test {
             Test::RowCount(parts) => {
                 (sum_of_counts(parts, values)? as u64).next_power_of_two().ilog2().div_ceil(2) as u8
             }
-            Test::Selectivity(table, ordinal, condition) => {
-                let rows = table_rows(table)
-                    * condition.share(Known::of(table, *ordinal), &|it| peek(it, values, now))?;
-                ((rows as u64).max(FEW_ROWS - 1).ilog2() / 2) as u8
-            }
+            Test::Length(array) => match element_count(array, values)? as u64 {
+                ..FEW_ELEMENTS => size_class(0) - 1,
+                count => size_class(count),
+            },
+            Test::Selectivity(estimate) => size_class(estimate.rows(values, clock)? as u64),
         })
     }
 }
 
+impl Estimate {
+    /// Whether it is of the same condition on the same column, in other children of this table's parent.
+    fn is_of_sibling(&self, table: &Table, ordinal: usize, condition: &Condition) -> bool {
+        let (first, first_ordinal) = &self.columns[0];
+        let name =
+            |table: &Table, ordinal: usize| table.columns.get(ordinal).map(|column| column.name.clone());
+        !table.inheritance.parents.is_empty()
+            && table.inheritance.parents == first.inheritance.parents
+            && self.condition.same(condition)
+            && name(table, ordinal) == name(first, *first_ordinal)
+    }
+
+    /// The same estimate from evenly spaced tables.
+    fn sampled(self) -> Self {
+        let step = self.columns.len().div_ceil(SAMPLED_PARTITION_COUNT_MAX);
+        let columns = Vec::from_iter(self.columns.iter().step_by(step).cloned());
+        Self { weight: self.columns.len() as f64 / columns.len() as f64, columns, ..self }
+    }
+
+    fn rows(&self, values: &[Datum], clock: Clock) -> Option<f64> {
+        let rows_of = |(table, ordinal): &(Arc<Table>, usize)| {
+            let known = Known::of(table, *ordinal);
+            let value_of = |expr: &Expr| Some(known.comparable(peek(expr, values, clock)?, clock.zone));
+            Some(table_rows(table) * self.condition.share(known, &value_of)?)
+        };
+        // A value of a unique column is in one partition only, though each partition's estimate counts it.
+        let (first, first_ordinal) = &self.columns[0];
+        if matches!(self.condition, Condition::OneOf(_)) && Known::of(first, *first_ordinal).is_unique() {
+            return rows_of(&self.columns[0]);
+        }
+        Some(self.weight * self.columns.iter().map(rows_of).sum::<Option<f64>>()?)
+    }
+}
+
 impl Condition {
+    fn same(&self, other: &Condition) -> bool {
+        let same_end = |ours: &Option<End>, theirs: &Option<End>| match (ours, theirs) {
+            (Some(ours), Some(theirs)) => {
+                ours.is_after_value == theirs.is_after_value && ours.value.same(&theirs.value)
+            }
+            _ => ours.is_none() && theirs.is_none(),
+        };
+        match (self, other) {
+            (Condition::OneOf(ours), Condition::OneOf(theirs)) => {
+                ours.len() == theirs.len() && ours.iter().zip(theirs).all(|(our, their)| our.same(their))
+            }
+            (Condition::Between(lower, upper), Condition::Between(their_lower, their_upper)) => {
+                same_end(lower, their_lower) && same_end(upper, their_upper)
+            }
+            (Condition::Matches(kind, pattern), Condition::Matches(their_kind, their_pattern)) => {
+                kind == their_kind && pattern.same(their_pattern)
+            }
+            _ => false,
+        }
+    }
+
     fn share(&self, known: Known<'_>, peek: &dyn Fn(&Expr) -> Option<Datum>) -> Option<f64> {
         match self {
             Condition::OneOf(values) => values
@@ -287,10 +429,16 @@ impl Condition {
                 })
                 .sum(),
             Condition::Between(lower, upper) => {
-                let below = |end: &Option<Expr>, open| {
-                    end.as_ref().map_or(Some(open), |it| Some(known.below(Some(&peek(it)?), false)))
-                };
-                Some(below(upper, 1.0 - known.null_fraction())? - below(lower, 0.0)?)
+                let mut below = [0.0, 1.0 - known.null_fraction()];
+                for (share, end) in below.iter_mut().zip([lower, upper]) {
+                    let Some(End { value, is_after_value }) = end else { continue };
+                    match peek(value)? {
+                        Datum::Null => return Some(0.0),
+                        value => *share = known.below(Some(&value), *is_after_value),
+                    }
+                }
+                let [below_lower, below_upper] = below;
+                Some((below_upper - below_lower).max(0.0))
             }
             Condition::Matches(kind, pattern) => known.with_prefix(*kind, &peek(pattern)?),
         }
@@ -321,14 +469,15 @@ pub(super) fn is_computable(expr: &Expr, param_count: usize, knows_time: bool) -
     })
 }
 
-fn peek(expr: &Expr, values: &[Datum], now: Micros) -> Option<Datum> {
+fn peek(expr: &Expr, values: &[Datum], clock: Clock) -> Option<Datum> {
     match expr {
         Expr::Literal { value, .. } => Some(value.clone()),
         Expr::Param { index, .. } => values.get(*index).cloned(),
-        Expr::IsNull(input) => peek(input, values, now).map(|it| it.is_null().into()),
-        _ if is_computable(expr, values.len(), now > 0) => {
+        Expr::IsNull(input) => peek(input, values, clock).map(|it| it.is_null().into()),
+        _ if is_computable(expr, values.len(), clock.now > 0) => {
             let governor = Governor::bounded(PEEK_WORK_MAX, PEEK_BYTES_MAX);
-            let context = EvalContext::constant(now, now, Default::default(), &governor);
+            let format = FormatSettings { zone: clock.zone, ..FormatSettings::default() };
+            let context = EvalContext::constant(clock.now, clock.now, format, &governor);
             eval::constant(expr, &EvalContext { params: values, ..context }).ok()
         }
         _ => None,
@@ -336,14 +485,14 @@ fn peek(expr: &Expr, values: &[Datum], now: Micros) -> Option<Datum> {
 }
 
 fn inline(expr: &mut Expr, values: &[Datum]) {
-    match is_exact(expr, values.len()).then(|| peek(expr, values, 0)).flatten() {
+    match is_exact(expr, values.len()).then(|| peek(expr, values, Clock::default())).flatten() {
         Some(value) => *expr = Expr::Literal { value, ty: expr.ty() },
         None => expr.children_mut(|child| inline(child, values)),
     }
 }
 
 fn sum_of_counts(parts: &[Expr], values: &[Datum]) -> Option<i64> {
-    parts.iter().try_fold(0_i64, |sum, part| match peek(part, values, 0)? {
+    parts.iter().try_fold(0_i64, |sum, part| match peek(part, values, Clock::default())? {
         Datum::Int8(count @ 0..) => sum.checked_add(count),
         _ => None,
     })

@@ -4,6 +4,7 @@
 use super::access::Access;
 use super::corrected::JoinBasis;
 use super::cost::{CostModel, Size, Step};
+use super::parameters::Parameters;
 use super::statistics::Tables;
 use super::{ColumnSet, Planner, Wanted};
 use crate::JoinKind;
@@ -287,7 +288,7 @@ impl Planner {
                 })]
             }
             Logical::Series { series, columns } => {
-                vec![Rc::new(series_path(self.costs, series, columns))]
+                vec![Rc::new(series_path(self.costs, &self.parameters, series, columns))]
             }
             Logical::Aggregate { input, groups, aggregates } => {
                 self.aggregate_paths(input, groups, aggregates, wanted, used)
@@ -595,8 +596,17 @@ fn series_rows(SeriesCall { function, args, .. }: &SeriesCall) -> f64 {
     }
 }
 
-fn series_path(costs: &dyn CostModel, series: &Series, columns: &[ColumnId]) -> Path {
-    let rows = series.calls.iter().map(series_rows).fold(1.0, f64::max);
+fn series_path(
+    costs: &dyn CostModel,
+    parameters: &Parameters,
+    series: &Series,
+    columns: &[ColumnId],
+) -> Path {
+    let rows_of = |call: &SeriesCall| {
+        let element_count = call.unnested().and_then(|array| parameters.element_count(array));
+        element_count.map_or_else(|| series_rows(call), |count| count as f64)
+    };
+    let rows = series.calls.iter().map(rows_of).fold(1.0, f64::max);
     Path {
         rows,
         width: 8.0 * columns.len() as f64,

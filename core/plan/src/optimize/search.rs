@@ -3,7 +3,7 @@
 use super::Planner;
 use super::access::{Access, correlation};
 use super::conditions::is_stable;
-use super::cost::{Cost, Source, Step, switched};
+use super::cost::{Cost, Leaves, Operands, Source, Step, switched};
 use super::paths::{Path, PathOp};
 use super::statistics::{Tables, table_pages, table_rows};
 use crate::logical::ColumnId;
@@ -166,9 +166,14 @@ impl Planner {
         let rows_of = |answered: &[Expr]| (table_rows(table) * self.selectivity(answered, tables)).max(1.0);
         let visited = rows_of(&Vec::from_iter(answers.iter().flat_map(|answer| &answer.predicates).cloned()));
         // Without the cost of column leaves: a scan of those is not charged all that these predicates cost either.
-        let source = Source::References { scattered: SCATTERED, in_columns: false };
-        let mut work =
-            self.costs.of(Step::Scan { source, visited, descents: 2.0 * answers.len() as f64, predicates });
+        let source =
+            Source::References { scattered: SCATTERED, leaves: Leaves::Rows { pages: table_pages(table) } };
+        let mut work = self.costs.of(Step::Scan {
+            source,
+            visited,
+            descents: 2.0 * answers.len() as f64,
+            compared: Operands::fixed(predicates),
+        });
         if index.kind.is_gist_or_brin() && answers.len() > 1 {
             answers.sort_by_cached_key(|answer| rows_of(&answer.predicates) as u64);
             // Each key's entries are read before they are intersected.
@@ -202,7 +207,12 @@ impl Planner {
             false => Source::Rows { pages: (table_pages(table) * share).ceil() },
         };
         let visited = row_count * share;
-        let scan = self.costs.of(Step::Scan { source, visited, descents: 3.0, predicates });
+        let scan = self.costs.of(Step::Scan {
+            source,
+            visited,
+            descents: 3.0,
+            compared: Operands::fixed(predicates),
+        });
         let summaries = self.costs.of(Step::Evaluate { rows: zone_count, exprs: answers.len() }).total;
         (
             visited,

@@ -10,7 +10,9 @@ use crate::{JoinKind, PatternKind};
 use orrery_expr::functions::Operator;
 use orrery_expr::functions::compare::Comparison;
 use orrery_expr::{Expr, SubqueryUse};
+use orrery_types::SqlType;
 use orrery_types::catalog::{ColumnStatistics, Table};
+use orrery_types::civil::Zone;
 use orrery_types::datum::Datum;
 use orrery_types::text;
 use std::cmp::Ordering;
@@ -31,6 +33,8 @@ const DEFAULT_ARRAY_LENGTH: f64 = 10.0;
 const LIST_SAMPLE_LENGTH: usize = 64;
 /// A value with fewer rows is cheap under any plan.
 const SKEWED_ROW_COUNT_MIN: f64 = 250.0;
+/// The same in a partition, because its siblings add to it.
+const SKEWED_PARTITION_ROW_COUNT_MIN: f64 = 16.0;
 
 /// Rows of a table.
 pub(super) fn table_rows(table: &Table) -> f64 {
@@ -55,6 +59,14 @@ pub(super) fn table_pages(table: &Table) -> f64 {
     (table_rows(table) * bytes_of_row / cost::PAGE_BYTES).ceil().max(1.0)
 }
 
+/// What the rows of a table are fetched from.
+pub(super) fn table_leaves(table: &Table) -> cost::Leaves {
+    match table.live_rows.are_in_columns() {
+        true => cost::Leaves::Columns,
+        false => cost::Leaves::Rows { pages: table_pages(table) },
+    }
+}
+
 /// See [`Planner::quantile`].
 pub(super) struct Quantile {
     pub(super) column: ColumnId,
@@ -70,6 +82,9 @@ pub(super) struct Known<'a> {
     /// How many rows the table had at its last ANALYZE.
     analyzed_rows: f64,
     unique: bool,
+    is_of_partition: bool,
+    /// Its values are dates or times without a zone.
+    is_local_time: bool,
     statistics: Option<&'a ColumnStatistics>,
 }
 
@@ -87,8 +102,27 @@ impl<'a> Known<'a> {
             rows: table_rows(table),
             analyzed_rows,
             unique,
+            is_of_partition: !table.inheritance.parents.is_empty(),
+            is_local_time: table
+                .columns
+                .get(ordinal)
+                .is_some_and(|column| matches!(column.ty, SqlType::Date | SqlType::Timestamp)),
             statistics: of_table.and_then(|it| it.columns.get(ordinal)),
         }
+    }
+
+    /// A value as the statistics would have it: an instant becomes a local time if the column has those.
+    pub(super) fn comparable(&self, value: Datum, zone: Zone) -> Datum {
+        match value {
+            Datum::Timestamptz(instant) if self.is_local_time => {
+                zone.to_local(instant).map_or(value, Datum::Timestamp)
+            }
+            _ => value,
+        }
+    }
+
+    pub(super) fn is_unique(&self) -> bool {
+        self.unique
     }
 
     pub(super) fn null_fraction(&self) -> f64 {
@@ -142,7 +176,9 @@ impl<'a> Known<'a> {
         let (Some(statistics), mean) = (self.statistics, self.equal(None)) else { return false };
         let shares = || statistics.most_common.iter().map(|it| it.1);
         let has_rare_rest = shares().sum::<f64>() + statistics.null_fraction > 0.9;
-        shares().any(|it| it * self.rows > SKEWED_ROW_COUNT_MIN && (it > 8.0 * mean || has_rare_rest))
+        let row_count_min =
+            if self.is_of_partition { SKEWED_PARTITION_ROW_COUNT_MIN } else { SKEWED_ROW_COUNT_MIN };
+        shares().any(|share| share * self.rows > row_count_min && (share > 8.0 * mean || has_rare_rest))
     }
 
     /// Share of rows that begin with a pattern's fixed prefix, if it has one.
@@ -169,7 +205,14 @@ impl<'a> Known<'a> {
         }
         let rest = (1.0 - statistics.null_fraction - common_all).max(0.0);
         let in_rest = match histogram_fraction(&statistics.histogram, value) {
-            Some(fraction) => fraction * rest,
+            Some(fraction) => {
+                // The histogram counts the rows below the value. Those with the value itself are all that a narrow range has.
+                let is_value = |known: &Datum| compare(known, value) == Some(Ordering::Equal);
+                let is_in_histogram = (fraction > 0.0 || is_value(&statistics.histogram[0]))
+                    && !statistics.most_common.iter().any(|(known, _)| is_value(known));
+                let equal = if inclusive && is_in_histogram { self.equal(Some(value)) } else { 0.0 };
+                (fraction * rest + equal).min(rest)
+            }
             None if statistics.most_common.is_empty() => return DEFAULT_INEQUALITY,
             None => rest * DEFAULT_INEQUALITY,
         };
@@ -350,8 +393,15 @@ impl Planner {
         };
         let (id, known) = self.known(column, tables)?;
         let Some(known) = known else { return Some((id, is_lower, DEFAULT_INEQUALITY, 0.0)) };
+        // A guard puts NULL into one class with the narrowest ranges.
+        if self.parameters.peek(constant).is_some_and(|value| value.is_null())
+            && conditions::compared(predicate).is_some()
+        {
+            return Some((id, is_lower, 0.0, known.null_fraction()));
+        }
         let inclusive = matches!(op, Comparison::LessEqual | Comparison::Greater);
-        let below = known.below(self.estimated(constant).as_ref(), inclusive);
+        let value = self.estimated(constant).map(|value| known.comparable(value, self.parameters.clock.zone));
+        let below = known.below(value.as_ref(), inclusive);
         let share = match is_lower {
             true if below == DEFAULT_INEQUALITY => DEFAULT_INEQUALITY,
             true => (1.0 - known.null_fraction() - below).clamp(1e-6, 1.0),
@@ -416,7 +466,7 @@ impl Planner {
             // A guard puts NULL into one class with the rare values. Without skew there is no guard, and the plan serves all values.
             Some(Datum::Null) if known.is_skewed() => 0.0,
             Some(Datum::Null) | None => known.equal(None),
-            Some(value) => known.equal(Some(&value)),
+            Some(value) => known.equal(Some(&known.comparable(value, self.parameters.clock.zone))),
         }
     }
 
@@ -533,7 +583,14 @@ impl<'a> Tables<'a> {
         self.system.iter().find_map(|(columns, rows)| {
             let statistics = rows.statistics(columns.iter().position(|it| *it == id)?);
             let rows = rows.row_count.max(1) as f64;
-            Some(Known { rows, analyzed_rows: rows, unique: false, statistics })
+            Some(Known {
+                rows,
+                analyzed_rows: rows,
+                unique: false,
+                is_of_partition: false,
+                is_local_time: false,
+                statistics,
+            })
         })
     }
 

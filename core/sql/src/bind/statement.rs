@@ -71,7 +71,10 @@ pub fn bind_with_uses(
         }
     };
     let bound = match unoptimized {
-        Unoptimized::Rows(plan) => Bound::Dml(plan.optimize(settings.methods, guide.clone(), governor)?),
+        Unoptimized::Rows(plan) => {
+            let guide = Guide { zone: settings.format.zone, ..guide.clone() };
+            Bound::Dml(plan.optimize(settings.methods, guide, governor)?)
+        }
         Unoptimized::Other(bound) => access::authorize(catalog, &parsed.statement, bound)?,
     };
     let signature = Signature {
