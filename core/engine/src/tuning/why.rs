@@ -16,6 +16,9 @@ use orrery_types::datum::Datum;
 use orrery_types::names;
 use std::sync::Arc;
 
+/// Each one costs a planning of the whole statement, and a table may have an index in each of a thousand partitions.
+const TRIED_INDEX_COUNT_MAX: usize = 16;
+
 /// Returns the explanation of `plan`. It yields between plannings. Errors: 57014.
 pub(super) async fn explain(
     tuner: &Tuner,
@@ -90,12 +93,16 @@ pub(super) async fn explain(
     let mut indexes = plan.indexes();
     indexes.sort_by_key(|it| (it.0.id, it.1));
     indexes.dedup_by_key(|it| (it.0.id, it.1));
-    for (table, place) in indexes {
+    let untried_count = indexes.len().saturating_sub(TRIED_INDEX_COUNT_MAX);
+    for (table, place) in indexes.into_iter().take(TRIED_INDEX_COUNT_MAX) {
         let without = without_index(catalog, &table, place);
         if let Some(other) = plan_under(&without, Guide { network: None, ..guide.clone() }).await? {
             let name = names::last(&table.indexes[place].name);
             lines.push(format!("  Without {name}: {}  ({})", other.sketch(), against(other.cost())));
         }
+    }
+    if untried_count > 0 {
+        lines.push(format!("  Further indexes in the plan: {untried_count}"));
     }
     Ok(lines)
 }

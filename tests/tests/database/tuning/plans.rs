@@ -118,3 +118,18 @@ fn the_rivals_of_a_custom_plan_are_priced_for_its_values() {
     let of_literal = rivals(bench.lines("explain (why) select email from orders where total < 4000"));
     assert_eq!(rivals(bench.lines("explain (why) execute q(4000)")), of_literal);
 }
+
+#[test]
+fn the_reasons_for_a_plan_cover_only_its_first_indexes() {
+    let mut bench = Bench::empty();
+    bench.run("create table p (id int, x int) partition by hash (id)");
+    for number in 0..20 {
+        bench.run(&format!(
+            "create table p{number} partition of p for values with (modulus 20, remainder {number})"
+        ));
+    }
+    bench.run("insert into p select n, n from generate_series(1, 8000) n; create index on p (x); analyze");
+    let why = bench.lines("explain (why) select * from p where x = 7");
+    assert_eq!(why.iter().filter(|line| line.starts_with("  Without p")).count(), 16, "{why:#?}");
+    assert!(why.iter().any(|line| line == "  Further indexes in the plan: 4"), "{why:#?}");
+}
