@@ -252,3 +252,37 @@ fn estimates_read_a_local_time_in_the_zone_of_the_session() {
         value(&mut connection, "explain select * from days where day = timestamptz '2024-03-01 00:00'");
     assert!(plan.contains("rows=2500 "), "{plan}");
 }
+
+#[test]
+fn a_guard_sees_the_one_large_partition_among_many() {
+    let partition = |number| {
+        format!(
+            "create table p{number} partition of p for values in ({number}) partition by hash (id);
+            create table p{number}_0 partition of p{number} for values with (modulus 2, remainder 0);
+            create table p{number}_1 partition of p{number} for values with (modulus 2, remainder 1);"
+        )
+    };
+    let partitions: String = (10..40).map(partition).collect();
+    let setup = format!(
+        "create table p (id int, g int, x int) partition by list (g); {partitions}
+        insert into p select n, 38, n from generate_series(1, 5000) n; create index on p (x); analyze"
+    );
+    let mut connection = database(&setup).connect();
+    connection
+        .run("set orrery.tuning = off; prepare q as select max(id) from p where x > $1; execute q(0)")
+        .unwrap();
+    let count = rows_read(&mut connection, "execute q(4995)");
+    assert!((1..100).contains(&count), "{count}");
+}
+
+#[test]
+fn the_longest_of_several_unnested_arrays_decides_the_plan() {
+    let setup = "create table t (id int primary key, k int); insert into t select n, n from generate_series(1, 4000) n; analyze";
+    let mut connection = database(setup).connect();
+    connection.run("set orrery.tuning = off").unwrap();
+    connection
+        .run("prepare q as select max(k) from unnest($1::int[], $2::int[]) x (a, b) join t on t.id = b")
+        .unwrap();
+    connection.run(&format!("execute q(null, '{{{}0}}')", "1,".repeat(4000))).unwrap();
+    assert_eq!(rows_read(&mut connection, "execute q(null, '{1}')"), 1);
+}

@@ -20,6 +20,7 @@ mod file_filters;
 mod fingerprint;
 mod gathered;
 mod grouping;
+mod guarded_estimates;
 mod guide;
 mod hidden;
 mod join;

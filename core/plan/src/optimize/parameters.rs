@@ -8,23 +8,20 @@ use std::sync::Arc;
 
 use orrery_base::Governor;
 use orrery_base::time::Micros;
-use orrery_expr::functions::compare::Comparison;
 use orrery_expr::functions::records::READ;
 use orrery_expr::functions::{EvalContext, Volatility};
 use orrery_expr::{Expr, eval};
 use orrery_types::SqlType;
-use orrery_types::catalog::Table;
 use orrery_types::civil::Zone;
 use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
 
-use super::bounds::is_lower_end;
-use super::conditions::{self, compared, equals_any, is_column};
-use super::statistics::{Known, table_rows};
+use super::conditions;
+use super::guarded_estimates::Estimate;
 use super::unnest::raises;
 use super::{is_large, partial};
-use crate::logical::{ColumnId, Logical};
-use crate::{PatternKind, Plan, SeriesCall};
+use crate::logical::Logical;
+use crate::{Plan, SeriesCall};
 
 /// Guards are checked at each execution, so there are at most this many of each sort.
 const GUARD_COUNT_MAX: usize = 16;
@@ -35,8 +32,6 @@ const PEEK_BYTES_MAX: usize = 4 << 20;
 const FEW_ROWS: u64 = 64;
 /// Arrays shorter than this have a class of their own, because each element may cost a lookup in every partition.
 const FEW_ELEMENTS: u64 = 4;
-/// A guard looks at the statistics of at most so many partitions, which stand for all.
-const SAMPLED_PARTITION_COUNT_MAX: usize = 16;
 
 /// One conclusion that a plan draws from the values of parameters.
 #[derive(Clone, Debug)]
@@ -65,34 +60,8 @@ enum Test {
     RowCount(Vec<Expr>),
     /// The rows that pass a condition are fewer than 4 to the power of the class plus one.
     Selectivity(Estimate),
-    /// An array has fewer elements than 4 to the power of the class plus one.
-    Length(Expr),
-}
-
-/// How many rows pass a condition on one column, in a table or in all partitions of one.
-#[derive(Clone, Debug)]
-struct Estimate {
-    /// The tables, each with the ordinal of the column. There is at least one.
-    columns: Vec<(Arc<Table>, usize)>,
-    /// How many tables each of them stands for.
-    weight: f64,
-    condition: Condition,
-}
-
-#[derive(Clone, Debug)]
-enum Condition {
-    /// It equals one of these values, or an element of one of these arrays.
-    OneOf(Vec<Expr>),
-    Between(Option<End>, Option<End>),
-    Matches(PatternKind, Expr),
-}
-
-/// One end of a range.
-#[derive(Clone, Debug)]
-struct End {
-    value: Expr,
-    /// The rows with that very value lie below the end.
-    is_after_value: bool,
+    /// The class of the length of the longest of these arrays.
+    Length(Vec<Expr>),
 }
 
 /// What the planner knows of the parameters.
@@ -201,9 +170,7 @@ impl Parameters {
         if self.count == 0 {
             return;
         }
-        let mut estimates = Vec::new();
-        self.add_estimates(node, &mut estimates);
-        for estimate in estimates {
+        for estimate in self.estimates(node) {
             self.guard(Test::Selectivity(estimate.sampled()));
         }
         // The length of an array decides whether its elements are looked up in a table, or the table is scanned.
@@ -215,35 +182,37 @@ impl Parameters {
     fn guard_lengths(&self, node: &Logical) {
         node.inputs().into_iter().for_each(|input| self.guard_lengths(input));
         let Logical::Series { series, .. } = node else { return };
-        // Arrays that are taken apart side by side are equally long, as a rule.
-        if let Some(array) =
-            series.calls.iter().filter_map(SeriesCall::unnested).find(|array| self.decides(array))
-        {
-            self.guard(Test::Length(array.clone()));
+        let arrays = series.calls.iter().filter_map(SeriesCall::unnested);
+        let arrays = Vec::from_iter(arrays.filter(|array| self.decides(array)).cloned());
+        if !arrays.is_empty() {
+            self.guard(Test::Length(arrays));
         }
     }
 
-    fn add_estimates(&self, node: &Logical, all: &mut Vec<Estimate>) {
-        node.inputs().into_iter().for_each(|input| self.add_estimates(input, all));
-        let Logical::Filter { input, predicates } = node else { return };
-        let Logical::Scan { table, columns } = &**input else { return };
-        let is_pinned = |id| predicates.iter().any(|it| conditions::equal_value(it, id).is_some());
-        if !reads_many_rows(input) || super::unique::has_key(table, columns, &is_pinned) {
-            return;
-        }
-        let predicates: Vec<&Expr> = predicates.iter().filter(|it| self.are_in(it)).collect();
-        for &(ordinal, id) in columns {
-            for condition in conditions_on(id, Known::of(table, ordinal), &predicates) {
-                let column = (table.clone(), ordinal);
-                if let Some(whole) =
-                    all.iter_mut().find(|known| known.is_of_sibling(table, ordinal, &condition))
-                {
-                    whole.columns.push(column);
-                } else if all.len() < GUARD_COUNT_MAX {
-                    all.push(Estimate { columns: vec![column], weight: 1.0, condition });
-                }
+    /// The estimates below a node that are worth a guard. Those of the partitions under one Append become one.
+    fn estimates(&self, node: &Logical) -> Vec<Estimate> {
+        let below = node.inputs().into_iter().flat_map(|input| self.estimates(input));
+        let mut all: Vec<Estimate> = Vec::new();
+        for estimate in below.chain(self.estimates_of_scan(node)) {
+            let is_append = matches!(node, Logical::Append { .. });
+            if let Some(whole) = all.iter_mut().find(|known| is_append && known.is_sibling_of(&estimate)) {
+                whole.merge(estimate);
+            } else if all.len() < GUARD_COUNT_MAX {
+                all.push(estimate);
             }
         }
+        all
+    }
+
+    fn estimates_of_scan(&self, node: &Logical) -> Vec<Estimate> {
+        let Logical::Filter { input, predicates } = node else { return Vec::new() };
+        let Logical::Scan { table, columns } = &**input else { return Vec::new() };
+        let is_pinned = |id| predicates.iter().any(|it| conditions::equal_value(it, id).is_some());
+        if !reads_many_rows(input) || super::unique::has_key(table, columns, &is_pinned) {
+            return Vec::new();
+        }
+        let predicates: Vec<&Expr> = predicates.iter().filter(|it| self.are_in(it)).collect();
+        Estimate::of_scan(table, columns, &predicates)
     }
 
     fn are_in(&self, expr: &Expr) -> bool {
@@ -289,38 +258,6 @@ fn element_count(array: &Expr, values: &[Datum]) -> Option<usize> {
     }
 }
 
-fn conditions_on(id: ColumnId, known: Known<'_>, predicates: &[&Expr]) -> Vec<Condition> {
-    let (mut all, mut lower, mut upper) = (Vec::new(), None, None);
-    for &predicate in predicates {
-        let arms = if let Expr::Or(arms) = predicate { arms } else { std::slice::from_ref(predicate) };
-        let range = compared(predicate)
-            .or_else(|| Some(conditions::keyset(predicate)?.0))
-            .filter(|it| it.column == id);
-        if let Some(values) = arms.iter().map(|it| conditions::equal_value(it, id).cloned()).collect() {
-            all.extend(known.is_skewed().then_some(Condition::OneOf(values)));
-        } else if let Some(range) = range {
-            *if is_lower_end(range.comparison) == Some(true) { &mut lower } else { &mut upper } = Some(End {
-                value: range.value.clone(),
-                is_after_value: matches!(range.comparison, Comparison::LessEqual | Comparison::Greater),
-            });
-        } else if let Some((_, array)) = equals_any(predicate).filter(|it| is_column(it.0, id)) {
-            all.push(Condition::OneOf(vec![array.clone()]));
-        } else if let Some((_, kind, pattern)) = conditions::pattern(predicate).filter(|it| it.0 == id) {
-            all.push(Condition::Matches(kind, pattern.clone()));
-        } else if let Expr::Or(arms) = predicate {
-            // Each arm may get an index scan of its own, so the values of each matter.
-            for arm in arms {
-                let parts = if let Expr::And(parts) = arm { parts } else { std::slice::from_ref(arm) };
-                all.extend(conditions_on(id, known, &Vec::from_iter(parts)));
-            }
-        }
-    }
-    if lower.is_some() || upper.is_some() {
-        all.push(Condition::Between(lower, upper));
-    }
-    all
-}
-
 impl Test {
     fn is_strict(&self) -> bool {
         !matches!(self, Test::Selectivity(_) | Test::Length(_))
@@ -328,9 +265,9 @@ impl Test {
 
     fn same(&self, other: &Test) -> bool {
         match (self, other) {
-            (Test::Truth(a), Test::Truth(b)) | (Test::Length(a), Test::Length(b)) => a.same(b),
+            (Test::Truth(a), Test::Truth(b)) => a.same(b),
             (Test::Implies(a, b), Test::Implies(c, d)) => a.same(c) && b.same(d),
-            (Test::RowCount(a), Test::RowCount(b)) => {
+            (Test::RowCount(a), Test::RowCount(b)) | (Test::Length(a), Test::Length(b)) => {
                 a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.same(b))
             }
             _ => false,
@@ -351,97 +288,12 @@ impl Test {
             Test::RowCount(parts) => {
                 (sum_of_counts(parts, values)? as u64).next_power_of_two().ilog2().div_ceil(2) as u8
             }
-            Test::Length(array) => match element_count(array, values)? as u64 {
-                ..FEW_ELEMENTS => size_class(0) - 1,
-                count => size_class(count),
-            },
+            Test::Length(arrays) => {
+                let longest = arrays.iter().filter_map(|array| element_count(array, values)).max()? as u64;
+                size_class(longest) - u8::from(longest < FEW_ELEMENTS)
+            }
             Test::Selectivity(estimate) => size_class(estimate.rows(values, clock)? as u64),
         })
-    }
-}
-
-impl Estimate {
-    /// Whether it is of the same condition on the same column, in other children of this table's parent.
-    fn is_of_sibling(&self, table: &Table, ordinal: usize, condition: &Condition) -> bool {
-        let (first, first_ordinal) = &self.columns[0];
-        let name =
-            |table: &Table, ordinal: usize| table.columns.get(ordinal).map(|column| column.name.clone());
-        !table.inheritance.parents.is_empty()
-            && table.inheritance.parents == first.inheritance.parents
-            && self.condition.same(condition)
-            && name(table, ordinal) == name(first, *first_ordinal)
-    }
-
-    /// The same estimate from evenly spaced tables.
-    fn sampled(self) -> Self {
-        let step = self.columns.len().div_ceil(SAMPLED_PARTITION_COUNT_MAX);
-        let columns = Vec::from_iter(self.columns.iter().step_by(step).cloned());
-        Self { weight: self.columns.len() as f64 / columns.len() as f64, columns, ..self }
-    }
-
-    fn rows(&self, values: &[Datum], clock: Clock) -> Option<f64> {
-        let rows_of = |(table, ordinal): &(Arc<Table>, usize)| {
-            let known = Known::of(table, *ordinal);
-            let value_of = |expr: &Expr| Some(known.comparable(peek(expr, values, clock)?, clock.zone));
-            Some(table_rows(table) * self.condition.share(known, &value_of)?)
-        };
-        // A value of a unique column is in one partition only, though each partition's estimate counts it.
-        let (first, first_ordinal) = &self.columns[0];
-        if matches!(self.condition, Condition::OneOf(_)) && Known::of(first, *first_ordinal).is_unique() {
-            return rows_of(&self.columns[0]);
-        }
-        Some(self.weight * self.columns.iter().map(rows_of).sum::<Option<f64>>()?)
-    }
-}
-
-impl Condition {
-    fn same(&self, other: &Condition) -> bool {
-        let same_end = |ours: &Option<End>, theirs: &Option<End>| match (ours, theirs) {
-            (Some(ours), Some(theirs)) => {
-                ours.is_after_value == theirs.is_after_value && ours.value.same(&theirs.value)
-            }
-            _ => ours.is_none() && theirs.is_none(),
-        };
-        match (self, other) {
-            (Condition::OneOf(ours), Condition::OneOf(theirs)) => {
-                ours.len() == theirs.len() && ours.iter().zip(theirs).all(|(our, their)| our.same(their))
-            }
-            (Condition::Between(lower, upper), Condition::Between(their_lower, their_upper)) => {
-                same_end(lower, their_lower) && same_end(upper, their_upper)
-            }
-            (Condition::Matches(kind, pattern), Condition::Matches(their_kind, their_pattern)) => {
-                kind == their_kind && pattern.same(their_pattern)
-            }
-            _ => false,
-        }
-    }
-
-    fn share(&self, known: Known<'_>, peek: &dyn Fn(&Expr) -> Option<Datum>) -> Option<f64> {
-        match self {
-            Condition::OneOf(values) => values
-                .iter()
-                .map(|it| {
-                    Some(match peek(it)? {
-                        Datum::Array(array) => known.one_of(&array.items),
-                        Datum::Null => 0.0,
-                        value => known.equal(Some(&value)),
-                    })
-                })
-                .sum(),
-            Condition::Between(lower, upper) => {
-                let mut below = [0.0, 1.0 - known.null_fraction()];
-                for (share, end) in below.iter_mut().zip([lower, upper]) {
-                    let Some(End { value, is_after_value }) = end else { continue };
-                    match peek(value)? {
-                        Datum::Null => return Some(0.0),
-                        value => *share = known.below(Some(&value), *is_after_value),
-                    }
-                }
-                let [below_lower, below_upper] = below;
-                Some((below_upper - below_lower).max(0.0))
-            }
-            Condition::Matches(kind, pattern) => known.with_prefix(*kind, &peek(pattern)?),
-        }
     }
 }
 
@@ -469,7 +321,7 @@ pub(super) fn is_computable(expr: &Expr, param_count: usize, knows_time: bool) -
     })
 }
 
-fn peek(expr: &Expr, values: &[Datum], clock: Clock) -> Option<Datum> {
+pub(super) fn peek(expr: &Expr, values: &[Datum], clock: Clock) -> Option<Datum> {
     match expr {
         Expr::Literal { value, .. } => Some(value.clone()),
         Expr::Param { index, .. } => values.get(*index).cloned(),
