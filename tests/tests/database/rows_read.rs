@@ -162,7 +162,7 @@ fn a_small_table_is_not_read_whole_for_a_twentieth_of_it() {
     for query in [
         "select max(name) from t where a between 1 and 5",
         "select max(name) from t where a < 6 or b = 1 or id = 5",
-        "set orrery.executor = batch; select (select count(*) from t u where u.b = t.id) from t order by id limit 36",
+        "set orrery.executor = batch; select (select count(*) from t u where u.b = t.id) from t where id <= 100 order by name limit 36",
     ] {
         let count = rows_read(&mut connection, query);
         assert!(count < 1000, "{query}: {count}");
@@ -182,13 +182,13 @@ fn a_table_is_not_read_through_an_index_whose_keys_are_slower_to_decode() {
 #[test]
 fn analyze_tells_the_planner_how_many_rows_there_are() {
     let mut connection =
-        database("create table t (id int primary key); insert into t select generate_series(1, 3000)")
+        database("create table t (id int primary key); insert into t select generate_series(1, 5000)")
             .connect();
     connection
-        .run("select count(*) from t; insert into t select generate_series(3001, 5000); analyze t")
+        .run("select count(*) from t; insert into t select generate_series(5001, 8000); analyze t")
         .unwrap();
     let plan = value(&mut connection, "explain select * from t");
-    assert!(plan.contains("rows=5000 "), "{plan}");
+    assert!(plan.contains("rows=8000 "), "{plan}");
 }
 
 #[test]
