@@ -198,6 +198,9 @@ pub enum Verb {
         #[arg(long)]
         trace: bool,
     },
+    /// Run programs as concurrent clients of a simulated database, and find their transaction bugs
+    #[cfg(unix)]
+    Simulate(Box<crate::simulate::SimulateArguments>),
     /// Replay the file of a failed simulation, and query its state at any step
     Replay(crate::replay::ReplayArguments),
     /// Print a synthetic workload as a script: tables, skewed data, a stream of statements (preview)

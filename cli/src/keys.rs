@@ -16,7 +16,7 @@ use std::{
 };
 
 /// The verbs that open no database of the user's.
-const KEYLESS_VERBS: [&str; 4] = ["demo", "replay", "sim", "workload"];
+const KEYLESS_VERBS: [&str; 5] = ["demo", "replay", "sim", "simulate", "workload"];
 
 /// What the command line says. A process has one command, and asks for its key once.
 static GIVEN: OnceLock<Result<Option<Given>>> = OnceLock::new();

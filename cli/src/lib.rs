@@ -34,6 +34,8 @@ mod restore;
 mod serve;
 mod shell;
 mod sim;
+#[cfg(unix)]
+mod simulate;
 mod split;
 #[cfg(test)]
 mod testing;
@@ -174,6 +176,8 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         Verb::Watch(arguments) => watch::run(&arguments).map(|()| ExitCode::SUCCESS),
         Verb::Workload(arguments) => workload::run(&arguments).map(|()| ExitCode::SUCCESS),
         Verb::Sim { seed, seeds, trace } => sim::run(seed, seeds, trace),
+        #[cfg(unix)]
+        Verb::Simulate(arguments) => simulate::run(&arguments),
         Verb::Replay(arguments) => replay::run(&arguments),
         Verb::Demo { database } => demo::run(database.as_deref()),
     }

@@ -29,6 +29,9 @@ pub struct ReplayArguments {
     /// Go step by step: Enter for the next, a number to jump, or a query
     #[arg(short, long, conflicts_with = "command")]
     interactive: bool,
+    /// Print a Python script that takes the same steps on a real PostgreSQL
+    #[arg(long, conflicts_with_all = ["step", "command", "interactive"])]
+    export: bool,
     /// How rows are printed
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -44,7 +47,9 @@ pub struct ReplayArguments {
 pub fn run(arguments: &ReplayArguments) -> Result<ExitCode> {
     let replay = within(arguments.timeout, || Replay::open(&arguments.file)).map_err(from_database)?;
     let step = checked(&replay, arguments.step.unwrap_or(replay.steps.len()))?;
-    if arguments.interactive {
+    if arguments.export {
+        say(&within(arguments.timeout, || replay.export()).map_err(from_database)?.trim_end())?;
+    } else if arguments.interactive {
         walk(&replay, arguments)?;
     } else if !arguments.command.is_empty() {
         arguments.command.iter().try_for_each(|sql| query(&replay, arguments, step, sql))?;

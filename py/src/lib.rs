@@ -37,7 +37,7 @@ mod _orrerydb {
     #[pymodule_export]
     use super::routines::Notice;
     #[pymodule_export]
-    use super::testing::{Replay, Search, Stage, Stopped};
+    use super::testing::{Gateway, Replay, Search, Stage, Stopped, Template};
 
     #[pymodule_export]
     use super::command::run_command;

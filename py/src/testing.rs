@@ -3,12 +3,12 @@
 use crate::connection::Connection;
 use crate::error;
 use orrerydb::Lease;
-use orrerydb_testing::harness::{self, Ending, Next, Options, Problem};
+use orrerydb_testing::harness::{self, Clients, Ending, Next, Options, Problem, Signal};
 use pyo3::exceptions::{PyBaseException, PyValueError};
 use pyo3::prelude::*;
 use pyo3::{IntoPyObjectExt, create_exception};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 create_exception!(
@@ -18,33 +18,75 @@ create_exception!(
     "Unwinds a client that the simulation has no more use for."
 );
 
+/// How often the watching thread returns to the interpreter, which looks for Ctrl-C.
+const WATCH_PERIOD: Duration = Duration::from_millis(50);
+
 #[pyclass(frozen, module = "orrerydb._orrerydb")]
 pub(crate) struct Search(Mutex<harness::Search>);
 
 #[pymethods]
 impl Search {
     #[new]
-    fn new(options: &str) -> PyResult<Search> {
+    #[pyo3(signature = (options, template = None))]
+    fn new(options: &str, template: Option<&Template>) -> PyResult<Search> {
         let options =
             Options::from_json(options).map_err(|it| PyValueError::new_err(it.message().to_owned()))?;
-        Ok(Search(Mutex::new(harness::Search::new(options))))
+        let template = template.map(|Template(template)| template.clone());
+        Ok(Search(Mutex::new(harness::Search::with_template(options, template))))
     }
 
     /// Takes back the last stage. Returns the next, or the verdict.
     fn advance(&self, py: Python<'_>, last: Option<&Stage>) -> PyResult<Py<PyAny>> {
-        let next = py.detach(|| {
-            self.0
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .advance(last.and_then(|it| it.stage.close()))
-        });
-        match next {
+        match py.detach(|| self.locked().advance(last.and_then(|it| it.stage.close()))) {
             Next::Run(run) => {
-                Stage { seed: run.seed(), number: run.number(), stage: harness::Stage::new(*run, false) }
-                    .into_py_any(py)
+                let (seed, number, is_migration) = (run.seed(), run.number(), run.is_migration());
+                Stage { seed, number, is_migration, stage: harness::Stage::new(*run, false) }.into_py_any(py)
             }
             Next::End(verdict) => Next::json(&verdict).into_py_any(py),
         }
+    }
+
+    fn template(&self) -> Option<Template> {
+        self.locked().template().map(Template)
+    }
+}
+
+impl Search {
+    fn locked(&self) -> MutexGuard<'_, harness::Search> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[pyclass(frozen, module = "orrerydb._orrerydb")]
+pub(crate) struct Template(Arc<harness::Template>);
+
+#[pyclass(frozen, module = "orrerydb._orrerydb")]
+pub(crate) struct Gateway {
+    gateway: harness::Gateway,
+}
+
+#[pymethods]
+impl Gateway {
+    #[new]
+    fn new(py: Python<'_>) -> PyResult<Gateway> {
+        let gateway = harness::Gateway::new(Clients::Threads).map_err(|error| error::raise(py, &error))?;
+        Ok(Gateway { gateway })
+    }
+
+    fn url(&self) -> String {
+        self.gateway.url(0)
+    }
+
+    fn attach(&self, stage: &Stage) {
+        self.gateway.attach(&stage.stage);
+    }
+
+    fn direct(&self, stage: &Stage) {
+        self.gateway.direct(&stage.stage);
+    }
+
+    fn check(&self, py: Python<'_>) -> PyResult<()> {
+        self.gateway.check().map_err(|error| error::raise(py, &error))
     }
 }
 
@@ -56,6 +98,8 @@ pub(crate) struct Stage {
     seed: u64,
     #[pyo3(get)]
     number: u64,
+    #[pyo3(get)]
+    is_migration: bool,
 }
 
 #[pymethods]
@@ -68,13 +112,27 @@ impl Stage {
         py.detach(|| self.stage.enter(actor))
     }
 
-    fn finish(&self, has_returned: bool) {
-        self.stage.finish(if has_returned { Ending::Returned } else { Ending::Tolerated });
+    fn finish(&self, py: Python<'_>, has_returned: bool) {
+        py.detach(|| self.stage.finish(if has_returned { Ending::Returned } else { Ending::Tolerated }));
     }
 
     /// Returns whether this makes the run fail.
-    fn fail(&self, site: String, message: String, sqlstate: Option<String>) -> bool {
-        self.stage.finish(Ending::Failed(Problem { site, message, sqlstate }))
+    fn fail(
+        &self,
+        py: Python<'_>,
+        site: String,
+        message: String,
+        sqlstate: Option<String>,
+        is_disconnection: bool,
+    ) -> bool {
+        let problem = Problem { site, message, sqlstate };
+        py.detach(|| {
+            self.stage.finish(if is_disconnection {
+                Ending::Disconnected(problem)
+            } else {
+                Ending::Failed(problem)
+            })
+        })
     }
 
     fn leave(&self, py: Python<'_>) {
@@ -82,21 +140,52 @@ impl Stage {
     }
 
     fn sleep(&self, py: Python<'_>, seconds: f64) -> PyResult<()> {
-        let duration =
-            Duration::try_from_secs_f64(seconds).map_err(|it| PyValueError::new_err(it.to_string()))?;
+        let duration = duration(seconds)?;
         py.detach(|| self.stage.sleep(duration)).map_err(|it| error::raise(py, &it))
+    }
+
+    fn set_timer(&self, actor: usize, seconds: f64, is_timeout: bool, ticket: u64) -> PyResult<bool> {
+        Ok(self.stage.set_timer(actor, duration(seconds)?, is_timeout, ticket))
+    }
+
+    fn cancel_timer(&self, ticket: u64) {
+        self.stage.cancel_timer(ticket);
     }
 
     fn now(&self) -> u64 {
         self.stage.now()
     }
 
-    fn wait(&self, py: Python<'_>, millis: u64) -> Option<(u64, Option<usize>)> {
-        py.detach(|| self.stage.wait(Duration::from_millis(millis)))
+    /// The next signal's name, and its ticket or actor.
+    fn watch(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<(&'static str, u64)> {
+        let timeout = timeout.map(duration).transpose()?;
+        Ok(match py.detach(|| self.stage.watch(WATCH_PERIOD, timeout)) {
+            Signal::Alarm(ticket) => ("alarm", ticket),
+            Signal::Stop(actor) => ("stop", actor as u64),
+            Signal::Stalled(actor) => ("stalled", actor as u64),
+            Signal::Pending => ("pending", 0),
+            Signal::Over => ("over", 0),
+        })
+    }
+
+    fn timeline(&self) -> String {
+        self.stage.timeline()
+    }
+
+    fn has_stray_call(&self) -> bool {
+        self.stage.has_stray_call()
     }
 
     fn close(&self, py: Python<'_>) {
         py.detach(|| drop(self.stage.close()));
+    }
+}
+
+/// Anything too long for a `Duration` is as good as the longest.
+fn duration(seconds: f64) -> PyResult<Duration> {
+    match Duration::try_from_secs_f64(seconds) {
+        Err(_) if seconds > 0.0 => Ok(Duration::MAX),
+        converted => converted.map_err(|error| PyValueError::new_err(error.to_string())),
     }
 }
 
@@ -149,6 +238,10 @@ impl Replay {
     ) -> PyResult<Vec<Vec<Option<String>>>> {
         let table = py.detach(|| self.0.query(step, client, sql));
         table.map(|it| it.rows).map_err(|it| error::raise(py, &it))
+    }
+
+    fn export(&self, py: Python<'_>) -> PyResult<String> {
+        py.detach(|| self.0.export()).map_err(|error| error::raise(py, &error))
     }
 
     fn __str__(&self) -> String {

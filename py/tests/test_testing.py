@@ -192,11 +192,11 @@ def test_misuse():
     with pytest.raises(RuntimeError, match="only within"):
         connect()
 
-    async def later(con):
-        pass
+    def later(con):
+        yield
 
     assert "it returned (False,)" in str(failure(COUNTER, [read], lambda con: con.execute("SELECT false").fetchone()))
-    assert "not async" in str(failure("", [later]))
+    assert "not a generator" in str(failure("", [later]))
     event = threading.Event()
     with pytest.raises(TimeoutError, match="has sent no statement"):
         simulate("", [lambda: event.wait()], timeout=0.1)

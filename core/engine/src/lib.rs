@@ -58,6 +58,7 @@ pub use state::replication::sender::{Sender, StreamRequest};
 pub use state::replication::slots::NewSlot;
 pub use state::replication::{ChangeMessage, protocol_time};
 pub use state::server::{RoleCommit, RoleKeeper, SHORT_TEXT_BYTES, ServerHooks};
+pub use state::session::CommitPause;
 pub use state::settings::Settings;
 pub use state::settings::token::VerifiedToken;
 pub use state::temp_files::TempFileQuota;

@@ -5,9 +5,9 @@ use orrery_base::{Error, Result, SqlState, limits};
 use orrery_sql::binary::Reader;
 
 /// Bytes of a message that carries no statement and no data.
-pub(crate) const SMALL_BYTES_MAX: usize = 10_000;
+pub const SMALL_BYTES_MAX: usize = 10_000;
 
-pub(crate) enum Message<'a> {
+pub enum Message<'a> {
     Query(&'a [u8]),
     Parse {
         name: &'a [u8],
@@ -26,17 +26,17 @@ pub(crate) enum Message<'a> {
     CopyData(&'a [u8]),
     CopyDone,
     CopyFail(&'a [u8]),
-    /// Its body, which [`FunctionCall::decode`] reads.
+    /// Its body, which `FunctionCall::decode` reads.
     FunctionCall(&'a [u8]),
     Terminate,
 }
 
-pub(crate) struct Bind<'a> {
-    pub(crate) portal: &'a [u8],
-    pub(crate) statement: &'a [u8],
-    pub(crate) formats: Formats,
-    pub(crate) values: Vec<Option<&'a [u8]>>,
-    pub(crate) result_formats: Formats,
+pub struct Bind<'a> {
+    pub portal: &'a [u8],
+    pub statement: &'a [u8],
+    pub formats: Formats,
+    pub values: Vec<Option<&'a [u8]>>,
+    pub result_formats: Formats,
 }
 
 pub(crate) struct FunctionCall<'a> {
@@ -47,20 +47,20 @@ pub(crate) struct FunctionCall<'a> {
 }
 
 #[derive(Clone, Copy)]
-pub(crate) enum Target {
+pub enum Target {
     Statement,
     Portal,
 }
 
 /// Which values are text (0) and which binary (1).
 #[derive(Clone)]
-pub(crate) enum Formats {
+pub enum Formats {
     All(u16),
     Each(Vec<u16>),
 }
 
 /// How long a message of a type may be; `None`: there is no such type.
-pub(crate) fn bytes_max(tag: u8) -> Option<usize> {
+pub fn bytes_max(tag: u8) -> Option<usize> {
     match tag {
         // Twice the limit, so that the parser can report a statement that is too long.
         b'Q' | b'P' => Some(2 * limits::STATEMENT_BYTES_MAX),
@@ -72,7 +72,7 @@ pub(crate) fn bytes_max(tag: u8) -> Option<usize> {
 
 impl<'a> Message<'a> {
     /// Errors: 08P01.
-    pub(crate) fn decode(tag: u8, body: &'a [u8]) -> Result<Self> {
+    pub fn decode(tag: u8, body: &'a [u8]) -> Result<Self> {
         let reader = &mut Reader(body);
         let message = match tag {
             b'Q' => Message::Query(reader.string()?),
@@ -122,7 +122,7 @@ impl<'a> FunctionCall<'a> {
 }
 
 impl Formats {
-    pub(crate) const TEXT: Formats = Formats::All(0);
+    pub const TEXT: Formats = Formats::All(0);
 
     fn decode(reader: &mut Reader<'_>) -> Result<Formats> {
         Ok(match reader.u16()? {
@@ -152,7 +152,7 @@ impl Formats {
         }
     }
 
-    pub(crate) fn is_binary(&self, index: usize) -> bool {
+    pub fn is_binary(&self, index: usize) -> bool {
         match self {
             Formats::All(code) => *code == 1,
             Formats::Each(codes) => codes.get(index) == Some(&1),

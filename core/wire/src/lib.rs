@@ -15,7 +15,7 @@
 pub mod attach;
 mod backend;
 mod channel;
-mod frontend;
+pub mod frontend;
 #[cfg(test)]
 mod message_tests;
 mod output;
@@ -25,7 +25,7 @@ pub mod startup;
 #[cfg(test)]
 mod testing;
 
-pub use backend::{Backend, CancelKey, Router, Upstream};
+pub use backend::{Backend, CancelKey, Router, Upstream, take_message};
 pub use channel::{Channel, Transport};
 
 use orrery_base::{Error, SqlState};

@@ -11,9 +11,9 @@ use orrery_types::{names, text};
 
 const VERSION_3_0: u32 = 3 << 16;
 pub(crate) const VERSION_3_2: u32 = VERSION_3_0 + 2;
-pub(crate) const CANCEL_REQUEST: u32 = 1234 << 16 | 5678;
-const TLS_REQUEST: u32 = 1234 << 16 | 5679;
-const GSS_REQUEST: u32 = 1234 << 16 | 5680;
+pub const CANCEL_REQUEST: u32 = 1234 << 16 | 5678;
+pub const TLS_REQUEST: u32 = 1234 << 16 | 5679;
+pub const GSS_REQUEST: u32 = 1234 << 16 | 5680;
 
 /// What a client's first packet asks for.
 pub enum Opening {

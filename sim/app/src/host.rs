@@ -30,6 +30,7 @@ pub(crate) struct Host {
     store: StoreOptions,
     database: Option<Database>,
     step_count: u64,
+    statement_count: u64,
 }
 
 enum Machines {
@@ -61,14 +62,46 @@ impl Host {
             ..Setup::default()
         };
         let cluster = Box::new(Cluster::new(seed, setup, SimHooks::quiet(), false));
-        Host { machines: Machines::Three { cluster, leader: 0 }, store, database: None, step_count: 0 }
+        Host {
+            machines: Machines::Three { cluster, leader: 0 },
+            store,
+            database: None,
+            step_count: 0,
+            statement_count: 1,
+        }
+    }
+
+    /// Closes the database, and returns each machine's disk.
+    pub fn into_disks(mut self) -> Result<Vec<Disk>> {
+        self.begin_action();
+        if self.database().is_none() {
+            self.start()?;
+        }
+        let database = self.database.take().expect("it was started");
+        // A clean close gives back the values that sequences have reserved. After it, or a checkpoint, no log is replayed.
+        let task = if self.cluster().is_some() { database.checkpoint() } else { database.close() };
+        let ended = self.spawn(|cx| async move { cx.run(task).await });
+        self.run_until(|_| lock(&ended).is_some())?;
+        lock(&ended).take().expect("it was waited for")?;
+        let mut disks = Vec::new();
+        self.each_machine(|sim| {
+            sim.kill();
+            disks.push(sim.disk.clone());
+        });
+        Ok(disks)
+    }
+
+    /// Gives the machines of a new host what [`Host::into_disks`] has returned.
+    pub fn insert_disks(&mut self, disks: &[Disk]) {
+        let mut disks = disks.iter();
+        self.each_machine(|sim| sim.disk = disks.next().expect("a disk for each machine").clone());
     }
 
     /// One node with the files of this disk.
     pub fn on_disk(mut disk: Disk, store: StoreOptions) -> Host {
         disk.faults = sound_disk();
         let sim = Box::new(Simulator::new(store.seed, disk, PACE, Trace::new(false)));
-        Host { machines: Machines::One(sim), store, database: None, step_count: 0 }
+        Host { machines: Machines::One(sim), store, database: None, step_count: 0, statement_count: 1 }
     }
 
     /// Recovers whatever is down, and waits until the database serves.
@@ -171,6 +204,12 @@ impl Host {
     /// Renews the budget of steps.
     pub fn begin_action(&mut self) {
         self.step_count = 0;
+        self.statement_count = 1;
+    }
+
+    /// Gives this action the budget of so many statements.
+    pub fn allow_statements(&mut self, count: usize) {
+        self.statement_count = count.max(1) as u64;
     }
 
     /// Runs until only waiting is left, or for so many steps.
@@ -185,7 +224,8 @@ impl Host {
     fn run_until(&mut self, is_done: impl Fn(&Host) -> bool) -> Result<()> {
         while !is_done(self) {
             self.step_count += 1;
-            if self.step_count > STEP_COUNT_MAX * self.cluster().map_or(1, |_| NODE_COUNT as u64) {
+            let node_count = self.cluster().map_or(1, |_| NODE_COUNT as u64);
+            if self.step_count > STEP_COUNT_MAX * node_count * self.statement_count {
                 let message = "a statement does too much work for a simulation";
                 return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
             }
@@ -215,7 +255,7 @@ impl Host {
         }
     }
 
-    fn each_machine(&mut self, visit: impl Fn(&mut Simulator)) {
+    fn each_machine(&mut self, mut visit: impl FnMut(&mut Simulator)) {
         match &mut self.machines {
             Machines::One(sim) => visit(sim),
             Machines::Three { cluster, .. } => {

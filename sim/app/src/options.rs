@@ -3,6 +3,8 @@
 use orrery_base::{Error, Result, SqlState};
 use serde::{Deserialize, Serialize};
 
+const DEFAULT_SEED_COUNT: u64 = 200;
+
 /// A kind of fault that a test allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -42,13 +44,39 @@ impl Level {
     }
 }
 
+impl Fault {
+    /// Its name in options and summaries.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Fault::Crash => "crash",
+            Fault::UnknownCommit => "unknown_commit",
+            Fault::Conflict => "conflict",
+            Fault::DiskFull => "disk_full",
+            Fault::Failover => "failover",
+        }
+    }
+}
+
+/// What a statement at READ COMMITTED does when a row that it waited for has changed: the setting `orrery.on_changed_row`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum OnChangedRow {
+    /// PostgreSQL's rule.
+    #[default]
+    Recheck,
+    Restart,
+}
+
 /// The manual has a table of them.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
     /// Their names.
     pub(crate) clients: Vec<String>,
-    pub(crate) seeds: u64,
+    /// See [`Options::seed_count`].
+    pub(crate) seeds: Option<u64>,
+    /// The time budget.
+    pub(crate) seconds: Option<f64>,
     pub(crate) seed: Option<u64>,
     pub(crate) faults: Vec<Fault>,
     pub(crate) max_faults: usize,
@@ -56,13 +84,19 @@ pub struct Options {
     pub(crate) isolation: Level,
     pub(crate) tolerate: Vec<String>,
     pub(crate) check_determinism: bool,
+    pub(crate) on_changed_row: OnChangedRow,
+    /// The first run only makes the schema, and all others begin with its result.
+    pub(crate) migrates: bool,
+    /// The harness cannot give the test's code the simulated clock, so times may differ between two runs of a seed.
+    pub(crate) has_real_clock: bool,
 }
 
 impl Default for Options {
     fn default() -> Self {
         Options {
             clients: Vec::new(),
-            seeds: 200,
+            seeds: None,
+            seconds: None,
             seed: None,
             faults: Vec::new(),
             max_faults: 2,
@@ -70,6 +104,9 @@ impl Default for Options {
             isolation: Level::default(),
             tolerate: Vec::new(),
             check_determinism: true,
+            on_changed_row: OnChangedRow::default(),
+            migrates: false,
+            has_real_clock: false,
         }
     }
 }
@@ -84,8 +121,14 @@ impl Options {
     }
 
     pub(crate) fn validate(&self) -> Result<()> {
-        if self.clients.is_empty() || self.seeds == 0 {
+        if self.clients.is_empty() || self.seeds == Some(0) {
             return Err(invalid("a test needs at least one client and one seed"));
+        }
+        if self.seconds.is_some_and(|seconds| seconds <= 0.0 || !seconds.is_finite()) {
+            return Err(invalid("the time budget must be more than 0 seconds"));
+        }
+        if cfg!(target_family = "wasm") && (self.seconds.is_some() || self.migrates) {
+            return Err(invalid("WebAssembly has no time budget and no migration"));
         }
         match self.tolerate.iter().find(|it| it.len() != 5) {
             Some(code) => Err(invalid(format_args!("{code:?} is not a SQLSTATE"))),
@@ -93,8 +136,18 @@ impl Options {
         }
     }
 
+    /// With a time budget and no count, only the budget ends the test.
+    pub(crate) fn seed_count(&self) -> u64 {
+        self.seeds.unwrap_or(if self.seconds.is_some() { u64::MAX } else { DEFAULT_SEED_COUNT })
+    }
+
+    /// Whether the simulated database is a cluster.
+    pub fn needs_cluster(&self) -> bool {
+        self.faults.contains(&Fault::Failover)
+    }
+
     /// The names of all actors: the set-up, the clients, the invariant. Clients of one name are numbered.
-    pub(crate) fn actors(&self) -> Vec<String> {
+    pub fn actors(&self) -> Vec<String> {
         let client =
             |(index, name): (usize, &String)| match self.clients.iter().filter(|it| *it == name).count() {
                 1 => name.clone(),

@@ -1,10 +1,10 @@
 //! Replays a failure from its file, without the code that made it.
 
 use crate::host::Host;
-use crate::options::Level;
-use crate::script::{self, Head, Request, Step};
-use crate::timeline::{self, printable};
-use crate::world::{OBSERVER, Table, World, trace_hash};
+use crate::run::History;
+use crate::script::{self, Head, Request};
+use crate::timeline::{self, Timeline, printable};
+use crate::world::{Event, OBSERVER, Table, Template, World, trace_hash};
 use orrery_base::{Error, Result, SqlState};
 use orrery_sim::replay_file::{BYTES_MAX, SeedFile, damaged, unseal};
 use orrery_sim::{SeedOptions, run_seed};
@@ -28,8 +28,25 @@ pub struct Replay {
 }
 
 enum Source {
-    Application { head: Head, steps: Vec<Step> },
+    Application(Box<Application>),
     Seed(SeedFile),
+}
+
+struct Application {
+    head: Head,
+    template: Option<Template>,
+    events: Vec<Event>,
+}
+
+impl Application {
+    fn timeline(&self) -> Timeline<'_> {
+        Timeline::new(&self.events, &self.head.actors, &self.head.concurrent)
+    }
+
+    fn history(&self) -> History<'_> {
+        let clients = 1..self.head.actors.len().saturating_sub(1);
+        History { origin: self.head.origin, template: self.template.as_ref(), events: &self.events, clients }
+    }
 }
 
 impl Replay {
@@ -48,15 +65,19 @@ impl Replay {
     pub fn from_bytes(bytes: &[u8]) -> Result<Replay> {
         match unseal(bytes)? {
             (script::KIND, body) => {
-                let (head, steps) = script::read(body)?;
-                let events = World::after(head.origin, &steps)?.events;
+                let (mut head, steps) = script::read(body)?;
+                let migration = head.migration.take();
+                let template =
+                    migration.map(|steps| Template::new(head.origin.is_cluster, steps)).transpose()?;
+                let events = World::after(head.origin, template.as_ref(), &steps)?.events;
+                let run = Box::new(Application { head, template, events });
                 Ok(Replay {
-                    seed: head.origin.seed,
-                    steps: timeline::steps(&events, &head.actors),
-                    finding: printable(&head.finding),
-                    trace_hash: trace_hash(&events),
-                    recorded_hash: printable(&head.trace_hash),
-                    source: Source::Application { head, steps },
+                    seed: run.head.origin.seed,
+                    steps: run.timeline().lines(),
+                    finding: printable(&run.head.finding),
+                    trace_hash: trace_hash(&run.events),
+                    recorded_hash: printable(&run.head.trace_hash),
+                    source: Source::Application(run),
                 })
             }
             (SeedFile::KIND, body) => {
@@ -82,10 +103,21 @@ impl Replay {
 
     /// The names that [`Replay::query`] takes.
     pub fn clients(&self) -> Vec<String> {
-        let Source::Application { head, steps } = &self.source else { return Vec::new() };
-        let active = std::collections::BTreeSet::from_iter(steps.iter().map(|it| it.actor));
-        let clients = active.into_iter().filter(|it| (1..head.actors.len() - 1).contains(it));
-        clients.map(|it| printable(&head.actors[it])).collect()
+        let Source::Application(run) = &self.source else { return Vec::new() };
+        let (timeline, clients) = (run.timeline(), run.history().clients);
+        let active = timeline.shown().map(|index| (run.events[index].step.actor, &timeline.names[index]));
+        let active =
+            std::collections::BTreeSet::from_iter(active.filter(|(actor, _)| clients.contains(actor)));
+        active.into_iter().map(|(_, name)| name.clone()).collect()
+    }
+
+    /// A Python script that takes the same steps on a PostgreSQL server, and compares the answers. Errors: 0A000 for a seed of
+    /// Orrery's own simulator.
+    pub fn export(&self) -> Result<String> {
+        match &self.source {
+            Source::Application(run) => crate::export::script(&run.history(), &run.timeline(), &self.finding),
+            Source::Seed(_) => Err(Error::unsupported("exporting a seed of Orrery's own simulator")),
+        }
     }
 
     /// Runs a statement on a copy of the state after a step; step 0 is the end of the set-up. It sees what is committed, or with
@@ -99,12 +131,16 @@ impl Replay {
             return Err(invalid(format!("there is no client {name:?} among {:?}", self.clients())));
         }
         match &self.source {
-            Source::Application { head, steps } => {
-                let steps = &steps[..steps.len() - self.steps.len() + step];
-                let own = steps.iter().rev().filter(|it| Some(head.actors[it.actor].as_str()) == client);
-                let connection =
-                    own.filter_map(Step::request).map(|it| it.connection).next().unwrap_or(OBSERVER);
-                World::after(head.origin, steps)?.inspect(Request::plain(connection, sql))
+            Source::Application(run) => {
+                let Timeline { numbers, names, .. } = run.timeline();
+                let events = &run.events[..numbers.partition_point(|number| *number <= step)];
+                let own = events.iter().zip(&names).rev().filter(|(_, name)| Some(name.as_str()) == client);
+                let request =
+                    own.filter(|(event, _)| !event.role.is_routine).find_map(|(event, _)| event.request());
+                let connection = request.map_or(OBSERVER, |request| request.connection);
+                let steps = events.iter().map(|event| &event.step);
+                World::after(run.head.origin, run.template.as_ref(), steps)?
+                    .inspect(Request::plain(connection, sql))
             }
             Source::Seed(file) => {
                 // A line of the trace begins with the scheduler's count of steps.
@@ -114,7 +150,7 @@ impl Replay {
                     orrery_sim::seed::disk_after(file.seed, &file.options, count.unwrap_or(0)).ok_or_else(
                         || Error::unsupported("a query at a step of the workloads `raft` and `cluster`"),
                     )?;
-                World::on(Host::on_disk(disk, store), Level::default()).inspect(Request::plain(OBSERVER, sql))
+                World::on(Host::on_disk(disk, store)).inspect(Request::plain(OBSERVER, sql))
             }
         }
     }

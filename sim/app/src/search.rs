@@ -2,32 +2,24 @@
 //!
 //! The search is an `async fn` that awaits each run, so it reads as a loop although the harness of a language makes the runs.
 
+use crate::coverage::{Coverage, Summary};
 use crate::explain::explain;
-use crate::options::{Fault, Options};
-use crate::run::{Plan, Record, Run, Schedule};
-use crate::script::{self, Head, Origin};
+use crate::options::Options;
+use crate::run::{Plan, Purpose, Record, Run, Schedule};
+use crate::script::{self, Head, Origin, SETUP};
 use crate::shrink::{Shrunk, shrink};
-use crate::timeline::{self, counted};
-use crate::world::trace_hash;
+use crate::timeline::{self, Timeline, counted};
+use crate::world::{Template, trace_hash};
 use orrery_base::BoxFuture;
 use orrery_base::task::lock;
 use serde::Serialize;
 use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
+use std::time::Instant;
 
 /// One seed in so many runs twice, beside one that fails.
 const REPEAT_EVERY: u64 = 20;
-
-/// What the seeds of a passing test did.
-#[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
-pub struct Summary {
-    pub seeds: u64,
-    /// Those of clients.
-    pub statements: usize,
-    pub faults: usize,
-}
 
 /// A failing test, shrunk. It prints as its report.
 #[derive(Clone, Default, Serialize)]
@@ -86,9 +78,24 @@ pub struct Search {
 
 impl Search {
     pub fn new(options: Options) -> Search {
-        let runner =
-            Arc::new(Runner { options: options.into(), plan: Mutex::default(), record: Mutex::default() });
+        Search::with_template(options, None)
+    }
+
+    /// `template` is what an earlier search has made with the same migration, and with the same [`Options::needs_cluster`].
+    pub fn with_template(options: Options, template: Option<Arc<Template>>) -> Search {
+        let runner = Arc::new(Runner {
+            // WebAssembly has no clock, and no budget either.
+            start: options.seconds.map(|_| Instant::now()),
+            options: options.into(),
+            template: Mutex::new(template),
+            plan: Mutex::default(),
+            record: Mutex::default(),
+        });
         Search { work: Box::pin(search(runner.clone())), runner, run_count: 0 }
+    }
+
+    pub fn template(&self) -> Option<Arc<Template>> {
+        lock(&self.runner.template).clone()
     }
 
     /// Takes back the last run, which is over, and says what follows it. Not to be called after the end.
@@ -106,6 +113,8 @@ impl Search {
 /// Passes plans to the harness, and records back.
 pub(crate) struct Runner {
     options: Arc<Options>,
+    start: Option<Instant>,
+    template: Mutex<Option<Arc<Template>>>,
     plan: Mutex<Option<Plan>>,
     record: Mutex<Option<Record>>,
 }
@@ -115,24 +124,46 @@ impl Runner {
         *lock(&self.plan) = Some(plan);
         std::future::poll_fn(|_| lock(&self.record).take().map_or(Poll::Pending, Poll::Ready)).await
     }
+
+    /// Shrinking may take as long again as the time budget.
+    pub fn is_overdue(&self) -> bool {
+        self.has_spent(2.0)
+    }
+
+    fn has_spent(&self, budget_count: f64) -> bool {
+        let budget = self.start.zip(self.options.seconds);
+        budget.is_some_and(|(start, seconds)| start.elapsed().as_secs_f64() >= budget_count * seconds)
+    }
 }
 
 async fn search(runner: Arc<Runner>) -> Verdict {
-    let (options, mut summary) = (&runner.options, Summary::default());
-    let (actors, is_cluster) = (options.actors(), options.faults.contains(&Fault::Failover));
-    let seeds = options.seed.map_or(0..=options.seeds - 1, |seed| seed..=seed);
+    let (options, actors) = (&runner.options, runner.options.actors());
+    if options.migrates && lock(&runner.template).is_none() {
+        let template = migrate(&runner).await?;
+        *lock(&runner.template) = Some(Arc::new(template));
+    }
+    let (template, mut coverage) = (lock(&runner.template).clone(), Coverage::new(options));
+    let seeds = options.seed.map_or(0..=options.seed_count() - 1, |seed| seed..=seed);
     for seed in seeds.clone() {
+        let (isolation, on_changed_row) = (options.isolation, options.on_changed_row);
         let plan = Plan {
-            origin: Origin { seed, is_cluster, isolation: options.isolation },
+            purpose: Purpose::Test,
+            origin: Origin { seed, is_cluster: options.needs_cluster(), isolation, on_changed_row },
+            template: template.clone(),
             commit_limits: vec![usize::MAX; actors.len()],
             schedule: Schedule::Drawn { seed, fault_count_max: options.max_faults },
         };
-        let record = runner.run(plan.clone()).await;
-        if options.check_determinism
-            && (record.finding.is_some() || summary.seeds.is_multiple_of(REPEAT_EVERY))
+        let mut record = runner.run(plan.clone()).await;
+        if record.has_drivers() {
+            // Drivers and pools do more on first use. A seed is to mean the same run, whether or not it is the first.
+            if seed == *seeds.start() && record.finding.is_none() {
+                record = runner.run(plan).await;
+            }
+        } else if options.check_determinism
+            && (record.finding.is_some() || coverage.summary.seeds.is_multiple_of(REPEAT_EVERY))
         {
             let again = runner.run(plan).await;
-            if let Some(finding) = difference(&record, &again, &actors) {
+            if let Some(finding) = difference(&record, &again, options) {
                 return Err(misuse(&again, actors, "nondeterministic test", finding));
             }
         }
@@ -140,23 +171,43 @@ async fn search(runner: Arc<Runner>) -> Verdict {
             let size = size(&record);
             return Err(report(&shrink(&runner, record).await, &size, actors));
         }
-        summary.seeds += 1;
-        summary.statements += record.statement_count();
-        summary.faults += record.choices.faults.len();
-        if seed == *seeds.end() && summary.statements == 0 {
+        let is_last = seed == *seeds.end() || runner.has_spent(1.0);
+        if is_last && coverage.summary.statements + record.statement_count() == 0 {
             let finding = "No client sent a statement to the simulated database, so nothing was tested.\n\
-                Fix: let the clients use the connection that they are given.";
+                Fix: let the clients use the connection or the URL that they are given.";
             return Err(misuse(&record, actors, "empty test", finding.to_owned()));
         }
+        coverage.add(record);
+        if is_last {
+            break;
+        }
     }
-    Ok(summary)
+    Ok(coverage.into_summary())
+}
+
+async fn migrate(runner: &Runner) -> Result<Template, Box<Failure>> {
+    let (mut actors, is_cluster) = (runner.options.actors(), runner.options.needs_cluster());
+    actors[SETUP] = "migration".to_owned();
+    let record = runner.run(Plan::solo(Purpose::Migration, actors.len(), is_cluster)).await;
+    let template = match &record.finding {
+        Some(finding) => Err(finding.problem.message.clone()),
+        None => Template::new(is_cluster, record.events.iter().map(|event| event.step.clone()).collect())
+            .map_err(|error| error.to_string()),
+    };
+    template.map_err(|why| {
+        let report = format!("the migration failed: {why}");
+        Box::new(Failure { seed: 0, report: report.clone(), ..failure(&record, actors, report) })
+    })
 }
 
 /// Where two runs of one plan part.
-fn difference(first: &Record, second: &Record, actors: &[String]) -> Option<String> {
+fn difference(first: &Record, second: &Record, options: &Options) -> Option<String> {
     let (records, count) = ([first, second], first.events.len().max(second.events.len()));
-    let index = (0..count)
-        .find(|at| first.events.get(*at).map(|it| &it.step) != second.events.get(*at).map(|it| &it.step));
+    let step = |record: &Record, index: usize| {
+        let step = record.events.get(index)?.step.clone();
+        Some(if options.has_real_clock { step.without_times() } else { step })
+    };
+    let (index, actors) = ((0..count).find(|at| step(first, *at) != step(second, *at)), options.actors());
     if index.is_none() && first.signature() == second.signature() {
         return None;
     }
@@ -172,7 +223,7 @@ fn difference(first: &Record, second: &Record, actors: &[String]) -> Option<Stri
     Some(format!(
         "The same seed ran twice, and the test's code did different things:\n  first   {first}\n  second  {second}{note}\n\
          Fix: look for the real clock, unseeded random numbers, or state that outlives a run, and reset such state in the set-up. \
-         If the difference is harmless, as a row's creation time is, turn off the option check_determinism (JavaScript: checkDeterminism). \
+         If the difference is harmless, turn off the option check_determinism (JavaScript: checkDeterminism). \
          A seed may then not repeat, but its file will."
     ))
 }
@@ -187,7 +238,8 @@ fn report(shrunk: &Shrunk, first_size: &str, actors: Vec<String>) -> Box<Failure
     let (record, (anomaly, finding)) = (&shrunk.record, explain(shrunk, &actors));
     let (seed, size) = (record.plan.origin.seed, size(record));
     let origin = if size == first_size { String::new() } else { format!(" (shrunk from {first_size})") };
-    let steps = timeline::abridged(&timeline::steps(&record.events, &actors));
+    let steps =
+        timeline::abridged(&Timeline::new(&record.events, &actors, &record.concurrent_actors()).lines());
     let gap = if steps.is_empty() { "" } else { "\n\n" };
     let report =
         format!("{} at seed {seed}: {size}{origin}{gap}{steps}\n\n{finding}", anomaly.unwrap_or("failure"));
@@ -200,7 +252,14 @@ fn misuse(record: &Record, actors: Vec<String>, name: &'static str, finding: Str
 }
 
 fn failure(record: &Record, actors: Vec<String>, finding: String) -> Failure {
-    let head = Head { origin: record.plan.origin, actors, trace_hash: trace_hash(&record.events), finding };
+    let head = Head {
+        origin: record.plan.origin,
+        actors,
+        trace_hash: trace_hash(&record.events),
+        finding,
+        concurrent: record.concurrent_actors(),
+        migration: record.plan.template.as_ref().map(|template| template.steps.clone()),
+    };
     Failure {
         seed: head.origin.seed,
         clients: record.client_count(),

@@ -5,7 +5,7 @@
 //! when the clients run one after another without faults.
 
 use crate::options::Level;
-use crate::run::{Cause, Choices, Plan, Record, Schedule};
+use crate::run::{Cause, Choice, Choices, Plan, Purpose, Record, Schedule};
 use crate::search::Runner;
 
 /// Shrinking ends after so many steps in all its runs.
@@ -30,7 +30,8 @@ struct Shrinker<'a> {
     fails_serially: bool,
 }
 
-pub(crate) async fn shrink(runner: &Runner, record: Record) -> Shrunk {
+pub(crate) async fn shrink(runner: &Runner, mut record: Record) -> Shrunk {
+    record.plan.purpose = Purpose::Shrinking;
     if record.signature().is_some_and(|it| matches!(it.0, Cause::Setup | Cause::Simulation)) {
         return Shrunk {
             record,
@@ -49,7 +50,7 @@ pub(crate) async fn shrink(runner: &Runner, record: Record) -> Shrunk {
     if shrinker.best.statement_count() > serial.statement_count() || shrinker.best.choices.faults.len() > 1 {
         shrinker.redraw().await;
     }
-    while shrinker.drop_switch().await {}
+    while shrinker.drop_task_switch().await || shrinker.drop_switch().await {}
     shrinker.interrupt_once().await;
     let levels = shrinker.try_levels().await;
     let serial_commit_counts = serial.actors.iter().map(|it| it.commit_count).collect();
@@ -57,7 +58,7 @@ pub(crate) async fn shrink(runner: &Runner, record: Record) -> Shrunk {
 }
 
 fn cost(record: &Record) -> [usize; 4] {
-    let switch_count = record.choices.order.chunk_by(usize::eq).count();
+    let switch_count = record.choices.stretches().len();
     [record.choices.faults.len(), record.client_count(), record.statement_count(), switch_count]
 }
 
@@ -73,14 +74,14 @@ impl Shrinker<'_> {
         [Schedule::Listed(self.best.choices.clone())].into_iter().chain(drawn).collect()
     }
 
-    /// `None` once the budget is used up.
+    /// `None` once the budget is used up, and for a run that did not end, as when a client waits for one that is left out.
     async fn run(&mut self, plan: Plan) -> Option<Record> {
-        if self.step_count > STEP_BUDGET {
+        if self.step_count > STEP_BUDGET || self.runner.is_overdue() {
             return None;
         }
         let record = self.runner.run(plan).await;
         self.step_count += record.events.len() + record.actors.len();
-        Some(record)
+        Some(record).filter(|record| !record.is_abandoned)
     }
 
     /// Keeps the run of this plan if it fails in the same way and is smaller.
@@ -164,10 +165,12 @@ impl Shrinker<'_> {
 
     /// Joins two stretches of one client's turns, at the place of the first or of the second.
     async fn drop_switch(&mut self) -> bool {
-        let Choices { order, faults } = self.best.choices.clone();
-        let stretches = Vec::from_iter(order.chunk_by(usize::eq));
+        let choices = self.best.choices.clone();
+        let (stretches, faults) = (choices.stretches(), &choices.faults);
         for (first, stretch) in stretches.iter().enumerate() {
-            let Some(second) = (first + 1..stretches.len()).find(|at| stretches[*at][0] == stretch[0]) else {
+            let Some(second) =
+                (first + 1..stretches.len()).find(|at| stretches[*at][0].actor == stretch[0].actor)
+            else {
                 continue;
             };
             for (from, to) in [(second, first), (first, second)] {
@@ -183,14 +186,29 @@ impl Shrinker<'_> {
         false
     }
 
+    /// Lets a client stay with its newest task, where it switched to another.
+    async fn drop_task_switch(&mut self) -> bool {
+        for index in 0..self.best.choices.order.len() {
+            let mut choices = self.best.choices.clone();
+            if std::mem::take(&mut choices.order[index].age) > 0 && self.attempt(self.listed(choices)).await {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Tries the order that is easiest to read: one of two clients runs whole in the middle of the other.
     async fn interrupt_once(&mut self) {
         let Choices { order, faults } = self.best.choices.clone();
-        let stretches = Vec::from_iter(order.chunk_by(usize::eq).map(|it| it[0]));
+        let stretches = Vec::from_iter(self.best.choices.stretches().iter().map(|stretch| stretch[0].actor));
         let (2, &[first, second, _, _, ..]) = (self.best.client_count(), &stretches[..]) else { return };
         for (outer, inner) in [(first, second), (second, first)] {
-            for turn_count in 2..=self.best.actors[outer].statement_count {
-                let order = [vec![outer; turn_count], vec![inner]].concat();
+            for turn_count in 2..order.iter().filter(|choice| choice.actor == outer).count() {
+                let order = [
+                    vec![Choice { actor: outer, age: 0 }; turn_count],
+                    vec![Choice { actor: inner, age: 0 }],
+                ]
+                .concat();
                 if self.attempt(self.listed(Choices { order, faults: faults.clone() })).await {
                     return;
                 }
@@ -209,7 +227,10 @@ impl Shrinker<'_> {
             return levels;
         }
         for level in [Level::RepeatableRead, Level::Serializable] {
-            if level > self.best.plan.origin.isolation && levels.iter().all(|it| !it.1) {
+            if level > self.best.plan.origin.isolation
+                && levels.iter().all(|it| !it.1)
+                && !self.runner.is_overdue()
+            {
                 levels.push((level, self.is_gone_at(level).await));
             }
         }

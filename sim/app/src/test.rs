@@ -1,9 +1,10 @@
 //! The harness for Rust tests.
 
-use crate::options::{Fault, Level, Options};
+use crate::coverage::Summary;
+use crate::options::{Fault, Level, OnChangedRow, Options};
 use crate::run::{Ending, Problem};
 use crate::script::SETUP;
-use crate::search::{Failure, Next, Search, Summary};
+use crate::search::{Failure, Next, Search};
 use crate::stage::Stage;
 use orrerydb::{Connection, Isolation, Result, SqlState};
 use std::cell::RefCell;
@@ -70,7 +71,19 @@ impl<'a> Test<'a> {
 
     /// How many seeds to run, unless `ORRERY_SEEDS` says. Default: 200.
     pub fn seeds(mut self, count: u64) -> Self {
-        self.options.seeds = count;
+        self.options.seeds = Some(count);
+        self
+    }
+
+    /// Starts no seed after so much real time, unless `ORRERY_SECONDS` says. Without [`Test::seeds`], seeds run until then.
+    pub fn time_budget(mut self, budget: Duration) -> Self {
+        self.options.seconds = Some(budget.as_secs_f64());
+        self
+    }
+
+    /// At READ COMMITTED, restarts a statement whose row has changed, where PostgreSQL rechecks only that row. Default: false.
+    pub fn restart_on_changed_row(mut self, restarts: bool) -> Self {
+        self.options.on_changed_row = if restarts { OnChangedRow::Restart } else { OnChangedRow::Recheck };
         self
     }
 
@@ -106,7 +119,11 @@ impl<'a> Test<'a> {
     #[track_caller]
     pub fn check(&self) -> Summary {
         let failure = match self.run() {
-            Ok(summary) => return summary,
+            Ok(summary) => {
+                // The test runner shows it with `--nocapture`.
+                eprintln!("{summary}");
+                return summary;
+            }
             Err(failure) => failure,
         };
         let directory = std::env::var("ORRERY_FAILURES").unwrap_or_else(|_| FAILURE_DIRECTORY.to_owned());
@@ -122,11 +139,12 @@ impl<'a> Test<'a> {
 
     /// Runs the test, and returns a failure instead. Panics if it has no client or no seed.
     pub fn run(&self) -> Result<Summary, Box<Failure>> {
-        let number = |name| {
-            Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} is not a number")))
+        let options = Options {
+            seed: number("ORRERY_SEED").or(self.options.seed),
+            seeds: number("ORRERY_SEEDS").or(self.options.seeds),
+            seconds: number("ORRERY_SECONDS").or(self.options.seconds),
+            ..self.options.clone()
         };
-        let (seed, seeds) = (number("ORRERY_SEED"), number("ORRERY_SEEDS").unwrap_or(self.options.seeds));
-        let options = Options { seed: seed.or(self.options.seed), seeds, ..self.options.clone() };
         options.validate().unwrap_or_else(|error| panic!("{error}"));
         capture_panics();
         let (mut search, mut last) = (Search::new(options), None);
@@ -155,6 +173,11 @@ pub fn sleep(duration: Duration) {
         Some(stage) => drop(stage.sleep(duration)),
         None => thread::sleep(duration),
     }
+}
+
+/// The value of an environment variable.
+fn number<T: std::str::FromStr>(name: &str) -> Option<T> {
+    Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} is not a number")))
 }
 
 fn act(stage: &Arc<Stage>, actor: usize, function: &Function<'_>) {

@@ -1,7 +1,10 @@
 //! Events as lines: who ran what, and saw what. Steps are numbered from 1, after the set-up.
+//!
+//! An event that tells the reader nothing has no line, and shares the number of the one before it: a driver's routine, or the commit of
+//! an autocommit statement that follows it at once.
 
 use crate::script::{Action, Call, Injection, Param, SETUP};
-use crate::world::{Event, Table};
+use crate::world::{Event, Pause, Table};
 
 const SQL_CHARS_MAX: usize = 300;
 const VALUE_CHARS_MAX: usize = 60;
@@ -14,19 +17,81 @@ pub(crate) fn setup_count(events: &[Event]) -> usize {
     events.iter().take_while(|it| it.step.actor == SETUP).count()
 }
 
-/// A text for each step. A fault has a line of its own.
-pub(crate) fn steps(events: &[Event], actors: &[String]) -> Vec<String> {
-    let first = setup_count(events);
-    let name = |event: &Event| cut(&actors[event.step.actor], VALUE_CHARS_MAX);
-    let width = events[first..].iter().map(|it| name(it).chars().count()).max().unwrap_or(0);
-    let step = |(index, event): (usize, &Event)| {
-        let mut line =
-            format!("{:>3}  {:width$}  {}", index + 1 - first, name(event), action(&event.step.action));
-        match &event.outcome {
-            None if event.request().is_some() => line += "  (waits)",
-            Some(outcome) if outcome.at > index => {
-                line += &format!("  (waits until step {})", outcome.at + 1 - first)
+pub(crate) struct Timeline<'a> {
+    events: &'a [Event],
+    /// See [`numbers`].
+    pub numbers: Vec<usize>,
+    /// Who took each step. An actor that used several connections at once has a name for each, such as `app:2`.
+    pub names: Vec<String>,
+}
+
+/// The number of each event's step; 0 for the set-up.
+pub(crate) fn numbers(events: &[Event]) -> Vec<usize> {
+    let (first, mut numbers) = (setup_count(events), Vec::new());
+    // For each request, the number of the step that last moved it on.
+    let mut moved_at = vec![0; events.len()];
+    let (mut number, mut is_passing_time) = (0, false);
+    for (index, event) in events.iter().enumerate() {
+        let is_wait = matches!(event.step.action, Action::Wait | Action::WaitUntil(_));
+        let is_shown = match event.resumed {
+            _ if index < first => false,
+            Some((request, _)) => moved_at[request] != number,
+            None if is_wait => !is_passing_time,
+            None => !event.role.is_routine || event.has_waited || event.error().is_some(),
+        };
+        if is_shown {
+            number += 1;
+            is_passing_time = is_wait;
+        }
+        moved_at[event.resumed.map_or(index, |(request, _)| request)] = number;
+        numbers.push(number);
+    }
+    numbers
+}
+
+impl<'a> Timeline<'a> {
+    pub fn new(events: &'a [Event], actors: &[String], concurrent: &[usize]) -> Timeline<'a> {
+        // Each actor's connections, in the order of their first statements.
+        let mut connections = vec![Vec::new(); actors.len()];
+        let name = |event: &Event| {
+            let (actor, name) = (event.step.actor, cut(&actors[event.step.actor], VALUE_CHARS_MAX));
+            let connection = event.step.action.connection().filter(|_| concurrent.contains(&actor));
+            let Some(connection) = connection.filter(|_| !event.role.is_routine) else { return name };
+            let own: &mut Vec<u32> = &mut connections[actor];
+            if !own.contains(&connection) {
+                own.push(connection);
             }
+            format!("{name}:{}", 1 + own.iter().take_while(|earlier| **earlier != connection).count())
+        };
+        Timeline { events, numbers: numbers(events), names: events.iter().map(name).collect() }
+    }
+
+    /// The index of the event that each step shows.
+    pub fn shown(&self) -> impl Iterator<Item = usize> {
+        let before = |index: usize| index.checked_sub(1).map_or(0, |earlier| self.numbers[earlier]);
+        (0..self.events.len()).filter(move |index| self.numbers[*index] > before(*index))
+    }
+
+    /// A text for each step. A fault has a line of its own.
+    pub fn lines(&self) -> Vec<String> {
+        let width = self.shown().map(|index| self.names[index].chars().count()).max().unwrap_or(0);
+        self.shown().map(|index| self.line(index, width)).collect()
+    }
+
+    fn line(&self, index: usize, width: usize) -> String {
+        let (event, number) = (&self.events[index], self.numbers[index]);
+        let what = match event.resumed {
+            Some((request, Pause::Commit(_))) => format!("(step {} commits)", self.numbers[request]),
+            Some((request, Pause::Statement(_))) => format!("(step {} goes on)", self.numbers[request]),
+            None => action(&event.step.action),
+        };
+        let mut line = format!("{number:>3}  {:width$}  {what}", self.names[index]);
+        match event.outcome.as_ref().map(|outcome| self.numbers[outcome.at]) {
+            None if event.request().is_some() => {
+                line += if event.has_waited { "  (waits)" } else { "  (does not end)" }
+            }
+            Some(end) if end > number && event.has_waited => line += &format!("  (waits until step {end})"),
+            Some(end) if end > number => line += &format!("  (ends at step {end})"),
             _ => {}
         }
         match &event.outcome {
@@ -44,8 +109,7 @@ pub(crate) fn steps(events: &[Event], actors: &[String]) -> Vec<String> {
             line += &format!("\n     {:width$}  FAULT: {}", "", fault(injection));
         }
         line
-    };
-    events.iter().enumerate().skip(first).map(step).collect()
+    }
 }
 
 pub(crate) fn abridged(steps: &[String]) -> String {
@@ -62,7 +126,9 @@ pub(crate) fn action(action: &Action) -> String {
         Action::Send(request) => request,
         Action::Close(_) => return "(disconnects; an open transaction is rolled back)".to_owned(),
         Action::Sleep { micros, .. } => return format!("(sleeps {} s)", *micros as f64 / 1e6),
-        Action::Wait => return "(time passes)".to_owned(),
+        Action::Wait | Action::WaitUntil(_) => return "(time passes)".to_owned(),
+        Action::Resume(_) => return "(goes on)".to_owned(),
+        Action::Cancel(_) => return "(cancels its statement)".to_owned(),
     };
     let sql = cut(&Vec::from_iter(request.sql.split_whitespace()).join(" "), SQL_CHARS_MAX);
     let params = |row: &Vec<Param>| format!("[{}]", values(row.iter().map(Param::text)));
@@ -71,6 +137,9 @@ pub(crate) fn action(action: &Action) -> String {
         Call::Execute(row) => format!("{sql}  {}", params(row)),
         Call::ExecuteMany(rows) => format!("{sql}  {}", first_rows(rows, params)),
         Call::Describe => format!("(prepares {sql})"),
+        Call::Login => "(connects)".to_owned(),
+        Call::CopyData => "(sends the rows of COPY)".to_owned(),
+        Call::Sync => "(ends its pipeline)".to_owned(),
     }
 }
 

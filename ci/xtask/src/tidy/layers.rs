@@ -156,7 +156,16 @@ const MAP: &[(&str, &[&str])] = &[
     ),
     (
         "orrerydb-testing",
-        &["orrery-base", "orrery-store", "orrery-types", "orrery-engine", "orrery-sim", "orrerydb"],
+        &[
+            "orrery-base",
+            "orrery-store",
+            "orrery-types",
+            "orrery-sql",
+            "orrery-engine",
+            "orrery-wire",
+            "orrery-sim",
+            "orrerydb",
+        ],
     ),
     ("orrerydb-client", &["orrery-base", "orrery-types", "orrery-sql", "orrery-engine", "orrerydb"]),
     ("orrery-py", &["orrery-cli", "orrery-drivers", "orrerydb", "orrerydb-client", "orrerydb-testing"]),

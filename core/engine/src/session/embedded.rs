@@ -31,6 +31,12 @@ impl Session {
         });
     }
 
+    /// Makes each transaction that has written await `pause` before it commits. It keeps its locks meanwhile, so a simulation can run
+    /// other sessions between an autocommit statement and its commit. Call it before the session is cloned.
+    pub fn pause_before_commits(&mut self, pause: crate::CommitPause) {
+        self.handle.commit_pause = Some(pause);
+    }
+
     /// What [`Session::set_durability`] has made of its argument.
     pub fn commit_durability(&self) -> Option<Durability> {
         self.handle.durability

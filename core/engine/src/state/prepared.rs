@@ -422,6 +422,19 @@ impl Prepared {
         }
     }
 
+    /// Whether it sets or resets something for the rest of the session.
+    pub fn changes_settings(&self) -> bool {
+        use ast::Statement as Ast;
+        matches!(*self.parsed.statement, Ast::Set { .. } | Ast::SetTransaction { .. } | Ast::Reset(_))
+            && !self.starts_manual_transaction()
+    }
+
+    /// Whether it is about the session's settings or prepared statements, so that no other session can notice it.
+    pub fn is_about_session(&self) -> bool {
+        use ast::Statement as Ast;
+        self.changes_settings() || matches!(*self.parsed.statement, Ast::Show(_) | Ast::Deallocate(_))
+    }
+
     /// Whether it may need exclusive table locks: it is not a query, DML or a session statement.
     pub fn wants_tables_alone(&self) -> bool {
         use ast::Statement as Ast;

@@ -39,7 +39,12 @@ pub(crate) struct SessionHandle {
     pub(crate) timeline: Option<Arc<orrery_store::Timeline>>,
     /// Set if its commits differ from the database's.
     pub(crate) durability: Option<orrery_store::Durability>,
+    /// Set in the simulation of an application.
+    pub(crate) commit_pause: Option<CommitPause>,
 }
+
+/// See [`crate::Session::pause_before_commits`].
+pub type CommitPause = Arc<dyn Fn() -> orrery_base::BoxFuture<'static, ()> + Send + Sync>;
 
 impl SessionHandle {
     pub(crate) fn new(db: Arc<DatabaseState>, id: u64) -> Self {
@@ -52,7 +57,7 @@ impl SessionHandle {
         state.channels = Arc::new(Channels::new(db.listeners.clone(), state.activity.clone()));
         let mailbox = state.activity.mailbox.clone();
         let slot = StateSlot(Arc::new(Mutex::new(Some(state))));
-        SessionHandle { db, slot, mailbox, id, timeline: None, durability: None }
+        SessionHandle { db, slot, mailbox, id, timeline: None, durability: None, commit_pause: None }
     }
 
     /// Gives a transaction what the session asks of its commits.
@@ -61,6 +66,14 @@ impl SessionHandle {
         if let Some(durability) = self.durability {
             txn.set_durability(durability);
         }
+    }
+
+    /// What to await before this transaction commits, if anything.
+    pub(crate) fn pause_before(
+        &self,
+        txn: &orrery_store::Txn,
+    ) -> Option<orrery_base::BoxFuture<'static, ()>> {
+        self.commit_pause.as_ref().filter(|_| txn.has_written()).map(|pause| pause())
     }
 
     /// The session's catalog view; the default view while a statement runs.

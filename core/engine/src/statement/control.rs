@@ -212,6 +212,10 @@ pub(super) async fn commit(session: &SessionHandle, cx: &Cx, state: &mut StateGu
     let mut checked = check_deferred(session, cx, state).await;
     state.cursors.close_unheld();
     if checked.is_ok() {
+        let open = state.explicit.as_ref().filter(|block| !block.failed).and_then(|block| block.txn.as_ref());
+        if let Some(pause) = open.and_then(|txn| session.pause_before(txn)) {
+            pause.await;
+        }
         checked = on_commit::apply_in_block(session, cx, state).await;
     }
     let Some(mut explicit) = state.explicit.take() else {

@@ -418,6 +418,9 @@ fn strongest(mut locks: Vec<(TreeId, TableLock)>) -> Vec<(TreeId, TableLock)> {
 fn autocommit(session: &SessionHandle, txn: Arc<Txn>, own: OwnCatalog) -> Task<Result<()>> {
     session.configure(&txn);
     session.task(move |session, cx| async move {
+        if let Some(pause) = session.pause_before(&txn) {
+            pause.await;
+        }
         let snapshot = txn.snapshot_timestamp();
         let at = transaction::commit(&session.db, &cx, &txn, &own).await?;
         if let Some(mut state) = session.slot.borrow() {

@@ -313,6 +313,9 @@ impl Running<'_> {
             block.own = self.scope.own.clone();
             return Box::pin(control::commit(self.session, self.cx, self.state)).await.map(drop);
         }
+        if let Some(pause) = self.session.pause_before(&self.scope.txn) {
+            pause.await;
+        }
         if let Err(error) = on_commit::apply(self).await {
             self.scope.txn.rollback();
             return Err(error);

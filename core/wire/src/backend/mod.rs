@@ -19,8 +19,8 @@ use crate::frontend::{self, Message};
 use crate::output::{Authentication, Severity};
 use crate::served::{IdleTimeout, ServedSession, check_may_stay};
 use forward::Routed;
-pub use forward::{Router, Upstream};
-pub(crate) use forward::{leader_changed, pinned_state_lost, take_message, unknown_outcome};
+pub use forward::{Router, Upstream, take_message};
+pub(crate) use forward::{leader_changed, pinned_state_lost, unknown_outcome};
 use orrery_types::catalog::access::PostgresVersion;
 use portals::Portal;
 

@@ -6,7 +6,8 @@ The manual is docs/guides/testing-your-application.md.
 """
 
 from ._actors import Result, connect, engine
+from ._gateway import url
 from ._replay import Replay
 from ._simulate import FAULTS, SimulationFailure, Summary, simulate
 
-__all__ = ["FAULTS", "Replay", "Result", "SimulationFailure", "Summary", "connect", "engine", "simulate"]
+__all__ = ["FAULTS", "Replay", "Result", "SimulationFailure", "Summary", "connect", "engine", "simulate", "url"]

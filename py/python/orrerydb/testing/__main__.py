@@ -15,12 +15,15 @@ def main() -> str | None:
     parser.add_argument("--step", type=int, metavar="N", help="stop after this step; 0 is the end of the set-up")
     parser.add_argument("-c", "--command", action="append", default=[], metavar="SQL", help="run a query there, and print only its rows")
     parser.add_argument("--client", metavar="NAME", help="run queries in this client's open transaction")
+    parser.add_argument("--export", action="store_true", help="print a script that takes the same steps on a real PostgreSQL")
     given = parser.parse_args()
     try:
         replay = Replay(given.file)
         if not 0 <= (given.step or 0) <= len(replay.steps):
             return f"ERROR:  there is no step {given.step}: the last is {len(replay.steps)}"
-        if not given.command:
+        if given.export:
+            sys.stdout.buffer.write(replay.export().encode())
+        elif not given.command:
             print(replay if given.step is None else "\n".join(replay.steps[: given.step]))
         for sql in given.command:
             for row in replay.query(sql, step=given.step, client=given.client):

@@ -32,6 +32,10 @@ class Replay:
         """The rows of a query after a step (the last by default), as text. It sees what is committed, or what `client` sees."""
         return [tuple(row) for row in self._call(self._native.query, sql, len(self.steps) if step is None else step, client)]
 
+    def export(self) -> str:
+        """A Python script that takes the same steps on a real PostgreSQL, and compares the answers."""
+        return str(self._call(self._native.export))
+
     def __str__(self) -> str:
         return str(self._native)
 

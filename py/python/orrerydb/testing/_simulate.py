@@ -2,11 +2,14 @@
 
 import dataclasses
 import functools
+import inspect
 import json
+import logging
 import os
 import re
 import shlex
 import time
+import weakref
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any
@@ -29,6 +32,12 @@ class Summary:
     statements: int
     faults: int
     seconds: float
+    #: How many runs differed from all others in the order of their steps or in their faults.
+    schedules: int = 0
+    #: For each kind of fault that the test allows, how often it happened.
+    faults_by_kind: Mapping[str, int] = dataclasses.field(default_factory=dict, hash=False)
+    #: Why the pass may mean little.
+    warnings: tuple[str, ...] = ()
 
 
 class SimulationFailure(AssertionError):
@@ -53,6 +62,9 @@ class Overrides:
 
     options: dict[str, Any] = dataclasses.field(default_factory=dict)
     test: str | None = None
+    #: pytest's configuration.
+    config: Any = None
+    #: Those of the running test.
     summaries: list[Summary] = dataclasses.field(default_factory=list)
 
     def get(self, name: str, given: Any) -> Any:
@@ -62,16 +74,35 @@ class Overrides:
 
 overrides = Overrides()
 
+_log = logging.getLogger("orrerydb.testing")
+
+# What each migration has made, by whether the database is a cluster. A function's are dropped with it.
+_templates_of_functions: "weakref.WeakKeyDictionary[Function, dict[bool, Any]]" = weakref.WeakKeyDictionary()
+
+
+@functools.lru_cache(maxsize=8)
+def _templates_of_script(sql: str) -> dict[bool, Any]:
+    return {}
+
+
+def _templates(migrate: str | Function | None) -> dict[bool, Any]:
+    if isinstance(migrate, str):
+        return _templates_of_script(migrate)
+    return _templates_of_functions.setdefault(migrate, {}) if inspect.isfunction(migrate) else {}
+
 
 def simulate(
     setup: str | Function,
     clients: Iterable[Function] | Mapping[str, Function],
     invariant: Function | None = None,
     *,
+    migrate: str | Function | None = None,
     faults: Iterable[str] = (),
-    seeds: int = 200,
+    seeds: int | None = None,
     seed: int | None = None,
+    seconds: float | None = None,
     isolation: str = "read committed",
+    on_changed_row: str = "recheck",
     tolerate: Iterable[str | type[BaseException]] = (),
     connect: Callable[[], Any] = _actors.connect,
     max_faults: int = 2,
@@ -82,57 +113,103 @@ def simulate(
     """For each seed, runs `setup` on an empty database, then the `clients` concurrently, then `invariant`.
 
     Each function gets a connection, or whatever `connect` makes, such as a SQLAlchemy session. `setup` may be a SQL script, and is
-    committed. An invariant with a second parameter also gets the clients' `Result`s.
+    committed. An invariant with a second parameter also gets the clients' `Result`s. Functions may be async, and may use any
+    PostgreSQL driver with `url()`. `migrate` is like `setup`, but runs only once: each run begins with a copy of what it has made.
+
+    200 seeds run, or `seeds`. With `seconds`, no seed starts after that time, and without `seeds` they run until then.
 
     `faults` are some of `FAULTS`. A client may end with a lost connection, a full disk, or one of the SQLSTATEs and exception classes
     in `tolerate`. Any other exception raises `SimulationFailure`, and so does an invariant that returns neither None nor True.
     """
     __tracebackhide__ = True
-    named = list(clients.items()) if isinstance(clients, Mapping) else [(_name(it), it) for it in clients]
+    named = list(clients.items()) if isinstance(clients, Mapping) else [(name_of(it), it) for it in clients]
     actors = [
-        Actor("setup", (lambda: _actors.connect(autocommit=True).executescript(setup)) if isinstance(setup, str) else setup),
+        _preparer("setup", setup),
         *(Actor(name, function) for name, function in named),
         Actor("invariant", (lambda: None) if invariant is None else invariant, 2),
     ]
-    tolerated, seed = _listed(tolerate), overrides.get("seed", seed)
+    tolerated = _listed(tolerate)
     classes = tuple(it for it in tolerated if isinstance(it, type))
     options = {
         "clients": [name for name, _ in named],
         "faults": _listed(faults),
-        "seeds": int(overrides.get("seeds", seeds)),
-        "seed": None if seed is None else int(seed),
+        "seeds": _number(int, overrides.get("seeds", seeds)),
+        "seed": _number(int, overrides.get("seed", seed)),
+        "seconds": _number(float, overrides.get("seconds", seconds)),
         "isolation": isolation.lower(),
+        "on_changed_row": on_changed_row,
         "tolerate": [str(it) for it in tolerated if it not in classes],
         "max_faults": max_faults,
         "max_statements": max_statements,
         "check_determinism": check_determinism,
+        "migrates": migrate is not None,
     }
-    search, start = _orrerydb.Search(json.dumps(options)), time.perf_counter()
-    errors: dict[int, BaseException] = {}
-    with _ambient.patched():
-        stage = search.advance(None)
-        while not isinstance(stage, str):
-            run = Run(stage, actors, connect, classes)
-            run.perform(timeout)
-            if run.error is not None:
-                errors[stage.number] = run.error
-            stage = search.advance(stage)
-    verdict = json.loads(stage)
+    test = _Test(options, actors, _preparer("migration", migrate or ""), _templates(migrate), connect, classes, timeout)
+    start = time.perf_counter()
+    with _ambient.patched() as clock_obstacle:
+        options["has_real_clock"] = clock_obstacle is not None
+        verdict = test.search(shares_loop=True) or test.search(shares_loop=False)
+    assert verdict is not None
     if "Err" in verdict:
-        raise _failure(verdict["Err"], named[0][0]) from errors.get(verdict["Err"]["run"])
-    summary = Summary(**verdict["Ok"], seconds=time.perf_counter() - start)
+        raise _failure(verdict["Err"], named[0][0]) from test.errors.get(verdict["Err"]["run"])
+    warnings = verdict["Ok"].pop("warnings")
+    if clock_obstacle is not None:
+        warnings.append(f"datetime.now() was the real time, because the package time-machine cannot be used: {clock_obstacle}")
+    summary = Summary(**verdict["Ok"], warnings=tuple(warnings), seconds=time.perf_counter() - start)
+    for warning in warnings:
+        _log.warning("%s", warning)
     if overrides.test:
         overrides.summaries.append(summary)
     return summary
+
+
+@dataclasses.dataclass
+class _Test:
+    options: dict[str, Any]
+    actors: list[Actor]
+    migration: Actor
+    templates: dict[bool, Any]
+    connect: Callable[[], Any]
+    tolerated: tuple[type[BaseException], ...]
+    timeout: float | None
+    #: By the number of the run that it made fail.
+    errors: dict[int, BaseException] = dataclasses.field(default_factory=dict)
+
+    def search(self, shares_loop: bool) -> dict[str, Any] | None:
+        """The verdict. None if async functions use embedded connections: those block, so each function needs a loop of its own."""
+        is_cluster = "failover" in self.options["faults"]
+        search = _orrerydb.Search(json.dumps(self.options), self.templates.get(is_cluster))
+        self.errors.clear()
+        stage = search.advance(None)
+        while not isinstance(stage, str):
+            actors = [self.migration, *self.actors[1:]] if stage.is_migration else self.actors
+            run = Run(stage, actors, self.connect, self.tolerated, shares_loop)
+            run.perform(self.timeout)
+            if shares_loop and run.has_awaited and stage.has_stray_call():
+                return None
+            if run.error is not None:
+                self.errors[stage.number] = run.error
+            stage = search.advance(stage)
+        self.templates[is_cluster] = search.template()
+        verdict: dict[str, Any] = json.loads(stage)
+        return verdict
+
+
+def _preparer(name: str, work: str | Function) -> Actor:
+    return Actor(name, (lambda: _actors.connect(autocommit=True).executescript(work)) if isinstance(work, str) else work)
+
+
+def _number(kind: Callable[[Any], float], given: Any) -> float | None:
+    return None if given is None else kind(given)
 
 
 def _listed(values: Any) -> list[Any]:
     return [values] if isinstance(values, (str, type)) else list(values)
 
 
-def _name(function: Function) -> str:
+def name_of(function: Function) -> str:
     if isinstance(function, functools.partial):
-        return _name(function.func)
+        return name_of(function.func)
     return getattr(function, "__name__", "client").replace("<lambda>", "client")
 
 

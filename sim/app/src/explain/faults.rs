@@ -66,10 +66,31 @@ impl Case<'_> {
                 fix: "roll back, and run the whole transaction again.",
             });
         }
+        if let Some(anomaly) = self.missing_savepoint() {
+            return Some(anomaly);
+        }
         failed
             .iter()
             .find_map(|it| self.duplicate(*it))
             .or_else(|| failed.first().map(|it| self.aftermath(*it)))
+    }
+
+    /// A client caught an error of its own statement, such as 23505, and ended with 25P02.
+    fn missing_savepoint(&self) -> Option<Anomaly> {
+        let (fatal, _) = self.fatal_statement().filter(|(_, code)| *code == "25P02")?;
+        let transaction = self.events[fatal].transaction;
+        let first = (transaction..fatal).find(|index| {
+            self.events[*index].transaction == transaction && self.events[*index].error().is_some()
+        })?;
+        Some(Anomaly {
+            name: "missing savepoint",
+            story: format!(
+                "{} caught the error of step {} and went on, but an error fails the whole transaction.",
+                self.name(first),
+                self.step(first)
+            ),
+            fix: "set a savepoint before the statement that may fail, or avoid the error, as with INSERT ... ON CONFLICT.",
+        })
     }
 
     /// Writes that had been committed when `event` failed were sent again after it.

@@ -1,12 +1,12 @@
 //! Names the anomaly of a shrunk run, and says what prevents it. The name never decides whether a test fails.
 
-mod effects;
+pub(crate) mod effects;
 mod faults;
 mod races;
 
 use crate::run::{Cause, Finding, Record};
 use crate::shrink::{RETRY_COUNT, Shrunk};
-use crate::timeline::{counted, setup_count};
+use crate::timeline::{Timeline, counted};
 use crate::world::Event;
 use effects::Commit;
 
@@ -21,7 +21,7 @@ struct Case<'a> {
     record: &'a Record,
     events: &'a [Event],
     finding: &'a Finding,
-    actors: &'a [String],
+    timeline: Timeline<'a>,
     serial_commit_counts: &'a [usize],
     commits: Vec<Commit>,
 }
@@ -31,15 +31,16 @@ pub(crate) fn explain(shrunk: &Shrunk, actors: &[String]) -> (Option<&'static st
     let Shrunk { record, serial_commit_counts, .. } = shrunk;
     let finding = record.finding.as_ref().expect("only a failure is shrunk");
     let mut lines = vec![format!("{} failed: {}", actors[finding.actor], finding.problem.message)];
+    let timeline = Timeline::new(&record.events, actors, &record.concurrent_actors());
     let mut case =
-        Case { record, events: &record.events, finding, actors, serial_commit_counts, commits: Vec::new() };
+        Case { record, events: &record.events, finding, timeline, serial_commit_counts, commits: Vec::new() };
     let anomaly = match finding.cause {
         Cause::Client | Cause::Invariant if shrunk.fails_serially => {
             lines.push("It also fails when the clients run one after another without faults.".to_owned());
             None
         }
         Cause::Client | Cause::Invariant => case.unhandled_conflict().or_else(|| {
-            case.commits = effects::commits(record).ok()?;
+            case.commits = effects::commits(&record.history()).ok()?;
             case.mishandled_fault().or_else(|| case.race())
         }),
         cause => of_cause(cause),
@@ -86,7 +87,7 @@ fn of_cause(cause: Cause) -> Option<Anomaly> {
 impl Case<'_> {
     /// Its number in the timeline.
     fn step(&self, event: usize) -> usize {
-        event + 1 - setup_count(self.events)
+        self.timeline.numbers[event]
     }
 
     fn actor(&self, event: usize) -> usize {
@@ -94,12 +95,17 @@ impl Case<'_> {
     }
 
     fn name(&self, event: usize) -> &str {
-        &self.actors[self.actor(event)]
+        &self.timeline.names[event]
+    }
+
+    /// Whether two events are of one client, and of one connection if that client used several at once.
+    fn is_same_party(&self, first: usize, second: usize) -> bool {
+        self.actor(first) == self.actor(second) && self.name(first) == self.name(second)
     }
 
     /// The commits of the actor of this event.
     fn own_commits(&self, event: usize) -> impl Iterator<Item = &Commit> {
-        self.commits.iter().filter(move |it| self.actor(it.event) == self.actor(event))
+        self.commits.iter().filter(move |it| self.is_same_party(it.event, event))
     }
 
     /// The statements that may have written in the transaction of this event.

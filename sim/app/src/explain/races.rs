@@ -21,13 +21,16 @@ impl Case<'_> {
                 let story = format!(
                     "{who} read at step {}. The commit of {other} at step {} changed that result, and {who} {}.",
                     self.step(read),
-                    self.step(commit.event),
+                    self.step(commit.at),
                     anomaly.story
                 );
                 Some(Anomaly { story, ..anomaly })
             })
         });
-        named.or_else(|| self.intermediate_read()).or_else(|| self.unnamed())
+        named
+            .or_else(|| self.intermediate_read())
+            .or_else(|| self.stale_snapshot())
+            .or_else(|| self.unnamed())
     }
 
     /// Whether the query did not see the commit: it came first, or its snapshot did.
@@ -35,7 +38,7 @@ impl Case<'_> {
         let event = &self.events[read];
         let saw_before =
             |digest| event.transaction < commit.at && commit.changed_reads.get(&read) == Some(&digest);
-        self.actor(read) != self.actor(commit.event)
+        !self.is_same_party(read, commit.event)
             && event.success().is_some_and(|it| it.at < commit.at || saw_before(it.digest))
     }
 
@@ -67,7 +70,7 @@ impl Case<'_> {
         };
         let (table, ..) =
             other.added.iter().filter(|it| mentions(&self.events[read], &it.0)).find(is_overwritten)?;
-        let commit = self.step(own.event);
+        let commit = self.step(own.at);
         let mut updates = self.writes(own.event).filter(|it| mentions(it, table) && !it.role.is_query);
         Some(match updates.all(|it| is_relative(it.sql())) {
             true => Anomaly {
@@ -87,11 +90,9 @@ impl Case<'_> {
 
     fn write_skew(&self, read: usize, other: &Commit) -> Option<Anomaly> {
         let own = self.next_commit(read, other)?;
-        let is_mutual = own
-            .changed_reads
-            .keys()
-            .any(|it| self.actor(*it) == self.actor(other.event) && *it < other.event);
-        let story = format!("acted on the old one (committed at step {})", self.step(own.event));
+        let is_mutual =
+            own.changed_reads.keys().any(|it| self.is_same_party(*it, other.event) && *it < other.event);
+        let story = format!("acted on the old one (committed at step {})", self.step(own.at));
         let is_phantom = !other.removed.iter().any(|it| mentions(&self.events[read], &it.0));
         let name = match (is_mutual, is_phantom) {
             (false, _) => "check-then-act race",
@@ -112,8 +113,7 @@ impl Case<'_> {
 
     /// The reader's later queries that did see the commit.
     fn fresh_reads(&self, read: usize, other: &Commit) -> Vec<usize> {
-        let is_fresh =
-            |it: &usize| *it > read && self.actor(*it) == self.actor(read) && !self.is_stale(*it, other);
+        let is_fresh = |it: &usize| *it > read && self.is_same_party(*it, read) && !self.is_stale(*it, other);
         other.changed_reads.keys().copied().filter(is_fresh).collect()
     }
 
@@ -132,7 +132,9 @@ impl Case<'_> {
     }
 
     fn read_skew(&self, read: usize, other: &Commit) -> Option<Anomaly> {
-        let later = self.step(*self.fresh_reads(read, other).first()?);
+        // The other may have committed its work in parts.
+        let mut parts = self.own_commits(other.event).filter(|part| part.at >= other.at);
+        let later = self.step(parts.find_map(|part| self.fresh_reads(read, part).first().copied())?);
         let story = format!("combined it with what it read after that commit, at step {later}");
         Some(Anomaly { name: "read skew", story, fix: ONE_SNAPSHOT })
     }
@@ -145,7 +147,7 @@ impl Case<'_> {
             let read = *first.changed_reads.keys().find(|it| {
                 let is_early =
                     second.map_or(is_cut_short, |next| **it < next.at && next.changed_reads.contains_key(it));
-                **it > first.at && self.actor(**it) != self.actor(first.event) && is_early
+                **it > first.at && !self.is_same_party(**it, first.event) && is_early
             })?;
             let (who, other) = (self.name(read), self.name(first.event));
             let story = format!(
@@ -153,6 +155,41 @@ impl Case<'_> {
                 self.step(read)
             );
             Some(Anomaly { name: "partial update", story, fix: "do all of the work in one transaction." })
+        })
+    }
+
+    /// A statement that writes began while another client's write to one of its tables was not committed, and so did not see it.
+    fn stale_snapshot(&self) -> Option<Anomaly> {
+        let overlaps = self.commits.iter().flat_map(|other| (0..other.at).map(move |write| (write, other)));
+        let stale = overlaps.filter(|&(write, other)| {
+            let event = &self.events[write];
+            let has_changed_its_table =
+                other.added.iter().chain(&other.removed).any(|(table, ..)| mentions(event, table));
+            // A function hides its tables, but then the other client has called it too.
+            let is_about_same =
+                has_changed_its_table || self.writes(other.event).any(|same| same.sql() == event.sql());
+            // Without a subquery, a write that has not waited depends on nothing but the absence of rows to delete.
+            let has_read = event.has_waited || ["select", "delete"].iter().any(|word| mentions(event, word));
+            event.role.writes
+                && has_read
+                && self.events[other.event].transaction < write
+                && !self.is_same_party(write, other.event)
+                && is_about_same
+        });
+        // One that waited for the other's lock is the likeliest.
+        let (write, other) = stale.min_by_key(|&(write, _)| !self.events[write].has_waited)?;
+        Some(Anomaly {
+            name: "stale snapshot",
+            story: format!(
+                "the statement of {} at step {} began before {} committed at step {}, so its subqueries and conditions did not see that work. \
+                 Waiting for a row does not renew them.",
+                self.name(write),
+                self.step(write),
+                self.name(other.event),
+                self.step(other.at)
+            ),
+            fix: "guard it with a unique constraint and ON CONFLICT, lock what it reads in an earlier statement or with FOR UPDATE \
+                in the subquery, or use SERIALIZABLE.",
         })
     }
 

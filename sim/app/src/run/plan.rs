@@ -2,18 +2,41 @@
 
 use crate::options::{Fault, Options};
 use crate::script::{Injection, Origin};
-use crate::world::Role;
+use crate::world::{Role, Template};
 use orrery_base::rng::Rng;
+use std::sync::Arc;
 
 /// After so many turns in a row another client runs, because this one may be polling for it.
 const STREAK_MAX: usize = 200;
 
 #[derive(Clone)]
 pub(crate) struct Plan {
+    pub purpose: Purpose,
     pub origin: Origin,
+    pub template: Option<Arc<Template>>,
     /// For each actor, after how many acknowledged commits it is stopped. With 0 it does not run.
     pub commit_limits: Vec<usize>,
     pub schedule: Schedule,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Purpose {
+    Test,
+    /// A variation of a run that has failed.
+    Shrinking,
+    /// Its only actor makes the template.
+    Migration,
+    /// Its only actor never ends. It answers drivers that connect between runs, as a pool does when it is made.
+    Standby,
+}
+
+impl Plan {
+    /// A run of only the first of so many actors, on an empty database.
+    pub fn solo(purpose: Purpose, actor_count: usize, is_cluster: bool) -> Plan {
+        let commit_limits = (0..actor_count).map(|actor| if actor == 0 { usize::MAX } else { 0 }).collect();
+        let schedule = Schedule::Listed(Choices::default());
+        Plan { purpose, origin: Origin::of_migration(is_cluster), template: None, commit_limits, schedule }
+    }
 }
 
 #[derive(Clone)]
@@ -29,9 +52,23 @@ pub(crate) enum Schedule {
 #[derive(Clone, Default)]
 pub(crate) struct Choices {
     /// Whose turn it was.
-    pub order: Vec<usize>,
+    pub order: Vec<Choice>,
     /// Each with an actor and the number of its statement.
     pub faults: Vec<((usize, usize), Injection)>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct Choice {
+    pub actor: usize,
+    /// Which of the actor's ready actions goes, counted from the newest. Always taking the newest finishes one task before the next.
+    pub age: usize,
+}
+
+impl Choices {
+    /// The order, cut wherever another client or another of its tasks goes on.
+    pub fn stretches(&self) -> Vec<&[Choice]> {
+        self.order.chunk_by(|before, choice| before.actor == choice.actor && choice.age == 0).collect()
+    }
 }
 
 pub(super) struct Chooser {
@@ -66,40 +103,59 @@ impl Chooser {
         }
     }
 
-    /// Chooses among those that are ready, which are in ascending order.
-    pub fn client(&mut self, ready: &[usize], is_at_commit: impl Fn(usize) -> bool) -> usize {
-        let last = self.made.order.last().copied().unwrap_or(0);
+    /// Chooses among the clients that are ready, which are in ascending order, and among the actions of the chosen one.
+    pub fn choose(
+        &mut self,
+        ready: &[usize],
+        is_at_commit: impl Fn(usize) -> bool,
+        action_count: impl Fn(usize) -> usize,
+    ) -> Choice {
+        let last = self.made.order.last().map_or(0, |choice| choice.actor);
+        let choice = match &self.schedule {
+            Schedule::Drawn { .. } => {
+                let actor = self.draw_client(ready, last, is_at_commit);
+                let count = action_count(actor) as u64;
+                let stay_percent = if self.queue.is_some() { 75 } else { self.stay_percent };
+                let stays = count <= 1 || self.rng.chance(stay_percent, 100);
+                Choice { actor, age: if stays { 0 } else { self.rng.below(count) as usize } }
+            }
+            Schedule::Listed(choices) => {
+                let mut rest = choices.order[self.next_listed..].iter();
+                let listed = rest.find(|choice| ready.contains(&choice.actor)).copied();
+                self.next_listed = choices.order.len() - rest.len();
+                let recent = self.made.order.iter().rev().take(STREAK_MAX);
+                let is_polling = recent.take_while(|choice| choice.actor == last).count() == STREAK_MAX;
+                let first = last + usize::from(is_polling);
+                let actor = *ready.iter().find(|actor| **actor >= first).unwrap_or(&ready[0]);
+                let choice = listed.unwrap_or(Choice { actor, age: if is_polling { usize::MAX } else { 0 } });
+                Choice { age: choice.age.min(action_count(choice.actor).saturating_sub(1)), ..choice }
+            }
+        };
+        self.made.order.push(choice);
+        choice
+    }
+
+    fn draw_client(&mut self, ready: &[usize], last: usize, is_at_commit: impl Fn(usize) -> bool) -> usize {
         if let Some(queue) = &mut self.queue {
             if self.rng.chance(1, if is_at_commit(last) { 2 } else { 10 }) {
                 queue.sort_by_key(|it| *it == last);
             }
-            let chosen = *queue.iter().find(|it| ready.contains(it)).expect("the queue has every actor");
-            self.made.order.push(chosen);
-            return chosen;
+            return *queue.iter().find(|it| ready.contains(it)).expect("the queue has every actor");
         }
-        let chosen = match &self.schedule {
-            Schedule::Drawn { .. } if ready.contains(&last) && self.rng.chance(self.stay_percent, 100) => {
-                last
-            }
-            Schedule::Drawn { .. } => {
-                let lots = ready.iter().flat_map(|it| std::iter::repeat_n(*it, self.weights[*it] as usize));
-                *self.rng.pick(&Vec::from_iter(lots))
-            }
-            Schedule::Listed(choices) => {
-                let mut rest = choices.order[self.next_listed..].iter();
-                let listed = rest.find(|it| ready.contains(it));
-                self.next_listed = choices.order.len() - rest.len();
-                let streak =
-                    self.made.order.iter().rev().take(STREAK_MAX).take_while(|it| **it == last).count();
-                let first = last + usize::from(streak == STREAK_MAX);
-                *listed.or(ready.iter().find(|it| **it >= first)).unwrap_or(&ready[0])
-            }
-        };
-        self.made.order.push(chosen);
-        chosen
+        if ready.contains(&last) && self.rng.chance(self.stay_percent, 100) {
+            return last;
+        }
+        let lots = ready.iter().flat_map(|it| std::iter::repeat_n(*it, self.weights[*it] as usize));
+        *self.rng.pick(&Vec::from_iter(lots))
     }
 
-    pub fn fault(&mut self, options: &Options, place: (usize, usize), role: Role) -> Option<Injection> {
+    pub fn fault(
+        &mut self,
+        options: &Options,
+        place: (usize, usize),
+        role: Role,
+        is_statement: bool,
+    ) -> Option<Injection> {
         let injection = match &self.schedule {
             Schedule::Listed(choices) => choices.faults.iter().find(|it| it.0 == place)?.1,
             Schedule::Drawn { fault_count_max, .. } => {
@@ -112,8 +168,10 @@ impl Chooser {
         let fits = match injection {
             Injection::Crash(_) | Injection::Failover(_) => true,
             Injection::LostRequest | Injection::LostAnswer | Injection::DiskFull => role.commits,
-            Injection::SerializationFailure => role.writes || role.commits,
-            Injection::Deadlock => role.writes,
+            Injection::SerializationFailure => {
+                is_statement && (role.writes || role.commits && role.ends_block)
+            }
+            Injection::Deadlock => is_statement && role.writes,
         };
         self.made.faults.extend(fits.then_some((place, injection)));
         fits.then_some(injection)

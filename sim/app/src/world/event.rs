@@ -1,11 +1,11 @@
 //! The record of a run: each step with what came of it.
 
-use super::execute::{Answer, Table};
+use super::execute::{Seen, Table};
+use super::gate::Pause;
 use crate::script::{Request, Step, json_line};
 use crate::timeline;
-use orrery_base::SqlState;
 use orrery_base::hash::hash64;
-use orrerydb::simulated::Response;
+use orrery_base::{Result, SqlState};
 
 #[derive(Clone, PartialEq)]
 pub(crate) struct Event {
@@ -15,6 +15,10 @@ pub(crate) struct Event {
     pub transaction: usize,
     /// `None` for a statement that still waits, and for a step that is no statement.
     pub outcome: Option<Outcome>,
+    /// The statement was blocked, by a lock or a timer.
+    pub has_waited: bool,
+    /// For a step that resumes a request: the index of that request's event, and where it had paused.
+    pub resumed: Option<(usize, Pause)>,
 }
 
 /// What a statement is to its transaction, judged by its text.
@@ -26,6 +30,10 @@ pub(crate) struct Role {
     pub commits: bool,
     pub ends_block: bool,
     pub is_rollback: bool,
+    /// No other client can notice it: a driver's login, Parse or SET. It takes no turn and no time, and is shown only if it fails.
+    pub is_routine: bool,
+    /// Others could run in the middle of it: between its statements, or before its own commit.
+    pub can_pause: bool,
 }
 
 #[derive(Clone, PartialEq)]
@@ -33,7 +41,7 @@ pub(crate) struct Outcome {
     /// The index of the event during which the answer came: a later one if the statement waited.
     pub at: usize,
     pub error: Option<SqlState>,
-    pub command: &'static str,
+    pub command: String,
     pub row_count: u64,
     /// See [`digest`].
     pub digest: u64,
@@ -42,22 +50,27 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
-    pub(super) fn of(answer: &Answer, at: usize) -> Outcome {
-        let blank = Outcome { at, error: None, command: "", row_count: 0, digest: 0, text: String::new() };
-        match answer {
+    pub(super) fn of(seen: &Result<Seen>, at: usize) -> Outcome {
+        match seen {
             Err(error) => {
                 let text = format!("ERROR {}: {}", error.code(), error.message());
-                Outcome { error: Some(error.code()), text, ..blank }
+                Outcome {
+                    at,
+                    error: Some(error.code()),
+                    command: String::new(),
+                    row_count: 0,
+                    digest: 0,
+                    text,
+                }
             }
-            Ok((Response::Description(_), _)) => blank,
-            Ok((response @ (Response::Done(tag) | Response::Rows { tag, .. }), table)) => {
-                let text = match (response, tag.row_count) {
-                    (Response::Rows { .. }, _) => timeline::rows(table),
-                    (_, Some(count)) => timeline::counted(count as usize, "row"),
-                    (_, None) => String::new(),
+            Ok(Seen { command, row_count, has_rows, table }) => {
+                let text = match row_count {
+                    _ if *has_rows => timeline::rows(table),
+                    Some(count) => timeline::counted(*count as usize, "row"),
+                    None => String::new(),
                 };
-                let row_count = tag.row_count.unwrap_or(0);
-                Outcome { command: tag.command, row_count, digest: digest(table), text, ..blank }
+                let row_count = row_count.unwrap_or(0);
+                Outcome { at, error: None, command: command.clone(), row_count, digest: digest(table), text }
             }
         }
     }
@@ -81,6 +94,11 @@ impl Event {
         self.outcome.as_ref()?.error
     }
 
+    /// Whether its connection was lost.
+    pub fn is_cut_off(&self) -> bool {
+        matches!(self.error(), Some(SqlState::CONNECTION_FAILURE | SqlState::TRANSACTION_RESOLUTION_UNKNOWN))
+    }
+
     pub fn success(&self) -> Option<&Outcome> {
         self.outcome.as_ref().filter(|it| it.error.is_none())
     }
@@ -97,7 +115,7 @@ pub(crate) fn digest(table: &Table) -> u64 {
 /// A hash of all steps, their answers, and the order in which those came.
 pub(crate) fn trace_hash(events: &[Event]) -> String {
     let add = |sum, event: &Event| {
-        let outcome = event.outcome.as_ref().map(|it| (it.at, it.command, it.digest, &it.text));
+        let outcome = event.outcome.as_ref().map(|it| (it.at, &it.command, it.digest, &it.text));
         hash64(sum, json_line(&(&event.step, outcome)).as_bytes())
     };
     format!("{:016x}", events.iter().fold(0, add))

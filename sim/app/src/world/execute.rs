@@ -3,6 +3,7 @@
 use crate::script::{Call, Param, Request};
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_engine::{Execution, Rows, Session};
+use orrery_sim::replay_file::damaged;
 use orrery_types::columns::{Batch, array_of, datum_at};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, text};
@@ -10,7 +11,7 @@ use orrerydb::simulated::Response;
 use serde::Serialize;
 
 /// The largest result. It is counted on the text, which is the same on every platform.
-const RESULT_BYTES_MAX: usize = 64 << 20;
+pub(super) const RESULT_BYTES_MAX: usize = 64 << 20;
 /// What a row and each of its values count beside their text.
 const OVERHEAD_BYTES: usize = 32;
 
@@ -24,9 +25,27 @@ pub struct Table {
     pub rows: Vec<Vec<Option<String>>>,
 }
 
-pub(super) type Answer = Result<(Response, Table)>;
+/// What a statement gave, whichever way it came.
+#[derive(Default)]
+pub(crate) struct Seen {
+    pub command: String,
+    pub row_count: Option<u64>,
+    /// It is of a kind that returns rows, although there may be none.
+    pub has_rows: bool,
+    pub table: Table,
+}
 
-pub(super) async fn execute(cx: &Cx, session: &Session, request: &Request) -> Answer {
+impl Seen {
+    pub(super) fn of(response: &Response, table: Table) -> Seen {
+        let (Response::Done(tag) | Response::Rows { tag, .. }) = response else { return Seen::default() };
+        let has_rows = matches!(response, Response::Rows { .. });
+        Seen { command: tag.command.to_owned(), row_count: tag.row_count, has_rows, table }
+    }
+}
+
+pub(super) type Executed = Result<(Response, Table)>;
+
+pub(super) async fn execute(cx: &Cx, session: &Session, request: &Request) -> Executed {
     let prepared = session.prepare(&request.sql)?;
     let task = match &request.call {
         Call::Execute(params) => session.execute(&prepared, datums(params)?),
@@ -38,6 +57,9 @@ pub(super) async fn execute(cx: &Cx, session: &Session, request: &Request) -> An
             let description = cx.run(session.describe_statement(&prepared)).await?;
             return Ok((Response::Description(description), Table::default()));
         }
+        Call::Login | Call::CopyData | Call::Sync => {
+            return Err(damaged("a driver's request has no messages"));
+        }
     };
     match cx.run(task).await? {
         Execution::Done(tag) => Ok((Response::Done(tag), Table::default())),
@@ -45,7 +67,7 @@ pub(super) async fn execute(cx: &Cx, session: &Session, request: &Request) -> An
     }
 }
 
-async fn read(cx: &Cx, mut rows: Rows) -> Answer {
+async fn read(cx: &Cx, mut rows: Rows) -> Executed {
     let (fields, format) = (rows.fields().to_vec(), rows.format());
     let mut table = Table { columns: fields.iter().map(|it| it.name.clone()).collect(), rows: Vec::new() };
     let (mut batches, mut byte_count) = (Vec::new(), 0);
@@ -63,16 +85,17 @@ async fn read(cx: &Cx, mut rows: Rows) -> Answer {
             byte_count +=
                 OVERHEAD_BYTES * (1 + cells.len()) + cells.iter().flatten().map(String::len).sum::<usize>();
             if byte_count > RESULT_BYTES_MAX {
-                return Err(Error::new(
-                    SqlState::PROGRAM_LIMIT_EXCEEDED,
-                    "the result is too large for a simulation",
-                ));
+                return Err(too_large());
             }
             table.rows.push(cells);
         }
         batches.push(batch);
         rows = rest;
     }
+}
+
+pub(super) fn too_large() -> Error {
+    Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "the result is too large for a simulation")
 }
 
 fn datums(params: &[Param]) -> Result<Vec<Datum>> {

@@ -297,7 +297,7 @@ fn push_message(onto: &mut Vec<u8>, tag: u8, body: &[u8]) {
 }
 
 /// Takes the first message's type and body, if all of it is there.
-pub(crate) fn take_message<'a>(bytes: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
+pub fn take_message<'a>(bytes: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
     let (&[tag, a, b, c, d], rest) = bytes.split_first_chunk()?;
     let (body, rest) =
         rest.split_at_checked((u32::from_be_bytes([a, b, c, d]) as usize).saturating_sub(4))?;
