@@ -43,7 +43,7 @@ def increment(con):
         con.execute("UPDATE t SET n = ?", [read(con) + 1])
 
 
-def blocks(language, page=MANUAL):
+def blocks(language, page):
     return re.findall(f"```{language}\n(.*?)```", page, re.DOTALL)
 
 
@@ -52,17 +52,17 @@ def python(*arguments):
 
 
 def test_the_manual():
-    names = ["bank", "booking", "payment"]
-    for name, program, diff in zip(names, blocks("python"), blocks("diff"), strict=True):
+    names, part = ["claim", "bank", "booking", "payment"], MANUAL.partition("\n## psycopg")[2]
+    for name, program, diff in zip(names, blocks("python", part), blocks("diff", part), strict=True):
         Path(f"test_{name}.py").write_text(program)
         for old, new in re.findall(r"^-(.*)\n\+(.*)", diff, re.MULTILINE):
             program = program.replace(old, new)
         Path(f"test_fixed_{name}.py").write_text(program)
     output = python("pytest", "--orrery-seeds=15")
-    assert "3 failed, 3 passed" in output and "orrery: 45 seeds passed" in output, output
-    (report,) = blocks("text")
+    assert "4 failed, 4 passed" in output and "orrery: 60 seeds passed" in output, output
+    (report,) = blocks("text", part)
     assert report in output
-    assert all(f"{name} at seed" in output for name in re.findall("The report names a `(.*?)`", MANUAL))
+    assert all(f"{name} at seed" in output for name in re.findall("The report names a `(.*?)`", part))
     report, command = re.search("(duplicate on retry at seed.*?)Repeat: ([^\n]*)", output, re.DOTALL).groups()
     assert "1 client, 6 statements, 1 fault" in report
     assert report in python(*command.split(), "--orrery-seeds=1")

@@ -214,7 +214,7 @@ def test_one_client_with_threads_races_with_itself():
         return con.execute(READ).fetchone()[0] == 2
 
     found = failure(COUNTER, {"app": lambda: client("")}, is_two)
-    assert found.anomaly == "lost update" and Replay(found.path).clients == ["app", "app:1", "app:2"]
+    assert found.anomaly == "lost update" and Replay(found.path).clients == ["app:1", "app:2"]
     assert not simulate(COUNTER, [lambda: client(" FOR UPDATE")], is_two, seeds=8).warnings
 
 

@@ -37,6 +37,8 @@ export interface Test {
   /** Runs only this seed. */
   seed?: number;
   isolation?: "read committed" | "repeatable read" | "serializable";
+  /** What READ COMMITTED does when a row has changed. Default: PostgreSQL's rule, "recheck". */
+  onChangedRow?: "recheck" | "restart";
   /** SQLSTATEs and error classes with which a client may end. */
   tolerate?: readonly (string | (abstract new (...args: never[]) => unknown))[];
   /** In one run. Default: 2. */
@@ -48,8 +50,20 @@ export interface Test {
   timeout?: number;
 }
 
+/** What the seeds of a passing test did. */
+export interface Summary {
+  seeds: number;
+  statements: number;
+  faults: number;
+  /** How many runs differed from all others in the order of their steps or in their faults. */
+  schedules: number;
+  faultsByKind: Partial<Record<Fault, number>>;
+  /** Why the pass may mean little. They are also written to the console. */
+  warnings: string[];
+}
+
 /** Rejects with a `SimulationFailure` if a seed fails. */
-export function simulate(test: Test): Promise<{ seeds: number; statements: number; faults: number }>;
+export function simulate(test: Test): Promise<Summary>;
 
 export class SimulationFailure extends Error {
   readonly seed: number;

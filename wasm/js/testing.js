@@ -48,7 +48,11 @@ export async function simulate({ setup = "", clients = [], invariant = () => {},
   const errors = new Map();
   for (;;) {
     const next = simulator.call("advance");
-    if (next.Ok) return next.Ok;
+    if (next.Ok) {
+      const { faults_by_kind: faultsByKind, ...summary } = next.Ok;
+      for (const warning of summary.warnings) console.warn(`orrery: ${warning}`);
+      return { ...summary, faultsByKind };
+    }
     if (next.Err) throw await failure(next.Err, errors.get(next.Err.run), named[0][0]);
     errors.set(next.run, await run(simulator, test, next.seed));
   }

@@ -15,7 +15,7 @@ test("the manual's example passes, and fails without its lock", () => {
     fs.writeFileSync("example.js", program);
     return spawnSync(process.execPath, ["example.js"], { encoding: "utf8", env: { ...process.env, ORRERY_SEEDS: seeds } });
   };
-  const [, program] = fs.readFileSync(manual, "utf8").match(/```js\n(.*?)```/s);
+  const [, program] = fs.readFileSync(manual, "utf8").match(/## JavaScript.*?```js\n(.*?)```/s);
   assert.equal(run(program, "4").status, 0);
   assert.match(run(program.replace(" FOR UPDATE", ""), "200").stdout, /lost update at seed \d+: 2 clients, 8 statements/);
 });

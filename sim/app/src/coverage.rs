@@ -61,6 +61,8 @@ pub(crate) struct Coverage {
     /// The errors and row counts of each client in the first run without faults.
     usual_outcomes: Option<u64>,
     samples: Vec<Record>,
+    /// See [`Options::real_clock`]. It is given once a run has sent a time.
+    clock_warning: Option<String>,
 }
 
 impl Coverage {
@@ -74,6 +76,7 @@ impl Coverage {
             has_contact: false,
             usual_outcomes: None,
             samples: Vec::new(),
+            clock_warning: options.real_clock.clone(),
         }
     }
 
@@ -84,6 +87,11 @@ impl Coverage {
         for (_, injection) in &record.choices.faults {
             *self.summary.faults_by_kind.entry(injection.kind().name()).or_default() += 1;
         }
+        // A driver may write its values into the text, where they cannot be told.
+        let sends_time = |event: &Event| event.step.clone().without_times() != event.step;
+        let clock_warning =
+            self.clock_warning.take_if(|_| record.has_drivers() || record.events.iter().any(sends_time));
+        self.summary.warnings.extend(clock_warning);
         let is_new = self.schedules.insert(self.schedule_hash(&record));
         self.has_rivals |= record.client_count() > 1 || !record.concurrent_actors().is_empty();
         self.has_contact |= record.events.iter().any(|event| event.has_waited) || repeats_a_write(&record);
@@ -145,7 +153,8 @@ fn repeats_a_write(record: &Record) -> bool {
         let (Some(request), Some(outcome)) = (event.request(), event.success()) else { return false };
         let own = (event.step.actor, outcome.row_count);
         let (actor, row_count) = *earlier.entry(json_line(&(&request.sql, &request.call))).or_insert(own);
-        actor != event.step.actor && (outcome.command != "INSERT" || row_count != outcome.row_count)
+        let only_adds = outcome.command == "INSERT" && !request.sql.to_ascii_lowercase().contains("conflict");
+        actor != event.step.actor && (!only_adds || row_count != outcome.row_count)
     })
 }
 

@@ -87,8 +87,8 @@ pub struct Options {
     pub(crate) on_changed_row: OnChangedRow,
     /// The first run only makes the schema, and all others begin with its result.
     pub(crate) migrates: bool,
-    /// The harness cannot give the test's code the simulated clock, so times may differ between two runs of a seed.
-    pub(crate) has_real_clock: bool,
+    /// Set if the harness cannot give the test's code the simulated clock: the warning for a test that this may affect.
+    pub(crate) real_clock: Option<String>,
 }
 
 impl Default for Options {
@@ -106,7 +106,7 @@ impl Default for Options {
             check_determinism: true,
             on_changed_row: OnChangedRow::default(),
             migrates: false,
-            has_real_clock: false,
+            real_clock: None,
         }
     }
 }

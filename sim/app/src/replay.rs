@@ -105,7 +105,8 @@ impl Replay {
     pub fn clients(&self) -> Vec<String> {
         let Source::Application(run) = &self.source else { return Vec::new() };
         let (timeline, clients) = (run.timeline(), run.history().clients);
-        let active = timeline.shown().map(|index| (run.events[index].step.actor, &timeline.names[index]));
+        let requests = timeline.shown().filter(|index| run.events[*index].request().is_some());
+        let active = requests.map(|index| (run.events[index].step.actor, &timeline.names[index]));
         let active =
             std::collections::BTreeSet::from_iter(active.filter(|(actor, _)| clients.contains(actor)));
         active.into_iter().map(|(_, name)| name.clone()).collect()

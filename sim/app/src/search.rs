@@ -205,7 +205,7 @@ fn difference(first: &Record, second: &Record, options: &Options) -> Option<Stri
     let (records, count) = ([first, second], first.events.len().max(second.events.len()));
     let step = |record: &Record, index: usize| {
         let step = record.events.get(index)?.step.clone();
-        Some(if options.has_real_clock { step.without_times() } else { step })
+        Some(if options.real_clock.is_some() { step.without_times() } else { step })
     };
     let (index, actors) = ((0..count).find(|at| step(first, *at) != step(second, *at)), options.actors());
     if index.is_none() && first.signature() == second.signature() {

@@ -140,8 +140,16 @@ impl Shrinker<'_> {
             control.commit_limits[self.best.clients()].fill(0);
         }
         let cause = self.best.signature().map(|it| it.0);
-        if self.run(control).await.is_none_or(|it| it.signature().map(|it| it.0) == cause) {
-            return false;
+        // A client that is cut short may leave half of its work, which shows only when it is the one that gets the work.
+        let is_cut_short = |client: &usize| (1..usize::MAX).contains(&control.commit_limits[*client]);
+        let firsts = self.best.clients().skip(1).filter(is_cut_short);
+        let orders = firsts.map(|actor| vec![Choice { actor, age: 0 }]).chain([Vec::new()]);
+        for order in Vec::from_iter(orders) {
+            let schedule = Schedule::Listed(Choices { order, faults: Vec::new() });
+            let record = self.run(Plan { schedule, ..control.clone() }).await;
+            if record.is_none_or(|it| it.signature().map(|it| it.0) == cause) {
+                return false;
+            }
         }
         let client_count = serial.commit_limits[self.best.clients()].iter().filter(|it| **it > 0).count();
         let has_one_schedule = client_count <= usize::from(self.best.choices.faults.is_empty());

@@ -84,6 +84,59 @@ fn each_fault_has_all_its_outcomes_and_no_others() {
     }
 }
 
+/// Two clients that run one statement in autocommit, after which `holds` must be true.
+fn twice<'a>(statement: &'a str, holds: &'a str) -> Test<'a> {
+    let client = move |con: &mut Connection| con.run(statement);
+    counter().client("a", client).client("b", client).seeds(30).invariant(move |con| {
+        assert!(con.query(holds, &[])?.next().unwrap()?.get::<bool>(0)?);
+        Ok(())
+    })
+}
+
+#[test]
+fn others_run_before_each_kind_of_implicit_commit() {
+    let (two_rows, two) = ("SELECT count(*) = 2 FROM t", "SELECT n = 2 FROM t");
+    for (statement, holds) in [
+        ("INSERT INTO t SELECT 1 WHERE NOT EXISTS (SELECT FROM t WHERE n = 1)", two_rows),
+        ("INSERT INTO t SELECT 1 WHERE NOT EXISTS (SELECT FROM t WHERE n = 1) RETURNING n", two_rows),
+        ("DO 'DECLARE m int := (TABLE t); BEGIN UPDATE t SET n = m + 1; END'", two),
+        ("DO 'DECLARE m int := (TABLE t); BEGIN UPDATE t SET n = m + 1; COMMIT; END'", two),
+    ] {
+        let failure = twice(statement, holds).run().unwrap_err();
+        assert!(failure.report.contains("(step 1 commits)"), "{failure}");
+        assert_eq!(Replay::from_bytes(failure.file.as_bytes()).unwrap().trace_hash, failure.trace_hash);
+    }
+    let summary = twice("UPDATE t SET n = n + 1", two).check();
+    assert_eq!((summary.schedules, summary.warnings.len()), (4, 0), "{summary}");
+}
+
+#[test]
+fn a_file_without_a_rule_for_changed_rows_restarts_as_its_release_did() {
+    let racy = "UPDATE t SET n = (TABLE t) + 1";
+    twice(racy, "SELECT n = 2 FROM t").restart_on_changed_row(true).check();
+    let file = twice(racy, "SELECT n = 2 FROM t").run().unwrap_err().file;
+    let count = |replay: Replay| {
+        replay.query(replay.steps.len(), None, "TABLE t").unwrap().rows[0][0].clone().unwrap()
+    };
+    assert_eq!(count(Replay::from_bytes(file.as_bytes()).unwrap()), "1");
+    assert_eq!(count(forged(&file, r#","on_changed_row":"recheck""#, "").unwrap()), "2");
+}
+
+#[test]
+fn shrinking_does_not_make_a_failure_of_its_own_by_cutting_a_client_short() {
+    let redeem = |con: &mut Connection| match read(con)? {
+        0 => con.run("UPDATE t SET n = 1").and_then(|()| con.run("INSERT INTO discounts DEFAULT VALUES")),
+        _ => Ok(()),
+    };
+    let setup = "CREATE TABLE t AS SELECT 0 AS n; CREATE TABLE discounts ()";
+    let test = Test::new(|con| con.run(setup)).client("a", redeem).client("b", redeem);
+    let failure = test
+        .invariant(|con| con.query("TABLE discounts", &[]).map(|rows| assert_eq!(rows.count(), 1)))
+        .run()
+        .unwrap_err();
+    assert_eq!((failure.anomaly, failure.statements), (Some("lost update"), 6), "{failure}");
+}
+
 #[test]
 fn a_client_that_ignores_all_errors_is_stopped() {
     let test = counter().max_statements(10).client("a", |con| {

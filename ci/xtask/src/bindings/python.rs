@@ -1,6 +1,7 @@
 //! The Python module: a wheel, installed into an empty virtual environment, walked there.
 
 use super::{STEPS, compare, folder, hold, served, target_folder};
+use crate::clients::suites::POSTGRES;
 use crate::command::{Failure, Outcome, Program, program, repository_root, run_side_by_side};
 use crate::profile::Profile;
 use std::fs;
@@ -17,6 +18,8 @@ pub fn run() -> Result<Outcome, Failure> {
         Err(missing) => return Ok(Outcome::Skipped(missing)),
     };
     pip(&python, &["-r", "py/tests/requirements.txt"])?;
+    // Exported failures are repeated on it.
+    crate::clients::python_with(&[POSTGRES])?;
     let run = |arguments: &[&str]| program(&python.to_string_lossy()).args(arguments);
     compare("Python", &run(&["py/tests/conformance.py", STEPS]).output()?)?;
     let released = run(&["py/tests/release_0_1.py"]).output()?;
@@ -64,20 +67,26 @@ pub fn sqlalchemy_suite() -> Result<Outcome, Failure> {
     run_side_by_side(["orrery", "orrery+asyncio"].map(suite))
 }
 
-/// Runs the corrected forms of the known application bugs for 5,000 seeds each, on an optimised module, and prints its seeds a second.
+/// On an optimised module, gives many seeds to the corrected forms of the known bugs and of the public races, tries the published
+/// packages, and prints the seeds a second of an embedded test and of one with Django.
 pub fn applications() -> Result<Outcome, Failure> {
     if !is_installed() {
         return Ok(Outcome::Skipped(MISSING.into()));
     }
     let python = install("checked", "python-checked")?;
-    pip(&python, &["-c", "py/tests/requirements.txt", "pytest"])?;
-    let pytest = |which: &str| {
-        let pytest =
-            program(&python.to_string_lossy()).args(["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"]);
-        pytest.args([KNOWN_BUGS, "--orrery-seeds=5000", "-k", which]).run()
+    let needed = ["django", "psycopg[binary]", "pytest", "pytest-django", "time-machine"];
+    pip_of(&python).args(["-c", "py/tests/requirements.txt"]).args(needed).run()?;
+    let run = || program(&python.to_string_lossy()).args(["-B"]);
+    let pytest = |file: &str, which: &str, seed_count: u32| {
+        let pytest = run().args(["-m", "pytest", "-q", "-p", "no:cacheprovider", file, "-k", which]);
+        pytest.args([format!("--orrery-seeds={seed_count}")])
     };
-    pytest("not twenty")?;
-    pytest("twenty")
+    pytest(KNOWN_BUGS, "not twenty", 5000).run()?;
+    pytest("py/tests/test_races.py", "corrected", 1000).run()?;
+    let packages = target_folder().join("bindings/race-packages");
+    run().args(["py/tests/races/packages/under_simulation.py"]).args([packages]).run()?;
+    pytest(KNOWN_BUGS, "twenty", 5000).run()?;
+    pytest("py/tests/test_testing_django.py", "twenty", 500).args(["-s"]).run()
 }
 
 /// The interpreter of an environment that has nothing but the module, made once a run of ours; or what is missing here.

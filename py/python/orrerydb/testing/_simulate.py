@@ -147,14 +147,13 @@ def simulate(
     test = _Test(options, actors, _preparer("migration", migrate or ""), _templates(migrate), connect, classes, timeout)
     start = time.perf_counter()
     with _ambient.patched() as clock_obstacle:
-        options["has_real_clock"] = clock_obstacle is not None
+        if clock_obstacle is not None:
+            options["real_clock"] = f"datetime.now() gave the real time. The simulated one needs the package time-machine: {clock_obstacle}"
         verdict = test.search(shares_loop=True) or test.search(shares_loop=False)
     assert verdict is not None
     if "Err" in verdict:
         raise _failure(verdict["Err"], named[0][0]) from test.errors.get(verdict["Err"]["run"])
     warnings = verdict["Ok"].pop("warnings")
-    if clock_obstacle is not None:
-        warnings.append(f"datetime.now() was the real time, because the package time-machine cannot be used: {clock_obstacle}")
     summary = Summary(**verdict["Ok"], warnings=tuple(warnings), seconds=time.perf_counter() - start)
     for warning in warnings:
         _log.warning("%s", warning)

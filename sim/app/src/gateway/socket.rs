@@ -9,7 +9,7 @@ use crate::world::Reply;
 use mio::net::TcpStream;
 use orrery_base::SqlState;
 use orrery_sim::replay_file::BYTES_MAX;
-use orrery_wire::frontend::{self, Message, SMALL_BYTES_MAX, Target};
+use orrery_wire::frontend::{self, Bind, Message, SMALL_BYTES_MAX, Target};
 use orrery_wire::startup::{CANCEL_REQUEST, GSS_REQUEST, TLS_REQUEST};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{ErrorKind, Read, Write};
@@ -46,8 +46,49 @@ struct Session {
     connection: u32,
     /// The named statements that this session has been sent.
     parsed: BTreeSet<Vec<u8>>,
-    /// Set while a request is unanswered: how many Parse messages were put before it.
-    awaited: Option<usize>,
+    awaited: Option<Awaited>,
+}
+
+/// What a session has yet to answer.
+#[derive(Clone, Copy, PartialEq)]
+enum Awaited {
+    Request,
+    /// The Parse messages that a request needs first.
+    Prelude,
+}
+
+impl Session {
+    /// Notes the named statements that a request makes. Returns the messages for those that it uses and this session lacks.
+    fn missing_statements(&mut self, statements: &mut BTreeMap<Vec<u8>, Vec<u8>>, request: &[u8]) -> Vec<u8> {
+        let mut prelude = Vec::new();
+        for (tag, body) in each_message(request) {
+            match Message::decode(tag, body) {
+                Ok(Message::Parse { name, .. }) => {
+                    statements.insert(name.to_vec(), message(tag, body));
+                    self.parsed.insert(name.to_vec());
+                }
+                Ok(Message::Close(Target::Statement, name)) => drop(statements.remove(name)),
+                Ok(
+                    Message::Bind(Bind { statement: name, .. }) | Message::Describe(Target::Statement, name),
+                ) => {
+                    if let Some(parse) = statements.get(name).filter(|_| self.parsed.insert(name.to_vec())) {
+                        prelude.extend_from_slice(parse);
+                        // The world learns the statement's types from its description, as the driver once did.
+                        prelude.extend(message(b'D', &[b"S", name, b"\0"].concat()));
+                    }
+                }
+                Ok(Message::Query(sql)) => {
+                    let Some(name) = sql.strip_prefix(b"DEALLOCATE ") else { continue };
+                    // An empty statement will do, and cannot fail.
+                    if statements.remove(name).is_some() && self.parsed.insert(name.to_vec()) {
+                        prelude.extend(message(b'P', &[name, b"\0\0\0\0"].concat()));
+                    }
+                }
+                _ => {}
+            }
+        }
+        prelude
+    }
 }
 
 /// What a socket's input asks for next.
@@ -163,7 +204,7 @@ impl Socket {
     pub fn log_in(&mut self, run: &mut Run, actor: usize, packet: Vec<u8>) {
         let connection = run.log_in(actor, packet.clone());
         self.startup_packet = Some(packet);
-        self.session = Some(Session { connection, parsed: BTreeSet::new(), awaited: Some(0) });
+        self.session = Some(Session { connection, parsed: BTreeSet::new(), awaited: Some(Awaited::Request) });
     }
 
     pub fn log_out(&mut self, run: &mut Run) {
@@ -189,47 +230,26 @@ impl Socket {
                 awaited: None,
             }
         });
-        let (mut prelude, mut parse_count) = (Vec::new(), 0);
-        for (tag, body) in each_message(&request) {
-            let needed = match Message::decode(tag, body) {
-                Ok(Message::Parse { name, .. }) => {
-                    self.statements.insert(name.to_vec(), message(tag, body));
-                    session.parsed.insert(name.to_vec());
-                    continue;
-                }
-                Ok(Message::Close(Target::Statement, name)) => {
-                    self.statements.remove(name);
-                    continue;
-                }
-                Ok(
-                    Message::Bind(frontend::Bind { statement: name, .. })
-                    | Message::Describe(Target::Statement, name),
-                ) => name,
-                Ok(Message::Query(sql)) => sql.strip_prefix(b"DEALLOCATE ").unwrap_or(b"\0"),
-                _ => continue,
-            };
-            if let Some(parse) = self.statements.get(needed)
-                && session.parsed.insert(needed.to_vec())
-            {
-                prelude.extend_from_slice(parse);
-                parse_count += 1;
-            }
+        let prelude = session.missing_statements(&mut self.statements, &request);
+        session.awaited = Some(if prelude.is_empty() { Awaited::Request } else { Awaited::Prelude });
+        if prelude.is_empty() {
+            return run.offer(actor, session.connection, Messages(request));
         }
-        session.awaited = Some(parse_count);
-        run.offer(actor, session.connection, Messages([prelude, request].concat()));
+        // The request is taken again once the statements are there.
+        self.input.splice(..0, request);
+        run.offer(actor, session.connection, Messages([prelude, message(b'H', &[])].concat()));
     }
 
     pub fn deliver(&mut self, run: &Run, reply: &Reply) {
-        let mut hidden_count = self.session.as_mut().and_then(|session| session.awaited.take()).unwrap_or(0);
+        let awaited = self.session.as_mut().and_then(|session| session.awaited.take());
         for (tag, body) in each_message(&reply.bytes) {
+            // These are ParseComplete and the descriptions. An error is passed on, as the error of the request that follows.
+            if awaited == Some(Awaited::Prelude) && matches!(tag, b'1' | b't' | b'T' | b'n') {
+                continue;
+            }
             let mut bytes = message(tag, body);
-            match (tag, bytes.get_mut(HEAD_BYTES + 4..HEAD_BYTES + 8)) {
-                (b'1', _) if hidden_count > 0 => {
-                    hidden_count -= 1;
-                    continue;
-                }
-                (b'K', Some(secret)) => secret.copy_from_slice(&self.id.to_be_bytes()),
-                _ => {}
+            if let (b'K', Some(secret)) = (tag, bytes.get_mut(HEAD_BYTES + 4..HEAD_BYTES + 8)) {
+                secret.copy_from_slice(&self.id.to_be_bytes());
             }
             self.output.append(&mut bytes);
         }

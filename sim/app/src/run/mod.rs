@@ -438,14 +438,16 @@ impl Run {
         !self.running_actors().any(|actor| self.is_silent(actor)) && self.close_abandoned()
     }
 
-    /// Background work goes on without turns, such as a pool's reset of a connection. A stopped actor's statement is refused.
+    /// Background work goes on without turns, such as a pool's reset of a connection. A stopped actor may only roll back.
     fn serve_leftover(&mut self, actor: usize, pending: Pending) {
         let is_refused = self.tallies[actor].is_stopped || self.finding.is_some();
         match (pending.action, pending.ticket) {
             (Action::Sleep { until, .. }, Some(ticket)) => {
                 self.deadlines.push(Deadline { actor, until, ticket })
             }
-            (Action::Send(request), _) if request.messages.is_some() && is_refused => {
+            (Action::Send(request), _)
+                if request.messages.is_some() && is_refused && !self.world.role(&request).is_rollback =>
+            {
                 self.hang_up(actor, request.connection);
             }
             (Action::Send(request), _) if request.messages.is_some() => {

@@ -139,7 +139,13 @@ impl World {
             None => writes,
         };
         let commits = ends_transaction && has_writes;
-        let is_about_session = statements.iter().all(|statement| statement.is_about_session());
+        // A pool resets a connection with one text that unlocks, closes and ends in RESET ALL.
+        let is_reset = statements.last().is_some_and(|statement| statement.changes_settings())
+            && statements.iter().all(|statement| {
+                !statement.only_reads() && !statement.begins_block() && !statement.ends_block()
+            })
+            && !self.connections.get(&request.connection).is_some_and(Connection::holds_anything);
+        let is_about_session = is_reset || statements.iter().all(|statement| statement.is_about_session());
         let does_work = is_copy_data || statements.iter().any(|statement| !statement.is_control());
         Role {
             is_query: matches!(&statements[..], [statement] if statement.is_query()),
