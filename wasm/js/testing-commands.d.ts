@@ -2,7 +2,7 @@
 
 import type { Params } from "./calls.js";
 import type { Column, Value } from "./index.js";
-import type { Replay, simulate } from "./testing.js";
+import type { Replay, Summary } from "./testing.js";
 
 export type Exports = {
   memory: WebAssembly.Memory;
@@ -47,7 +47,7 @@ export interface FailedRun {
 /** The next run of a search, or the search's result. */
 export type Next =
   | { run: number; seed: number; Ok?: undefined; Err?: undefined }
-  | { Ok: Awaited<ReturnType<typeof simulate>>; Err?: undefined }
+  | { Ok: Omit<Summary, "faultsByKind"> & { faults_by_kind: Summary["faultsByKind"] }; Err?: undefined }
   | { Ok?: undefined; Err: FailedRun };
 
 export interface Simulator {

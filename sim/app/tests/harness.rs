@@ -106,7 +106,14 @@ fn others_run_before_each_kind_of_implicit_commit() {
         assert!(failure.report.contains("(step 1 commits)"), "{failure}");
         assert_eq!(Replay::from_bytes(failure.file.as_bytes()).unwrap().trace_hash, failure.trace_hash);
     }
-    let summary = twice("UPDATE t SET n = n + 1", two).check();
+    // An update by key takes the fast path. Either client is first, and the other comes before or after its commit.
+    let by_key =
+        |con: &mut Connection| con.execute("UPDATE k SET n = n + 1 WHERE id = $1", &[1.into()]).map(drop);
+    let setup = |con: &mut Connection| {
+        con.run("CREATE TABLE k (id int PRIMARY KEY, n int); INSERT INTO k VALUES (1, 0)")?;
+        (0..3).try_for_each(|_| by_key(con))
+    };
+    let summary = Test::new(setup).client("a", by_key).client("b", by_key).seeds(30).check();
     assert_eq!((summary.schedules, summary.warnings.len()), (4, 0), "{summary}");
 }
 

@@ -2,6 +2,7 @@
 
 use super::Session;
 use super::database::Database;
+use crate::state::session::CommitPause;
 use orrery_base::Result;
 use orrery_plan::external::{FileFormat, FileRequest, FileScan, FileTable};
 use orrery_store::Durability;
@@ -33,7 +34,7 @@ impl Session {
 
     /// Makes each transaction that has written await `pause` before it commits. It keeps its locks meanwhile, so a simulation can run
     /// other sessions between an autocommit statement and its commit. Call it before the session is cloned.
-    pub fn pause_before_commits(&mut self, pause: crate::CommitPause) {
+    pub fn pause_before_commits(&mut self, pause: CommitPause) {
         self.handle.commit_pause = Some(pause);
     }
 

@@ -23,7 +23,10 @@ class _Timer(asyncio.TimerHandle):
 class Loop(asyncio.SelectorEventLoop):
     """An event loop whose timers are the simulation's, for code that runs in one."""
 
-    def call_at(self, when: float, callback: Callable[..., object], *args: Any, context: Any = None) -> asyncio.TimerHandle:
+    # The exact type of the arguments needs `TypeVarTuple`, which Python 3.10 lacks.
+    def call_at(  # type: ignore[override]
+        self, when: float, callback: Callable[..., object], *args: Any, context: Any = None
+    ) -> asyncio.TimerHandle:
         scope = _scope.current()
         if scope is None:
             return super().call_at(when, callback, *args, context=context)
