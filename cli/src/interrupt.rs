@@ -7,7 +7,7 @@ use crate::db::Canceller;
 use crate::error::{Result, ShellError};
 
 /// The exit status of a process that an interrupt ended: 128 + SIGINT.
-pub const INTERRUPTED: i32 = 130;
+const INTERRUPTED: i32 = 130;
 
 /// What an interrupt does now.
 #[derive(Clone, Default)]

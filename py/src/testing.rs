@@ -172,6 +172,10 @@ impl Stage {
         self.stage.timeline()
     }
 
+    fn is_over(&self) -> bool {
+        self.stage.is_over()
+    }
+
     fn has_stray_call(&self) -> bool {
         self.stage.has_stray_call()
     }

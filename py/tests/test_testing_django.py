@@ -13,15 +13,18 @@ SECTION = MANUAL.partition("\n## Django\n")[2].partition("\n## ")[0]
 
 MORE_TESTS = """
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from django.contrib.auth.models import User
-from django.db import connection, transaction
+from django.db import connection, connections, transaction
 from django.db.models import F
+from django.http import HttpResponse
 from django.test import Client
+from django.urls import path
 from django.utils import timezone
 from orrerydb.testing import SimulationFailure
-from orrerydb.testing.django import simulate
+from orrerydb.testing.django import migrate_project, simulate
 from stock.models import Order, Product, buy
 
 def stocked():
@@ -55,6 +58,43 @@ def test_views_clock_and_faults(settings):
 @pytest.mark.django_db
 def test_the_real_database_is_as_it_was():
     assert connection.vendor == "sqlite" and not Product.objects.exists()
+
+def test_no_thread_reaches_the_real_database():
+    kept = connections["default"]
+    with ThreadPoolExecutor(1) as executor:
+        def vendor():
+            return executor.submit(lambda: connection.vendor).result()
+
+        def client(unused=None):
+            assert unused is None and vendor() == "postgresql"
+            with pytest.raises(RuntimeError, match="leads to the real database"):
+                kept.cursor()
+            executor.submit(stocked).result()
+
+        assert vendor() == "sqlite"
+        simulate(client, [client], seeds=2)
+        assert vendor() == "sqlite"
+
+class Router:
+    def db_for_write(self, model, **hints):
+        return "default"
+
+    def allow_migrate(self, db, app_label, **hints):
+        return app_label != "stock"
+
+def view(request, divisor):
+    return HttpResponse(Product.objects.count() / divisor + Product.objects.count())
+
+urlpatterns = [path("<int:divisor>", view)]
+
+def test_routers_and_the_exceptions_of_views(settings):
+    settings.DATABASE_ROUTERS, settings.ROOT_URLCONF = [Router()], __name__
+
+    def bad():
+        with pytest.raises(ZeroDivisionError):
+            Client().get("/0")
+
+    assert simulate(stocked, [bad, lambda: Client().get("/1")], migrate=lambda: migrate_project(), seeds=8).schedules > 1
 
 class WithoutPytest(unittest.TestCase):
     def test_buy(self):
@@ -106,7 +146,7 @@ def test_the_manual(project):
 def test_more_of_django(project):
     (project / "test_more.py").write_text(MORE_TESTS)
     output = shell(project, "python manage.py makemigrations stock && pytest --ds=shop.settings test_more.py")
-    assert "5 passed" in output, output
+    assert "7 passed" in output, output
     assert "\nOK\n" in shell(project, "python manage.py test test_more")
 
 

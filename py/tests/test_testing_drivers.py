@@ -1,6 +1,7 @@
 """`orrerydb.testing` with real drivers, which reach the simulated database through `url()`."""
 
 import asyncio
+import contextlib
 import datetime
 import itertools
 import secrets
@@ -21,7 +22,7 @@ import psycopg
 import pytest
 import sqlalchemy
 from orrerydb.testing import FAULTS, Replay, SimulationFailure, simulate, url
-from psycopg_pool import ConnectionPool
+from psycopg_pool import ConnectionPool, PoolTimeout
 from races.runs import database_url, scratch_postgres
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 
@@ -39,11 +40,12 @@ def on_postgres():
     """Runs the export of a failure, and returns what it prints."""
     with scratch_postgres() as port:
 
-        def run(found, status=0, change=lambda script: script):
+        def run(found, *flags, status=0, change=lambda script: script):
             script = change(Replay(found.path).export())
-            ran = subprocess.run([sys.executable, "-", database_url(port)], input=script, capture_output=True, text=True, check=False)
+            command = [sys.executable, "-", database_url(port), *flags]
+            ran = subprocess.run(command, input=script, capture_output=True, text=True, check=False)
             assert ran.returncode == status, script.partition("def steps")[2] + ran.stdout + ran.stderr
-            return ran.stdout
+            return ran.stdout + ran.stderr
 
         yield run
 
@@ -86,20 +88,119 @@ def test_a_seed_repeats_its_run():
 
 def test_a_pool_keeps_its_connections_from_run_to_run():
     def configure(con):
-        con.execute("SET lock_timeout = '77min'")
+        con.execute("SET lock_timeout = '77min'; LISTEN news; PREPARE one AS SELECT 1", prepare=False)
+        con.execute("SELECT set_config('app.tenant', %s, false), set_config('search_path', 'a, public', false)", ["o'k"])
 
-    def client(lock):
+    def client(lock, is_undisturbed=False):
         with pool.connection() as con:
-            assert con.execute("SHOW lock_timeout").fetchone() == ("77min",)
+            settings = ", ".join(f"current_setting('{name}')" for name in ["lock_timeout", "app.tenant", "search_path"])
+            state = f"SELECT {settings}, pg_listening_channels()"
+            assert con.execute(state).fetchone() == ("77min", "o'k", "a, public", "news")
+            # psycopg deallocates all statements after a rollback, which only a failure or a fault causes here.
+            assert not is_undisturbed or con.execute("EXECUTE one", prepare=False).fetchone() == (1,)
             increment(con, lock)
 
     # It has fewer connections than there are clients, prepares every statement, and is opened outside any run.
     with ConnectionPool(url(), min_size=2, configure=configure, kwargs={"autocommit": True, "prepare_threshold": 0}) as pool:
         pool.wait()
-        assert simulate(COUNTER, [lambda: client(" FOR UPDATE")] * 3, all_counted, seeds=12).schedules > 3
+        assert simulate(COUNTER, [lambda: client(" FOR UPDATE", True)] * 3, all_counted, seeds=12).schedules > 3
         assert pool.get_stats()["connections_num"] == 2
         assert failure(COUNTER, [lambda: client("")] * 3, all_counted).anomaly == "lost update"
         assert simulate(COUNTER, [lambda: client(" FOR UPDATE")] * 2, faults=["crash", "unknown_commit"], seeds=12).faults > 0
+
+
+def test_a_client_that_waits_for_a_pool_is_not_blamed_for_another():
+    engine = sqlalchemy.create_engine(url().replace("postgresql:", "postgresql+psycopg:"), pool_size=2, max_overflow=0)
+
+    def add():
+        with engine.begin() as con:
+            con.execute(sqlalchemy.text("UPDATE t SET n = n + 1"))
+
+    assert not simulate(COUNTER, [add] * 4, all_counted, seeds=25).warnings
+    engine.dispose()
+
+
+def test_the_timeout_of_a_pool_is_no_lost_connection():
+    def client(con):
+        with contextlib.suppress(psycopg.OperationalError):
+            return increment(con)
+        raise PoolTimeout("all connections have leaked")
+
+    assert "PoolTimeout" in str(failure(COUNTER, [client], connect=connect, faults=["crash"]))
+
+
+def test_background_work_takes_turns():
+    async def add(lock):
+        con = await asyncpg.connect(url())
+        async with con.transaction():
+            count = await con.fetchval(READ + lock)
+            await con.execute("UPDATE t SET n = $1 WHERE id = 1", count + 1)
+            await asyncio.sleep(0.01)
+        await con.close()
+
+    async def view(lock):
+        return [asyncio.create_task(add(lock))]
+
+    assert failure(COUNTER, [lambda: view("")] * 2, all_counted).anomaly == "lost update"
+    assert simulate(COUNTER, [lambda: view(" FOR UPDATE")] * 2, all_counted, seeds=10).schedules > 2
+
+
+def test_a_background_thread_ends_with_its_run():
+    threads = []
+
+    def poll():
+        with connect() as con:
+            while con.execute(READ):
+                time.sleep(1)
+
+    def client():
+        threads.append(threading.Thread(target=poll, daemon=True))
+        threads[-1].start()
+
+    assert simulate(COUNTER, [client], seeds=2).statements == 100
+    for thread in threads:
+        thread.join()
+
+
+def test_a_timeout_beats_a_longer_sleep_but_not_a_client_that_is_held_back():
+    async def wait_until_one(con):
+        while not await con.fetchval(READ):
+            await asyncio.sleep(1)
+
+    async def poll(con):
+        await asyncio.wait_for(wait_until_one(con), 2.5)
+
+    async def write(con):
+        await con.execute("UPDATE t SET n = 1")
+
+    def open_one():
+        return asyncpg.connect(url())
+
+    assert "TimeoutError" in str(failure(COUNTER, [poll], connect=open_one))
+    assert simulate(COUNTER, [poll, write], connect=open_one, seeds=30).schedules > 3
+
+    def impatient(con, seconds):
+        con.execute("SET lock_timeout = '5s'")
+        with con.transaction():
+            con.execute("UPDATE t SET n = n + 1")
+            time.sleep(seconds)
+
+    simulate(COUNTER, [*[lambda con: impatient(con, 0)] * 2, lambda con: (time.sleep(10), con.execute(READ))], connect=connect, seeds=30)
+    assert failure(COUNTER, [lambda con: impatient(con, 10)] * 2, connect=connect).anomaly == "lock timeout"
+
+
+@pytest.mark.parametrize("other", [None, KeyError("a bug")])
+def test_a_group_of_exceptions_is_tolerated_if_all_are(other):
+    def client(con):
+        try:
+            increment(con)
+        except psycopg.OperationalError as lost:
+            raise ExceptionGroup("tasks", [lost, other or lost]) from None  # noqa: F821 - the tests run on Python 3.11
+
+    if other:
+        assert "a bug" in str(failure(COUNTER, [client], connect=connect, faults=["crash"]))
+    else:
+        assert simulate(COUNTER, [client], connect=connect, faults=["crash"], seeds=10).faults > 0
 
 
 def test_outside_a_run_nothing_can_be_written():
@@ -198,6 +299,9 @@ def test_a_listener_is_woken():
         con.execute("UPDATE t SET n = 1; NOTIFY done, '1'")
 
     assert simulate(COUNTER, [listen, notify], connect=connect, seeds=12).schedules > 2
+    with connect() as kept:
+        kept.execute("LISTEN done")
+        simulate(COUNTER, [lambda _: list(kept.notifies(stop_after=1)), notify], connect=connect, seeds=3)
 
 
 def test_one_client_with_threads_races_with_itself():
@@ -342,6 +446,41 @@ def test_an_export_says_where_postgresql_differs(on_postgres):
     assert "step 5: PostgreSQL gave [['2']], and the simulation [['1']]" in on_postgres(
         found, status=1, change=lambda script: script.replace("(1, 0), (2, 0)", "(1, 1), (2, 0)")
     )
+
+
+def test_an_export_asks_before_it_leaves_its_database_and_skips_what_was_refused(on_postgres):
+    def setup(con):
+        con.execute(f"{COUNTER}; CREATE ROLE ann LOGIN; GRANT ALL ON t TO ann")
+        con.execute("ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON t USING (id = 1)")
+        for refused in ["DROP DATABASE template1", "COPY t TO PROGRAM 'true'"]:
+            with pytest.raises(psycopg.Error):
+                con.execute(refused)
+
+    def as_ann():
+        with psycopg.connect(url(), user="ann", autocommit=True) as con:
+            assert len(con.execute("TABLE t").fetchall()) == 1
+            increment(con)
+
+    found = failure(setup, [as_ann] * 2, all_counted, connect=connect)
+    script = Replay(found.path).export()
+    assert "template1" not in script and "TO PROGRAM" not in script
+    assert "'CREATE ROLE ann LOGIN'" in on_postgres(found, status=2)
+    # The second time shows that the role was dropped.
+    for _ in range(2):
+        on_postgres(found, "--disposable-server")
+
+
+def test_an_export_of_enums_and_of_rows_in_parts(on_postgres):
+    async def client(con):
+        async with con.transaction():
+            await con.execute("INSERT INTO moods VALUES ($1)", ["sad", "ok"])
+            rows = [row async for row in con.cursor("UPDATE t SET n = n + 1 RETURNING n", prefetch=1)]
+        assert await con.fetchval(READ) == len(rows)
+
+    setup = f"{COUNTER}; CREATE TYPE mood AS ENUM ('sad', 'ok'); CREATE TABLE moods (all_of mood[])"
+    found = failure(setup, [client], connect=lambda: asyncpg.connect(url()))
+    assert "{sad,ok}" in str(found)
+    on_postgres(found)
 
 
 def test_restarting_a_statement_hides_a_race_of_postgresql():

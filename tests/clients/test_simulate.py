@@ -110,12 +110,13 @@ def test_a_silent_program_gets_a_timeout_and_is_ended():
     assert not is_running(Path("sleeper").read_text().strip())
 
 
-def test_an_interrupt_ends_the_programs():
+@pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGTERM])
+def test_a_signal_ends_the_programs(ending):
     with subprocess.Popen([ORRERY, "simulate", "--client", "echo $$ > partial; mv partial sleeper; exec sleep 600"]) as running:
         while not Path("sleeper").exists():
             time.sleep(0.01)
-        running.send_signal(signal.SIGINT)
-    assert running.returncode == 130
+        running.send_signal(ending)
+    assert running.returncode == 128 + ending
     while is_running(Path("sleeper").read_text().strip()):
         time.sleep(0.01)
 
@@ -128,6 +129,7 @@ def test_a_program_cannot_be_led_to_another_server(monkeypatch):
 
 def test_mistakes_are_named():
     assert "empty test" in simulate("--client", "true", "--seeds=1", status=1)
+    assert "warning: true never sent a statement" in simulate("--client", "true", "--client", f"{PSQL} -c 'SELECT 1'", "--seeds=1", status=0)
     assert "as SQL the text fails" in simulate("--setup", "CRATE TABLE t ()", "--client", "true", status=1)
     assert "missing.sql" in simulate("--setup", "missing.sql", "--client", "true", status=1)
     assert "the migration failed" in simulate("--migrate", "false", "--client", "true", status=1)

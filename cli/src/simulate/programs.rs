@@ -9,9 +9,10 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
 
 use crate::error::{Result, ShellError};
-use crate::interrupt::INTERRUPTED;
 
 /// How much of the end of a program's output is shown.
 const OUTPUT_BYTES_MAX: u64 = 4000;
@@ -31,17 +32,19 @@ struct State {
 }
 
 impl Programs {
-    /// Takes over the process's interrupts, because the terminal sends them to its own group only.
+    /// Takes over the signals that end the process, because they do not reach the programs' groups.
     pub fn new() -> Result<Arc<Programs>> {
         let programs = Arc::<Programs>::default();
-        let interrupted = programs.clone();
-        let handler = move || {
-            let state = interrupted.locked();
+        let signalled = programs.clone();
+        let mut signals =
+            Signals::new([SIGHUP, SIGINT, SIGTERM]).map_err(ShellError::io("handling signals"))?;
+        std::thread::spawn(move || {
+            let Some(signal) = signals.forever().next() else { return };
+            // The lock stays held, so no other program starts.
+            let state = signalled.locked();
             state.groups.values().copied().for_each(kill);
-            std::process::exit(INTERRUPTED);
-        };
-        ctrlc::set_handler(handler)
-            .map_err(|error| ShellError::Usage(format!("cannot handle Ctrl-C: {error}")))?;
+            std::process::exit(128 + signal);
+        });
         Ok(programs)
     }
 

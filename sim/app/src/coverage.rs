@@ -58,6 +58,8 @@ pub(crate) struct Coverage {
     /// Whether any run had two clients, or one with two connections at once.
     has_rivals: bool,
     has_contact: bool,
+    /// The clients that have not sent a statement in any run.
+    mute_clients: BTreeSet<usize>,
     /// The errors and row counts of each client in the first run without faults.
     usual_outcomes: Option<u64>,
     samples: Vec<Record>,
@@ -74,6 +76,7 @@ impl Coverage {
             schedules: BTreeSet::new(),
             has_rivals: false,
             has_contact: false,
+            mute_clients: (1..=options.clients.len()).collect(),
             usual_outcomes: None,
             samples: Vec::new(),
             clock_warning: options.real_clock.clone(),
@@ -93,6 +96,8 @@ impl Coverage {
             self.clock_warning.take_if(|_| record.has_drivers() || record.events.iter().any(sends_time));
         self.summary.warnings.extend(clock_warning);
         let is_new = self.schedules.insert(self.schedule_hash(&record));
+        // The statements of a client that waited for a pool may all be put down to others.
+        self.mute_clients.retain(|client| record.actors[*client].statement_count == 0 && !record.has_guesses);
         self.has_rivals |= record.client_count() > 1 || !record.concurrent_actors().is_empty();
         self.has_contact |= record.events.iter().any(|event| event.has_waited) || repeats_a_write(&record);
         if record.choices.faults.is_empty() {
@@ -112,6 +117,10 @@ impl Coverage {
             && !self.has_contact
             && !self.samples.iter().any(|sample| self.shares_data(sample));
         let mut summary = Summary { schedules: self.schedules.len(), ..self.summary };
+        let mute = self.mute_clients.iter().map(|client| &self.actors[*client]);
+        summary.warnings.extend(mute.map(|name| {
+            format!("{name} never sent a statement to the simulated database. Does it use another?")
+        }));
         summary.warnings.extend(is_apart.then(|| NO_CONTACT.to_owned()));
         summary
     }

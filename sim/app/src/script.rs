@@ -160,6 +160,10 @@ pub(crate) enum Call {
     Login,
     /// A driver's rows for COPY.
     CopyData,
+    /// More rows of a driver's portal that has already been executed.
+    Fetch,
+    /// A statement that gives a socket's new session the state of its last one. The driver has not sent it.
+    Restore,
     /// Other messages of a driver that run no statement. A Sync among them commits its pipeline.
     Sync,
 }

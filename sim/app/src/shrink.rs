@@ -47,6 +47,8 @@ pub(crate) async fn shrink(runner: &Runner, mut record: Record) -> Shrunk {
     }
     while shrinker.drop_fault().await || shrinker.drop_work().await {}
     let serial = runner.run(shrinker.listed(Choices::default())).await;
+    // Another client's failure may have hidden that until the client was dropped.
+    shrinker.fails_serially |= serial.signature() == shrinker.best.signature();
     if shrinker.best.statement_count() > serial.statement_count() || shrinker.best.choices.faults.len() > 1 {
         shrinker.redraw().await;
     }
@@ -121,6 +123,8 @@ impl Shrinker<'_> {
             let count = self.best.actors[client].commit_count;
             let mut limits = vec![0, 1, count / 2, count.saturating_sub(1)];
             limits.retain(|it| *it < count.max(1).min(self.best.plan.commit_limits[client]));
+            // Stopping a client closes its connections, which must be its own.
+            limits.retain(|limit| *limit == 0 || !self.best.has_guesses);
             limits.dedup();
             for limit in limits {
                 let mut plan = self.listed(Choices::default());

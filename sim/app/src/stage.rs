@@ -215,6 +215,10 @@ impl Stage {
         }
     }
 
+    pub fn is_over(&self) -> bool {
+        lock(&self.state).is_over
+    }
+
     /// Whether an embedded connection was used on a thread that is no actor's.
     pub fn has_stray_call(&self) -> bool {
         lock(&self.state).has_stray_call

@@ -34,7 +34,9 @@ pub(crate) fn numbers(events: &[Event]) -> Vec<usize> {
     for (index, event) in events.iter().enumerate() {
         let is_wait = matches!(event.step.action, Action::Wait | Action::WaitUntil(_));
         let is_shown = match event.resumed {
-            _ if index < first => false,
+            _ if index < first || event.request().is_some_and(|request| request.call == Call::Restore) => {
+                false
+            }
             Some((request, _)) => moved_at[request] != number,
             None if is_wait => !is_passing_time,
             None => !event.role.is_routine || event.has_waited || event.error().is_some(),
@@ -134,6 +136,8 @@ pub(crate) fn action(action: &Action) -> String {
     let params = |row: &Vec<Param>| format!("[{}]", values(row.iter().map(Param::text)));
     match &request.call {
         Call::Execute(row) if row.is_empty() => sql,
+        Call::Restore => sql,
+        Call::Fetch => format!("(fetches more of {sql})"),
         Call::Execute(row) => format!("{sql}  {}", params(row)),
         Call::ExecuteMany(rows) => format!("{sql}  {}", first_rows(rows, params)),
         Call::Describe => format!("(prepares {sql})"),

@@ -435,6 +435,36 @@ impl Prepared {
         self.changes_settings() || matches!(*self.parsed.statement, Ast::Show(_) | Ast::Deallocate(_))
     }
 
+    /// Whether it is LISTEN or UNLISTEN.
+    pub fn changes_channels(&self) -> bool {
+        use ast::ChannelCommand::{Listen, Unlisten};
+        matches!(*self.parsed.statement, ast::Statement::Channel(Listen(_) | Unlisten(_)))
+    }
+
+    /// The name that it gives a statement, if it is PREPARE.
+    pub fn prepared_name(&self) -> Option<&str> {
+        if let ast::Statement::Prepare { name, .. } = &*self.parsed.statement {
+            Some(&name.text)
+        } else {
+            None
+        }
+    }
+
+    /// Whether, on PostgreSQL, it can change something outside its database: roles, other databases, the configuration or a file.
+    pub fn reaches_beyond_database(&self) -> bool {
+        use ast::{AccessStatement as Access, Statement as Ast};
+        match &*self.parsed.statement {
+            Ast::Copy(copy) => copy.file.is_some(),
+            Ast::CopyTo(copy) => copy.file.is_some(),
+            Ast::Database(_) | Ast::AlterSystem { .. } | Ast::Inert(_) => true,
+            Ast::Access(access) => !matches!(
+                **access,
+                Access::Policy { .. } | Access::Trigger { .. } | Access::Rule { .. } | Access::Publication(_)
+            ),
+            _ => false,
+        }
+    }
+
     /// Whether it may need exclusive table locks: it is not a query, DML or a session statement.
     pub fn wants_tables_alone(&self) -> bool {
         use ast::Statement as Ast;

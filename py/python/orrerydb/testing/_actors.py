@@ -71,13 +71,14 @@ class Run:
         stage: Any,
         actors: Sequence[Actor],
         connect: Callable[[], Any],
-        tolerated: tuple[type[BaseException], ...],
+        tolerated: Sequence[Any],
         shares_loop: bool,
     ) -> None:
         self._stage = stage
         self._actors = actors
         self._connect = connect
-        self._tolerated = tolerated
+        self._tolerated_classes = tuple(kind for kind in tolerated if isinstance(kind, type))
+        self._tolerated_codes = [str(code) for code in tolerated if not isinstance(code, type)]
         self._shares_loop = shares_loop
         self._shared = Shared(stage, Timers(stage))
         self._results: dict[int, Result] = {}
@@ -186,16 +187,23 @@ class Run:
 
     def _fail(self, index: int, error: BaseException) -> None:
         self._results[index] = Result(self._actors[index].name, error=error)
-        if isinstance(error, self._tolerated) and 0 < index < len(self._actors) - 1:
+        whole = error
+        if not isinstance(whole, self._tolerated_classes):
+            error = min(_errors.members(whole), key=self._may_be_tolerated)
+        if isinstance(error, self._tolerated_classes) and 0 < index < len(self._actors) - 1:
             self._stage.finish(False)
             return
-        frame, line = list(traceback.walk_tb(error.__traceback__))[-1]
+        frame, line = list(traceback.walk_tb(error.__traceback__ or whole.__traceback__))[-1]
         sqlstate = _errors.sqlstate(error)
         # The database's errors are told apart by their code: which statement meets one depends on the order.
         site = type(error).__qualname__ + ("" if sqlstate else f" {frame.f_code.co_filename}:{line}")
         message = "".join(traceback.format_exception_only(error)).strip()
         if self._stage.fail(ascii(site), message.encode(errors="replace").decode(), sqlstate, _errors.is_disconnection(error)):
-            self.error = error
+            self.error = whole
+
+    def _may_be_tolerated(self, error: BaseException) -> bool:
+        is_listed = isinstance(error, self._tolerated_classes) or _errors.sqlstate(error) in [*self._tolerated_codes, "53100"]
+        return is_listed or _errors.is_disconnection(error)
 
     def _describe_stall(self, index: int, thread: threading.Thread, timeout: float | None) -> str:
         if task := self._tasks.get(index):

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from . import _scope
+from . import _gateway, _scope
 from ._loop import Loop
 from ._scope import Scope
 
@@ -56,8 +56,14 @@ def _inheriting(start: Callable[[threading.Thread], None]) -> Callable[[threadin
 
             def run_in_scope() -> None:
                 _scope.enter(own)
-                run()
+                try:
+                    run()
+                except BaseException:
+                    # The end of its run closes its connections, and interrupts its sleep.
+                    if not own.run.stage.is_over():
+                        raise
 
+            _gateway.direct(scope.run.stage)
             vars(thread)["run"] = run_in_scope
         start(thread)
 

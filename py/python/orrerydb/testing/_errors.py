@@ -20,7 +20,16 @@ def sqlstate(error: BaseException) -> str | None:
 def is_disconnection(error: BaseException) -> bool:
     """Whether it may stand for a lost connection. Drivers report that without a SQLSTATE, or with one of their own choice."""
     names = {kind.__name__ for cause in _causes(error) for kind in type(cause).__mro__}
-    return bool(names & _CONNECTION_CLASSES) and (sqlstate(error) or "08").startswith("08")
+    # A pool's timeout is an OperationalError too.
+    is_timeout = any("Timeout" in name for name in names)
+    return bool(names & _CONNECTION_CLASSES) and not is_timeout and (sqlstate(error) or "08").startswith("08")
+
+
+def members(error: BaseException) -> list[BaseException]:
+    """The exceptions of a group, as `asyncio.TaskGroup` raises it; or the exception itself."""
+    # Python 3.10 has the class only in a package.
+    is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)
+    return [leaf for member in getattr(error, "exceptions", ()) for leaf in members(member)] if is_group else [error]
 
 
 def _causes(error: BaseException | None) -> Iterator[BaseException]:

@@ -3,6 +3,7 @@
 import contextvars
 import dataclasses
 import itertools
+import queue
 import random
 import threading
 from collections.abc import Callable
@@ -64,9 +65,11 @@ class Scope:
         if threading.current_thread() is self.thread:
             self.run.stage.sleep(seconds)
             return
-        rung = threading.Event()
-        self.run.timers.start(self.actor, seconds, lambda has_rung: rung.set())
-        rung.wait()
+        endings: queue.SimpleQueue[bool] = queue.SimpleQueue()
+        self.run.timers.start(self.actor, seconds, endings.put)
+        if not endings.get():
+            # If it went on, its next statement would reach another run's database.
+            raise Stopped("the run in which this thread was started is over")
 
 
 _current: contextvars.ContextVar[Scope | None] = contextvars.ContextVar("orrerydb.testing", default=None)

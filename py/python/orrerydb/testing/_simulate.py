@@ -144,7 +144,7 @@ def simulate(
         "check_determinism": check_determinism,
         "migrates": migrate is not None,
     }
-    test = _Test(options, actors, _preparer("migration", migrate or ""), _templates(migrate), connect, classes, timeout)
+    test = _Test(options, actors, _preparer("migration", migrate or ""), _templates(migrate), connect, tolerated, timeout)
     start = time.perf_counter()
     with _ambient.patched() as clock_obstacle:
         if clock_obstacle is not None:
@@ -169,7 +169,7 @@ class _Test:
     migration: Actor
     templates: dict[bool, Any]
     connect: Callable[[], Any]
-    tolerated: tuple[type[BaseException], ...]
+    tolerated: list[Any]
     timeout: float | None
     #: By the number of the run that it made fail.
     errors: dict[int, BaseException] = dataclasses.field(default_factory=dict)

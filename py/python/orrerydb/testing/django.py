@@ -1,18 +1,23 @@
 """`simulate` for a Django project: its functions use the ORM as they are, and the project's migrations make the schema."""
 
 import contextlib
+import contextvars
 import functools
 import inspect
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
+from unittest import mock
 from urllib.parse import urlsplit
 
+from asgiref.local import Local
 from asgiref.sync import ThreadSensitiveContext, sync_to_async
 from django.apps import apps
 from django.core.management import call_command
-from django.db import connections
+from django.db import connections, router
+from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.utils import load_backend
+from django.test import AsyncClient, Client
 
 from . import _simulate
 from ._actors import Result
@@ -27,7 +32,9 @@ _KEPT_OPTIONS = ("isolation_level", "options", "server_side_binding", "prepare_t
 
 def migrate_project() -> None:
     """Applies all migrations, and makes the tables of apps that have none."""
-    call_command("migrate", run_syncdb=True, interactive=False, verbosity=0)
+    # All aliases lead to one database, which therefore needs the tables of all.
+    with mock.patch.object(router, "routers", []):
+        call_command("migrate", run_syncdb=True, interactive=False, verbosity=0)
 
 
 def simulate(
@@ -40,13 +47,18 @@ def simulate(
 ) -> Summary:
     """As `orrerydb.testing.simulate`, but the functions take no connection. An invariant with a parameter gets the clients' results.
 
-    Meanwhile every alias in `DATABASES` leads to the simulated database, for the threads of these functions.
+    Meanwhile every alias in `DATABASES` leads to the simulated database, on all threads.
     """
     __tracebackhide__ = True
-    named: Any = {name: _client(client) for name, client in clients.items()} if isinstance(clients, Mapping) else map(_client, clients)
-    with _pointed_at_simulation(), _unblocked():
+    named: Any = {name: _actor(client) for name, client in clients.items()} if isinstance(clients, Mapping) else map(_actor, clients)
+    with _pointed_at_simulation(), _unblocked(), _real_connections_refused(), _test_clients_kept_apart():
         return _simulate.simulate(
-            setup, named, invariant and _invariant(invariant), migrate=migrate, connect=_Connections, **options
+            _actor(setup) if callable(setup) else setup,
+            named,
+            invariant and _invariant(invariant),
+            migrate=_migration(migrate) if callable(migrate) else migrate,
+            connect=_Connections,
+            **options,
         )
 
 
@@ -60,12 +72,16 @@ class _Connections:
         connections.close_all()
 
 
-def _client(function: Function) -> Function:
-    def client() -> object:
+def _actor(function: Function) -> Function:
+    def actor() -> object:
         return _in_own_thread(function())
 
-    client.__name__ = _simulate.name_of(function)
-    return client
+    actor.__name__ = _simulate.name_of(function)
+    return actor
+
+
+# A migration is known by its function, so each must get the same wrapper every time.
+_migration = functools.lru_cache(maxsize=8)(_actor)
 
 
 def _invariant(function: Function) -> Function:
@@ -101,13 +117,50 @@ def _clear_caches() -> None:
 
 @contextlib.contextmanager
 def _pointed_at_simulation() -> Iterator[None]:
-    real = dict(connections.settings)
-    connections.settings.update({alias: _simulated(database) for alias, database in real.items()})
-    try:
+    simulated = {alias: _simulated(database) for alias, database in connections.settings.items()}
+    # A thread that has used Django before, as an executor's may have, keeps its connections in this storage.
+    with mock.patch.dict(connections.settings, simulated), mock.patch.object(connections, "_connections", Local(thread_critical=True)):
+        try:
+            yield
+        finally:
+            _clear_caches()
+
+
+def _real_connections_refused() -> contextlib.AbstractContextManager[object]:
+    """Guards against code that has kept one of Django's connections from before the simulation."""
+    ensure_connection, port = BaseDatabaseWrapper.ensure_connection, urlsplit(url()).port
+
+    def ensure_simulated_connection(connection: Any) -> None:
+        if connection.settings_dict["PORT"] != port:
+            raise RuntimeError(f"the connection {connection.alias!r} from before the simulation leads to the real database")
+        ensure_connection(connection)
+
+    return mock.patch.object(BaseDatabaseWrapper, "ensure_connection", ensure_simulated_connection)
+
+
+@contextlib.contextmanager
+def _test_clients_kept_apart() -> Iterator[None]:
+    """Django tells every test client that is in a request about the exception of any view. This lets each hear only its own."""
+    requester: contextvars.ContextVar[object] = contextvars.ContextVar("requester")
+    request, async_request, store_exc_info = Client.request, AsyncClient.request, Client.store_exc_info
+
+    def own_request(client: object, **arguments: object) -> object:
+        requester.set(client)
+        return request(client, **arguments)
+
+    async def own_async_request(client: object, **arguments: object) -> object:
+        requester.set(client)
+        return await async_request(client, **arguments)
+
+    def store_own_exc_info(client: object, **arguments: object) -> None:
+        if requester.get(client) is client:
+            store_exc_info(client, **arguments)
+
+    with (
+        mock.patch.multiple(Client, request=own_request, store_exc_info=store_own_exc_info),
+        mock.patch.multiple(AsyncClient, request=own_async_request, store_exc_info=store_own_exc_info),
+    ):
         yield
-    finally:
-        connections.settings.update(real)
-        _clear_caches()
 
 
 def _simulated(database: dict[str, Any]) -> dict[str, Any]:

@@ -2,15 +2,19 @@
 //!
 //! A server cannot be paused in the middle of a request. So where others ran between an autocommit statement and its commit, the script
 //! puts that statement into a transaction, which holds the same locks and has the same snapshot.
+//!
+//! The script has a scratch database, but no scratch server. It never sends what the simulation has refused to run, and asks before
+//! anything that may reach beyond its database.
 
 use crate::explain::effects;
 use crate::run::History;
 use crate::script::{Action, Call, Injection, Messages, Origin, Param, Request, Step};
 use crate::timeline::Timeline;
 use crate::world::{Event, Pause, Seen, World};
-use orrery_base::Result;
-use orrery_engine::Parser;
+use orrery_base::{Result, SqlState};
+use orrery_engine::{Parser, Prepared};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The part of the script that is the same for all runs.
 const RUNNER: &str = include_str!("runner.py");
@@ -18,11 +22,12 @@ const RUNNER: &str = include_str!("runner.py");
 const ROW_COUNT_MAX: usize = 100;
 
 pub(crate) fn script(history: &History<'_>, timeline: &Timeline<'_>, finding: &str) -> Result<String> {
-    let mut lines = Vec::new();
+    let (mut lines, mut far_reaching) = (Vec::new(), Vec::new());
     if let Some(template) = history.template {
         let origin = Origin::of_migration(history.origin.is_cluster);
         let (world, answers) = replay(World::new(origin, None), &template.steps)?;
         let numbers = vec![0; world.events.len()];
+        far_reaching.extend(far_reaching_statements(&world));
         lines.push("# The migration".to_owned());
         lines.extend(Writer::new(&world, &answers, &numbers, BTreeSet::new()).all_lines(&[]));
         lines.push("server.disconnect_all()".to_owned());
@@ -33,13 +38,34 @@ pub(crate) fn script(history: &History<'_>, timeline: &Timeline<'_>, finding: &s
     let commits = if has_faults { effects::commits(history)? } else { Vec::new() };
     let effective = commits.iter().filter(|commit| commit.has_effect()).map(|commit| commit.event).collect();
     lines.push(format!("server.isolation = {}", literal(history.origin.isolation.name())));
+    far_reaching.extend(far_reaching_statements(&world));
     lines.push("# The set-up".to_owned());
     lines.extend(Writer::new(&world, &answers, &timeline.numbers, effective).all_lines(&timeline.lines()));
     let body = Vec::from_iter(lines.iter().map(|line| format!("    {line}\n"))).concat();
-    let finding = literal(finding);
+    let (finding, far_reaching) = (literal(finding), list(far_reaching.into_iter()));
     Ok(format!(
-        "{RUNNER}\n\ndef steps(server: Server) -> None:\n{body}\n\nsys.exit(main(steps, {finding}))\n"
+        "{RUNNER}\n\ndef steps(server: Server) -> None:\n{body}\n\nsys.exit(main(steps, {far_reaching}, {finding}))\n"
     ))
+}
+
+/// The texts of those that the script sends, as literals.
+fn far_reaching_statements(world: &World) -> Vec<String> {
+    let sent = world.events.iter().filter(|event| !is_refused(world, event)).filter_map(Event::request);
+    let statements = sent.flat_map(|request| world.statements(request).unwrap_or_default());
+    statements
+        .filter(|statement| statement.reaches_beyond_database())
+        .map(|statement| literal(statement.text()))
+        .collect()
+}
+
+/// Whether a request has failed in a way that says nothing about what it would do on PostgreSQL.
+fn is_refused(world: &World, event: &Event) -> bool {
+    let Some((request, code)) = event.request().zip(event.error()) else { return false };
+    let is_far_reaching = |statements: Vec<Arc<Prepared>>| {
+        statements.iter().any(|statement| statement.reaches_beyond_database())
+    };
+    [SqlState::FEATURE_NOT_SUPPORTED, SqlState::SYNTAX_ERROR].contains(&code)
+        || world.statements(request).is_none_or(is_far_reaching)
 }
 
 /// The world after the steps, and what each request gave, by the index of its event.
@@ -112,6 +138,7 @@ impl<'a> Writer<'a> {
     fn begin(&mut self, index: usize, event: &Event, request: &Request) {
         let connection = request.connection;
         let has_run = match request.fault {
+            _ if is_refused(self.world, event) => false,
             Some(Injection::LostAnswer) => true,
             Some(Injection::Crash(_) | Injection::Failover(_)) => self.effective.contains(&index),
             Some(_) => event.error().is_none() || self.effective.contains(&index),
@@ -121,7 +148,7 @@ impl<'a> Writer<'a> {
             Call::Login => {
                 self.lines.push(format!("server.connect({connection}, {})", startup_settings(request)))
             }
-            Call::Execute(_) | Call::ExecuteMany(_) if has_run => {
+            Call::Execute(_) | Call::ExecuteMany(_) | Call::Restore if has_run => {
                 if self.needs_transaction(index, event, request) && self.wrapped.insert(connection) {
                     self.lines.push(format!("server.control({connection}, \"BEGIN\")"));
                 }
@@ -132,9 +159,7 @@ impl<'a> Writer<'a> {
             }
             _ => {}
         }
-        if let Some(code) =
-            event.error().filter(|_| request.fault.is_some() && !has_run && !event.is_cut_off())
-        {
+        if let Some(code) = event.error().filter(|_| !has_run && !event.is_cut_off()) {
             self.lines.push(match event.role.ends_block {
                 true => format!("server.control({connection}, \"ROLLBACK\")"),
                 false => format!("server.abort({connection}, \"{code}\")"),
@@ -167,7 +192,7 @@ impl<'a> Writer<'a> {
     /// Sends the statements of a request that ran at the event `at`: those up to its next pause.
     fn send_part(&mut self, index: usize, at: usize) {
         let event = &self.world.events[index];
-        let Some(request) = event.request() else { return };
+        let Some(request) = event.request().filter(|_| !is_refused(self.world, event)) else { return };
         let statements = self.world.statements(request).unwrap_or_default();
         let end = event.outcome.as_ref().map_or(self.world.events.len(), |outcome| outcome.at + 1);
         let later = self.world.events[at + 1..end.max(at + 1)].iter().filter_map(|later| later.resumed);
@@ -190,6 +215,7 @@ impl<'a> Writer<'a> {
         let rows = match &request.call {
             Call::Execute(params) if !sql.is_empty() => std::slice::from_ref(params),
             Call::ExecuteMany(rows) => rows,
+            Call::Restore => &[Vec::new()],
             _ => &[],
         };
         for params in rows {
@@ -206,23 +232,34 @@ impl<'a> Writer<'a> {
             return self.disconnect(request.connection);
         }
         self.end_transaction(request);
-        let is_copy = |statement: &std::sync::Arc<orrery_engine::Prepared>| statement.is_copy_in();
+        let is_copy = |statement: &Arc<Prepared>| statement.is_copy_in();
         let awaits_rows =
             self.world.statements(request).is_some_and(|statements| statements.iter().any(is_copy));
-        let is_compared = matches!(request.call, Call::Execute(_) | Call::CopyData | Call::ExecuteMany(_))
-            && !(awaits_rows && event.error().is_none())
-            && (request.fault.is_none() || event.error().is_none());
+        let is_compared =
+            matches!(request.call, Call::Execute(_) | Call::CopyData | Call::ExecuteMany(_) | Call::Restore)
+                && !is_refused(self.world, event)
+                && !(awaits_rows && event.error().is_none())
+                && (request.fault.is_none() || event.error().is_none());
         let Some(seen) = self.answers.get(&index).filter(|_| is_compared) else { return };
         let step = self.numbers[index];
         let expected = match seen {
             Err(error) => format!(", error=\"{}\"", error.code()),
             // The catalogues and settings of the two databases differ, and a driver reads them.
-            Ok(_) if step == 0 || event.role.is_routine || matches!(request.call, Call::ExecuteMany(_)) => {
+            Ok(_)
+                if step == 0
+                    || event.role.is_routine
+                    || request.sql.contains("pg_catalog.")
+                    || matches!(request.call, Call::ExecuteMany(_)) =>
+            {
                 String::new()
             }
             Ok(seen) if seen.has_rows && seen.table.rows.len() <= ROW_COUNT_MAX => {
                 let row = |row: &Vec<Option<String>>| list(row.iter().map(|cell| optional(cell.as_deref())));
-                format!(", rows={}", list(seen.table.rows.iter().map(row)))
+                format!(
+                    ", {}={}",
+                    if seen.is_partial { "some_rows" } else { "rows" },
+                    list(seen.table.rows.iter().map(row))
+                )
             }
             Ok(seen) => seen.row_count.map_or(String::new(), |count| format!(", count={count}")),
         };

@@ -3,9 +3,13 @@
     pip install "psycopg[binary]"
     python THIS_FILE postgresql://USER@HOST/postgres
 
-The steps run in a new database, which is dropped at the end. The exit status is 0 if every answer is the one that the simulation got.
+The steps run in a new database, which is dropped at the end, as are the roles that they create. They run with your rights, so use a
+server for tests, and read the steps at the end of this file if it comes from somebody else.
+
+The exit status is 0 if every answer is the one that the simulation got.
 """
 
+import argparse
 import secrets
 import sys
 import time
@@ -14,6 +18,7 @@ from typing import Any
 
 import psycopg
 from psycopg.pq import DiagnosticField, ExecStatus
+from psycopg.sql import SQL, Identifier
 
 # How long a statement may wait, and how much of a client's sleep is really slept.
 WAIT_SECONDS = 30
@@ -64,13 +69,20 @@ class Server:
         self._database = database
         self._observer = observer
         self._sessions: dict[int, Session] = {}
+        self._earlier_roles = self._all_roles()
 
     def connect(self, number: int, startup: dict[str, str]) -> None:
         connection = psycopg.connect(self._url, dbname=self._database, options=startup.get("options"), autocommit=True)
         own = {name: value for name, value in startup.items() if name not in ("user", "database", "options", "client_encoding")}
         for name, value in {"TimeZone": "UTC", "default_transaction_isolation": self.isolation, **own}.items():
             connection.execute("SELECT set_config(%s, %s, false)", [name, value])
+        # A user that the steps have not created is the superuser, as in the simulation.
+        if startup.get("user") in self.new_roles():
+            connection.execute(SQL("SET SESSION AUTHORIZATION {}").format(Identifier(startup["user"])))
         self._sessions[number] = Session(connection)
+
+    def new_roles(self) -> set[str]:
+        return self._all_roles() - self._earlier_roles
 
     def send(self, number: int, sql: str, values: Sequence[str | None] = (), types: Sequence[str | None] = ()) -> None:
         """Starts a statement, and returns when it has ended or waits for a lock."""
@@ -103,13 +115,23 @@ class Server:
         self._wait(self._sessions[number], stops_at_lock=False)
         return self._sessions[number]
 
-    def expect(self, number: int, step: int, error: str | None = None, rows: list[Row] | None = None, count: int | None = None) -> None:
+    def expect(
+        self,
+        number: int,
+        step: int,
+        error: str | None = None,
+        rows: list[Row] | None = None,
+        some_rows: list[Row] | None = None,
+        count: int | None = None,
+    ) -> None:
         """Waits for the statement's end, and compares its answer with the simulation's. The order of rows does not count."""
         session = self.finish(number)
         if session.error != error:
             self._differ(step, session.error or "no error", error or "no error")
         elif rows is not None and sorted(session.rows, key=repr) != sorted(rows, key=repr):
             self._differ(step, session.rows, rows)
+        elif some_rows is not None and any(row not in session.rows for row in some_rows):
+            self._differ(step, session.rows, some_rows)
         elif count is not None and session.count != count:
             self._differ(step, f"{session.count} rows", f"{count} rows")
         session.error = None
@@ -124,6 +146,9 @@ class Server:
         # Those that wait go first, or they would run when the others' locks are released.
         for number in sorted(self._sessions, key=lambda number: not self._sessions[number].is_busy):
             self.disconnect(number)
+
+    def _all_roles(self) -> set[str]:
+        return {name for (name,) in self._observer.execute("SELECT rolname FROM pg_roles")}
 
     def _start(self, number: int, sql: str, values: Sequence[str | None], types: Sequence[str | None], is_control: bool) -> None:
         session = self.finish(number)
@@ -154,14 +179,18 @@ class Server:
         self.differences.append(f"{f'step {step}' if step else 'the set-up'}: PostgreSQL gave {actual}, and the simulation {expected}")
 
 
-def main(steps: Callable[[Server], None], finding: str) -> int:
-    if len(sys.argv) != 2:
-        print(__doc__, file=sys.stderr)
-        return 2
+def main(steps: Callable[[Server], None], far_reaching: list[str], finding: str) -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("url")
+    parser.add_argument("--disposable-server", action="store_true", help="allow steps that may reach beyond the new database")
+    arguments = parser.parse_args()
+    if far_reaching and not arguments.disposable_server:
+        listed = "".join(f"\n  {statement!r}" for statement in far_reaching)
+        parser.error(f"these steps may change roles, files or other databases, and so need --disposable-server:{listed}")
     database = f"orrery_replay_{secrets.token_hex(4)}"
-    with psycopg.connect(sys.argv[1], autocommit=True) as observer:
+    with psycopg.connect(arguments.url, autocommit=True) as observer:
         observer.execute(f"CREATE DATABASE {database}".encode())
-        server = Server(sys.argv[1], database, observer)
+        server = Server(arguments.url, database, observer)
         try:
             steps(server)
         except TimeoutError as error:
@@ -169,6 +198,10 @@ def main(steps: Callable[[Server], None], finding: str) -> int:
         finally:
             server.disconnect_all()
             observer.execute(f"DROP DATABASE {database} WITH (FORCE)".encode())
+            # A role that no step names was created by somebody else meanwhile.
+            for role in server.new_roles():
+                if any(role.lower() in statement.lower() for statement in far_reaching):
+                    observer.execute(SQL("DROP ROLE {}").format(Identifier(role)))
     print(f"\n{finding}\n")
     print("\n".join(server.differences) or "Reproduced: PostgreSQL gave the same answers.")
     return 1 if server.differences else 0

@@ -28,7 +28,8 @@ use std::time::{Duration, Instant};
 const STACK_BYTES: usize = 16 << 20;
 /// How long the others wait for a program that has been woken and sleeps without a word, as on a timer of its own.
 const PROGRAM_GRACE: Duration = Duration::from_millis(250);
-/// The real time before simulated time passes, while an actor may still act by itself. It is longer if a lock may be at stake.
+/// The real time before simulated time passes, while an actor may still act by itself. It is longer if a program
+/// may hold a lock, because its sleeps are real.
 const SILENCE_GRACE: Duration = Duration::from_millis(20);
 const HOLDER_GRACE: Duration = Duration::from_secs(1);
 /// The simulated time that then passes at first. It doubles with each further grace.
@@ -294,13 +295,13 @@ impl Director {
     /// Lets simulated time pass, but not far ahead of an actor that may be waiting in real time. Returns how long to wait.
     fn idle(&mut self, run: &mut Run) -> Duration {
         // A program has timers of its own, which may delay one connection while another waits for it.
-        let may_act =
-            run.silent_actor().is_some() || self.clients != Clients::Threads && run.has_idle_holder();
+        let may_hold = self.clients != Clients::Threads && run.has_idle_holder();
+        let may_act = run.silent_actor().is_some() || may_hold;
         if !may_act && !run.has_failed() {
             run.pass_time(None);
             return Duration::ZERO;
         }
-        let grace = if run.has_idle_holder() && !run.has_failed() { HOLDER_GRACE } else { SILENCE_GRACE };
+        let grace = if may_hold && !run.has_failed() { HOLDER_GRACE } else { SILENCE_GRACE };
         if let Some(left) = grace.checked_sub(self.idle_since.elapsed()) {
             return left;
         }

@@ -3,7 +3,7 @@
 //! A pool keeps its sockets from run to run, while each run has a new database. So a socket gets a new session on first use, with the
 //! settings that it had, and its prepared statements are parsed again when they are needed.
 
-use crate::run::Run;
+use crate::run::{Run, Sender};
 use crate::script::{Messages, each_message, message};
 use crate::world::Reply;
 use mio::net::TcpStream;
@@ -34,8 +34,13 @@ pub(super) struct Socket {
     /// It gets no more answers, so that code which retries for ever stays where it is.
     pub is_parked: bool,
     startup_packet: Option<Vec<u8>>,
-    settings: Vec<String>,
+    /// The statements that give a new session the state of this socket's: those that the current one has run, and those that it lacks.
+    restored: Vec<String>,
+    unrestored: Vec<String>,
     is_in_block: bool,
+    /// The last message was ReadyForQuery, outside a block.
+    is_idle: bool,
+    is_listening: bool,
     /// The Parse message of each named statement.
     statements: BTreeMap<Vec<u8>, Vec<u8>>,
     session: Option<Session>,
@@ -112,7 +117,10 @@ impl Socket {
             is_closing: false,
             is_parked: false,
             startup_packet: None,
-            settings: Vec::new(),
+            restored: Vec::new(),
+            unrestored: Vec::new(),
+            is_idle: false,
+            is_listening: false,
             is_in_block: false,
             statements: BTreeMap::new(),
             session: None,
@@ -212,7 +220,8 @@ impl Socket {
         self.is_closing = true;
     }
 
-    pub fn offer(&mut self, run: &mut Run, actor: usize, request: Vec<u8>) {
+    pub fn offer(&mut self, run: &mut Run, sender: Sender, request: Vec<u8>) {
+        let actor = sender.actor;
         if request.len() + self.input.len() > INPUT_BYTES_MAX {
             let why =
                 format!("a driver has sent more than {} MB at once to a simulation", INPUT_BYTES_MAX >> 20);
@@ -222,22 +231,36 @@ impl Socket {
         if let Some(lost) = self.session.take_if(|session| !run.keeps_session(actor, session.connection)) {
             run.log_out(lost.connection);
         }
-        let session = self.session.get_or_insert_with(|| {
-            let packet = self.startup_packet.clone().expect("a request follows the login");
-            Session {
-                connection: run.revive(actor, packet, &self.settings),
-                parsed: BTreeSet::new(),
-                awaited: None,
-            }
-        });
+        self.revive(run, actor);
+        let session = self.session.as_mut().expect("it was revived");
         let prelude = session.missing_statements(&mut self.statements, &request);
         session.awaited = Some(if prelude.is_empty() { Awaited::Request } else { Awaited::Prelude });
         if prelude.is_empty() {
-            return run.offer(actor, session.connection, Messages(request));
+            return run.offer(sender, session.connection, Messages(request));
         }
         // The request is taken again once the statements are there.
         self.input.splice(..0, request);
-        run.offer(actor, session.connection, Messages([prelude, message(b'H', &[])].concat()));
+        run.offer(sender, session.connection, Messages([prelude, message(b'H', &[])].concat()));
+    }
+
+    /// A socket that only waits for notifications sends nothing, and yet needs its session.
+    pub fn keep_listening(&mut self, run: &mut Run) {
+        if self.is_listening && self.session.is_none() && !self.is_closing && !self.is_parked {
+            self.revive(run, run.sender(None).actor);
+        }
+    }
+
+    /// Gives it a session if it has none, and that session whatever state it can take now.
+    fn revive(&mut self, run: &mut Run, actor: usize) {
+        let session = self.session.get_or_insert_with(|| {
+            self.unrestored.splice(..0, self.restored.drain(..));
+            let packet = self.startup_packet.clone().expect("a request follows the login");
+            Session { connection: run.revive(actor, packet), parsed: BTreeSet::new(), awaited: None }
+        });
+        if self.is_idle {
+            self.restored
+                .extend(self.unrestored.extract_if(.., |sql| run.restore(actor, session.connection, sql)));
+        }
     }
 
     pub fn deliver(&mut self, run: &Run, reply: &Reply) {
@@ -253,9 +276,13 @@ impl Socket {
             }
             self.output.append(&mut bytes);
         }
-        if let Some((settings, is_in_block)) = run.session_state(reply.connection) {
-            self.settings = settings.to_vec();
-            self.is_in_block = is_in_block;
+        if awaited.is_some() {
+            self.is_idle = each_message(&reply.bytes).any(|message| message == (b'Z', b"I"));
+        }
+        if let Some(connection) = run.connection(reply.connection) {
+            self.restored = connection.memory.statements().map(str::to_owned).collect();
+            self.is_listening = connection.memory.has_listened;
+            self.is_in_block = connection.block.is_some();
         }
         if reply.closes {
             (self.session, self.is_closing) = (None, true);

@@ -1,7 +1,7 @@
 //! The listeners and all open sockets: their input goes to a run, and its replies come back.
 
 use super::socket::{Demand, Socket};
-use crate::run::Run;
+use crate::run::{Run, Sender};
 use crate::world::Reply;
 use mio::net::TcpListener;
 use mio::{Events, Interest, Poll, Token};
@@ -60,14 +60,16 @@ impl Sockets {
     pub fn offer(&mut self, run: &mut Run, mut admits: impl FnMut(&Run, usize) -> bool) -> bool {
         let mut cancelled = Vec::new();
         for socket in self.open.values_mut() {
+            socket.keep_listening(run);
             let Some(demand) = socket.take_demand() else { continue };
-            let actor = socket.owner.unwrap_or_else(|| run.likely_sender(socket.connection()));
+            let owner = socket.owner.map(|actor| Sender { actor, is_guess: false });
+            let sender @ Sender { actor, .. } = owner.unwrap_or_else(|| run.sender(socket.connection()));
             match demand {
                 Demand::Cancel(id) => cancelled.push(id),
                 Demand::Logout => socket.log_out(run),
                 _ if !admits(run, actor) => socket.is_parked = true,
                 Demand::Login(packet) => socket.log_in(run, actor, packet),
-                Demand::Request(messages) => socket.offer(run, actor, messages),
+                Demand::Request(messages) => socket.offer(run, sender, messages),
             }
             socket.flush();
         }

@@ -1,25 +1,34 @@
 //! What the gateway asks of a run: it hands over drivers' requests, and finds out whom to wait for.
 
 use super::{Cue, Phase, Purpose, Run};
-use crate::script::{Action, Messages, Request};
+use crate::script::{Action, Call, Messages, Request};
 use crate::timeline::{self, Timeline};
 use crate::world::{Connection, Reply};
 use orrery_base::SqlState;
+use orrery_engine::Prepared;
+use std::sync::Arc;
+
+/// A wrong guess gives a request another name, and other turns. No verdict may rest on a guess.
+#[derive(Clone, Copy)]
+pub(crate) struct Sender {
+    pub actor: usize,
+    pub is_guess: bool,
+}
 
 impl Run {
-    /// Who has probably sent a request, where the socket does not tell. A mistake only gives it another name, and other turns.
-    pub(crate) fn likely_sender(&self, connection: Option<u32>) -> usize {
+    /// Who has sent a request, where the socket does not tell.
+    pub(crate) fn sender(&self, connection: Option<u32>) -> Sender {
         let open = connection.and_then(|number| self.world.connections.get(&number));
-        let holder = open.filter(|open| open.block.is_some()).map(|open| open.actor);
-        if let Some(actor) = holder.filter(|actor| self.actors[*actor].phase == Phase::Running) {
-            return actor;
+        if let Some(holder) = open.filter(|open| open.block.is_some()) {
+            return Sender { actor: holder.actor, is_guess: false };
         }
-        if self.is_silent(self.current) {
-            return self.current;
+        // Only the woken actor has run, unless it has woken a silent one, as by giving a connection back to a pool.
+        let others = self.running_actors().filter(|actor| *actor != self.current && self.is_silent(*actor));
+        match others.min_by_key(|actor| self.actors[*actor].woken_at) {
+            None => Sender { actor: self.current, is_guess: false },
+            Some(_) if self.is_silent(self.current) => Sender { actor: self.current, is_guess: true },
+            Some(longest_waiting) => Sender { actor: longest_waiting, is_guess: true },
         }
-        // The woken actor has given a connection back to a pool, and so woken the one that has waited longest.
-        let silent = self.running_actors().filter(|actor| self.is_silent(*actor));
-        silent.min_by_key(|actor| self.actors[*actor].woken_at).or(holder).unwrap_or(self.current)
     }
 
     /// Begins a session with a start-up packet. The reply comes as a cue.
@@ -30,13 +39,18 @@ impl Run {
     }
 
     /// Begins a session for a socket that had one in an earlier run. The driver hears nothing of it.
-    pub(crate) fn revive(&mut self, actor: usize, packet: Vec<u8>, settings: &[String]) -> u32 {
+    pub(crate) fn revive(&mut self, actor: usize, packet: Vec<u8>) -> u32 {
         let connection = self.connect();
         self.apply_unheard(actor, Request::login(connection, packet));
-        for sql in settings {
-            self.apply_unheard(actor, self.world.describe(connection, Messages::query(sql)));
-        }
         connection
+    }
+
+    /// Repeats a statement of a socket's earlier session. Returns whether it has succeeded: the tables of a PREPARE may come later.
+    pub(crate) fn restore(&mut self, actor: usize, connection: u32, sql: &str) -> bool {
+        let (index, request) =
+            (self.world.events.len(), self.world.describe(connection, Messages::query(sql)));
+        self.apply_unheard(actor, Request { call: Call::Restore, ..request });
+        self.world.events.get(index).is_some_and(|event| event.success().is_some())
     }
 
     /// Whether this actor's request can go to the session that its socket has. Only clients meet the consequences of a fault.
@@ -46,10 +60,17 @@ impl Run {
     }
 
     /// Takes the next request of a connection whose last one is answered.
-    pub(crate) fn offer(&mut self, actor: usize, connection: u32, messages: Messages) {
+    pub(crate) fn offer(&mut self, Sender { actor, is_guess }: Sender, connection: u32, messages: Messages) {
+        self.guessed.extend(is_guess.then_some(connection));
         let request = self.world.describe(connection, messages);
         let role = self.world.role(&request);
-        if role.writes && self.plan.purpose == Purpose::Standby {
+        // The database is empty, so a query can only be about the session.
+        let writes = |statement: &Arc<Prepared>| {
+            statement.may_write() && !statement.is_query() && statement.prepared_name().is_none()
+        };
+        if self.plan.purpose == Purpose::Standby
+            && self.world.statements(&request).iter().flatten().any(writes)
+        {
             let why = "the simulated database can be written only by the functions that are given to the simulation";
             self.close(actor, connection);
             let reply = Reply::fatal(connection, SqlState::READ_ONLY_SQL_TRANSACTION, why);
@@ -60,7 +81,7 @@ impl Run {
             let is_request = |pending: &super::Pending| pending.action.connection().is_some();
             let has_other = self.actors[actor].ready.iter().any(is_request)
                 || !self.world.connections_of(actor, Connection::is_running).is_empty();
-            self.tallies[actor].is_concurrent |= has_other && self.takes_turns(actor);
+            self.tallies[actor].is_concurrent |= has_other && !self.tallies[actor].is_stopped;
             self.enqueue(actor, Action::Send(request), None);
         }
     }
@@ -81,9 +102,8 @@ impl Run {
         }
     }
 
-    /// The SET statements that the connection has run, and whether it has an open block.
-    pub(crate) fn session_state(&self, connection: u32) -> Option<(&[String], bool)> {
-        self.world.connections.get(&connection).map(|open| (&open.settings[..], open.block.is_some()))
+    pub(crate) fn connection(&self, number: u32) -> Option<&Connection> {
+        self.world.connections.get(&number)
     }
 
     pub(crate) fn has_failed(&self) -> bool {
@@ -117,6 +137,12 @@ impl Run {
         let mut connections = self.world.connections.iter();
         connections
             .any(|(number, open)| open.is_served() && open.holds_anything() && !self.is_in_use(*number))
+    }
+
+    fn is_in_use(&self, connection: u32) -> bool {
+        let mut pending = self.actors.iter().flat_map(|actor| &actor.ready);
+        self.world.connections.get(&connection).is_some_and(Connection::is_running)
+            || pending.any(|pending| pending.action.connection() == Some(connection))
     }
 
     /// The steps so far.

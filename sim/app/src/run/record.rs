@@ -59,6 +59,8 @@ pub(crate) struct Record {
     pub finding: Option<Finding>,
     /// It was cut short without a finding, because an actor fell silent.
     pub is_abandoned: bool,
+    /// Some requests may be put down to the wrong actor.
+    pub has_guesses: bool,
 }
 
 #[derive(Clone, Copy, Default)]

@@ -4,11 +4,13 @@ use super::World;
 use super::event::Role;
 use super::execute::Executed;
 use super::gate::Gate;
+use super::memory::SessionMemory;
 use super::served::Served;
 use crate::host::Slot;
 use crate::script::{Call, Messages, Request};
 use orrery_base::task::lock;
-use orrery_engine::{Notice, Parser, Prepared, Session};
+use orrery_base::time::Micros;
+use orrery_engine::{Notice, Parser, Prepared, Session, Settings};
 use std::sync::Arc;
 
 #[derive(Default)]
@@ -19,9 +21,9 @@ pub(crate) struct Connection {
     /// Set for a driver's connection.
     pub(super) served: Option<Served>,
     pub(super) gate: Gate,
-    /// The SET and RESET statements that a new session repeats, and those of the open block.
-    pub settings: Vec<String>,
-    pub(super) block_settings: Vec<String>,
+    pub memory: SessionMemory,
+    /// When a timeout of its session ends the running statement or the idle transaction, in the time of [`World::elapsed`].
+    pub times_out_at: Option<Micros>,
     /// Whether its client sees an open block, and whether that has failed.
     pub block: Option<bool>,
     /// Its session has gone, which the client must hear of: a driver always, an embedded client if a transaction or a lock went too.
@@ -89,12 +91,16 @@ impl Connection {
         }
     }
 
-    /// Keeps the settings of a block that has ended. Of equal statements only the last counts.
-    pub(super) fn keep_settings(&mut self) {
-        for setting in self.block_settings.drain(..) {
-            self.settings.retain(|earlier| *earlier != setting);
-            self.settings.push(setting);
-        }
+    /// Sets [`Connection::times_out_at`] by the shortest of some settings that are not 0.
+    pub(super) fn start_timeouts<const N: usize>(
+        &mut self,
+        now: Micros,
+        millis_of: impl Fn(&Settings) -> [u64; N],
+    ) {
+        let settings = self.session.as_ref().and_then(Session::settings);
+        let shortest =
+            settings.and_then(|settings| millis_of(&settings).into_iter().filter(|millis| *millis > 0).min());
+        self.times_out_at = shortest.map(|millis| now.saturating_add(millis.saturating_mul(1000)));
     }
 }
 
@@ -109,7 +115,7 @@ impl World {
 
     /// What a request runs. Only a driver can send several statements at once. `None` if its text cannot be parsed.
     pub fn statements(&self, request: &Request) -> Option<Vec<Arc<Prepared>>> {
-        if !matches!(request.call, Call::Execute(_) | Call::ExecuteMany(_)) {
+        if !matches!(request.call, Call::Execute(_) | Call::ExecuteMany(_) | Call::Restore) {
             return Some(Vec::new());
         }
         match self.parser.prepare(&request.sql) {
@@ -118,7 +124,26 @@ impl World {
         }
     }
 
+    /// Whether a request is of the kind with which a pool prepares a connection or cleans it up. If that were refused, the pool would
+    /// wait in real time before it tries again.
+    pub fn is_upkeep(&self, request: &Request) -> bool {
+        let is_upkeep = |statement: &Arc<Prepared>| {
+            let text = statement.text().to_ascii_lowercase();
+            let asks_session = ["set_config", "pg_catalog", "pg_type"].iter().any(|name| text.contains(name));
+            statement.is_about_session()
+                || statement.is_rollback()
+                || statement.changes_channels()
+                || statement.prepared_name().is_some()
+                || statement.is_query() && asks_session
+        };
+        request.messages.is_some()
+            && self.statements(request).is_some_and(|all| !all.is_empty() && all.iter().all(is_upkeep))
+    }
+
     pub fn role(&self, request: &Request) -> Role {
+        if request.call == Call::Restore {
+            return Role { is_routine: true, ..Role::default() };
+        }
         let Some(statements) = self.statements(request) else { return Role::default() };
         let open = self.connections.get(&request.connection).filter(|connection| connection.block.is_some());
         let is_in_pipeline =

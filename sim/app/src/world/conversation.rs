@@ -6,7 +6,7 @@ use super::execute::{Seen, Table};
 use crate::script::{Call, Messages, Param, each_message};
 use orrery_base::{Error, Result, SqlState};
 use orrery_sql::binary::{self, Reader};
-use orrery_sql::system::type_of_oid;
+use orrery_sql::system::{type_of_oid, type_oid};
 use orrery_types::SqlType;
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
@@ -43,7 +43,9 @@ struct Column {
     oid: u32,
 }
 
+#[derive(Clone)]
 struct Portal {
+    has_run: bool,
     statement: Arc<Statement>,
     params: Vec<Param>,
     result_formats: Formats,
@@ -70,7 +72,12 @@ impl Conversation {
                 Message::Describe(Target::Statement, name) => self.undescribed.push_back(name.to_vec()),
                 Message::Execute { portal: name, .. } => {
                     self.executed = self.portals.get(name).cloned();
+                    self.portals
+                        .get_mut(name)
+                        .into_iter()
+                        .for_each(|portal| Arc::make_mut(portal).has_run = true);
                     heard = match &self.executed {
+                        Some(portal) if portal.has_run => (portal.statement.sql.clone(), Call::Fetch),
                         Some(portal) => (portal.statement.sql.clone(), Call::Execute(portal.params.clone())),
                         // It is a cursor that DECLARE has made.
                         None => (format!("FETCH ALL \"{}\"", lossy(name)), Call::Execute(Vec::new())),
@@ -123,7 +130,13 @@ impl Conversation {
                     let table = Table { columns: names, rows: std::mem::take(&mut rows) };
                     let words = command_tag.split(' ').take_while(|word| word.parse::<u64>().is_err());
                     let row_count = command_tag.rsplit(' ').next().and_then(|word| word.parse().ok());
-                    seen = Seen { command: Vec::from_iter(words).join(" "), row_count, has_rows, table };
+                    seen = Seen {
+                        command: Vec::from_iter(words).join(" "),
+                        row_count,
+                        has_rows,
+                        is_partial: tag == b's',
+                        table,
+                    };
                 }
                 _ => {}
             }
@@ -138,7 +151,7 @@ impl Conversation {
             Param::of(&bytes.map_or(Datum::Null, |bytes| value(bytes, oid, bind.formats.is_binary(index))))
         };
         let params = bind.values.iter().enumerate().map(param).collect();
-        Portal { statement, params, result_formats: bind.result_formats.clone() }
+        Portal { has_run: false, statement, params, result_formats: bind.result_formats.clone() }
     }
 
     fn change(&mut self, name: Option<&Name>, change: impl FnOnce(&mut Statement)) {
@@ -189,7 +202,15 @@ fn value(bytes: &[u8], oid: u32, is_binary: bool) -> Datum {
         true => binary::receive(bytes, ty, Charset::Utf8, &BUILT_IN).ok(),
         false => text::parse(&lossy(bytes), ty).ok(),
     });
+    let decoded = decoded.or_else(|| array_of_labels(bytes).filter(|_| is_binary && ty.is_none()));
     decoded.unwrap_or_else(|| Datum::Text(lossy(bytes).into()))
+}
+
+/// An array of an enum has the binary form of an array of text, but for the type in its head.
+fn array_of_labels(bytes: &[u8]) -> Option<Datum> {
+    let text_oid = type_oid(SqlType::Text) as u32;
+    let as_texts = [bytes.get(..8)?, &text_oid.to_be_bytes(), bytes.get(12..)?].concat();
+    binary::receive(&as_texts, SqlType::Text.array()?, Charset::Utf8, &BUILT_IN).ok()
 }
 
 fn lossy(bytes: &[u8]) -> String {

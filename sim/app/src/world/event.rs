@@ -63,7 +63,7 @@ impl Outcome {
                     text,
                 }
             }
-            Ok(Seen { command, row_count, has_rows, table }) => {
+            Ok(Seen { command, row_count, has_rows, table, .. }) => {
                 let text = match row_count {
                     _ if *has_rows => timeline::rows(table),
                     Some(count) => timeline::counted(*count as usize, "row"),

@@ -32,6 +32,8 @@ pub(crate) struct Seen {
     pub row_count: Option<u64>,
     /// It is of a kind that returns rows, although there may be none.
     pub has_rows: bool,
+    /// A driver has asked for only so many of its rows.
+    pub is_partial: bool,
     pub table: Table,
 }
 
@@ -39,7 +41,7 @@ impl Seen {
     pub(super) fn of(response: &Response, table: Table) -> Seen {
         let (Response::Done(tag) | Response::Rows { tag, .. }) = response else { return Seen::default() };
         let has_rows = matches!(response, Response::Rows { .. });
-        Seen { command: tag.command.to_owned(), row_count: tag.row_count, has_rows, table }
+        Seen { command: tag.command.to_owned(), row_count: tag.row_count, has_rows, is_partial: false, table }
     }
 }
 
@@ -57,7 +59,7 @@ pub(super) async fn execute(cx: &Cx, session: &Session, request: &Request) -> Ex
             let description = cx.run(session.describe_statement(&prepared)).await?;
             return Ok((Response::Description(description), Table::default()));
         }
-        Call::Login | Call::CopyData | Call::Sync => {
+        Call::Login | Call::CopyData | Call::Fetch | Call::Restore | Call::Sync => {
             return Err(damaged("a driver's request has no messages"));
         }
     };

@@ -9,6 +9,7 @@ mod conversation;
 mod event;
 mod execute;
 mod gate;
+mod memory;
 mod served;
 mod template;
 
@@ -263,8 +264,11 @@ impl World {
         if connection.block.is_none() {
             (connection.transaction, connection.may_have_written, connection.has_changed_rows) =
                 (index, false, false);
-            connection.block_settings.clear();
+            connection.memory.roll_back();
         }
+        connection.start_timeouts(self.host.elapsed(), |settings| {
+            [settings.lock_timeout_ms, settings.statement_timeout_ms]
+        });
         connection.actor = actor;
         connection.may_have_written |= role.writes;
         connection.gate.begin_request(request.pauses);
@@ -283,6 +287,10 @@ impl World {
                 if request.call != Call::Login {
                     served.conversation.hear_request(messages);
                 }
+                connection
+                    .session
+                    .iter()
+                    .for_each(|session| connection.memory.anticipate(&request.sql, session));
                 served.push(bytes, fault.and_then(Injection::conflict));
                 connection.running = Some(Running { index, slot: None });
             }
@@ -308,7 +316,7 @@ impl World {
         let connection = self.connections.entry(number).or_default();
         let session = connection.session.get_or_insert_with(|| {
             prelude.extend(self.defaults.iter().map(|(name, value)| format!("SET {name} = '{value}'")));
-            prelude.extend(connection.settings.iter().cloned());
+            prelude.extend(connection.memory.statements().map(str::to_owned));
             let mut session = self.host.database().expect("each step begins with a database").session();
             connection.gate.guard(&mut session);
             session
@@ -373,17 +381,21 @@ impl World {
         {
             connection.block = connection.session.as_ref().and_then(Session::transaction_status);
         }
+        let is_in_block = connection.block.is_some();
+        connection.start_timeouts(self.host.elapsed(), |settings| {
+            [if is_in_block { settings.idle_in_transaction_timeout_ms } else { 0 }]
+        });
         let Some(outcome) = event.success() else { return };
         connection.has_changed_rows |= outcome.has_changed_rows();
-        let settings = statements.iter().filter(|statement| statement.changes_settings());
-        connection.block_settings.extend(settings.map(|statement| statement.text().to_owned()));
+        let is_served = connection.is_served();
+        statements.iter().for_each(|statement| connection.memory.note(statement, is_served));
         if outcome.command == "ROLLBACK" {
             // What ROLLBACK TO leaves is not known here.
             connection.has_changed_rows = false;
-            connection.block_settings.clear();
+            connection.memory.roll_back();
         }
-        if connection.block.is_none() {
-            connection.keep_settings();
+        if let Some(session) = connection.session.as_ref().filter(|_| !is_in_block) {
+            connection.memory.commit(session);
         }
     }
 
