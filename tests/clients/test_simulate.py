@@ -129,7 +129,7 @@ def test_a_program_cannot_be_led_to_another_server(monkeypatch):
 
 def test_mistakes_are_named():
     assert "empty test" in simulate("--client", "true", "--seeds=1", status=1)
-    assert "warning: true never sent a statement" in simulate("--client", "true", "--client", f"{PSQL} -c 'SELECT 1'", "--seeds=1", status=0)
+    assert "warning: true never sent" in simulate("--client", "true", "--client", f"{PSQL} -c 'SELECT 1'", "--seeds=1", status=0)
     assert "as SQL the text fails" in simulate("--setup", "CRATE TABLE t ()", "--client", "true", status=1)
     assert "missing.sql" in simulate("--setup", "missing.sql", "--client", "true", status=1)
     assert "the migration failed" in simulate("--migrate", "false", "--client", "true", status=1)

@@ -13,6 +13,11 @@
 //! | `stage` | lets functions that block take turns, each on a thread |
 //! | `gateway` | the sockets of drivers, and telling when their code has come to rest |
 
+#![cfg_attr(
+    target_family = "wasm",
+    expect(dead_code, reason = "without sockets, drivers' runs are only replayed")
+)]
+
 mod coverage;
 mod explain;
 mod export;

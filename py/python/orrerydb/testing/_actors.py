@@ -85,7 +85,6 @@ class Run:
         #: By actor: the task that it awaits, and its loop if they share none.
         self._tasks: dict[int, asyncio.Task[Any]] = {}
         self._loops: dict[int, asyncio.AbstractEventLoop] = {}
-        self._stopped: set[int] = set()
         self.has_awaited = False
         #: What made the run fail.
         self.error: BaseException | None = None
@@ -174,12 +173,12 @@ class Run:
         try:
             return await awaitable, None
         except BaseException as error:
-            return None, Stopped() if index in self._stopped else error
+            return None, Stopped() if index in self._shared.stopped else error
         finally:
             self._tasks.pop(index, None)
 
     def _stop(self, index: int) -> None:
-        self._stopped.add(index)
+        self._shared.stopped.add(index)
         if task := self._tasks.get(index):
             # Its loop is closed if it has just ended.
             with contextlib.suppress(RuntimeError):

@@ -23,6 +23,12 @@ class _Timer(asyncio.TimerHandle):
 class Loop(asyncio.SelectorEventLoop):
     """An event loop whose timers are the simulation's, for code that runs in one."""
 
+    def create_task(self, coro: Any, **options: Any) -> "asyncio.Task[Any]":
+        task: asyncio.Task[Any] = super().create_task(coro, **options)
+        if scope := _scope.current():
+            task.add_done_callback(functools.partial(_excuse, scope))
+        return task
+
     # The exact type of the arguments needs `TypeVarTuple`, which Python 3.10 lacks.
     def call_at(  # type: ignore[override]
         self, when: float, callback: Callable[..., object], *args: Any, context: Any = None
@@ -50,6 +56,12 @@ class Loop(asyncio.SelectorEventLoop):
         ticket = scope.run.timers.start(scope.actor, max(when - self.time(), 0), end_soon, is_timeout=not is_sleep)
         timer.withdraw = functools.partial(scope.run.timers.cancel, ticket)
         return timer
+
+
+def _excuse(scope: _scope.Scope, task: "asyncio.Task[Any]") -> None:
+    """Keeps asyncio from logging the exception of a task whose connection the simulation has closed in order to stop it."""
+    if not task.cancelled() and (scope.actor in scope.run.stopped or scope.run.stage.is_over()):
+        task.exception()
 
 
 @functools.cache

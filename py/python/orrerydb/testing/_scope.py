@@ -50,6 +50,8 @@ class Shared:
     stage: Any
     timers: Timers
     is_over: bool = False
+    #: The actors that have been told to unwind.
+    stopped: set[int] = dataclasses.field(default_factory=set)
 
 
 @dataclasses.dataclass(frozen=True)

@@ -44,7 +44,7 @@ pub(crate) fn script(history: &History<'_>, timeline: &Timeline<'_>, finding: &s
     let body = Vec::from_iter(lines.iter().map(|line| format!("    {line}\n"))).concat();
     let (finding, far_reaching) = (literal(finding), list(far_reaching.into_iter()));
     Ok(format!(
-        "{RUNNER}\n\ndef steps(server: Server) -> None:\n{body}\n\nsys.exit(main(steps, {far_reaching}, {finding}))\n"
+        "{RUNNER}\n\ndef steps(server: Server) -> None:\n{body}\n\nraise SystemExit(main(steps, {far_reaching}, {finding}))\n"
     ))
 }
 

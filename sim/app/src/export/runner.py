@@ -11,7 +11,6 @@ The exit status is 0 if every answer is the one that the simulation got.
 
 import argparse
 import secrets
-import sys
 import time
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -51,7 +51,6 @@ pub enum Wake {
 }
 
 /// What happens next.
-#[cfg_attr(target_family = "wasm", expect(dead_code, reason = "there are no sockets or alarms there"))]
 pub(crate) enum Cue {
     Turn(Turn),
     Reply(Reply),
