@@ -26,18 +26,18 @@ Function = Callable[..., object]
 
 @dataclasses.dataclass(frozen=True)
 class Summary:
-    """What the seeds of a passing test did."""
+    """What the seeds of a passing test did. Equality looks at the first four fields only, which are all that release 0.1.0 had."""
 
     seeds: int
     statements: int
     faults: int
     seconds: float
     #: How many runs differed from all others in the order of their steps or in their faults.
-    schedules: int = 0
+    schedules: int = dataclasses.field(default=0, compare=False)
     #: For each kind of fault that the test allows, how often it happened.
-    faults_by_kind: Mapping[str, int] = dataclasses.field(default_factory=dict, hash=False)
+    faults_by_kind: Mapping[str, int] = dataclasses.field(default_factory=dict, compare=False)
     #: Why the pass may mean little.
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = dataclasses.field(default=(), compare=False)
 
 
 class SimulationFailure(AssertionError):
