@@ -96,7 +96,7 @@ impl Server {
         platform: Arc<dyn Platform>,
         storage: Box<dyn Storage>,
     ) -> Result<Arc<Server>> {
-        let loaded = Loaded::new(config.clone())?;
+        let loaded = Loaded::new(config.clone(), &[])?;
         let cluster = ClusterNode::new(&config, platform.clone())?;
         let databases = Databases::new(
             platform.clone(),
@@ -149,7 +149,7 @@ impl Server {
     /// Takes rules, tokens, the certificate, settings and timeouts from a configuration that was read again, and warns of other keys
     /// that differ. Errors: F0000; nothing changes then.
     pub fn reload(&self, config: Config) -> Result<()> {
-        let loaded = self.platform.blocking(|| Loaded::new(config))?;
+        let loaded = self.platform.blocking(|| Loaded::new(config, &self.loaded().issuers))?;
         for key in self.config.keys_that_need_a_restart(&loaded.config) {
             tracing::warn!(key, "a changed key takes effect at the next start");
         }
@@ -287,11 +287,15 @@ impl Server {
 
 impl Loaded {
     /// Errors: F0000.
-    fn new(config: Config) -> Result<Arc<Loaded>> {
+    fn new(config: Config, earlier_issuers: &[Arc<Issuer>]) -> Result<Arc<Loaded>> {
         config.check()?;
         let files = config.tls_certificate.as_ref().zip(config.tls_key.as_ref());
         let tls = files.map(|(chain, key)| Tls::load(chain, key, &config)).transpose()?;
-        let issuers = config.jwt.iter().map(|it| Issuer::new(it).map(Arc::new)).collect::<Result<_>>()?;
+        let issuers = config
+            .jwt
+            .iter()
+            .map(|it| Issuer::new(it, earlier_issuers).map(Arc::new))
+            .collect::<Result<_>>()?;
         let ask = crate::assist::Endpoint::new(&config.ask)?;
         Ok(Arc::new(Loaded { config, tls, issuers, ask }))
     }

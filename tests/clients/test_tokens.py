@@ -65,6 +65,7 @@ def site(tmp_path_factory):
     config += issuer("pem", "key_file = 'keys.pem'", "database = 'web'") + issuer("set", "key_file = 'keys.json'")
     config += issuer("shared", "secret_file = 'secret'") + issuer("browser", "key_file = 'keys.pem'", "scopes = ['rest']")
     config += issuer("picky", "key_file = 'keys.pem'", "algorithms = ['RS256']", "role_claim = '/realm/roles'", "database_claim = 'db'")
+    config += issuer("scoped", "key_file = 'keys.pem'", "role_claim = 'scope'")
     with site_in(home, config) as site:
         site.sql("CREATE USER web PASSWORD 'web'; CREATE USER job", "CREATE DATABASE web")
         yield site
@@ -73,7 +74,14 @@ def site(tmp_path_factory):
 def test_each_algorithm(site):
     tokens = [token(it, iss=name) for it in KEYS for name in ("pem", "set")]
     tokens += [token(f"HS{bits}", SECRET, iss="shared") for bits in (256, 384, 512)] + [token(aud=["other", "orrery"])]
+    tokens += [token(aud=None, client_id="orrery")]
     assert {site.api.query(it).value for it in tokens} == {"web"}
+
+
+def test_only_scopes_are_split_at_spaces(site):
+    assert site.api.query(token(iss="scoped", scope="openid web"), database="web").value == "web"
+    assert site.api.query(token(iss="scoped", scope="openid webmail"), database="web").status == 401
+    assert site.api.query(token(iss="picky", realm={"roles": "not web"}, db="web")).status == 401
 
 
 def test_wrong_tokens_are_refused(site):
@@ -91,6 +99,8 @@ def test_wrong_tokens_are_refused(site):
         "its own key": token("ES256", stranger, {"jwk": jwt.get_algorithm_by_name("ES256").to_jwk(stranger.public_key(), as_dict=True)}),
         "audience": token(aud="other"),
         "no audience": token(aud=None),
+        "another application": token(aud=None, client_id="other"),
+        "an application beside another audience": token(aud="other", client_id="orrery"),
         "issuer": token(iss="other"),
         "no issuer": token(iss=None),
         "expired": token(exp=time.time() - 1),
@@ -274,7 +284,8 @@ def test_keys_rotate_live(tmp_path):
     url = f"https://{HOST}:{provider.server_port}/realm"
     (tmp_path / "keys.pem").write_bytes(pem(RSA))
     config = issuer(url, "ca_file = 'ca/certificate.pem'", "refresh_seconds = 1") + issuer("pem", "key_file = 'keys.pem'")
-    with provider, site_in(tmp_path, "failed_login_delay_ms = 0" + config) as site:
+    config = "failed_login_delay_ms = 0" + config + issuer("direct", f"jwks_url = '{url}/keys'", "ca_file = 'ca/certificate.pem'")
+    with provider, site_in(tmp_path, config) as site:
         begun = time.monotonic()
 
         def status(algorithm, name=url):
@@ -294,6 +305,15 @@ def test_keys_rotate_live(tmp_path):
         until(lambda: status("EdDSA") == 401 and "503 Service" in site.log())
         assert status("ES256") == 200, "known keys outlast an outage"
         assert len(requests) <= 2 * (time.monotonic() - begun + 1)
+
+        documents["/realm/keys"] = key_set("RS256")
+        assert status("RS256", "direct") == 200
+        documents.clear()
+        site.reload(config)
+        assert status("RS256", "direct") == 200, "known keys outlast a reload during an outage"
+        documents["/realm/keys"] = key_set("ES256")
+        site.reload(config)
+        assert (status("RS256", "direct"), status("ES256", "direct")) == (401, 200), "a reload drops a removed key at once"
         provider.shutdown()
 
 

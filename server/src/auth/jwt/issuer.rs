@@ -1,4 +1,4 @@
-//! An issuer that the server trusts, and the cache of its keys. They come from a file or by OpenID Connect Discovery, and are read again
+//! An issuer that the server trusts, and the cache of its keys. They come from a file, a URL or by OpenID Connect Discovery, and are read again
 //! when they are old or none fits a token. Like `archive`, this uses files and sockets directly.
 
 use super::Jwt;
@@ -41,6 +41,7 @@ pub struct JwtIssuer {
     pub(super) scopes: Scopes,
     key_file: Option<PathBuf>,
     secret_file: Option<PathBuf>,
+    jwks_url: Option<String>,
     ca_file: Option<String>,
     algorithms: Option<Vec<Algorithm>>,
     #[serde(default = "seconds::<30>")]
@@ -66,11 +67,13 @@ struct Cache {
     read_at: Micros,
     /// When the last reading failed, if it did.
     failed_at: Option<Micros>,
+    /// The keys are from before a reload, and serve only if no others can be read.
+    is_inherited: bool,
 }
 
 impl Issuer {
-    /// Makes no request, so a server starts while its issuer is down. Errors: F0000.
-    pub(crate) fn new(config: &JwtIssuer) -> Result<Issuer> {
+    /// Makes no request, so a server starts while its issuer is down. `earlier` are those from before a reload. Errors: F0000.
+    pub(crate) fn new(config: &JwtIssuer, earlier: &[Arc<Issuer>]) -> Result<Issuer> {
         config.check().map_err(|why| invalid(format!("jwt issuer \"{}\": {why}", config.issuer)))?;
         if config.scopes == Scopes::All {
             tracing::warn!(
@@ -78,7 +81,10 @@ impl Issuer {
                 "this issuer has no `scopes`, so its tokens can run any SQL of their roles"
             );
         }
-        Ok(Issuer { config: config.clone(), cache: Mutex::default(), reading: Default::default() })
+        let same = earlier.iter().filter(|issuer| config.fetches_keys_as(&issuer.config));
+        let newest = same.map(|issuer| lock(&issuer.cache).clone()).max_by_key(|cache| cache.read_at);
+        let cache = newest.map_or_else(Cache::default, |cache| Cache { is_inherited: true, ..cache });
+        Ok(Issuer { config: config.clone(), cache: Mutex::new(cache), reading: Default::default() })
     }
 
     /// Errors: 28P01, 57P03.
@@ -93,7 +99,8 @@ impl Issuer {
         let (cache, now) = (lock(&self.cache).clone(), platform.now());
         // While the issuer is down, tokens of known keys wait for it only once in each period.
         let age = cache.failed_at.unwrap_or(cache.read_at).abs_diff(now);
-        if age < u64::from(self.config.refresh_seconds) * SECOND && cache.check(token, now).is_ok() {
+        let is_fresh = age < u64::from(self.config.refresh_seconds) * SECOND && !cache.is_inherited;
+        if is_fresh && cache.check(token, now).is_ok() {
             return Ok(());
         }
         // A client that hangs up must not end the reading that others wait for.
@@ -120,11 +127,12 @@ impl Issuer {
         *tried_at = platform.now();
         match read.unwrap_or_else(|| Err("it does not answer".to_owned())) {
             Ok(keys) => {
-                *lock(&self.cache) = Cache { keys: Some(keys.into()), read_at: *tried_at, failed_at: None }
+                *lock(&self.cache) = Cache { keys: Some(keys.into()), read_at: *tried_at, ..Cache::default() }
             }
             Err(reason) => {
                 tracing::warn!(issuer = self.config.issuer, reason, "could not read an issuer's keys");
-                lock(&self.cache).failed_at = Some(*tried_at);
+                let mut cache = lock(&self.cache);
+                (cache.failed_at, cache.is_inherited) = (Some(*tried_at), false);
             }
         }
     }
@@ -148,6 +156,7 @@ impl JwtIssuer {
             (self.roles.is_empty(), "roles is empty"),
             (self.roles.len() > 1 && self.role_claim.is_none(), "several roles need a role_claim"),
             (self.key_file.is_some() && self.secret_file.is_some(), "give key_file or secret_file, not both"),
+            (self.has_key_file() && self.jwks_url.is_some(), "give a file of keys or jwks_url, not both"),
             (
                 self.database.is_some() && self.database_claim.is_some(),
                 "give database or database_claim, not both",
@@ -159,8 +168,24 @@ impl JwtIssuer {
         match self.keys_of_file().transpose()? {
             Some(keys) if keys.is_empty() => Err("its file has no key that can be used".to_owned()),
             Some(_) => Ok(()),
-            None => self.client(&self.issuer).map(drop),
+            None => self.client(self.first_url()).map(drop),
         }
+    }
+
+    fn has_key_file(&self) -> bool {
+        self.key_file.is_some() || self.secret_file.is_some()
+    }
+
+    /// Where the search for its keys begins.
+    fn first_url(&self) -> &str {
+        self.jwks_url.as_ref().unwrap_or(&self.issuer)
+    }
+
+    /// Whether both would get their keys from the same place, under the same authorities.
+    fn fetches_keys_as(&self, other: &JwtIssuer) -> bool {
+        let is_same =
+            (&self.issuer, &self.jwks_url, &self.ca_file) == (&other.issuer, &other.jwks_url, &other.ca_file);
+        is_same && !self.has_key_file() && !other.has_key_file()
     }
 
     fn keys_of_file(&self) -> Option<Result<Vec<Key>, String>> {
@@ -171,6 +196,9 @@ impl JwtIssuer {
     }
 
     async fn discover(&self) -> Result<Vec<Key>, String> {
+        if let Some(url) = &self.jwks_url {
+            return Key::public(&self.get(url).await?);
+        }
         let url = format!("{}/.well-known/openid-configuration", self.issuer.trim_end_matches('/'));
         let document: Value = serde_json::from_slice(&self.get(&url).await?).unwrap_or_default();
         let keys_url = document["jwks_uri"].as_str().filter(|_| document["issuer"] == self.issuer);
@@ -193,14 +221,14 @@ impl JwtIssuer {
         }
     }
 
-    /// Keys travel under TLS, unless the issuer itself is on loopback without it.
+    /// Keys travel under TLS, unless the configured URL itself is on loopback without it.
     fn client(&self, url: &str) -> Result<(HttpClient, Uri), String> {
         let uri = url.parse::<Uri>().unwrap_or_default();
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
         let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|it| it.is_loopback());
         let origin = match (uri.scheme_str(), uri.authority()) {
             (Some("https"), Some(authority)) => format!("https://{authority}"),
-            (Some("http"), Some(authority)) if is_loopback && self.issuer.starts_with("http:") => {
+            (Some("http"), Some(authority)) if is_loopback && self.first_url().starts_with("http:") => {
                 format!("http://{authority}")
             }
             _ => return Err(format!("keys are fetched over https only, not from {url}")),

@@ -78,11 +78,12 @@ impl Jwt<'_> {
         if claims.get("nbf").is_some() && time("nbf").is_none_or(|it| it > now + leeway) {
             return Err(refused("It is not valid yet."));
         }
-        if !has(&claims["aud"], &config.audience) {
+        // Amazon Cognito's access tokens have no audience, and name their application instead.
+        if !has(claims.get("aud").unwrap_or(&claims["client_id"]), &config.audience) {
             return Err(refused("It is for another audience."));
         }
         let role = match &config.role_claim {
-            Some(claim) => config.roles.iter().find(|it| has(self.claim(claim), it)),
+            Some(claim) => config.roles.iter().find(|role| self.grants(claim, role)),
             None => config.roles.first(),
         };
         let role = role.ok_or_else(|| refused("It names no role that its issuer may grant."))?;
@@ -99,6 +100,14 @@ impl Jwt<'_> {
             ..Grant::default()
         };
         Ok(Bearer { user: Some(role.clone()), database, grant: Some(grant) })
+    }
+
+    /// The scopes of OAuth are one text with spaces between them (RFC 8693). In any other claim, a space is part of the name.
+    fn grants(&self, claim: &str, role: &str) -> bool {
+        let scopes =
+            self.claim(claim).as_str().filter(|_| ["scope", "scp"].contains(&claim.trim_start_matches('/')));
+        has(self.claim(claim), role)
+            || scopes.is_some_and(|scopes| scopes.split(' ').any(|scope| scope == role))
     }
 
     /// By its name, or by a JSON pointer.
