@@ -44,6 +44,7 @@ pub(crate) struct Metrics {
     failed_statements: Counter,
     pub(crate) logins: Counter,
     pub(crate) refused_logins: Counter,
+    skipped_points: Labelled<Counter>,
 }
 
 impl Default for Metrics {
@@ -52,11 +53,28 @@ impl Default for Metrics {
         let durations = Labelled::new_with_constructor(|| Histogram::new(exponential_buckets(1e-5, 4.0, 12)));
         let by_kind = KINDS.map(|kind| durations.get_or_create(&[("kind", kind.to_owned())]).clone());
         let [failed_statements, logins, refused_logins] = Default::default();
-        Metrics { durations, by_kind, failed_statements, logins, refused_logins }
+        Metrics {
+            durations,
+            by_kind,
+            failed_statements,
+            logins,
+            refused_logins,
+            skipped_points: Labelled::default(),
+        }
     }
 }
 
 impl Metrics {
+    pub(crate) fn count_skipped(&self, skipped: &orrery_ingest::Skipped) {
+        for (reason, count) in [
+            ("invalid", skipped.invalid_count),
+            ("exemplar", skipped.exemplar_count),
+            ("native_histogram", skipped.histogram_count),
+        ] {
+            self.skipped_points.get_or_create(&[("reason", reason.to_owned())]).inc_by(count as u64);
+        }
+    }
+
     pub(crate) fn observe(&self, statement: &Prepared, micros: u64, has_failed: bool) {
         let kind = match statement.command() {
             Some(command) => command,
@@ -136,6 +154,11 @@ pub(crate) fn exposition(server: &Server, format: Exposition, is_shown: impl Fn(
     );
     registry.register("logins", "Clients that came in", own.logins.clone());
     registry.register("refused_logins", "Clients that did not", own.refused_logins.clone());
+    registry.register(
+        "ingest_skipped_points",
+        "Points and samples that were sent and not stored",
+        own.skipped_points.clone(),
+    );
     for (name, help, count) in [
         ("connections", "Clients that are in", server.clients.count(|_| true)),
         ("connections_limit", "max_connections", server.config.max_connections),

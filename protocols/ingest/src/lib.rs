@@ -5,12 +5,15 @@
 
 mod lines;
 mod prometheus;
+mod skipped;
 mod table;
 
 pub use lines::Precision;
-pub use table::TableRows;
+pub use skipped::Skipped;
+pub use table::{Batch, TableRows};
 
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::catalog::Catalog;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::io::Read;
@@ -60,17 +63,25 @@ impl Compression {
 
 impl Payload {
     /// Tables and rows are sorted, so concurrent requests lock in one order. `now_micros` is the time of points that have none.
-    /// Errors: 08P01, 0A000, 42804, 54000.
-    pub fn decode(&self, now_micros: i64, memory_limit_bytes: Option<usize>) -> Result<Vec<TableRows>> {
+    /// A point that is malformed, or does not fit its table in `catalog`, is skipped. Errors: 08P01 for a damaged body; 54000.
+    pub fn decode(
+        &self,
+        catalog: &Catalog,
+        now_micros: i64,
+        memory_limit_bytes: Option<usize>,
+    ) -> Result<(Vec<TableRows>, Skipped)> {
         let bytes = self.decompressed()?;
         let value_count_max = memory_limit_bytes
             .map_or(VALUE_COUNT_MAX, |bytes| VALUE_COUNT_MAX.min(bytes / VALUE_MEMORY_BYTES));
-        let mut tables = match self.format {
-            Format::Lines(precision) => lines::parse(text(&bytes)?, precision, now_micros, value_count_max)?,
-            Format::Prometheus => prometheus::parse(&bytes, value_count_max)?,
+        let (mut tables, skipped) = match self.format {
+            Format::Lines(precision) => {
+                lines::parse(&bytes, catalog, precision, now_micros, value_count_max)?
+            }
+            Format::Prometheus => prometheus::parse(&bytes, catalog, value_count_max)?,
         };
+        tables.retain(|table| table.point_count() > 0);
         tables.iter_mut().for_each(TableRows::sort);
-        Ok(tables)
+        Ok((tables, skipped))
     }
 
     fn decompressed(&self) -> Result<Cow<'_, [u8]>> {
@@ -96,10 +107,11 @@ impl Payload {
 }
 
 fn text(bytes: &[u8]) -> Result<&str> {
-    str::from_utf8(bytes)
-        .ok()
-        .filter(|it| !it.contains('\0'))
-        .ok_or_else(|| malformed("text must be UTF-8 without NUL"))
+    str::from_utf8(bytes).ok().filter(|it| !it.contains('\0')).ok_or_else(not_text)
+}
+
+fn not_text() -> Error {
+    malformed("text must be UTF-8 without NUL")
 }
 
 /// 08P01

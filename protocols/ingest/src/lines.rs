@@ -1,8 +1,9 @@
 //! The line protocol: `measurement[,tag=value…] field=value[,…] [timestamp]`.
 
 use crate::table::{Role, TableRows, series_id};
-use crate::{at_most, malformed};
-use orrery_base::Result;
+use crate::{Skipped, at_most, malformed, not_text};
+use orrery_base::{Error, Result};
+use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, text};
 use serde::{Deserialize, Serialize};
@@ -32,9 +33,25 @@ impl Precision {
     }
 }
 
-#[derive(Default)]
-struct Parser<'a> {
-    rest: &'a str,
+/// One point, cut into its parts. What they mean is not checked yet.
+struct Line<'a> {
+    text: &'a str,
+    /// The measurement and the tags.
+    start: &'a str,
+    fields: Vec<(Cow<'a, str>, FieldText<'a>)>,
+    time: Option<i64>,
+}
+
+enum FieldText<'a> {
+    Quoted(&'a str),
+    Word(&'a str),
+}
+
+/// Gathers the points of a request by their tables.
+struct Gatherer<'a> {
+    catalog: &'a Catalog,
+    precision: Precision,
+    now_micros: i64,
     tables: Vec<TableRows>,
     measurements: BTreeMap<Cow<'a, str>, usize>,
     /// The numbers of a table and of its series, by the start of a line. Most lines repeat an earlier start.
@@ -44,106 +61,116 @@ struct Parser<'a> {
 }
 
 pub(crate) fn parse(
-    body: &str,
-    Precision(unit): Precision,
+    bytes: &[u8],
+    catalog: &Catalog,
+    precision: Precision,
     now_micros: i64,
     value_count_max: usize,
-) -> Result<Vec<TableRows>> {
-    let mut parser =
-        Parser { rest: body.trim_start_matches('\u{feff}'), value_count_max, ..Parser::default() };
-    let now = now_micros.saturating_mul(1000) / unit;
+) -> Result<(Vec<TableRows>, Skipped)> {
+    let body = with_nul_for_invalid_bytes(bytes);
+    let (tables, measurements, series) = Default::default();
+    let mut gatherer = Gatherer {
+        catalog,
+        precision,
+        now_micros,
+        tables,
+        measurements,
+        series,
+        value_count: 0,
+        value_count_max,
+    };
+    let (mut rest, mut skipped) = (body.trim_start_matches('\u{feff}'), Skipped::default());
     loop {
-        parser.rest = parser.rest.trim_ascii_start();
-        let start = body.len() - parser.rest.len();
-        match parser.rest.as_bytes().first() {
+        rest = rest.trim_ascii_start();
+        let offset = body.len() - rest.len();
+        let added = match rest.as_bytes().first() {
             None => break,
-            Some(b'#') => parser.rest = parser.rest.split_once('\n').map_or("", |it| it.1),
-            Some(_) => parser.point(unit, now).map_err(|error| {
-                let line = 1 + body[..start].matches('\n').count();
-                error.reworded(|why| format!("line {line}: {why}"))
-            })?,
+            Some(b'#') => {
+                skip_line(&mut rest);
+                continue;
+            }
+            Some(_) => Line::take(&mut rest, value_count_max).inspect_err(|_| skip_line(&mut rest)),
+        };
+        if let Err(error) = added.and_then(|line| gatherer.add(&line)) {
+            // Only the first error is shown, and counting lines takes a pass over the body.
+            let number =
+                if skipped.first_error.is_none() { 1 + body[..offset].matches('\n').count() } else { 0 };
+            skipped.reject(
+                1,
+                if number > 0 { error.reworded(|why| format!("line {number}: {why}")) } else { error },
+            )?;
         }
     }
-    parser.tables.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(parser.tables)
+    gatherer.tables.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok((gatherer.tables, skipped))
 }
 
-impl<'a> Parser<'a> {
-    fn point(&mut self, unit: i64, now: i64) -> Result<()> {
-        let start = take_until(&mut self.rest, b' ', b' ');
-        let (table, series) = match self.series.get(start) {
-            Some(known) => *known,
-            None => self.new_series(start)?,
-        };
-        self.rest = self.rest.trim_start_matches(' ');
+fn skip_line(rest: &mut &str) {
+    *rest = rest.split_once('\n').map_or("", |(_, next)| next);
+}
+
+/// A line with a NUL is refused, so this confines what is not UTF-8 to its line.
+fn with_nul_for_invalid_bytes(bytes: &[u8]) -> Cow<'_, str> {
+    str::from_utf8(bytes).map(Cow::Borrowed).unwrap_or_else(|_| {
+        bytes
+            .utf8_chunks()
+            .flat_map(|chunk| [chunk.valid(), if chunk.invalid().is_empty() { "" } else { "\0" }])
+            .collect()
+    })
+}
+
+impl<'a> Line<'a> {
+    /// Errors: 08P01, 54000. `rest` is then at the mistake.
+    fn take(rest: &mut &'a str, value_count_max: usize) -> Result<Line<'a>> {
+        let (whole, mut fields) = (*rest, Vec::new());
+        let start = take_until(rest, b' ', b' ');
+        *rest = rest.trim_start_matches(' ');
         loop {
-            let name = unescaped(take_until(&mut self.rest, b'=', b' '), KEY_ESCAPES);
-            self.rest = self.rest.strip_prefix('=').ok_or_else(|| malformed("expected field=value"))?;
-            let (ty, value) = self.value()?;
-            let column = self.tables[table].column(&name, ty, Role::Field)?;
-            self.tables[table].add_value(column, value);
-            self.count_value()?;
-            let Some(rest) = self.rest.strip_prefix(',') else { break };
-            self.rest = rest;
+            let name = unescaped(take_until(rest, b'=', b' '), KEY_ESCAPES);
+            *rest = rest.strip_prefix('=').ok_or_else(|| malformed("expected field=value"))?;
+            fields.push((name, FieldText::take(rest)?));
+            at_most(fields.len(), value_count_max, "values")?;
+            let Some(next) = rest.strip_prefix(',') else { break };
+            *rest = next;
         }
-        let end = take_until(&mut self.rest, b'\n', b'\n');
+        let end = take_until(rest, b'\n', b'\n');
         let time = match end.trim_ascii() {
-            "" => Some(now),
-            digits => digits.parse().ok().filter(|_| end.starts_with(' ')),
+            "" => None,
+            digits => Some(digits.parse().ok().filter(|_| end.starts_with(' ')).ok_or_else(bad_time)?),
         };
-        let nanos = time.and_then(|it| it.checked_mul(unit));
-        let nanos = nanos
-            .ok_or_else(|| malformed("the timestamp is no integer, or out of range for its precision"))?;
-        self.tables[table].end_point(series, nanos.div_euclid(1000), nanos.rem_euclid(1000) as i16)
+        Ok(Line { text: &whole[..whole.len() - rest.len()], start, fields, time })
     }
+}
 
-    fn new_series(&mut self, start: &'a str) -> Result<(usize, usize)> {
-        let mut rest = start;
-        let name = unescaped(take_until(&mut rest, b',', b','), &[',', ' ']);
-        let table = *self.measurements.entry(name.clone()).or_insert(self.tables.len());
-        if table == self.tables.len() {
-            at_most(table + 1, MEASUREMENT_COUNT_MAX, "measurements")?;
-            self.tables.push(TableRows::new(&name, "_series, time, _nanos", true)?);
-        }
-        let (mut tags, mut values) = (Vec::new(), Vec::new());
-        while let Some(tag) = rest.strip_prefix(',') {
-            rest = tag;
-            let key = unescaped(take_until(&mut rest, b'=', b','), KEY_ESCAPES);
-            // A second `=` means that a backslash at the end of a value has escaped the comma.
-            let value = take_until(&mut rest, b',', b',').strip_prefix('=');
-            let value = value.filter(|it| !it.is_empty() && take_until(&mut { *it }, b'=', b'=') == *it);
-            let value = unescaped(value.ok_or_else(|| malformed("expected tag=value"))?, KEY_ESCAPES);
-            values.push((
-                self.tables[table].column(&key, SqlType::Text, Role::Tag)?,
-                Datum::Text((*value).into()),
-            ));
-            tags.push((key, value));
-            self.count_value()?;
-        }
-        let found = (table, self.tables[table].add_series(series_id(&mut tags)?, values));
-        self.series.insert(start, found);
-        Ok(found)
-    }
-
-    fn count_value(&mut self) -> Result<()> {
-        self.value_count += 1;
-        at_most(self.value_count, self.value_count_max, "values")
-    }
-
-    fn value(&mut self) -> Result<(SqlType, Datum)> {
-        if let Some(rest) = self.rest.strip_prefix('"') {
-            let mut end = 0;
-            loop {
-                match rest.as_bytes().get(end).ok_or_else(|| malformed("a string has no closing quote"))? {
-                    b'"' => break,
-                    b'\\' => end += 2,
-                    _ => end += 1,
-                }
+impl<'a> FieldText<'a> {
+    fn take(rest: &mut &'a str) -> Result<FieldText<'a>> {
+        let Some(inside) = rest.strip_prefix('"') else {
+            return Ok(FieldText::Word(take_until(rest, b',', b' ').trim_ascii_end()));
+        };
+        let mut end = 0;
+        loop {
+            match inside.as_bytes().get(end).ok_or_else(|| malformed("a string has no closing quote"))? {
+                b'"' => break,
+                b'\\' => end += 2,
+                _ => end += 1,
             }
-            self.rest = &rest[end + 1..];
-            return Ok((SqlType::Text, Datum::Text(unescaped(&rest[..end], &['"', '\\']).into())));
         }
-        let word = take_until(&mut self.rest, b',', b' ').trim_ascii_end();
+        // A string may span lines, and none of those is a point. But if no delimiter follows, this quote has opened another point's.
+        let after = &inside[end + 1..];
+        if !after.is_empty() && !after.starts_with([',', ' ', '\t', '\r', '\n']) {
+            return Err(malformed("a string has no closing quote"));
+        }
+        *rest = after;
+        Ok(FieldText::Quoted(&inside[..end]))
+    }
+
+    fn value(&self) -> Result<(SqlType, Datum)> {
+        let word = match *self {
+            FieldText::Quoted(text) => {
+                return Ok((SqlType::Text, Datum::Text(unescaped(text, &['"', '\\']).into())));
+            }
+            FieldText::Word(word) => word,
+        };
         let value = match word {
             "t" | "T" | "true" | "True" | "TRUE" => Some((SqlType::Bool, Datum::Bool(true))),
             "f" | "F" | "false" | "False" | "FALSE" => Some((SqlType::Bool, Datum::Bool(false))),
@@ -161,6 +188,79 @@ impl<'a> Parser<'a> {
         };
         value.ok_or_else(|| malformed(format!("invalid field value `{word:.40}`")))
     }
+}
+
+impl<'a> Gatherer<'a> {
+    /// Adds the whole point, or nothing of it.
+    fn add(&mut self, line: &Line<'a>) -> Result<()> {
+        if line.text.contains('\0') {
+            return Err(not_text());
+        }
+        let known = self.series.get(line.start).copied();
+        let table = known.map_or_else(|| self.table(line.start), |(table, _)| Ok(table))?;
+        let mark = self.tables[table].mark();
+        let series = known.map_or_else(|| self.new_series(table, line.start), |(_, series)| Ok(series));
+        match series.and_then(|series| self.add_point(table, series, line).map(|()| series)) {
+            Ok(series) if known.is_none() => _ = self.series.insert(line.start, (table, series)),
+            Ok(_) => {}
+            Err(error) => {
+                self.tables[table].roll_back(mark);
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    fn add_point(&mut self, table: usize, series: usize, line: &Line<'a>) -> Result<()> {
+        for (name, text) in &line.fields {
+            let (ty, value) = text.value()?;
+            let column = self.tables[table].column(self.catalog, name, ty, Role::Field)?;
+            self.tables[table].add_value(column, value);
+            self.count_value()?;
+        }
+        let Precision(unit) = self.precision;
+        let time = line.time.unwrap_or(self.now_micros.saturating_mul(1000) / unit);
+        let nanos = time.checked_mul(unit).ok_or_else(bad_time)?;
+        self.tables[table].end_point(series, nanos.div_euclid(1000), nanos.rem_euclid(1000) as i16)
+    }
+
+    fn table(&mut self, mut start: &'a str) -> Result<usize> {
+        let name = unescaped(take_until(&mut start, b',', b','), &[',', ' ']);
+        if let Some(table) = self.measurements.get(&name) {
+            return Ok(*table);
+        }
+        at_most(self.tables.len() + 1, MEASUREMENT_COUNT_MAX, "measurements")?;
+        self.tables.push(TableRows::new(self.catalog, &name, "_series, time, _nanos", true)?);
+        self.measurements.insert(name, self.tables.len() - 1);
+        Ok(self.tables.len() - 1)
+    }
+
+    fn new_series(&mut self, table: usize, mut rest: &'a str) -> Result<usize> {
+        take_until(&mut rest, b',', b',');
+        let (mut tags, mut values) = (Vec::new(), Vec::new());
+        while let Some(tag) = rest.strip_prefix(',') {
+            rest = tag;
+            let key = unescaped(take_until(&mut rest, b'=', b','), KEY_ESCAPES);
+            // A second `=` means that a backslash at the end of a value has escaped the comma.
+            let value = take_until(&mut rest, b',', b',').strip_prefix('=');
+            let value = value.filter(|it| !it.is_empty() && take_until(&mut { *it }, b'=', b'=') == *it);
+            let value = unescaped(value.ok_or_else(|| malformed("expected tag=value"))?, KEY_ESCAPES);
+            let column = self.tables[table].column(self.catalog, &key, SqlType::Text, Role::Tag)?;
+            values.push((column, Datum::Text((*value).into())));
+            tags.push((key, value));
+            self.count_value()?;
+        }
+        Ok(self.tables[table].add_series(series_id(&mut tags)?, values))
+    }
+
+    fn count_value(&mut self) -> Result<()> {
+        self.value_count += 1;
+        at_most(self.value_count, self.value_count_max, "values")
+    }
+}
+
+fn bad_time() -> Error {
+    malformed("the timestamp is no integer, or out of range for its precision")
 }
 
 /// Takes the text before the line's end, or before one of two delimiters that follows no backslash.

@@ -1,8 +1,9 @@
 //! Remote write 1.0: a `WriteRequest` in Protocol Buffers. It is read in place, so the limits hold before anything is allocated.
 
 use crate::table::{Role, TableRows, series_id};
-use crate::{BYTES_MAX, at_most, malformed, text};
+use crate::{BYTES_MAX, Skipped, at_most, malformed, text};
 use orrery_base::{Error, Result};
+use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, json};
 use std::collections::BTreeMap;
@@ -14,43 +15,49 @@ const LABEL_BYTES_MAX: usize = 4 * BYTES_MAX;
 const STALE_MARKER: u64 = 0x7ff0_0000_0000_0002;
 const NAME_LABEL: &str = "__name__";
 
-pub(crate) fn parse(bytes: &[u8], value_count_max: usize) -> Result<Vec<TableRows>> {
-    let mut table = TableRows::new("prometheus", "name, _series, time", false)?;
-    let name_column = table.column("name", SqlType::Text, Role::Tag)?;
-    let labels_column = table.column("labels", SqlType::Jsonb, Role::Tag)?;
-    let value_column = table.column("value", SqlType::Float8, Role::Field)?;
+pub(crate) fn parse(
+    bytes: &[u8],
+    catalog: &Catalog,
+    value_count_max: usize,
+) -> Result<(Vec<TableRows>, Skipped)> {
+    let mut table = TableRows::new(catalog, "prometheus", "name, _series, time", false)?;
+    let name_column = table.column(catalog, "name", SqlType::Text, Role::Tag)?;
+    let labels_column = table.column(catalog, "labels", SqlType::Jsonb, Role::Tag)?;
+    let value_column = table.column(catalog, "value", SqlType::Float8, Role::Field)?;
     let (mut request, mut sample_count, mut label_bytes) = (Message(bytes), 0, 0);
     // Prometheus repeats the labels for each sample.
-    let mut known = BTreeMap::new();
+    let (mut known, mut skipped) = (BTreeMap::new(), Skipped::default());
     while let Some(field) = request.field()? {
         // The other field is metadata, which Prometheus sends unasked.
         let (1, Value::Bytes(bytes)) = field else { continue };
         let start = through_labels(bytes)?;
-        let (series, row_bytes) = match known.get(start) {
-            Some(found) => *found,
-            None => {
-                *known.entry(start).or_insert(add_series(&mut table, (name_column, labels_column), start)?)
-            }
-        };
-        at_most(known.len(), value_count_max, "series")?;
+        at_most(known.len() + usize::from(!known.contains_key(start)), value_count_max, "series")?;
+        let series =
+            known.entry(start).or_insert_with(|| add_series(&mut table, (name_column, labels_column), start));
         let mut message = Message(bytes);
         while let Some(field) = message.field()? {
-            let (value, millis) = match field {
-                (2, Value::Bytes(bytes)) => sample(Message(bytes))?,
-                (3, _) => return Err(Error::unsupported("storing exemplars")),
-                (4, _) => return Err(Error::unsupported("storing native histograms")),
-                _ => continue,
-            };
-            (sample_count, label_bytes) = (sample_count + 1, label_bytes + row_bytes);
+            skipped.exemplar_count += usize::from(matches!(field, (3, _)));
+            skipped.histogram_count += usize::from(matches!(field, (4, _)));
+            let (2, Value::Bytes(bytes)) = field else { continue };
+            let (value, millis) = sample(Message(bytes))?;
+            sample_count += 1;
             at_most(sample_count, value_count_max, "samples")?;
-            at_most(label_bytes, LABEL_BYTES_MAX, "bytes of labels over all samples")?;
-            if value != STALE_MARKER {
-                table.add_value(value_column, Datum::Float8(f64::from_bits(value)));
+            let mark = table.mark();
+            let added = series.clone().and_then(|(series, row_bytes)| {
+                label_bytes += row_bytes;
+                at_most(label_bytes, LABEL_BYTES_MAX, "bytes of labels over all samples")?;
+                if value != STALE_MARKER {
+                    table.add_value(value_column, Datum::Float8(f64::from_bits(value)));
+                }
+                table.end_point(series, millis.saturating_mul(1000), 0)
+            });
+            if let Err(error) = added {
+                table.roll_back(mark);
+                skipped.reject(1, error)?;
             }
-            table.end_point(series, millis.saturating_mul(1000), 0)?;
         }
     }
-    Ok(Vec::from_iter((sample_count > 0).then_some(table)))
+    Ok((vec![table], skipped))
 }
 
 /// A series' message up to the end of its last label.
@@ -96,7 +103,10 @@ fn labels(mut series: Message<'_>) -> Result<Vec<(&str, &str)>> {
             }
         }
         labels.extend((!value.is_empty()).then_some((name, value)));
-        at_most(labels.len(), LABEL_COUNT_MAX, "labels for one series")?;
+        // A smaller request would not help, so this is the series' error.
+        if labels.len() > LABEL_COUNT_MAX {
+            return Err(malformed(format!("a series has more than {LABEL_COUNT_MAX} labels")));
+        }
     }
     Ok(labels)
 }

@@ -1,14 +1,15 @@
 //! A request's rows for one table, and the statements that store them. Names are quoted, and values are parameters.
 
 use crate::{at_most, malformed};
-use orrery_base::limits::IDENTIFIER_BYTES_MAX;
+use orrery_base::limits::{self, IDENTIFIER_BYTES_MAX};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::array::ArrayValue;
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
-use orrery_types::names::quoted;
+use orrery_types::names::{cut, quoted};
 use orrery_types::{SqlType, json, text};
 use sha2::{Digest, Sha256};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -20,6 +21,11 @@ const ARRAY_COUNT_MAX: usize = 64;
 const STATEMENT_VALUE_COUNT: usize = 1 << 17;
 /// The years 1 to 9999.
 const MICROS: RangeInclusive<i64> = -62_135_596_800_000_000..=253_402_300_799_999_999;
+
+/// No table can have a column of such a name.
+const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"];
+/// How much of its hash ends a name that is too long.
+const NAME_HASH_BYTES: usize = 8;
 
 /// The positions of the columns that all tables have.
 const TIME: usize = 0;
@@ -37,6 +43,30 @@ pub struct TableRows {
     points: Vec<Point>,
     /// Of all points, each with its column's position.
     values: Vec<(usize, Datum)>,
+    /// The columns of the table as it is, and those that the request adds.
+    table_width: usize,
+}
+
+/// The points of one statement. Those with one key are never apart.
+#[derive(Clone)]
+pub struct Batch {
+    points: Range<usize>,
+}
+
+impl Batch {
+    /// Its statement fails only for a reason that no point is to blame for.
+    pub const EMPTY: Batch = Batch { points: 0..0 };
+
+    pub fn point_count(&self) -> usize {
+        self.points.len()
+    }
+}
+
+/// The sizes of a [`TableRows`] before a point that may yet be refused.
+pub(crate) struct Mark {
+    column_count: usize,
+    value_count: usize,
+    table_width: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -100,7 +130,7 @@ impl TableRows {
         Ok((!additions.is_empty()).then(|| format!("ALTER TABLE public.{name} {}", additions.join(", "))))
     }
 
-    /// The statement to run with each of [`TableRows::parameters`]. It leaves a row alone that it would not change.
+    /// The statement to run with the [`TableRows::parameters`] of each batch. It leaves a row alone that it would not change.
     pub fn upsert(&self) -> String {
         let fields = || self.columns.iter().filter(|it| it.role == Role::Field).map(|it| quoted(&it.name));
         format!(
@@ -127,18 +157,37 @@ impl TableRows {
         format!("ROWS FROM ({})", list(arrays))
     }
 
-    /// Batches of rows. Points with the same key become one row, in which the later value wins.
-    pub fn parameters(&self) -> impl Iterator<Item = Vec<Datum>> + Send {
-        let mut rest = &self.points[..];
-        std::iter::from_fn(move || {
-            let rows = rest.chunk_by(|a, b| a.key == b.key).take(STATEMENT_VALUE_COUNT / self.columns.len());
-            let rows = Vec::from_iter(rows);
-            rest = &rest[rows.iter().map(|it| it.len()).sum()..];
-            (!rows.is_empty()).then(|| self.batch(&rows))
-        })
+    pub fn point_count(&self) -> usize {
+        self.points.len()
     }
 
-    fn batch(&self, rows: &[&[Point]]) -> Vec<Datum> {
+    /// In the order of their keys.
+    pub fn batches(&self) -> Vec<Batch> {
+        let rows = Vec::from_iter(self.points.chunk_by(|a, b| a.key == b.key).map(<[Point]>::len));
+        let mut end = 0;
+        let batch = |point_counts: &[usize]| {
+            let start = end;
+            end += point_counts.iter().sum::<usize>();
+            Batch { points: start..end }
+        };
+        rows.chunks(STATEMENT_VALUE_COUNT / self.columns.len()).map(batch).collect()
+    }
+
+    /// `None` for a batch of one row.
+    pub fn halves(&self, batch: &Batch) -> Option<[Batch; 2]> {
+        let (Range { start, end }, points) = (batch.points.clone(), &self.points[batch.points.clone()]);
+        let middle_key = points.get(points.len() / 2)?.key;
+        let cuts = [
+            points.partition_point(|point| point.key < middle_key),
+            points.partition_point(|point| point.key <= middle_key),
+        ];
+        let cut = start + cuts.into_iter().find(|cut| (1..points.len()).contains(cut))?;
+        Some([Batch { points: start..cut }, Batch { points: cut..end }])
+    }
+
+    /// Points with the same key become one row, in which the later value wins.
+    pub fn parameters(&self, batch: &Batch) -> Vec<Datum> {
+        let rows = Vec::from_iter(self.points[batch.points.clone()].chunk_by(|a, b| a.key == b.key));
         let mut arrays = vec![vec![Datum::Null; rows.len()]; self.columns.len()];
         for (row, points) in rows.iter().enumerate() {
             let ((_, micros, nanos), series) = (points[0].key, &self.series[points[0].series]);
@@ -175,9 +224,16 @@ impl TableRows {
         object + "}"
     }
 
-    pub(crate) fn new(name: &str, primary_key: &'static str, has_nanos: bool) -> Result<TableRows> {
+    pub(crate) fn new(
+        catalog: &Catalog,
+        name: &str,
+        primary_key: &'static str,
+        has_nanos: bool,
+    ) -> Result<TableRows> {
+        let name = identifier(name)?.into_owned();
         let mut table = TableRows {
-            name: checked_name(name)?,
+            table_width: catalog.tables.get(&name).map_or(0, |table| table.columns.len()),
+            name,
             primary_key,
             columns: Vec::new(),
             positions: BTreeMap::new(),
@@ -185,24 +241,57 @@ impl TableRows {
             points: Vec::new(),
             values: Vec::new(),
         };
-        table.column("time", SqlType::Timestamptz, Role::Key)?;
-        table.column("_series", SqlType::Uuid, Role::Key)?;
+        table.column(catalog, "time", SqlType::Timestamptz, Role::Key)?;
+        table.column(catalog, "_series", SqlType::Uuid, Role::Key)?;
         if has_nanos {
-            table.column("_nanos", SqlType::Int2, Role::Key)?;
+            table.column(catalog, "_nanos", SqlType::Int2, Role::Key)?;
         }
         Ok(table)
     }
 
+    pub(crate) fn mark(&self) -> Mark {
+        Mark {
+            column_count: self.columns.len(),
+            value_count: self.values.len(),
+            table_width: self.table_width,
+        }
+    }
+
+    /// Forgets the columns and values of a point that is refused. A series that it has added must not be used again.
+    pub(crate) fn roll_back(&mut self, mark: Mark) {
+        for column in self.columns.drain(mark.column_count..) {
+            self.positions.remove(&column.name);
+        }
+        self.values.truncate(mark.value_count);
+        self.table_width = mark.table_width;
+    }
+
+    fn add_column(&mut self, catalog: &Catalog, name: &str, ty: SqlType, role: Role) -> Result<usize> {
+        at_most(self.columns.len() + 1, COLUMN_COUNT_MAX, "columns for one table")?;
+        let table = catalog.tables.get(&self.name);
+        match table.and_then(|table| Some(table.columns[table.column(name)?].ty)) {
+            Some(known) if known != ty => return Err(self.type_conflict(name, known, ty)),
+            Some(_) => {}
+            None if SYSTEM_COLUMNS.contains(&name) => return Err(reserved(name)),
+            None if self.table_width >= limits::COLUMN_COUNT_MAX => {
+                let message = format!("\"{}\" has no room for the column \"{name}\"", self.name);
+                return Err(Error::new(SqlState::TOO_MANY_COLUMNS, message));
+            }
+            None => self.table_width += 1,
+        }
+        self.positions.insert(name.to_owned(), self.columns.len());
+        self.columns.push(Column { name: name.to_owned(), ty, role });
+        Ok(self.columns.len() - 1)
+    }
+
     /// The position of a column, which is added if it is new.
-    pub(crate) fn column(&mut self, name: &str, ty: SqlType, role: Role) -> Result<usize> {
+    pub(crate) fn column(&mut self, catalog: &Catalog, name: &str, ty: SqlType, role: Role) -> Result<usize> {
+        let name = &*identifier(name)?;
         let Some(&position) = self.positions.get(name) else {
-            at_most(self.columns.len() + 1, COLUMN_COUNT_MAX, "columns for one table")?;
-            self.positions.insert(checked_name(name)?, self.columns.len());
-            self.columns.push(Column { name: name.to_owned(), ty, role });
-            return Ok(self.columns.len() - 1);
+            return self.add_column(catalog, name, ty, role);
         };
         match &self.columns[position] {
-            known if known.role == Role::Key => Err(malformed(format!("the name \"{name}\" is reserved"))),
+            known if known.role == Role::Key => Err(reserved(name)),
             known if known.role != role => Err(malformed(format!("\"{name}\" is both a tag and a field"))),
             known if known.ty != ty => Err(self.type_conflict(name, known.ty, ty)),
             _ => Ok(position),
@@ -258,12 +347,22 @@ pub(crate) fn series_id<T: AsRef<str> + Ord>(tags: &mut [(T, T)]) -> Result<[u8;
     Ok(*texts.fold(Sha256::new(), Sha256::chain_update).finalize().first_chunk().expect("it has 32 bytes"))
 }
 
-/// SQL would cut a longer name, and so merge two that differ.
-fn checked_name(name: &str) -> Result<String> {
+/// SQL would cut a name that is too long, and so merge two that differ. Here it ends in a hash instead, which must never change.
+fn identifier(name: &str) -> Result<Cow<'_, str>> {
     match name.len() {
-        1..=IDENTIFIER_BYTES_MAX => Ok(name.to_owned()),
-        _ => Err(malformed(format!("a name must have 1 to {IDENTIFIER_BYTES_MAX} bytes: \"{name:.80}\""))),
+        0 => Err(malformed("a name is empty")),
+        1..=IDENTIFIER_BYTES_MAX => Ok(name.into()),
+        _ => {
+            let hash = String::from_iter(
+                Sha256::digest(name)[..NAME_HASH_BYTES].iter().map(|byte| format!("{byte:02x}")),
+            );
+            Ok(format!("{}_{hash}", cut(name, IDENTIFIER_BYTES_MAX - 1 - hash.len())).into())
+        }
     }
+}
+
+fn reserved(name: &str) -> Error {
+    malformed(format!("the name \"{name}\" is reserved"))
 }
 
 fn defined(column: &Column) -> String {

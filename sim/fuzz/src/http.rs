@@ -152,18 +152,20 @@ impl Target {
                 [&[length, (length - 1) << 2], WRITE_REQUEST].concat(),
             ),
         };
-        for table in (Payload { format, compression, bytes: changed(&bytes, rng) }).decode(0, None)? {
+        let payload = Payload { format, compression, bytes: changed(&bytes, rng) };
+        let (tables, skipped) = payload.decode(&*self.disk.run(self.session.catalog())?, 0, None)?;
+        for table in tables {
             while let Some(sql) = table.missing_definition(&*self.disk.run(self.session.catalog())?)? {
                 self.run(Statement { sql, params: Vec::new() })?;
             }
-            for params in table.parameters() {
+            for params in table.batches().iter().map(|batch| table.parameters(batch)) {
                 self.run(Statement { sql: table.upsert(), params: params.clone() })?;
                 if self.run(Statement { sql: table.upsert(), params })? != Some(0) {
                     return Err(Error::internal("a repeated write has changed a row"));
                 }
             }
         }
-        Ok(())
+        skipped.first_error.map_or(Ok(()), Err)
     }
 }
 

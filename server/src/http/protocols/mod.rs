@@ -33,7 +33,7 @@ impl RequestSession {
         Ok(match job {
             Job::Neon(shape) => self.run_neon(*shape, &work.statements).await?,
             Job::Rest(request) => self.run_rest(request).await?,
-            Job::Ingest(payload) => self.run_ingest(payload).await.map(|()| String::new())?,
+            Job::Ingest(payload) => self.run_ingest(payload).await?,
         })
     }
 }

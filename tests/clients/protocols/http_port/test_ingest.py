@@ -1,10 +1,14 @@
 """InfluxDB's client, and a real Prometheus."""
 
 import gzip
+import hashlib
 import json
 import os
+import re
 import ssl
+import struct
 import subprocess
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -53,16 +57,82 @@ def test_wide_points(post, connection, width):
     assert post(f"{wide},more=1").status_code == (413 if width == 1000 else 204)
 
 
-def test_a_bad_request_stores_nothing(post, connection):
+def skipped_counts(server):
+    tls, token = ssl.create_default_context(cafile=server.certificate), {"Authorization": f"Bearer {server.token}"}
+    metrics = httpx.get(f"{server.url}api/v1/metrics", verify=tls, headers=token, trust_env=False, timeout=None).text
+    return Counter({reason: int(count) for reason, count in re.findall(r'skipped_points_total\{reason="(\w+)"\} (\d+)', metrics)})
+
+
+def test_a_bad_line_costs_only_its_point(server, post, connection):
     assert post("m v=1 1").status_code == 204
-    bad_tags = ["m,a=1,a=2 v=1", "m,a= v=1", r"m,a=C:\,b=1 v=1"]
-    for line in ["m", "m v=NaN", 'm s="open', "m v=1 soon", "m v=1i", *bad_tags, "m time=1", "m" * 64 + " v=1"]:
-        response = post(f"m v=2 2\n{line}")
-        assert (response.status_code, response.json()["message"][:6]) == (400, "line 2")
-    assert "field type conflict" in post("m v=true").text
-    assert post(gzip.compress(b"\n" * (33 << 20)), headers={"Content-Encoding": "gzip"}).status_code == 413
+    connection.execute("CREATE VIEW taken AS SELECT 1")
+    bad_tags = ["m,a=1,a=2 v=1", "m,a= v=1", r"m,a=C:\,b=1 v=1", "m,b=1 b=1", ",a=1 v=1"]
+    bad_fields = ["m v=NaN", "m v=1i", "m new=1,new=1i", "m time=1", "m xmin=1"]
+    # The lines of a refused point's text must not become points.
+    bad_fields += [f'm s="a\nm v=666 666\nb"{ending}' for ending in (",v=true", " soon")]
+    lines = [*map(str.encode, ["m", 'm s="open', "m v=1 soon", "taken v=1", *bad_tags, *bad_fields]), b'm s="\xff"', b'm s="\0"']
+    before = skipped_counts(server)
+    for number, line in enumerate(lines, 1):
+        response = post(b'm v=2 %d\n%s\nm v=3,s="x" %d' % (number * 10, line, number * 10 + 1))
+        place = "" if line.startswith(b"taken") else "line 2: "
+        assert response.status_code == 400 and re.fullmatch(f"partial write: {place}.* dropped=1", response.json()["message"]), line
+    assert connection.execute("SELECT v, count(*) FROM m GROUP BY v ORDER BY v").fetchall() == [(1, 1), (2, len(lines)), (3, len(lines))]
+    assert [column.name for column in connection.execute("TABLE m").description] == ["time", "_series", "_nanos", "v", "s"]
+    assert skipped_counts(server) - before == {"invalid": len(lines)}
+    # The table decides which type is the wrong one, and not the first line.
+    assert post("m v=true 500\nm v=4 501").json()["message"].startswith("partial write: line 1: field type conflict")
+    assert post("m v=true").json()["code"] == "42804"
+
+
+def test_a_damaged_or_too_large_request_stores_nothing(post, connection):
+    assert post(gzip.compress(b"m v=1" + b"\n" * (33 << 20)), headers={"Content-Encoding": "gzip"}).status_code == 413
     assert post(b"\xff\xff\xff\x07", "/prometheus/write").status_code == 400
-    assert value(connection, "SELECT count(*) FROM m") == 1
+    assert value(connection, "SELECT count(*) FROM pg_tables WHERE schemaname = 'public'") == 0
+
+
+def test_long_names_stay_apart(post, connection):
+    names = ["é" * 35 + ending for ending in "ab"]
+    assert post(f"{names[0]} {names[0]}=1,{names[1]}=2 1").status_code == 204
+    first, second = ["é" * 23 + "_" + hashlib.sha256(name.encode()).hexdigest()[:16] for name in names]
+    assert connection.execute(f'SELECT "{first}", "{second}" FROM "{first}"').fetchall() == [(1, 2)]
+
+
+def test_constraints_and_privileges_cost_only_their_points(post, connection, database):
+    assert post("m v=1 0\nprivate v=1 0").status_code == 204
+    connection.execute(f"ALTER TABLE m ADD CHECK (v > 0); CREATE USER {database} PASSWORD 'secret'; GRANT ALL ON m TO {database}")
+    lines = [f"m v={-1 if number % 100 == 7 else 1} {number}" for number in range(1, 1001)]
+    response = post("\n".join([*lines, "private v=2 1", "private v=2 2", "unknown v=1"]), auth=(database, "secret"))
+    assert response.status_code == 400 and response.json()["message"].endswith("dropped=13")
+    assert value(connection, "SELECT array[(SELECT count(*) FROM m), (SELECT count(*) FROM private)]") == [991, 1]
+
+
+def test_writers_race_for_the_type_of_a_column(post, connection):
+    bodies = [f"m v=1{suffix} {number}\nm other=1 {100 + number}" for number, suffix in enumerate(["", "i"] * 4)]
+    with ThreadPoolExecutor(8) as pool:
+        assert sorted(response.status_code for response in pool.map(post, bodies)) == [204] * 4 + [400] * 4
+    assert value(connection, "SELECT array[count(v), count(other)] FROM m") == [4, 8]
+
+
+def test_remote_write_keeps_the_samples_beside_what_it_cannot_store(server, post, connection):
+    def field(number, body):
+        return bytes([number << 3 | 2, len(body)]) + body
+
+    def series(label, name, more=b""):
+        sample = b"\x09" + struct.pack("<d", 1.5) + b"\x10\x01"
+        return field(1, field(1, field(1, label) + field(2, name)) + field(2, sample) + more)
+
+    def write(*all_series):
+        # Snappy's format allows a block of literals alone.
+        message = b"".join(all_series)
+        assert len(message) < 128
+        return post(bytes([len(message), 60 << 2, len(message) - 1]) + message, "/prometheus/write")
+
+    before = skipped_counts(server)
+    assert write(series(b"__name__", b"a", field(3, b"") + field(4, b"")), series(b"__name__", b"b")).status_code == 204
+    response = write(series(b"job", b"nameless"), series(b"__name__", b"\xff"), series(b"__name__", b"c"))
+    assert response.status_code == 400 and response.json()["message"] == "partial write: a series has no label __name__ dropped=2"
+    assert value(connection, "SELECT array_agg(name ORDER BY name) FROM prometheus WHERE value = 1.5") == ["a", "b", "c"]
+    assert skipped_counts(server) - before == {"exemplar": 1, "native_histogram": 1, "invalid": 2}
 
 
 def test_writers_race_for_tables_and_columns(post, connection):
