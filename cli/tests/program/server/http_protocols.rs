@@ -69,11 +69,14 @@ fn lines_are_stored_once() {
     for lines in ["m,a=1,b=2 x=1 1", "m,b=2,a=1 x=1 1", "m,a=1,b=2 y=2i 1"] {
         assert_eq!(server.http("POST /write?db=postgres", &server.bearer(), lines), (204, String::new()));
     }
+    // The good line of a partial write is stored too.
     assert_eq!(server.http("POST /write?db=postgres", &server.bearer(), "m x=5 2\nm x=").0, 400);
     // The id of a series is stored, and so must stay.
     let id = r"left(encode(sha256('a\0001\000b\0002\000'), 'hex'), 32)::uuid";
     assert_eq!(
-        server.connect().value(&format!("select string_agg(concat(x, y, _series = {id}), '') from m")),
-        "12t"
+        server
+            .connect()
+            .value(&format!("select string_agg(concat(x, y, _series = {id}), ' ' order by x) from m")),
+        "12t 5f"
     );
 }
