@@ -1,16 +1,23 @@
-//! The readers of files as tables. Parquet, Arrow files, xlsx and zstd come with the default feature `formats`.
+//! The readers of files as tables. Parquet, Arrow files, xlsx and zstd come with the default feature `formats`, and URLs with `cloud`.
 
 use crate::Database;
 use orrery_base::{Governor, Result};
-use orrery_engine::external::{ExternalFiles, FileEncoder, FileOption, FileRequest, FileTable};
+use orrery_engine::external::{
+    ExternalFiles, FileBytes, FileEncoder, FileOption, FileRequest, FileSink, FileTable,
+};
 use orrery_files::Files;
 
 /// For the server, which drives the engine itself, and for `orrery import`.
 pub fn shared_files() -> &'static Files {
     #[cfg(feature = "formats")]
-    static FILES: Files = Files { formats: &orrery_formats::Full };
+    const FORMATS: &dyn orrery_files::Formats = &orrery_formats::Full;
     #[cfg(not(feature = "formats"))]
-    static FILES: Files = Files { formats: &orrery_files::Lean };
+    const FORMATS: &dyn orrery_files::Formats = &orrery_files::Lean;
+    #[cfg(feature = "cloud")]
+    static URLS: orrery_cloud::UrlFiles = orrery_cloud::UrlFiles { allowed: orrery_cloud::Allowed::All };
+    #[cfg(not(feature = "cloud"))]
+    static URLS: orrery_files::NoUrls = orrery_files::NoUrls;
+    static FILES: Files = Files { formats: FORMATS, urls: &URLS };
     &FILES
 }
 
@@ -39,5 +46,13 @@ impl ExternalFiles for SessionFiles {
         options: &[FileOption],
     ) -> Result<Box<dyn FileEncoder>> {
         shared_files().parquet_encoder(fields, options)
+    }
+
+    fn read_url(&self, url: &str, governor: &Governor) -> Result<Box<dyn FileBytes>> {
+        shared_files().read_url(url, governor)
+    }
+
+    fn write_url(&self, url: &str) -> Result<Box<dyn FileSink>> {
+        shared_files().write_url(url)
     }
 }

@@ -75,6 +75,9 @@ pub struct ServeArguments {
     /// Keep the tables of the tier `object` in s3://BUCKET/PREFIX [default: DIR/orrery-objects, if it exists]
     #[arg(long, value_name = "LOCATION")]
     object_store: Option<String>,
+    /// Let superusers read and write the URLs below this prefix as files, such as s3://BUCKET/FOLDER/. It can be repeated
+    #[arg(long, value_name = "PREFIX")]
+    file_url: Vec<String>,
     /// Back up all databases and roles continuously, to a directory or to s3://BUCKET/PREFIX
     #[arg(long, value_name = "LOCATION")]
     archive: Option<PathBuf>,
@@ -128,6 +131,7 @@ fn configured(arguments: ServeArguments) -> Result<Config> {
     config.database = arguments.database.unwrap_or(config.database);
     config.archive = arguments.archive.or(config.archive);
     config.object_store = arguments.object_store.or(config.object_store);
+    config.file_urls.extend(arguments.file_url);
     config.archive_retention = arguments.archive_retention.or(config.archive_retention);
     config.archive_base_interval = arguments.archive_base_interval.or(config.archive_base_interval);
     config.archive_verify_interval = arguments.archive_verify_interval.or(config.archive_verify_interval);

@@ -1,5 +1,6 @@
 //! One CSV file as a [`Source`].
 
+use crate::Input;
 use crate::Source;
 use crate::options::Options;
 use crate::pruning::Keep;
@@ -17,7 +18,6 @@ use orrery_plan::external::FileRows;
 use orrery_types::SqlType;
 use orrery_types::columns::Batch;
 use orrery_types::text::{self, FormatSettings};
-use std::fs::File;
 
 struct CsvFile {
     rows: Rows,
@@ -33,7 +33,7 @@ struct CsvFile {
 
 /// With `sampling` it reads rows to find the types, and cannot be read afterwards.
 pub(crate) fn open(
-    file: File,
+    file: Input,
     path: &str,
     setup: Setup<'_>,
     declared: Option<&[Field]>,

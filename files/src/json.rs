@@ -1,5 +1,6 @@
 //! One file of JSON objects as a [`Source`].
 
+use crate::Input;
 use crate::Source;
 use crate::options::Options;
 use crate::pruning::Keep;
@@ -13,7 +14,6 @@ use orrery_types::SqlType;
 use orrery_types::columns::Batch;
 use orrery_types::text::FormatSettings;
 use std::collections::BTreeMap;
-use std::fs::File;
 
 struct JsonFile {
     path: String,
@@ -29,7 +29,7 @@ struct JsonFile {
 
 /// Finds the keys and their types. The file cannot be read afterwards.
 pub(crate) fn inspect(
-    file: File,
+    file: Input,
     path: &str,
     setup: Setup<'_>,
     governor: &Governor,
@@ -57,7 +57,7 @@ pub(crate) fn inspect(
 
 /// Opens a file whose objects have these keys, or some of them.
 pub(crate) fn open(
-    file: File,
+    file: Input,
     path: &str,
     setup: Setup<'_>,
     keys: &[Field],

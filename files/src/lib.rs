@@ -3,6 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | `paths`, `options` | globs and Hive partitions; the named options |
+//! | `input`, `urls` | the bytes of a local or a remote file; the seam for the latter |
 //! | `table` | the columns of many files as those of one table |
 //! | `date_orders`, `notices` | what is decided once for all files; what was assumed |
 //! | `scan` | file after file, with what can be skipped ([`pruning`]) |
@@ -14,6 +15,7 @@ mod agreement;
 mod cast;
 mod csv;
 mod date_orders;
+mod input;
 mod json;
 mod notices;
 mod options;
@@ -24,15 +26,21 @@ mod table;
 pub mod text;
 mod text_rows;
 mod text_source;
+mod urls;
 
 pub use cast::cast_column;
+pub use input::Input;
 pub use options::{invalid_option, parse_count};
-pub use orrery_plan::external::{FileFormat, has_parquet_name, starts_as_parquet};
+pub use orrery_plan::external::{FileFormat, FileSink, has_parquet_name, starts_as_parquet};
+pub use paths::matcher;
 pub use text_rows::TextRows;
+pub use urls::{NoUrls, Opened, RangeReader, Urls};
 
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_plan::Field;
-use orrery_plan::external::{ExternalFiles, FileEncoder, FileOption, FileRequest, FileRows, FileTable};
+use orrery_plan::external::{
+    ExternalFiles, FileBytes, FileEncoder, FileOption, FileRequest, FileRows, FileTable,
+};
 use orrery_types::SqlType;
 use orrery_types::text::FormatSettings;
 use pruning::Keep;
@@ -41,9 +49,11 @@ use std::io::{BufRead, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-/// The files of this machine.
+/// The files of this machine, and those that URLs name.
+#[derive(Clone, Copy)]
 pub struct Files {
     pub formats: &'static dyn Formats,
+    pub urls: &'static dyn Urls,
 }
 
 /// One open file.
@@ -93,7 +103,7 @@ pub trait Formats: Send + Sync {
     fn open(
         &self,
         format: FileFormat,
-        _file: File,
+        _file: Input,
         _name: &str,
         _truncates_nanoseconds: bool,
     ) -> Result<Box<dyn Source>> {
@@ -133,7 +143,7 @@ impl Files {
         request: &FileRequest,
         governor: &Governor,
     ) -> Result<Arc<dyn FileTable>> {
-        Ok(Arc::new(table::FileSet::open(self.formats, directory, request, governor)?))
+        Ok(Arc::new(table::FileSet::open(*self, directory, request, governor)?))
     }
 }
 
@@ -144,6 +154,14 @@ impl ExternalFiles for Files {
 
     fn parquet_encoder(&self, fields: &[Field], options: &[FileOption]) -> Result<Box<dyn FileEncoder>> {
         self.formats.parquet_encoder(fields, options)
+    }
+
+    fn read_url(&self, url: &str, governor: &Governor) -> Result<Box<dyn FileBytes>> {
+        Ok(Box::new(Input::remote(self.urls.open(url, Some(governor))?, &input::Outage::default())))
+    }
+
+    fn write_url(&self, url: &str) -> Result<Box<dyn FileSink>> {
+        self.urls.create(url)
     }
 }
 

@@ -1,36 +1,52 @@
 //! Which files a statement means, and what their paths say: `year=2024/part.parquet` gives a column `year`, as in Hive.
 
+use crate::Urls;
 use crate::text::error::io_error;
 use crate::text::infer::ColumnType;
 use crate::text_source::sql_type;
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_plan::Field;
+use orrery_plan::external::is_url;
 use orrery_types::SqlType;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::Path;
 
-/// The files of these names and patterns, those of a pattern in alphabetical order. Errors: 58P01 if one has none; 0A000 for a URL.
-pub(crate) fn expand(directory: &Path, patterns: &[String], governor: &Governor) -> Result<Vec<String>> {
+/// Other programs hide their unfinished files and checksums behind a dot.
+const MATCHING: glob::MatchOptions = glob::MatchOptions {
+    case_sensitive: true,
+    require_literal_separator: true,
+    require_literal_leading_dot: true,
+};
+
+/// The files of these names and patterns, those of a pattern in alphabetical order. Errors: 58P01 if one has none; those of `urls`.
+pub(crate) fn expand(
+    directory: &Path,
+    urls: &dyn Urls,
+    patterns: &[String],
+    governor: &Governor,
+) -> Result<Vec<String>> {
     let mut paths = Vec::new();
     for pattern in patterns {
-        if pattern.split_once("://").is_some_and(|it| it.0.bytes().all(|it| it.is_ascii_alphanumeric())) {
-            return Err(Error::unsupported(format!("a URL as a file (\"{pattern}\")")));
+        if is_url(pattern) {
+            let found = urls.expand(pattern, governor)?;
+            if found.is_empty() {
+                return Err(no_match(pattern));
+            }
+            governor.hold(found.iter().map(|url| url.len() + size_of::<String>()).sum())?;
+            paths.extend(found);
+            continue;
         }
         if !pattern.contains(['*', '?', '[']) || directory.join(pattern).exists() {
             paths.push(pattern.clone());
             continue;
         }
-        let invalid = |why: &str| {
-            Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid pattern \"{pattern}\": {why}"))
-        };
-        // Other programs hide their unfinished files and checksums behind a dot.
-        let options = glob::MatchOptions { require_literal_leading_dot: true, ..glob::MatchOptions::new() };
+        let invalid = |why: &str| invalid_pattern(pattern, why);
         let before = paths.len();
         let start = if Path::new(pattern).is_absolute() { Path::new("") } else { directory };
         let full_pattern = Path::new(&glob::Pattern::escape(&start.to_string_lossy())).join(pattern);
         for found in
-            glob::glob_with(&full_pattern.to_string_lossy(), options).map_err(|error| invalid(error.msg))?
+            glob::glob_with(&full_pattern.to_string_lossy(), MATCHING).map_err(|error| invalid(error.msg))?
         {
             governor.check()?;
             let path = found.map_err(|error| io_error(&error.path().to_string_lossy(), error.error()))?;
@@ -41,13 +57,27 @@ pub(crate) fn expand(directory: &Path, patterns: &[String], governor: &Governor)
             }
         }
         if paths.len() == before {
-            return Err(Error::new(SqlState::UNDEFINED_FILE, format!("no file matches \"{pattern}\"")));
+            return Err(no_match(pattern));
         }
     }
     if paths.is_empty() {
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "the list of files is empty"));
     }
     Ok(paths)
+}
+
+/// Tells which names a pattern stands for, as it would among files. A name may be the pattern itself. Errors: 22023.
+pub fn matcher(pattern: &str) -> Result<impl Fn(&str) -> bool + use<>> {
+    let compiled = glob::Pattern::new(pattern).map_err(|error| invalid_pattern(pattern, error.msg))?;
+    Ok(move |name: &str| name == compiled.as_str() || compiled.matches_with(name, MATCHING))
+}
+
+fn invalid_pattern(pattern: &str, why: &str) -> Error {
+    Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid pattern \"{pattern}\": {why}"))
+}
+
+fn no_match(pattern: &str) -> Error {
+    Error::new(SqlState::UNDEFINED_FILE, format!("no file matches \"{pattern}\""))
 }
 
 /// Errors: 58P01, 58030; 42809 for a folder, a pipe or a device, which cannot be read twice and may never end.
@@ -81,6 +111,11 @@ pub(crate) fn is_same_file(a: &Path, b: &Path) -> bool {
 pub(crate) fn partition_values(path: &str) -> BTreeMap<String, Option<String>> {
     let decoded =
         |text: &str| percent_encoding::percent_decode_str(text).decode_utf8_lossy().replace('\0', "%00");
+    // What follows the path of a web address is no folder.
+    let path = path
+        .split_once('?')
+        .filter(|_| is_url(path) && path.starts_with("http"))
+        .map_or(path, |(path, _)| path);
     let pairs = path
         .rsplit(std::path::is_separator)
         .skip(1)

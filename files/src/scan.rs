@@ -105,10 +105,10 @@ impl FileRows for Scan {
         let Some((rows, values)) = &mut self.current else {
             let Some(path) = self.set.paths.get(self.next_file) else { return Ok(None) };
             self.next_file += 1;
-            self.current = self.open(path)?;
+            self.current = self.set.outage.overrule(self.open(path))?;
             return nothing();
         };
-        let Some(Batch { columns, row_count }) = rows.next_batch()? else {
+        let Some(Batch { columns, row_count }) = self.set.outage.overrule(rows.next_batch())? else {
             self.current = None;
             return nothing();
         };

@@ -5,14 +5,15 @@
 
 use crate::cast::common_type;
 use crate::date_orders::DateOrders;
+use crate::input::{Input, Outage};
 use crate::options::Options;
 use crate::scan::Scan;
 use crate::text::columns::{distinct_names, folded};
-use crate::{Formats, Source, csv, json, paths};
+use crate::{Files, Source, csv, json, paths};
 use orrery_base::limits::COLUMN_COUNT_MAX;
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_plan::Field;
-use orrery_plan::external::{Condition, FileFormat, FileRequest, FileRows, FileTable};
+use orrery_plan::external::{Condition, FileFormat, FileRequest, FileRows, FileTable, is_url};
 use orrery_types::SqlType;
 use orrery_types::text::FormatSettings;
 use std::fmt;
@@ -25,7 +26,8 @@ const BINARY_FILE_COUNT: usize = 64;
 
 /// See the module.
 pub(crate) struct FileSet {
-    formats: &'static dyn Formats,
+    host: Files,
+    pub(crate) outage: Outage,
     format: FileFormat,
     options: Options,
     /// Where relative paths start; empty for the working directory.
@@ -58,17 +60,18 @@ pub(crate) enum Origin {
 
 impl FileSet {
     pub(crate) fn open(
-        formats: &'static dyn Formats,
+        host: Files,
         directory: &Path,
         request: &FileRequest,
         governor: &Governor,
     ) -> Result<FileSet> {
         let mut set = FileSet {
-            formats,
+            host,
+            outage: Outage::default(),
             format: request.format,
             options: Options::of(request.format, &request.options)?,
             directory: directory.to_owned(),
-            paths: paths::expand(directory, &request.paths, governor)?,
+            paths: paths::expand(directory, host.urls, &request.paths, governor)?,
             stored: request.columns.clone().unwrap_or_default(),
             is_declared: request.columns.is_some(),
             has_schema: request.schema.is_some(),
@@ -77,7 +80,8 @@ impl FileSet {
             row_estimate: 0.0,
             notes: Vec::new(),
         };
-        let own_names = set.inspect(&request.types, governor)?;
+        let inspected = set.inspect(&request.types, governor);
+        let own_names = set.outage.overrule(inspected)?;
         set.list_columns(&own_names)?;
         for told in &request.types {
             let place = set.find(&told.name).ok_or_else(|| set.no_column(&told.name))?;
@@ -87,7 +91,8 @@ impl FileSet {
             set.keep_only(schema)?;
         }
         if set.is_text() && set.options.reading.date_order.is_none() {
-            set.options.date_orders = DateOrders::of(&set, set.options.sample_row_count, governor)?;
+            set.options.date_orders =
+                set.outage.overrule(DateOrders::of(&set, set.options.sample_row_count, governor))?;
         }
         match set.fields.len() {
             0 => Err(Error::new(SqlState::BAD_COPY_FILE_FORMAT, format!("{} has no columns", set.paths[0]))),
@@ -263,21 +268,25 @@ impl FileSet {
 
     /// Opens a file: with a governor to find its types, without one to read it.
     pub(crate) fn source(&self, path: &str, sampling: Option<&Governor>) -> Result<Box<dyn Source>> {
-        let (file, options) = (paths::open(&self.directory, path)?, &self.options);
+        let file = match is_url(path) {
+            true => Input::remote(self.host.urls.open(path, sampling)?, &self.outage),
+            false => Input::Local(paths::open(&self.directory, path)?),
+        };
+        let options = &self.options;
         let declared = self.is_declared.then_some(&self.stored[..]);
         match (self.format, sampling) {
-            (FileFormat::Csv, _) => csv::open(file, path, (options, self.formats), declared, sampling),
+            (FileFormat::Csv, _) => csv::open(file, path, (options, self.host.formats), declared, sampling),
             (FileFormat::Json, Some(governor)) => {
-                json::inspect(file, path, (options, self.formats), governor)
+                json::inspect(file, path, (options, self.host.formats), governor)
             }
             (FileFormat::Json, None) => json::open(
                 file,
                 path,
-                (options, self.formats),
+                (options, self.host.formats),
                 &self.stored,
                 self.is_declared || self.has_schema,
             ),
-            (format, _) => self.formats.open(format, file, path, options.truncates_nanoseconds),
+            (format, _) => self.host.formats.open(format, file, path, options.truncates_nanoseconds),
         }
     }
 
@@ -359,9 +368,10 @@ impl FileTable for FileSet {
     }
 
     fn has_file(&self, path: &str) -> bool {
-        self.paths
-            .iter()
-            .any(|own| paths::is_same_file(&self.directory.join(path), &self.directory.join(own)))
+        self.paths.iter().any(|own| {
+            is_url(own) && own == path
+                || paths::is_same_file(&self.directory.join(path), &self.directory.join(own))
+        })
     }
 
     fn report_to(&self, reporter: orrery_plan::external::Reporter) {

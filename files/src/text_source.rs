@@ -1,6 +1,7 @@
 //! What the sources of CSV and JSON share: a sample of rows, and batches of values that were texts.
 
 use crate::Formats;
+use crate::Input;
 use crate::options::Options;
 use crate::text::columns::Column;
 use crate::text::convert::Conversion;
@@ -12,7 +13,6 @@ use orrery_plan::Field;
 use orrery_types::SqlType;
 use orrery_types::columns::{Batch, ColumnBuilder};
 use orrery_types::text::FormatSettings;
-use std::fs::File;
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -27,7 +27,7 @@ pub(crate) struct Progress {
     file_bytes: u64,
 }
 
-struct Counted(File, Progress);
+struct Counted(Input, Progress);
 
 impl Read for Counted {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
@@ -43,9 +43,8 @@ impl Progress {
     }
 }
 
-pub(crate) fn open_text(file: File, path: &str, (options, formats): Setup<'_>) -> Result<(Text, Progress)> {
-    let progress =
-        Progress { read_bytes: Arc::default(), file_bytes: file.metadata().map_or(0, |it| it.len()) };
+pub(crate) fn open_text(file: Input, path: &str, (options, formats): Setup<'_>) -> Result<(Text, Progress)> {
+    let progress = Progress { read_bytes: Arc::default(), file_bytes: file.byte_count().unwrap_or(0) };
     let raw = Box::new(Counted(file, progress.clone()));
     Ok((Text::open(raw, options.reading.encoding.as_deref(), path, formats)?, progress))
 }

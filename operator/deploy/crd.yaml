@@ -36,6 +36,8 @@ spec:
               x-kubernetes-validations:
                 - rule: has(self.tlsSecret) == has(oldSelf.tlsSecret)
                   message: tlsSecret cannot be added or removed
+                - rule: "!has(self.backup) || !has(self.backup.url) || has(self.backup.credentialsSecret) || has(self.serviceAccountName)"
+                  message: for backup.url, give either backup.credentialsSecret or serviceAccountName
               properties:
                 image: { type: string, minLength: 1, description: The server's image. A change upgrades the nodes one at a time. }
                 size: { type: integer, minimum: 3, maximum: 15, default: 3, description: The number of nodes. With autoscaling only the initial one. }
@@ -55,10 +57,10 @@ spec:
                   description: Continuous backup to a bucket or to a ReadWriteMany volume.
                   type: object
                   x-kubernetes-validations:
-                    - rule: has(self.url) != has(self.claim) && has(self.url) == has(self.credentialsSecret)
-                      message: give either url and credentialsSecret, or claim
+                    - rule: has(self.url) != has(self.claim) && (has(self.url) || !has(self.credentialsSecret))
+                      message: give either url, perhaps with credentialsSecret, or claim
                   properties:
-                    url: { type: string, pattern: "^s3://[^/]" }
+                    url: { type: string, pattern: "^(s3|gs|az)://[^/]" }
                     credentialsSecret: { type: string, minLength: 1 }
                     claim: { type: string, minLength: 1 }
                     retention: { type: string, pattern: &duration "^(off|[1-9][0-9]*(ms|s|min|h|d))$", default: 7d }
@@ -75,6 +77,7 @@ spec:
                     className: { type: string }
                 config: { type: string, description: The text of the server's configuration file. }
                 tlsSecret: { type: string, minLength: 1, description: A kubernetes.io/tls Secret that is valid for NAME.NAMESPACE.svc. }
+                serviceAccountName: { type: string, minLength: 1, description: The nodes' service account. A cloud can bind it to a role for the bucket. }
                 operatorRole: { type: string, minLength: 1, default: orrery, description: The role with which the operator reads shards and forecasts. }
                 minReadySeconds: { type: integer, minimum: 0, default: 30, description: How long all other nodes must have been ready before one is stopped. }
                 paused: { type: boolean, description: The operator only reports. }

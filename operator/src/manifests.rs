@@ -107,6 +107,7 @@ impl Manifests<'_> {
             json!({ "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": apart } });
         let mut pod = json!({
             "terminationGracePeriodSeconds": 120,
+            "serviceAccountName": self.spec.service_account_name,
             "automountServiceAccountToken": false,
             "enableServiceLinks": false,
             "imagePullSecrets": self.spec.image_pull_secrets,

@@ -28,6 +28,7 @@ pub struct Spec {
     pub storage: Storage,
     pub config: String,
     pub tls_secret: Option<String>,
+    pub service_account_name: Option<String>,
     pub operator_role: String,
     pub min_ready_seconds: i64,
     pub paused: bool,

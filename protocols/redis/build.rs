@@ -2,5 +2,5 @@
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
-    lua_src::Build::new().build(lua_src::Lua54).print_cargo_metadata();
+    lua_src::Build::new().build(lua_src::Lua51).print_cargo_metadata();
 }

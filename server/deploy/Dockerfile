@@ -2,6 +2,8 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
+# The repository asks for the toolchain `stable`, which would replace the one of this image.
+ENV RUSTUP_TOOLCHAIN=$RUST_VERSION
 # For `orrery --version`: --build-arg ORRERY_COMMIT=$(git rev-parse --short=8 HEAD)
 ARG ORRERY_COMMIT
 RUN cargo build --locked --profile dist -p orrery-cli --features full

@@ -98,6 +98,8 @@ pub struct Config {
     pub database: String,
     /// For tables of the tier `object`: `s3://BUCKET/PREFIX`.
     pub object_store: Option<String>,
+    /// The prefixes of the URLs that statements may read and write as files.
+    pub file_urls: Vec<String>,
     /// Continuous backup, for any server: a directory, or `s3://BUCKET/PREFIX`.
     pub archive: Option<PathBuf>,
     /// How far back the archive can be restored, as `7d`.
@@ -160,6 +162,7 @@ impl Default for Config {
             node: None,
             archive: None,
             object_store: None,
+            file_urls: Vec::new(),
             archive_retention: None,
             archive_base_interval: None,
             archive_verify_interval: None,
@@ -266,6 +269,7 @@ impl Config {
             options,
             log_format,
             object_store,
+            file_urls,
             archive_retention,
             archive_base_interval,
             archive_verify_interval,

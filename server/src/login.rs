@@ -24,6 +24,16 @@ use orrery_wire::{CancelKey, Channel, Transport};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+/// How a client comes to act as a role.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Admittance {
+    Login,
+    /// See [`Grant::is_assumed_role`].
+    AssumedRole,
+    /// From another node.
+    Forwarded,
+}
+
 impl Server {
     /// Has the client prove who it is, as the rules ask, and starts its session. Errors: 28000, 28P01, 53400, 08P01, 08006; after the
     /// proof, those of [`Server::let_in`].
@@ -161,7 +171,12 @@ impl Server {
         if self.cluster.is_some() {
             self.catch_up_for(&database, &settings).await?;
         }
-        let mut role = self.role_to_enter(&database, &user, key.is_some()).await?;
+        let entry = match &grant {
+            _ if key.is_some() => Admittance::Forwarded,
+            Some(grant) if grant.is_assumed_role => Admittance::AssumedRole,
+            _ => Admittance::Login,
+        };
+        let mut role = self.role_to_enter(&database, &user, entry).await?;
         let (mut runner, meter) = (database.runner(), self.databases.meter(&database));
         let (quotas, is_own) = (runner.run(database.engine.refresh_quotas(role.key)).await?, key.is_none());
         let connections = quotas.connections.filter(|_| is_own).and_then(|it| u32::try_from(it).ok());
@@ -312,7 +327,7 @@ impl Server {
         &self,
         database: &Database,
         user: &str,
-        is_forwarded: bool,
+        entry: Admittance,
     ) -> Result<Credentials> {
         let mut role = database.runner().run(database.engine.credentials(user)).await?;
         if role.is_none() && user == self.owner {
@@ -322,11 +337,11 @@ impl Server {
         match role {
             None => Err(unauthorized(format!("role \"{user}\" does not exist"))),
             // Its own node has let it in, and rules for logins do not end a session.
-            Some(mut role) if is_forwarded => {
+            Some(mut role) if entry == Admittance::Forwarded => {
                 (role.connection_limit, role.database.connection_limit) = (None, None);
                 Ok(role)
             }
-            Some(role) if !role.can_login => {
+            Some(role) if !role.can_login && entry == Admittance::Login => {
                 Err(unauthorized(format!("role \"{user}\" is not permitted to log in")))
             }
             Some(role) if role.database.refuses_connections => {

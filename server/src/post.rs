@@ -1,39 +1,48 @@
 //! A URL that the operator has configured, to which requests are posted: a language model, or a collector of traces.
 
-use crate::archive::HttpClient;
 use crate::config::invalid;
 use axum::body::Bytes;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Uri};
 use orrery_base::Result;
+use orrery_cloud::http::{self, Client, HeaderMap, HeaderName, HeaderValue, Redirects, Reply, Route, Url};
+use std::path::Path;
 use std::time::Duration;
 
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
+/// The pauses before a request is sent again, unless the response names one.
+const BACKOFF_SECONDS: [u64; 3] = [1, 2, 4];
 
 pub(crate) struct Target {
-    client: HttpClient,
-    path: Uri,
+    client: Client,
+    url: Url,
     headers: HeaderMap,
+    /// For one whole exchange.
+    timeout: Duration,
+}
+
+/// Which failures are worth another attempt.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Retry {
+    /// Only a response that says so, since somebody waits for the answer. No pause is longer than the timeout.
+    WhenBusy,
+    WhenBusyOrUnreachable,
 }
 
 impl Target {
     /// Appends `suffix` to the URL's path. Errors: F0000, without the URL, which may hold a secret.
     pub(crate) fn new(url: &str, suffix: &str, ca_file: Option<String>, timeout: Duration) -> Result<Target> {
-        let malformed = || invalid("the URL must be https://HOST[:PORT]/PATH or http://HOST[:PORT]/PATH");
-        let uri: Uri = url.parse().map_err(|_| malformed())?;
-        let scheme = uri.scheme_str().filter(|it| ["http", "https"].contains(it));
-        let authority = uri
-            .authority()
-            .filter(|it| !it.as_str().contains('@') && (it.port().is_some() || it.host() == it.as_str()));
-        let (scheme, authority) = scheme.zip(authority).ok_or_else(malformed)?;
-        let mut client = HttpClient::new(&format!("{scheme}://{authority}"), ca_file)?;
-        (client.response_bytes_max, client.timeout) = (RESPONSE_BYTES_MAX, timeout);
-        let base = if suffix.is_empty() { uri.path() } else { uri.path().trim_end_matches('/') };
-        let query = uri.query().map_or_else(String::new, |it| format!("?{it}"));
-        let path = format!("{base}{suffix}{query}").parse().map_err(|_| malformed())?;
-        let mut target = Target { client, path, headers: HeaderMap::new() };
-        target.set_header("host", authority.as_str())?;
-        target.set_header("user-agent", concat!("orrery/", env!("CARGO_PKG_VERSION")))?;
-        Ok(target)
+        let is_plain = |url: &Url| {
+            matches!(url.scheme(), "http" | "https") && url.username().is_empty() && url.password().is_none()
+        };
+        let url = Url::parse(url).ok().filter(is_plain);
+        let mut url = url
+            .ok_or_else(|| invalid("the URL must be https://HOST[:PORT]/PATH or http://HOST[:PORT]/PATH"))?;
+        if !suffix.is_empty() {
+            url.set_path(&format!("{}{suffix}", url.path().trim_end_matches('/')));
+        }
+        let ca_file = ca_file.as_ref().map(Path::new).filter(|_| url.scheme() == "https");
+        // The headers may hold keys, so they go to no other address.
+        let client = http::client(ca_file, Route::to(&url), Redirects::none())?;
+        Ok(Target { client, url, headers: HeaderMap::new(), timeout })
     }
 
     /// Errors: F0000.
@@ -45,12 +54,24 @@ impl Target {
         Ok(())
     }
 
-    /// The timeout holds for the whole exchange.
-    pub(crate) async fn post(&self, body: Bytes) -> std::io::Result<Response<Vec<u8>>> {
-        let mut request = Request::new(body);
-        *request.method_mut() = Method::POST;
-        *request.uri_mut() = self.path.clone();
-        *request.headers_mut() = self.headers.clone();
-        tokio::time::timeout(self.client.timeout, self.client.send(request)).await?
+    /// Returns the last attempt's response, or why there is none.
+    pub(crate) async fn post(&self, body: Bytes, retry: Retry) -> Result<Reply, String> {
+        let mut backoff = BACKOFF_SECONDS.into_iter().map(Duration::from_secs);
+        loop {
+            let request =
+                self.client.post(self.url.clone()).headers(self.headers.clone()).timeout(self.timeout);
+            let outcome = http::exchange(request.body(body.clone()), RESPONSE_BYTES_MAX).await;
+            let pause = match &outcome {
+                Ok(reply) if http::is_transient(reply.status) => {
+                    backoff.next().map(|usual| http::retry_after(&reply.headers).unwrap_or(usual))
+                }
+                Err(_) if retry == Retry::WhenBusyOrUnreachable => backoff.next(),
+                _ => None,
+            };
+            match pause.filter(|pause| retry != Retry::WhenBusy || *pause <= self.timeout) {
+                Some(pause) => tokio::time::sleep(pause).await,
+                None => return outcome,
+            }
+        }
     }
 }

@@ -77,6 +77,7 @@ pub struct Server {
     pub(crate) descriptors: Arc<Descriptors>,
     pub(crate) metrics: Metrics,
     pub(crate) redis: orrery_redis::Hub,
+    pub(crate) flight_logins: crate::protocols::flight::Logins,
     pub(crate) archive: std::sync::OnceLock<Arc<crate::archive::Archive>>,
     pub(crate) traces: std::sync::OnceLock<Arc<crate::traces::Exporter>>,
     /// Held while an MCP client's trial has its copy.
@@ -98,15 +99,7 @@ impl Server {
     ) -> Result<Arc<Server>> {
         let loaded = Loaded::new(config.clone(), &[])?;
         let cluster = ClusterNode::new(&config, platform.clone())?;
-        let databases = Databases::new(
-            platform.clone(),
-            storage.into(),
-            config.database_options()?,
-            config.locale()?,
-            config.gpu()?,
-            config.max_connections,
-            cluster.clone(),
-        )?;
+        let databases = Databases::new(platform.clone(), storage.into(), &config, cluster.clone())?;
         *lock(&databases.user_limits) = config.user_limits();
         if cluster.is_none() {
             databases.start(owner, &config).await?;
@@ -125,6 +118,7 @@ impl Server {
             traces: Default::default(),
             trial_turn: Default::default(),
             redis: Default::default(),
+            flight_logins: Default::default(),
             started: platform.now(),
             loaded: Mutex::new(loaded),
             reload_count: AtomicU64::new(0),

@@ -4,13 +4,13 @@ use crate::config::{Config, invalid};
 use crate::platform::Stream;
 use orrery_base::Result;
 use orrery_engine::Encryption;
-use ring::digest::{SHA256, SHA384, SHA512, digest};
+use orrery_tls::Certificate;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, alg_id};
+use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -39,18 +39,15 @@ impl Tls {
     /// Reads a chain of certificates, the server's first, and its key. Errors: F0000.
     pub(crate) fn load(chain: &Path, key: &Path, config: &Config) -> Result<Tls> {
         let certificates = read_pem::<CertificateDer<'_>>(chain, "certificate")?;
-        let own = &certificates[0];
-        let end_point = end_point(own);
+        let own = Certificate::parse(&certificates[0]);
+        let own = own.ok_or_else(|| unusable(chain, &"its first certificate is malformed"))?;
+        let end_point = own.end_point();
         let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| unusable(key, &error))?;
-        #[expect(
-            deprecated,
-            reason = "it has no post-quantum key exchange, but builds in a third of the time"
-        )]
-        let provider = Arc::new(crypto::ring::default_provider());
+        let provider = orrery_tls::provider();
         let kinds = "it is no key of RSA (2,048 bits or more), ECDSA (P-256, P-384) or Ed25519";
         let signer = provider.key_provider.load_private_key(secret).map_err(|_| unusable(key, &kinds))?;
         // The library's own comparison would parse the certificate, and knows only X.509 version 3.
-        if signer.public_key().is_some_and(|public| !has_key(own, &public)) {
+        if signer.public_key().is_some_and(|public| own.public_key_info().as_deref() != Some(&*public)) {
             return Err(unusable(
                 key,
                 &format!("it is not the key of the first certificate in {}", chain.display()),
@@ -112,10 +109,7 @@ fn client_verifier(
 
 /// At least one.
 fn read_pem<T: PemObject>(path: &Path, what: &str) -> Result<Vec<T>> {
-    match T::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
-        Ok(all) if all.is_empty() => Err(unusable(path, &format!("it has no {what}"))),
-        read => read.map_err(|error| unusable(path, &error)),
-    }
+    orrery_tls::read_pem(path, what).map_err(invalid)
 }
 
 fn unusable(path: &Path, why: &dyn std::fmt::Display) -> orrery_base::Error {
@@ -134,27 +128,6 @@ pub(crate) fn negotiated(connection: &ServerConnection) -> Secured {
         key_bits: if cipher.contains("AES_128") { 128 } else { 256 },
     };
     let client_name =
-        connection.peer_certificates().and_then(|it| crate::auth::der::common_name(it.first()?));
+        connection.peer_certificates().and_then(|chain| Certificate::parse(chain.first()?)?.common_name());
     Secured { encryption, client_name }
-}
-
-/// Whether a certificate is for a public key, which is given as its SubjectPublicKeyInfo.
-fn has_key(certificate: &[u8], public: &[u8]) -> bool {
-    certificate.windows(public.len().max(1)).any(|it| it == public)
-}
-
-/// The certificate's hash by the function that its signature uses (RFC 5929, 4.1).
-fn end_point(certificate: &[u8]) -> Option<Vec<u8>> {
-    // Only the version and a serial number of at most 20 bytes stand before the signature's algorithm.
-    let head = certificate.get(..64)?;
-    let hashes = [
-        (alg_id::RSA_PKCS1_SHA256, &SHA256),
-        (alg_id::RSA_PKCS1_SHA384, &SHA384),
-        (alg_id::RSA_PKCS1_SHA512, &SHA512),
-        (alg_id::ECDSA_SHA256, &SHA256),
-        (alg_id::ECDSA_SHA384, &SHA384),
-        (alg_id::ECDSA_SHA512, &SHA512),
-    ];
-    let (_, hash) = hashes.iter().find(|(id, _)| head.windows(id.len()).any(|it| it == id.as_ref()))?;
-    Some(digest(hash, certificate).as_ref().to_vec())
 }

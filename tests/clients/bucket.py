@@ -1,14 +1,18 @@
-"""An S3 bucket in memory that fails on demand, and a plain server that archives."""
+"""A bucket in memory that speaks as S3 or Google Cloud Storage and fails on demand, and a plain server that archives."""
 
 import hashlib
+import itertools
 import json
 import os
 import re
 import subprocess
 import threading
+import time
 import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from email.message import Message
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -19,6 +23,8 @@ from nodes import HOST, until
 
 # Small, so that listings have several pages.
 PAGE_SIZE = 3
+# The caller's settings must not lead a program off this machine.
+CLOUD_VARIABLE = re.compile(r"(AWS|GOOGLE|AZURE)_.*|.*_PROXY", re.IGNORECASE)
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -26,22 +32,106 @@ def etag(body: bytes) -> str:
     return f'"{hashlib.md5(body).hexdigest()}"'
 
 
+@dataclass
+class Asked:
+    method: str
+    key: str
+    query: dict[str, str]
+    headers: Message
+    body: bytes
+
+
+@dataclass
+class Answer:
+    status: int
+    body: bytes = b""
+    headers: dict[str, str] = field(default_factory=dict)
+    # The connection is closed after so many bytes of the body.
+    cut_at: int | None = None
+    delay_seconds: float = 0
+
+
+def refusal(status: int, code: str) -> Answer:
+    return Answer(status, f"<Error><Code>{code}</Code></Error>".encode())
+
+
 class Bucket(ThreadingHTTPServer):
     def __init__(self) -> None:
         super().__init__((HOST, 0), Handler)
+        self.url = f"http://{HOST}:{self.server_port}"
         self.objects: dict[str, bytes] = {}
+        self.generations: dict[str, int] = {}
+        self.uploads: dict[str, dict[int, bytes]] = {}
+        self.numbers = itertools.count(2)
         self.lock = threading.Lock()
         self.is_down = False
-        self.range_count = 0
+        self.request_count = self.range_count = self.received_bytes = self.sent_bytes = 0
+        # It may answer in the bucket's place.
+        self.fault: Callable[[Asked], Answer | None] = lambda _: None
         # Called after each request has taken effect. If it returns true, the answer is lost.
         self.after: Callable[[], bool] = lambda: False
 
+    def perform(self, asked: Asked) -> Answer:
+        if self.is_down:
+            return refusal(503, "SlowDown")
+        if "list-type" in asked.query:
+            return Answer(200, self.listing(asked.query))
+        if "uploads" in asked.query or "uploadId" in asked.query:
+            return self.upload_in_parts(asked)
+        if asked.method == "DELETE":
+            self.objects.pop(asked.key, None)
+            return Answer(204)
+        if asked.method == "PUT":
+            return self.write(asked, asked.body)
+        if asked.key not in self.objects:
+            return refusal(404, "NoSuchKey")
+        body, headers = self.objects[asked.key], self.describe(asked.key)
+        if asked.headers["If-Match"] not in (None, etag(body)):
+            return Answer(412)
+        if span := re.fullmatch(r"bytes=(\d+)-(\d+)", asked.headers["Range"] or ""):
+            self.range_count += 1
+            first, last = int(span[1]), min(int(span[2]), len(body) - 1)
+            return Answer(206, body[first : last + 1], headers | {"Content-Range": f"bytes {first}-{last}/{len(body)}"})
+        return Answer(200, body, headers)
+
+    def write(self, asked: Asked, body: bytes) -> Answer:
+        old = self.objects.get(asked.key)
+        generation = "0" if old is None else str(self.generations.get(asked.key))
+        if (
+            asked.headers["If-Match"] not in (None, etag(old or b""))
+            or (asked.headers["If-None-Match"] and old is not None)
+            or asked.headers["x-goog-if-generation-match"] not in (None, generation)
+        ):
+            return Answer(412)
+        self.objects[asked.key], self.generations[asked.key] = body, next(self.numbers)
+        return Answer(200, b"", self.describe(asked.key))
+
+    def describe(self, key: str) -> dict[str, str]:
+        generation = str(self.generations.get(key))
+        return {"ETag": etag(self.objects[key]), "Last-Modified": "Thu, 01 Jan 2026 00:00:00 GMT", "x-goog-generation": generation}
+
+    def upload_in_parts(self, asked: Asked) -> Answer:
+        if "uploads" in asked.query:
+            self.uploads[name := str(next(self.numbers))] = {}
+            return Answer(200, f"<InitiateMultipartUploadResult><UploadId>{name}</UploadId></InitiateMultipartUploadResult>".encode())
+        if asked.method == "PUT":
+            self.uploads[asked.query["uploadId"]][int(asked.query["partNumber"])] = asked.body
+            return Answer(200, b"", {"ETag": etag(asked.body), "x-amz-checksum-sha256": asked.headers["x-amz-checksum-sha256"]})
+        parts = self.uploads.pop(asked.query["uploadId"])
+        if asked.method == "DELETE":
+            return Answer(204)
+        tag = self.write(asked, b"".join(parts[number] for number in sorted(parts))).headers["ETag"]
+        return Answer(200, f"<CompleteMultipartUploadResult><ETag>{tag}</ETag></CompleteMultipartUploadResult>".encode())
+
     def listing(self, query: dict[str, str]) -> bytes:
-        prefix = query["prefix"]
-        names = {prefix + "".join(key[len(prefix) :].partition("/")[:2]) for key in self.objects if key.startswith(prefix)}
-        page = sorted(it for it in names if it > query.get("continuation-token", ""))[:PAGE_SIZE]
-        folder, file = "<CommonPrefixes><Prefix>{}</Prefix></CommonPrefixes>", "<Contents><Key>{}</Key></Contents>"
-        items = "".join((folder if it.endswith("/") else file).format(it) for it in page)
+        prefix = query.get("prefix", "")
+        names = {key for key in self.objects if key.startswith(prefix)}
+        if "delimiter" in query:
+            names = {prefix + "".join(key[len(prefix) :].partition("/")[:2]) for key in names}
+        page = sorted(name for name in names if name > query.get("continuation-token", ""))[:PAGE_SIZE]
+        folder = "<CommonPrefixes><Prefix>{}</Prefix></CommonPrefixes>"
+        file = "<Contents><Key>{}</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>"
+        items = "".join((folder if name.endswith("/") else file).format(name) for name in sorted(page, key=lambda name: name[-1] == "/"))
         more = f"<NextContinuationToken>{page[-1]}</NextContinuationToken>" if len(page) == PAGE_SIZE else ""
         return f"<ListBucketResult><Prefix>{prefix}</Prefix>{items}{more}</ListBucketResult>".encode()
 
@@ -49,42 +139,28 @@ class Bucket(ThreadingHTTPServer):
 class Handler(BaseHTTPRequestHandler):
     server: Bucket
 
-    def perform(self, body: bytes) -> tuple[int, bytes]:
-        url, objects = urlsplit(self.path), self.server.objects
-        key = unquote(url.path).removeprefix("/backups/")
-        if self.server.is_down:
-            return 503, b"<Error><Code>SlowDown</Code></Error>"
-        if url.query:
-            return 200, self.server.listing(dict(parse_qsl(url.query)))
-        if key in objects and (span := re.fullmatch(r"bytes=(\d+)-(\d+)", self.headers["Range"] or "")):
-            self.server.range_count += 1
-            return 206, objects[key][int(span[1]) : int(span[2]) + 1]
-        if self.command == "GET":
-            return (200, objects[key]) if key in objects else (404, b"<Error><Code>NoSuchKey</Code></Error>")
-        if self.command == "DELETE":
-            objects.pop(key, None)
-            return 204, b""
-        if self.headers["If-Match"] not in (None, etag(objects.get(key, b""))) or self.headers["If-None-Match"] and key in objects:
-            return 412, b""
-        objects[key] = body
-        return 200, b""
-
     def do_GET(self) -> None:
-        length = int(self.headers["Content-Length"] or 0)
+        bucket, url, length = self.server, urlsplit(self.path), int(self.headers["Content-Length"] or 0)
         with suppress(ConnectionError):
             if len(body := self.rfile.read(length)) < length:
                 return
-            with self.server.lock:
-                status, answer = self.perform(body)
-                if self.server.after():
+            asked = Asked(self.command, unquote(url.path).removeprefix("/backups/"), dict(parse_qsl(url.query, True)), self.headers, body)
+            with bucket.lock:
+                answer = bucket.fault(asked) or bucket.perform(asked)
+                sent = b"" if self.command == "HEAD" else answer.body[: answer.cut_at]
+                bucket.request_count += 1
+                bucket.received_bytes += length
+                bucket.sent_bytes += len(sent)
+                if bucket.after():
                     return
-            self.send_response_only(status)
-            self.send_header("ETag", etag(body or answer))
-            self.send_header("Content-Length", str(len(answer)))
+            time.sleep(answer.delay_seconds)
+            self.send_response_only(answer.status)
+            for name, value in (answer.headers | {"Content-Length": str(len(answer.body))}).items():
+                self.send_header(name, value)
             self.end_headers()
-            self.wfile.write(answer)
+            self.wfile.write(sent)
 
-    do_PUT = do_DELETE = do_GET
+    do_PUT = do_POST = do_DELETE = do_HEAD = do_GET
 
 
 class Site:
@@ -92,8 +168,9 @@ class Site:
 
     def __init__(self, home: Path, bucket: Bucket) -> None:
         self.home, self.bucket, self.archive = home, bucket, "s3://backups/site"
-        self.environment = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
-        self.environment.update(AWS_ENDPOINT_URL=f"http://{HOST}:{bucket.server_port}", AWS_ACCESS_KEY_ID="id", AWS_SECRET_ACCESS_KEY="key")
+        self.environment = {name: value for name, value in os.environ.items() if not CLOUD_VARIABLE.fullmatch(name)}
+        self.environment.update(AWS_ENDPOINT_URL=bucket.url, AWS_ACCESS_KEY_ID="id", AWS_SECRET_ACCESS_KEY="key")
+        self.environment.update(AWS_EC2_METADATA_DISABLED="true")
         self.processes: list[subprocess.Popen[str]] = []
         self.restore_count = 0
 

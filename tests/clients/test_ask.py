@@ -91,6 +91,12 @@ def test_failures_of_the_endpoint(site, model):
     assert ask(site, url=model.url).status == ask(site, question=" ").status == 400
 
 
+def test_a_busy_endpoint_is_asked_again(site, model):
+    model.will_say("SELECT 1")
+    model.replies.insert(0, (429, b""))
+    assert ask(site).status == 200 and len(model.requests) == 2
+
+
 def test_without_an_endpoint_it_says_how_to_set_one(tmp_path):
     assert "ORRERY_ASK_URL" in shell(None, "\\ask who?").stderr
     with site_in(tmp_path) as site:

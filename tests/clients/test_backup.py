@@ -69,7 +69,7 @@ def test_an_outage_stops_no_commit_and_leaves_no_gap(site: Site) -> None:
     for end in (Archiver.kill, Archiver.stop):
         server.sql(LARGE, "CHECKPOINT", ROW, "CHECKPOINT", "CHECKPOINT")
         moments.append(server.now())
-        assert "503 Service Unavailable SlowDown" in server.alert("storage")
+        assert "503 Service Unavailable: SlowDown" in server.alert("storage")
         end(server)
         server = Archiver(site)
     site.bucket.is_down = False
@@ -94,6 +94,7 @@ def test_a_gap_and_a_second_writer_are_alerts(site: Site) -> None:
     assert "has a gap at that time" in site.restored(COUNT, "--to", moment)
     clone = Archiver(site, data="clone")
     clone.sql(LARGE)
+    server.sql("CREATE TABLE awake ()")
     assert "second writer is refused" in clone.alert("second_writer")
     server.stop()
     clone.alert("lag")
@@ -290,7 +291,7 @@ def seaweed(site: Site) -> Iterator[Site]:
     identity = {"name": "test", "credentials": [{"accessKey": "id", "secretKey": secret}], "actions": ["Admin", "Read", "Write", "List"]}
     (site.home / "s3.json").write_text(json.dumps({"identities": [identity]}))
     request = "openssl req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out s3.pem -subj /CN=test"
-    run(*f"{request} -addext subjectAltName=IP:{HOST} -addext basicConstraints=CA:false".split(), folder=site.home)
+    run(*f"{request} -addext subjectAltName=IP:{HOST}".split(), folder=site.home)
     flags = [f"-{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
     command = f"weed server -dir=. -ip={HOST} -ip.bind={HOST} -s3.ip.bind={HOST} -master.telemetry=false -master.volumeSizeLimitMB=64"
     command += " -volume.max=32 -s3 -s3.config=s3.json -s3.cert.file=s3.pem -s3.key.file=key.pem -s3.port.iceberg=0 "
@@ -316,7 +317,12 @@ def test_seaweedfs(seaweed: Site) -> None:
     until(lambda: not server.status()["alerts"])
     server.kill()
     assert seaweed.restored(COUNT) == "4000"
-    seaweed.environment["AWS_SECRET_ACCESS_KEY"] = "wrong"
+    secret, seaweed.environment["AWS_SECRET_ACCESS_KEY"] = seaweed.environment["AWS_SECRET_ACCESS_KEY"], "wrong"
     assert "SignatureDoesNotMatch" in Archiver(seaweed).alert("storage")
+    seaweed.environment["AWS_SECRET_ACCESS_KEY"] = secret
+    url = "s3://backups/files/é a=1/t.parquet"
+    wide = "SELECT n, sha512(n::text::bytea) FROM generate_series(1, 600000) n"
+    assert seaweed.orrery(":memory:", "-c", f"COPY ({wide}) TO '{url}'") == "COPY 600000"
+    assert seaweed.orrery(":memory:", "-At", "-c", "SELECT max(n) FROM 's3://backups/files/**/*.parquet'") == "600000"
     del seaweed.environment["AWS_CA_BUNDLE"]
     assert "invalid peer certificate" in seaweed.restored(COUNT)

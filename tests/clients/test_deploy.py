@@ -38,8 +38,10 @@ def test_compose_reads_its_files() -> None:
 
 def test_the_api_server_takes_every_option(kubernetes: Kubernetes) -> None:
     assert "0 chart(s) failed" in kubernetes.helm("lint", "--strict", CHART)
-    for wrong in ("replicas=0", "antiAffinity=maybe", "archive.url=/somewhere"):
+    for wrong in ("replicas=0", "antiAffinity=maybe", "archive.url=/somewhere", "archive.url=s3://backups"):
         assert "must be" in kubernetes.helm("template", CHART, "--set", wrong)
+    by_role = kubernetes.helm("template", CHART, "--set", "archive.url=gs://backups/shop,serviceAccountName=backup,podLabels.team=db")
+    assert 'serviceAccountName: "backup"' in by_role and '"team":"db"' in by_role
     values = """archive.url=s3://backups/shop archive.credentialsSecret=aws tlsSecret=tls antiAffinity=required storage.className=fast
         cluster.existingKeySecret=key image.pullSecrets[0].name=pull extraEnv[0].name=A extraEnv[0].value=b extraArgs[0]=--database=shop
         nodeSelector.disk=ssd tolerations[0].operator=Exists podAnnotations.a=b service.annotations.a=b service.type=NodePort"""

@@ -135,6 +135,7 @@ def test_mistakes_are_refused_or_reported(shop):
     shop.reaches("Ready=False Error: .*colour")
 
     passed_on = {"tolerations": [{"operator": "Exists"}], "nodeSelector": {"disk": "ssd"}, "imagePullSecrets": [{"name": "pull"}]}
+    passed_on["serviceAccountName"] = "default"
     shop.change(backup={"url": "s3://backups/shop", "credentialsSecret": "aws"}, **passed_on)
     shop.reaches("Available=False")
     pod, *_ = shop.until(lambda: [it["spec"] for it in shop.kubelet.pods() if passed_on.items() <= it["spec"].items()])

@@ -7,7 +7,7 @@ import pytest
 from harness import HOST
 from mocks import mock_server
 from nodes import NODES, cluster_in, free_ports, until
-from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
+from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest, ExportTraceServiceResponse
 from sites import Api, code, site_in
 
 CALLER = "00f067aa0ba902b7"
@@ -143,3 +143,10 @@ def test_a_stalled_collector_costs_spans_and_gets_its_batch_again(tmp_path, coll
         collector.answering.set()
         until(lambda: len(collector.requests) > 2)
     assert collector.requests[0].body == collector.requests[1].body
+
+
+def test_spans_that_a_collector_rejects_count_as_dropped(tmp_path, collector):
+    collector.replies = [(200, ExportTraceServiceResponse(partial_success={"rejected_spans": 1, "error_message": "old"}).SerializeToString())]
+    with site_in(tmp_path) as site:
+        site.sql("SELECT 1")
+        until(lambda: site.api.call("status", site.token).body["traces"]["dropped"] == 1)

@@ -21,7 +21,7 @@ impl Job<'_> {
     ) -> Result<(u64, Vec<String>)> {
         let formats = orrerydb::shared_files().formats;
         let opened = formats
-            .open(format, source.file()?, &source.name, truncates_nanoseconds)
+            .open(format, orrery_files::Input::Local(source.file()?), &source.name, truncates_nanoseconds)
             .map_err(from_database)?;
         let (names, types): (Vec<String>, Vec<String>) =
             TextRows::columns(&*opened).map_err(from_database)?.into_iter().unzip();

@@ -2,7 +2,10 @@
 //! No part of the interface.
 
 mod address;
+mod connect;
+mod default_files;
 mod login;
+mod parameters;
 mod reader;
 mod socket;
 mod tls;
@@ -17,7 +20,6 @@ use std::collections::HashMap;
 use std::io::ErrorKind;
 use std::time::Duration;
 
-const PROTOCOL_VERSION: u32 = 3 << 16;
 const CANCEL_REQUEST: u32 = 80_877_102;
 const CHUNK_BYTES: usize = 64 << 10;
 /// PostgreSQL's own limit.
@@ -41,58 +43,12 @@ pub struct Client {
     /// Those that the server reports.
     settings: HashMap<String, String>,
     cancel_key: Vec<u8>,
+    /// The server has named a way of logging in.
+    was_challenged: bool,
     birth: Birth,
 }
 
 impl Client {
-    /// Connects to the first host that lets it in.
-    pub fn connect(address: &Address, parameters: &[&str]) -> Result<Client> {
-        let mut client = Err(malformed());
-        for host in &address.hosts {
-            client = client.or_else(|_| Client::connect_to(address, host, parameters));
-        }
-        client
-    }
-
-    pub fn connect_to(address: &Address, host: &Host, parameters: &[&str]) -> Result<Client> {
-        let timeout = address.connect_timeout();
-        let (user, database) = (address.user(), address.get("dbname").unwrap_or(address.user()));
-        let own = [
-            "user",
-            user,
-            "database",
-            database,
-            "client_encoding",
-            "UTF8",
-            "application_name",
-            address.get("application_name").unwrap_or(address.application),
-        ];
-        let options = address.get("options").map(|it| ["options", it]);
-        let body = [&own, options.as_slice().as_flattened(), parameters, &["\0"]].concat().join("\0");
-        let mut client = Client {
-            side: address.side,
-            socket: socket::open(address, host, timeout)?,
-            input: Vec::new(),
-            consumed: 0,
-            chunk: vec![0; CHUNK_BYTES].into(),
-            output: [
-                &(body.len() as u32 + 8).to_be_bytes(),
-                &PROTOCOL_VERSION.to_be_bytes(),
-                body.as_bytes(),
-            ]
-            .concat(),
-            prepared: HashMap::new(),
-            settings: HashMap::new(),
-            cancel_key: Vec::new(),
-            birth: Birth::here(),
-        };
-        client.set_timeout(Some(timeout))?;
-        login::authenticate(&mut client, address)?;
-        client.wait_for(b'Z')?;
-        client.set_timeout(None)?;
-        Ok(client)
-    }
-
     pub fn set_timeout(&self, timeout: Option<Duration>) -> Result<()> {
         self.socket.set_timeout(timeout).map_err(|it| self.lost(it))
     }
@@ -124,7 +80,11 @@ impl Client {
 
     /// Asks on another connection, and waits until the server has closed that.
     pub fn cancel(&self, address: &Address, host: &Host) -> Result<()> {
-        let mut socket = socket::open(address, host, address.connect_timeout())?;
+        let mut socket = socket::open(
+            address,
+            host,
+            self.socket.is_encrypted() || address.ssl_mode >= address::SslMode::Require,
+        )?;
         let request = [
             &(self.cancel_key.len() as u32 + 8).to_be_bytes(),
             &CANCEL_REQUEST.to_be_bytes(),

@@ -1,125 +1,130 @@
-//! TLS as libpq's `sslmode` asks for it.
+//! TLS as libpq's parameters and default files ask for it.
 
 use super::Address;
+use super::address::SslMode;
+use super::default_files::is_exposed;
+use orrery_tls::rustls::pki_types::{CertificateRevocationListDer, PrivateKeyDer, ServerName};
+use orrery_tls::rustls::sign::{CertifiedKey, SingleCertAndKey};
+use orrery_tls::rustls::version::{TLS12, TLS13};
+use orrery_tls::rustls::{ClientConfig, ClientConnection, StreamOwned, SupportedProtocolVersion};
+use orrery_tls::{Authorities, NameCheck, Trust, read_pem};
 use orrerydb::{Error, Result, SqlState};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{self, WebPkiSupportedAlgorithms};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
-use rustls::{
-    ClientConfig, ClientConnection, DigitallySignedStruct, RootCertStore, SignatureScheme, StreamOwned,
-};
 use std::net::TcpStream;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use tokio_rustls::rustls;
+
+/// The name of PostgreSQL's protocol in ALPN.
+const PROTOCOL: &[u8] = b"postgresql";
 
 pub type TlsStream = StreamOwned<ClientConnection, TcpStream>;
 
-/// The handshake happens at the first write.
+/// The handshake is still to be done. Errors: F0000.
 pub fn wrap(socket: TcpStream, address: &Address, host: &str) -> Result<TlsStream> {
-    #[expect(deprecated, reason = "the server's listeners use this provider too")]
-    let provider = Arc::new(crypto::ring::default_provider());
-    let default_roots = || std::env::home_dir().unwrap_or_default().join(".postgresql/root.crt");
-    let roots = address
-        .get("sslrootcert")
-        .map(PathBuf::from)
-        .or_else(|| address.ssl_mode().starts_with("verify").then(default_roots));
-    let verifier = Verifier {
-        roots: roots.as_deref().map(certificates).transpose()?,
-        checks_name: address.ssl_mode() == "verify-full",
-        algorithms: provider.signature_verification_algorithms,
+    let connection = || -> Result<ClientConnection, String> {
+        let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
+        ClientConnection::new(Arc::new(config(address)?), name).map_err(|error| error.to_string())
     };
-    let builder = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(unusable)?;
-    let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
-    let config = match address.get("sslcert").zip(address.get("sslkey")) {
-        Some((chain, key)) => {
+    let connection = connection()
+        .map_err(|why| Error::new(SqlState::CONFIG_FILE_ERROR, format!("could not set up TLS: {why}")))?;
+    Ok(StreamOwned::new(connection, socket))
+}
+
+fn config(address: &Address) -> Result<ClientConfig, String> {
+    let builder = trust(address)?.builder(&versions(address)).map_err(|error| error.to_string())?;
+    let chain = named_or_default(address, "sslcert", "postgresql.crt")
+        .filter(|_| address.get("sslcertmode") != Some("disable"));
+    // As in libpq, a certificate that is not there is not shown, and the server says whether it needs one.
+    let mut config = match chain.filter(|path| path.exists() || address.get("sslkey").is_some()) {
+        Some(chain) => {
             let key =
-                PrivateKeyDer::from_pem_file(key).map_err(|error| unusable(format!("{key}: {error}")))?;
-            builder.with_client_auth_cert(certificates(chain.as_ref())?, key).map_err(unusable)?
+                address.get("sslkey").map_or_else(|| address.home.tls_file("postgresql.key"), PathBuf::from);
+            if address.get("sslkey").is_none() && is_exposed(&key, true) {
+                return Err(format!("others may use {}: give it the mode 0600", key.display()));
+            }
+            let key = read_pem::<PrivateKeyDer<'_>>(&key, "key that is not encrypted")?.swap_remove(0);
+            // The library's own comparison with the key would parse the certificate, and knows only X.509 version 3.
+            let signer = orrery_tls::provider()
+                .key_provider
+                .load_private_key(key)
+                .map_err(|error| error.to_string())?;
+            let certified = CertifiedKey::new(read_pem(&chain, "certificate")?, signer);
+            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certified)))
         }
         None => builder.with_no_client_auth(),
     };
-    let name = ServerName::try_from(host.to_owned()).map_err(unusable)?;
-    Ok(StreamOwned::new(ClientConnection::new(Arc::new(config), name).map_err(unusable)?, socket))
+    config.alpn_protocols = vec![PROTOCOL.to_vec()];
+    config.enable_sni = address.integer("sslsni") != Some(0);
+    Ok(config)
 }
 
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
-    CertificateDer::pem_file_iter(path)
-        .and_then(Iterator::collect)
-        .map_err(|error| unusable(format!("{}: {error}", path.display())))
+fn trust(address: &Address) -> Result<Trust, String> {
+    let default_file = address.home.tls_file("root.crt");
+    let file = match (address.get("sslrootcert"), address.ssl_mode) {
+        (Some(path), _) => Some(PathBuf::from(path)),
+        (None, SslMode::VerifyCa | SslMode::VerifyFull) => Some(default_file),
+        (None, SslMode::Require) => default_file.exists().then_some(default_file),
+        // libpq would answer a failed check by connecting without TLS, which is no safer.
+        (None, SslMode::Disable | SslMode::Allow | SslMode::Prefer) => None,
+    };
+    let authorities = match file {
+        None => {
+            return Ok(Trust {
+                authorities: Authorities::Any,
+                revocation_lists: Vec::new(),
+                names: NameCheck::Off,
+            });
+        }
+        Some(_) if address.get("sslrootcert") == Some("system") => Authorities::System,
+        Some(path) => Authorities::Listed(read_pem(&path, "certificate")?),
+    };
+    let names = if address.ssl_mode == SslMode::VerifyFull {
+        NameCheck::AlternativeOrCommonName
+    } else {
+        NameCheck::Off
+    };
+    Ok(Trust { authorities, revocation_lists: revocation_lists(address)?, names })
 }
 
-fn unusable(why: impl std::fmt::Display) -> Error {
-    Error::new(SqlState::CONFIG_FILE_ERROR, format!("could not set up TLS: {why}"))
+fn revocation_lists(address: &Address) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
+    let mut paths = Vec::new();
+    if let Some(folder) = address.get("sslcrldir") {
+        let unreadable = |error: std::io::Error| format!("could not use {folder}: {error}");
+        for entry in std::fs::read_dir(folder).map_err(unreadable)? {
+            // `openssl rehash` names the lists HASH.r0, HASH.r1 and so on.
+            let path = entry.map_err(unreadable)?.path();
+            let number = path
+                .extension()
+                .and_then(|extension| extension.to_str()?.strip_prefix('r')?.parse::<u32>().ok());
+            paths.extend(number.map(|_| path));
+        }
+        if paths.is_empty() {
+            return Err(format!(
+                "could not use {folder}: it has no revocation list that \"openssl rehash\" has named"
+            ));
+        }
+        paths.extend(address.get("sslcrl").map(PathBuf::from));
+    } else {
+        paths.extend(named_or_default(address, "sslcrl", "root.crl"));
+    }
+    let lists = paths.iter().map(|path| read_pem(path, "revocation list")).collect::<Result<Vec<_>, _>>()?;
+    Ok(lists.concat())
 }
 
-#[derive(Debug)]
-struct Verifier {
-    /// `None` for encryption without authentication. Then the certificate is not even parsed: many are of X.509 version 1.
-    roots: Option<Vec<CertificateDer<'static>>>,
-    checks_name: bool,
-    algorithms: WebPkiSupportedAlgorithms,
+fn versions(address: &Address) -> Vec<&'static SupportedProtocolVersion> {
+    // The names sort as the versions do.
+    let bound = |name| address.get(name).map(str::to_ascii_lowercase);
+    let is_allowed = |version: &str| {
+        bound("ssl_min_protocol_version").is_none_or(|min| *min <= *version)
+            && bound("ssl_max_protocol_version").is_none_or(|max| *version <= *max)
+    };
+    let all = [("tlsv1.2", &TLS12), ("tlsv1.3", &TLS13)];
+    all.into_iter().filter(|(name, _)| is_allowed(name)).map(|(_, version)| version).collect()
 }
 
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        _: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        let Some(roots) = &self.roots else { return Ok(ServerCertVerified::assertion()) };
-        let parsed = ParsedCertificate::try_from(certificate)?;
-        // The library refuses a self-signed authority as a server's own certificate, which is common with PostgreSQL.
-        if !roots.iter().any(|it| it == certificate) {
-            let mut store = RootCertStore::empty();
-            store.add_parsable_certificates(roots.iter().cloned());
-            verify_server_cert_signed_by_trust_anchor(
-                &parsed,
-                &store,
-                intermediates,
-                now,
-                self.algorithms.all,
-            )?;
-        }
-        if self.checks_name {
-            verify_server_name(&parsed, name)?;
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        match self.roots {
-            Some(_) => crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms),
-            None => Ok(HandshakeSignatureValid::assertion()),
-        }
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        match self.roots {
-            Some(_) => crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms),
-            None => Ok(HandshakeSignatureValid::assertion()),
-        }
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
+/// The file that a parameter names, or else the default one if it exists.
+fn named_or_default(address: &Address, parameter: &str, default: &str) -> Option<PathBuf> {
+    address
+        .get(parameter)
+        .map(PathBuf::from)
+        .or_else(|| Some(address.home.tls_file(default)).filter(|path| path.exists()))
 }

@@ -1,7 +1,6 @@
 //! Block ciphers after one type, and the modes that chain their blocks.
 
-use aes::cipher::generic_array::GenericArray;
-use aes::cipher::{BlockDecrypt, BlockEncrypt, KeyInit};
+use aes::cipher::{BlockCipherDecrypt, BlockCipherEncrypt, KeyInit};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Algorithm {
@@ -28,11 +27,12 @@ trait Keyed {
     fn turn(&self, block: &mut [u8], direction: Direction);
 }
 
-impl<C: BlockEncrypt + BlockDecrypt> Keyed for C {
+impl<C: BlockCipherEncrypt + BlockCipherDecrypt> Keyed for C {
     fn turn(&self, block: &mut [u8], direction: Direction) {
+        let block = block.try_into().expect("a block has the algorithm's length");
         match direction {
-            Direction::Encrypt => self.encrypt_block(GenericArray::from_mut_slice(block)),
-            Direction::Decrypt => self.decrypt_block(GenericArray::from_mut_slice(block)),
+            Direction::Encrypt => self.encrypt_block(block),
+            Direction::Decrypt => self.decrypt_block(block),
         }
     }
 }
@@ -55,7 +55,10 @@ impl Cipher {
         }
     }
 
-    fn of<C: KeyInit + BlockEncrypt + BlockDecrypt + 'static>(key: &[u8], key_bytes: usize) -> Cipher {
+    fn of<C: KeyInit + BlockCipherEncrypt + BlockCipherDecrypt + 'static>(
+        key: &[u8],
+        key_bytes: usize,
+    ) -> Cipher {
         let keyed = C::new_from_slice(&resized(key, key_bytes)).expect("the algorithm takes this length");
         Cipher { keyed: Box::new(keyed), block_bytes: C::block_size() }
     }

@@ -75,5 +75,5 @@ pub use orrery_exec::row::{OwnedRows, ResultRow, RowSet};
 pub use orrery_parse::ast::DatabaseCommand;
 pub use orrery_plan::Field;
 pub use orrery_plan::external;
-pub use orrery_store::Lsn;
+pub use orrery_store::{Lsn, TreeWatch};
 pub use state::limits::Kept;

@@ -23,6 +23,25 @@ pub trait ExternalFiles: Send + Sync {
 
     /// Starts a Parquet file of these columns. Errors: 22023 for an option; 0A000.
     fn parquet_encoder(&self, fields: &[Field], options: &[FileOption]) -> Result<Box<dyn FileEncoder>>;
+
+    /// Opens what a URL names, for `COPY FROM`. Errors: 42501, 58P01, 58030; 0A000.
+    fn read_url(&self, url: &str, governor: &Governor) -> Result<Box<dyn FileBytes>>;
+
+    /// Begins to write what a URL names, for `COPY TO`. Errors: 42501; 0A000.
+    fn write_url(&self, url: &str) -> Result<Box<dyn FileSink>>;
+}
+
+/// A remote file that is read from its start.
+pub trait FileBytes: Send {
+    /// There are none at the end. Errors: 58030.
+    fn next_bytes(&mut self, count_max: usize) -> Result<Vec<u8>>;
+}
+
+/// A remote file that is being written. If it is dropped unfinished, the earlier file stays. Errors: 58030.
+pub trait FileSink: Send {
+    fn write(&mut self, bytes: &[u8]) -> Result<()>;
+
+    fn finish(self: Box<Self>) -> Result<()>;
 }
 
 /// Sends a notice to the session that reads files.
@@ -185,6 +204,10 @@ impl FileFormat {
             FileFormat::Parquet => "Parquet",
         }
     }
+}
+
+pub fn is_url(path: &str) -> bool {
+    path.split_once("://").is_some_and(|(scheme, _)| scheme.bytes().all(|byte| byte.is_ascii_alphanumeric()))
 }
 
 pub fn has_parquet_name(path: &str) -> bool {

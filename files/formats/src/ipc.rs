@@ -6,14 +6,13 @@ use crate::ipc_messages::Batches;
 use arrow_array::RecordBatch;
 use orrery_base::Result;
 use orrery_base::limits::BATCH_ROW_COUNT;
-use orrery_files::Source;
 use orrery_files::pruning::Keep;
+use orrery_files::{Input, Source};
 use orrery_plan::Field;
 use orrery_plan::external::FileRows;
 use orrery_types::SqlType;
 use orrery_types::columns::Batch;
 use orrery_types::text::FormatSettings;
-use std::fs::File;
 
 /// The footer does not count rows, so the planner gets the file's size divided by this for each column.
 const VALUE_BYTES: f64 = 8.0;
@@ -24,8 +23,8 @@ struct ArrowFile {
     byte_count: u64,
 }
 
-pub(crate) fn open(file: File, name: &str, truncates_nanoseconds: bool) -> Result<Box<dyn Source>> {
-    let byte_count = file.metadata().map_or(0, |it| it.len());
+pub(crate) fn open(file: Input, name: &str, truncates_nanoseconds: bool) -> Result<Box<dyn Source>> {
+    let byte_count = file.byte_count().unwrap_or(0);
     let reader = guarded(name, || Batches::open(file))?;
     let columns = Columns::of(&reader.schema, name, truncates_nanoseconds);
     Ok(Box::new(ArrowFile { reader, columns, byte_count }))

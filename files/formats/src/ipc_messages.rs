@@ -8,7 +8,6 @@ use arrow_ipc::reader::{FileDecoder, read_footer_length};
 use arrow_ipc::{Block, MessageHeader, root_as_footer, root_as_message};
 use arrow_schema::SchemaRef;
 use orrery_base::governor::check_available;
-use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::sync::Arc;
 
@@ -33,13 +32,13 @@ pub(crate) struct Batches {
 }
 
 struct Input {
-    file: File,
+    file: orrery_files::Input,
     byte_count: u64,
 }
 
 impl Batches {
-    pub(crate) fn open(file: File) -> Result<Batches> {
-        let mut input = Input { byte_count: file.metadata()?.len(), file };
+    pub(crate) fn open(file: orrery_files::Input) -> Result<Batches> {
+        let mut input = Input { byte_count: file.byte_count()?, file };
         let (schema, version, offsets, next) = match input.read(0, PREFIX_BYTES)?[..] {
             [b'A', b'R', b'R', b'O', b'W', b'1', ..] => {
                 let end = input.byte_count.saturating_sub(TRAILER_BYTES);

@@ -7,6 +7,7 @@ mod damage;
 mod decimals;
 mod ipc;
 mod ipc_messages;
+mod parquet_chunks;
 mod parquet_depth;
 mod parquet_in;
 mod parquet_out;
@@ -15,6 +16,7 @@ mod values;
 mod xlsx;
 
 use orrery_base::Result;
+use orrery_files::Input;
 use orrery_files::text::error::io_error;
 use orrery_files::{FileFormat, Formats, Source};
 use orrery_plan::Field;
@@ -29,7 +31,7 @@ impl Formats for Full {
     fn open(
         &self,
         format: FileFormat,
-        file: File,
+        file: Input,
         name: &str,
         truncates_nanoseconds: bool,
     ) -> Result<Box<dyn Source>> {

@@ -2,7 +2,6 @@
 //! aborts the process. The footer is in Thrift's compact protocol, and the schema is a flat list in it, in preorder.
 
 use crate::columns::DEPTH_MAX;
-use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
 
 /// The ids of `FileMetaData.schema` and `SchemaElement.num_children`.
@@ -10,7 +9,7 @@ const SCHEMA_FIELD: i64 = 2;
 const CHILD_COUNT_FIELD: i64 = 5;
 
 /// What does not end as a Parquet file is left for the library to name.
-pub(crate) fn check(mut file: &File) -> io::Result<()> {
+pub(crate) fn check(file: &mut (impl Read + Seek)) -> io::Result<()> {
     let mut tail = [0; 8];
     let is_read = file.seek(SeekFrom::End(-8)).and_then(|_| file.read_exact(&mut tail)).is_ok();
     let (true, [a, b, c, d, b'P', b'A', b'R', b'1']) = (is_read, tail) else { return Ok(()) };

@@ -3,11 +3,12 @@
 
 use crate::columns::Columns;
 use crate::damage::{damaged, guarded};
+use crate::parquet_chunks::Chunks;
 use crate::parquet_schema;
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{Error, Result};
-use orrery_files::Source;
 use orrery_files::pruning::{Bounds, Keep};
+use orrery_files::{Input, Source};
 use orrery_plan::Field;
 use orrery_plan::external::FileRows;
 use orrery_types::SqlType;
@@ -24,24 +25,23 @@ use parquet::file::metadata::{
     ColumnChunkMetaData, ParquetMetaDataOptions, ParquetMetaDataReader, RowGroupMetaData,
 };
 use std::cell::OnceCell;
-use std::fs::File;
 use std::sync::Arc;
 
 struct ParquetFile {
-    file: File,
+    file: Input,
     metadata: ArrowReaderMetadata,
     columns: Columns,
 }
 
-pub(crate) fn open(file: File, name: &str, truncates_nanoseconds: bool) -> Result<Box<dyn Source>> {
+pub(crate) fn open(mut file: Input, name: &str, truncates_nanoseconds: bool) -> Result<Box<dyn Source>> {
     let part = format!("{name}, footer");
-    guarded(&part, || crate::parquet_depth::check(&file))?;
-    let metadata = guarded(&part, || read_footer(&file))?;
+    guarded(&part, || crate::parquet_depth::check(&mut file))?;
+    let metadata = guarded(&part, || read_footer(&Chunks(file.try_clone()?)))?;
     let columns = Columns::of(metadata.schema(), name, truncates_nanoseconds);
     Ok(Box::new(ParquetFile { file, metadata, columns }))
 }
 
-fn read_footer(file: &File) -> parquet::errors::Result<ArrowReaderMetadata> {
+fn read_footer(file: &Chunks) -> parquet::errors::Result<ArrowReaderMetadata> {
     let mut footer = ParquetMetaDataReader::new().parse_and_finish(file)?;
     let schema = footer.file_metadata().schema_descr_ptr();
     let has_intervals = match parquet_schema::without_intervals(&schema)? {
@@ -129,11 +129,16 @@ impl ParquetFile {
         };
         let row_bytes =
             self.chunks(group, places).map(bytes).sum::<f64>() / self.group(group).num_rows().max(1) as f64;
-        ParquetRecordBatchReaderBuilder::new_with_metadata(self.file.try_clone()?, self.metadata.clone())
-            .with_row_groups(vec![group])
-            .with_projection(ProjectionMask::roots(self.metadata.parquet_schema(), places.iter().copied()))
-            .with_batch_size(((BATCH_BYTES as f64 / row_bytes.max(1.0)) as usize).clamp(1, BATCH_ROW_COUNT))
-            .build()
+        let ranges = self.chunks(group, places).map(ColumnChunkMetaData::byte_range);
+        self.file.announce(ranges.map(|(start, length)| start..start.saturating_add(length)).collect());
+        ParquetRecordBatchReaderBuilder::new_with_metadata(
+            Chunks(self.file.try_clone()?),
+            self.metadata.clone(),
+        )
+        .with_row_groups(vec![group])
+        .with_projection(ProjectionMask::roots(self.metadata.parquet_schema(), places.iter().copied()))
+        .with_batch_size(((BATCH_BYTES as f64 / row_bytes.max(1.0)) as usize).clamp(1, BATCH_ROW_COUNT))
+        .build()
     }
 
     /// The error of the first column that cannot be read alone: that of several does not say which it is.

@@ -3,19 +3,18 @@
 //! A type that Parquet cannot hold without loss is written as text, with its name in the field's metadata, by which it is read back.
 
 use crate::columns::is_of_texts;
-use crate::decimals::{Digits, decimal_column};
+use crate::decimals::{decimal_field, decimal_type};
 use crate::parquet_schema::{self, JSON_MARK, marked};
-use arrow_array::{ArrayRef, ListArray, RecordBatch, StringArray};
-use arrow_buffer::{NullBuffer, OffsetBuffer};
+use arrow_array::{ArrayRef, RecordBatch, StringArray};
 use arrow_schema::{DataType, Field as ArrowField, Schema, SchemaRef};
-use orrery_arrow::{TYPE_KEY, column_out, field_out, refuse_infinity};
+use orrery_arrow::{Digits, Lists, TYPE_KEY, column_out, decimal_column, field_out, refuse_infinity};
 use orrery_base::{Error, Result, SqlState};
 use orrery_files::text::error::in_place;
 use orrery_files::{invalid_option, parse_count};
 use orrery_plan::Field;
 use orrery_plan::external::{FileEncoder, FileOption};
 use orrery_types::SqlType;
-use orrery_types::columns::{Batch, array_of, datum_at};
+use orrery_types::columns::{Batch, datum_at};
 use orrery_types::datum::Datum;
 use orrery_types::text::{self, FormatSettings};
 use orrery_types::vector::VectorKind;
@@ -69,7 +68,7 @@ impl Encoder {
         let fields = self.fields.iter().enumerate().map(|(place, field)| {
             let plain = field_of(&field.name, field.ty);
             match self.digits.get(&place) {
-                Some(digits) => digits.decimal_field(plain),
+                Some(digits) => decimal_field(digits, plain),
                 None => plain,
             }
         });
@@ -110,7 +109,7 @@ impl FileEncoder for Encoder {
     }
 
     fn notices(&self) -> Vec<String> {
-        let texts = self.digits.iter().filter(|(_, digits)| digits.decimal_type().is_none());
+        let texts = self.digits.iter().filter(|(_, digits)| decimal_type(digits).is_none());
         texts
             .map(|(place, _)| {
                 format!(
@@ -195,34 +194,16 @@ fn column_of(column: &ArrayRef, ty: SqlType, field: &ArrowField) -> Result<Array
     let values = || (0..column.len()).map(|row| datum_at(&**column, ty, row));
     match (ty.element(), field.data_type()) {
         (Some(element), DataType::List(item)) => {
-            let (mut items, mut lengths, mut is_valid) = (Vec::new(), Vec::new(), Vec::new());
-            for value in values() {
-                let array = if let Datum::Array(array) = value? { Some(array) } else { None };
-                if array
-                    .as_ref()
-                    .is_some_and(|it| it.dimensions.len() > 1 || it.dimensions.iter().any(|it| it.lower != 1))
-                {
-                    let refusal = Error::unsupported(
-                        "an array of several dimensions, or with another lower bound than 1, in Parquet",
-                    );
-                    return Err(refusal.with_hint("Cast it to text, or use to_jsonb()."));
-                }
-                is_valid.push(array.is_some());
-                lengths.push(array.as_ref().map_or(0, |it| it.items.len()));
-                items.extend(array.iter().flat_map(|it| &it.items).cloned());
-            }
-            let items = column_of(&array_of(&items, element)?, element, item)?;
-            let lists = ListArray::try_new(
-                item.clone(),
-                OffsetBuffer::from_lengths(lengths),
-                items,
-                Some(NullBuffer::from(is_valid)),
-            );
-            Ok(Arc::new(lists.map_err(failed)?))
+            let lists = Lists::of(column, ty)?.ok_or_else(|| {
+                Error::unsupported(
+                    "an array of several dimensions, or with another lower bound than 1, in Parquet",
+                )
+                .with_hint("Cast it to text, or use to_jsonb().")
+            })?;
+            let items = column_of(&lists.items, element, item)?;
+            lists.with_items(item, items)
         }
-        (_, decimal @ DataType::Decimal128(_, scale)) if ty == SqlType::Numeric => {
-            decimal_column(column, decimal, *scale)
-        }
+        (_, decimal @ DataType::Decimal128(..)) if ty == SqlType::Numeric => decimal_column(column, decimal),
         _ if is_written_as_text(ty) => {
             let text = |value: Datum| {
                 (!value.is_null()).then(|| text::format(&value, ty, FormatSettings::default().lossless()))

@@ -6,8 +6,8 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::Time64MicrosecondType;
 use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions, StringArray};
 use arrow_ipc::writer::{DictionaryTracker, EncodedData, IpcDataGenerator, IpcWriteOptions, write_message};
-use arrow_schema::{Schema, SchemaRef};
-use orrery_arrow::{column_out, field_out, refuse_infinity};
+use arrow_schema::{DataType, Field as ArrowField, FieldRef, Schema, SchemaRef};
+use orrery_arrow::{Lists, column_out, decimal_column, field_out, refuse_infinity};
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::Field;
 use orrery_types::columns::{Batch, datum_at};
@@ -20,44 +20,59 @@ pub(crate) const DATA_BODY: u64 = 1000;
 /// gRPC's clients take 4 MiB by default.
 const BATCH_BYTES_MAX: usize = 3 << 20;
 
+/// With `numeric` without a precision, and arrays, as text.
 pub fn schema_of(fields: &[Field]) -> SchemaRef {
-    let field = |it: &Field| {
-        field_out(&it.name, if matches!(it.ty, SqlType::Record(_)) { SqlType::Text } else { it.ty }, || {
-            it.ty.name()
-        })
-    };
-    Arc::new(Schema::new(fields.iter().map(field).collect::<Vec<_>>()))
+    Arc::new(Schema::new(Vec::from_iter(fields.iter().map(|field| field_of(&field.name, field.ty)))))
 }
 
-/// Errors: 22003, 22008, 22015 for a value that Arrow cannot hold.
-pub fn record_batch(batch: &Batch, fields: &[Field]) -> Result<RecordBatch> {
-    let column = |(column, Field { name, ty }): (&ArrayRef, &Field)| -> Result<ArrayRef> {
-        if let SqlType::Record(_) = ty {
-            let text = |row| {
-                datum_at(&**column, *ty, row)
-                    .map(|it| (!it.is_null()).then(|| text::format(&it, *ty, Default::default())))
-            };
-            return Ok(Arc::new((0..batch.row_count).map(text).collect::<Result<StringArray>>()?));
-        }
-        refuse_infinity(column, name, *ty)?;
-        if column
-            .as_primitive_opt::<Time64MicrosecondType>()
-            .is_some_and(|all| all.iter().flatten().any(|it| it == orrery_types::civil::DAY))
-        {
-            return Err(Error::new(
-                SqlState::DATETIME_FIELD_OVERFLOW,
-                format!("column \"{name}\" has the time 24:00, which Arrow cannot hold"),
-            ));
-        }
-        column_out(column, *ty)
+pub(crate) fn field_of(name: &str, ty: SqlType) -> ArrowField {
+    field_out(name, if matches!(ty, SqlType::Record(_)) { SqlType::Text } else { ty }, || ty.name())
+}
+
+/// `schema` is that of [`schema_of`], or of a survey that has seen the batch. Errors: 22003, 22008, 22015 for a value that Arrow cannot hold.
+pub fn record_batch(batch: &Batch, fields: &[Field], schema: &SchemaRef) -> Result<RecordBatch> {
+    let convert = |((column, field), arrow): ((&ArrayRef, &Field), &FieldRef)| {
+        column_as(column, &field.name, field.ty, arrow.data_type())
     };
-    let columns = batch.columns.iter().zip(fields).map(column).collect::<Result<_>>()?;
-    RecordBatch::try_new_with_options(
-        schema_of(fields),
-        columns,
-        &RecordBatchOptions::new().with_row_count(Some(batch.row_count)),
-    )
-    .map_err(internal)
+    let columns =
+        batch.columns.iter().zip(fields).zip(schema.fields()).map(convert).collect::<Result<_>>()?;
+    let options = RecordBatchOptions::new().with_row_count(Some(batch.row_count));
+    RecordBatch::try_new_with_options(schema.clone(), columns, &options).map_err(internal)
+}
+
+fn column_as(column: &ArrayRef, name: &str, ty: SqlType, wanted: &DataType) -> Result<ArrayRef> {
+    match (ty, wanted) {
+        (SqlType::Numeric, DataType::Decimal128(..) | DataType::Decimal256(..)) => {
+            decimal_column(column, wanted)
+        }
+        (SqlType::Array(element), DataType::List(item)) => {
+            let lists = Lists::of(column, ty)?
+                .ok_or_else(|| Error::internal("an array is deeper than its survey"))?;
+            let items = column_as(&lists.items, name, element.ty(), item.data_type())?;
+            lists.with_items(item, items)
+        }
+        _ => plain_column(column, name, ty),
+    }
+}
+
+/// A column in the type of [`field_of`].
+pub(crate) fn plain_column(column: &ArrayRef, name: &str, ty: SqlType) -> Result<ArrayRef> {
+    if let SqlType::Record(_) = ty {
+        let text = |row| {
+            datum_at(&**column, ty, row)
+                .map(|value| (!value.is_null()).then(|| text::format(&value, ty, Default::default())))
+        };
+        return Ok(Arc::new((0..column.len()).map(text).collect::<Result<StringArray>>()?));
+    }
+    refuse_infinity(column, name, ty)?;
+    let times = column.as_primitive_opt::<Time64MicrosecondType>();
+    if times.is_some_and(|times| times.iter().flatten().any(|time| time == orrery_types::civil::DAY)) {
+        return Err(Error::new(
+            SqlState::DATETIME_FIELD_OVERFLOW,
+            format!("column \"{name}\" has the time 24:00, which Arrow cannot hold"),
+        ));
+    }
+    column_out(column, ty)
 }
 
 /// A schema outside of a stream.

@@ -4,6 +4,7 @@
 //! - FLIGHT1: a statement runs at `GetFlightInfo`, once, whether or not its ticket is redeemed.
 //! - FLIGHT2: an upload is atomic, and commits only after its stream has ended in order.
 //! - FLIGHT3: a batch is made when the one before it was sent. Memory for input is bounded by the bytes that have arrived, and a constant.
+//! - FLIGHT4: no value is rounded to fit a type of Arrow.
 
 mod advisor;
 mod conversation;
@@ -13,8 +14,10 @@ pub mod ipc_out;
 mod metadata;
 pub mod protobuf;
 mod reflection;
+mod result_types;
 
-pub use conversation::{Conversation, Event};
+pub use conversation::{Conversation, Event, Suspended, conversation_of_ticket};
+pub use result_types::ResultTypes;
 
 use orrery_base::{Error, SqlState};
 

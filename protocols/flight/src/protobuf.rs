@@ -1,14 +1,11 @@
-//! The wire format of Protocol Buffers. Fields are read in place by their numbers, so a batch is not copied on its way in, and the build needs
-//! no code generator.
+//! The wire format of Protocol Buffers. Fields are read in place by their numbers with the codecs of `prost`. Its generated messages
+//! would copy a batch on its way in, and allocate for repeated fields before any limit is checked.
 
 use crate::malformed;
 use orrery_base::Result;
 use orrery_types::text::from_utf8;
+use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 
-const VARINT: u64 = 0;
-const FIXED_64: u64 = 1;
-const DELIMITED: u64 = 2;
-const FIXED_32: u64 = 5;
 const FLIGHT_SQL: &str = "arrow.flight.protocol.sql.";
 
 /// A message that is being written.
@@ -23,18 +20,18 @@ impl Message {
 
     /// A string, bytes or a message.
     pub fn bytes(self, field: u64, value: impl AsRef<[u8]>) -> Message {
-        let mut message = self.varint(field << 3 | DELIMITED).varint(value.as_ref().len() as u64);
+        let mut message = self.key(field, WireType::LengthDelimited).varint(value.as_ref().len() as u64);
         message.0.extend_from_slice(value.as_ref());
         message
     }
 
     /// An integer, a boolean or an enum.
     pub fn integer(self, field: u64, value: i64) -> Message {
-        self.varint(field << 3 | VARINT).varint(value as u64)
+        self.key(field, WireType::Varint).varint(value as u64)
     }
 
     pub fn double(self, field: u64, value: f64) -> Message {
-        let mut message = self.varint(field << 3 | FIXED_64);
+        let mut message = self.key(field, WireType::SixtyFourBit);
         message.0.extend(value.to_le_bytes());
         message
     }
@@ -44,12 +41,13 @@ impl Message {
         Message::new().bytes(1, format!("type.googleapis.com/{FLIGHT_SQL}{name}")).bytes(2, self)
     }
 
-    fn varint(mut self, mut value: u64) -> Message {
-        while value >= 0x80 {
-            self.0.push(value as u8 | 0x80);
-            value >>= 7;
-        }
-        self.0.push(value as u8);
+    fn key(mut self, field: u64, kind: WireType) -> Message {
+        encode_key(field as u32, kind, &mut self.0);
+        self
+    }
+
+    fn varint(mut self, value: u64) -> Message {
+        encode_varint(value, &mut self.0);
         self
     }
 }
@@ -95,7 +93,7 @@ impl<'a> Fields<'a> {
 
     /// Packed or not.
     pub(crate) fn integers(self, field: u64) -> impl Iterator<Item = u64> {
-        self.all(field).flat_map(|mut bytes| std::iter::from_fn(move || varint(&mut bytes)))
+        self.all(field).flat_map(|mut bytes| std::iter::from_fn(move || decode_varint(&mut bytes).ok()))
     }
 
     pub(crate) fn integer(self, field: u64) -> u64 {
@@ -115,24 +113,19 @@ impl<'a> Fields<'a> {
 }
 
 fn next_field<'a>(rest: &mut &'a [u8]) -> Option<(u64, &'a [u8])> {
-    let key = varint(rest)?;
-    let length = match key & 7 {
-        VARINT => varint_length(rest)?,
-        FIXED_64 => 8,
-        DELIMITED => varint(rest)?.try_into().ok()?,
-        FIXED_32 => 4,
-        _ => return None,
+    let (field, kind) = decode_key(rest).ok()?;
+    let length = match kind {
+        WireType::Varint => {
+            let mut after = *rest;
+            decode_varint(&mut after).ok()?;
+            rest.len() - after.len()
+        }
+        WireType::SixtyFourBit => 8,
+        WireType::LengthDelimited => decode_varint(rest).ok()?.try_into().ok()?,
+        WireType::ThirtyTwoBit => 4,
+        WireType::StartGroup | WireType::EndGroup => return None,
     };
-    Some((key >> 3, rest.split_off(..length)?))
-}
-
-fn varint(rest: &mut &[u8]) -> Option<u64> {
-    let length = varint_length(rest)?;
-    Some(rest.split_off(..length)?.iter().rfold(0, |sum, byte| sum << 7 | u64::from(byte & 0x7f)))
-}
-
-fn varint_length(bytes: &[u8]) -> Option<usize> {
-    bytes.iter().take(10).position(|it| *it < 0x80).map(|at| at + 1)
+    Some((field.into(), rest.split_off(..length)?))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Remote write 1.0: a `WriteRequest` in Protocol Buffers. It is read in place, so the limits hold before anything is allocated.
+//! Remote write 1.0: a `WriteRequest` in Protocol Buffers. It is read in place with the codecs of `prost`, so the limits hold before anything is allocated.
 
 use crate::table::{Role, TableRows, series_id};
 use crate::{BYTES_MAX, Skipped, at_most, malformed, text};
@@ -6,6 +6,7 @@ use orrery_base::{Error, Result};
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, json};
+use prost::encoding::{WireType, decode_key, decode_varint};
 use std::collections::BTreeMap;
 
 const LABEL_COUNT_MAX: usize = 1000;
@@ -148,24 +149,25 @@ enum Value<'a> {
 
 impl<'a> Message<'a> {
     /// The next field's number and value.
-    fn field(&mut self) -> Result<Option<(u64, Value<'a>)>> {
+    fn field(&mut self) -> Result<Option<(u32, Value<'a>)>> {
         if self.0.is_empty() {
             return Ok(None);
         }
-        let key = self.varint()?;
-        let value = match key & 7 {
-            0 => Value::Varint(self.varint()?),
-            1 => Value::Fixed64(u64::from_le_bytes(self.take(8)?.try_into().expect("eight bytes"))),
-            2 => Value::Bytes(self.varint().and_then(|length| self.take(length))?),
-            5 => self.take(4).map(|_| Value::Fixed32)?,
-            _ => return Err(damaged()),
+        let (number, kind) = decode_key(&mut self.0).map_err(|_| damaged())?;
+        let value = match kind {
+            WireType::Varint => Value::Varint(self.varint()?),
+            WireType::SixtyFourBit => {
+                Value::Fixed64(u64::from_le_bytes(self.take(8)?.try_into().expect("eight bytes")))
+            }
+            WireType::LengthDelimited => Value::Bytes(self.varint().and_then(|length| self.take(length))?),
+            WireType::ThirtyTwoBit => self.take(4).map(|_| Value::Fixed32)?,
+            WireType::StartGroup | WireType::EndGroup => return Err(damaged()),
         };
-        Ok(Some((key >> 3, value)))
+        Ok(Some((number, value)))
     }
 
     fn varint(&mut self) -> Result<u64> {
-        let last = self.0.iter().take(10).position(|it| *it < 0x80).ok_or_else(damaged)?;
-        Ok(self.take(last as u64 + 1)?.iter().rfold(0, |sum, byte| sum << 7 | u64::from(byte & 0x7f)))
+        decode_varint(&mut self.0).map_err(|_| damaged())
     }
 
     fn take(&mut self, count: u64) -> Result<&'a [u8]> {

@@ -1,6 +1,7 @@
 //! The keys as a transaction sees them. Rows of `redis.keys` are cached and written back before the commit, so many commands on one key
 //! cost one read and one write of its row.
 
+use crate::counts::{Counts, Point};
 use crate::fault::{Step, WRONG_TYPE};
 use crate::hub::{Effects, Hub};
 use crate::sql::{Output, Row, Sql, bytea, check_size};
@@ -21,6 +22,9 @@ const SELECT: &str =
     "SELECT type, value, expires_ms, length, head FROM redis.keys WHERE db = $1 AND key = $2";
 const INSERT: &str = "INSERT INTO redis.keys VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)";
 const UPDATE: &str = "UPDATE redis.keys SET type = $3, value = $4, expires_ms = $5, length = $6, head = $7 WHERE db = $1 AND key = $2";
+/// It changes no row if the key has elements, which must be deleted.
+const UPSERT_STRING: &str = "INSERT INTO redis.keys AS old VALUES ($1, $2, 'string', $3, $4, 0, 0, $5, $6) ON CONFLICT (db, key) \
+    DO UPDATE SET value = excluded.value, expires_ms = excluded.expires_ms WHERE old.type = 'string'";
 const DELETE: &str = "DELETE FROM redis.keys WHERE db = $1 AND key = $2";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -169,12 +173,16 @@ pub(crate) struct Txn<'a> {
     pub(crate) now_ms: i64,
     pub(crate) effects: Effects,
     /// See REDIS4.
-    pub(crate) has_met_expired: bool,
+    pub(crate) needs_queue: bool,
     /// The running command's logical database.
     pub(crate) db: i64,
     pub(crate) is_writing: bool,
     /// The running command was blocked.
     pub(crate) is_retry: bool,
+    /// The running command may write a key without reading it. Its second attempt does not, since that takes more privileges.
+    pub(crate) may_upsert: bool,
+    /// `None` outside the queue.
+    counts: Option<&'a mut Counts>,
     sql: &'a mut dyn Sql,
     cache: BTreeMap<DbKey, Cached>,
     byte_count: usize,
@@ -182,17 +190,25 @@ pub(crate) struct Txn<'a> {
 }
 
 impl<'a> Txn<'a> {
-    pub(crate) fn new(sql: &'a mut dyn Sql, hub: &'a Hub, rng: &'a mut Rng, now_ms: i64) -> Self {
+    pub(crate) fn new(
+        sql: &'a mut dyn Sql,
+        hub: &'a Hub,
+        rng: &'a mut Rng,
+        counts: Option<&'a mut Counts>,
+        now_ms: i64,
+    ) -> Self {
         let (effects, cache) = Default::default();
         Txn {
             hub,
             rng,
             now_ms,
             effects,
-            has_met_expired: false,
+            needs_queue: false,
             db: 0,
             is_writing: false,
             is_retry: false,
+            may_upsert: false,
+            counts,
             sql,
             cache,
             byte_count: 0,
@@ -229,6 +245,71 @@ impl<'a> Txn<'a> {
         self.query(text, [Int8(self.db), short(key)].into_iter().chain(more.iter().cloned()).collect()).await
     }
 
+    /// [`Txn::run`] for a small result that is dropped before the next statement.
+    pub(crate) async fn run_uncharged(
+        &mut self,
+        text: &'static str,
+        key: &Bytes,
+        more: &[Datum],
+    ) -> Result<Output> {
+        let output = self.run(text, key, more).await?;
+        self.byte_count -= output.byte_count;
+        Ok(output)
+    }
+
+    /// Outside the queue it ends the transaction, which then joins it (REDIS4).
+    pub(crate) fn counts(&mut self) -> Result<&mut Counts> {
+        self.needs_queue |= self.counts.is_none();
+        self.counts
+            .as_deref_mut()
+            .ok_or_else(|| Error::internal("only the queue has the counts of sorted sets"))
+    }
+
+    /// Whether it runs outside the queue, and must join it.
+    pub(crate) fn lacks_counts(&self) -> bool {
+        self.needs_queue && self.counts.is_none()
+    }
+
+    pub(crate) fn has_valid_counts(&self) -> bool {
+        self.counts.as_ref().is_some_and(|counts| counts.is_valid())
+    }
+
+    /// Counts a member that was added to a sorted set, with 1, or removed from it, with -1.
+    pub(crate) fn adjust_counts(&mut self, key: &Bytes, name: &Bytes, score: f64, change: i64) {
+        if let Some(blocks) =
+            self.counts.as_mut().and_then(|counts| counts.to_adjust(&(self.db, key.clone())))
+        {
+            blocks.adjust(&Point { score, member: crate::sql::bytes_of(&short(name)) }, change);
+        }
+    }
+
+    /// Writes a string with one statement, where the old key does not matter. Returns false, and changes nothing, if it does.
+    pub(crate) async fn upsert_string(
+        &mut self,
+        key: &Bytes,
+        value: &Bytes,
+        expires_ms: Option<i64>,
+    ) -> Result<bool> {
+        let tells_of_old_key = ['n', 'x'].into_iter().any(|class| self.hub.config.notifies(class));
+        if !self.may_upsert || tells_of_old_key || self.cache.contains_key(&(self.db, key.clone())) {
+            return Ok(false);
+        }
+        let params = vec![
+            Int8(self.db),
+            short(key),
+            bytea(value),
+            expires_ms.map_or(Datum::Null, Int8),
+            Int8(hash(key)),
+            long(key),
+        ];
+        if self.query(UPSERT_STRING, params).await?.count == 0 {
+            return Ok(false);
+        }
+        self.effects.first_expiry_ms = self.effects.first_expiry_ms.into_iter().chain(expires_ms).min();
+        self.changed(Kind::String.class(), "set", key);
+        Ok(true)
+    }
+
     /// [`Txn::run`] for a query of one number.
     pub(crate) async fn count(&mut self, text: &'static str, key: &Bytes, more: &[Datum]) -> Result<i64> {
         Ok(self.run(text, key, more).await?.rows.first().map_or(0, |it| it.integer(0)))
@@ -257,7 +338,7 @@ impl<'a> Txn<'a> {
         let Some(expired) = object.as_ref().filter(|it| self.is_past(it.expires_ms)) else {
             return Ok(object);
         };
-        self.has_met_expired = true;
+        self.needs_queue = true;
         // A reader may lack the privilege to delete.
         if self.is_writing {
             self.remove(expired).await?;
@@ -307,6 +388,8 @@ impl<'a> Txn<'a> {
             self.put(object);
             self.changed(object.kind.class(), event, key);
         } else if self.replace(key, None) {
+            // Another set may be moved to this key.
+            self.counts.iter_mut().for_each(|counts| drop(counts.take(&(self.db, key.clone()))));
             self.changed(object.kind.class(), event, key);
             self.notify('g', "del", key);
         }
@@ -347,6 +430,7 @@ impl<'a> Txn<'a> {
     pub(crate) async fn flush(&mut self, first: i64, last: i64) -> Result<()> {
         self.write_back().await?;
         self.effects.has_flushed = true;
+        self.counts.iter_mut().for_each(|counts| counts.clear());
         for kind in Kind::ALL {
             for table in kind.tables() {
                 self.query(table.flush, vec![Int8(first), Int8(last)]).await?;
@@ -387,6 +471,9 @@ impl<'a> Txn<'a> {
     }
 
     async fn remove_elements(&mut self, object: &Object) -> Result<()> {
+        if let Some(counts) = self.counts.as_mut().filter(|_| object.kind == Kind::SortedSet) {
+            counts.take(&(self.db, object.key.clone()));
+        }
         for table in object.kind.tables() {
             self.run(table.delete, &object.key, &[]).await?;
         }

@@ -6,13 +6,14 @@
 //! - REDIS3: a command raises its own errors before its first write. Any other error rolls the transaction back, and its commands run
 //!   again one by one, so that only the cause fails.
 //! - REDIS4: reads use a snapshot, outside the queue. One that meets an expired key joins the queue, because a running transaction may
-//!   have extended that key's life.
+//!   have extended that key's life. So does one that needs the counts of a large sorted set.
 //! - REDIS5: an error reply, other than a script's own, means that nothing was changed. If the outcome of a commit is unknown,
 //!   the connection is closed.
 
 mod args;
 mod commands;
 mod connection;
+mod counts;
 mod fault;
 mod glob;
 mod hub;

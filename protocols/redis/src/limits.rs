@@ -21,4 +21,5 @@ pub(crate) const SAMPLE_COUNT_MAX: i64 = 1 << 20;
 pub(crate) const LCS_CELL_COUNT_MAX: usize = 1 << 24;
 pub(crate) const SCRIPT_BYTES_MAX: usize = 1 << 20;
 pub(crate) const SCRIPT_CACHE_BYTES_MAX: usize = 64 << 20;
+pub(crate) const SCRIPT_MEMORY_BYTES_MAX: usize = 256 << 20;
 pub(crate) const SCRIPT_MICROS_MAX: u64 = 5_000_000;

@@ -39,6 +39,10 @@ impl Row {
         self.optional_integer(column).unwrap_or(0)
     }
 
+    pub(crate) fn float(&self, column: usize) -> f64 {
+        if let Datum::Float8(value) = self.0[column] { value } else { 0.0 }
+    }
+
     pub(crate) fn bytes(&self, column: usize) -> Bytes {
         bytes_of(&self.0[column])
     }

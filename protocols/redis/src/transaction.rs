@@ -2,6 +2,7 @@
 
 use crate::args::Args;
 use crate::commands::{Access, Command};
+use crate::counts::Counts;
 use crate::fault::{Answer, Block, Fault};
 use crate::hub::{Effects, Hub, Job};
 use crate::keyspace::Txn;
@@ -9,6 +10,7 @@ use crate::reply::Reply;
 use crate::sql::{Backend, Snapshots, Sql};
 use crate::{Bytes, DbKey};
 use orrery_base::rng::Rng;
+use orrery_base::task::lock;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Host, TraceEvent};
 use std::collections::BTreeMap;
@@ -61,7 +63,8 @@ pub(crate) struct Committed {
     /// One for each job.
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) effects: Effects,
-    pub(crate) has_met_expired: bool,
+    /// See REDIS4. A read outside the queue then has no valid outcome.
+    pub(crate) needs_queue: bool,
 }
 
 impl<H: Host> Backend<H> {
@@ -70,29 +73,37 @@ impl<H: Host> Backend<H> {
         hub: &Hub,
         rng: &mut Rng,
         jobs: &[Job],
+        is_queued: bool,
     ) -> Result<Committed, Failure> {
         let access = jobs.iter().map(|it| it.work.access()).max().unwrap_or(Access::Read);
+        // If this is dropped, the counts are gone with it.
+        let mut counts = is_queued.then(|| std::mem::take(&mut *lock(&hub.counts)));
         let done = async {
-            self.begin(access).await?;
+            self.begin(access, counts.as_mut()).await?;
             let now_ms = self.now_ms();
             // Reads need no transaction block, which costs more than they do, unless a commit falls between their statements.
             if access < Access::Write {
                 self.snapshots = Snapshots::None;
-                let done = Txn::new(self, hub, rng, now_ms).run_jobs(jobs).await;
+                let done = Txn::new(self, hub, rng, counts.as_mut(), now_ms).run_jobs(jobs).await;
                 if std::mem::take(&mut self.snapshots) != Snapshots::Several {
                     return done;
                 }
                 self.served.session.begin_implicit_block(self.served.host.now());
             }
-            Txn::new(self, hub, rng, now_ms).run_jobs(jobs).await
+            Txn::new(self, hub, rng, counts.as_mut(), now_ms).run_jobs(jobs).await
         };
         let done = done.await;
-        self.end(done).await
+        let done = self.end(done).await;
+        if let Some(mut counts) = counts {
+            counts.end(done.is_ok().then(|| self.served.session.last_commit().unwrap_or_default()));
+            *lock(&hub.counts) = counts;
+        }
+        done
     }
 
     pub(crate) async fn install(&mut self) -> Result<(), Failure> {
         let done = async {
-            self.begin(Access::Write).await?;
+            self.begin(Access::Write, None).await?;
             self.create_tables().await
         };
         let done = done.await;
@@ -100,13 +111,17 @@ impl<H: Host> Backend<H> {
     }
 
     /// On a cluster, admission also waits until this node has all that was acknowledged.
-    async fn begin(&mut self, access: Access) -> Result<()> {
+    async fn begin(&mut self, access: Access, counts: Option<&mut Counts>) -> Result<()> {
         self.served.admit("").await?;
         if access >= Access::Leader && self.served.session.is_on_follower() {
             return Err(Error::new(
                 SqlState::READ_ONLY_SQL_TRANSACTION,
                 "this node is a read only replica: connect to the leader",
             ));
+        }
+        if let Some(counts) = counts {
+            let catalog = self.served.host.run(self.served.session.catalog()).await?;
+            counts.begin(&self.served.session, &catalog, self.served.host.now());
         }
         if access >= Access::Write {
             self.run("BEGIN ISOLATION LEVEL SERIALIZABLE", Vec::new()).await?;
@@ -142,15 +157,21 @@ impl Txn<'_> {
     async fn run_jobs(mut self, jobs: &[Job]) -> Result<Committed> {
         let mut outcomes = Vec::with_capacity(jobs.len());
         for job in jobs {
-            outcomes.push(self.run_job(job).await?);
+            match self.run_job(job).await {
+                Err(_) if self.lacks_counts() => {
+                    return Ok(Committed { outcomes, effects: self.effects, needs_queue: true });
+                }
+                outcome => outcomes.push(outcome?),
+            }
         }
         self.write_back().await?;
-        Ok(Committed { outcomes, effects: self.effects, has_met_expired: self.has_met_expired })
+        Ok(Committed { outcomes, effects: self.effects, needs_queue: self.needs_queue })
     }
 
     async fn run_job(&mut self, job: &Job) -> Result<Outcome> {
         let Work { calls, watched } = &*job.work;
         (self.is_retry, self.is_writing) = (job.wait.is_some(), false);
+        self.may_upsert = job.credentials.is_some();
         for (id, fingerprint) in watched.as_ref().unwrap_or(&Watched::new()) {
             self.db = id.0;
             if job.client.has_stale_watch.load(Ordering::SeqCst)

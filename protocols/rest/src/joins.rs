@@ -189,7 +189,8 @@ impl Join<'_> {
                     || keys.any(|it| !it.is_empty() && it.iter().all(|column| key.columns.contains(column)))
             }
             Join::Through(..) => false,
-            Join::Computed(function) => !function.is_set,
+            // PostgREST takes `ROWS 1` as the promise of one row at most.
+            Join::Computed(function) => !function.is_set || function.hints.rows == 1.0,
         }
     }
 

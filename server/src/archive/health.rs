@@ -1,6 +1,6 @@
 //! What the operator sees of the archive: alerts in the log, the status, and metrics.
 
-use super::manifest::Manifest;
+use super::manifest::{Generation, Manifest};
 use super::{Archive, now, time_text};
 use orrery_base::Result;
 use orrery_base::task::lock;
@@ -40,6 +40,8 @@ pub(super) struct Health {
     started: Micros,
     /// The last manifest that was read or stored.
     stored: Arc<Manifest>,
+    /// For each database, a later time than the stored one, up to which nothing was committed.
+    unchanged_through: BTreeMap<String, Micros>,
     /// By kind and database: the message, and when it was logged.
     alerts: BTreeMap<(Alert, String), (String, Instant)>,
     raised_counts: [u64; KINDS.len()],
@@ -48,7 +50,14 @@ pub(super) struct Health {
 impl Health {
     pub fn new() -> Health {
         let (stored, alerts, raised_counts) = Default::default();
-        Health { state: "starting", started: now(), stored, alerts, raised_counts }
+        Health {
+            state: "starting",
+            started: now(),
+            stored,
+            unchanged_through: BTreeMap::new(),
+            alerts,
+            raised_counts,
+        }
     }
 
     /// Whether the first attempt to become the writer has no outcome yet.
@@ -59,7 +68,11 @@ impl Health {
     /// For each database, the time up to which the archive has it.
     fn progress(&self) -> BTreeMap<&String, Micros> {
         let waiting = self.stored.waiting.iter().map(|(name, since)| (name, *since));
-        waiting.chain(self.stored.current().map(|(name, it)| (name, it.through))).collect()
+        waiting.chain(self.stored.current().map(|(name, it)| (name, self.through(name, it)))).collect()
+    }
+
+    fn through(&self, name: &str, newest: &Generation) -> Micros {
+        newest.through.max(self.unchanged_through.get(name).copied().unwrap_or(0))
     }
 }
 
@@ -113,6 +126,12 @@ impl Archive {
         lock(&self.health).stored = Arc::new(manifest);
     }
 
+    /// Notes that the stored manifest has all commits of these databases up to these times.
+    pub(super) fn set_unchanged_through(&self, times: impl Iterator<Item = (String, Micros)>) {
+        let times = times.collect();
+        lock(&self.health).unchanged_through = times;
+    }
+
     /// Raises an alert while the archive lags, whatever the cause: a request that hangs reports nothing itself.
     pub(super) async fn watch_lag(self: Arc<Self>) {
         loop {
@@ -140,7 +159,7 @@ impl Archive {
             json!({ "kind": KINDS[*alert as usize], "database": named(name), "message": message })
         });
         let databases = health.stored.current().filter(|it| is_shown(it.0)).map(|(name, it)| {
-            let (base, through) = (time_text(it.from), time_text(it.through));
+            let (base, through) = (time_text(it.from), time_text(health.through(name, it)));
             json!({ "name": name, "base": base, "through": through, "verified": it.verified.map(time_text) })
         });
         json!({ "state": health.state, "alerts": Vec::from_iter(alerts), "databases": Vec::from_iter(databases) })

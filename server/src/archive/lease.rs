@@ -1,17 +1,20 @@
 //! Who may write an archive. The writer stores the manifest at least every two seconds, and another server takes
 //! over only after it has seen no change for [`LEASE_TIME`]. Safety does not depend on that time (ARCHIVE2).
 //!
+//! A writer with nothing to archive says in the manifest that it will be silent for longer. The others then look as seldom, and
+//! wait that much more, unless they have commits themselves that should have woken it.
+//!
 //! Nodes of the writer's cluster stand by. Any other server needs the archive's id in its data directory, so that
 //! one that starts on an empty disk does not bury the backup. And once it has seen another writer at work it never
 //! takes over, so that a copy of the directory does not get the archive while the original restarts. A restored server writes a
 //! timeline of its own.
 
 use super::health::{Alert, SERVER};
-use super::manifest::{FORMAT, MANIFEST, Manifest, OBJECTS, WriterInfo, unusable_manifest};
-use super::objects::{Version, write_file};
+use super::manifest::{FORMAT, MANIFEST, MANIFEST_COPY, Manifest, OBJECTS, WriterInfo, unusable_manifest};
+use super::objects::{Version, is_bucket, write_file};
 use super::timelines::{self, TIMELINE_FILE};
 use super::writer::{SCAN_PAUSE, Writer, is_own_folder};
-use super::{Archive, random_id};
+use super::{Archive, now, random_id};
 use crate::server::Server;
 use crate::system::failed;
 use orrery_base::Result;
@@ -26,6 +29,8 @@ use std::time::{Duration, Instant};
 pub(super) const LEASE_TIME: Duration = Duration::from_secs(6);
 /// The file of a data directory that has the id of its archive.
 const ID_FILE: &str = "archive.id";
+/// No object has this ETag or generation.
+const NO_VERSION: &str = "1";
 
 struct Candidate {
     archive: Arc<Archive>,
@@ -36,6 +41,10 @@ struct Candidate {
     has_met_writer: bool,
     has_timeline: bool,
     first_refusal: Option<Instant>,
+    /// When the manifest was last read, if that has not failed.
+    last_look: Option<Instant>,
+    /// Since when this node has had commits that the manifest lacks.
+    ahead_since: Option<Instant>,
 }
 
 /// Writes the archive whenever this server may.
@@ -52,12 +61,20 @@ pub(super) async fn run(archive: Arc<Archive>, server: Arc<Server>) {
         has_met_writer: false,
         has_timeline: false,
         first_refusal: None,
+        last_look: None,
+        ahead_since: None,
     };
     while !server.is_stopping.load(Ordering::SeqCst) {
         while !is_connected(&server) {
             tokio::time::sleep(SCAN_PAUSE).await;
         }
-        if let Some(Some(writer)) = archive.report(Alert::Storage, SERVER, candidate.try_to_acquire().await) {
+        if candidate.may_rest() {
+            tokio::time::sleep(archive.settings.interval).await;
+            continue;
+        }
+        let outcome = archive.report(Alert::Storage, SERVER, candidate.try_to_acquire().await);
+        candidate.last_look = matches!(outcome, Some(None)).then(Instant::now);
+        if let Some(Some(writer)) = outcome {
             *lock(&archive.writer) = Arc::downgrade(&writer);
             archive.clear(Alert::SecondWriter, SERVER);
             archive.set_state("writing");
@@ -89,6 +106,39 @@ pub(super) fn groups_of(server: &Server) -> BTreeSet<u64> {
 }
 
 impl Candidate {
+    /// Whether the next look at the manifest can wait, because nothing is expected to happen.
+    fn may_rest(&mut self) -> bool {
+        let stored = self.archive.stored();
+        let is_ahead = self.is_ahead_of(&stored);
+        self.ahead_since = is_ahead.then(|| self.ahead_since.unwrap_or_else(Instant::now));
+        let Some(idle_pause) = self.archive.settings.idle_pause else { return false };
+        let is_peer = !stored.writer.groups.is_disjoint(&groups_of(&self.server));
+        let shares_idleness = is_peer && stored.writer.idle_seconds.is_some() && !is_ahead;
+        if shares_idleness {
+            self.archive.set_unchanged_through(stored.current().map(|(name, _)| (name.clone(), now())));
+        }
+        let stays_refused =
+            stored.id.is_empty() && self.first_refusal.is_some_and(|time| time.elapsed() >= idle_pause);
+        (shares_idleness || stays_refused) && self.last_look.is_some_and(|time| time.elapsed() < idle_pause)
+    }
+
+    /// Whether this node has applied entries of a log that the manifest lacks. It cannot tell that of shards.
+    fn is_ahead_of(&self, manifest: &Manifest) -> bool {
+        self.server.databases.all().iter().any(|database| {
+            let archived = manifest.newest(&database.name).map_or(0, |newest| newest.end.index);
+            database.engine.store().member().is_some_and(|member| member.status().applied_index > archived)
+        })
+    }
+
+    /// Whether the writer has been silent for too long. Its manifest has been the same since `seen`.
+    fn has_lease_ended(&self, manifest: &Manifest, seen: Instant, is_peer: bool) -> bool {
+        let silence_max = manifest.writer.idle_time() + LEASE_TIME;
+        let should_have_woken = is_peer && self.ahead_since.is_some_and(|time| time.elapsed() >= LEASE_TIME);
+        // After a reboot, most of that time has passed already.
+        let is_overdue = now() > manifest.end() + silence_max.as_micros() as u64;
+        seen.elapsed() >= if should_have_woken || is_overdue { LEASE_TIME } else { silence_max }
+    }
+
     async fn try_to_acquire(&mut self) -> Result<Option<Arc<Writer>>> {
         self.find_timeline().await?;
         let objects = self.archive.objects.clone();
@@ -123,13 +173,16 @@ impl Candidate {
             default_database: config.database.clone(),
             groups: groups_of(&self.server),
             has_stopped: false,
+            idle_seconds: None,
         };
         let Some(version) = objects.swap(MANIFEST, version, manifest.encode()).await? else {
             return Ok(None);
         };
         self.remember(&manifest.id);
-        let no_version = Some(format!("\"{:032}\"", 0));
-        if objects.swap(MANIFEST, no_version, manifest.encode()).await?.is_some() {
+        // Some services allow one write a second to a name, so the test of conditions writes to another.
+        let is_fenced = !is_bucket(&self.archive.settings.location)
+            || objects.swap(MANIFEST_COPY, Some(NO_VERSION.to_owned()), manifest.encode()).await?.is_none();
+        if !is_fenced {
             let message =
                 "the storage ignores conditional writes, so a second writer could damage the archive";
             self.archive.raise(Alert::Unfenced, SERVER, message);
@@ -216,7 +269,7 @@ impl Candidate {
             return false;
         }
         archive.set_stored(manifest.clone());
-        if is_own || writer.has_stopped || since.elapsed() >= LEASE_TIME {
+        if is_own || writer.has_stopped || self.has_lease_ended(manifest, since, is_peer) {
             return true;
         }
         if is_peer {

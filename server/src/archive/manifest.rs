@@ -9,6 +9,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_store::TailPosition;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 pub(super) const MANIFEST: &str = "manifest";
 /// An earlier manifest, for an operator who has lost the current one.
@@ -54,6 +55,16 @@ pub(super) struct WriterInfo {
     /// The ids of its Raft groups.
     pub groups: BTreeSet<u64>,
     pub has_stopped: bool,
+    /// It has nothing to archive, and stores its next manifest after this many seconds unless that changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_seconds: Option<u64>,
+}
+
+impl WriterInfo {
+    /// How much longer than usual it may be silent.
+    pub fn idle_time(&self) -> Duration {
+        Duration::from_secs(self.idle_seconds.unwrap_or(0))
+    }
 }
 
 /// A base and the log after it. It can be restored to any time from `from` through `through`.
@@ -152,6 +163,25 @@ impl Manifest {
         self.databases
             .iter()
             .filter_map(|(name, all)| Some((name, all.last().filter(|it| it.dropped.is_none())?)))
+    }
+
+    /// The last time that can be restored.
+    pub fn end(&self) -> Micros {
+        self.databases.values().flatten().map(|generation| generation.through).max().unwrap_or(0)
+    }
+
+    /// Whether the two differ in more than the time up to which nothing has happened.
+    pub fn has_news_over(&self, earlier: &Manifest) -> bool {
+        let timeless = |manifest: &Manifest| {
+            let mut manifest = Manifest { sequence: 0, ..manifest.clone() };
+            manifest.writer.idle_seconds = None;
+            for newest in manifest.databases.values_mut().filter_map(|generations| generations.last_mut()) {
+                newest.through = 0;
+                newest.complete_through = 0;
+            }
+            manifest.encode()
+        };
+        timeless(self) != timeless(earlier)
     }
 
     /// The first time that can be restored.

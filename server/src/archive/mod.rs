@@ -27,8 +27,6 @@ mod timelines;
 mod trial;
 mod writer;
 
-pub(crate) use objects::http::Client as HttpClient;
-pub(crate) use objects::{Bucket, Objects};
 pub use restore::{Restored, Selection, describe, is_archive, restore};
 pub(crate) use stream::Attachment;
 
@@ -37,6 +35,7 @@ use crate::platform::Platform;
 use crate::server::Server;
 use crate::system::Tokio;
 use health::Health;
+use objects::Objects;
 use orrery_base::Result;
 use orrery_base::codec::Bytes;
 use orrery_base::task::lock;
@@ -54,6 +53,8 @@ use writer::Writer;
 const ROLE_VERSION_COUNT_MAX: usize = 256;
 /// How long a stopping server waits for each step of the archive.
 const STOP_TIME: Duration = Duration::from_secs(2);
+/// How long a request is repeated before it is an alert. Its caller tries again after that.
+const PATIENCE: Duration = Duration::from_secs(4);
 
 /// A server's archiver.
 pub(crate) struct Archive {
@@ -74,7 +75,8 @@ impl Archive {
     /// Makes no request, so a server starts while its bucket is down. Errors: F0000.
     pub(crate) fn new(config: &Config, data: &Path, keys: &DirectoryKeys) -> Result<Option<Arc<Archive>>> {
         let Some(settings) = Settings::of(config)? else { return Ok(None) };
-        let timeline = timelines::TimelineObjects::new(objects::open(&settings.location)?, timelines::FIRST);
+        let timeline =
+            timelines::TimelineObjects::new(objects::open(&settings.location, PATIENCE)?, timelines::FIRST);
         Ok(Some(Arc::new(Archive {
             objects: Arc::new(objects::Encrypted {
                 inner: timeline.clone(),

@@ -10,12 +10,15 @@ use std::time::Duration;
 const DAY: Micros = 86_400_000_000;
 const UNITS: [(&str, Micros); 5] =
     [("ms", 1000), ("s", 1_000_000), ("min", DAY / 1440), ("h", DAY / 24), ("d", DAY)];
+const IDLE_PAUSE: Duration = Duration::from_secs(60);
 
 /// `None` is `off`.
 pub(super) struct Settings {
     pub location: PathBuf,
     /// Between two uploads of a database's log.
     pub interval: Duration,
+    /// Between two manifests while nothing changes, where each request has a price.
+    pub idle_pause: Option<Duration>,
     pub base_interval: Option<Micros>,
     pub retention: Option<Micros>,
     pub verify_interval: Option<Micros>,
@@ -43,7 +46,8 @@ impl Settings {
         let verify_interval = read("archive_verify_interval", &config.archive_verify_interval, Some(DAY))?;
         Ok(config.archive.clone().map(|location| {
             let interval = Duration::from_millis(if is_bucket(&location) { 1000 } else { 500 });
-            Settings { location, interval, base_interval, retention, verify_interval }
+            let idle_pause = is_bucket(&location).then_some(IDLE_PAUSE);
+            Settings { location, interval, idle_pause, base_interval, retention, verify_interval }
         }))
     }
 }

@@ -1,6 +1,7 @@
 //! Uploads one generation: its base, its log, and the changes of the database's shards.
 
 use super::manifest::{Generation, Series};
+use super::objects::Objects;
 use super::random_id;
 use super::replay::DrivenStore;
 use super::writer::Writer;
@@ -112,7 +113,7 @@ impl Shipper {
         let open = log.last().filter(|_| std::mem::take(&mut self.is_series_open)).cloned();
         let mut series =
             open.unwrap_or_else(|| Series { id: format!("log-{}", random_id()), ..Series::default() });
-        append(writer, id, &mut series, blocks).await?;
+        append(&*writer.archive.objects, id, &mut series, blocks).await?;
         log.pop_if(|it| it.id == series.id);
         log.push(series);
         self.is_series_open = true;
@@ -121,7 +122,7 @@ impl Shipper {
 }
 
 pub(super) async fn upload_base(
-    writer: &Writer,
+    objects: &dyn Objects,
     source: &DrivenStore,
     generation: &str,
     mut base: Base,
@@ -131,16 +132,21 @@ pub(super) async fn upload_base(
         let (block, rest) = source.run(|cx, _| async move { (base.next(&cx).await, base) }).await;
         let Some(block) = block? else { break };
         if blocks.len() == BLOCK_COUNT_MAX {
-            append(writer, generation, &mut series, std::mem::take(&mut blocks)).await?;
+            append(objects, generation, &mut series, std::mem::take(&mut blocks)).await?;
         }
         blocks.push(block);
         base = rest;
     }
-    append(writer, generation, &mut series, blocks).await.map(|()| series)
+    append(objects, generation, &mut series, blocks).await.map(|()| series)
 }
 
-async fn append(writer: &Writer, generation: &str, series: &mut Series, blocks: Vec<Block>) -> Result<()> {
-    series.bytes += writer.archive.objects.put_value(&series.key(generation, series.count), blocks).await?;
+async fn append(
+    objects: &dyn Objects,
+    generation: &str,
+    series: &mut Series,
+    blocks: Vec<Block>,
+) -> Result<()> {
+    series.bytes += objects.put_value(&series.key(generation, series.count), blocks).await?;
     series.count += 1;
     Ok(())
 }

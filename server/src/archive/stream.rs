@@ -5,6 +5,7 @@
 
 use super::health::Alert;
 use super::manifest::{Generation, Series};
+use super::objects::Persistent;
 use super::replay::DrivenStore;
 use super::shipper::{Goal, Shipped, Shipper, upload_base};
 use super::writer::Writer;
@@ -318,15 +319,16 @@ impl Stream {
             ..Generation::default()
         };
         self.next = Some(Shipper::new(generation, Some(folder.clone())));
-        let (writer, source) = (self.writer.clone(), self.source.clone());
+        let objects = Persistent { archive: self.writer.archive.clone(), database: self.name.clone() };
+        let source = self.source.clone();
         self.job.spawn(async move {
             let _permit = permit;
-            Finished::Base(upload_base(&writer, &source, &folder, base).await)
+            Finished::Base(upload_base(&objects, &source, &folder, base).await)
         });
         Ok(())
     }
 
-    /// Errors: those of a base, which is then given up, because it pins a snapshot.
+    /// Errors: those of a base, which is then given up.
     fn finish_job(&mut self, finished: Result<Finished, tokio::task::JoinError>) -> Result<()> {
         let (next, archive) = (self.next.take(), &self.writer.archive);
         match finished.map_err(task_failed)? {

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 pub(super) const TIMELINE_FILE: &str = "archive.timeline";
 pub(super) const FIRST: &str = "0";
 const FOLDER: &str = "timelines";
-/// The ends of two timelines that are both being written differ by less.
+/// The ends of two timelines that are both being written differ by less, unless one of their servers is idle.
 const SLACK_MICROS: Micros = 10_000_000;
 
 /// The objects of one timeline.
@@ -80,7 +80,12 @@ pub(super) struct Timeline {
 impl Timeline {
     /// The last time that can be restored.
     fn end(&self) -> Micros {
-        self.manifest.databases.values().flatten().map(|generation| generation.through).max().unwrap_or(0)
+        self.manifest.end()
+    }
+
+    /// The latest end that it would show now, if its server were still running.
+    fn end_if_running(&self) -> Micros {
+        self.end() + SLACK_MICROS + self.manifest.writer.idle_time().as_micros() as Micros
     }
 
     /// Whether it has taken the place of another: that one's server had stopped when this one's began.
@@ -148,7 +153,7 @@ pub(super) fn choose<'a>(
     for later in begun {
         if later.succeeds(chosen) {
             chosen = later;
-        } else if later.end().min(until) > chosen.end() + SLACK_MICROS {
+        } else if later.end().min(until) > chosen.end_if_running() {
             let why = format!(
                 "has the timelines {} and {}, which were written side by side",
                 chosen.name, later.name
@@ -187,7 +192,9 @@ pub(super) async fn expire_predecessors(own: &TimelineObjects, horizon: Micros) 
         let folders = objects.folders(OBJECTS).await?;
         let Manifest { format, id, sequence, writer, .. } = earlier.manifest.clone();
         let is_taking_first_base = earlier.end() == 0 && !writer.has_stopped;
-        if folders.is_empty() || is_taking_first_base {
+        let may_be_idle =
+            writer.idle_seconds.is_some() && !writer.has_stopped && super::now() < earlier.end_if_running();
+        if folders.is_empty() || is_taking_first_base || may_be_idle {
             continue;
         }
         // The swap fails if its writer is back. One that comes back later finds another session, and starts from the empty manifest.

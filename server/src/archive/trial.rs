@@ -3,6 +3,7 @@
 
 use super::Archive;
 use super::manifest::{Generation, Manifest, unusable_manifest};
+use super::objects::{Objects, Persistent};
 use super::replay::DrivenStore;
 use super::restore::roles_at;
 use orrery_base::{Error, Result, SqlState};
@@ -42,11 +43,11 @@ pub(super) async fn run(
         tokio::time::sleep(archive.settings.interval / 4).await;
     }
     // Everything comes from the storage, as in a real restore.
-    let (manifest, _) =
-        Manifest::read(&*archive.objects).await?.ok_or_else(|| unusable_manifest("missing"))?;
+    let objects: Arc<dyn Objects> = Arc::new(Persistent { archive: archive.clone(), database: name.clone() });
+    let (manifest, _) = Manifest::read(&*objects).await?.ok_or_else(|| unusable_manifest("missing"))?;
     let generation =
         manifest.newest(&name).filter(has_snapshot).ok_or_else(|| unusable_manifest("out of date"))?;
-    roles_at(&*archive.objects, &manifest, None).await?;
+    roles_at(&*objects, &manifest, None).await?;
     check_space(&archive.data, 2 * (generation.base.bytes + generation.log_bytes()))?;
     let _scratch = Scratch(&archive.data);
     let copy = DrivenStore::create(
@@ -54,7 +55,7 @@ pub(super) async fn run(
         source.store.keyring().map(Into::into),
     )
     .await?;
-    copy.replay(&archive.objects, generation, timestamp).await?;
+    copy.replay(&objects, generation, timestamp).await?;
     match copy.run(hash).await?.0 {
         found if found == expected => Ok(()),
         found => {

@@ -2,7 +2,7 @@
 //! streams fill in, and deletes what has expired.
 
 use super::health::{Alert, SERVER};
-use super::lease::{groups_of, is_connected, is_current};
+use super::lease::{LEASE_TIME, groups_of, is_connected, is_current};
 use super::manifest::{MANIFEST, MANIFEST_COPY, Manifest, OBJECTS, RoleUpload};
 use super::objects::Version;
 use super::{Archive, now, random_id, stream};
@@ -18,12 +18,14 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
-/// The longest pause between two manifests. They renew the lease, and say that nothing was committed.
+/// The longest pause between two manifests, unless the writer has said that it is idle. They renew the lease, and say that nothing was committed.
 const HEARTBEAT: Duration = Duration::from_secs(2);
 /// Between two looks at the server's databases.
 pub(super) const SCAN_PAUSE: Duration = Duration::from_millis(100);
 /// Between two cleanups while no generation begins or expires.
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(60);
+/// The same while the server is idle. Then only time can have made something expire: an earlier timeline.
+const IDLE_CLEANUP_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 /// Bases that are uploaded at once.
 const BASE_COUNT_MAX: usize = 4;
 
@@ -51,6 +53,12 @@ pub(super) struct Writer {
     pub streaming: Mutex<BTreeSet<String>>,
     pub bases: Arc<Semaphore>,
     pub trials: Arc<Semaphore>,
+}
+
+/// When the draft last had something new, and when it was last stored.
+struct Pace {
+    last_news: Instant,
+    last_manifest: Option<Instant>,
 }
 
 impl Writer {
@@ -162,17 +170,51 @@ impl Writer {
 
     async fn keep_publishing(&self, server: &Server) {
         let pause = self.archive.settings.interval / 2;
+        let mut pace = Pace { last_news: Instant::now(), last_manifest: None };
         loop {
             // A change and the timeout both lead to a heartbeat.
             let _ = timeout(HEARTBEAT - pause, self.changed.notified()).await;
             if is_connected(server) {
-                let published = self.publish().await;
+                let published = self.publish_if_due(&mut pace).await;
                 if !*self.is_fenced.borrow() {
                     self.archive.report(Alert::Storage, SERVER, published);
                 }
             }
             sleep(pause).await;
         }
+    }
+
+    /// Stores the draft, unless the stored manifest says that the writer is idle, and that still holds.
+    async fn publish_if_due(&self, pace: &mut Pace) -> Result<()> {
+        let Some(idle_pause) = self.archive.settings.idle_pause else { return self.publish().await };
+        // A failure leaves it unset, so that the next attempt is due at once.
+        let last_manifest = pace.last_manifest.take();
+        {
+            let _turn = self.version.lock().await;
+            self.upload_roles().await?;
+        }
+        let stored = self.archive.stored();
+        {
+            let mut draft = lock(&self.draft);
+            if draft.has_news_over(&stored) || !draft.waiting.is_empty() {
+                pace.last_news = Instant::now();
+            }
+            let is_idle = pace.last_news.elapsed() >= LEASE_TIME;
+            draft.writer.idle_seconds = is_idle.then_some(idle_pause.as_secs());
+            if is_idle
+                && stored.writer.idle_seconds.is_some()
+                && last_manifest.is_some_and(|time| time.elapsed() < idle_pause)
+            {
+                self.archive.set_unchanged_through(
+                    draft.current().map(|(name, newest)| (name.clone(), newest.through)),
+                );
+                pace.last_manifest = last_manifest;
+                return Ok(());
+            }
+        }
+        self.publish().await?;
+        pace.last_manifest = Some(Instant::now());
+        Ok(())
     }
 
     async fn follow_databases(self: &Arc<Self>, server: &Server) {
@@ -237,7 +279,9 @@ impl Writer {
                 lock(&self.draft).expire(now().saturating_sub(retention));
             }
             let folders = lock(&self.draft).folders();
-            let is_due = folders != cleaned.0 || cleaned.1.elapsed() >= CLEANUP_INTERVAL;
+            let is_idle = self.archive.stored().writer.idle_seconds.is_some();
+            let interval = if is_idle { IDLE_CLEANUP_INTERVAL } else { CLEANUP_INTERVAL };
+            let is_due = folders != cleaned.0 || cleaned.1.elapsed() >= interval;
             if is_due
                 && is_connected(server)
                 && self.archive.report(Alert::Retention, SERVER, self.clean().await).is_some()

@@ -2,7 +2,7 @@
 
 use super::prefix;
 use crate::config::invalid;
-use crate::post::Target;
+use crate::post::{Retry, Target};
 use orrery_base::{Error, Result, SqlState};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -96,13 +96,16 @@ impl Endpoint {
         };
         // Some models refuse a temperature or a limit on tokens, so neither is sent.
         let body = json!({ "model": self.model, "messages": messages }).to_string();
-        let response =
-            self.target.post(body.into()).await.map_err(|why| failed("did not answer", &why.to_string()))?;
-        let answer: Value = serde_json::from_slice(response.body()).unwrap_or_default();
-        let whole = String::from_utf8_lossy(response.body());
-        if !response.status().is_success() {
+        let response = self
+            .target
+            .post(body.into(), Retry::WhenBusy)
+            .await
+            .map_err(|why| failed("did not answer", &why))?;
+        let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        let whole = String::from_utf8_lossy(&response.body);
+        if !response.status.is_success() {
             let why = answer["error"]["message"].as_str().unwrap_or(&whole);
-            return Err(failed(&format!("answered {}", response.status()), why));
+            return Err(failed(&format!("answered {}", response.status), why));
         }
         let choice = &answer["choices"][0];
         // Half a query may bind, and mean something else.

@@ -2,7 +2,6 @@
 //! `POST /api/v1/login`, and client certificates. `docs/operating/tokens.md` describes them for users.
 
 pub(crate) mod api_keys;
-pub(crate) mod der;
 pub(crate) mod expiry;
 pub(crate) mod jwt;
 pub(crate) mod login_tokens;
@@ -46,6 +45,9 @@ pub(crate) struct Grant {
     /// The node that verifies the token checks them.
     #[serde(skip)]
     pub(crate) scopes: Scopes,
+    /// The configuration names its role for REST requests. As behind PostgREST, such a role needs no `LOGIN`.
+    #[serde(skip)]
+    pub(crate) is_assumed_role: bool,
     /// The settings that describe a REST request.
     #[serde(default)]
     pub(crate) request: BTreeMap<String, String>,

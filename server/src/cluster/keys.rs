@@ -53,8 +53,7 @@ impl Keys {
     }
 
     fn of(secrets: &[Vec<u8>]) -> Result<Keys, rustls::Error> {
-        #[expect(deprecated, reason = "as for clients")]
-        let provider = Arc::new(crypto::ring::default_provider());
+        let provider = orrery_tls::provider();
         let (mut keys, mut public) = (Vec::new(), Vec::new());
         for secret in secrets {
             let seed = digest(&SHA256, &[b"orrery cluster key\0", &secret[..]].concat());

@@ -1,6 +1,7 @@
 //! The databases of the server: opened and closed, one change at a time. Each has its own file and log.
 
 mod commands;
+mod files;
 mod idle;
 mod memory;
 pub(crate) mod registry;
@@ -42,6 +43,7 @@ pub(crate) struct Databases {
     /// That of new databases, if the options name one.
     locale: Option<Locale>,
     gpu: Option<Arc<dyn orrery_engine::Accelerator>>,
+    files: &'static orrery_files::Files,
     open: Mutex<BTreeMap<String, Arc<Database>>>,
     /// The locked files of those that were closed for being idle.
     idle: Mutex<BTreeMap<String, Arc<dyn orrery_drivers::Driver>>>,
@@ -119,16 +121,17 @@ impl ServerHooks for Hooks {
 }
 
 impl Databases {
-    /// Errors: those of reading the list of roles.
+    /// Errors: F0000; those of reading the list of roles.
     pub(crate) fn new(
         platform: Arc<dyn Platform>,
         storage: Arc<dyn Storage>,
-        options: orrerydb::Options,
-        locale: Option<Locale>,
-        gpu: Option<Arc<dyn orrery_engine::Accelerator>>,
-        max_connections: usize,
+        config: &crate::Config,
         node: Option<Arc<ClusterNode>>,
     ) -> Result<Self> {
+        let options = config.database_options()?;
+        let locale = config.locale()?;
+        let gpu = config.gpu()?;
+        let files = files::of(config)?;
         let records = node.map(|node| registry::Records::new(node, platform.clone()));
         let roles = Roles::load(platform.clone(), storage.clone(), records.clone())?;
         let replicated = records.map(replicated::Replicated::new);
@@ -142,7 +145,8 @@ impl Databases {
             options,
             locale,
             gpu,
-            max_connections,
+            files,
+            max_connections: config.max_connections,
             open,
             changing,
             roles,
@@ -362,7 +366,7 @@ impl Databases {
             Database::open(self.platform.clone(), name, disk, StoreOptions { cluster, ..store }).await?;
         let platform = self.platform.clone();
         database.engine.set_clock(Arc::new(move || platform.now()));
-        database.engine.set_external_files(orrerydb::shared_files());
+        database.engine.set_external_files(self.files);
         if let Some(gpu) = &self.gpu {
             database.engine.set_accelerator(gpu.clone());
         }

@@ -76,7 +76,7 @@ impl Visit {
             }
         };
         let database = server.find_database(&token.database).await?;
-        server.role_to_enter(&database, &token.user, false).await.map(|_| token)
+        server.role_to_enter(&database, &token.user, crate::login::Admittance::Login).await.map(|_| token)
     }
 
     /// Errors: 28000.

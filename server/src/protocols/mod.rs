@@ -1,6 +1,6 @@
 //! The protocols that have a port of their own. Their crates are in `protocols`; this connects them to the server.
 
-mod flight;
+pub(crate) mod flight;
 mod gateway;
 pub(crate) mod login;
 pub(crate) mod redis;

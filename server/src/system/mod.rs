@@ -3,6 +3,7 @@
 mod directory;
 mod log;
 mod object_store;
+mod renewal;
 mod shard_files;
 mod sockets;
 mod unshard;
@@ -83,6 +84,7 @@ async fn serve(config: Config, key: Option<Key>, read: &dyn Fn() -> Result<Confi
     let name = sockets::user_name(rustix::process::geteuid().as_raw());
     let owner = name.as_deref().unwrap_or(orrery_types::names::ROLE_NAME);
     let listeners = Listeners::bind(&config, &directory)?;
+    let tls_files = renewal::fingerprint(&config);
     let server = Server::start(
         completed(config, &directory, owner)?,
         owner,
@@ -98,9 +100,11 @@ async fn serve(config: Config, key: Option<Key>, read: &dyn Fn() -> Result<Confi
     // A server whose output nobody reads serves all the same.
     drop(writeln!(io::stdout(), "{greeting}"));
     sockets::notify_supervisor("READY=1");
+    let mut renewals = renewal::Renewals::new(server.clone(), tls_files);
     loop {
         tokio::select! {
             () = next_signal() => break,
+            _ = renewals.follow() => {}
             _ = hangup.recv() => {}
             () = server.reload_requested() => {}
         }

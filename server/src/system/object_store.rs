@@ -3,10 +3,10 @@
 //! A dropped database that has objects is renamed to `dropped-FOLDER`, and removed after them. So neither a crash nor an outage leaks them.
 
 use super::failed;
-use crate::archive::{Bucket, Objects};
 use crate::config::invalid;
 use orrery_base::task::Task;
 use orrery_base::{BoxFuture, Error, Result, SimHooks};
+use orrery_cloud::{Bucket, Service};
 use orrery_drivers::{Driver, FileDriver, FileOptions, MemoryDriver, served};
 use orrery_store::pages::{ObjectFolder, ObjectStore, read_object_folder, remove_object_folder};
 use std::ops::Range;
@@ -17,6 +17,8 @@ use tokio::runtime::Handle;
 
 const DROPPED_PREFIX: &str = "dropped-";
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
+/// How long a request is repeated, while a statement or a checkpoint waits for it.
+const PATIENCE: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 pub(super) struct ObjectStorage {
@@ -27,10 +29,10 @@ pub(super) struct ObjectStorage {
 impl ObjectStorage {
     /// Errors: F0000.
     pub fn new(location: Option<&str>) -> Result<ObjectStorage> {
-        let bucket = location.map(|it| match it.strip_prefix("s3://") {
-            Some(path) => Bucket::from_environment(path).map_err(|error| invalid(format!("object_store: {}", error.message()))),
+        let bucket = location.map(|url| match Service::of(url) {
+            Some(_) => Bucket::open(url, PATIENCE).map_err(|error| invalid(format!("object_store: {}", error.message()))),
             None => Err(invalid(format!(
-                "object_store is s3://BUCKET/PREFIX. For a directory, make {} in the data directory a link to it",
+                "object_store is s3://BUCKET/PREFIX, or so with gs:// or az://. For a directory, make {} in the data directory a link to it",
                 served::OBJECTS_DIRECTORY
             ))),
         });
@@ -172,14 +174,14 @@ impl ObjectStore for InBucket {
     }
 
     fn put<'a>(&'a self, key: &'a str, bytes: Vec<u8>) -> BoxFuture<'a, Result<()>> {
-        self.bucket.put(key, bytes)
+        Box::pin(self.bucket.put(key, bytes))
     }
 
     fn folders<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<Vec<String>>> {
-        self.bucket.folders(folder)
+        Box::pin(self.bucket.folders(folder))
     }
 
     fn remove_folder<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<()>> {
-        self.bucket.remove_folder(folder)
+        Box::pin(self.bucket.remove_folder(folder))
     }
 }

@@ -1,19 +1,16 @@
 //! The bounded queue of spans, and the task that posts it to the collector in batches.
 
-use super::otlp;
+use super::otlp::{self, Refusal};
 use super::settings::Settings;
-use axum::body::Bytes;
+use crate::post::Retry;
 use orrery_base::task::lock;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-/// The pauses before a batch is sent again.
-const BACKOFF_SECONDS: [u64; 3] = [1, 2, 4];
-const RETRY_AFTER_SECONDS_MAX: u64 = 60;
 /// How long a server that stops waits for the collector.
 const LAST_FLUSH_TIME: Duration = Duration::from_secs(2);
 
@@ -86,33 +83,29 @@ impl Exporter {
         while left >= count_min {
             let count = left.min(self.settings.batch_span_count);
             let batch = Vec::from_iter(lock(&self.queue).spans.drain(..count));
-            let sent = self.send(otlp::request(&self.settings.resource, &batch).into()).await;
-            match &sent {
-                Ok(()) => lock(&self.queue).exported_count += count,
-                Err(_) => lock(&self.queue).dropped_count += count,
+            let refusal = self.send(batch).await;
+            let dropped_count = refusal.as_ref().map_or(0, |refusal| refusal.span_count.min(count));
+            {
+                let mut queue = lock(&self.queue);
+                queue.exported_count += count - dropped_count;
+                queue.dropped_count += dropped_count;
             }
-            if let (false, Err(reason)) = (std::mem::replace(&mut *has_failed, sent.is_err()), sent) {
-                tracing::warn!(reason, "could not export traces");
+            if let (false, Some(refusal)) = (std::mem::replace(&mut *has_failed, refusal.is_some()), refusal)
+            {
+                tracing::warn!(reason = refusal.reason, "could not export traces");
             }
             left -= count;
         }
     }
 
-    async fn send(&self, body: Bytes) -> Result<(), String> {
-        let mut backoff = BACKOFF_SECONDS.into_iter();
-        loop {
-            let (reason, retry_after) = match self.settings.collector.post(body.clone()).await {
-                Ok(response) if response.status().is_success() => return Ok(()),
-                Ok(response) if matches!(response.status().as_u16(), 429 | 502..=504) => {
-                    let seconds =
-                        response.headers().get("retry-after").and_then(|it| it.to_str().ok()?.parse().ok());
-                    (response.status().to_string(), seconds)
-                }
-                Ok(response) => return Err(response.status().to_string()),
-                Err(error) => (error.to_string(), None),
-            };
-            let seconds = backoff.next().ok_or(reason)?;
-            sleep(Duration::from_secs(retry_after.unwrap_or(seconds).min(RETRY_AFTER_SECONDS_MAX))).await;
+    /// Returns what the collector has not taken.
+    async fn send(&self, batch: Vec<Vec<u8>>) -> Option<Refusal> {
+        let span_count = batch.len();
+        let body = otlp::request(&self.settings.resource, batch);
+        match self.settings.collector.post(body.into(), Retry::WhenBusyOrUnreachable).await {
+            Ok(reply) if reply.status.is_success() => otlp::refusal(&reply.body),
+            Ok(reply) => Some(Refusal { span_count, reason: reply.status.to_string() }),
+            Err(reason) => Some(Refusal { span_count, reason }),
         }
     }
 }

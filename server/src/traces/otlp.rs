@@ -1,12 +1,12 @@
-//! The few messages of OTLP that an exporter of spans writes, as Protocol Buffers. The numbers are the fields of
-//! `opentelemetry/proto/trace/v1/trace.proto`.
+//! The few messages of OTLP that an exporter of spans needs, with the fields of `opentelemetry/proto/trace/v1/trace.proto`.
 
 use orrery_base::time::Micros;
+use prost::Message;
 use std::collections::BTreeMap;
 
-const KIND_INTERNAL: u64 = 1;
-const KIND_SERVER: u64 = 2;
-const STATUS_ERROR: u64 = 2;
+const KIND_INTERNAL: i32 = 1;
+const KIND_SERVER: i32 = 2;
+const STATUS_ERROR: i32 = 2;
 
 pub(super) struct Span<'a> {
     pub(super) trace_id: u128,
@@ -20,66 +20,136 @@ pub(super) struct Span<'a> {
     pub(super) has_failed: bool,
 }
 
+/// Spans that a collector has not taken.
+pub(super) struct Refusal {
+    pub(super) span_count: usize,
+    pub(super) reason: String,
+}
+
 impl Span<'_> {
     pub(super) fn encode(&self) -> Vec<u8> {
-        let mut span = Message(Vec::with_capacity(128));
-        span.bytes(1, &self.trace_id.to_be_bytes()).bytes(2, &self.id.to_be_bytes());
-        if let Some(parent_id) = self.parent_id {
-            span.bytes(4, &parent_id.to_be_bytes());
-        }
-        span.bytes(5, self.name.as_bytes())
-            .number(6, if self.is_statement { KIND_SERVER } else { KIND_INTERNAL });
-        // The clock may have been set back.
-        span.time(7, self.start).time(8, self.end.max(self.start));
-        self.attributes.iter().for_each(|(key, value)| span.attribute(9, key, value));
-        if self.has_failed {
-            span.bytes(15, &Message::default().number(3, STATUS_ERROR).0);
-        }
-        span.0
+        let span = SpanMessage {
+            trace_id: self.trace_id.to_be_bytes().into(),
+            span_id: self.id.to_be_bytes().into(),
+            parent_span_id: self.parent_id.map(|id| id.to_be_bytes().into()).unwrap_or_default(),
+            name: self.name.to_owned(),
+            kind: if self.is_statement { KIND_SERVER } else { KIND_INTERNAL },
+            start_time_unix_nano: self.start.saturating_mul(1000),
+            // The clock may have been set back.
+            end_time_unix_nano: self.end.max(self.start).saturating_mul(1000),
+            attributes: self.attributes.iter().map(|(key, value)| attribute(key, value)).collect(),
+            status: self.has_failed.then_some(Status { code: STATUS_ERROR }),
+        };
+        span.encode_to_vec()
     }
 }
 
 /// An `ExportTraceServiceRequest` of encoded spans.
-pub(super) fn request(attributes: &BTreeMap<String, String>, spans: &[Vec<u8>]) -> Vec<u8> {
-    let [mut resource, mut scope_spans, mut request] = <[Message; 3]>::default();
-    attributes.iter().for_each(|(key, value)| resource.attribute(1, key, value));
-    scope_spans.bytes(1, &Message::default().bytes(1, b"orrery").0);
-    for span in spans {
-        scope_spans.bytes(2, span);
-    }
-    request.bytes(1, &Message::default().bytes(1, &resource.0).bytes(2, &scope_spans.0).0);
-    request.0
+pub(super) fn request(attributes: &BTreeMap<String, String>, spans: Vec<Vec<u8>>) -> Vec<u8> {
+    let resource =
+        Resource { attributes: attributes.iter().map(|(key, value)| attribute(key, value)).collect() };
+    let scope_spans = ScopeSpans { scope: Some(Scope { name: "orrery".to_owned() }), spans };
+    let resource_spans = ResourceSpans { resource: Some(resource), scope_spans: vec![scope_spans] };
+    ExportRequest { resource_spans: vec![resource_spans] }.encode_to_vec()
 }
 
-#[derive(Default)]
-struct Message(Vec<u8>);
+/// What an `ExportTraceServiceResponse` says was rejected. Such spans must not be sent again.
+pub(super) fn refusal(response: &[u8]) -> Option<Refusal> {
+    let partial = ExportResponse::decode(response).ok()?.partial_success?;
+    let span_count = usize::try_from(partial.rejected_spans).ok().filter(|count| *count > 0)?;
+    Some(Refusal { span_count, reason: format!("{:.200}", partial.error_message) })
+}
 
-impl Message {
-    fn varint(&mut self, mut value: u64) -> &mut Self {
-        while value >= 0x80 {
-            self.0.push(value as u8 | 0x80);
-            value >>= 7;
-        }
-        self.0.push(value as u8);
-        self
-    }
+fn attribute(key: &str, value: &str) -> KeyValue {
+    KeyValue { key: key.to_owned(), value: Some(AnyValue { string_value: Some(value.to_owned()) }) }
+}
 
-    fn number(&mut self, field: u64, value: u64) -> &mut Self {
-        self.varint(field << 3).varint(value)
-    }
+#[derive(Message)]
+struct ExportRequest {
+    #[prost(message, repeated, tag = "1")]
+    resource_spans: Vec<ResourceSpans>,
+}
 
-    fn time(&mut self, field: u64, micros: Micros) -> &mut Self {
-        self.varint((field << 3) | 1).0.extend(micros.saturating_mul(1000).to_le_bytes());
-        self
-    }
+#[derive(Message)]
+struct ResourceSpans {
+    #[prost(message, optional, tag = "1")]
+    resource: Option<Resource>,
+    #[prost(message, repeated, tag = "2")]
+    scope_spans: Vec<ScopeSpans>,
+}
 
-    fn bytes(&mut self, field: u64, bytes: &[u8]) -> &mut Self {
-        self.varint((field << 3) | 2).varint(bytes.len() as u64).0.extend_from_slice(bytes);
-        self
-    }
+#[derive(Message)]
+struct Resource {
+    #[prost(message, repeated, tag = "1")]
+    attributes: Vec<KeyValue>,
+}
 
-    fn attribute(&mut self, field: u64, key: &str, value: &str) {
-        let [mut pair, mut any] = <[Message; 2]>::default();
-        self.bytes(field, &pair.bytes(1, key.as_bytes()).bytes(2, &any.bytes(1, value.as_bytes()).0).0);
-    }
+#[derive(Message)]
+struct ScopeSpans {
+    #[prost(message, optional, tag = "1")]
+    scope: Option<Scope>,
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    spans: Vec<Vec<u8>>,
+}
+
+#[derive(Message)]
+struct Scope {
+    #[prost(string, tag = "1")]
+    name: String,
+}
+
+#[derive(Message)]
+struct SpanMessage {
+    #[prost(bytes = "vec", tag = "1")]
+    trace_id: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    span_id: Vec<u8>,
+    #[prost(bytes = "vec", tag = "4")]
+    parent_span_id: Vec<u8>,
+    #[prost(string, tag = "5")]
+    name: String,
+    #[prost(int32, tag = "6")]
+    kind: i32,
+    #[prost(fixed64, tag = "7")]
+    start_time_unix_nano: u64,
+    #[prost(fixed64, tag = "8")]
+    end_time_unix_nano: u64,
+    #[prost(message, repeated, tag = "9")]
+    attributes: Vec<KeyValue>,
+    #[prost(message, optional, tag = "15")]
+    status: Option<Status>,
+}
+
+#[derive(Message)]
+struct Status {
+    #[prost(int32, tag = "3")]
+    code: i32,
+}
+
+#[derive(Message)]
+struct KeyValue {
+    #[prost(string, tag = "1")]
+    key: String,
+    #[prost(message, optional, tag = "2")]
+    value: Option<AnyValue>,
+}
+
+#[derive(Message)]
+struct AnyValue {
+    #[prost(string, optional, tag = "1")]
+    string_value: Option<String>,
+}
+
+#[derive(Message)]
+struct ExportResponse {
+    #[prost(message, optional, tag = "1")]
+    partial_success: Option<PartialSuccess>,
+}
+
+#[derive(Message)]
+struct PartialSuccess {
+    #[prost(int64, tag = "1")]
+    rejected_spans: i64,
+    #[prost(string, tag = "2")]
+    error_message: String,
 }

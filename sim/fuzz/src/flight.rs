@@ -7,7 +7,7 @@ use orrery_base::Result;
 use orrery_base::rng::Rng;
 use orrery_engine::Field;
 use orrery_flight::grpc::{Deframer, Method, frame};
-use orrery_flight::ipc_out::{batch_messages, record_batch, schema_message};
+use orrery_flight::ipc_out::{batch_messages, record_batch, schema_message, schema_of};
 use orrery_flight::protobuf::Message;
 use orrery_flight::{Conversation, Event};
 use orrery_gateway::served::ServedSession;
@@ -112,7 +112,8 @@ fn request(kind: u64, rng: &mut Rng) -> Result<(Method, Vec<Message>)> {
 fn upload(descriptor: Message, row_count: usize, rng: &mut Rng) -> Result<(Method, Vec<Message>)> {
     let (ty, value) = *rng.pick(VALUES);
     let columns = vec![array_of(&[text::parse(value, ty)?, Datum::Null][..row_count], ty)?];
-    let batch = record_batch(&Batch { columns, row_count }, &[Field { name: "a".to_owned(), ty }])?;
+    let fields = [Field { name: "a".to_owned(), ty }];
+    let batch = record_batch(&Batch { columns, row_count }, &fields, &schema_of(&fields))?;
     let first = schema_message(batch.schema_ref()).bytes(1, descriptor);
     Ok((Method::DoPut, [first].into_iter().chain(batch_messages(&batch)?).collect()))
 }

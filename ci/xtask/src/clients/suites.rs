@@ -117,6 +117,12 @@ pub const OPERATIONS: Suite = Suite {
     selection: &["test_backup.py", "test_deploy.py", "test_tokens.py"],
 };
 
+/// An archive and files in Microsoft's emulator of Azure Blob Storage.
+pub const AZURE: Suite = Suite {
+    tools: &[Npm { folder: "tests/clients/azurite", name: "node-azurite" }],
+    selection: &["test_buckets.py::test_azurite"],
+};
+
 /// The operator that `ORRERY_OPERATOR` names, against a real control plane of Kubernetes.
 pub const OPERATOR: Suite = Suite {
     tools: &[

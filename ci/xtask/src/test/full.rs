@@ -46,6 +46,7 @@ pub const SLICES: &[Step] = &[
     Step::new("operator", operator::on_kubernetes),
     Step::new("madsim", || chaos(&["madsim", "--seeds", "20"])),
     Step::new("corpora", || given(&[Need::Shared("corpora/postgres")], corpora)),
+    Step::new("azure", || suites::AZURE.run(Checked)),
     Step::new("changes", || suites::CHANGES.run(Checked)),
     Step::new("programs", || suites::PROGRAMS.run(Checked)),
     Step::new("shards", || suites::SHARDS.run(Checked)),

@@ -77,6 +77,9 @@ const MAP: &[(&str, &[&str])] = &[
     (
         "orrery-server",
         &[
+            "orrery-cloud",
+            "orrery-files",
+            "orrery-tls",
             "orrery-neon",
             "orrery-rest",
             "orrery-ingest",
@@ -96,6 +99,8 @@ const MAP: &[(&str, &[&str])] = &[
             "orrerydb",
         ],
     ),
+    ("orrery-tls", &[]),
+    ("orrery-cloud", &["orrery-base", "orrery-files", "orrery-tls"]),
     ("orrery-drivers", &["orrery-base"]),
     ("orrery-arrow", &["orrery-base", "orrery-types"]),
     ("orrery-files", &["orrery-base", "orrery-types", "orrery-expr", "orrery-plan"]),
@@ -132,6 +137,7 @@ const MAP: &[(&str, &[&str])] = &[
             "orrery-arrow",
             "orrery-files",
             "orrery-formats",
+            "orrery-cloud",
             "orrery-gpu",
         ],
     ),
@@ -167,7 +173,10 @@ const MAP: &[(&str, &[&str])] = &[
             "orrerydb",
         ],
     ),
-    ("orrerydb-client", &["orrery-base", "orrery-types", "orrery-sql", "orrery-engine", "orrerydb"]),
+    (
+        "orrerydb-client",
+        &["orrery-base", "orrery-types", "orrery-sql", "orrery-engine", "orrery-tls", "orrerydb"],
+    ),
     ("orrery-py", &["orrery-cli", "orrery-drivers", "orrerydb", "orrerydb-client", "orrerydb-testing"]),
     ("orrery-capi", &["orrerydb"]),
     ("orrery-wasm", &["orrery-text", "orrerydb"]),

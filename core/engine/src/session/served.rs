@@ -125,6 +125,11 @@ impl Session {
         rows.set_aside(self.new_spool())
     }
 
+    /// Tells when a tree was last written, by any session.
+    pub fn watch_tree(&self, tree: orrery_base::TreeId) -> Arc<orrery_store::TreeWatch> {
+        self.handle.db.store.watch_trees([tree])
+    }
+
     /// Creates an empty spool within the session's memory budget. Errors: 55006 while a statement runs.
     pub(super) fn new_spool(&self) -> Result<SpoolWriter> {
         let mut state = self.handle.slot.take()?;

@@ -6,11 +6,11 @@ use crate::state::session::{SessionHandle, StateGuard};
 use crate::state::statement_log::StatementRun;
 use crate::state::transaction::Scope;
 use crate::statement::bind;
+use crate::statement::copy_files::{Reader, Writer};
 use crate::statement::errors::shown_error;
 use crate::statement::privileges::redacted;
 use crate::statement::result::{Execution, Rows, Tag};
 use crate::statement::run::{self, Running};
-use orrery_base::disk::{DiskOp, DiskReply, FileId};
 use orrery_base::kv::{Savepoint, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{AlignedBuf, Cx, Error, Result, SqlState};
@@ -20,8 +20,6 @@ use orrery_sql::bind::{Bound, Control, CopyFrom, CopyParquet, CopyTo};
 use orrery_sql::copy::{self, CopyData};
 use std::sync::Arc;
 
-/// Bytes read from a file at once. The batches of one read are parsed in parallel.
-const READ_BYTES: usize = 2 << 20;
 /// Bytes gathered before they are written to a file.
 const WRITE_BYTES: usize = 256 << 10;
 
@@ -37,14 +35,15 @@ pub(crate) async fn from_file(
     };
     let cx = running.cx;
     running.state.settings.sandbox.check_file_access()?;
-    let Some(TextFile { file, head }) = open_text(cx, name, copy.format.parquet.as_ref()).await? else {
+    let Some(TextFile { mut file, head }) = open_text(running, name, copy.format.parquet.as_ref()).await?
+    else {
         let options = copy.format.parquet.as_ref().map(CopyParquet::options).unwrap_or_default();
         return Box::pin(super::copy_parquet::from_files(running, copy, ready, name, options)).await;
     };
     // An empty file is the text of no rows, but also what a failed export to Parquet may leave.
     let notice = (head.is_empty() && copy.format.parquet.is_some())
         .then(|| format!("file \"{name}\" is empty, and so not a Parquet file"));
-    let context = running.context(&ready.catalog, &[], &[]).inspect_err(|_| close(cx, file))?;
+    let context = running.context(&ready.catalog, &[], &[]).inspect_err(|_| file.close(cx))?;
     let mut into = copy::CopyIn::new(
         copy.clone(),
         context.clone(),
@@ -52,32 +51,35 @@ pub(crate) async fn from_file(
         running.state.settings.charset,
     );
     let load = async {
-        let mut offset = 0;
         let mut chunk = head;
         while !chunk.is_empty() {
-            offset += chunk.len() as u64;
             into.write(cx, &chunk).await?;
-            chunk = cx.read(file, offset, READ_BYTES).await?;
+            chunk = file.read(cx).await?;
         }
         into.finish(cx).await
     };
     let outcome = running.serve_calls(&context, Box::pin(load)).await;
-    close(cx, file);
+    file.close(cx);
     Ok(Execution::Done(Tag { notice: notice.or_else(|| into.notices()), ..Tag::rows("COPY", outcome?) }))
 }
 
 /// An open file in one of PostgreSQL's formats.
 struct TextFile {
-    file: FileId,
+    file: Reader,
     /// The bytes that are read already.
     head: AlignedBuf,
 }
 
 /// Opens the file of a COPY FROM, or returns `None` if it is for the Parquet reader.
-async fn open_text(cx: &Cx, name: &str, parquet: Option<&CopyParquet>) -> Result<Option<TextFile>> {
+async fn open_text(
+    running: &mut Running<'_>,
+    name: &str,
+    parquet: Option<&CopyParquet>,
+) -> Result<Option<TextFile>> {
+    let cx = running.cx;
     let text = async {
-        let file = open(cx, name, false).await?;
-        let head = cx.read(file, 0, READ_BYTES).await.inspect_err(|_| close(cx, file))?;
+        let mut file = Reader::open(running, name).await?;
+        let head = file.read(cx).await.inspect_err(|_| file.close(cx))?;
         Ok(TextFile { file, head })
     };
     match parquet {
@@ -85,7 +87,7 @@ async fn open_text(cx: &Cx, name: &str, parquet: Option<&CopyParquet>) -> Result
         Some(CopyParquet::Requested(_)) => Ok(None),
         Some(CopyParquet::ByName) => match text.await {
             Ok(text) if starts_as_parquet(&text.head) => {
-                close(cx, text.file);
+                text.file.close(cx);
                 Ok(None)
             }
             Ok(text) => Ok(Some(text)),
@@ -152,7 +154,7 @@ pub(crate) async fn to(
     }
     let cx = running.cx;
     let spool = super::spool::writer(running.state, &running.session.db);
-    let file = open(cx, name, true).await?;
+    let mut file = Writer::open(running, name).await?;
     let outcome = async {
         let mut surveyed = match parquet.as_mut().filter(|encoder| encoder.needs_survey()) {
             Some(encoder) => {
@@ -160,7 +162,7 @@ pub(crate) async fn to(
             }
             None => None,
         };
-        let (mut offset, mut row_count, mut data) = (0, 0, CopyData::default());
+        let (mut row_count, mut data) = (0, CopyData::default());
         loop {
             let batch = match &mut surveyed {
                 Some(spooled) => {
@@ -176,9 +178,7 @@ pub(crate) async fn to(
                 None => out.write(batch.as_ref(), &mut data)?,
             }
             if data.bytes.len() >= WRITE_BYTES || batch.is_none() && !data.bytes.is_empty() {
-                let bytes = std::mem::take(&mut data).bytes;
-                cx.write(file, offset, AlignedBuf::from(&bytes[..])).await?;
-                offset += bytes.len() as u64;
+                file.write(cx, &std::mem::take(&mut data).bytes).await?;
             }
             if batch.is_none() {
                 return Ok::<u64, Error>(row_count);
@@ -186,14 +186,13 @@ pub(crate) async fn to(
         }
     }
     .await;
-    if outcome.is_err() {
-        // This keeps the earlier file, or else empties one whose rows could be taken for all. If this fails too, the first error is the one to tell.
-        drop(cx.disk(DiskOp::Truncate { file, len: 0 }).await);
-    }
-    // Closing puts the output in the file's place, which can fail.
-    let closed = cx.disk(DiskOp::Remove { file }).await;
-    let row_count = outcome?;
-    closed?;
+    let row_count = match outcome {
+        Ok(row_count) => file.finish(cx).await.map(|()| row_count)?,
+        Err(error) => {
+            file.abandon(cx).await;
+            return Err(error);
+        }
+    };
     let notice = match parquet {
         Some(encoder) => Some(encoder.notices().join("\n")).filter(|text| !text.is_empty()),
         None => misleading_name(name),
@@ -217,25 +216,6 @@ fn misleading_name(name: &str) -> Option<String> {
         _ => return None,
     };
     Some(format!("file \"{name}\" was not {promise}: COPY writes the formats text, csv, binary and parquet"))
-}
-
-/// Opens a file of the user's.
-async fn open(cx: &Cx, name: &str, write: bool) -> Result<FileId> {
-    let could_not_open = |error: orrery_base::disk::DiskError| {
-        let error = Error::from(error);
-        let what = if write { "writing" } else { "reading" };
-        Error::new(error.code(), format!("could not open file \"{name}\" for {what}: {}", error.message()))
-    };
-    let open = DiskOp::OpenStream { name: name.to_owned(), write };
-    match cx.disk(open).await.map_err(could_not_open)? {
-        DiskReply::Stream(file) => Ok(file),
-        _ => Err(Error::internal("the driver opened no stream")),
-    }
-}
-
-/// `Remove` closes a stream, and leaves the user's file as it is.
-fn close(cx: &Cx, file: FileId) {
-    drop(cx.submit(DiskOp::Remove { file }));
 }
 
 /// What a client is told before the data of a COPY.

@@ -9,6 +9,7 @@ pub(crate) mod bind;
 mod chunks;
 pub(crate) mod control;
 pub(crate) mod copy;
+mod copy_files;
 mod copy_parquet;
 pub(crate) mod cursors;
 pub(crate) mod describe;

@@ -269,6 +269,30 @@ impl Rows {
         matches!(self.source, Some(Source::Query(_)))
     }
 
+    /// Another reader of the remaining rows, which are then still all to come. `None` while they [read](Rows::is_reading).
+    pub fn preview(&self) -> Option<Rows> {
+        let source = match &self.source {
+            Some(Source::Query(_)) => return None,
+            Some(Source::Batches(batches)) => Source::Batches(batches.clone()),
+            Some(Source::Spooled(reader)) => Source::Spooled(reader.clone()),
+            None => Source::Batches(VecDeque::new()),
+        };
+        let Link { db, cancel, deadline, format, .. } = &self.link;
+        let link = Link {
+            db: db.clone(),
+            cancel: cancel.clone(),
+            txn: None,
+            explicit: None,
+            deadline: *deadline,
+            format: *format,
+            run: None,
+        };
+        Some(Rows {
+            source: Some(source),
+            ..Rows::of_batches(Vec::new(), self.fields.clone(), self.tag.clone(), link)
+        })
+    }
+
     /// Implements [`crate::Session::set_aside`].
     pub(crate) fn set_aside(mut self, spool: Result<SpoolWriter>) -> Task<Result<Rows>> {
         let ((hooks, cancel), deadline) = (self.hooks_and_cancel(), self.link.deadline);

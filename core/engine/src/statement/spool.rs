@@ -13,6 +13,7 @@ use orrery_plan::Plan;
 use std::sync::Arc;
 
 /// Reads a range of a spool's rows.
+#[derive(Clone)]
 pub(crate) struct SpoolReader {
     pub(crate) spool: Arc<Spool>,
     /// The row that comes next, from 0.

@@ -15,6 +15,8 @@ const ANY_SHARDED: TreeId = crate::sharded::SHARD_MAP;
 /// Dropping it ends the watch.
 pub struct TreeWatch {
     written_at: AtomicU64,
+    /// What `written_at` was before.
+    written_before: AtomicU64,
     waker: Mutex<Option<Waker>>,
 }
 
@@ -35,7 +37,11 @@ impl Store {
     pub fn watch_trees(&self, trees: impl IntoIterator<Item = TreeId>) -> Arc<TreeWatch> {
         // No commit is between its installation and its publication.
         let _installing = lock(&self.install);
-        let watch = Arc::new(TreeWatch { written_at: self.published().0.into(), waker: Mutex::default() });
+        let watch = Arc::new(TreeWatch {
+            written_at: self.published().0.into(),
+            written_before: 0.into(),
+            waker: Mutex::default(),
+        });
         let state = &mut *lock(&self.tree_watches.state);
         if state.until_sweep == 0 {
             state.by_tree.values_mut().for_each(|all| all.retain(|it| it.strong_count() > 0));
@@ -68,6 +74,12 @@ impl TreeWatch {
         Timestamp(self.written_at.load(Ordering::SeqCst))
     }
 
+    /// Whether the commit at `at` is the only one that has written the trees since [`TreeWatch::written_at`] was `before`.
+    pub fn has_only(&self, at: Timestamp, before: Timestamp) -> bool {
+        // The stores are in the other order, so a later commit shows in one of the two.
+        self.written_at() == at && self.written_before.load(Ordering::SeqCst) == before.0
+    }
+
     /// Whether it reports a write after every snapshot from now on. Whoever waits on it must take a new watch.
     pub fn has_expired(&self) -> bool {
         self.written_at() == Timestamp::MAX
@@ -81,6 +93,9 @@ impl TreeWatch {
     }
 
     fn record(&self, at: Timestamp, wakers: &mut Vec<Waker>) {
+        if at > self.written_at() {
+            self.written_before.store(self.written_at().0, Ordering::SeqCst);
+        }
         self.written_at.fetch_max(at.0, Ordering::SeqCst);
         wakers.extend(lock(&self.waker).take());
     }

@@ -52,6 +52,12 @@ impl<H: Host> ServedSession<H> {
         self.session.transaction_status().is_some()
     }
 
+    /// Whether it has temporary objects, advisory locks or subscriptions, here or on the leader. No other session can take those over.
+    pub fn has_unmovable_state(&self) -> bool {
+        self.session.has_leader_state()
+            || self.forwarder.as_ref().is_some_and(|forwarder| forwarder.is_on_leader())
+    }
+
     /// Call it before each statement. Errors: those of [`Host::admit`]; why the session is to end.
     pub async fn admit(&mut self, text: &(impl AsRef<[u8]> + ?Sized + Sync)) -> Result<()> {
         self.session.mailbox().end().map_or(Ok(()), Err)?;

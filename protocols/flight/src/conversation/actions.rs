@@ -4,6 +4,7 @@ use super::{Conversation, handle_of};
 use crate::ipc_out::{schema_bytes, schema_of};
 use crate::malformed;
 use crate::protobuf::{Fields, Message};
+use crate::result_types::Survey;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Field, Host, Kept, Prepared};
 use orrery_types::datum::Datum;
@@ -77,7 +78,7 @@ impl<H: Host> Conversation<H> {
             .map(|(&ty, number)| Field { name: format!("${number}"), ty })
             .collect();
         Ok((
-            schema_bytes(&schema_of(&description.fields.unwrap_or_default()))?,
+            schema_bytes(&Survey::new(&description.fields.unwrap_or_default(), self.result_types).schema())?,
             schema_bytes(&schema_of(&parameters))?,
         ))
     }
@@ -90,11 +91,18 @@ impl<H: Host> Conversation<H> {
             ));
         }
         let prepared = self.parse(request).await?;
+        let (rows, parameters) = self.describe(prepared.clone()).await?;
+        let handle = self.new_handle();
+        self.keep_statement(handle, prepared)?;
+        Ok(Message::new().bytes(1, handle.to_be_bytes()).bytes(2, rows).bytes(3, parameters))
+    }
+
+    /// Errors: 53200.
+    pub(super) fn keep_statement(&mut self, handle: u64, prepared: Arc<Prepared>) -> Result<()> {
         let kept = self.served.session.keep(STATEMENT_BYTES + TREE_BYTES_PER_BYTE * prepared.text().len())?;
-        let ((rows, parameters), handle) = (self.describe(prepared.clone()).await?, self.new_handle());
         self.statements
             .insert(handle, Statement { prepared, params: Vec::new(), params_kept: None, _kept: kept });
-        Ok(Message::new().bytes(1, handle.to_be_bytes()).bytes(2, rows).bytes(3, parameters))
+        Ok(())
     }
 
     /// The engine's transaction begins with the first statement. Drivers begin the next one right after each commit, and would otherwise
@@ -119,8 +127,7 @@ impl<H: Host> Conversation<H> {
         match request.integer(2) {
             COMMIT => {
                 if let Err(error) = self.served.commit().await {
-                    self.served.session.begin_implicit_block(self.served.host.now());
-                    self.served.session.fail_transaction();
+                    self.fail_transaction();
                     return Err(error);
                 }
             }
@@ -129,6 +136,12 @@ impl<H: Host> Conversation<H> {
         }
         self.transaction = None;
         Ok(())
+    }
+
+    /// Stands a failed block in for a transaction that the engine has ended.
+    pub(super) fn fail_transaction(&mut self) {
+        self.served.session.begin_implicit_block(self.served.host.now());
+        self.served.session.fail_transaction();
     }
 
     /// See [`Conversation::begin`].

@@ -4,11 +4,15 @@
 mod actions;
 mod ingest;
 mod queries;
+mod suspension;
 mod uploads;
+
+pub use queries::conversation_of_ticket;
+pub use suspension::Suspended;
 
 use crate::grpc::Method;
 use crate::protobuf::{Fields, Message};
-use crate::{advisor, reflection};
+use crate::{ResultTypes, advisor, reflection};
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Host, Prepared, TraceEvent};
 use orrery_gateway::served::{ServedSession, unless};
@@ -27,6 +31,10 @@ pub enum Event {
 }
 
 pub struct Conversation<H> {
+    /// What the call of the next event has asked for.
+    pub result_types: ResultTypes,
+    /// Its tickets have it, so that they can be redeemed over another connection.
+    id: u64,
     /// Results by their ticket, until a call takes them.
     tickets: BTreeMap<u64, Reply>,
     /// Results by the call that streams them.
@@ -40,9 +48,11 @@ pub struct Conversation<H> {
 }
 
 impl<H: Host> Conversation<H> {
-    /// Handles count on from `random`, so that those of another session name nothing here.
+    /// Handles count on from `random`, so that those of another session name nothing here. It is also the id.
     pub fn new(served: ServedSession<H>, random: u64) -> Self {
         Conversation {
+            result_types: ResultTypes::default(),
+            id: random,
             tickets: BTreeMap::new(),
             replies: BTreeMap::new(),
             statements: BTreeMap::new(),

@@ -4,6 +4,7 @@ use super::{Conversation, handle_of};
 use crate::ipc_out::{batch_messages, record_batch, schema_bytes, schema_message, schema_of};
 use crate::metadata;
 use crate::protobuf::{Fields, Message};
+use crate::result_types::Survey;
 use arrow_schema::SchemaRef;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Execution, Host, Prepared, Rows};
@@ -25,6 +26,8 @@ pub(super) struct Reply {
     ready: VecDeque<Message>,
     /// What follows those messages.
     rest: Option<Result<Rows>>,
+    /// Of those rows.
+    schema: Option<SchemaRef>,
     /// The statement and its start, until its end is reported.
     running: Option<(Arc<Prepared>, u64)>,
 }
@@ -55,10 +58,10 @@ impl Reply {
 
     /// Encodes the next batch, and returns its size in bytes.
     async fn advance(&mut self, served: &mut ServedSession<impl Host>) -> Result<usize> {
-        let Some(rest) = self.rest.take() else { return Ok(0) };
+        let Some((rest, schema)) = self.rest.take().zip(self.schema.as_ref()) else { return Ok(0) };
         let next = async {
             let (rows, Some(batch)) = served.host.run(rest?.next_batch()).await? else { return Ok(None) };
-            Ok(Some((batch_messages(&record_batch(&batch, rows.fields())?)?, rows)))
+            Ok(Some((batch_messages(&record_batch(&batch, rows.fields(), schema)?)?, rows)))
         };
         match next.await {
             Ok(Some((messages, rows))) => {
@@ -100,7 +103,8 @@ impl<H: Host> Conversation<H> {
         }
         let ticket = self.new_handle();
         self.tickets.insert(ticket, reply);
-        let endpoint = Message::new().bytes(1, Message::new().bytes(1, ticket.to_be_bytes()));
+        let endpoint = Message::new()
+            .bytes(1, Message::new().bytes(1, [ticket, self.id].map(u64::to_be_bytes).as_flattened()));
         // The counts of rows and bytes are not known.
         Ok(Message::new()
             .bytes(1, schema_bytes(&schema)?)
@@ -128,10 +132,12 @@ impl<H: Host> Conversation<H> {
         let unknown = || {
             Error::new(
                 SqlState::INVALID_CURSOR_NAME,
-                "the ticket was used, has expired, or is of another session",
+                "the ticket was used, has expired, or is of another user",
             )
         };
-        self.tickets.remove(&handle_of(ticket.bytes(1))).ok_or_else(unknown)
+        self.tickets
+            .remove(&handle_of(ticket.bytes(1).get(..size_of::<u64>()).unwrap_or_default()))
+            .ok_or_else(unknown)
     }
 
     pub(super) async fn pull(&mut self, call: u32) -> Result<Option<Message>> {
@@ -163,9 +169,15 @@ impl<H: Host> Conversation<H> {
                 return done.map(|_| (schema_of(&[]), Reply::default()));
             }
         };
-        let (schema, may_write) = (schema_of(rows.fields()), prepared.may_write());
-        let mut reply =
-            Reply { ready: VecDeque::new(), rest: Some(Ok(rows)), running: Some((prepared, begun)) };
+        let may_write = prepared.may_write();
+        let surveyed = survey(served, rows, self.result_types).await;
+        let (schema, rows) = surveyed.inspect_err(|error| served.observe(&prepared, begun, Some(error)))?;
+        let mut reply = Reply {
+            ready: VecDeque::new(),
+            rest: Some(Ok(rows)),
+            schema: Some(schema.clone()),
+            running: Some((prepared, begun)),
+        };
         // A small result is finished here, so that its errors come with the statement and its ticket holds nothing open.
         let mut byte_count = reply.advance(served).await?;
         while reply.rest.is_some() && byte_count < AHEAD_BYTES {
@@ -176,4 +188,30 @@ impl<H: Host> Conversation<H> {
         }
         Ok((schema, reply))
     }
+}
+
+/// The conversation that has made the ticket in a request of `DoGet`.
+pub fn conversation_of_ticket(request: &[u8]) -> Option<u64> {
+    let id = Fields::new(request).ok()?.bytes(1).get(size_of::<u64>()..)?;
+    id.try_into().ok().map(u64::from_be_bytes)
+}
+
+/// Chooses a result's schema. Where that depends on the values, the query runs to its end, and its rows are spooled.
+async fn survey(
+    served: &mut ServedSession<impl Host>,
+    rows: Rows,
+    types: crate::ResultTypes,
+) -> Result<(SchemaRef, Rows)> {
+    let fields = rows.fields().to_vec();
+    let mut survey = Survey::new(&fields, types);
+    if !survey.needs_rows() {
+        return Ok((survey.schema(), rows));
+    }
+    let rows = served.host.run(served.session.set_aside(rows)).await?;
+    let mut preview = rows.preview().ok_or_else(|| Error::internal("rows that were set aside still read"))?;
+    while let (rest, Some(batch)) = served.host.run(preview.next_batch()).await? {
+        survey.observe(&batch)?;
+        preview = rest;
+    }
+    Ok((survey.schema(), rows))
 }

@@ -30,6 +30,7 @@ pub(super) struct Statements {
     insert: &'static str,
     update: &'static str,
     delete: &'static str,
+    delete_returning: &'static str,
 }
 
 macro_rules! statements {
@@ -56,6 +57,13 @@ macro_rules! statements {
             ),
             update: concat!("UPDATE redis.", $table, " SET ", $value, " = $5", statements!($name)),
             delete: concat!("DELETE FROM redis.", $table, statements!($name)),
+            delete_returning: concat!(
+                "DELETE FROM redis.",
+                $table,
+                statements!($name),
+                " RETURNING ",
+                $value
+            ),
         }
     };
     ($name:literal) => {
@@ -127,14 +135,16 @@ pub(super) async fn get(txn: &mut Txn<'_>, object: &Object, name: &Bytes) -> Ste
 
 /// Returns false, and changes nothing, if the name is there.
 pub(super) async fn insert(txn: &mut Txn<'_>, object: &mut Object, name: &Bytes, value: Datum) -> Step<bool> {
+    let score = if let Float8(score) = value { Some(score) } else { None };
     let params = [Int8(hash(name)), short(name), long(name), value];
     let params = if object.kind == Kind::Set { &params[..3] } else { &params };
     let count = txn.run(statements(object).insert, &object.key, params).await?.count;
     object.length += count;
+    score.into_iter().for_each(|score| txn.adjust_counts(&object.key, name, score, count));
     Ok(count > 0)
 }
 
-/// Changes the value of a name that is there.
+/// Changes the value of a name that is there. The caller adjusts the counts of a sorted set.
 pub(super) async fn update(txn: &mut Txn<'_>, object: &Object, name: &Bytes, value: Datum) -> Step {
     let params = [Int8(hash(name)), short(name), value];
     Ok(txn.run(statements(object).update, &object.key, &params).await?.expect_count(1)?)
@@ -143,9 +153,12 @@ pub(super) async fn update(txn: &mut Txn<'_>, object: &Object, name: &Bytes, val
 /// Removes those that are there, saves the object, and returns their number.
 pub(super) async fn remove(txn: &mut Txn<'_>, mut object: Object, names: &[Bytes], event: &str) -> Step<i64> {
     let mut count = 0;
+    let Statements { delete, delete_returning, .. } = statements(&object);
+    let text = if object.kind == Kind::SortedSet { delete_returning } else { delete };
     for name in names {
-        count +=
-            txn.run(statements(&object).delete, &object.key, &[Int8(hash(name)), short(name)]).await?.count;
+        let deleted = txn.run(text, &object.key, &[Int8(hash(name)), short(name)]).await?;
+        deleted.rows.iter().for_each(|row| txn.adjust_counts(&object.key, name, row.float(0), -1));
+        count += deleted.count.max(deleted.rows.len() as i64);
     }
     if count > 0 {
         object.length -= count;

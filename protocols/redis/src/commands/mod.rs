@@ -19,7 +19,7 @@ pub(crate) mod keys;
 mod lists;
 mod members;
 mod pops;
-mod sandbox;
+mod ranks;
 mod scan;
 pub(crate) mod scripts;
 mod set_algebra;

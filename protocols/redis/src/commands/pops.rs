@@ -52,7 +52,7 @@ async fn take_values(txn: &mut Txn<'_>, mut list: Object, end: End, count: i64) 
 }
 
 async fn take_members(txn: &mut Txn<'_>, set: Object, end: End, count: i64) -> Step<Vec<Member>> {
-    let found = Selection::first(count.min(set.length), end == End::Last).read(txn, &set.key).await?;
+    let found = Selection::first(count.min(set.length), end == End::Last).read(txn, &set).await?;
     members::remove(txn, set, &members::names(&found), end.choose("zpopmin", "zpopmax")).await?;
     Ok(found)
 }

@@ -1,10 +1,12 @@
 //! EVAL and SCRIPT. A script's commands are part of its transaction. As in Redis, an error of the script keeps its earlier writes; a
 //! timeout or an error of the database undoes them.
 
+use super::Access;
 use super::prelude::*;
-use super::{Access, sandbox};
-use crate::limits::{SCRIPT_BYTES_MAX, SCRIPT_CACHE_BYTES_MAX, SCRIPT_MICROS_MAX, VALUE_BYTES_MAX};
-use crate::lua::{Lua, Stop};
+use crate::limits::{
+    SCRIPT_BYTES_MAX, SCRIPT_CACHE_BYTES_MAX, SCRIPT_MEMORY_BYTES_MAX, SCRIPT_MICROS_MAX, VALUE_BYTES_MAX,
+};
+use crate::lua::{Input, Interpreter, Output, Script};
 use crate::transaction::Call;
 use orrery_base::task::lock;
 use sha1::{Digest, Sha1};
@@ -19,31 +21,33 @@ pub(super) const COMMANDS: &[Command] = &commands! {
     "time", 0, Read, time;
 };
 
-const REPLY_DEPTH_MAX: usize = 64;
+/// Writes run one at a time, so more are needed only by scripts that read.
+const IDLE_INTERPRETER_COUNT_MAX: usize = 4;
 
 /// Sources by their digests. It is emptied when it is full, and clients then send their scripts again.
 #[derive(Default)]
 pub(crate) struct Scripts {
     sources: BTreeMap<String, Bytes>,
     byte_count: usize,
+    /// Each has compiled the scripts that it has run.
+    idle: Vec<Interpreter>,
 }
 
 impl Scripts {
-    fn get(&self, digest: &[u8]) -> Option<Bytes> {
-        self.sources.get(&shown(digest).to_ascii_lowercase()).cloned()
-    }
-
-    fn add(&mut self, source: &Bytes) -> String {
-        let digest: String = Sha1::digest(source).iter().map(|it| format!("{it:02x}")).collect();
-        if !self.sources.contains_key(&digest) {
+    fn add(&mut self, digest: &str, source: &Bytes) {
+        if !self.sources.contains_key(digest) {
             if self.byte_count > SCRIPT_CACHE_BYTES_MAX {
                 *self = Scripts::default();
             }
             self.byte_count += source.len() + digest.len() + size_of::<(String, Bytes)>();
-            self.sources.insert(digest.clone(), source.clone());
+            self.sources.insert(digest.to_owned(), source.clone());
         }
-        digest
     }
+}
+
+pub(crate) fn digest_of(source: &[u8]) -> String {
+    let nibbles = Sha1::digest(source).into_iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    nibbles.filter_map(|nibble| char::from_digit(nibble.into(), 16)).collect()
 }
 
 async fn time(txn: &mut Txn<'_>, _: Args<'_>) -> Answer {
@@ -55,11 +59,19 @@ async fn manage(txn: &mut Txn<'_>, mut args: Args<'_>) -> Answer {
     txn.check_privilege().await?;
     let scripts = &txn.hub.scripts;
     match (&*args.keyword().unwrap_or_default(), args.rest) {
-        ("load", [source]) => match run(txn, source, [Reply::Null, Reply::Null]).await? {
-            error @ Reply::Error(_) => Ok(error),
-            _ => Ok(lock(scripts).add(source).into()),
-        },
-        ("exists", digests) => Ok(Reply::array(digests.iter().map(|it| lock(scripts).get(it).is_some()))),
+        ("load", [source]) => {
+            let digest = digest_of(source);
+            if let error @ Reply::Error(_) = run(txn, &digest, source, None).await? {
+                return Ok(error);
+            }
+            lock(scripts).add(&digest, source);
+            Ok(digest.into())
+        }
+        ("exists", digests) => Ok(Reply::array(
+            digests
+                .iter()
+                .map(|digest| lock(scripts).sources.contains_key(&shown(digest).to_ascii_lowercase())),
+        )),
         ("flush", [] | [_]) => {
             *lock(scripts) = Scripts::default();
             Ok(OK)
@@ -73,37 +85,56 @@ async fn evaluate(txn: &mut Txn<'_>, mut args: Args<'_>) -> Answer {
     let (word, key_count) = (args.word()?, args.at_least(0, "ERR Number of keys can't be negative")?);
     let lists = args.rest.split_at_checked(key_count as usize);
     let (keys, values) = lists.ok_or(refused("ERR Number of keys can't be greater than number of args"))?;
-    let lists = [keys, values].map(Reply::array);
+    let arguments = Some([keys, values].map(<[Bytes]>::to_vec));
     if !args.name.starts_with("evalsha") {
-        return run(txn, word, lists).await.inspect(|_| drop(lock(&txn.hub.scripts).add(word)));
+        let digest = digest_of(word);
+        return run(txn, &digest, word, arguments)
+            .await
+            .inspect(|_| lock(&txn.hub.scripts).add(&digest, word));
     }
-    let source = lock(&txn.hub.scripts).get(word).ok_or(refused("NOSCRIPT No matching script."))?;
-    run(txn, &source, lists).await
+    let digest = shown(word).to_ascii_lowercase();
+    let source = lock(&txn.hub.scripts).sources.get(&digest).cloned();
+    run(txn, &digest, &source.ok_or(refused("NOSCRIPT No matching script."))?, arguments).await
 }
 
-async fn run(txn: &mut Txn<'_>, source: &Bytes, [keys, values]: [Reply; 2]) -> Answer {
+/// An interpreter that is left in the middle of a script is dropped, which ends it.
+async fn run(txn: &mut Txn<'_>, digest: &str, source: &Bytes, arguments: Option<[Vec<Bytes>; 2]>) -> Answer {
     ensure(source.len() <= SCRIPT_BYTES_MAX, refused("ERR the script is too long"))?;
     let (db, may_write, deadline) = (txn.db, txn.is_writing, txn.clock() + SCRIPT_MICROS_MAX);
-    let too_large = || Fault::from(exceeded("the script's data is too large or too deep"));
-    let mut lua = Lua::new(sandbox::PROGRAM, txn.memory_limit_bytes());
-    let (script, libraries) = (sandbox::adapted(source).into(), Reply::array(sandbox::libraries_of(source)));
-    let seed = txn.rng.next_u64() as i64;
-    let mut input = Some(Reply::Array(vec![Reply::Bulk(script), seed.into(), keys, values, libraries]));
+    txn.charge(
+        arguments.iter().flatten().flatten().map(|word| word.len() + crate::limits::ITEM_BYTES).sum(),
+    )?;
+    let idle = lock(&txn.hub.scripts).idle.pop();
+    let mut interpreter = idle.map_or_else(Interpreter::new, Ok)?;
+    let mut input = Input::Run(Script {
+        digest: digest.to_owned(),
+        source: source.clone(),
+        arguments,
+        seed: txn.rng.next_u64() as u32,
+        memory_bytes_max: txn.memory_limit_bytes().unwrap_or(usize::MAX).min(SCRIPT_MEMORY_BYTES_MAX),
+    });
     while txn.clock() < deadline {
-        let mut encoded = Vec::new();
-        if let Some(input) = &input {
-            txn.charge(input.byte_count())?;
-            input.encode(false, &mut encoded);
-        }
-        match lua.resume(input.take().map(|_| &encoded[..])) {
-            Stop::Paused => txn.count_step().await,
-            Stop::Yielded(words) => match call(txn, db, may_write, words).await {
+        input = match interpreter.resume(input) {
+            Output::Paused => {
+                txn.count_step().await;
+                Input::GoOn
+            }
+            Output::Command(words) => match call(txn, db, may_write, words).await {
                 error @ Err(Fault::Engine(_)) => return error,
-                answer => input = Some(answer.unwrap_or_else(Reply::from)),
+                answer => {
+                    let reply = answer.unwrap_or_else(Reply::from);
+                    txn.charge(reply.byte_count())?;
+                    Input::Reply(reply)
+                }
             },
-            Stop::Returned(items) => return reply_of(&mut &items[..], REPLY_DEPTH_MAX).ok_or_else(too_large),
-            Stop::Failed => return Err(too_large()),
-        }
+            Output::Finished { reply, is_reusable } => {
+                let mut scripts = lock(&txn.hub.scripts);
+                if is_reusable && scripts.idle.len() < IDLE_INTERPRETER_COUNT_MAX {
+                    scripts.idle.push(interpreter);
+                }
+                return reply.ok_or_else(|| exceeded("the script's data is too large or too deep").into());
+            }
+        };
     }
     Err(exceeded("the script ran for too long").into())
 }
@@ -129,22 +160,4 @@ async fn call(txn: &mut Txn<'_>, db: i64, may_write: bool, mut args: Vec<Bytes>)
     )?;
     ensure(args.iter().all(|it| it.len() <= VALUE_BYTES_MAX), refused("ERR an argument is too long"))?;
     txn.run_call(&Call { command, db, args }).await
-}
-
-/// Reads what `encode` of the sandbox has written.
-fn reply_of(items: &mut &[Bytes], depth: usize) -> Option<Reply> {
-    let (tag, body) = items.split_off_first()?.split_first()?;
-    let line = || String::from_utf8_lossy(body).replace(['\r', '\n'], " ").into();
-    Some(match tag {
-        b'$' => Reply::Bulk(body.into()),
-        b':' => args::integer(body)?.into(),
-        b'+' => Reply::Status(line()),
-        b'-' => Reply::Error(line()),
-        b'*' => Reply::Array(
-            (0..args::integer(body)?)
-                .map(|_| reply_of(items, depth.checked_sub(1)?))
-                .collect::<Option<_>>()?,
-        ),
-        _ => Reply::Null,
-    })
 }

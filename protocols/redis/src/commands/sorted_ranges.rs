@@ -2,6 +2,8 @@
 
 use super::members::{self, Member};
 use super::prelude::*;
+use super::ranks::{self, SMALL_SIZE_MAX};
+use crate::counts::Point;
 use crate::keyspace::SHORT_BYTES_MAX;
 
 pub(super) const COMMANDS: &[Command] = &commands! {
@@ -89,16 +91,33 @@ impl Selection {
         [Float8(self.scores[0]), Float8(self.scores[1]), bytea(&self.names[0]), bytea(&self.names[1])]
     }
 
-    pub(super) async fn read(&self, txn: &mut Txn<'_>, key: &Bytes) -> Step<Vec<Member>> {
+    pub(super) async fn read(&self, txn: &mut Txn<'_>, set: &Object) -> Step<Vec<Member>> {
         if self.count == 0 {
             return Ok(Vec::new());
+        }
+        if let Some(rest_count) =
+            self.rest_count.filter(|rest_count| self.offset.min(*rest_count) > SMALL_SIZE_MAX)
+            && let Some(rows) = ranks::rows_from(
+                txn,
+                set,
+                if self.is_reversed { rest_count } else { self.offset },
+                self.count,
+            )
+            .await?
+        {
+            let members = rows.iter().map(Member::read);
+            return Ok(if self.is_reversed { members.rev().collect() } else { members.collect() });
         }
         // An offset takes time, so it reads from the nearer end.
         let from_end = self.rest_count.filter(|it| *it < self.offset);
         let params =
             [&self.bounds()[..], &[Int8(from_end.unwrap_or(self.offset)), Int8(self.count)]].concat();
         let mut rows = txn
-            .run(if self.is_reversed == from_end.is_some() { ASCENDING } else { DESCENDING }, key, &params)
+            .run(
+                if self.is_reversed == from_end.is_some() { ASCENDING } else { DESCENDING },
+                &set.key,
+                &params,
+            )
             .await?
             .rows;
         if from_end.is_some() {
@@ -145,14 +164,15 @@ async fn range(txn: &mut Txn<'_>, mut args: Args<'_>, fixed: Option<(By, bool)>)
         }
     }
     ensure(!(by == By::Rank && limit.is_some() || by == By::Name && with_scores), SYNTAX)?;
-    let mut selection = Selection::parse(&txn.open(key, Kind::SortedSet).await?, by, ends, is_reversed)?;
+    let set = txn.open(key, Kind::SortedSet).await?;
+    let mut selection = Selection::parse(&set, by, ends, is_reversed)?;
     match limit {
         Some((offset, _)) if !(0..selection.count).contains(&offset) => selection.count = 0,
         Some((offset, ..0)) => selection.offset = offset,
         Some((offset, count)) => (selection.offset, selection.count) = (offset, count.min(selection.count)),
         None => {}
     }
-    let found = selection.read(txn, key).await?;
+    let found = selection.read(txn, &set).await?;
     match target {
         Some(target) => members::store(txn, target, Kind::SortedSet, found, args.name).await,
         None => Ok(members::reply(&found, with_scores)),
@@ -162,12 +182,19 @@ async fn range(txn: &mut Txn<'_>, mut args: Args<'_>, fixed: Option<(By, bool)>)
 async fn count(txn: &mut Txn<'_>, mut args: Args<'_>, by: By) -> Answer {
     let object = txn.open(args.word()?, Kind::SortedSet).await?;
     let selection = Selection::parse(&object, by, [args.word()?, args.word()?], false)?;
+    if by == By::Score && selection.count > SMALL_SIZE_MAX {
+        let [low, high] = selection.scores;
+        let through =
+            ranks::of_point(txn, &object, &Point { score: high, member: AFTER_ALL_NAMES.into() }).await?;
+        let before = ranks::of_point(txn, &object, &Point { score: low, member: Bytes::default() }).await?;
+        return Ok((through - before).max(0).into());
+    }
     Ok(txn.count(COUNT, &object.key, &selection.bounds()).await?.min(selection.count).into())
 }
 
 async fn remove(txn: &mut Txn<'_>, mut args: Args<'_>, by: By) -> Answer {
     let object = txn.open(args.word()?, Kind::SortedSet).await?;
     let found =
-        Selection::parse(&object, by, [args.word()?, args.word()?], false)?.read(txn, &object.key).await?;
+        Selection::parse(&object, by, [args.word()?, args.word()?], false)?.read(txn, &object).await?;
     Ok(members::remove(txn, object, &members::names(&found), args.name).await?.into())
 }

@@ -1,20 +1,17 @@
 //! Scores and ranks of single members of sorted sets.
 
-use super::members;
 use super::prelude::*;
+use super::{members, ranks};
+use crate::counts::Point;
 use crate::keyspace::short;
+use crate::sql::bytes_of;
 
 pub(super) const COMMANDS: &[Command] = &commands! {
     "zadd", 3.., Write, add;
     "zincrby", 3, Write, add;
-    "zrank", 2..=3, Read, rank(BEFORE);
-    "zrevrank", 2..=3, Read, rank(AFTER);
+    "zrank", 2..=3, Read, rank(false);
+    "zrevrank", 2..=3, Read, rank(true);
 };
-
-const BEFORE: &str = "SELECT count(*) FROM redis.sorted_sets WHERE db = $1 AND key = $2 \
-    AND score <= $3 AND (score <> $3 OR member < $4)";
-const AFTER: &str = "SELECT count(*) FROM redis.sorted_sets WHERE db = $1 AND key = $2 \
-    AND score >= $3 AND (score <> $3 OR member > $4)";
 
 async fn add(txn: &mut Txn<'_>, mut args: Args<'_>) -> Answer {
     let (key, mut flags) = (args.word()?, [args.name == "zincrby", false, false, false, false, false]);
@@ -44,7 +41,11 @@ async fn add(txn: &mut Txn<'_>, mut args: Args<'_>) -> Answer {
         last = Some(score);
         match old {
             Some(old) if old == score => continue,
-            Some(_) => members::update(txn, &object, name, Float8(score)).await?,
+            Some(old) => {
+                members::update(txn, &object, name, Float8(score)).await?;
+                txn.adjust_counts(key, name, old, -1);
+                txn.adjust_counts(key, name, score, 1);
+            }
             None => _ = members::insert(txn, &mut object, name, Float8(score)).await?,
         }
         change_count += 1;
@@ -56,13 +57,16 @@ async fn add(txn: &mut Txn<'_>, mut args: Args<'_>) -> Answer {
     Ok(if increments { last.into() } else { count.into() })
 }
 
-async fn rank(txn: &mut Txn<'_>, mut args: Args<'_>, count: &'static str) -> Answer {
+async fn rank(txn: &mut Txn<'_>, mut args: Args<'_>, is_reversed: bool) -> Answer {
     let (key, name, with_score) = (args.word()?, args.word()?, args.flag("withscore"));
     args.end()?;
     let object = txn.open(key, Kind::SortedSet).await?;
     let Some(member) = members::get(txn, &object, name).await? else {
         return Ok(if with_score { Reply::NullArray } else { Reply::Null });
     };
-    let rank = txn.count(count, key, &[Float8(member.score()), short(name)]).await?;
+    let before =
+        ranks::of_point(txn, &object, &Point { score: member.score(), member: bytes_of(&short(name)) })
+            .await?;
+    let rank = if is_reversed { object.length - 1 - before } else { before };
     Ok(if with_score { Reply::pair(rank, member.score()) } else { rank.into() })
 }

@@ -75,6 +75,9 @@ pub(super) async fn store(txn: &mut Txn<'_>, key: &Bytes, value: &Bytes, expires
     if txn.is_past(expires_ms) {
         return super::keys::delete(txn, key).await.map(drop);
     }
+    if txn.upsert_string(key, value, expires_ms).await? {
+        return Ok(());
+    }
     let object = Object { value: value.clone(), expires_ms, ..txn.overwrite(key, Kind::String).await? };
     txn.save(&object, "set");
     Ok(())
@@ -93,7 +96,11 @@ async fn set(txn: &mut Txn<'_>, mut args: Args<'_>) -> Answer {
             _ => expiry = Some(expiry_option(&option, &mut args, txn.now_ms)?),
         }
     }
-    let old = if gets { txn.typed(key, Kind::String).await? } else { txn.find(key).await? };
+    let old = match gets {
+        true => txn.typed(key, Kind::String).await?,
+        false if must_exist.is_some() || keeps_expiry => txn.find(key).await?,
+        false => None,
+    };
     let is_allowed = must_exist.is_none_or(|it| it == old.is_some());
     if is_allowed {
         let kept = old.as_ref().filter(|_| keeps_expiry).and_then(|it| it.expires_ms);

@@ -86,8 +86,8 @@ impl<G: Gateway> Connection<'_, G> {
         let job = Job { client: self.client.clone(), work: work.clone(), credentials, wait: None };
         let mut outcome = None;
         if work.access() < Access::Write && !self.hub.is_unblocking.load(Ordering::SeqCst) {
-            match self.transact(std::slice::from_ref(&job)).await {
-                Ok(Committed { has_met_expired: true, .. }) => {}
+            match self.transact(std::slice::from_ref(&job), false).await {
+                Ok(Committed { needs_queue: true, .. }) => {}
                 Ok(mut committed) => {
                     self.hub.announce(&committed.effects);
                     outcome = committed.outcomes.pop();
@@ -103,10 +103,10 @@ impl<G: Gateway> Connection<'_, G> {
     }
 
     /// A session that is told to end gets some time to learn the outcome of its commit.
-    async fn transact(&mut self, jobs: &[Job]) -> Result<Committed, Failure> {
+    async fn transact(&mut self, jobs: &[Job], is_queued: bool) -> Result<Committed, Failure> {
         let backend = self.backend.as_mut().expect("commands run only after a login");
         let mut given_up = pin!(backend.served.given_up());
-        let mut running = pin!(backend.transact(self.hub, &mut self.rng, jobs));
+        let mut running = pin!(backend.transact(self.hub, &mut self.rng, jobs, is_queued));
         poll_fn(|context| {
             if let done @ Poll::Ready(_) = running.as_mut().poll(context) {
                 return done;
@@ -148,7 +148,7 @@ impl<G: Gateway> Connection<'_, G> {
             match turn.await? {
                 Turn::Done(outcome) => return Ok(outcome),
                 Turn::Lead(mut batch) => {
-                    let done = self.transact(&batch.jobs).await;
+                    let done = self.transact(&batch.jobs, true).await;
                     batch.finish(done);
                     // Even if the session must end, the client is told of its commit.
                     if let Some(outcome) = orrery_base::task::lock(&self.client.inbox).outcome.take() {

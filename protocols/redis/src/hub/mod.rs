@@ -28,6 +28,8 @@ pub struct Hub {
     pub(crate) sweep_at_ms: AtomicI64,
     /// Blocked commands are being retried. Reads queue after them, so that a client sees its push consumed.
     pub(crate) is_unblocking: AtomicBool,
+    /// The queue's running transaction takes them, and puts them back.
+    pub(crate) counts: Mutex<crate::counts::Counts>,
     queue: Mutex<queue::Queue>,
 }
 

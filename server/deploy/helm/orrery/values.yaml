@@ -37,6 +37,7 @@ service:
   httpPort: 8080
   annotations: {}
 
+serviceAccountName: ""
 tlsSecret: ""
 config: ""
 extraArgs: []
@@ -45,4 +46,5 @@ antiAffinity: preferred
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
+podLabels: {}
 terminationGracePeriodSeconds: 120

@@ -1,28 +1,29 @@
-//! Where an archive is stored: named objects in a [`directory`] or an [`s3`] bucket.
+//! Where an archive is stored: named objects in a [`directory`] or a [`bucket`].
 
+mod bucket;
 mod directory;
 mod encrypted;
-pub(super) mod http;
-mod s3;
-mod signature;
+mod persistent;
 
 pub(super) use directory::{make_folder, write as write_file};
 pub(super) use encrypted::Encrypted;
-pub(crate) use s3::Bucket;
+pub(super) use persistent::Persistent;
 
 use crate::config::invalid;
 use orrery_base::codec::Stored;
 use orrery_base::hash::{checksum, checksum_chain};
 use orrery_base::{BoxFuture, Error, Result};
+use orrery_cloud::{Bucket, Service};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
-/// Identifies the content of an object: its ETag.
+/// Identifies the content of an object.
 pub(super) type Version = String;
 pub(super) type Object = (Vec<u8>, Version);
 
 /// A write is atomic, and durable when it returns. One that fails or is dropped may still take effect.
-pub(crate) trait Objects: Send + Sync {
+pub(super) trait Objects: Send + Sync {
     fn get<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<Option<Object>>>;
 
     fn put<'a>(&'a self, key: &'a str, bytes: Vec<u8>) -> BoxFuture<'a, Result<()>>;
@@ -43,16 +44,17 @@ pub(crate) trait Objects: Send + Sync {
 }
 
 pub(super) fn is_bucket(location: &Path) -> bool {
-    location.to_string_lossy().starts_with("s3://")
+    Service::of(&location.to_string_lossy()).is_some()
 }
 
-/// Errors: F0000.
-pub(super) fn open(location: &Path) -> Result<Arc<dyn Objects>> {
-    match location.to_string_lossy().split_once("://") {
-        Some(("s3", path)) => Ok(Arc::new(Bucket::from_environment(path)?)),
-        Some((scheme, _)) => {
-            Err(invalid(format!("an archive is a directory or s3://BUCKET/PREFIX, not {scheme}://")))
-        }
+/// A bucket repeats a request for the time of `patience`. Errors: F0000.
+pub(super) fn open(location: &Path, patience: Duration) -> Result<Arc<dyn Objects>> {
+    let text = location.to_string_lossy();
+    match text.split_once("://") {
+        Some(_) if is_bucket(location) => Ok(Arc::new(Bucket::open(&text, patience)?)),
+        Some((scheme, _)) => Err(invalid(format!(
+            "an archive is a directory, or a bucket under s3://, gs:// or az://, not {scheme}://"
+        ))),
         None => Ok(Arc::new(directory::Directory(location.to_owned()))),
     }
 }

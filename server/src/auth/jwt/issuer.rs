@@ -3,20 +3,17 @@
 
 use super::Jwt;
 use super::keys::{Algorithm, Key};
-use crate::archive::HttpClient;
 use crate::auth::{SECOND, no_valid_token};
 use crate::config::invalid;
 use crate::platform::Platform;
-use hyper::header::{ACCEPT, HOST, USER_AGENT};
-use hyper::{Request, Uri};
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result, SqlState};
+use orrery_cloud::http::{self, Client, Redirects, Route, Url, header};
 use orrery_types::scopes::Scopes;
 use serde::Deserialize;
 use serde_json::Value;
-use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -26,13 +23,14 @@ const READ_TIME: Duration = Duration::from_secs(5);
 /// How long old keys stay in use while new ones cannot be read.
 const OUTAGE_MAX: Micros = 24 * 3600 * SECOND;
 const DOCUMENT_BYTES_MAX: usize = 256 << 10;
+const REDIRECT_COUNT_MAX: usize = 5;
 
 /// A `[[jwt]]` entry of the configuration. See `docs/operating/tokens.md`.
 #[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct JwtIssuer {
     pub(super) issuer: String,
-    pub(super) audience: String,
+    pub(super) audience: Option<String>,
     pub(super) roles: Vec<String>,
     pub(super) role_claim: Option<String>,
     pub(super) database: Option<String>,
@@ -153,6 +151,11 @@ impl Cache {
 impl JwtIssuer {
     fn check(&self) -> Result<(), String> {
         let mistakes = [
+            // Public keys usually sign the tokens of many applications.
+            (
+                self.audience.is_none() && self.secret_file.is_none(),
+                "give audience, which only an issuer with a secret_file may lack",
+            ),
             (self.roles.is_empty(), "roles is empty"),
             (self.roles.len() > 1 && self.role_claim.is_none(), "several roles need a role_claim"),
             (self.key_file.is_some() && self.secret_file.is_some(), "give key_file or secret_file, not both"),
@@ -208,34 +211,30 @@ impl JwtIssuer {
     }
 
     async fn get(&self, url: &str) -> Result<Vec<u8>, String> {
-        let (client, uri) = self.client(url)?;
-        let request = Request::get(uri.path_and_query().map_or("/", |it| it.as_str()))
-            .header(HOST, &client.authority)
-            .header(ACCEPT, "application/json, application/jwk-set+json")
-            .header(USER_AGENT, "orrery")
-            .body(Default::default());
-        match client.send(request.map_err(|error| error.to_string())?).await {
-            Ok(response) if response.status().is_success() => Ok(response.into_body()),
-            Ok(response) => Err(format!("{url}: {}", response.status())),
-            Err(error) => Err(format!("{url}: {error}")),
+        let (client, parsed) = self.client(url)?;
+        let request = client.get(parsed).header(header::ACCEPT, "application/json, application/jwk-set+json");
+        match http::exchange(request.timeout(READ_TIME), DOCUMENT_BYTES_MAX).await {
+            Ok(reply) if reply.status.is_success() => Ok(reply.body),
+            Ok(reply) => Err(format!("{url}: {}", reply.status)),
+            Err(why) => Err(format!("{url}: {why}")),
         }
     }
 
-    /// Keys travel under TLS, unless the configured URL itself is on loopback without it.
-    fn client(&self, url: &str) -> Result<(HttpClient, Uri), String> {
-        let uri = url.parse::<Uri>().unwrap_or_default();
-        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-        let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|it| it.is_loopback());
-        let origin = match (uri.scheme_str(), uri.authority()) {
-            (Some("https"), Some(authority)) => format!("https://{authority}"),
-            (Some("http"), Some(authority)) if is_loopback && self.first_url().starts_with("http:") => {
-                format!("http://{authority}")
-            }
-            _ => return Err(format!("keys are fetched over https only, not from {url}")),
+    /// Keys travel under TLS, unless the configured URL itself is on loopback without it. A redirect must lead to TLS.
+    fn client(&self, url: &str) -> Result<(Client, Url), String> {
+        let is_safe = |url: &Url| match url.scheme() {
+            "https" => true,
+            "http" => http::is_loopback(url) && self.first_url().starts_with("http:"),
+            _ => false,
         };
-        let mut client =
-            HttpClient::new(&origin, self.ca_file.clone()).map_err(|it| it.message().to_owned())?;
-        client.response_bytes_max = DOCUMENT_BYTES_MAX;
-        Ok((client, uri))
+        let parsed = Url::parse(url).ok().filter(is_safe);
+        let parsed = parsed.ok_or_else(|| format!("keys are fetched over https only, not from {url}"))?;
+        let redirects = Redirects::custom(|attempt| {
+            let may_follow =
+                attempt.url().scheme() == "https" && attempt.previous().len() <= REDIRECT_COUNT_MAX;
+            if may_follow { attempt.follow() } else { attempt.stop() }
+        });
+        let client = http::client(self.ca_file.as_ref().map(Path::new), Route::to(&parsed), redirects);
+        Ok((client.map_err(|error| error.message().to_owned())?, parsed))
     }
 }

@@ -2,8 +2,8 @@
 //! public key is never taken for an HMAC secret.
 
 use super::{BASE64, Jwt};
-use crate::auth::der;
 use base64::Engine as _;
+use orrery_tls::PublicKey;
 use ring::hmac;
 use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 use serde::Deserialize;
@@ -114,12 +114,13 @@ impl Key {
     }
 
     fn of_der(info: &[u8]) -> Option<Key> {
-        let (kind, key) = der::public_key(info)?;
+        let public = PublicKey::parse(info)?;
+        let kind = &public.algorithm[..];
         let curves =
             [(alg_id::ECDSA_P256, "P-256"), (alg_id::ECDSA_P384, "P-384"), (alg_id::ED25519, "Ed25519")];
         let material = match kind == alg_id::RSA_ENCRYPTION.as_ref() {
-            true => Material::rsa(der::rsa_components(key)?),
-            false => Material::point(curves.iter().find(|it| it.0.as_ref() == kind)?.1, key)?,
+            true => Material::rsa(public.rsa_components()?),
+            false => Material::point(curves.iter().find(|it| it.0.as_ref() == kind)?.1, &public.key)?,
         };
         Some(Key { id: None, algorithm: None, material })
     }

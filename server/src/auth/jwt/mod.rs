@@ -49,7 +49,13 @@ pub(super) async fn verify(
         let signed = issuer.check_signature(&token, platform).await;
         // Several entries may trust one issuer, each for other interfaces.
         match signed.and_then(|()| token.bearer(&issuer.config, platform.now())) {
-            Ok(bearer) if issuer.config.scopes.allow(interface) => return Ok(bearer),
+            Ok(mut bearer) if issuer.config.scopes.allow(interface) => {
+                bearer
+                    .grant
+                    .iter_mut()
+                    .for_each(|grant| grant.is_assumed_role = interface == Interface::Rest);
+                return Ok(bearer);
+            }
             Ok(bearer) => out_of_scope = Some(bearer),
             Err(error) => refusal = error,
         }
@@ -79,7 +85,11 @@ impl Jwt<'_> {
             return Err(refused("It is not valid yet."));
         }
         // Amazon Cognito's access tokens have no audience, and name their application instead.
-        if !has(claims.get("aud").unwrap_or(&claims["client_id"]), &config.audience) {
+        let is_for_us = match &config.audience {
+            Some(audience) => has(claims.get("aud").unwrap_or(&claims["client_id"]), audience),
+            None => claims.get("aud").is_none(),
+        };
+        if !is_for_us {
             return Err(refused("It is for another audience."));
         }
         let role = match &config.role_claim {

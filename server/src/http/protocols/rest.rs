@@ -119,7 +119,11 @@ fn request_settings(request: &Parts) -> BTreeMap<String, String> {
 }
 
 fn anonymous(role: &str) -> Bearer {
-    let grant = Grant { claims: serde_json::json!({ "role": role }).to_string(), ..Grant::default() };
+    let grant = Grant {
+        claims: serde_json::json!({ "role": role }).to_string(),
+        is_assumed_role: true,
+        ..Grant::default()
+    };
     Bearer { user: Some(role.to_owned()), database: None, grant: Some(grant) }
 }
 

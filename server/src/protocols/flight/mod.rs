@@ -1,6 +1,10 @@
 //! gRPC over HTTP/2, for `protocols/flight`. Each call is a task that passes its messages to a session's task.
 
+mod logins;
 mod sessions;
+mod task;
+
+pub(crate) use logins::Logins;
 
 use super::Accepted;
 use crate::platform::Stream;
@@ -13,11 +17,12 @@ use orrery_base::{Error, Result};
 use orrery_flight::Event;
 use orrery_flight::grpc::{Deframer, Method, Status, frame};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use sessions::{Call, Sessions};
+use sessions::Sessions;
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use task::Call;
 
 const CALL_COUNT_MAX: u32 = 32;
 const HEADER_BYTES_MAX: u32 = 32 << 10;
@@ -72,16 +77,14 @@ async fn answer(sessions: Arc<Sessions>, request: Request<RecvStream>, mut respo
     let mut response = Response::new(());
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     let found = match Method::of_path(head.uri.path()) {
-        Ok(method) => {
-            sessions.call(body.stream_id().as_u32(), method, &head.headers, response.headers_mut()).await
-        }
+        Ok(method) => sessions.call(method, &head.headers, response.headers_mut()).await,
         Err(error) => Err(error),
     };
     // A send fails only if the client has left.
     match found {
-        Ok(call) => {
+        Ok(mut call) => {
             let Ok(mut output) = respond.send_response(response, false) else { return };
-            let outcome = exchange(&call, &mut body, &mut output).await;
+            let outcome = exchange(&sessions, &mut call, &mut body, &mut output).await;
             // Queued before the client can make its next call.
             let closed = call.send(Event::Close);
             drop(output.send_trailers(trailers(outcome.err())));
@@ -95,12 +98,23 @@ async fn answer(sessions: Arc<Sessions>, request: Request<RecvStream>, mut respo
     }
 }
 
-async fn exchange(call: &Call, body: &mut RecvStream, output: &mut SendStream<Bytes>) -> Result<()> {
+async fn exchange(
+    sessions: &Sessions,
+    call: &mut Call,
+    body: &mut RecvStream,
+    output: &mut SendStream<Bytes>,
+) -> Result<()> {
     let (mut deframer, mut is_answered) = (Deframer::new(call.method), false);
     while let Some(bytes) = body.data().await.transpose().map_err(broken)? {
         body.flow_control().release_capacity(bytes.len()).map_err(broken)?;
         deframer.push(&bytes);
         while let Some(message) = deframer.message()? {
+            if call.method == Method::DoGet
+                && let Some(elsewhere) = sessions.call_for_ticket(call, &message)
+            {
+                // An earlier message of the call may have left a result in the session.
+                drop(std::mem::replace(call, elsewhere).send(Event::Close).await);
+            }
             is_answered |= step(call, Event::Message(message), output).await?;
         }
     }

@@ -1,10 +1,11 @@
-//! The sessions of one gRPC connection. A handshake starts one, and answers with a token that names it on this connection only. Calls that bring
-//! other credentials share a session if their credentials and database are the same.
+//! The sessions that one gRPC connection uses. A handshake starts one, and answers with a token that names it on any connection. Calls that
+//! bring other credentials share a session if their connection, credentials and database are the same.
 
+use super::logins;
+use super::task::{Call, Handle, Heritage};
 use crate::auth::no_valid_token;
 use crate::auth::outcome::Attempt;
 use crate::auth::protocol::Protocol;
-use crate::cluster::forward::forwarding_session;
 use crate::descriptors::Place;
 use crate::host::Client;
 use crate::http::Token;
@@ -18,23 +19,18 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use orrery_base::task::lock;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Mailbox, Session};
+use orrery_engine::Session;
 use orrery_flight::grpc::Method;
-use orrery_flight::protobuf::Message;
-use orrery_flight::{Conversation, Event};
+use orrery_flight::{ResultTypes, conversation_of_ticket};
 use orrery_gateway::Login;
-use orrery_gateway::served::unless;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
 
 const SESSION_COUNT_MAX: usize = 64;
 /// For a client that names none.
 const DEFAULT_DATABASE: &str = "postgres";
 const SESSION_TOKEN_PREFIX: &str = "flight_";
-/// Drivers cancel a call to drop the rest of its result. Cancelling its statement at once would fail their transaction.
-const CANCEL_DELAY: Duration = Duration::from_secs(1);
 
 pub(super) struct Sessions {
     server: Arc<Server>,
@@ -46,44 +42,6 @@ pub(super) struct Sessions {
     open: Mutex<BTreeMap<String, Handle>>,
     /// So that calls which arrive together start one session.
     logging_in: tokio::sync::Mutex<()>,
-}
-
-#[derive(Clone)]
-struct Handle {
-    /// Each call has at most two jobs here.
-    jobs: mpsc::UnboundedSender<Job>,
-    database: String,
-    why_ended: Arc<OnceLock<Error>>,
-}
-
-struct Job {
-    call: u32,
-    method: Method,
-    event: Event,
-    reply: oneshot::Sender<Result<Option<Message>>>,
-}
-
-/// A call's way to its session.
-pub(super) struct Call {
-    id: u32,
-    pub(super) method: Method,
-    session: Handle,
-}
-
-impl Call {
-    pub(super) async fn step(&self, event: Event) -> Result<Option<Message>> {
-        self.send(event)
-            .await
-            .unwrap_or_else(|_| Err(self.session.why_ended.get().cloned().unwrap_or_else(Mailbox::shutdown)))
-    }
-
-    /// Dropping the receiver abandons the event.
-    pub(super) fn send(&self, event: Event) -> oneshot::Receiver<Result<Option<Message>>> {
-        let (reply, answer) = oneshot::channel();
-        // If the session has ended, the receiver says so.
-        drop(self.session.jobs.send(Job { call: self.id, method: self.method, event, reply }));
-        answer
-    }
 }
 
 impl Sessions {
@@ -107,44 +65,132 @@ impl Sessions {
     /// Ends when there is no session at one of the checks, or after the server began to stop.
     pub(super) async fn deserted(&self, interval: Duration) {
         let (platform, is_deserted) =
-            (&self.server.platform, || lock(&self.open).values().all(|it| it.jobs.is_closed()));
+            (&self.server.platform, || lock(&self.open).values().all(Handle::has_ended));
         while platform.within(interval, self.server.stopping()).await.is_none() && !is_deserted() {}
         platform.until(is_deserted).await;
     }
 
-    /// Finds or starts the session of a call. Errors: those of a login; once, why its session has ended.
+    /// Finds or starts the session of a call. Errors: those of a login; 22023 for a header.
     pub(super) async fn call(
         &self,
-        id: u32,
         method: Method,
         request: &HeaderMap,
         response: &mut HeaderMap,
     ) -> Result<Call> {
-        let text = |name| request.get(name).map(|it| String::from_utf8_lossy(it.as_bytes()).into_owned());
-        let (authorization, database) = (text("authorization").unwrap_or_default(), text("database"));
-        let (scheme, secret) = authorization.split_once(' ').unwrap_or_default();
+        let text =
+            |name| request.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+        let result_types = match text("result-types").as_deref() {
+            None | Some("arrow") => ResultTypes::Arrow,
+            Some("text") => ResultTypes::Text,
+            Some(_) => {
+                return Err(Error::new(
+                    SqlState::INVALID_PARAMETER_VALUE,
+                    "the header result-types is arrow or text",
+                ));
+            }
+        };
+        let authorization = text("authorization").unwrap_or_default();
+        let database = text("database");
+        let (_, secret) = authorization.split_once(' ').unwrap_or_default();
         let is_session_token = secret.starts_with(SESSION_TOKEN_PREFIX);
         let mut key = Token::hash(secret.as_bytes())
             + database.as_deref().filter(|_| !is_session_token).unwrap_or_default();
+        let login = is_session_token
+            .then(|| self.server.flight_logins.find(&key, self.server.platform.now()))
+            .flatten();
+
         let _logging_in = self.logging_in.lock().await;
-        if (is_session_token || method != Method::Handshake)
-            && let Some(session) = self.find(&key)
-        {
-            if database.is_some_and(|it| it != session.database) {
-                return Err(Error::unsupported("naming another database after the handshake"));
+        let known = {
+            let mut open = lock(&self.open);
+            // A session that has just ended is kept for one more call, which then says why.
+            let known = open.get(&key).cloned().filter(|_| is_session_token || method != Method::Handshake);
+            open.retain(|own, session| !session.has_ended() || known.is_some() && *own != key);
+            if known.is_none() && open.len() >= SESSION_COUNT_MAX {
+                let message = format!("a connection may have {SESSION_COUNT_MAX} sessions");
+                return Err(Error::new(SqlState::TOO_MANY_CONNECTIONS, message));
             }
-            return Ok(Call { id, method, session });
-        }
-        if lock(&self.open).values().filter(|it| !it.jobs.is_closed()).count() >= SESSION_COUNT_MAX {
-            return Err(Error::new(
-                SqlState::TOO_MANY_CONNECTIONS,
-                format!("a connection may have {SESSION_COUNT_MAX} sessions"),
-            ));
-        }
-        let session = self.start(match scheme.to_ascii_lowercase().as_str() {
-            _ if is_session_token => {
-                return Err(no_valid_token().with_detail("Its session or its connection has ended."));
+            known
+        };
+        let session = match known {
+            Some(session) => session,
+            None => {
+                let session = match login {
+                    Some(login) => self.rejoin(&key, &login).await?,
+                    None if is_session_token => {
+                        return Err(no_valid_token().with_detail("Its login has ended."));
+                    }
+                    None if method == Method::Handshake => {
+                        let token = format!(
+                            "{SESSION_TOKEN_PREFIX}{}",
+                            STANDARD_NO_PAD.encode(self.server.platform.random::<24>())
+                        );
+                        key = Token::hash(token.as_bytes());
+                        let session = self.shake_hands(&key, authorization, database.clone()).await?;
+                        response.insert(
+                            header::AUTHORIZATION,
+                            format!("Bearer {token}").try_into().expect("it is ASCII"),
+                        );
+                        session
+                    }
+                    None => self.start(
+                        self.log_in(&authorization, database.clone()).await?,
+                        &authorization,
+                        None,
+                    )?,
+                };
+                lock(&self.open).insert(key, session.clone());
+                session
             }
+        };
+        if database.is_some_and(|named| named != session.facts.database) {
+            return Err(Error::unsupported("naming another database after the handshake"));
+        }
+        Ok(session.call(method, result_types))
+    }
+
+    /// The call in the session that has made a ticket, if that is another one of the same credentials.
+    pub(super) fn call_for_ticket(&self, call: &Call, request: &[u8]) -> Option<Call> {
+        let id = conversation_of_ticket(request).filter(|id| *id != call.session.facts.id)?;
+        Some(self.server.flight_logins.session_like(id, &call.session)?.call(call.method, call.result_types))
+    }
+
+    async fn shake_hands(
+        &self,
+        token_hash: &str,
+        authorization: String,
+        database: Option<String>,
+    ) -> Result<Handle> {
+        let client = self.log_in(&authorization, database).await?;
+        let suspended = Arc::new(tokio::sync::Mutex::new(None));
+        let session = self.start(client, &authorization, Some(suspended.clone().lock_owned().await))?;
+        let database = session.facts.database.clone();
+        let login = logins::Login { authorization, database, session: session.downgrade().into(), suspended };
+        self.server.flight_logins.add(token_hash.to_owned(), login, self.server.platform.now());
+        Ok(session)
+    }
+
+    /// Lets this connection use a login that another one has made.
+    async fn rejoin(&self, token_hash: &str, login: &logins::Login) -> Result<Handle> {
+        let client = self.log_in(&login.authorization, Some(login.database.clone())).await?;
+        let mut current = login.session.lock().await;
+        if let Some(running) = current.upgrade() {
+            return Ok(running);
+        }
+        // This waits until the earlier session has ended.
+        let heritage = login.suspended.clone().lock_owned().await;
+        if heritage.is_none() {
+            self.server.flight_logins.forget(token_hash);
+            let why = "Its session was closed or terminated, or has lost temporary tables or advisory locks with its connection.";
+            return Err(no_valid_token().with_detail(why));
+        }
+        let session = self.start(client, &login.authorization, Some(heritage))?;
+        *current = session.downgrade();
+        Ok(session)
+    }
+
+    async fn log_in(&self, authorization: &str, database: Option<String>) -> Result<(Session, Client)> {
+        let (scheme, secret) = authorization.split_once(' ').unwrap_or_default();
+        let client = match scheme.to_ascii_lowercase().as_str() {
             "basic" => self.log_in_with_password(secret, database).await?,
             "bearer" => self.log_in_with_token(secret, database).await?,
             _ => {
@@ -152,25 +198,9 @@ impl Sessions {
                     "the header authorization needs Basic or Bearer credentials".to_owned(),
                 ));
             }
-        });
-        if method == Method::Handshake {
-            let token = format!(
-                "{SESSION_TOKEN_PREFIX}{}",
-                STANDARD_NO_PAD.encode(self.server.platform.random::<24>())
-            );
-            response
-                .insert(header::AUTHORIZATION, format!("Bearer {token}").try_into().expect("it is ASCII"));
-            key = Token::hash(token.as_bytes());
-        }
-        let mut open = lock(&self.open);
-        open.retain(|_, it| !it.jobs.is_closed());
-        open.insert(key, session.clone());
-        Ok(Call { id, method, session })
-    }
-
-    fn find(&self, key: &str) -> Option<Handle> {
-        let mut open = lock(&self.open);
-        if open.get(key)?.jobs.is_closed() { open.remove(key) } else { open.get(key).cloned() }
+        };
+        self.place.keep();
+        Ok(client)
     }
 
     async fn log_in_with_password(
@@ -215,39 +245,14 @@ impl Sessions {
         vec![("application_name".to_owned(), self.protocol.name().to_owned())]
     }
 
-    fn start(&self, client: (Session, Client)) -> Handle {
-        self.place.keep();
-        let (jobs, queue) = mpsc::unbounded_channel();
-        let handle = Handle { jobs, database: client.1.database.name.to_string(), why_ended: Arc::default() };
-        self.server.platform.spawn(Box::pin(work(client, queue, handle.why_ended.clone())));
-        handle
-    }
-}
-
-/// A session's task. It ends with the connection at the latest, which rolls back an open transaction.
-async fn work(
-    client: (Session, Client),
-    mut jobs: mpsc::UnboundedReceiver<Job>,
-    why_ended: Arc<OnceLock<Error>>,
-) {
-    let (mailbox, platform) = (client.0.mailbox().clone(), client.1.server.platform.clone());
-    let mut conversation =
-        Conversation::new(forwarding_session(client), u64::from_le_bytes(platform.random()));
-    while !conversation.is_closed() {
-        let next = conversation.idle(jobs.recv()).await.map_err(|error| why_ended.set(error));
-        let Ok(Some(Job { call, method, event, mut reply })) = next else { return };
-        if reply.is_closed() {
-            continue;
-        }
-        let cancel_if_abandoned = async {
-            reply.closed().await;
-            loop {
-                platform.sleep(CANCEL_DELAY).await;
-                mailbox.cancel();
-            }
-        };
-        let outcome = unless(cancel_if_abandoned, Box::pin(conversation.step(call, method, event))).await;
-        // The send fails only if the client has left.
-        drop(reply.send(outcome));
+    fn start(
+        &self,
+        client: (Session, Client),
+        authorization: &str,
+        heritage: Option<Heritage>,
+    ) -> Result<Handle> {
+        let session = Handle::start(client, Token::hash(authorization.as_bytes()), heritage)?;
+        self.server.flight_logins.add_session(&session);
+        Ok(session)
     }
 }

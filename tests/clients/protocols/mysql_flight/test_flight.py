@@ -13,6 +13,8 @@ from nodes import free_ports, until
 from pyarrow import flight
 
 SESSIONS = "SELECT pid FROM pg_stat_activity WHERE application_name = 'flight' AND datname = current_database()"
+# Otherwise the clients of one process share their connection.
+OWN_CONNECTION = [("grpc.use_local_subchannel_pool", 1)]
 
 
 @pytest.fixture(scope="module")
@@ -87,7 +89,7 @@ def test_ingest_keeps_types_and_obeys_its_mode(db):
                 cursor.adbc_ingest(name, data, mode)
             db.rollback()
         cursor.adbc_ingest("t", pa.table({"a": pa.array(["x"]).dictionary_encode(), "b": [[1, 2]], "c": [{"d": 1}]}), temporary=True)
-        assert rows(db, "SELECT *, (1, a), 1.5::numeric FROM pg_temp.t") == [("x", "{1,2}", '{"d": 1}', "(1,x)", "1.5")]
+        assert rows(db, "SELECT *, (1, a), 1.5::numeric FROM pg_temp.t") == [("x", [1, 2], '{"d": 1}', "(1,x)", Decimal("1.5"))]
         cursor.execute("CREATE TABLE lists (document jsonb, matrix int[])")
         cursor.adbc_ingest("lists", pa.table({"document": [[], [1]], "matrix": [[[1], [2]], None]}), "append")
         assert rows(db, "TABLE lists") == [("[]", "{{1},{2}}"), ("[1]", None)]
@@ -178,7 +180,7 @@ def test_refusals(client, session, server, address, connection):
     with pytest.raises(flight.FlightUnauthenticatedError):
         client.authenticate_basic_token(server.user, "wrong")
     other = flight.connect(f"grpc+tls://{address}", tls_root_certs=server.certificate.read_bytes())
-    for options in (None, session, flight.FlightCallOptions(headers=[(b"authorization", b"Bearer wrong")])):
+    for options in (None, flight.FlightCallOptions(headers=[(b"authorization", b"Bearer wrong")])):
         with pytest.raises(flight.FlightUnauthenticatedError):
             other.list_actions(options)
     with pytest.raises(pa.ArrowNotImplementedError, match="Substrait"):
@@ -189,6 +191,70 @@ def test_refusals(client, session, server, address, connection):
     connection.execute(SESSIONS.replace("pid", "pg_terminate_backend(pid)"))
     with pytest.raises(flight.FlightUnavailableError, match="57P01"):
         client.list_actions(session)
+
+
+@pytest.mark.parametrize(
+    ("values", "kind", "expected"),
+    [
+        ("sum(9::bigint)", pa.decimal128(38, 0), [9]),
+        ("unnest(ARRAY[1, NULL, 0.125, -1e20])", pa.decimal128(38, 3), [1, None, Decimal("0.125"), Decimal("-1e20")]),
+        ("unnest(ARRAY[1e30, 1e-30])", pa.decimal256(76, 30), [Decimal("1e30"), Decimal("1e-30")]),
+        ("unnest(ARRAY[1, 'NaN'::numeric])", pa.string(), ["1", "NaN"]),
+        ("1e80", pa.string(), ["1" + "0" * 80]),
+        ("ARRAY[1.5, NULL, 2]", pa.list_(pa.decimal128(38, 1)), [[Decimal("1.5"), None, 2]]),
+        ("a FROM (VALUES ('{a,NULL}'::text[]), ('{}'), (NULL)) v (a)", pa.list_(pa.string()), [["a", None], [], None]),
+        ("ARRAY[[1], [2]]", pa.string(), ["{{1},{2}}"]),
+        ("'[0:0]={1}'::int[]", pa.string(), ["[0:0]={1}"]),
+        ("ARRAY['infinity'::date]", pa.string(), ["{infinity}"]),
+    ],
+)
+def test_numbers_and_lists_are_exact(db, values, kind, expected):
+    with db.cursor() as cursor:
+        [column] = cursor.execute(f"SELECT {values}").fetch_arrow_table().columns
+    assert (column.type, column.to_pylist()) == (kind, expected)
+
+
+def test_the_last_row_counts_for_the_type_and_a_header_gives_texts(client, session, connection):
+    sql = "SELECT CASE n WHEN 300000 THEN 0.5 ELSE n END AS n, ARRAY[n] FROM generate_series(1, 300000) n"
+    connection.execute(f"CREATE VIEW v AS {sql}")
+    texts = flight.FlightCallOptions(headers=[*session.headers, (b"result-types", b"text")])
+    for options, last in [(session, [Decimal("0.5"), [300000]]), (texts, ["0.5", "{300000}"])]:
+        table = fetch(client, options, "CommandStatementQuery", {1: "TABLE v"})
+        assert [column[-1].as_py() for column in table.columns] == last
+
+
+def test_a_login_outlives_its_connection(server, address, database, connection):
+    def connect():
+        return flight.connect(f"grpc+tls://{address}", tls_root_certs=server.certificate.read_bytes(), generic_options=OWN_CONNECTION)
+
+    def log_in(client):
+        where = flight.FlightCallOptions(headers=[(b"database", database.encode())])
+        return flight.FlightCallOptions(headers=[client.authenticate_basic_token(f"{database}_ann", "secret", where)])
+
+    def query(client, session, sql):
+        return [column[0].as_py() for column in fetch(client, session, "CommandStatementQuery", {1: sql}).columns]
+
+    connection.execute(f"CREATE ROLE {database}_low; CREATE USER {database}_ann PASSWORD 'secret' IN ROLE {database}_low")
+    with connect() as first, connect() as second:
+        session, locker = log_in(first), log_in(first)
+        query(first, session, f"SET ROLE {database}_low")
+        query(first, locker, "SELECT pg_try_advisory_lock(1)")
+        # A ticket is good on another connection, for the same credentials only.
+        [endpoint] = first.get_flight_info(command("CommandStatementQuery", {1: "SELECT 7 AS a"}), session).endpoints
+        where = flight.FlightCallOptions(headers=[(b"database", database.encode())])
+        stranger = flight.FlightCallOptions(headers=[second.authenticate_basic_token(server.user, server.password, where)])
+        with pytest.raises(pa.ArrowException, match="34000"):
+            second.do_get(endpoint.ticket, stranger).read_all()
+        assert second.do_get(endpoint.ticket, log_in(second)).read_all().to_pydict() == {"a": [7]}
+        query(second, session, "SET app.tenant = 5")
+    until(lambda: not connection.execute(SESSIONS).fetchall())
+    with connect() as third:
+        assert query(third, session, "SELECT current_user, current_setting('app.tenant')") == [f"{database}_low", "5"]
+        with pytest.raises(flight.FlightUnauthenticatedError, match="advisory locks"):
+            third.list_actions(locker)
+    connection.execute(f"ALTER USER {database}_ann PASSWORD 'new'")
+    with connect() as fourth, pytest.raises(flight.FlightUnauthenticatedError):
+        fourth.list_actions(session)
 
 
 def test_the_advisor_by_reflection(server, address, database, connection):

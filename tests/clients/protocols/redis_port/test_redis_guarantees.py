@@ -1,7 +1,9 @@
 """Atomicity, durability, logins, limits and clusters, through redis-py."""
 
 import itertools
+import random
 import socket
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
@@ -171,6 +173,15 @@ def test_a_long_pipeline_is_answered_and_a_stalled_subscriber_is_closed(served):
         assert any(client.publish("c", large) == 0 for _ in range(200))
 
 
+CHANGES_OF_SHARED_TABLES = [
+    "secret = 1",
+    "string.rep = nil",
+    "rawset(redis, 'call', 1)",
+    "table.insert(math, 1)",
+    "setmetatable(cjson, {})",
+]
+
+
 def test_scripts_are_atomic_and_confined(served):
     client = connect(served.port)
     add = client.register_script("return redis.call('set', KEYS[1], (redis.call('get', KEYS[1]) or 0) + ARGV[1] / 2)")
@@ -180,17 +191,21 @@ def test_scripts_are_atomic_and_confined(served):
     assert client.eval("local t = {} for i = 1, 9999 do table.insert(t, -i) end table.sort(t) return t", 0) == list(range(-9999, 0))
     assert client.eval("return math.max(ARGV[1], ARGV[2], '-inf')", 0, 10, 9) == 10
     for script, error in {
-        **{f"return {it}": f"'{it}' is not defined" for it in ("os", "io", "load", "dofile", "debug", "getmetatable", "_G", "utf8")},
+        **{f"return {it}": f"'{it}' is not defined" for it in ("os", "io", "load", "dofile", "debug", "getfenv", "loadstring", "newproxy", "_G", "utf8")},
         "local t = {} t[1] = t return cjson.encode(t)": "excessive nesting",
         "return cjson.decode(('['):rep(1e6))": "less nesting",
         "return cmsgpack.unpack(('\\145'):rep(1e6))": "Bad data format",
-        "return cjson.encode_max_depth(9)": "'encode_max_depth' is not defined",
+        "return cjson.encode_max_depth(9)": "attempt to call field 'encode_max_depth'",
         "\x1bLua": "binary chunk",
         "redis.call('incr', 'n') while true do pcall(function() while true do end end) end": "too long",
         "table.sort({1, 2}, function() while true do pcall(function() while true do end end) end end)": "too long",
         "return ('x'):rep(1e9)": "memory",
-        "return ('a'):rep(500):find(('a*'):rep(20) .. 'b')": "too complex",
-        "local t = {} t[1] = t return t": "stack overflow|too long",
+        "return ('a'):rep(500):find(('a*'):rep(20) .. 'b')": "too long",
+        "return ('a'):rep(5000):find(('a?'):rep(5000))": "too complex",
+        "return unpack({}, -2^31, 2^31 - 1)": "too many results",
+        "local t = {'x'} for i = 1, 60 do t = {t, t} end return t": "too large",
+        **{f"{it} return 1": "readonly|protected" for it in CHANGES_OF_SHARED_TABLES},
+        "local t = {} t[1] = t return t": "too deep",
         "local t = {} for i = 1, 99 do t = {t} end return t": "too deep",
         "local function f() return ('a'):gsub('a', f) end return f()": "stack overflow",
         "return redis.call('eval', 'return 1', 0)": "not allowed",
@@ -198,6 +213,50 @@ def test_scripts_are_atomic_and_confined(served):
         with pytest.raises(redis.ResponseError, match=error):
             client.eval(script, 0)
     assert (client.get("n"), client.exists("lock")) == (b"40", 0)
+
+
+def test_ranks_of_a_large_set_follow_every_kind_of_change(served):
+    client, rng, scores = connect(served.port), random.Random(0), {}
+
+    def add(count):
+        new = {f"m{rng.randrange(9000)}".encode(): float(rng.choice([rng.randrange(-3, 3), rng.randrange(1000)])) for _ in range(count)}
+        client.zadd("z", new)
+        scores.update(new)
+
+    def check():
+        order = sorted(scores, key=lambda name: (scores[name], name))
+        for rank in rng.sample(range(len(order)), 4):
+            assert (client.zrank("z", order[rank]), client.zrevrank("z", order[rank])) == (rank, len(order) - 1 - rank)
+            assert client.zrange("z", rank, rank + 2) == order[rank : rank + 3]
+            assert client.zrevrange("z", rank, rank + 2) == order[::-1][rank : rank + 3]
+            low = scores[order[rank]]
+            assert client.zcount("z", f"({low}", low + 500) == sum(low < score <= low + 500 for score in scores.values())
+
+    with served.sql() as sql:
+        for _ in range(6):
+            add(900)
+            check()
+            for name, _ in client.zpopmin("z", 150):
+                del scores[name]
+            check()
+        # A script sees its own writes, and they leave no trace in the counts if it is undone.
+        undone = "redis.call('zadd', 'z', -9, 'x') assert(redis.call('zrank', 'z', 'x') == 0) local t = {} t[1] = t return t"
+        with pytest.raises(redis.ResponseError, match="too deep"):
+            client.eval(undone, 0)
+        check()
+        sql.execute("UPDATE redis.sorted_sets SET score = -score")
+        scores.update({name: -score for name, score in scores.items()})
+        for _ in range(2):
+            check()
+            time.sleep(1.1)
+        client.rename("z", "old")
+        scores.clear()
+        add(2000)
+        check()
+        client.rename("old", "z")
+        scores.clear()
+        scores.update(client.zrange("z", 0, -1, withscores=True))
+        check()
 
 
 def test_a_stop_ends_blocked_clients(served):

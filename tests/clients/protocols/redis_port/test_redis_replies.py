@@ -94,7 +94,27 @@ EXPRESSIONS = [
     "{} .. 'a'",
     "{table.concat({4 / 2, 'a', 0.5}, 2 / 2), table.concat({1, 2, 3}, ',', 2), table.concat({})}",
     "table.concat({{}})",
+    "{tostring(1790000000000000 * 10000 / 1000000), ('abcde'):sub(1, 5 / 2), 2^63, '\\d', redis.sha1hex('a'), redis.absent == nil}",
+    "(function() math.randomseed(17.5) return {math.random(1000), math.random(5, 9), tostring(math.random())} end)()",
+    "{redis.call('set', 'n', 0.1), redis.call('get', 'n'), redis.call('set', 'n', 2^53), redis.call('get', 'n')}",
+    "{(('a b'):gsub('%a', function(letter) return redis.call('echo', letter) .. '!' end))}",
+    "{select(2, pcall(error, {err = 'X y'})), type(select(2, pcall(redis.call, 'lpush', 'n', 1))), pcall(cjson.decode, '[') or 0}",
+    "{xpcall(function() error('a', 0) end, function(problem) return problem .. 'b' end)}",
+    "setmetatable({}, {__index = function(_, key) return key .. '!' end}).a",
+    "#cjson.encode({unpack(cjson.decode('[' .. ('\"a\",'):rep(7900) .. '1]'))})",
+    "redis.call('rpush', 'long', unpack(cjson.decode('[' .. ('\"a\",'):rep(7900) .. '1]')))",
     "string.format('%s %d%% %5.1f %x %s %d', 4 / 2, 2.7, 2, 255.5, 'a', '-3.5')",
+]
+
+
+PIECES = [*"ab.^$()*+-?]%", *"%a %d %s %A %w %z %. %1 %2 %b() %f[%w] [ab] [^a] [a-c] []] [%d-] () (a*) (.-)".split()]
+OF_PATTERNS = [
+    "{string.find(ARGV[1], ARGV[2], ARGV[3])}",
+    "{string.match(ARGV[1], ARGV[2], ARGV[3])}",
+    "{string.gsub(ARGV[1], ARGV[2], '<%0%1%%>')}",
+    "{string.gsub(ARGV[1], ARGV[2], {a = 1, b = false}, ARGV[3] + 0)}",
+    "{string.gsub(ARGV[1], ARGV[2], function(...) return select('#', ...) end)}",
+    "(function() local all = {} for a, b in string.gmatch(ARGV[1], ARGV[2]) do all[#all + 1] = {a, b} end return all end)()",
 ]
 
 
@@ -113,6 +133,9 @@ def test_scripts_equal_valkeys(served, tmp_path):
     calls = [[it, text] for it in OF_DOCUMENTS for text in documents] + [[it] for it in EXPRESSIONS]
     for name in "tobit bnot band bor bxor lshift rshift arshift rol ror bswap tohex".split():
         calls += [[f"bit.{name}(ARGV[1], ARGV[2])", str(it), str(rng.randint(-9, 33))] for it in NUMBERS]
+    for _ in range(3000):
+        text, pattern = "".join(rng.choices("aab1 ().]\0", k=rng.randrange(9))), "".join(rng.choices(PIECES, k=rng.randrange(5)))
+        calls.append([rng.choice(OF_PATTERNS), text, pattern, str(rng.randint(-3, 10))])
     commands = [["eval", f"return {expression}", "0", *arguments] for expression, *arguments in calls]
     with valkey(tmp_path) as peer:
         replies = list(zip(commands, ask(served.port, commands), ask(peer, commands), strict=True))

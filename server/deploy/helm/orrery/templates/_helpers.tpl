@@ -37,8 +37,8 @@ tls_key = "/etc/orrery/tls/tls.key"
 {{- fail "antiAffinity must be preferred or required" }}
 {{- end }}
 {{- with .Values.archive }}
-{{- if and .url (or .existingClaim (not (hasPrefix "s3://" .url)) (not .credentialsSecret)) }}
-{{- fail "archive.url must be s3://BUCKET/PREFIX, with archive.credentialsSecret and without archive.existingClaim" }}
+{{- if and .url (or .existingClaim (not (regexMatch "^(s3|gs|az)://[^/]" .url)) (not (or .credentialsSecret $.Values.serviceAccountName))) }}
+{{- fail "archive.url must be a bucket under s3://, gs:// or az://, with archive.credentialsSecret or serviceAccountName, and without archive.existingClaim" }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -17,10 +17,13 @@ spec:
     matchLabels: {{- include "orrery.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "orrery.labels" . | nindent 8 }}
+      labels: {{ merge (include "orrery.labels" . | fromYaml) .Values.podLabels | toJson }}
       annotations: {{ merge (dict "checksum/config" (include "orrery.config" . | sha256sum)) .Values.podAnnotations | toJson }}
     spec:
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       imagePullSecrets: {{ toJson .Values.image.pullSecrets }}

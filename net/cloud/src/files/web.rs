@@ -1,0 +1,180 @@
+//! Reads a file from a web server: by ranges if the server gives them, and else through a temporary copy.
+
+use super::background::{Background, PATIENCE};
+use super::{Allowed, absent, changed};
+use crate::http::{self, Client, HeaderMap, HeaderValue, Redirects, Route, StatusCode, Url, header};
+use crate::root_cause;
+use orrery_base::{Error, Governor, Result, SqlState};
+use orrery_files::{Opened, RangeReader};
+use reqwest::Response;
+use std::io::{Seek, Write};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+const REDIRECT_COUNT_MAX: usize = 10;
+
+#[derive(Clone)]
+struct Page {
+    client: Client,
+    url: Url,
+    /// For messages: without the password and the query.
+    shown: String,
+}
+
+struct RangedPage {
+    background: Arc<Background>,
+    page: Page,
+    state: State,
+}
+
+/// What tells one content of a file from another.
+#[derive(PartialEq, Eq)]
+struct State {
+    byte_count: u64,
+    validator: Option<HeaderValue>,
+}
+
+pub(super) fn is_web(url: &str) -> bool {
+    url.starts_with("https://") || url.starts_with("http://")
+}
+
+pub(super) fn open(
+    background: Arc<Background>,
+    allowed: &Allowed,
+    text: &str,
+    governor: Option<&Governor>,
+) -> Result<Opened> {
+    allowed.check(text)?;
+    let url = Url::parse(text).map_err(|error| {
+        Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid URL \"{text}\": {error}"))
+    })?;
+    let shown = format!("{}{}", url.origin().ascii_serialization(), url.path());
+    let page = Page { client: http::client(None, Route::to(&url), redirects(allowed.clone()))?, url, shown };
+    let own = background.clone();
+    let probe = async move {
+        let mut response = page.get(Some(0..1)).await?;
+        let state =
+            State::of(response.headers()).filter(|_| response.status() == StatusCode::PARTIAL_CONTENT);
+        if let Some(state) = state {
+            return Ok(Opened::Ranges(Box::new(RangedPage { background: own, page, state })));
+        }
+        // An empty file has no such range, and a server may not know a file's length.
+        if response.status() != StatusCode::OK {
+            response = page.get(None).await?;
+        }
+        let could_not_copy = |error: std::io::Error| page.failed(format!("its temporary copy: {error}"));
+        let mut copy = tempfile::tempfile().map_err(could_not_copy)?;
+        page.receive(response, |chunk| copy.write_all(chunk).map_err(could_not_copy)).await?;
+        copy.rewind().map_err(could_not_copy)?;
+        Ok(Opened::Copy(copy))
+    };
+    background.run(probe, governor)
+}
+
+fn redirects(allowed: Allowed) -> Redirects {
+    Redirects::custom(move |attempt| {
+        let was_secure = attempt.previous().iter().any(|earlier| earlier.scheme() == "https");
+        if attempt.previous().len() > REDIRECT_COUNT_MAX {
+            attempt.error("it redirects too often")
+        } else if was_secure && attempt.url().scheme() != "https" {
+            attempt.error("it redirects to a URL without TLS")
+        } else if allowed.check(attempt.url().as_str()).is_err() {
+            attempt.error("it redirects to a URL that is not under file_urls")
+        } else {
+            attempt.follow()
+        }
+    })
+}
+
+impl Page {
+    /// Repeats a request that the server cannot answer now.
+    async fn get(&self, range: Option<Range<u64>>) -> Result<Response> {
+        let deadline = Instant::now() + PATIENCE;
+        let mut pause = FIRST_PAUSE;
+        loop {
+            let mut request = self.client.get(self.url.clone());
+            if let Some(range) = &range {
+                request = request.header(header::RANGE, format!("bytes={}-{}", range.start, range.end - 1));
+            }
+            let sent = timeout(SILENCE_MAX, request.send())
+                .await
+                .map_err(|_| self.failed("the server does not answer"))?;
+            let response = sent.map_err(|error| self.failed(root_cause(&error.without_url())))?;
+            let resumption =
+                Instant::now() + http::retry_after(response.headers()).unwrap_or(pause).max(pause);
+            match response.status() {
+                StatusCode::OK => return Ok(response),
+                StatusCode::PARTIAL_CONTENT | StatusCode::RANGE_NOT_SATISFIABLE if range.is_some() => {
+                    return Ok(response);
+                }
+                StatusCode::NOT_FOUND => return Err(absent(&self.shown)),
+                status if http::is_transient(status) && resumption < deadline => {
+                    sleep(resumption - Instant::now()).await
+                }
+                status => return Err(self.failed(status)),
+            }
+            pause *= 2;
+        }
+    }
+
+    async fn receive(&self, mut response: Response, mut take: impl FnMut(&[u8]) -> Result<()>) -> Result<()> {
+        loop {
+            let chunk = timeout(SILENCE_MAX, response.chunk())
+                .await
+                .map_err(|_| self.failed("the server has stopped sending"))?;
+            match chunk.map_err(|error| self.failed(root_cause(&error.without_url())))? {
+                Some(chunk) => take(&chunk)?,
+                None => return Ok(()),
+            }
+        }
+    }
+
+    fn failed(&self, why: impl std::fmt::Display) -> Error {
+        Error::new(SqlState::IO_ERROR, format!("could not read \"{}\": {why}", self.shown))
+    }
+}
+
+impl State {
+    fn of(headers: &HeaderMap) -> Option<State> {
+        let (_, total) = headers.get(header::CONTENT_RANGE)?.to_str().ok()?.rsplit_once('/')?;
+        let validator = headers.get(header::ETAG).or(headers.get(header::LAST_MODIFIED)).cloned();
+        Some(State { byte_count: total.parse().ok()?, validator })
+    }
+}
+
+impl RangeReader for RangedPage {
+    fn byte_count(&self) -> u64 {
+        self.state.byte_count
+    }
+
+    fn read(&self, range: Range<u64>) -> Result<Vec<u8>> {
+        let page = self.page.clone();
+        let request = async move {
+            let wanted = format!("bytes {}-{}/", range.start, range.end - 1);
+            let wanted_bytes = (range.end - range.start) as usize;
+            let response = page.get(Some(range)).await?;
+            let given = response.headers().get(header::CONTENT_RANGE);
+            if !given.is_some_and(|given| given.as_bytes().starts_with(wanted.as_bytes())) {
+                return Err(page.failed("the server has sent another range than was asked for"));
+            }
+            let state = State::of(response.headers());
+            let mut bytes = Vec::with_capacity(wanted_bytes);
+            let take = |chunk: &[u8]| {
+                bytes.extend_from_slice(chunk);
+                if bytes.len() > wanted_bytes {
+                    Err(page.failed("the server has sent too much"))
+                } else {
+                    Ok(())
+                }
+            };
+            page.receive(response, take).await?;
+            Ok((state, bytes))
+        };
+        let (state, bytes) = self.background.run(request, None)?;
+        if state.as_ref() == Some(&self.state) { Ok(bytes) } else { Err(changed(&self.page.shown)) }
+    }
+}
