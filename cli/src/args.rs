@@ -76,7 +76,7 @@ pub struct ShellArguments {
 pub enum Verb {
     /// Serve the databases of a directory to PostgreSQL's clients
     #[cfg(unix)]
-    Serve(crate::serve::ServeArguments),
+    Serve(Box<crate::serve::ServeArguments>),
     /// Found, inspect and change a cluster of servers (preview)
     #[cfg(unix)]
     Cluster {

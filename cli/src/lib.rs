@@ -153,7 +153,7 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         }
         #[cfg(unix)]
         Verb::Serve(arguments) => {
-            serve::run(arguments).map(|()| ExitCode::SUCCESS).map_err(db::from_database)
+            serve::run(*arguments).map(|()| ExitCode::SUCCESS).map_err(db::from_database)
         }
         #[cfg(unix)]
         Verb::Cluster { verb } => {

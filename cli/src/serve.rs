@@ -24,6 +24,9 @@ pub struct ServeArguments {
     /// Where to answer MySQL's clients; a port alone is on loopback
     #[arg(long, value_name = "[HOST:]PORT")]
     mysql: Option<String>,
+    /// Which SQL that port speaks: MySQL's, or PostgreSQL's with MySQL's quoting (the default)
+    #[arg(long, value_name = "DIALECT", value_parser = ["mysql", "postgres"])]
+    mysql_dialect: Option<String>,
     /// Where to answer Arrow Flight SQL and the advisor's gRPC service; a port alone is on loopback
     #[arg(long, value_name = "[HOST:]PORT")]
     flight: Option<String>,
@@ -112,6 +115,14 @@ fn configured(arguments: ServeArguments) -> Result<Config> {
     config.data = data.or(config.data);
     config.http = http.or(config.http);
     config.mysql = arguments.mysql.or(config.mysql);
+    let dialect = |name: String| {
+        if name == "mysql" {
+            orrery_server::MysqlDialect::Mysql
+        } else {
+            orrery_server::MysqlDialect::Postgres
+        }
+    };
+    config.mysql_dialect = arguments.mysql_dialect.map(dialect).or(config.mysql_dialect);
     config.flight = arguments.flight.or(config.flight);
     config.redis = arguments.redis.or(config.redis);
     config.socket = socket.unwrap_or(config.socket);

@@ -25,6 +25,8 @@ pub struct Config {
     pub http: Option<String>,
     /// `[HOST:]PORT` for MySQL's protocol.
     pub mysql: Option<String>,
+    /// Which SQL that port speaks. Without one it is PostgreSQL's, and the server warns at its start.
+    pub mysql_dialect: Option<MysqlDialect>,
     /// `[HOST:]PORT` for Arrow Flight SQL.
     pub flight: Option<String>,
     /// `[HOST:]PORT` for the Redis protocol.
@@ -123,6 +125,16 @@ pub enum LogFormat {
     Json,
 }
 
+/// The SQL of the MySQL port.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub enum MysqlDialect {
+    /// MySQL's answer, or an error.
+    Mysql,
+    /// PostgreSQL's grammar and meaning, with MySQL's quoting.
+    Postgres,
+}
+
 impl Default for Config {
     fn default() -> Self {
         Config {
@@ -131,6 +143,7 @@ impl Default for Config {
             socket: "/tmp".into(),
             http: None,
             mysql: None,
+            mysql_dialect: None,
             flight: None,
             redis: None,
             redis_database: None,
@@ -259,6 +272,7 @@ impl Config {
             socket,
             http,
             mysql,
+            mysql_dialect,
             flight,
             redis,
             redis_database,

@@ -39,7 +39,7 @@ mod tls;
 mod traces;
 
 pub use auth::jwt::JwtIssuer;
-pub use config::{Config, LogFormat};
+pub use config::{Config, LogFormat, MysqlDialect};
 #[cfg(unix)]
 pub use http::file_console::FileConsole;
 pub use http::{RestConfig, Token};

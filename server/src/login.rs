@@ -202,11 +202,7 @@ impl Server {
             .filter(|id| self.clients.count(|it| it.key.process == *id) == 0);
         let id = brought.map_or_else(|| self.clients.next_session_id(), u64::from);
         let mut session = database.engine.client_session(&user, id, connection);
-        let key = key.unwrap_or_else(|| {
-            let mut key = CancelKey { process: id as u32, secret: vec![0; secret_bytes] };
-            self.platform.fill_random(&mut key.secret);
-            key
-        });
+        let key = key.unwrap_or_else(|| self.new_cancel_key(id as u32, secret_bytes));
         let mailbox = session.mailbox().clone();
         let entry = Entry { key: key.clone(), database: database.name.clone(), role: role.key, mailbox };
         let seat = self.clients.seat(entry, (&user, &role), &loaded.config, &self.descriptors)?;
@@ -258,6 +254,12 @@ impl Server {
             _seat: seat,
         };
         Ok((session, client))
+    }
+
+    fn new_cancel_key(&self, process: u32, secret_bytes: usize) -> CancelKey {
+        let mut key = CancelKey { process, secret: vec![0; secret_bytes] };
+        self.platform.fill_random(&mut key.secret);
+        key
     }
 
     fn adopt_token(

@@ -117,7 +117,8 @@ def test_a_role_whose_credentials_expire(site):
             assert asked.headers["Authorization"] == "made-up"
             issued[token := f"token{len(issued)}"] = time.time() + 3
             expiration = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(issued[token]))
-            return Answer(200, json.dumps({"AccessKeyId": "id", "SecretAccessKey": "key", "Token": token, "Expiration": expiration}).encode())
+            credentials = {"AccessKeyId": "id", "SecretAccessKey": "key", "Token": token, "Expiration": expiration}
+            return Answer(200, json.dumps(credentials).encode())
         if asked.method == "PUT" and not asked.headers["x-amz-checksum-sha256"]:
             return refusal(400, "InvalidRequest")
         return refusal(400, "ExpiredToken") if issued.get(asked.headers["x-amz-security-token"], 0) < time.time() else None
@@ -163,7 +164,8 @@ def test_azurite(site):
 
     def create_container():
         headers = {"x-ms-date": formatdate(usegmt=True), "x-ms-version": "2023-11-03"}
-        signed = "PUT" + "\n" * 12 + "".join(f"{name}:{value}\n" for name, value in headers.items()) + "/test/test/backups\nrestype:container"
+        signed = "PUT" + "\n" * 12 + "".join(f"{name}:{value}\n" for name, value in headers.items())
+        signed += "/test/test/backups\nrestype:container"
         headers["Authorization"] = "SharedKey test:" + base64.b64encode(hmac.digest(key, signed.encode(), hashlib.sha256)).decode()
         try:
             return DIRECT.open(urllib.request.Request(f"http://{HOST}:{port}/test/backups?restype=container", None, headers, method="PUT"))

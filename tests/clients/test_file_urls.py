@@ -32,7 +32,8 @@ def test_parquet_is_read_by_ranges(site):
 
 
 def test_patterns_partitions_and_copy(site):
-    writes = [f"COPY (SELECT {year} AS a, 'é' AS b) TO 's3://backups/t/year={year}/p.csv' (FORMAT csv, HEADER)" for year in range(2020, 2025)]
+    years = range(2020, 2025)
+    writes = [f"COPY (SELECT {year} AS a, 'é' AS b) TO 's3://backups/t/year={year}/p.csv' (FORMAT csv, HEADER)" for year in years]
     shell(site, *writes)
     site.bucket.objects |= {"t/year=2020/.p.csv": b"a,b\n1,hidden\n", "t/_SUCCESS": b"", "other.csv": b"a\n1\n"}
     assert shell(site, "SELECT count(*), sum(year - a), min(b) FROM 's3://backups/t/**/*.csv'") == "5|0|é"

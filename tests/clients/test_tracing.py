@@ -146,7 +146,8 @@ def test_a_stalled_collector_costs_spans_and_gets_its_batch_again(tmp_path, coll
 
 
 def test_spans_that_a_collector_rejects_count_as_dropped(tmp_path, collector):
-    collector.replies = [(200, ExportTraceServiceResponse(partial_success={"rejected_spans": 1, "error_message": "old"}).SerializeToString())]
+    reply = ExportTraceServiceResponse(partial_success={"rejected_spans": 1, "error_message": "old"})
+    collector.replies = [(200, reply.SerializeToString())]
     with site_in(tmp_path) as site:
         site.sql("SELECT 1")
         until(lambda: site.api.call("status", site.token).body["traces"]["dropped"] == 1)

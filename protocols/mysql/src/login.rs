@@ -49,6 +49,8 @@ pub(crate) struct Handshake {
     /// Drawn at random, because the greeting tells it before there is a session.
     pub(crate) connection_id: u32,
     pub(crate) allows_multiple_statements: bool,
+    /// The client counts the rows that an UPDATE finds, and not those that it changes.
+    pub(crate) counts_found_rows: bool,
     is_encrypted: bool,
     nonce: [u8; 20],
 }
@@ -78,6 +80,7 @@ impl Handshake {
             return Err(Error::unsupported("a client without protocol 4.1 and authentication plugins"));
         }
         handshake.allows_multiple_statements = flags & MULTI_STATEMENTS != 0;
+        handshake.counts_found_rows = flags & FOUND_ROWS != 0;
         // The largest packet, the collation, and padding.
         check_collation(reader.bytes(28)?[4].into())?;
         let (user, has_password) = (reader.terminated()?, reader.string()?.len() > 1);
@@ -113,7 +116,13 @@ impl Handshake {
             );
             out.extend([&[21][..], &[0; 10], &nonce[8..], &[0], SHA2_PLUGIN.as_bytes(), &[0]].concat());
         });
-        Handshake { connection_id, allows_multiple_statements: false, is_encrypted: false, nonce }
+        Handshake {
+            connection_id,
+            allows_multiple_statements: false,
+            counts_found_rows: false,
+            is_encrypted: false,
+            nonce,
+        }
     }
 
     async fn credentials(&self, channel: &mut Channel<impl Gateway>, claim: Claim<'_>) -> Result<Login> {

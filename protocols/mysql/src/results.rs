@@ -37,6 +37,8 @@ pub(crate) mod types {
     pub(crate) const STRING: u8 = 254;
 }
 
+/// The engine has no empty names, and MySQL gives one to `SELECT ''`.
+pub(crate) const EMPTY_NAME: &str = "\u{1}";
 const BINARY_COLLATION: u8 = 63;
 const BINARY_FLAG: u8 = 128;
 /// In place of the digits after the point.
@@ -105,7 +107,7 @@ pub(crate) fn put_column(out: &mut Vec<u8>, field: &Field) {
     let is_text = matches!(ty, types::STRING | types::VAR_STRING | types::JSON);
     // The catalog; no schema, table or original table.
     out.extend(b"\x03def\0\0\0");
-    put_string(out, field.name.as_bytes());
+    put_string(out, if field.name == EMPTY_NAME { b"" } else { field.name.as_bytes() });
     // No original name; the length of what follows.
     out.extend([0, 12, if is_text { UTF8 } else { BINARY_COLLATION }, 0]);
     out.extend(length.to_le_bytes());

@@ -277,7 +277,7 @@ impl<'a> Txn<'a> {
     /// Counts a member that was added to a sorted set, with 1, or removed from it, with -1.
     pub(crate) fn adjust_counts(&mut self, key: &Bytes, name: &Bytes, score: f64, change: i64) {
         if let Some(blocks) =
-            self.counts.as_mut().and_then(|counts| counts.to_adjust(&(self.db, key.clone())))
+            self.counts.as_mut().and_then(|counts| counts.of_written_set(&(self.db, key.clone())))
         {
             blocks.adjust(&Point { score, member: crate::sql::bytes_of(&short(name)) }, change);
         }

@@ -54,7 +54,7 @@ const ROLE_VERSION_COUNT_MAX: usize = 256;
 /// How long a stopping server waits for each step of the archive.
 const STOP_TIME: Duration = Duration::from_secs(2);
 /// How long a request is repeated before it is an alert. Its caller tries again after that.
-const PATIENCE: Duration = Duration::from_secs(4);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A server's archiver.
 pub(crate) struct Archive {
@@ -75,8 +75,10 @@ impl Archive {
     /// Makes no request, so a server starts while its bucket is down. Errors: F0000.
     pub(crate) fn new(config: &Config, data: &Path, keys: &DirectoryKeys) -> Result<Option<Arc<Archive>>> {
         let Some(settings) = Settings::of(config)? else { return Ok(None) };
-        let timeline =
-            timelines::TimelineObjects::new(objects::open(&settings.location, PATIENCE)?, timelines::FIRST);
+        let timeline = timelines::TimelineObjects::new(
+            objects::open(&settings.location, RETRY_TIMEOUT)?,
+            timelines::FIRST,
+        );
         Ok(Some(Arc::new(Archive {
             objects: Arc::new(objects::Encrypted {
                 inner: timeline.clone(),

@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long a request is repeated. A restore may make hundreds of thousands, and ends with the first that fails.
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(180);
+const RETRY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(180);
 
 /// Databases that were restored into a scratch directory.
 #[derive(Default)]
@@ -74,7 +74,7 @@ pub fn restore(
     block_on(async {
         let credentials = Key::credentials_of_all(keys);
         let keyring = credentials.as_ref().map(|it| Arc::new(Keyring::create(it)));
-        let root = objects::open(location, PATIENCE)?;
+        let root = objects::open(location, RETRY_TIMEOUT)?;
         let objects_of = |name: &str| -> Arc<dyn Objects> {
             Arc::new(objects::Encrypted {
                 inner: TimelineObjects::new(root.clone(), name),
@@ -191,7 +191,7 @@ fn selected_generations<'a>(
 /// Lists the generations of an archive, one on a line. Errors: XX001, the storage's.
 pub fn describe(location: &Path) -> Result<Vec<String>> {
     let Listing { readable: all, damaged } =
-        block_on(async { timelines::list(&objects::open(location, PATIENCE)?).await })?;
+        block_on(async { timelines::list(&objects::open(location, RETRY_TIMEOUT)?).await })?;
     if let ([], [(_, error), ..]) = (&all[..], &damaged[..]) {
         return Err(error.clone());
     }

@@ -6,7 +6,7 @@ pub(crate) mod login;
 pub(crate) mod redis;
 
 use crate::auth::protocol::Protocol;
-use crate::config::Config;
+use crate::config::{Config, MysqlDialect};
 use crate::descriptors::Place;
 use crate::platform::{Peer, Stream};
 use crate::server::Server;
@@ -25,7 +25,13 @@ pub(crate) const SERVICES: &[Service] = &[
     Service {
         protocol: Protocol::Mysql,
         address: |it| it.mysql.as_ref(),
-        serve: |it| Box::pin(it.serve(orrery_mysql::serve)),
+        serve: |accepted| {
+            let dialect = match accepted.server.loaded().config.mysql_dialect {
+                Some(MysqlDialect::Mysql) => orrery_mysql::Dialect::Mysql,
+                Some(MysqlDialect::Postgres) | None => orrery_mysql::Dialect::Postgres,
+            };
+            Box::pin(accepted.serve(move |connection| orrery_mysql::serve(connection, dialect)))
+        },
     },
     Service {
         protocol: Protocol::Flight,

@@ -177,6 +177,12 @@ impl Listeners {
             of_cluster.push((Box::new(admin), Protocol::ClusterAdmin));
         }
         let http = Tcp::bind_all(config.http.as_slice(), user_timeout)?;
+        if config.mysql.is_some() && config.mysql_dialect.is_none() {
+            tracing::warn!(
+                "the MySQL port gives statements PostgreSQL's meaning, so 90/100 is 0: start with --mysql-dialect mysql for MySQL's, \
+                 or with --mysql-dialect postgres to keep this"
+            );
+        }
         let mut others = Vec::new();
         for service in SERVICES {
             let bound = Tcp::bind_all(service.listen_address(config).as_slice(), user_timeout)?;

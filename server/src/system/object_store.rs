@@ -18,7 +18,7 @@ use tokio::runtime::Handle;
 const DROPPED_PREFIX: &str = "dropped-";
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// How long a request is repeated, while a statement or a checkpoint waits for it.
-const PATIENCE: Duration = Duration::from_secs(5);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 pub(super) struct ObjectStorage {
@@ -30,7 +30,7 @@ impl ObjectStorage {
     /// Errors: F0000.
     pub fn new(location: Option<&str>) -> Result<ObjectStorage> {
         let bucket = location.map(|url| match Service::of(url) {
-            Some(_) => Bucket::open(url, PATIENCE).map_err(|error| invalid(format!("object_store: {}", error.message()))),
+            Some(_) => Bucket::open(url, RETRY_TIMEOUT).map_err(|error| invalid(format!("object_store: {}", error.message()))),
             None => Err(invalid(format!(
                 "object_store is s3://BUCKET/PREFIX, or so with gs:// or az://. For a directory, make {} in the data directory a link to it",
                 served::OBJECTS_DIRECTORY

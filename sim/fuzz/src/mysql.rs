@@ -6,6 +6,7 @@ use crate::served::Fixture;
 use crate::{Tally, mutate};
 use orrery_base::Error;
 use orrery_base::rng::Rng;
+use orrery_mysql::Dialect;
 
 const QUERIES: &[&str] = &[
     "begin ; savepoint s ; insert into `t` ( a ) values ( \"b\\\"\" ) , ( N'c' 'd' ) ; rollback to s",
@@ -33,10 +34,14 @@ const COMMANDS: &[&[u8]] = &[
 /// A finding.
 pub fn iteration(rng: &mut Rng, tally: &mut Tally) -> Result<(), String> {
     let input = conversation(rng);
+    let dialect = if input.len().is_multiple_of(2) { Dialect::Mysql } else { Dialect::Postgres };
     Fixture::judge(tally, async |fixture| {
         let mut output = Vec::new();
-        let ended =
-            orrery_mysql::serve(fixture.connection(Pipe { input: &input, output: &mut output, rng })).await;
+        let ended = orrery_mysql::serve(
+            fixture.connection(Pipe { input: &input, output: &mut output, rng }),
+            dialect,
+        )
+        .await;
         let (mut rest, mut codes) =
             (&output[..], Vec::from_iter(ended.err().map(|it| it.code().to_string())));
         while !rest.is_empty() {

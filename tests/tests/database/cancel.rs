@@ -18,7 +18,7 @@ const LONG: [&str; 22] = [
     "select count(*) from (select g % 3000000, count(*) from generate_series(1, 9000000) g group by 1) q",
     "select count(distinct g) from generate_series(1, 20000000) g",
     "select length(string_agg(g::text, ',' order by g desc)) from generate_series(1, 5000000) g",
-    "select percentile_cont(0.5) within group (order by g * 7919 % 1000003) from generate_series(1, 9000000) g",
+    "select percentile_cont(0.5) within group (order by g::bigint * 7919 % 1000003) from generate_series(1, 9000000) g",
     "select sum(s) from (select sum(g) over (order by g % 1000, g) s from generate_series(1, 5000000) g) q",
     "select count(*) from (select distinct g from generate_series(1, 20000000) g) q",
     "with recursive r(n) as (select 1 union all select n + 1 from r where n < 100000000) select count(*) from r",

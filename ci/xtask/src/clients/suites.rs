@@ -37,7 +37,7 @@ pub const REDIS: Suite = Suite {
 /// The clients of MySQL's protocol and of Flight SQL.
 pub const MYSQL_FLIGHT: Suite = Suite {
     tools: &[
-        Debian(&["mariadb-client-core", "sysbench"]),
+        Debian(&["mariadb-client", "mariadb-server-core", "sysbench"]),
         Pip("tests/clients/protocols/mysql_flight/requirements.txt"),
         Npm { folder: "tests/clients/protocols/mysql_flight", name: "node-mysql" },
         Conda { program: "grpcurl", packages: &["grpcurl"], variable: "GRPC_TOOLS" },

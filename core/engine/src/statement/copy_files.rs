@@ -86,8 +86,9 @@ impl Writer {
     /// Keeps the earlier file, or else empties one whose rows could be taken for all.
     pub async fn abandon(self, cx: &Cx) {
         if let Writer::Local { file, .. } = self {
-            // If these fail too, the first error is the one to tell.
+            // If this fails too, the first error is the one to tell.
             drop(cx.disk(DiskOp::Truncate { file, len: 0 }).await);
+            // The same holds here.
             drop(cx.disk(DiskOp::Remove { file }).await);
         }
     }

@@ -37,13 +37,13 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// Opens `SCHEME://BUCKET/PREFIX`, without a request. A request that may succeed later is repeated for the time of `patience`.
+    /// Opens `SCHEME://BUCKET/PREFIX`, without a request. A request that may succeed later is repeated for the time of `retry_timeout`.
     /// Errors: F0000.
-    pub fn open(url: &str, patience: Duration) -> Result<Bucket> {
-        Bucket::open_in(&Environment::of_process(), url, patience)
+    pub fn open(url: &str, retry_timeout: Duration) -> Result<Bucket> {
+        Bucket::open_in(&Environment::of_process(), url, retry_timeout)
     }
 
-    pub(crate) fn open_in(environment: &Environment, url: &str, patience: Duration) -> Result<Bucket> {
+    pub(crate) fn open_in(environment: &Environment, url: &str, retry_timeout: Duration) -> Result<Bucket> {
         let malformed =
             || misconfigured("a location in a bucket is named s3://BUCKET/PREFIX, or so with gs:// or az://");
         let service = Service::of(url).ok_or_else(malformed)?;
@@ -55,7 +55,7 @@ impl Bucket {
             return Err(malformed());
         }
         Ok(Bucket {
-            store: service.connect(name, environment, patience)?,
+            store: service.connect(name, environment, retry_timeout)?,
             service,
             name: name.to_owned(),
             prefix,

@@ -76,11 +76,11 @@ impl Service {
         self,
         bucket: &str,
         environment: &Environment,
-        patience: Duration,
+        retry_timeout: Duration,
     ) -> Result<Arc<dyn ObjectStore>> {
         let ca_file = environment.get("AWS_CA_BUNDLE").filter(|_| self == Service::S3);
         let transport = Transport::new(ca_file.or(environment.get("SSL_CERT_FILE")).map(Path::new))?;
-        let retry = RetryConfig { backoff: BACKOFF, max_retries: usize::MAX, retry_timeout: patience };
+        let retry = RetryConfig { backoff: BACKOFF, max_retries: usize::MAX, retry_timeout };
         let built: object_store::Result<Arc<dyn ObjectStore>> = match self {
             Service::S3 => {
                 let builder = s3(bucket, environment)?.with_http_connector(transport).with_retry(retry);

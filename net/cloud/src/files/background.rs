@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 
 /// How long a statement's request is repeated.
-pub(super) const PATIENCE: Duration = Duration::from_secs(15);
+pub(super) const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 const BUCKET_COUNT_MAX: usize = 64;
 
@@ -38,7 +38,7 @@ impl Background {
         })?;
         let own = Arc::new(Background { process_id: std::process::id(), runtime, buckets: Mutex::default() });
         // Dropping the parent's runtime would wait for threads that this process lacks.
-        std::mem::forget(current.replace(own.clone()));
+        let _of_parent = std::mem::ManuallyDrop::new(current.replace(own.clone()));
         Ok(own)
     }
 
@@ -49,7 +49,7 @@ impl Background {
         if let Some((_, bucket)) = buckets.get(url).filter(|(opened_in, _)| *opened_in == environment) {
             return Ok(bucket.clone());
         }
-        let bucket = Bucket::open_in(&environment, url, PATIENCE)?;
+        let bucket = Bucket::open_in(&environment, url, RETRY_TIMEOUT)?;
         if buckets.len() >= BUCKET_COUNT_MAX {
             buckets.clear();
         }

@@ -1,6 +1,6 @@
 //! Reads a file from a web server: by ranges if the server gives them, and else through a temporary copy.
 
-use super::background::{Background, PATIENCE};
+use super::background::{Background, RETRY_TIMEOUT};
 use super::{Allowed, absent, changed};
 use crate::http::{self, Client, HeaderMap, HeaderValue, Redirects, Route, StatusCode, Url, header};
 use crate::root_cause;
@@ -93,7 +93,7 @@ fn redirects(allowed: Allowed) -> Redirects {
 impl Page {
     /// Repeats a request that the server cannot answer now.
     async fn get(&self, range: Option<Range<u64>>) -> Result<Response> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + RETRY_TIMEOUT;
         let mut pause = FIRST_PAUSE;
         loop {
             let mut request = self.client.get(self.url.clone());

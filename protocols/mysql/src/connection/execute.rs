@@ -81,8 +81,8 @@ impl<G: Gateway> Connection<'_, G> {
         self.served.host.trace(TraceEvent::Text(sql));
         let (prepared, params) = match (parsed.filter(|_| returning.is_none()), params) {
             (Some(parsed), Some(params)) => (parsed.clone(), params),
-            (None, Some(params)) => (self.served.session.prepare(sql)?, params),
-            (_, None) => self.served.prepare_text(sql).map(|it| (it.prepared, it.params))?,
+            (None, Some(params)) if !params.is_empty() => (self.served.session.prepare(sql)?, params),
+            _ => self.served.prepare_text(sql).map(|it| (it.prepared, it.params))?,
         };
         self.served.host.trace(TraceEvent::Parsed);
         let done = self.in_transaction(statement, &prepared, params, sink).await?;
@@ -143,7 +143,7 @@ impl<G: Gateway> Connection<'_, G> {
     }
 
     /// Gives a new transaction the modes that SET TRANSACTION has asked for.
-    async fn begin(&mut self) -> Result<()> {
+    pub(super) async fn begin(&mut self) -> Result<()> {
         let verb = if self.served.is_in_transaction() { "SET TRANSACTION" } else { "BEGIN" };
         let isolation =
             self.state.next_isolation.take().map_or_else(String::new, |it| format!(" ISOLATION LEVEL {it}"));

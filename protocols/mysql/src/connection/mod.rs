@@ -1,22 +1,25 @@
 //! The command loop of one connection.
 
 mod constants;
+mod dialect;
 mod execute;
 mod insert_id;
 mod prepared;
 mod session;
 
+use crate::dialect::{Dialect, Session};
 use crate::errors::syntax;
 use crate::login::Handshake;
 use crate::packet::{Channel, Reader};
 use crate::results::{AUTOCOMMIT, IN_TRANSACTION, MORE_RESULTS, put_column};
-use crate::sql::lexer::Lexer;
+use crate::sql::lexer::{Lexer, Token};
 use crate::sql::variables::Context;
 use crate::sql::{self, Command};
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Host, TraceEvent};
 use orrery_gateway::served::{ServedSession, quote_name, unless};
 use orrery_gateway::{Gateway, Login};
+use orrery_types::datum::Datum;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 
@@ -40,7 +43,7 @@ const FATAL_SEND_MICROS: u64 = 1_000_000;
 
 /// Serves a client until it quits. An open transaction is rolled back. Errors: any other reason why the connection ended; the client was
 /// told if possible.
-pub async fn serve<G: Gateway>(gateway: G) -> Result<()> {
+pub async fn serve<G: Gateway>(gateway: G, dialect: Dialect) -> Result<()> {
     let (mut channel, mut timer) = (Channel::new(gateway), None);
     let conversation = async {
         let (handshake, login) = Handshake::perform(&mut channel).await?;
@@ -48,9 +51,10 @@ pub async fn serve<G: Gateway>(gateway: G) -> Result<()> {
         timer = Some(served.host.timer());
         Connection {
             channel: &mut channel,
+            state: State::new(&handshake),
             handshake,
             login,
-            state: State::default(),
+            dialect,
             last_statement_id: 0,
             has_more: false,
             served,
@@ -80,6 +84,7 @@ struct Connection<'a, G: Gateway> {
     handshake: Handshake,
     /// Kept for USE: a session belongs to one database, and the rules for another may differ.
     login: Login,
+    dialect: Dialect,
     state: State,
     /// It outlasts a reset, so that an old id never names a new statement.
     last_statement_id: u32,
@@ -102,6 +107,13 @@ struct State {
     has_set_in_transaction: bool,
     statements: prepared::Statements,
     id_columns: insert_id::IdColumns,
+    dialect: Session,
+}
+
+impl State {
+    fn new(handshake: &Handshake) -> State {
+        State { dialect: Session::new(handshake.counts_found_rows), ..State::default() }
+    }
 }
 
 /// The last packet of a successful statement's answer.
@@ -128,7 +140,7 @@ impl<G: Gateway> Connection<'_, G> {
             let packet = self.served.idle(self.channel.receive(crate::PACKET_BYTES_MAX)).await??;
             let mut reader = Reader(&packet);
             match reader.integer(1)? as u8 {
-                COM_QUIT => return Ok(()),
+                COM_QUIT => return Box::pin(self.leave()).await,
                 command => unless(self.served.given_up(), self.answer(command, reader)).await?,
             }
             self.has_more = false;
@@ -163,10 +175,10 @@ impl<G: Gateway> Connection<'_, G> {
     async fn query(&mut self, text: &[u8]) -> Result<()> {
         let mut lexer = Lexer::new(text);
         loop {
-            let command = self.parse(&mut lexer, text.len(), self.handshake.allows_multiple_statements);
+            let tokens = self.tokens(&mut lexer, text.len(), self.handshake.allows_multiple_statements);
             self.has_more = !lexer.is_at_end();
-            let outcome = match command {
-                Ok(command) => self.run(command, None).await,
+            let outcome = match tokens {
+                Ok(tokens) => self.run_tokens(tokens, text, None).await,
                 Err(error) => Err(error),
             };
             let is_last = outcome.is_err() || !self.has_more;
@@ -179,14 +191,40 @@ impl<G: Gateway> Connection<'_, G> {
         }
     }
 
-    fn parse(&self, lexer: &mut Lexer<'_>, byte_count: usize, allows_more: bool) -> Result<Command> {
-        self.served.session.off_thread(byte_count, || {
-            let tokens = lexer.statement()?;
-            if !allows_more && !lexer.is_at_end() {
-                return Err(syntax("only one statement is allowed here"));
-            }
-            sql::parse(&tokens, &self.context())
-        })
+    /// The tokens of the next statement.
+    fn tokens<'t>(
+        &self,
+        lexer: &mut Lexer<'t>,
+        byte_count: usize,
+        allows_more: bool,
+    ) -> Result<Vec<Token<'t>>> {
+        let tokens = self.served.session.off_thread(byte_count, || lexer.statement())?;
+        if !allows_more && !lexer.is_at_end() {
+            return Err(syntax("only one statement is allowed here"));
+        }
+        Ok(tokens)
+    }
+
+    /// `tokens` are a statement of `text`, and `params` those of a prepared statement.
+    async fn run_tokens(
+        &mut self,
+        tokens: Vec<Token<'_>>,
+        text: &[u8],
+        params: Option<Vec<Datum>>,
+    ) -> Result<Done> {
+        // The tokens may take more memory than anything after them, so they are dropped before the statement runs.
+        if self.dialect == Dialect::Mysql {
+            let plan = Box::pin(self.translate(&tokens, text, params.as_deref().unwrap_or_default())).await?;
+            drop(tokens);
+            return Box::pin(self.run_plan(plan, params.is_some())).await;
+        }
+        let command = self.parse(&tokens, text.len())?;
+        drop(tokens);
+        self.run(command, params).await
+    }
+
+    fn parse(&self, tokens: &[Token<'_>], byte_count: usize) -> Result<Command> {
+        self.served.session.off_thread(byte_count, || sql::parse(tokens, &self.context()))
     }
 
     /// Ends a statement's answer. An error undoes the statement (MYSQL2). Errors: those that end the connection.
@@ -268,6 +306,7 @@ impl<G: Gateway> Connection<'_, G> {
             connection_id: self.handshake.connection_id,
             autocommit: !self.state.is_manual,
             last_insert_id: self.state.last_insert_id,
+            dialect: (self.dialect == Dialect::Mysql).then_some(&self.state.dialect),
             warnings: &self.state.warnings,
         }
     }

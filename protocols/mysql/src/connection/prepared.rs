@@ -1,9 +1,10 @@
 //! Prepared statements. Each execution sends its own columns, so a change of the schema makes none of them stale.
 
 use super::{Connection, Done};
+use crate::dialect::{Action, Dialect};
 use crate::errors::{TOO_MANY_STATEMENTS, violation};
 use crate::packet::Reader;
-use crate::sql::lexer::Lexer;
+use crate::sql::lexer::{Lexer, Token};
 use crate::sql::{Command, Translated};
 use crate::{PACKET_BYTES_MAX, parameters};
 use orrery_base::{Error, Result, SqlState};
@@ -57,7 +58,12 @@ impl<G: Gateway> Connection<'_, G> {
         })?;
         let kept = self.served.session.keep(STATEMENT_BYTES + TREE_BYTES_PER_BYTE * text.len())?;
         let (mut source, mut wanted, mut fields) = (Source::Text(text.to_vec()), Vec::new(), Vec::new());
-        if let Command::Sql(statement) = self.parse(&mut Lexer::new(text), text.len(), false)? {
+        let tokens = self.tokens(&mut Lexer::new(text), text.len(), false)?;
+        if self.dialect == Dialect::Mysql {
+            // The values become constants of the statement, where their own types count. So the bytes of strings are kept as they are.
+            wanted = vec![SqlType::Bytea; tokens.iter().filter(|token| token.is("?")).count()];
+            fields = self.describe_translation(&tokens, text, wanted.len()).await?;
+        } else if let Command::Sql(statement) = self.parse(&tokens, text.len())? {
             let statement = self.respell(&statement, false).await?.unwrap_or(statement);
             self.served.admit(&statement.sql).await?;
             let prepared = self.served.session.prepare(&statement.sql)?;
@@ -111,10 +117,30 @@ impl<G: Gateway> Connection<'_, G> {
                 self.run_sql(statement, Some(prepared), Some(params)).await
             }
             Source::Text(text) => {
-                let command = self.parse(&mut Lexer::new(text), text.len(), false)?;
-                Box::pin(self.run(command, Some(params))).await
+                let tokens = self.tokens(&mut Lexer::new(text), text.len(), false)?;
+                Box::pin(self.run_tokens(tokens, text, Some(params))).await
             }
         }
+    }
+
+    /// The columns of a statement of MySQL's dialect, as they are while its parameters are NULL. None if that must wait for the values.
+    async fn describe_translation(
+        &mut self,
+        tokens: &[Token<'_>],
+        text: &[u8],
+        parameter_count: usize,
+    ) -> Result<Vec<Field>> {
+        let action = match self.translate(tokens, text, &vec![Datum::Null; parameter_count]).await {
+            Err(error) if parameter_count > 0 && error.code() == SqlState::FEATURE_NOT_SUPPORTED => {
+                return Ok(Vec::new());
+            }
+            plan => plan?.action,
+        };
+        let Action::Common(command) = action else { return Ok(Vec::new()) };
+        let Command::Sql(statement) = *command else { return Ok(Vec::new()) };
+        let prepared = self.served.session.prepare(&statement.sql)?;
+        let description = if prepared.is_query() { self.describe(&prepared).await? } else { None };
+        Ok(description.and_then(|description| description.fields).unwrap_or_default())
     }
 
     /// `None` if that must wait for the execution: for a definition, and where only the values tell the types, as in `? + ?`.

@@ -65,6 +65,7 @@ impl<G: Gateway> Connection<'_, G> {
         if self.served.is_in_transaction() {
             return Err(in_transaction("USE"));
         }
+        self.leave().await?;
         let login = Login { database, ..self.login.clone() };
         let mut served = self.channel.transport.log_in(login.clone()).await?;
         // A client that has given up privileges must not get them back unasked.
@@ -79,17 +80,29 @@ impl<G: Gateway> Connection<'_, G> {
         Ok(Done::OK)
     }
 
+    /// Call it before the session is given up. A client may do so without turning `foreign_key_checks` on again.
+    pub(super) async fn leave(&mut self) -> Result<()> {
+        if self.state.dialect.waiting_keys.is_empty() {
+            return Ok(());
+        }
+        self.served.admit("ALTER TABLE").await?;
+        self.served.roll_back().await?;
+        self.add_waiting_keys().await
+    }
+
     pub(super) async fn reset(&mut self) -> Result<Done> {
+        self.leave().await?;
         self.served.admit("DISCARD ALL").await?;
         self.served.roll_back().await?;
         self.served.query("DISCARD ALL", Vec::new()).await?;
-        self.state = State::default();
+        self.state = State::new(&self.handshake);
         Ok(Done::OK)
     }
 
     pub(super) async fn change_user(&mut self, reader: Reader<'_>) -> Result<Done> {
+        self.leave().await?;
         self.login = self.served.idle(self.handshake.change_user(self.channel, reader)).await??;
-        self.state = State::default();
+        self.state = State::new(&self.handshake);
         self.served = self.channel.transport.log_in(self.login.clone()).await?;
         Ok(Done::OK)
     }

@@ -23,6 +23,8 @@ pub(crate) enum Kind {
     Bits,
     /// `@@name` or `@@scope.name`
     Variable,
+    /// `@name`
+    UserVariable,
     /// One character.
     Symbol,
 }
@@ -69,6 +71,13 @@ impl Token<'_> {
         value
     }
 
+    /// The bytes of a [`Kind::Hex`]. Errors: 42601.
+    pub(crate) fn hex_bytes(&self) -> Result<Vec<u8>> {
+        let nibble = |digit: &u8| char::from(*digit).to_digit(16).unwrap_or(0) as u8;
+        let byte = |pair: &[u8]| pair.iter().fold(0, |sum, digit| sum << 4 | nibble(digit));
+        Ok(digits(from_utf8(self.text)?, 16)?.as_bytes().rchunks(2).rev().map(byte).collect())
+    }
+
     /// [`Token::bytes`] as text. Errors: 22021.
     pub(crate) fn value(&self) -> Result<String> {
         Ok(from_utf8(&self.bytes())?.to_owned())
@@ -90,7 +99,7 @@ impl<'a> Lexer<'a> {
         self.rest.is_empty()
     }
 
-    /// The tokens before the next semicolon. Errors: 42601, 54001; 0A000 for a user variable.
+    /// The tokens before the next semicolon. Errors: 42601, 54001, 0A000.
     pub(crate) fn statement(&mut self) -> Result<Vec<Token<'a>>> {
         let (mut tokens, mut has_ended) = (Vec::new(), false);
         loop {
@@ -157,9 +166,8 @@ fn measure(text: &[u8]) -> Result<(Kind, usize)> {
         [b'@', b'@', next, ..] if is_letter(*next) => {
             (Kind::Variable, 2 + span(&text[2..], |it| is_letter(it) || it == b'.'))
         }
-        [b'@', next, ..] if is_letter(*next) || b"`'\"".contains(next) => {
-            return Err(Error::unsupported("a user variable (@name)"));
-        }
+        [b'@', next, ..] if is_letter(*next) => (Kind::UserVariable, 1 + span(&text[1..], is_letter)),
+        [b'@', b'`' | b'\'' | b'"', ..] => (Kind::UserVariable, 1 + quoted_length(&text[1..])?),
         [b'$', rest @ ..] => {
             let tag = text
                 .get(..2 + span(rest, |it| it.is_ascii_alphabetic() || it == b'_'))
@@ -203,4 +211,14 @@ fn span(text: &[u8], belongs: impl Fn(u8) -> bool) -> usize {
 
 fn end_of(text: &[u8], closing: &[u8]) -> Option<usize> {
     text.windows(closing.len()).position(|it| it == closing).map(|at| at + closing.len())
+}
+
+/// The digits of `x'…'`, `b'…'` or `0x…`.
+pub(super) fn digits(text: &str, radix: u32) -> Result<&str> {
+    let digits = text[2..].strip_suffix('\'').unwrap_or(&text[2..]);
+    digits
+        .chars()
+        .all(|it| it.is_digit(radix))
+        .then_some(digits)
+        .ok_or_else(|| syntax(format!("invalid constant of base {radix}")))
 }

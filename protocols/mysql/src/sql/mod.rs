@@ -14,7 +14,7 @@ use lexer::{Kind, Token};
 use orrery_base::{Error, Result};
 use orrery_gateway::served::quote_name;
 pub(crate) use set::Assignment;
-pub(crate) use translate::{Constant, ConstantKind, Translated};
+pub(crate) use translate::{Constant, ConstantKind, Insert, Translated};
 use variables::Context;
 
 /// Statements of MySQL's that the engine would only call a syntax error.
@@ -52,6 +52,9 @@ pub(crate) fn parse(tokens: &[Token<'_>], cx: &Context<'_>) -> Result<Command> {
     if tokens.is_empty() {
         return Err(Error::new(EMPTY_QUERY, "the query is empty"));
     }
+    if tokens.iter().any(|token| token.kind == Kind::UserVariable) {
+        return Err(Error::unsupported("a user variable (@name)"));
+    }
     if let Some(refused) = parser.take_any(REFUSED) {
         return Err(Error::unsupported(refused));
     }
@@ -68,7 +71,7 @@ pub(crate) fn parse(tokens: &[Token<'_>], cx: &Context<'_>) -> Result<Command> {
         Some("DESCRIBE" | "DESC") => Command::Sql(show::describe(&mut parser)?),
         _ => return translate::statement(tokens, cx).map(Command::Sql),
     };
-    if parser.0.is_empty() { Ok(command) } else { Err(parser.unexpected()) }
+    parser.end().map(|()| command)
 }
 
 /// A string constant for the engine.
@@ -88,11 +91,11 @@ pub(crate) fn bytea_literal(bytes: &[u8]) -> String {
 
 /// The tokens that are left.
 #[derive(Clone, Copy)]
-struct Parser<'a>(&'a [Token<'a>]);
+pub(crate) struct Parser<'a>(pub(crate) &'a [Token<'a>]);
 
 impl<'a> Parser<'a> {
     /// Takes these keywords and symbols, which spaces separate, if all of them follow.
-    fn take(&mut self, words: &str) -> bool {
+    pub(crate) fn take(&mut self, words: &str) -> bool {
         let mut rest = self.0.iter();
         let is_next = words.split(' ').all(|word| rest.next().is_some_and(|it| it.is(word)));
         if is_next {
@@ -101,21 +104,21 @@ impl<'a> Parser<'a> {
         is_next
     }
 
-    fn take_any(&mut self, choices: &[&'static str]) -> Option<&'static str> {
+    pub(crate) fn take_any(&mut self, choices: &[&'static str]) -> Option<&'static str> {
         let initial = self.0.first()?.text[0].to_ascii_uppercase();
         choices.iter().copied().find(|it| it.as_bytes()[0] == initial && self.take(it))
     }
 
-    fn expect(&mut self, choices: &[&'static str]) -> Result<&'static str> {
+    pub(crate) fn expect(&mut self, choices: &[&'static str]) -> Result<&'static str> {
         self.take_any(choices).ok_or_else(|| self.unexpected())
     }
 
-    fn next(&mut self) -> Result<&'a Token<'a>> {
+    pub(crate) fn next(&mut self) -> Result<&'a Token<'a>> {
         self.0.split_off_first().ok_or_else(|| self.unexpected())
     }
 
     /// An identifier, folded as the engine folds it.
-    fn name(&mut self) -> Result<String> {
+    pub(crate) fn name(&mut self) -> Result<String> {
         match self.0.first().map(|it| it.kind) {
             Some(Kind::Word) => Ok(self.next()?.value()?.to_ascii_lowercase()),
             Some(Kind::Name) => self.next()?.value(),
@@ -130,6 +133,15 @@ impl<'a> Parser<'a> {
             parts.push(quote_name(&self.name()?));
         }
         Ok(parts.join("."))
+    }
+
+    pub(crate) fn rest(self) -> &'a [Token<'a>] {
+        self.0
+    }
+
+    /// Errors: 42601 if tokens are left.
+    pub(crate) fn end(self) -> Result<()> {
+        if self.0.is_empty() { Ok(()) } else { Err(self.unexpected()) }
     }
 
     fn unexpected(&self) -> Error {

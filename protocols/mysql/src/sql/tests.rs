@@ -10,6 +10,7 @@ fn translated(text: &str) -> String {
         connection_id: 1,
         autocommit: true,
         last_insert_id: 7,
+        dialect: None,
         warnings: &[],
     };
     match lexer::Lexer::new(text.as_bytes()).statement().and_then(|it| parse(&it, &cx)) {

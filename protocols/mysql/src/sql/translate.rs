@@ -1,10 +1,9 @@
 //! Writes MySQL's tokens as the engine reads them. Each token is written so that it cannot join its neighbour to open a string or a comment
 //! (MYSQL1).
 
-use super::lexer::{Kind, Token};
+use super::lexer::{Kind, Token, digits};
 use super::variables::{self, Context};
 use super::{Parser, bytea_literal, literal};
-use crate::errors::syntax;
 use orrery_base::{Error, Result, SqlState};
 use orrery_gateway::served::quote_name;
 use orrery_types::text::from_utf8;
@@ -24,6 +23,8 @@ pub(crate) struct Translated {
     pub(crate) keeps_warnings: bool,
     /// Set for an INSERT without RETURNING.
     pub(crate) insert: Option<Insert>,
+    /// It is BEGIN or START TRANSACTION.
+    pub(crate) begins: bool,
     /// It ends in AND CHAIN.
     pub(crate) chains: bool,
     pub(crate) constants: Vec<Constant>,
@@ -56,6 +57,11 @@ pub(crate) struct Insert {
 }
 
 impl Insert {
+    /// One that leaves all ids to the database.
+    pub(crate) fn generating(table: String) -> Insert {
+        Insert { table, columns: Vec::new(), has_default: true }
+    }
+
     /// Whether the statement leaves the value of a column to the database.
     pub(crate) fn generates(&self, column: &str) -> bool {
         self.has_default || !self.columns.is_empty() && self.columns.iter().all(|it| it != column)
@@ -90,6 +96,7 @@ pub(super) fn statement(tokens: &[Token<'_>], cx: &Context<'_>) -> Result<Transl
         out: Translated {
             commits: verb.is_some() && !is_temporary,
             insert: Insert::parse(Parser(tokens)),
+            begins: Parser(tokens).take_any(&["BEGIN", "START"]).is_some(),
             chains: matches!(tokens, [.., and, chain] if and.is("AND") && chain.is("CHAIN")),
             ..Translated::default()
         },
@@ -170,12 +177,7 @@ impl Writer<'_> {
         let text = from_utf8(token.text)?;
         match token.kind {
             Kind::Name => self.out.sql += &quote_name(&token.value()?),
-            Kind::Hex => {
-                let byte = |pair: &[u8]| {
-                    pair.iter().fold(0, |sum, it| sum << 4 | char::from(*it).to_digit(16).unwrap_or(0) as u8)
-                };
-                self.bytea(digits(text, 16)?.as_bytes().rchunks(2).rev().map(byte).collect());
-            }
+            Kind::Hex => self.bytea(token.hex_bytes()?),
             Kind::Number if matches!(text, "0" | "1") && self.is_stored() => {
                 self.constant(text, ConstantKind::Truth, text.into())
             }
@@ -320,14 +322,4 @@ impl Writer<'_> {
         }
         Ok(())
     }
-}
-
-/// The digits of `x'…'`, `b'…'` or `0x…`.
-fn digits(text: &str, radix: u32) -> Result<&str> {
-    let digits = text[2..].strip_suffix('\'').unwrap_or(&text[2..]);
-    digits
-        .chars()
-        .all(|it| it.is_digit(radix))
-        .then_some(digits)
-        .ok_or_else(|| syntax(format!("invalid constant of base {radix}")))
 }

@@ -13,6 +13,8 @@ pub(crate) struct Context<'a> {
     pub(crate) connection_id: u32,
     pub(crate) autocommit: bool,
     pub(crate) last_insert_id: i64,
+    /// Set in MySQL's dialect.
+    pub(crate) dialect: Option<&'a crate::dialect::Session>,
     /// Of the last statement, each with its level.
     pub(crate) warnings: &'a [(&'static str, Error)],
 }
@@ -33,7 +35,10 @@ pub(super) const NAMES: &str = "auto_increment_increment auto_increment_offset a
     version_comment wait_timeout warning_count";
 
 /// The value of one of [`NAMES`], or of a setting of the engine.
-pub(super) fn value(name: &str, cx: &Context<'_>) -> Result<String> {
+pub(crate) fn value(name: &str, cx: &Context<'_>) -> Result<String> {
+    if let Some(value) = cx.dialect.and_then(|session| session.variable(name)) {
+        return Ok(value.to_owned());
+    }
     let seconds = |ms: u64| if ms == 0 { YEAR_SECONDS } else { ms.div_ceil(1000) }.to_string();
     Ok(match name {
         "auto_increment_increment" | "auto_increment_offset" | "foreign_key_checks" | "unique_checks" => {
@@ -81,7 +86,7 @@ pub(super) fn value(name: &str, cx: &Context<'_>) -> Result<String> {
 }
 
 /// The name in `@@scope.name`, and whether its scope is the server.
-pub(super) fn unscoped(written: &str) -> (String, bool) {
+pub(crate) fn unscoped(written: &str) -> (String, bool) {
     let name = written.trim_start_matches('@').to_ascii_lowercase();
     match name.split_once('.') {
         Some(("session" | "local", name)) => (name.to_owned(), false),

@@ -90,7 +90,7 @@ impl Counts {
     }
 
     /// The counts that a write to this set must adjust.
-    pub(crate) fn to_adjust(&mut self, key: &DbKey) -> Option<&mut Blocks> {
+    pub(crate) fn of_written_set(&mut self, key: &DbKey) -> Option<&mut Blocks> {
         self.sets.get_mut(key).inspect(|_| self.is_uncommitted = true)
     }
 

@@ -47,11 +47,11 @@ pub(super) fn is_bucket(location: &Path) -> bool {
     Service::of(&location.to_string_lossy()).is_some()
 }
 
-/// A bucket repeats a request for the time of `patience`. Errors: F0000.
-pub(super) fn open(location: &Path, patience: Duration) -> Result<Arc<dyn Objects>> {
+/// A bucket repeats a request for the time of `retry_timeout`. Errors: F0000.
+pub(super) fn open(location: &Path, retry_timeout: Duration) -> Result<Arc<dyn Objects>> {
     let text = location.to_string_lossy();
     match text.split_once("://") {
-        Some(_) if is_bucket(location) => Ok(Arc::new(Bucket::open(&text, patience)?)),
+        Some(_) if is_bucket(location) => Ok(Arc::new(Bucket::open(&text, retry_timeout)?)),
         Some((scheme, _)) => Err(invalid(format!(
             "an archive is a directory, or a bucket under s3://, gs:// or az://, not {scheme}://"
         ))),

@@ -191,7 +191,10 @@ def test_scripts_are_atomic_and_confined(served):
     assert client.eval("local t = {} for i = 1, 9999 do table.insert(t, -i) end table.sort(t) return t", 0) == list(range(-9999, 0))
     assert client.eval("return math.max(ARGV[1], ARGV[2], '-inf')", 0, 10, 9) == 10
     for script, error in {
-        **{f"return {it}": f"'{it}' is not defined" for it in ("os", "io", "load", "dofile", "debug", "getfenv", "loadstring", "newproxy", "_G", "utf8")},
+        **{
+            f"return {name}": f"'{name}' is not defined"
+            for name in ("os", "io", "load", "dofile", "debug", "getfenv", "loadstring", "newproxy", "_G", "utf8")
+        },
         "local t = {} t[1] = t return cjson.encode(t)": "excessive nesting",
         "return cjson.decode(('['):rep(1e6))": "less nesting",
         "return cmsgpack.unpack(('\\145'):rep(1e6))": "Bad data format",

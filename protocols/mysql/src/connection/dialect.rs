@@ -1,0 +1,230 @@
+//! Runs what a statement of MySQL's dialect was translated to.
+
+use super::{Connection, Done};
+use crate::dialect::{self, Action, COLLATION, Given, Plan, Script, Setting, Step, TableLock};
+use crate::sql::lexer::Token;
+use crate::sql::{Assignment, Command, Translated};
+use orrery_base::{Error, Result, SqlState};
+use orrery_engine::TaskRunner;
+use orrery_gateway::Gateway;
+use orrery_gateway::served::quote_name;
+use orrery_types::datum::Datum;
+
+/// The first key of the advisory locks of LOCK TABLES. The second is the table's id.
+const LOCK_SPACE: i32 = i32::from_be_bytes(*b"MySQ");
+
+/// What the steps of a script have done so far.
+#[derive(Default)]
+struct Tally {
+    row_count: u64,
+    generated_id: Option<i64>,
+}
+
+impl<G: Gateway> Connection<'_, G> {
+    /// The catalog is read after admission, where a follower catches up.
+    pub(super) async fn translate(
+        &mut self,
+        tokens: &[Token<'_>],
+        text: &[u8],
+        parameters: &[Datum],
+    ) -> Result<Plan> {
+        self.served.admit(text).await?;
+        let catalog = self.served.host.run(self.served.session.catalog()).await?;
+        let translate =
+            || dialect::translate(tokens, parameters, &self.context(), &self.state.dialect, &catalog);
+        let plan = self.served.session.off_thread(text.len(), translate)?;
+        if plan.lacks_collation {
+            let sql = format!(
+                "CREATE COLLATION IF NOT EXISTS {COLLATION} (provider = icu, locale = 'und-u-ks-level1', deterministic = false)"
+            );
+            let hint = format!(
+                "MySQL's dialect needs its collation in the database. Have the owner run this through PostgreSQL's port: {sql}"
+            );
+            self.served.query(&sql, Vec::new()).await.map_err(|error| error.with_hint(hint))?;
+        }
+        Ok(plan)
+    }
+
+    /// `is_binary` for a prepared statement.
+    pub(super) async fn run_plan(&mut self, plan: Plan, is_binary: bool) -> Result<Done> {
+        let done = match plan.action {
+            Action::Common(command) => self.run_common(*command, is_binary).await?,
+            Action::Script(script) => self.run_script(script).await?,
+            Action::Set(settings) => self.apply(settings).await?,
+            Action::Lock(locks) => self.lock(locks).await?,
+            Action::CreateDatabase { name, may_exist } => {
+                let sql = format!("CREATE DATABASE {}", quote_name(&name));
+                match self
+                    .run_sql(&Translated { sql, commits: true, ..Translated::default() }, None, None)
+                    .await
+                {
+                    Err(error) if may_exist && error.code() == SqlState::DUPLICATE_DATABASE => Done::OK,
+                    outcome => outcome?,
+                }
+            }
+        };
+        self.state.warnings.extend(plan.warnings.into_iter().map(|warning| ("Warning", warning)));
+        if !self.state.dialect.locks.is_empty() {
+            self.keep_locks(matches!(done, Done::Changed { row_count: 1.., .. })).await?;
+        }
+        Ok(done)
+    }
+
+    async fn run_common(&mut self, command: Command, is_binary: bool) -> Result<Done> {
+        let begins = matches!(&command, Command::Sql(statement) if statement.begins);
+        if begins && !self.state.dialect.locks.is_empty() {
+            self.lock(Vec::new()).await?;
+        }
+        self.run(command, is_binary.then(Vec::new)).await
+    }
+
+    async fn run_script(&mut self, script: Script) -> Result<Done> {
+        self.state.warnings.clear();
+        if script.commits {
+            self.served.commit().await?;
+        }
+        let is_own = script.commits || !self.served.is_in_transaction() && !self.state.is_manual;
+        if !self.served.is_in_transaction() {
+            self.begin().await?;
+        }
+        let tally = match self.run_steps(&script.steps).await {
+            Err(error) if is_own => return self.served.roll_back().await.and(Err(error)),
+            outcome => outcome?,
+        };
+        if is_own {
+            self.served.commit().await?;
+        }
+        // They tell of the translation's statements, which the client has not written.
+        self.served.take_notices();
+        if let Some(waiting) = script.waiting_keys {
+            self.state.dialect.waiting_keys = waiting;
+        }
+        self.state.last_insert_id = tally.generated_id.unwrap_or(self.state.last_insert_id);
+        Ok(Done::Changed {
+            row_count: tally.row_count,
+            insert_id: tally.generated_id.unwrap_or(script.given_id),
+        })
+    }
+
+    async fn run_steps(&mut self, steps: &[Step]) -> Result<Tally> {
+        let mut tally = Tally::default();
+        for step in steps {
+            let counting = match step {
+                Step::Run(sql) => {
+                    self.rows(sql).await?;
+                    continue;
+                }
+                Step::Count(sql) => sql,
+                Step::Choose { cases, otherwise } => {
+                    let mut chosen = otherwise;
+                    for case in cases {
+                        if !self.rows(&case.probe).await?.is_empty() {
+                            chosen = &case.sql;
+                            break;
+                        }
+                    }
+                    chosen
+                }
+            };
+            let integer = |value: Option<&Datum>| {
+                if let Some(Datum::Int8(integer)) = value { Some(*integer) } else { None }
+            };
+            let values = self.rows(counting).await?;
+            tally.row_count += integer(values.first()).unwrap_or(0).unsigned_abs();
+            tally.generated_id = tally.generated_id.or(integer(values.get(1)));
+        }
+        Ok(tally)
+    }
+
+    /// The values of all rows of a statement with a small result.
+    async fn rows(&mut self, sql: &str) -> Result<Vec<Datum>> {
+        Ok(self.served.query_as_written(sql, Vec::new()).await?.rows.concat())
+    }
+
+    async fn apply(&mut self, settings: Vec<Setting>) -> Result<Done> {
+        self.state.warnings.clear();
+        for setting in settings {
+            let (name, value) = match setting {
+                Setting::User { name, query, like } => {
+                    let value = self.rows(&query).await?.pop().unwrap_or(Datum::Null);
+                    self.state.dialect.set_user_variable(name, &value, &like)?;
+                    continue;
+                }
+                Setting::System { name, value: Given::Constant(value) } => (name, value),
+                Setting::System { name, value: Given::Query(query) } => {
+                    match self.rows(&query).await?.pop() {
+                        Some(Datum::Text(value)) => (name, Some(value.to_string())),
+                        _ => (name, None),
+                    }
+                }
+            };
+            if self.state.dialect.variable(&name).is_some() {
+                self.state.dialect.set_variable(&name, value.as_deref())?;
+            } else {
+                let assignment = Assignment::new(&name, value, &self.context())?;
+                self.set(vec![assignment]).await?;
+            }
+        }
+        if self.state.dialect.checks_foreign_keys() {
+            self.add_waiting_keys().await?;
+        }
+        Ok(Done::OK)
+    }
+
+    /// Each key has a transaction of its own, so that one whose table is missing does not take the others with it.
+    pub(super) async fn add_waiting_keys(&mut self) -> Result<()> {
+        let mut failure: Option<Error> = None;
+        for key in std::mem::take(&mut self.state.dialect.waiting_keys) {
+            let script =
+                Script { steps: vec![Step::Run(key.statement())], commits: true, ..Script::default() };
+            if let Err(error) = self.run_script(script).await {
+                failure.get_or_insert(
+                    error.with_hint(format!("This foreign key was not created: {}", key.statement())),
+                );
+            }
+        }
+        failure.map_or(Ok(()), Err)
+    }
+
+    /// Replaces the locks of LOCK TABLES. Advisory locks keep others of their kind out across commits.
+    async fn lock(&mut self, locks: Vec<TableLock>) -> Result<Done> {
+        self.state.warnings.clear();
+        if locks.is_empty() && self.state.dialect.locks.is_empty() {
+            return Ok(Done::OK);
+        }
+        self.served.commit().await?;
+        let advisory = |function: &str, lock: &TableLock| {
+            format!(
+                "SELECT pg_advisory_{function}{}({LOCK_SPACE}, {})",
+                if lock.is_exclusive { "" } else { "_shared" },
+                lock.id.cast_signed()
+            )
+        };
+        for lock in std::mem::take(&mut self.state.dialect.locks) {
+            self.rows(&advisory("unlock", &lock)).await?;
+        }
+        for lock in locks {
+            self.rows(&advisory("lock", &lock)).await?;
+            self.state.dialect.locks.push(lock);
+        }
+        Ok(Done::OK)
+    }
+
+    /// The engine's locks on tables last as long as a transaction. With `autocommit` each change is committed, so they are taken anew.
+    async fn keep_locks(&mut self, has_changed: bool) -> Result<()> {
+        if has_changed && !self.state.is_manual {
+            self.served.commit().await?;
+        }
+        if !self.served.is_in_transaction() {
+            self.begin().await?;
+            for lock in self.state.dialect.locks.clone() {
+                let mode = if lock.is_exclusive { "ACCESS EXCLUSIVE" } else { "SHARE" };
+                if let Err(error) = self.rows(&format!("LOCK TABLE {} IN {mode} MODE", lock.table)).await {
+                    self.served.roll_back().await?;
+                    return self.lock(Vec::new()).await.and(Err(error));
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,256 @@
+//! MySQL's SQL. `sqlparser` parses a statement, its names are resolved in the catalog, and each expression is written as the SQL that
+//! gives MySQL's value for operands of those types.
+//!
+//! - MYSQL4: only what is listed here is translated. Anything else is refused, so no construct gets PostgreSQL's meaning by default.
+
+mod convert;
+mod define;
+mod expression;
+mod from;
+mod functions;
+mod insert;
+mod operators;
+mod parse;
+mod query;
+mod reflect;
+mod relation;
+mod session;
+mod update;
+mod value;
+
+use crate::sql::lexer::Token;
+use crate::sql::variables::Context;
+use crate::sql::{self, Command, Parser, Translated};
+use from::{CommonTable, Scope};
+use orrery_base::{Error, Result};
+use orrery_types::catalog::Catalog;
+use orrery_types::datum::Datum;
+use parse::Source;
+pub(crate) use session::{ForeignKey, Given, Session, Setting};
+use sqlparser::ast::{self, Statement};
+use std::cell::Cell;
+pub(crate) use value::COLLATION;
+
+/// Which SQL the port speaks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Dialect {
+    /// PostgreSQL's grammar and meaning, with MySQL's quoting.
+    #[default]
+    Postgres,
+    /// MySQL's answer, or an error.
+    Mysql,
+}
+
+/// The statements that mean the same in both dialects.
+const COMMON: &[&str] = &[
+    "BEGIN",
+    "START TRANSACTION",
+    "COMMIT",
+    "ROLLBACK",
+    "SAVEPOINT",
+    "RELEASE",
+    "USE",
+    "KILL",
+    "SHOW",
+    "SET TRANSACTION",
+    "SET SESSION TRANSACTION",
+    "SET ROLE",
+];
+
+/// A translated statement.
+pub(crate) struct Plan {
+    pub(crate) action: Action,
+    /// It needs [`COLLATION`], which the database does not have yet.
+    pub(crate) lacks_collation: bool,
+    pub(crate) warnings: Vec<Error>,
+}
+
+pub(crate) enum Action {
+    Common(Box<Command>),
+    Script(Script),
+    Set(Vec<Setting>),
+    /// `LOCK TABLES`. Without tables it is `UNLOCK TABLES`.
+    Lock(Vec<TableLock>),
+    CreateDatabase {
+        name: String,
+        may_exist: bool,
+    },
+}
+
+/// Statements that succeed or fail together.
+#[derive(Default)]
+pub(crate) struct Script {
+    pub(crate) steps: Vec<Step>,
+    /// It is a definition, so it commits the open transaction and itself.
+    pub(crate) commits: bool,
+    /// What the client hears if no id is generated.
+    pub(crate) given_id: i64,
+    /// What replaces [`Session::waiting_keys`] once it has succeeded.
+    pub(crate) waiting_keys: Option<Vec<ForeignKey>>,
+}
+
+pub(crate) enum Step {
+    /// Its result means nothing to the client.
+    Run(String),
+    /// It gives one row: the count of affected rows, and the first generated id or NULL.
+    Count(String),
+    /// A [`Step::Count`] of the first case whose probe gives a row, or of `otherwise`.
+    Choose { cases: Vec<Case>, otherwise: String },
+}
+
+pub(crate) struct Case {
+    pub(crate) probe: String,
+    pub(crate) sql: String,
+}
+
+#[derive(Clone)]
+pub(crate) struct TableLock {
+    /// Quoted.
+    pub(crate) table: String,
+    pub(crate) id: u32,
+    pub(crate) is_exclusive: bool,
+}
+
+struct Translator<'a> {
+    cx: &'a Context<'a>,
+    session: &'a Session,
+    catalog: &'a Catalog,
+    source: Source<'a>,
+    /// The innermost is the last.
+    scopes: Vec<Scope>,
+    common_tables: Vec<CommonTable>,
+    /// Each relation gets a name of its own, so that no reference can be captured by another scope.
+    relation_count: usize,
+    depth: usize,
+    /// The statement changes data, so MySQL's strict mode makes an error of what a query only warns about.
+    is_strict: bool,
+    /// The SQL is stored, so it must not hold values of the session.
+    is_definition: bool,
+    uses_collation: Cell<bool>,
+    warnings: Vec<Error>,
+}
+
+/// `parameters` stand for the question marks. Errors: 42601, 42703, 42P01, 54001; 0A000 for what has no translation (MYSQL4).
+pub(crate) fn translate(
+    tokens: &[Token<'_>],
+    parameters: &[Datum],
+    cx: &Context<'_>,
+    session: &Session,
+    catalog: &Catalog,
+) -> Result<Plan> {
+    let mut translator = Translator {
+        cx,
+        session,
+        catalog,
+        source: Source::new(tokens, parameters),
+        scopes: Vec::new(),
+        common_tables: Vec::new(),
+        relation_count: 0,
+        depth: 0,
+        is_strict: false,
+        is_definition: false,
+        uses_collation: Cell::new(false),
+        warnings: Vec::new(),
+    };
+    let action = translator.action(tokens)?;
+    let lacks_collation = translator.uses_collation.get() && !relation::has_collation(catalog);
+    Ok(Plan { action, lacks_collation, warnings: translator.warnings })
+}
+
+impl Translator<'_> {
+    fn action(&mut self, tokens: &[Token<'_>]) -> Result<Action> {
+        refuse_routines(tokens)?;
+        // A dump has statements that are only a comment, and others that ask for an optimization of MyISAM's.
+        let toggles_keys = matches!(tokens, [alter, .., verb, keys]
+            if alter.is("ALTER") && verb.is_any(&["DISABLE", "ENABLE"]) && keys.is("KEYS") && tokens.len() <= 7);
+        if tokens.is_empty() || toggles_keys {
+            return Ok(Action::Set(Vec::new()));
+        }
+        if let Some(listing) = self.listing(Parser(tokens))? {
+            return Ok(single(listing));
+        }
+        let mut head = Parser(tokens);
+        if head.take_any(COMMON).is_some() {
+            return Ok(Action::Common(Box::new(sql::parse(tokens, self.cx)?)));
+        }
+        match head.take_any(&["SET", "CREATE DATABASE", "CREATE SCHEMA", "LOCK", "UNLOCK"]) {
+            Some("SET") => self.settings(head).map(Action::Set),
+            Some("LOCK") => self.locks(head).map(Action::Lock),
+            Some("UNLOCK") => head.expect(&["TABLES", "TABLE"]).map(|_| Action::Lock(Vec::new())),
+            Some(_) => self.create_database(head),
+            None => {
+                let statement = self.source.statement(self.cx, self.session)?;
+                self.statement(&statement)
+            }
+        }
+    }
+
+    fn statement(&mut self, statement: &Statement) -> Result<Action> {
+        match statement {
+            Statement::Query(query) => Ok(single(self.query(query)?.sql)),
+            Statement::Insert(insert) => self.insert(insert),
+            Statement::Update(update) => self.update(update),
+            Statement::Delete(delete) => self.delete(delete),
+            Statement::Explain { statement, analyze, format: None, options: None, .. } => {
+                let Statement::Query(query) = &**statement else {
+                    return Err(Error::unsupported("EXPLAIN of anything but a query"));
+                };
+                let analyze = if *analyze { "ANALYZE " } else { "" };
+                Ok(single(format!("EXPLAIN {analyze}{}", self.query(query)?.sql)))
+            }
+            Statement::Drop {
+                object_type: ast::ObjectType::Database | ast::ObjectType::Schema,
+                if_exists,
+                names,
+                ..
+            } => {
+                let [name] = names.as_slice() else { return Err(refusal(statement)) };
+                let if_exists = if *if_exists { "IF EXISTS " } else { "" };
+                let sql = format!("DROP DATABASE {if_exists}{}", value::quoted(relation::last_name(name)?));
+                Ok(Action::Common(Box::new(Command::Sql(Translated {
+                    sql,
+                    commits: true,
+                    ..Translated::default()
+                }))))
+            }
+            _ => self.definition(statement).map(Action::Script),
+        }
+    }
+}
+
+/// An action that is one statement of the engine.
+fn single(sql: String) -> Action {
+    Action::Common(Box::new(Command::Sql(Translated { sql, ..Translated::default() })))
+}
+
+/// The error for a construct without a translation.
+fn refusal(construct: &(impl std::fmt::Display + ?Sized)) -> Error {
+    Error::unsupported(format!(
+        "in MySQL's dialect, {}",
+        orrery_types::names::cut(&construct.to_string(), 80)
+    ))
+}
+
+fn refuse_if(is_present: bool, construct: &str) -> Result<()> {
+    if is_present { Err(refusal(construct)) } else { Ok(()) }
+}
+
+/// Their bodies have a grammar of their own, which would only be called a syntax error.
+fn refuse_routines(tokens: &[Token<'_>]) -> Result<()> {
+    let [verb, rest @ ..] = tokens else { return Ok(()) };
+    let refuse = |what: &str| {
+        Err(refusal(&format!("a stored {what}"))
+            .with_hint("Write it in PL/pgSQL, through PostgreSQL's port."))
+    };
+    if verb.is("CALL") {
+        return refuse("PROCEDURE");
+    }
+    // The kind of object is the first of these words: only DEFINER and its like can precede it.
+    let routines = ["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"];
+    let others = ["TABLE", "TABLES", "VIEW", "INDEX", "DATABASE", "SCHEMA", "USER", "ROLE"];
+    let kind = rest.iter().find(|token| token.is_any(&routines) || token.is_any(&others));
+    match routines.into_iter().find(|routine| kind.is_some_and(|kind| kind.is(routine))) {
+        Some(routine) if verb.is_any(&["CREATE", "ALTER", "DROP"]) => refuse(routine),
+        _ => Ok(()),
+    }
+}

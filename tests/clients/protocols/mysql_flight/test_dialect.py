@@ -1,0 +1,311 @@
+"""`--mysql-dialect mysql`: MariaDB's answer or an error, dumps, and two ORMs."""
+
+import datetime
+import json
+import math
+import os
+import random
+import shutil
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
+from pathlib import Path
+
+import generator
+import pymysql
+import pytest
+import sqlalchemy
+from harness import HOST, run, serve
+from nodes import free_ports, until
+from pymysql.constants import CLIENT
+from sqlalchemy import orm
+from sqlalchemy.dialects import mysql
+
+
+@pytest.fixture(scope="module")
+def port():
+    return free_ports(1)[0]
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory, port):
+    with serve(tmp_path_factory.mktemp("dialect"), "--mysql", str(port), "--mysql-dialect", "mysql") as running:
+        yield running
+
+
+@pytest.fixture
+def login(server, port, database):
+    return {"host": HOST, "port": port, "user": server.user, "password": server.password, "database": database}
+
+
+@pytest.fixture
+def db(login):
+    return pymysql.connect(**login, autocommit=True)
+
+
+@pytest.fixture(scope="module")
+def mariadb_port(tmp_path_factory):
+    home, port = tmp_path_factory.mktemp("mariadb"), free_ports(1)[0]
+    (home / "data").mkdir()
+    options = [f"--datadir={home}/data", f"--socket={home}/socket", f"--bind-address={HOST}", f"--port={port}", "--skip-grant-tables"]
+    options += ["--user=root", "--innodb-log-file-size=8M", "--innodb-flush-log-at-trx-commit=0", "--character-set-server=utf8mb4"]
+    program = shutil.which("mariadbd", path=os.environ["PATH"] + ":/usr/sbin")
+    with subprocess.Popen([program, "--no-defaults", *options], stderr=subprocess.DEVNULL) as process:
+        try:
+            until(lambda: (home / "socket").exists())
+            yield port
+        finally:
+            process.kill()
+
+
+@pytest.fixture
+def mariadb(mariadb_port):
+    opened = pymysql.connect(host=HOST, port=mariadb_port, user="root", autocommit=True, collation=generator.MARIADB_COLLATION)
+    script(opened, "DROP DATABASE IF EXISTS shop", f"CREATE DATABASE shop COLLATE {generator.MARIADB_COLLATION}", "USE shop")
+    script(opened, "SET time_zone = '+00:00'")
+    return opened
+
+
+def rows(db, sql, *values):
+    with db.cursor() as cursor:
+        cursor.execute(sql, values or None)
+        return list(cursor.fetchall())
+
+
+def script(db, *statements):
+    for sql in statements:
+        rows(db, sql)
+
+
+def refusal(db, sql):
+    with pytest.raises(pymysql.Error) as raised:
+        rows(db, sql)
+    return raised.value.args
+
+
+def outcome(db, sql):
+    """The names of the columns and the rows; for a change, its count and all rows after it. `None` after an error."""
+    with db.cursor() as cursor:
+        try:
+            count = cursor.execute(sql)
+        except pymysql.Error:
+            return None
+        if cursor.description:
+            return [[column[0][:40] for column in cursor.description], *cursor.fetchall()]
+    # InnoDB counts a row that REPLACE leaves as it was only once.
+    return [[sql.startswith("REPLACE") or count], *rows(db, "SELECT * FROM t ORDER BY id"), *rows(db, "SELECT * FROM o ORDER BY id")]
+
+
+def is_same(ours, theirs):
+    if isinstance(ours, list | tuple):
+        return len(ours) == len(theirs) and all(map(is_same, ours, theirs))
+    if isinstance(ours, float) and isinstance(theirs, float):
+        return math.isclose(ours, theirs, rel_tol=1e-14)
+    return ours == theirs and isinstance(ours, float) == isinstance(theirs, float)
+
+
+@pytest.mark.parametrize("count", [2000, pytest.param(10_000, marks=pytest.mark.slow)])
+def test_generated_statements_give_mariadbs_answer_or_an_error(db, mariadb, count):
+    rng, differences, refused, valid_count = random.Random(int(os.environ.get("SEED", count))), [], [], 0
+    for side in (db, mariadb):
+        script(side, *generator.SCHEMA)
+    is_stale = True
+    for index in range(count):
+        if is_stale or index % 50 == 0:
+            filling = generator.fill(rng)
+            for side in (db, mariadb):
+                script(side, *filling)
+        sql = generator.statement(rng)
+        ours, theirs = outcome(db, sql), outcome(mariadb, sql)
+        is_equal = ours == theirs or (None not in (ours, theirs) and is_same(ours, theirs))
+        is_stale = not is_equal and not sql.startswith(("SELECT", "WITH"))
+        valid_count += theirs is not None
+        if ours is None and theirs is not None:
+            refused.append(sql)
+        elif theirs is not None and not is_equal:
+            differences.append((sql, next((pair for pair in zip(ours, theirs, strict=False) if not is_same(*pair)), "the count of rows")))
+    print(f"{valid_count} of {count} statements are valid; {len(refused)} are refused, and {len(differences)} differ")
+    assert sorted(differences, key=lambda difference: len(difference[0]))[:5] == []
+    assert len(refused) < valid_count / 10, sorted(refused, key=len)[:10]
+    assert valid_count > count * 0.9
+
+
+SHOP = [
+    """CREATE TABLE users (id bigint unsigned NOT NULL AUTO_INCREMENT, email varchar(50) NOT NULL COMMENT 'it''s a login', code char(3),
+       active tinyint(1) NOT NULL DEFAULT 1, role enum('user','admin') NOT NULL DEFAULT 'user', score double, born date, settings json,
+       photo blob, since year, created timestamp NOT NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP, seen datetime(3),
+       note text, PRIMARY KEY (id), UNIQUE KEY email (email), KEY by_note (note(10)))
+       AUTO_INCREMENT=100 COLLATE utf8mb4_general_ci COMMENT='people'""",
+    """CREATE TABLE orders (id int AUTO_INCREMENT PRIMARY KEY, user_id bigint unsigned NOT NULL, price decimal(9,2) CHECK (price >= 0),
+       KEY email (price), FOREIGN KEY (user_id) REFERENCES users (id) ON DELETE CASCADE) COLLATE utf8mb4_general_ci""",
+    r"""INSERT INTO users VALUES (NULL, 'Ann@example.org', 'de', 1, 'admin', 1.5e-7, '1990-02-03', '{"a": [1, 2]}', x'00ff275c0a', 2001,
+       '2024-01-02 03:04:05', '2024-01-02 03:04:05.678', 'a ''quote'', a \\ and a\nline; 😀'),
+       (NULL, 'bob@example.org', NULL, 0, 'user', NULL, NULL, NULL, '', NULL, '2020-01-01 00:00:00', NULL, '')""",
+    "INSERT INTO orders (user_id, price) VALUES (100, 10.50), (101, 0), (100, NULL)",
+]
+
+
+def test_a_dump_loads_over_its_own_tables(db, login, mariadb, mariadb_port):
+    script(mariadb, *SHOP)
+    dump = subprocess.check_output(
+        ["mariadb-dump", "--no-defaults", "-h", HOST, "-P", str(mariadb_port), "-u", "root", "--skip-triggers", "shop"]
+    )
+    for _ in range(2):
+        subprocess.run(["mariadb", "--no-defaults", *(f"--{name}={value}" for name, value in login.items())], input=dump, check=True)
+    for side in (db, mariadb):
+        script(side, "SET time_zone = '+00:00'", "INSERT INTO orders (user_id) VALUES (101)")
+    for table in ("users", "orders"):
+        assert rows(db, f"SELECT * FROM {table} ORDER BY id") == rows(mariadb, f"SELECT * FROM {table} ORDER BY id")
+    assert refusal(db, "INSERT INTO orders (user_id) VALUES (7)")[0] == 1452
+    assert refusal(db, "INSERT INTO users (email) VALUES ('ANN@example.org')")[0] == 1062
+    assert refusal(db, "UPDATE orders SET price = -1")[0] == 3819
+    script(db, "UPDATE users SET active = 1", "DELETE FROM users WHERE created < '2025-01-01'")
+    assert rows(db, "SELECT id FROM orders ORDER BY id") == [(2,), (4,)], "only the changed user has a new time"
+
+
+def test_ids_and_counts_are_mariadbs(db, login, mariadb):
+    def trace(side):
+        seen, cursor = [], side.cursor()
+        for sql in [
+            "CREATE TABLE n (id int AUTO_INCREMENT PRIMARY KEY, name varchar(9) UNIQUE, hits int DEFAULT 0)",
+            "INSERT INTO n (name) VALUES ('a'), ('b')",
+            "INSERT INTO n VALUES (NULL, 'c', 1), (0, 'd', DEFAULT)",
+            "INSERT INTO n (id, name) VALUES (50, 'e')",
+            "INSERT INTO n () VALUES ()",
+            "UPDATE n SET hits = 1",
+            "UPDATE n SET name = 'A' WHERE id = 1",
+            "INSERT INTO n (name) VALUES ('f') ON DUPLICATE KEY UPDATE hits = hits + 1",
+            "TRUNCATE n",
+            "INSERT INTO n (name) SELECT 'g'",
+        ]:
+            seen.append((sql, cursor.execute(sql), cursor.lastrowid, rows(side, "SELECT * FROM n ORDER BY id")))
+        return seen
+
+    assert trace(db) == trace(mariadb)
+    assert pymysql.connect(**login, client_flag=CLIENT.FOUND_ROWS).cursor().execute("UPDATE n SET hits = hits") == 1
+
+
+def test_a_script_fails_as_a_whole(db):
+    script(db, "CREATE TABLE n (id int PRIMARY KEY, hits tinyint)", "BEGIN", "INSERT INTO n VALUES (1, 1)")
+    assert refusal(db, "REPLACE INTO n VALUES (1, 2), (2, 300)")[0] == 3819
+    script(db, "COMMIT")
+    assert refusal(db, "REPLACE INTO n VALUES (1, 2), (2, 300)")[0] == 3819
+    assert refusal(db, "CREATE TABLE m (id int, FOREIGN KEY (id) REFERENCES missing (id))")[0] == 1146
+    assert (rows(db, "SELECT * FROM n"), rows(db, "SHOW TABLES")) == ([(1, 1)], [("n",)])
+
+
+def test_changed_definitions_and_views_are_mariadbs(db, mariadb):
+    for side in (db, mariadb):
+        script(
+            side,
+            "CREATE TABLE Item (Id int PRIMARY KEY, Name varchar(9), stock int unsigned, tag varchar(9) COLLATE utf8mb4_bin, "
+            "KEY pair (tag, stock))",
+            "INSERT INTO Item VALUES (1, 'Ann', 3, 'x'), (2, 'bob', 0, 'X')",
+            "ALTER TABLE Item ADD price decimal(9,2) NOT NULL, ADD twice int AS (id * 2) STORED, ADD UNIQUE (name)",
+            "ALTER TABLE Item CHANGE stock held smallint unsigned NOT NULL DEFAULT 5, MODIFY Name varchar(30)",
+            "RENAME TABLE Item TO Goods",
+            "CREATE TABLE Item (id int, KEY pair (id))",
+            "DROP INDEX pair ON Goods",
+            "INSERT INTO Goods (id, name, price) VALUES (3, 'Émil', 1.005)",
+            "CREATE VIEW v AS SELECT name, tag, held / 4 AS part FROM Goods",
+            "SET @wanted = 'ANN', @factor = 1.50",
+        )
+    for sql in [
+        "SELECT * FROM Goods ORDER BY NAME",
+        "SELECT 'Ann' IN (name, 'ANN'), 'a' BETWEEN name AND 'B', UNIX_TIMESTAMP('2024-01-02 03:04:05') FROM Goods ORDER BY id",
+        "SELECT part / 3, @factor * 2 FROM v WHERE lower(name) = @wanted OR tag = 'X' ORDER BY name",
+        "WITH RECURSIVE r AS (SELECT 1 AS n UNION ALL SELECT n + 1 FROM r WHERE n < 4) SELECT SUM(n) / 4 FROM r",
+        """SELECT JSON_UNQUOTE(JSON_EXTRACT('{"a": [1, {"b": "c"}]}', '$.a[1].b')), JSON_LENGTH('[1, 2]'), JSON_OBJECT('k', 1)""",
+        "SELECT id, held + 1 AS more FROM Goods HAVING more > 1 ORDER BY id LOCK IN SHARE MODE",
+    ]:
+        assert rows(db, sql) == rows(mariadb, sql), sql
+    assert refusal(db, "SELECT held - 1 FROM Goods")[0] == 1264
+
+
+def test_lock_tables_keeps_others_out_across_commits(db, login):
+    script(db, "CREATE TABLE n (hits int)", "INSERT INTO n VALUES (0)")
+
+    def add(_):
+        own = pymysql.connect(**login, autocommit=True)
+        for _ in range(10):
+            script(own, "LOCK TABLES n WRITE")
+            [(hits,)] = rows(own, "SELECT hits FROM n")
+            script(own, "UPDATE n SET hits = -1", f"UPDATE n SET hits = {hits + 1}", "UNLOCK TABLES")
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(add, range(3)))
+    assert rows(db, "SELECT hits FROM n") == [(30,)]
+
+
+@pytest.mark.parametrize(
+    ("sql", "number", "words"),
+    [
+        ("CREATE DEFINER=`root`@`localhost` PROCEDURE p() BEGIN SELECT 1", 1235, "stored PROCEDURE"),
+        ("CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.a = 1", 1235, "stored TRIGGER"),
+        ("CALL p()", 1235, "stored PROCEDURE"),
+        ("SELECT 1::int", 1064, "syntax error"),
+        ("SELECT pg_backend_pid()", 1305, "pg_backend_pid"),
+        ("SET sql_mode = 'ANSI_QUOTES'", 1235, "ANSI_QUOTES"),
+        ("SELECT " + "(" * 100 + "1" + ")" * 100, 1105, "nested too deeply"),
+        ("SELECT 1" + " + 1" * 100_000, 1105, "too many operators"),
+        ("SELECT " + "SUBSTRING(" * 25 + "'a'" + ", -1)" * 25, 1105, "nested too deeply"),
+    ],
+    ids=range(9),
+)
+def test_what_has_no_translation_is_refused_by_name(db, sql, number, words):
+    given_number, message = refusal(db, sql)
+    assert (given_number, words in message) == (number, True), message
+
+
+def test_sqlalchemy_creates_uses_and_reflects_its_tables(login):
+    class Base(orm.DeclarativeBase):
+        pass
+
+    class Customer(Base):
+        __tablename__ = "customer"
+        id = orm.mapped_column(sqlalchemy.Integer, primary_key=True)
+        name = orm.mapped_column(sqlalchemy.String(30), unique=True, comment="who")
+        active = orm.mapped_column(sqlalchemy.Boolean, default=True)
+        kind = orm.mapped_column(sqlalchemy.Enum("shop", "person"), server_default="person")
+        details = orm.mapped_column(sqlalchemy.JSON)
+        created = orm.mapped_column(sqlalchemy.DateTime, server_default=sqlalchemy.func.now())
+        orders = orm.relationship("Order")
+
+    class Order(Base):
+        __tablename__ = "order"
+        id = orm.mapped_column(sqlalchemy.BigInteger, primary_key=True)
+        customer_id = orm.mapped_column(sqlalchemy.ForeignKey("customer.id", ondelete="CASCADE"), index=True)
+        price = orm.mapped_column(sqlalchemy.Numeric(9, 2))
+
+    engine = sqlalchemy.create_engine("mysql+pymysql://", connect_args=login)
+    for _ in range(2):
+        Base.metadata.create_all(engine)
+    with orm.Session(engine) as session:
+        session.add(Customer(name="Ann", details={"city": "Bern"}, orders=[Order(price=Decimal("10.50")), Order(price=1)]))
+        session.commit()
+        upsert = mysql.insert(Customer).values(name="ANN", kind="shop")
+        session.execute(upsert.on_duplicate_key_update(kind=upsert.inserted.kind))
+        query = sqlalchemy.select(Customer, sqlalchemy.func.sum(Order.price * 90 / 100)).join(Order).group_by(Customer.id)
+        customer, total = session.execute(query.where(Customer.active, Customer.details["city"].as_string() == "Bern")).one()
+        assert (customer.name, customer.kind, type(customer.created), total) == ("Ann", "shop", datetime.datetime, Decimal("10.35"))
+    inspector = sqlalchemy.inspect(engine)
+    assert [str(column["type"]) for column in inspector.get_columns("customer")] == [
+        "INTEGER",
+        "VARCHAR(30)",
+        "TINYINT",
+        "ENUM",
+        "JSON",
+        "DATETIME",
+    ]
+    [key] = inspector.get_foreign_keys("order")
+    assert (key["referred_table"], key["options"]) == ("customer", {"ondelete": "CASCADE"})
+    assert [index["name"] for index in inspector.get_indexes("order")] == ["ix_order_customer_id"]
+    Base.metadata.drop_all(engine)
+    assert sqlalchemy.inspect(engine).get_table_names() == []
+
+
+def test_knex_migrates_and_queries(login, tmp_path):
+    for name in ("knex.js", "package.json"):
+        shutil.copy(Path(__file__).with_name(name), tmp_path)
+    (tmp_path / "node_modules").symlink_to(os.environ["NODE_MODULES"])
+    run("node", "knex.js", json.dumps(login | {"enableCleartextPlugin": True}), folder=tmp_path)
