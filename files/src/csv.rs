@@ -42,7 +42,10 @@ pub(crate) fn open(
     let (mut text, progress) = open_text(file, path, setup)?;
     let is_empty = text.sample().map_err(ReadError::io(path))?.0.trim_ascii().is_empty();
     let mut reading = setup.0.reading.clone();
-    if [".tsv", ".tsv.gz", ".tsv.zst"].iter().any(|it| path.ends_with(it)) {
+    if [".tsv", ".tsv.gz", ".tsv.zst"]
+        .iter()
+        .any(|suffix| orrery_types::names::without_query(path).ends_with(suffix))
+    {
         reading.told.delimiter.get_or_insert(b'\t');
     }
     let mut rows = Rows::open(text, path, &reading)?;

@@ -49,6 +49,12 @@ def test_patterns_partitions_and_copy(site):
         assert code in shell(site, sql), sql
 
 
+def test_a_name_is_neither_a_pattern_nor_hidden_by_a_query(site):
+    site.bucket.objects |= {"r[1].csv": b"a\n1\n", "r1.csv": b"a\n100\n"}
+    assert shell(site, "SELECT sum(a) FROM 's3://backups/r[1].csv'") == "1"
+    assert shell(site, f"SELECT sum(r1.a) FROM '{site.bucket.url}/backups/r1.csv?signature=a/b.c'") == "100"
+
+
 def test_a_large_object_appears_whole_or_not_at_all(site):
     rows = "SELECT repeat('x', 9999) || 1 / (4001 - n) FROM generate_series(1, {}) n"
     shell(site, f"COPY ({rows.format(4000)}) TO 's3://backups/large'")

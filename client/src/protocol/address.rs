@@ -3,7 +3,7 @@
 
 use super::default_files::{Home, is_exposed, password_in, service_in};
 use super::login::Methods;
-use super::parameters::PARAMETERS;
+use super::parameters::{PARAMETERS, is_given};
 use orrerydb::{Error, Result, SqlState};
 use percent_encoding::percent_decode_str;
 use std::collections::BTreeMap;
@@ -60,7 +60,7 @@ impl Address {
         url: &str,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Address> {
-        Address::resolve(side, url, &|name| variable(name).filter(|value| !value.is_empty())).map_err(|why| {
+        Address::resolve(side, url, &|name| variable(name).filter(|value| is_given(name, value))).map_err(|why| {
             Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("the {side}'s URL {why}")).with_hint(
                 "Write postgresql://USER:PASSWORD@HOST:PORT/DATABASE?sslmode=MODE, and percent-encode special characters. \
                  Variables such as PGSSLMODE count as part of it.",
@@ -79,7 +79,7 @@ impl Address {
             for (name, value) in read_service(&service, &home, variable)? {
                 values.entry(name).or_insert(value);
             }
-            values.retain(|_, value| !value.is_empty());
+            values.retain(|name, value| is_given(name, value));
         }
         if !values.keys().all(|name| PARAMETERS.iter().any(|parameter| parameter.name == name)) {
             return Err("may have only the parameters of libpq".to_owned());
@@ -308,7 +308,7 @@ fn split(url: &str) -> Option<Values> {
     }
     pairs
         .into_iter()
-        .filter(|(_, value)| !value.is_empty())
+        .filter(|(name, value)| is_given(name, value))
         .map(|(name, value)| decoded(name).zip(decoded(value)))
         .collect()
 }

@@ -107,6 +107,21 @@ impl Parameter {
     }
 }
 
+/// An empty value means none, except where libpq takes only certain words. There it may come from a variable that was not set.
+pub(super) fn is_given(name: &str, value: &str) -> bool {
+    let is_choice = |parameter: &Parameter| {
+        matches!(parameter.handling, OneOf(_))
+            && !matches!(
+                parameter.name,
+                "ssl_min_protocol_version" | "ssl_max_protocol_version" | "replication"
+            )
+    };
+    !value.is_empty()
+        || PARAMETERS.iter().any(|parameter| {
+            (parameter.name == name || parameter.variable == Some(name)) && is_choice(parameter)
+        })
+}
+
 /// Only these values may be written in any case.
 fn is_tls_version(known: &str, value: &str) -> bool {
     known.starts_with("TLS") && known.eq_ignore_ascii_case(value)

@@ -63,6 +63,9 @@ fn trust(address: &Address) -> Result<Trust, String> {
         (Some(path), _) => Some(PathBuf::from(path)),
         (None, SslMode::VerifyCa | SslMode::VerifyFull) => Some(default_file),
         (None, SslMode::Require) => default_file.exists().then_some(default_file),
+        (None, _) if address.get("channel_binding") == Some("require") => {
+            default_file.exists().then_some(default_file)
+        }
         // libpq would answer a failed check by connecting without TLS, which is no safer.
         (None, SslMode::Disable | SslMode::Allow | SslMode::Prefer) => None,
     };

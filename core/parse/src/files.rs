@@ -68,7 +68,7 @@ impl Parser<'_> {
 }
 
 fn function_for(path: &str) -> Result<&'static str> {
-    let lower = path.to_ascii_lowercase();
+    let lower = orrery_types::names::without_query(path).to_ascii_lowercase();
     let unpacked = lower.strip_suffix(".gz").or_else(|| lower.strip_suffix(".zst")).unwrap_or(&lower);
     match unpacked.rsplit_once('.').map(|it| it.1) {
         Some("parquet") => Ok("read_parquet"),
@@ -83,7 +83,7 @@ fn function_for(path: &str) -> Result<&'static str> {
 
 /// `flights` for `data/flights.csv.gz`.
 fn stem_as_alias(path: &str, at: u32) -> Option<Alias> {
-    let stem = path.rsplit('/').next()?.split('.').next()?;
+    let stem = orrery_types::names::without_query(path).rsplit('/').next()?.split('.').next()?;
     let text = orrery_types::text::fit_name(stem).to_ascii_lowercase();
     let is_name = !text.is_empty() && !text.contains(['*', '?', '[']);
     is_name.then(|| Alias { name: Name { text, at }, columns: Vec::new() })

@@ -211,7 +211,7 @@ pub fn is_url(path: &str) -> bool {
 }
 
 pub fn has_parquet_name(path: &str) -> bool {
-    path.to_ascii_lowercase().ends_with(".parquet")
+    orrery_types::names::without_query(path).to_ascii_lowercase().ends_with(".parquet")
 }
 
 /// Whether a file that starts with `head` is Parquet, whole or not.

@@ -18,6 +18,12 @@ pub fn is_alphanumeric(it: char) -> bool {
     it.is_ascii_alphanumeric() || !it.is_ascii()
 }
 
+/// The part of a path or a URL that ends in the file's name: a URL of the web may go on with a query.
+pub fn without_query(path: &str) -> &str {
+    let is_web = path.starts_with("https://") || path.starts_with("http://");
+    path.split(['?', '#']).next().filter(|_| is_web).unwrap_or(path)
+}
+
 /// The stored name of something in a schema.
 pub fn stored_in(schema: u32, name: &str) -> String {
     format!("\0{schema}\0{name}")

@@ -45,7 +45,10 @@ fn normalized(url: &str) -> Option<String> {
         let parsed = Url::parse(url).ok()?;
         let path = percent_decode_str(parsed.path()).decode_utf8().ok()?.into_owned();
         // Some servers decode twice, take a backslash for a slash, or cut a segment at a semicolon.
-        if path.contains(['%', '\\']) || path.split('/').any(|segment| segment.starts_with("..;")) {
+        let lower = path.to_ascii_lowercase();
+        let hides_separator =
+            ["%2e", "%2f", "%5c", "%25", "%3b", "%c0", "%u", "\\"].iter().any(|piece| lower.contains(piece));
+        if hides_separator || path.split('/').any(|segment| segment.starts_with("..;")) {
             return None;
         }
         (parsed.origin().ascii_serialization(), path)
@@ -74,6 +77,7 @@ mod tests {
             "s3://lake/public/**/*.csv",
             "gs://all/a",
             "https://EXAMPLE.com:443/open/a%20b?c=/..",
+            "https://example.com/open/at=00%253A00/a",
         ] {
             assert!(allowed.check(url).is_ok(), "{url}");
         }

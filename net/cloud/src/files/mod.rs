@@ -65,6 +65,10 @@ impl Urls for UrlFiles {
         let is_wanted = orrery_files::matcher(key)?;
         let listing = async move { bucket.keys(&folder, is_wanted, MATCH_COUNT_MAX + 1).await };
         let mut keys = background.run(listing, Some(governor))?;
+        // As among local files, an object with just this name is not taken for a pattern.
+        if keys.iter().any(|found| found == key) {
+            return Ok(vec![url.to_owned()]);
+        }
         if keys.len() > MATCH_COUNT_MAX {
             let message = format!("more than {MATCH_COUNT_MAX} objects match \"{url}\"");
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));

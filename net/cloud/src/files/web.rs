@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
+const ATTEMPT_COUNT: usize = 4;
 const REDIRECT_COUNT_MAX: usize = 10;
 
 #[derive(Clone)]
@@ -72,7 +73,16 @@ pub(super) fn open(
         copy.rewind().map_err(could_not_copy)?;
         Ok(Opened::Copy(copy))
     };
-    background.run(probe, governor)
+    background.run(probe, governor).map_err(as_io_error)
+}
+
+/// A client would take the class of connection errors for the end of its own connection.
+fn as_io_error(error: Error) -> Error {
+    if error.code() == SqlState::CONNECTION_FAILURE {
+        Error::new(SqlState::IO_ERROR, error.message())
+    } else {
+        error
+    }
 }
 
 fn redirects(allowed: Allowed) -> Redirects {
@@ -103,7 +113,7 @@ impl Page {
             let sent = timeout(SILENCE_MAX, request.send())
                 .await
                 .map_err(|_| self.failed("the server does not answer"))?;
-            let response = sent.map_err(|error| self.failed(root_cause(&error.without_url())))?;
+            let response = sent.map_err(|error| self.cut_off(error))?;
             let resumption =
                 Instant::now() + http::retry_after(response.headers()).unwrap_or(pause).max(pause);
             match response.status() {
@@ -126,11 +136,35 @@ impl Page {
             let chunk = timeout(SILENCE_MAX, response.chunk())
                 .await
                 .map_err(|_| self.failed("the server has stopped sending"))?;
-            match chunk.map_err(|error| self.failed(root_cause(&error.without_url())))? {
+            match chunk.map_err(|error| self.cut_off(error))? {
                 Some(chunk) => take(&chunk)?,
                 None => return Ok(()),
             }
         }
+    }
+
+    /// Also returns the state of the file that the bytes are of.
+    async fn range(&self, range: Range<u64>) -> Result<(Option<State>, Vec<u8>)> {
+        let wanted = format!("bytes {}-{}/", range.start, range.end - 1);
+        let wanted_bytes = (range.end - range.start) as usize;
+        let response = self.get(Some(range)).await?;
+        let given = response.headers().get(header::CONTENT_RANGE);
+        if !given.is_some_and(|given| given.as_bytes().starts_with(wanted.as_bytes())) {
+            return Err(self.failed("the server has sent another range than was asked for"));
+        }
+        let state = State::of(response.headers());
+        let mut bytes = Vec::with_capacity(wanted_bytes);
+        let take = |chunk: &[u8]| {
+            bytes.extend_from_slice(chunk);
+            if bytes.len() > wanted_bytes { Err(self.failed("the server has sent too much")) } else { Ok(()) }
+        };
+        self.receive(response, take).await?;
+        Ok((state, bytes))
+    }
+
+    /// A failure of the connection, which another may not have.
+    fn cut_off(&self, error: reqwest::Error) -> Error {
+        Error::new(SqlState::CONNECTION_FAILURE, self.failed(root_cause(&error.without_url())).message())
     }
 
     fn failed(&self, why: impl std::fmt::Display) -> Error {
@@ -154,27 +188,16 @@ impl RangeReader for RangedPage {
     fn read(&self, range: Range<u64>) -> Result<Vec<u8>> {
         let page = self.page.clone();
         let request = async move {
-            let wanted = format!("bytes {}-{}/", range.start, range.end - 1);
-            let wanted_bytes = (range.end - range.start) as usize;
-            let response = page.get(Some(range)).await?;
-            let given = response.headers().get(header::CONTENT_RANGE);
-            if !given.is_some_and(|given| given.as_bytes().starts_with(wanted.as_bytes())) {
-                return Err(page.failed("the server has sent another range than was asked for"));
-            }
-            let state = State::of(response.headers());
-            let mut bytes = Vec::with_capacity(wanted_bytes);
-            let take = |chunk: &[u8]| {
-                bytes.extend_from_slice(chunk);
-                if bytes.len() > wanted_bytes {
-                    Err(page.failed("the server has sent too much"))
-                } else {
-                    Ok(())
+            // A connection may be cut at any time, and a range can be asked for again.
+            for _ in 1..ATTEMPT_COUNT {
+                match page.range(range.clone()).await {
+                    Err(error) if error.code() == SqlState::CONNECTION_FAILURE => sleep(FIRST_PAUSE).await,
+                    outcome => return outcome,
                 }
-            };
-            page.receive(response, take).await?;
-            Ok((state, bytes))
+            }
+            page.range(range).await
         };
-        let (state, bytes) = self.background.run(request, None)?;
+        let (state, bytes) = self.background.run(request, None).map_err(as_io_error)?;
         if state.as_ref() == Some(&self.state) { Ok(bytes) } else { Err(changed(&self.page.shown)) }
     }
 }

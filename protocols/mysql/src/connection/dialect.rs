@@ -13,11 +13,15 @@ use orrery_types::datum::Datum;
 /// The first key of the advisory locks of LOCK TABLES. The second is the table's id.
 const LOCK_SPACE: i32 = i32::from_be_bytes(*b"MySQ");
 
+/// How often a REPLACE may find that another session has taken its key.
+const REPLACE_ATTEMPT_COUNT: usize = 1000;
+
 /// What the steps of a script have done so far.
 #[derive(Default)]
 struct Tally {
     row_count: u64,
     generated_id: Option<i64>,
+    changed_id: Option<i64>,
 }
 
 impl<G: Gateway> Connection<'_, G> {
@@ -99,10 +103,11 @@ impl<G: Gateway> Connection<'_, G> {
         if let Some(waiting) = script.waiting_keys {
             self.state.dialect.waiting_keys = waiting;
         }
-        self.state.last_insert_id = tally.generated_id.unwrap_or(self.state.last_insert_id);
+        self.state.last_insert_id =
+            tally.generated_id.unwrap_or(if script.hides_ids { 0 } else { self.state.last_insert_id });
         Ok(Done::Changed {
             row_count: tally.row_count,
-            insert_id: tally.generated_id.unwrap_or(script.given_id),
+            insert_id: tally.generated_id.or(tally.changed_id).unwrap_or(script.given_id),
         })
     }
 
@@ -112,6 +117,10 @@ impl<G: Gateway> Connection<'_, G> {
             let counting = match step {
                 Step::Run(sql) => {
                     self.rows(sql).await?;
+                    continue;
+                }
+                Step::Replace { deletions, insert } => {
+                    self.replace(deletions, insert, &mut tally).await?;
                     continue;
                 }
                 Step::Count(sql) => sql,
@@ -126,14 +135,34 @@ impl<G: Gateway> Connection<'_, G> {
                     chosen
                 }
             };
-            let integer = |value: Option<&Datum>| {
-                if let Some(Datum::Int8(integer)) = value { Some(*integer) } else { None }
-            };
-            let values = self.rows(counting).await?;
-            tally.row_count += integer(values.first()).unwrap_or(0).unsigned_abs();
-            tally.generated_id = tally.generated_id.or(integer(values.get(1)));
+            self.count(counting, &mut tally).await?;
         }
         Ok(tally)
+    }
+
+    /// Runs a [`Step::Count`]. Returns its own count.
+    async fn count(&mut self, sql: &str, tally: &mut Tally) -> Result<u64> {
+        let values = self.rows(sql).await?;
+        let integer = |place: usize| {
+            if let Some(Datum::Int8(integer)) = values.get(place) { Some(*integer) } else { None }
+        };
+        let row_count = integer(0).unwrap_or(0).unsigned_abs();
+        tally.row_count += row_count;
+        tally.generated_id = tally.generated_id.or(integer(1));
+        tally.changed_id = integer(2).or(tally.changed_id);
+        Ok(row_count)
+    }
+
+    async fn replace(&mut self, deletions: &[String], insert: &str, tally: &mut Tally) -> Result<()> {
+        for _ in 0..REPLACE_ATTEMPT_COUNT {
+            for deletion in deletions {
+                self.count(deletion, tally).await?;
+            }
+            if self.count(insert, tally).await? > 0 {
+                return Ok(());
+            }
+        }
+        Err(Error::new(SqlState::UNIQUE_VIOLATION, "REPLACE could not free the keys of its row"))
     }
 
     /// The values of all rows of a statement with a small result.
@@ -166,21 +195,33 @@ impl<G: Gateway> Connection<'_, G> {
             }
         }
         if self.state.dialect.checks_foreign_keys() {
-            self.add_waiting_keys().await?;
+            // As long as a key waits, the checks count as off.
+            let added = self.add_waiting_keys().await;
+            self.state
+                .dialect
+                .set_variable("foreign_key_checks", Some(if added.is_ok() { "1" } else { "0" }))?;
+            added?;
         }
         Ok(Done::OK)
     }
 
     /// Each key has a transaction of its own, so that one whose table is missing does not take the others with it.
     pub(super) async fn add_waiting_keys(&mut self) -> Result<()> {
+        if !self.state.dialect.waiting_keys.is_empty() && self.served.is_in_transaction() {
+            return Err(Error::new(
+                SqlState::ACTIVE_SQL_TRANSACTION,
+                "the foreign keys that wait for foreign_key_checks cannot be created in a transaction",
+            ));
+        }
         let mut failure: Option<Error> = None;
         for key in std::mem::take(&mut self.state.dialect.waiting_keys) {
             let script =
                 Script { steps: vec![Step::Run(key.statement())], commits: true, ..Script::default() };
             if let Err(error) = self.run_script(script).await {
                 failure.get_or_insert(
-                    error.with_hint(format!("This foreign key was not created: {}", key.statement())),
+                    error.with_hint(format!("This foreign key still waits: {}", key.statement())),
                 );
+                self.state.dialect.waiting_keys.push(key);
             }
         }
         failure.map_or(Ok(()), Err)

@@ -8,8 +8,8 @@ use orrery_types::SqlType;
 use orrery_types::catalog::{Column, Table};
 
 /// The number that a text begins with.
-const NUMBER_PREFIX: &str = r"'^[ \t]*([-+]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][-+]?[0-9]+)?)'";
-const INTEGER_PREFIX: &str = r"'^[ \t]*([-+]?[0-9]+)'";
+const NUMBER_PREFIX: &str = r"'^\s*([-+]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][-+]?[0-9]+)?)'";
+const INTEGER_PREFIX: &str = r"'^\s*([-+]?[0-9]+)'";
 /// The forms of a date that both systems read alike.
 const ISO_DATE: &str =
     r"'^[0-9]{4}-[0-9]{1,2}-[0-9]{1,2}([ T]([01]?[0-9]|2[0-3]):[0-9]{1,2}(:[0-5]?[0-9](\.[0-9]{1,6})?)?)?$'";
@@ -235,7 +235,9 @@ impl Translator<'_> {
             let digits = value
                 .constant()
                 .filter(|digits| digits.parse::<f64>().is_ok() && !digits.contains(char::is_alphabetic));
-            digits.filter(|_| value.class.is_text()).and_then(|digits| Value::number(digits).ok())
+            digits
+                .filter(|_| value.class.is_text() || value.whole().class == Class::Integer)
+                .and_then(|digits| Value::number(digits).ok())
         };
         if all(&|value| value.class.is_exact() || quoted_number(value).is_some()) {
             return each(&|value| quoted_number(value).map_or_else(|| self.number(&self.shown(value)?), Ok));
@@ -299,7 +301,7 @@ impl Translator<'_> {
                 self.text(value)?.map("rtrim(#0, ' ')", class)?
             }
             Class::Text(_) => self.text(value)?,
-            Class::Enum(id) => self.label(value, id)?,
+            Class::Enum { id, is_exact } => self.label(value, id, is_exact)?,
             Class::Bytes => self.bytes(value)?,
             Class::Date => self.moment(value)?.map("#0::date", class)?,
             Class::DateTime { precision } => {
@@ -317,17 +319,17 @@ impl Translator<'_> {
     }
 
     /// A text as a value of an enumerated type.
-    fn label(&self, value: &Value, id: u32) -> Result<Value> {
+    fn label(&self, value: &Value, id: u32, is_exact: bool) -> Result<Value> {
         let (ty, labels) = relation::enumeration(self.catalog, id)?;
         if !value.class.is_text() {
             return Err(mismatch(value.class, "a label of an ENUM"));
         }
         let is_meant = |label: &&String| {
-            value.constant().is_some_and(|text| text.to_lowercase() == label.to_lowercase())
+            value.constant().is_some_and(|text| !is_exact && text.to_lowercase() == label.to_lowercase())
         };
         let text =
             labels.iter().find(is_meant).map_or_else(|| self.text(value), |label| Ok(Value::text(label)))?;
-        Value::of("#0::#1", Class::Enum(id), &[&text, &Value::new(ty, Class::Other)])
+        Value::of("#0::#1", Class::Enum { id, is_exact }, &[&text, &Value::new(ty, Class::Other)])
     }
 }
 
@@ -345,7 +347,7 @@ fn pair_class(left: Class, right: Class) -> Result<Class> {
     Ok(match (left, right) {
         (Class::Bits, _) => return pair_class(Class::Unsigned, right),
         (_, Class::Bits) => return pair_class(left, Class::Unsigned),
-        _ if left == right && !matches!(left, Class::Enum(_)) => left,
+        _ if left == right && !matches!(left, Class::Enum { .. }) => left,
         _ if either(Class::Other) => return Err(mismatch(Class::Other, "a type of MySQL's")),
         _ if both(Class::is_integer) => Class::Integer,
         _ if both(Class::is_exact) && either(Class::Numeric) => Class::Numeric,
@@ -399,7 +401,7 @@ pub(super) fn mismatch(class: Class, wanted: &str) -> Error {
         Class::Float => "a FLOAT",
         Class::Rounded => "a rounded DOUBLE",
         Class::Text(_) => "a text",
-        Class::Enum(_) => "an ENUM",
+        Class::Enum { .. } => "an ENUM",
         Class::Bytes => "a binary string",
         Class::Date | Class::DateTime { .. } => "a date",
         Class::Time { .. } => "a time",

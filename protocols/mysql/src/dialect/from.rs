@@ -306,6 +306,7 @@ impl Translator<'_> {
                 (Class::Numeric, Ok(scale)) => Class::decimal(scale),
                 (Class::DateTime { .. }, Ok(precision)) => Class::DateTime { precision },
                 (Class::Time { .. }, Ok(precision)) => Class::Time { precision },
+                (Class::Integer, _) if mark == relation::Mark::NotNegative.words() => Class::Unsigned,
                 (class, _) => class,
             };
             Named {

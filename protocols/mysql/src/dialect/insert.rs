@@ -28,11 +28,17 @@ enum Conflict {
     Fail,
     Ignore,
     Replace,
-    /// The SET clause, and the weight of a row in the count.
-    Update {
-        assignments: String,
-        weight: String,
-    },
+    Update(Upsert),
+}
+
+struct Upsert {
+    /// The SET clause.
+    assignments: String,
+    /// That of a row in the count.
+    weight: String,
+    /// `id = LAST_INSERT_ID(id)` asks for the id of the row that was found.
+    tells_id: bool,
+    moves_counter: bool,
 }
 
 impl Destination<'_> {
@@ -42,6 +48,10 @@ impl Destination<'_> {
 
     fn given_id<'r>(&self, row: &'r Row) -> Option<&'r Value> {
         self.value(row, self.counter?)
+    }
+
+    fn moves_counter(&self) -> bool {
+        matches!(&self.conflict, Conflict::Update(upsert) if upsert.moves_counter)
     }
 
     fn head(&self) -> String {
@@ -70,14 +80,26 @@ impl Destination<'_> {
             .filter(|_| is_generated)
             .map_or("NULL".to_owned(), |ordinal| quoted(&table.columns[ordinal].name));
         match (&self.conflict, key) {
-            (Conflict::Update { assignments, weight }, Some(key)) => counted(
-                &format!("{insert} ON CONFLICT ({}) DO UPDATE SET {assignments}", column_list(table, key)),
-                &format!("{weight}, CASE WHEN xmax = 0 THEN {id}::bigint END"),
-            ),
-            (Conflict::Ignore, _) => {
-                counted(&format!("{insert} ON CONFLICT DO NOTHING"), &format!("1, {id}"))
+            (Conflict::Update(upsert), Some(key)) => {
+                let own = self
+                    .counter
+                    .map_or("NULL::bigint".to_owned(), |ordinal| quoted(&table.columns[ordinal].name));
+                let (weight, found) = (&upsert.weight, if upsert.tells_id { &own } else { "NULL" });
+                counted(
+                    &format!(
+                        "{insert} ON CONFLICT ({}) DO UPDATE SET {}",
+                        column_list(table, key),
+                        upsert.assignments
+                    ),
+                    &format!(
+                        "{weight}, CASE WHEN xmax = 0 THEN {id}::bigint ELSE {found} END, CASE WHEN {weight} = 2 THEN {own} END"
+                    ),
+                )
             }
-            _ => counted(insert, &format!("1, {id}")),
+            (Conflict::Ignore | Conflict::Replace, _) => {
+                counted(&format!("{insert} ON CONFLICT DO NOTHING"), &format!("1, {id}, NULL"))
+            }
+            _ => counted(insert, &format!("1, {id}, NULL")),
         }
     }
 
@@ -114,19 +136,19 @@ impl Destination<'_> {
         Ok(collisions)
     }
 
-    /// The steps of one row of an upsert or a REPLACE.
-    fn steps_of_row(&self, row: &Row) -> Result<Vec<Step>> {
+    /// The step of one row of an upsert or a REPLACE.
+    fn step_of_row(&self, row: &Row) -> Result<Step> {
         let (insert, is_generated) =
             (self.statement(std::slice::from_ref(row)), self.given_id(row).is_none());
         let (mut collisions, name) = (self.collisions(row)?, &self.target.name);
         if matches!(self.conflict, Conflict::Replace) {
-            let deletions = collisions
-                .iter()
-                .map(|(_, condition)| counted(&format!("DELETE FROM {name} WHERE {condition}"), "1, NULL"));
-            return Ok(deletions
-                .chain([self.counted(&insert, None, is_generated)])
-                .map(Step::Count)
-                .collect());
+            let deletions = collisions.iter().map(|(_, condition)| {
+                counted(&format!("DELETE FROM {name} WHERE {condition}"), "1, NULL, NULL")
+            });
+            return Ok(Step::Replace {
+                deletions: deletions.collect(),
+                insert: self.counted(&insert, None, is_generated),
+            });
         }
         // MySQL updates the row that the first of the keys finds. The engine takes one key, so the others are probed before.
         let last = collisions.pop();
@@ -135,7 +157,7 @@ impl Destination<'_> {
             probe: format!("SELECT 1 FROM {name} WHERE {condition} FOR UPDATE"),
             sql: self.counted(&insert, Some(key), is_generated),
         });
-        Ok(vec![Step::Choose { cases: cases.collect(), otherwise }])
+        Ok(Step::Choose { cases: cases.collect(), otherwise })
     }
 }
 
@@ -221,12 +243,26 @@ impl<'a> Translator<'a> {
                 columns: scope.proposed.clone(),
             });
         }
-        let assignments = self.in_scope(scope, |translator| translator.assignments(target, assignments))?;
+        let (mut assignments, counter) = (assignments.clone(), relation::counter(target.table));
+        let mut tells_id = false;
+        if let Some(column) = counter.map(|ordinal| &target.table.columns[ordinal].name) {
+            let idiom = format!("{column} = last_insert_id({column})");
+            let is_idiom = |assignment: &&mut ast::Assignment| {
+                assignment.to_string().replace('`', "").eq_ignore_ascii_case(&idiom)
+            };
+            for assignment in assignments.iter_mut().filter(is_idiom) {
+                (assignment.value, tells_id) = (Expr::Identifier(ast::Ident::with_quote('`', column)), true);
+            }
+        }
+        let assignments =
+            self.in_scope(scope, |translator| translator.assignments(target, &assignments, true))?;
+        let moves_counter =
+            !tells_id && counter.is_some_and(|ordinal| assignments.columns.contains(&ordinal));
         // A new row counts once, and a changed one twice.
         let (has_changed, unchanged) =
             (assignments.has_changed(target.table), u8::from(self.session.counts_found_rows));
         let weight = format!("CASE WHEN xmax = 0 THEN 1 WHEN {has_changed} THEN 2 ELSE {unchanged} END");
-        Ok(Conflict::Update { assignments: assignments.sql, weight })
+        Ok(Conflict::Update(Upsert { assignments: assignments.sql, weight, tells_id, moves_counter }))
     }
 
     fn row<'e>(
@@ -292,13 +328,13 @@ impl<'a> Translator<'a> {
                     None,
                     is_generated,
                 ))),
-                Conflict::Replace | Conflict::Update { .. } => {
+                Conflict::Replace | Conflict::Update(_) => {
                     for row in run {
-                        steps.extend(destination.steps_of_row(row)?);
+                        steps.push(destination.step_of_row(row)?);
                     }
                 }
             }
-            if !is_generated {
+            if !is_generated || destination.moves_counter() {
                 let ids: Option<Vec<i64>> =
                     run.iter().map(|row| destination.given_id(row)?.constant_integer()).collect();
                 let is_certain = matches!(destination.conflict, Conflict::Fail | Conflict::Replace);
@@ -309,7 +345,9 @@ impl<'a> Translator<'a> {
             }
         }
         let given_id = rows.last().and_then(|row| destination.given_id(row)?.constant_integer()).unwrap_or(0);
-        Ok(Action::Script(Script { steps, given_id, ..Script::default() }))
+        let hides_ids =
+            rows.iter().filter_map(|row| destination.given_id(row)).any(|id| id.constant().is_none());
+        Ok(Action::Script(Script { steps, given_id, hides_ids, ..Script::default() }))
     }
 
     fn insert_query(&mut self, destination: &Destination<'_>, query: &ast::Query) -> Result<Action> {
@@ -328,14 +366,22 @@ impl<'a> Translator<'a> {
         let row = Vec::from_iter(values.into_iter().map(Some));
         let mut keys = match destination.conflict {
             Conflict::Replace => return Err(refusal("REPLACE … SELECT")),
-            Conflict::Update { .. } => destination.collisions(&row)?,
+            Conflict::Update(_) => destination.collisions(&row)?,
             Conflict::Fail | Conflict::Ignore => Vec::new(),
         };
         refuse_if(keys.len() > 1, "an upsert from a query into a table with several unique keys")?;
-        let (key, is_generated) = (keys.pop().map(|(key, _)| key), destination.given_id(&row).is_none());
+        let key = keys.pop().map(|(key, _)| key);
+        let mut given = relation
+            .columns
+            .iter()
+            .zip(&destination.columns)
+            .filter(|(_, ordinal)| Some(**ordinal) == destination.counter);
+        let is_generated = given.all(|(column, _)| column.value.class == Class::Null);
         let mut steps = vec![Step::Count(destination.counted(&insert, key.as_deref(), is_generated))];
-        steps.extend(self.advance_counter(table, None).filter(|_| !is_generated));
-        Ok(Action::Script(Script { steps, ..Script::default() }))
+        steps.extend(
+            self.advance_counter(table, None).filter(|_| !is_generated || destination.moves_counter()),
+        );
+        Ok(Action::Script(Script { steps, hides_ids: !is_generated, ..Script::default() }))
     }
 
     /// The sequence of the AUTO_INCREMENT column, as an expression.
@@ -364,6 +410,15 @@ pub(super) fn advance_counter(table: &str, column: &str, largest: Option<i64>) -
     let sequence = sequence(table, column);
     format!(
         "SELECT setval({sequence}, id) FROM (SELECT {largest}) AS given(id) WHERE id > coalesce(pg_sequence_last_value({sequence}), 0)"
+    )
+}
+
+/// The statement that makes `next` the next id, or else the first after those in the table.
+pub(super) fn restart_counter(table: &str, column: &str, next: i64) -> String {
+    let last = format!("greatest(max({}), {}, 0) FROM {table}", quoted(column), next - 1);
+    format!(
+        "SELECT setval({}, greatest(id, 1), id > 0) FROM (SELECT {last}) AS given(id)",
+        sequence(table, column)
     )
 }
 

@@ -22,7 +22,7 @@ use crate::sql::lexer::Token;
 use crate::sql::variables::Context;
 use crate::sql::{self, Command, Parser, Translated};
 use from::{CommonTable, Scope};
-use orrery_base::{Error, Result};
+use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use parse::Source;
@@ -40,6 +40,11 @@ pub enum Dialect {
     /// MySQL's answer, or an error.
     Mysql,
 }
+
+/// A statement whose tree may be higher is translated on a stack of its own. Only the pages that are used take memory.
+const SMALL_HEIGHT: usize = 200;
+const BASE_STACK_BYTES: usize = 8 << 20;
+const STACK_BYTES_PER_LEVEL: usize = 16 << 10;
 
 /// The statements that mean the same in both dialects.
 const COMMON: &[&str] = &[
@@ -85,6 +90,8 @@ pub(crate) struct Script {
     pub(crate) commits: bool,
     /// What the client hears if no id is generated.
     pub(crate) given_id: i64,
+    /// Only the engine learns which of its ids are generated, so LAST_INSERT_ID() must not give an earlier one.
+    pub(crate) hides_ids: bool,
     /// What replaces [`Session::waiting_keys`] once it has succeeded.
     pub(crate) waiting_keys: Option<Vec<ForeignKey>>,
 }
@@ -92,8 +99,10 @@ pub(crate) struct Script {
 pub(crate) enum Step {
     /// Its result means nothing to the client.
     Run(String),
-    /// It gives one row: the count of affected rows, and the first generated id or NULL.
+    /// It gives one row: the count of affected rows, the first generated id, and the id of a row that an upsert has changed.
     Count(String),
+    /// Counts like [`Step::Count`]. All of it is repeated until the INSERT finds its keys free, since another session may take them.
+    Replace { deletions: Vec<String>, insert: String },
     /// A [`Step::Count`] of the first case whose probe gives a row, or of `otherwise`.
     Choose { cases: Vec<Case>, otherwise: String },
 }
@@ -152,7 +161,17 @@ pub(crate) fn translate(
         uses_collation: Cell::new(false),
         warnings: Vec::new(),
     };
-    let action = translator.action(tokens)?;
+    let action = match parse::height(tokens)? {
+        ..SMALL_HEIGHT => translator.action(tokens)?,
+        height => {
+            let stack =
+                corosensei::stack::DefaultStack::new(BASE_STACK_BYTES + height * STACK_BYTES_PER_LEVEL)
+                    .map_err(|error| {
+                        Error::new(SqlState::OUT_OF_MEMORY, format!("could not allocate a stack: {error}"))
+                    })?;
+            corosensei::on_stack(stack, || translator.action(tokens))?
+        }
+    };
     let lacks_collation = translator.uses_collation.get() && !relation::has_collation(catalog);
     Ok(Plan { action, lacks_collation, warnings: translator.warnings })
 }
@@ -168,6 +187,11 @@ impl Translator<'_> {
         }
         if let Some(listing) = self.listing(Parser(tokens))? {
             return Ok(single(listing));
+        }
+        if let Some(form) =
+            Parser(tokens).take_any(&["UPDATE IGNORE", "DELETE IGNORE", "LOAD DATA", "GRANT", "REVOKE"])
+        {
+            return Err(refusal(form));
         }
         let mut head = Parser(tokens);
         if head.take_any(COMMON).is_some() {

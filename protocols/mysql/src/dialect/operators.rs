@@ -70,10 +70,10 @@ impl Translator<'_> {
     }
 
     fn arithmetic(&self, operator: &Operator, left: &Value, right: &Value) -> Result<Value> {
-        let (left, mut right) = (self.number(left)?, self.number(right)?);
+        let (mut left, mut right) = (self.number(left)?, self.number(right)?);
         let is_remainder = *operator == Operator::Modulo;
         if is_remainder {
-            right = self.divisor(&right)?;
+            (left, right) = (left.whole(), self.divisor(&right.whole())?);
         }
         let classes = [left.class, right.class];
         if classes.iter().all(|class| class.is_integer()) {
@@ -152,8 +152,7 @@ impl Translator<'_> {
             return Err(mismatch(subject.class, "the subject of REGEXP"));
         }
         let is_exact = Collation::of(&[subject.clone(), pattern.clone()]).is_exact();
-        let template =
-            if is_exact { "#0 COLLATE \"en_US.utf8\" ~ #1" } else { "#0 COLLATE \"en_US.utf8\" ~* #1" };
+        let template = if is_exact { "#0 COLLATE pg_c_utf8 ~ #1" } else { "#0 COLLATE pg_c_utf8 ~* #1" };
         Value::of(template, Class::Truth, &[&self.text(subject)?, &portable_pattern(pattern)?])
     }
 }
@@ -192,17 +191,43 @@ fn portable_pattern(pattern: &Value) -> Result<Value> {
         written.starts_with("***") || written.replace("(?:", "").contains("(?"),
         "this regular expression",
     )?;
-    // With this option a point does not match a line break.
-    let (mut portable, mut characters) = ("(?p)".to_owned(), written.chars());
-    while let Some(character) = characters.next() {
-        portable.push(character);
-        match if character == '\\' { characters.next() } else { None } {
-            Some('b') => portable.push('y'),
-            Some(escaped) if escaped.is_alphanumeric() && !"dDsSwWnrt".contains(escaped) => {
-                return Err(refusal(&format!("\\{escaped} in a regular expression")));
+    let (mut portable, mut rest) = (String::new(), written);
+    while let Some(first) = rest.chars().next() {
+        let length = match first {
+            '\\' => 1 + rest[1..].chars().next().map_or(0, char::len_utf8),
+            '[' => class_length(rest).ok_or_else(|| refusal("this class in a regular expression"))?,
+            _ => first.len_utf8(),
+        };
+        let piece;
+        (piece, rest) = rest.split_at(length);
+        portable += match piece {
+            // A point matches no line break, and the end may be before the last one.
+            "." => "[^\\n]",
+            "$" => "(?=\\n?$)",
+            "\\b" => "\\y",
+            _ if first == '\\'
+                && piece.ends_with(|escaped: char| {
+                    escaped.is_alphanumeric() && !"dDsSwWnrt".contains(escaped)
+                }) =>
+            {
+                return Err(refusal(&format!("{piece} in a regular expression")));
             }
-            escaped => portable.extend(escaped),
-        }
+            _ => piece,
+        };
     }
     Ok(Value::text(&portable))
+}
+
+/// The length of the class in brackets that a pattern begins with. `None` if it does not end.
+fn class_length(pattern: &str) -> Option<usize> {
+    // A closing bracket in the first place is a member.
+    let mut length = ["[^]", "[]", "["].into_iter().find(|start| pattern.starts_with(start))?.len();
+    loop {
+        length += match pattern.as_bytes().get(length..)? {
+            [b']', ..] => return Some(length + 1),
+            [b'[', b':', ..] => pattern[length..].find(":]")? + 2,
+            [b'\\', ..] => 2,
+            _ => 1,
+        };
+    }
 }

@@ -16,7 +16,7 @@ use sqlparser::tokenizer::{Location, Span, Token as Lexeme, TokenWithSpan};
 
 /// How deep parentheses and subqueries may be nested.
 pub(super) const DEPTH_MAX: usize = 64;
-/// A chain such as `a OR b OR …` is a tree as deep as it is long, and dropping a tree takes stack.
+/// A chain such as `a OR b OR …` is a tree as deep as it is long, and the library copies, prints and drops trees by recursion.
 const CHAIN_TOKEN_COUNT_MAX: usize = 10_000;
 /// The clauses that can follow a select list.
 const AFTER_LIST: &[&str] =
@@ -82,7 +82,6 @@ impl<'a> Source<'a> {
         cx: &Context<'_>,
         session: &Session,
     ) -> Result<Vec<TokenWithSpan>> {
-        check_depth(tokens)?;
         let (mut lexemes, mut index) = (Vec::with_capacity(tokens.len()), 0);
         while index < tokens.len() {
             let follows_name = index > 0
@@ -148,7 +147,7 @@ impl<'a> Source<'a> {
                 let value = variables::value(&name, cx)?;
                 value.parse().map_or_else(|_| Value::text(&value), Value::integer)
             }
-            (Kind::UserVariable, _) => session.user_variable(&first.value()?),
+            (Kind::UserVariable, _) => session.user_variable(&user_variable_name(first)?),
             (Kind::Symbol, _) if first.is("?") => {
                 let parameter = self.parameters.split_off_first();
                 Value::of_parameter(
@@ -165,6 +164,12 @@ impl<'a> Source<'a> {
         self.constants.push(constant);
         Lexeme::Placeholder(format!("?{}", self.constants.len() - 1))
     }
+}
+
+/// The name of a [`Kind::UserVariable`], without its `@` and its quotes.
+pub(super) fn user_variable_name(token: &Token<'_>) -> Result<String> {
+    let kind = if matches!(token.text[1], b'`' | b'\'' | b'"') { Kind::Name } else { Kind::Word };
+    Ok(Token { kind, text: &token.text[1..], ..*token }.value()?.to_lowercase())
 }
 
 /// Parses all of `lexemes`.
@@ -187,24 +192,49 @@ pub(super) fn too_deep() -> Error {
     )
 }
 
-/// Bounds the depth of the tree before it is built. A comma ends a chain of operators, but not one of set operations.
-fn check_depth(tokens: &[Token<'_>]) -> Result<()> {
-    // For each open parenthesis, the length of the chain up to it.
-    let (mut open, mut length, mut set_operation_count) = (Vec::new(), 0, 0);
-    for token in tokens {
-        match token.text {
-            b"(" => open.push(length + 1),
-            b")" => length = open.pop().unwrap_or(0),
-            b"," => length = open.last().copied().unwrap_or(0),
-            _ => length += 1,
+/// What is between a pair of parentheses, as far as it is read.
+#[derive(Default)]
+struct Group {
+    /// The tokens since the last comma, and the height of the tallest group among them.
+    length: usize,
+    inner_height: usize,
+    /// That of the tallest part before the last comma.
+    height: usize,
+    /// A comma does not end a chain of these.
+    set_operation_count: usize,
+}
+
+impl Group {
+    fn part_height(&self) -> usize {
+        self.height.max(self.length + self.inner_height)
+    }
+}
+
+/// An upper bound for the height of the statement's tree, found before that is built. Errors: 54001.
+pub(super) fn height(tokens: &[Token<'_>]) -> Result<usize> {
+    let (mut outer, mut group) = (Vec::new(), Group::default());
+    let close = |outer: &mut Vec<Group>, group: &mut Group| {
+        if let Some(mut parent) = outer.pop() {
+            parent.inner_height = parent.inner_height.max(group.part_height() + group.set_operation_count);
+            *group = parent;
         }
-        set_operation_count +=
-            usize::from(token.kind == Kind::Word && token.is_any(&["UNION", "EXCEPT", "INTERSECT"]));
-        if open.len() > DEPTH_MAX || length + set_operation_count > CHAIN_TOKEN_COUNT_MAX {
-            return Err(too_deep());
+    };
+    for token in tokens {
+        group.length += 1;
+        match token.text {
+            b"(" if outer.len() == DEPTH_MAX => return Err(too_deep()),
+            b"(" => outer.push(std::mem::take(&mut group)),
+            b")" => close(&mut outer, &mut group),
+            b"," => (group.height, group.length, group.inner_height) = (group.part_height(), 0, 0),
+            _ => group.set_operation_count += usize::from(token.is_any(&["UNION", "EXCEPT", "INTERSECT"])),
         }
     }
-    Ok(())
+    while !outer.is_empty() {
+        close(&mut outer, &mut group);
+    }
+    Some(group.part_height() + group.set_operation_count)
+        .filter(|height| *height <= CHAIN_TOKEN_COUNT_MAX)
+        .ok_or_else(too_deep)
 }
 
 /// Adjacent strings are one. Returns its bytes and the count of its tokens.

@@ -326,7 +326,11 @@ impl Translator<'_> {
         (scope.items, scope.prefers_items) = (items.to_vec(), false);
         let mut keys = Vec::new();
         for key in order {
-            let named = match &key.expr {
+            let mut bare = &key.expr;
+            while let Expr::Nested(inner) = bare {
+                bare = inner;
+            }
+            let named = match bare {
                 Expr::Identifier(name) => lookup(&self.scope().items, &name.value)?
                     .and_then(|_| items.iter().position(|item| is_same_name(&item.name, &name.value))),
                 expr => position(expr, items.len())?,

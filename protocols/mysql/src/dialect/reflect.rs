@@ -5,7 +5,7 @@ use super::define::keys::{Key, PRIMARY, actions, rule};
 use super::from::Named;
 use super::query::Rows;
 use super::relation::{self, Mark, Written};
-use super::value::{COLLATION, Class, Value, quoted};
+use super::value::{Class, Value, quoted};
 use super::{Translator, refusal};
 use crate::sql::{Parser, literal};
 use orrery_base::Result;
@@ -161,8 +161,9 @@ impl<'a> Translator<'a> {
                     .map(|view| format!("{}, 'VIEW', NULL, NULL, 'VIEW'", place(&view.name)));
                 let row = |table: &std::sync::Arc<Table>| {
                     let comment = self.comment(table.id.0, CommentedPart::Whole).unwrap_or_default();
+                    let collation = relation::collation_name(relation::table_collation(table));
                     format!(
-                        "{}, 'BASE TABLE', 'InnoDB', '{COLLATION}', {}",
+                        "{}, 'BASE TABLE', 'InnoDB', '{collation}', {}",
                         place(&table.name),
                         literal(comment)
                     )
@@ -289,9 +290,7 @@ impl<'a> Translator<'a> {
                 () => column.generated.as_ref().map_or("", |_| "STORED GENERATED"),
             };
             let class = relation::class_of(table, column);
-            let collation = class
-                .is_text()
-                .then(|| if class.collation().is_exact() { "utf8mb4_0900_bin" } else { COLLATION });
+            let collation = class.is_text().then(|| relation::collation_name(class.collation()));
             let has_default = column.default.is_some() && extra != "auto_increment";
             let default =
                 if has_default { self.default_text(table, column) } else { "NULL::text".to_owned() };
@@ -343,7 +342,9 @@ impl<'a> Translator<'a> {
 
     /// An expression for the text of SHOW CREATE TABLE, in MySQL's layout, which SQLAlchemy parses.
     fn create_statement(&self, table: &'a Table) -> String {
-        let mut lines = Vec::from_iter(self.described(table).iter().map(column_line));
+        let collation = relation::collation_name(relation::table_collation(table));
+        let mut lines =
+            Vec::from_iter(self.described(table).iter().map(|described| column_line(described, collation)));
         let list = |names: &mut dyn Iterator<Item = &String>| {
             Vec::from_iter(names.map(|name| backquoted(name))).join(",")
         };
@@ -370,7 +371,7 @@ impl<'a> Translator<'a> {
             .map_or_else(String::new, |text| format!(" COMMENT={}", escaped(text)));
         let head = literal(&format!("CREATE TABLE {} (\n  ", backquoted(names::last(&table.name))));
         let tail =
-            literal(&format!("\n) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE={COLLATION}{comment}"));
+            literal(&format!("\n) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE={collation}{comment}"));
         format!("{head} || array_to_string(ARRAY[{}], ',\n  ') || {tail}", lines.join(", "))
     }
 
@@ -384,10 +385,10 @@ impl<'a> Translator<'a> {
 }
 
 /// An expression for a column's line in SHOW CREATE TABLE.
-fn column_line(described: &Described<'_>) -> String {
+fn column_line(described: &Described<'_>, of_table: &str) -> String {
     let collation = described
         .collation
-        .filter(|name| *name != COLLATION)
+        .filter(|name| *name != of_table)
         .map_or_else(String::new, |name| format!(" COLLATE {name}"));
     let required = if described.column.not_null { " NOT NULL" } else { "" };
     let head = format!("{} {}{collation}{required}", backquoted(&described.column.name), described.ty);

@@ -30,10 +30,12 @@ pub(super) enum Mark {
     /// BINARY or VARBINARY.
     Length,
     OnUpdate,
+    /// An ENUM with a binary collation.
+    ExactLabels,
 }
 
 impl Mark {
-    pub(super) const ALL: [Mark; 13] = [
+    pub(super) const ALL: [Mark; 14] = [
         Mark::Boolean,
         Mark::TinyInt,
         Mark::MediumInt,
@@ -47,6 +49,7 @@ impl Mark {
         Mark::Char,
         Mark::Length,
         Mark::OnUpdate,
+        Mark::ExactLabels,
     ];
 
     /// That of an integer type is the type's name.
@@ -65,6 +68,7 @@ impl Mark {
             Mark::Char => "char",
             Mark::Length => "binary",
             Mark::OnUpdate => "on update",
+            Mark::ExactLabels => "exact labels",
         }
     }
 
@@ -79,6 +83,18 @@ impl Mark {
 
     pub(super) fn of(table: &Table, column: &Column) -> impl Iterator<Item = Mark> {
         Mark::ALL.into_iter().filter(|mark| mark.is_on(table, column))
+    }
+}
+
+/// The name of a check that only says that a table's new texts get a binary collation.
+pub(super) const EXACT_TABLE: &str = "collate utf8mb4_0900_bin";
+
+/// That of a table's texts that name none.
+pub(super) fn table_collation(table: &Table) -> Collation {
+    if table.checks.iter().any(|check| check.name == EXACT_TABLE) {
+        Collation::Exact
+    } else {
+        Collation::Insensitive
     }
 }
 
@@ -113,6 +129,7 @@ pub(super) fn class_of(table: &Table, column: &Column) -> Class {
         Class::Integer if Mark::of(table, column).any(|mark| mark.words().ends_with("unsigned")) => {
             Class::Unsigned
         }
+        Class::Enum { id, .. } => Class::Enum { id, is_exact: Mark::ExactLabels.is_on(table, column) },
         Class::DateTime { .. } => Class::DateTime { precision },
         Class::Time { .. } => Class::Time { precision },
         class => class,
@@ -134,7 +151,7 @@ pub(super) fn class_of_type(ty: SqlType, is_insensitive: bool) -> Class {
         SqlType::Text | SqlType::Varchar(_) | SqlType::Char(_) | SqlType::Name => {
             Class::Text(if is_insensitive { Collation::Insensitive } else { Collation::Exact })
         }
-        SqlType::Enum(id) => Class::Enum(id),
+        SqlType::Enum(id) => Class::Enum { id, is_exact: !is_insensitive },
         SqlType::Bytea => Class::Bytes,
         SqlType::Date => Class::Date,
         SqlType::Timestamp | SqlType::Timestamptz => Class::DateTime { precision: 6 },
@@ -150,6 +167,10 @@ pub(super) fn enumeration(catalog: &Catalog, id: u32) -> Result<(String, &[Strin
         Some((name, UserTypeKind::Enum(labels))) => Ok((sql_name(catalog, name), labels)),
         _ => Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("there is no enumerated type {id}"))),
     }
+}
+
+pub(super) fn collation_name(collation: Collation) -> &'static str {
+    if collation.is_exact() { "utf8mb4_0900_bin" } else { COLLATION }
 }
 
 pub(super) fn has_collation(catalog: &Catalog) -> bool {
@@ -210,6 +231,8 @@ pub(super) fn unique_keys(table: &Table) -> Result<Vec<Vec<usize>>> {
             keys.push(key);
         }
     }
+    // InnoDB tries the keys without NULLs first.
+    keys.sort_by_key(|key| key.iter().any(|&ordinal| !table.columns[ordinal].not_null));
     Ok(keys)
 }
 

@@ -1,5 +1,6 @@
 //! What a connection remembers in MySQL's dialect, and the statements that change it: SET and LOCK TABLES.
 
+use super::parse::user_variable_name;
 use super::relation::Written;
 use super::value::{COLLATION, Class, Value};
 use super::{Action, TableLock, Translator, refusal, refuse_if};
@@ -32,11 +33,17 @@ pub(crate) struct Session {
 pub(crate) struct ForeignKey {
     /// The quoted name of the referencing table.
     pub(super) table: String,
+    pub(super) name: String,
     /// What follows ADD in an ALTER TABLE.
     pub(super) definition: String,
 }
 
 impl ForeignKey {
+    /// Whether it belongs to the table that the engine's SQL calls so.
+    pub(super) fn is_of(&self, table: &str) -> bool {
+        self.table == table || self.table == super::value::quoted(table)
+    }
+
     /// As in MySQL, the rows that are there are not checked.
     pub(crate) fn statement(&self) -> String {
         format!("ALTER TABLE IF EXISTS {} ADD {} NOT VALID", self.table, self.definition)
@@ -135,9 +142,8 @@ impl Session {
         Ok(())
     }
 
-    /// `written` has its `@`.
-    pub(super) fn user_variable(&self, written: &str) -> Value {
-        self.user_variables.get(&written.to_lowercase()).cloned().unwrap_or_else(Value::null)
+    pub(super) fn user_variable(&self, name: &str) -> Value {
+        self.user_variables.get(name).cloned().unwrap_or_else(Value::null)
     }
 
     pub(crate) fn checks_foreign_keys(&self) -> bool {
@@ -192,7 +198,13 @@ impl Translator<'_> {
             return Ok(Setting::System { name, value: word(only)? });
         }
         let expr = self.source.expression(parser.rest(), self.cx, self.session)?;
-        let value = self.expression(&expr).and_then(|value| self.shown(&value))?;
+        let value = match self.expression(&expr)? {
+            // A variable gets all the digits that MySQL holds.
+            value @ Value { class: Class::Decimal { held, .. }, .. } => {
+                value.with_class(Class::decimal(held))
+            }
+            value => self.shown(&value)?,
+        };
         let read = match value.class {
             Class::Bytes => value.clone(),
             Class::Double | Class::Float | Class::Rounded => value.map("#0::float8::text", Class::TEXT)?,
@@ -200,9 +212,7 @@ impl Translator<'_> {
         };
         let query = format!("SELECT {}", read.sql);
         Ok(match (first.kind, value.constant()) {
-            (Kind::UserVariable, _) => {
-                Setting::User { name: first.value()?.to_lowercase(), query, like: value }
-            }
+            (Kind::UserVariable, _) => Setting::User { name: user_variable_name(first)?, query, like: value },
             (_, Some(constant)) => {
                 Setting::System { name, value: Given::Constant(Some(constant.to_owned())) }
             }

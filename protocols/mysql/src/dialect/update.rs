@@ -42,10 +42,10 @@ pub(super) fn is_default(expr: &Expr) -> bool {
     matches!(expr, Expr::Identifier(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("DEFAULT"))
 }
 
-/// A [`Step::Count`] of a change. `returning` gives each row's weight in the count, and its generated id.
+/// A [`Step::Count`] of a change. `returning` gives each row's weight in the count, its generated id, and its id if an upsert has changed it.
 pub(super) fn counted(change: &str, returning: &str) -> String {
     format!(
-        "WITH changed(weight, id) AS ({change} RETURNING {returning}) SELECT sum(weight)::bigint, min(id::bigint) FROM changed"
+        "WITH changed(weight, id, changed_id) AS ({change} RETURNING {returning}) SELECT sum(weight)::bigint, min(id::bigint), min(changed_id::bigint) FROM changed"
     )
 }
 
@@ -102,7 +102,7 @@ impl<'a> Translator<'a> {
             &update.order_by,
             update.limit.as_ref(),
         )?);
-        let assignments = self.assignments(&target, &update.assignments)?;
+        let assignments = self.assignments(&target, &update.assignments, joined.is_empty())?;
         self.check_cascades(target.table, |key| {
             key.target_columns
                 .iter()
@@ -127,7 +127,7 @@ impl<'a> Translator<'a> {
         } else {
             assignments.has_changed(target.table)
         };
-        let mut steps = vec![Step::Count(counted(&sql, &format!("({weight})::int, NULL")))];
+        let mut steps = vec![Step::Count(counted(&sql, &format!("({weight})::int, NULL, NULL")))];
         steps.extend(self.advance_counter(target.table, None).filter(|_| moves_counter));
         Ok(Action::Script(Script { steps, ..Script::default() }))
     }
@@ -158,11 +158,12 @@ impl<'a> Translator<'a> {
         ))
     }
 
-    /// MySQL assigns from left to right, so a value sees the assignments before it. The innermost scope has the target.
+    /// Without a join MySQL assigns `in_order`, so a value sees the assignments before it. The innermost scope has the target.
     pub(super) fn assignments(
         &mut self,
         target: &Target<'_>,
         assignments: &[ast::Assignment],
+        in_order: bool,
     ) -> Result<Assignments> {
         let table = target.table;
         let mut values = BTreeMap::new();
@@ -194,7 +195,8 @@ impl<'a> Translator<'a> {
                 .get(&ordinal)
                 .or_else(|| Some(&target.relation.columns.iter().find(|own| own.name == column.name)?.value));
             for named in visible.filter(|named| {
-                named.name == column.name
+                in_order
+                    && named.name == column.name
                     && current.is_some_and(|current: &Value| current.sql == named.value.sql)
             }) {
                 // Its collation is now the column's, whatever the engine derives.

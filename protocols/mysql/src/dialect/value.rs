@@ -37,8 +37,11 @@ pub(super) enum Class {
     /// A double that MySQL prints with a fixed count of digits after the point.
     Rounded,
     Text(Collation),
-    /// The id of an enumerated type.
-    Enum(u32),
+    /// With the id of its type.
+    Enum {
+        id: u32,
+        is_exact: bool,
+    },
     Bytes,
     Date,
     /// A `timestamp` or a `timestamptz`.
@@ -104,7 +107,7 @@ impl Class {
     }
 
     pub(super) fn is_text(self) -> bool {
-        matches!(self, Class::Text(_) | Class::Enum(_))
+        matches!(self, Class::Text(_) | Class::Enum { .. })
     }
 
     pub(super) fn is_date(self) -> bool {
@@ -127,7 +130,8 @@ impl Class {
     pub(super) fn collation(self) -> Collation {
         match self {
             Class::Text(collation) => collation,
-            Class::Enum(_) => Collation::Insensitive,
+            Class::Enum { is_exact: true, .. } => Collation::Exact,
+            Class::Enum { .. } => Collation::Insensitive,
             Class::Json | Class::Bytes => Collation::Exact,
             _ => Collation::Default,
         }
@@ -192,9 +196,10 @@ impl Value {
             Datum::Bytea(bytes) => {
                 Ok(text::from_utf8(bytes).map_or_else(|_| Value::bytes(bytes), Value::text))
             }
-            // JavaScript sends every number as a double.
+            // JavaScript sends every number as a double. A whole one can still be a count, and use the index of an integer.
             Datum::Float8(double) if double.fract() == 0.0 && double.abs() < 1e15 => {
-                Ok(Value::integer(*double as i64))
+                let whole = Value::integer(*double as i64);
+                Ok(Value { sql: format!("{}::float8", whole.sql), class: Class::Double, ..whole })
             }
             Datum::Float8(double) if double.is_finite() => Value::number(&format!("{double:e}")),
             Datum::Float4(float) if float.is_finite() => Value::number(&format!("{:e}", f64::from(*float))),
@@ -210,6 +215,13 @@ impl Value {
 
     pub(super) fn constant_integer(&self) -> Option<i64> {
         self.constant()?.parse().ok()
+    }
+
+    /// A double that is a whole constant as an integer, and any other value as it is.
+    pub(super) fn whole(&self) -> Value {
+        self.constant_integer()
+            .filter(|_| self.class == Class::Double)
+            .map_or_else(|| self.clone(), Value::integer)
     }
 
     pub(super) fn with_class(&self, class: Class) -> Value {

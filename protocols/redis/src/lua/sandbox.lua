@@ -39,7 +39,9 @@ local function protected_call(...) return caught(pcall(...)) end
 
 local function handled(handler, has_succeeded, ...)
     if has_succeeded then return true, ... end
-    return false, (select(2, protected_call(handler, ...)))
+    local problem = ...
+    if is_ending() then error(problem, 0) end
+    return false, (select(2, protected_call(handler, plain_error(problem))))
 end
 
 -- Strings
@@ -159,7 +161,11 @@ local cmsgpack = {
 local redis = protected {
     call = function(...) return command({ ... }, select("#", ...), true) end,
     pcall = function(...) return command({ ... }, select("#", ...), false) end,
-    error_reply = function(text) return { err = text } end,
+    error_reply = function(text)
+        -- Redis drops a leading minus, and gives a single word a code.
+        local bare = string.gsub(text, "^%-", "")
+        return { err = string.find(bare, " ", 1, true) and bare or "ERR " .. bare }
+    end,
     status_reply = function(text) return { ok = text } end,
     sha1hex = native.sha1hex,
     replicate_commands = function() return true end,
@@ -176,7 +182,7 @@ local globals = {
     pcall = protected_call,
     unpack = checked_unpack,
     -- Lua's own would run the handler with the hook off.
-    xpcall = function(body, handler) return handled(handler, protected_call(body)) end,
+    xpcall = function(body, handler) return handled(handler, pcall(body)) end,
     rawset = function(target, key, value)
         if is_protected[target] then refuse_change() end
         return rawset(target, key, value)

@@ -17,12 +17,27 @@ pub(super) struct State {
     lua: Lua,
     link: Rc<Link>,
     random: Rc<Cell<random::Generator>>,
+    budget: Rc<Cell<Budget>>,
     /// The globals of scripts, which they cannot change.
     environment: Table,
     /// Functions by digest.
     compiled: Table,
     /// Takes a function, `KEYS` and `ARGV`. Returns whether the function has succeeded, and its result or its error.
     runner: Function,
+}
+
+/// Lua 5.1 collects when its heap has doubled, and not when an allocation fails. So garbage is collected on the way to the limit.
+#[derive(Clone, Copy)]
+struct Budget {
+    limit_bytes: usize,
+    collection_bytes: usize,
+}
+
+impl Budget {
+    /// The next collection is halfway to the limit.
+    fn new(used_bytes: usize, limit_bytes: usize) -> Budget {
+        Budget { limit_bytes, collection_bytes: used_bytes.midpoint(limit_bytes) }
+    }
 }
 
 impl State {
@@ -50,8 +65,24 @@ impl State {
             lua.load(include_str!("sandbox.lua")).set_name("=sandbox").call(native)?;
         let own = link.clone();
         let triggers = HookTriggers::new().every_nth_instruction(INSTRUCTIONS_PER_PAUSE);
-        lua.set_global_hook(triggers, move |_, _| own.pause().map(|()| VmState::Continue))?;
-        Ok(State { compiled: lua.create_table()?, lua, link: link.clone(), random, environment, runner })
+        let budget = Rc::new(Cell::new(Budget::new(usize::MAX, usize::MAX)));
+        let watched = budget.clone();
+        lua.set_global_hook(triggers, move |lua, _| {
+            if lua.used_memory() > watched.get().collection_bytes {
+                lua.gc_collect()?;
+                watched.set(Budget::new(lua.used_memory(), watched.get().limit_bytes));
+            }
+            own.pause().map(|()| VmState::Continue)
+        })?;
+        Ok(State {
+            compiled: lua.create_table()?,
+            lua,
+            link: link.clone(),
+            random,
+            budget,
+            environment,
+            runner,
+        })
     }
 
     pub fn run(&mut self, script: Script) -> Output {
@@ -66,7 +97,9 @@ impl State {
 
     fn evaluate(&self, script: Script) -> mlua::Result<Option<Reply>> {
         // What earlier scripts have left does not count.
-        self.lua.set_memory_limit(self.lua.used_memory() + script.memory_bytes_max)?;
+        let used_bytes = self.lua.used_memory();
+        self.budget.set(Budget::new(used_bytes, used_bytes + script.memory_bytes_max));
+        self.lua.set_memory_limit(self.budget.get().limit_bytes)?;
         let function = self.function_of(&script)?;
         let Some(arguments) = script.arguments else { return Ok(Some(Reply::Null)) };
         let [keys, words] = arguments.map(|list| values::list_of(&self.lua, &list));

@@ -109,10 +109,9 @@ fn convert(value: &Value, depth_left: usize, bytes_left: &mut usize) -> mlua::Re
                 .map(|()| kind(text.to_string_lossy().replace(['\r', '\n'], " ").into())));
         }
     }
-    for field in ["map", "set", "double"] {
-        if !table.raw_get::<Value>(field)?.is_nil() {
-            return Err(failure("ERR RESP 3 types are not supported in scripts"));
-        }
+    let is_typed = table.raw_get::<Value>("map")?.is_table() || table.raw_get::<Value>("set")?.is_table();
+    if is_typed || number_of(&table.raw_get("double")?).is_some() {
+        return Err(failure("ERR RESP 3 types are not supported in scripts"));
     }
     let Some(depth_left) = take(0).and(depth_left.checked_sub(1)) else { return Ok(None) };
     let mut items = Vec::new();

@@ -22,6 +22,8 @@ from psycopg.sql import SQL, Identifier
 # How long a statement may wait, and how much of a client's sleep is really slept.
 WAIT_SECONDS = 30
 SLEEP_SECONDS_MAX = 5
+# Of a cycle, PostgreSQL fails the statement whose deadlock_timeout ends first. So waits begin this far apart, and well within that time.
+WAIT_SPACING_SECONDS = 0.05
 
 Row = list[str | None]
 
@@ -75,6 +77,7 @@ class Server:
         own = {name: value for name, value in startup.items() if name not in ("user", "database", "options", "client_encoding")}
         for name, value in {"TimeZone": "UTC", "default_transaction_isolation": self.isolation, **own}.items():
             connection.execute("SELECT set_config(%s, %s, false)", [name, value])
+        connection.execute("SELECT set_config('deadlock_timeout', '1s', false) WHERE current_setting('is_superuser') = 'on'")
         # A user that the steps have not created is the superuser, as in the simulation.
         if startup.get("user") in self.new_roles():
             connection.execute(SQL("SET SESSION AUTHORIZATION {}").format(Identifier(startup["user"])))
@@ -169,6 +172,8 @@ class Server:
                 raise TimeoutError(f"a statement that ended in the simulation is still waiting after {WAIT_SECONDS} s")
             time.sleep(0.001)
             session.poll()
+        if session.is_busy:
+            time.sleep(WAIT_SPACING_SECONDS)
 
     def _is_blocked(self, session: Session) -> bool:
         found = self._observer.execute("SELECT cardinality(pg_blocking_pids(%s))", [session.connection.pgconn.backend_pid])

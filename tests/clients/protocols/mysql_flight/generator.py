@@ -155,7 +155,7 @@ GRAMMAR = {
 UNIONS = {"exact": ["int", "decimal"], "number": ["int", "decimal", "double"], "any": ["int", "decimal", "double", "text", "truth"]}
 
 
-def expand(rng, kind, depth):
+def expand(rng: random.Random, kind: str, depth: int) -> str:
     if kind in UNIONS:
         return expand(rng, rng.choice(UNIONS[kind]), depth)
     leaves, forms = GRAMMAR[kind]
@@ -169,10 +169,10 @@ def expand(rng, kind, depth):
     return head
 
 
-def fill(rng):
+def fill(rng: random.Random) -> list[str]:
     """The statements that give both tables new rows."""
 
-    def cell(choices):
+    def cell(choices: list[str]) -> str:
         return "NULL" if rng.random() < 0.15 else rng.choice(choices)
 
     columns = [INTEGERS[:-1], ["0", "1", "6", "200"], ["0", "1", "1", "2", "-3"], DECIMALS, DOUBLES, WORDS, DISTINCT_WORDS]
@@ -182,5 +182,5 @@ def fill(rng):
     return ["DELETE FROM t", "DELETE FROM o", f"INSERT INTO t VALUES {rows}", f"INSERT INTO o VALUES {orders}"]
 
 
-def statement(rng: random.Random):
+def statement(rng: random.Random) -> str:
     return expand(rng, "change" if rng.random() < 0.15 else "query", rng.randint(2, 4))

@@ -44,7 +44,7 @@ assert.deepEqual(await totals, [{ role: "admin", logins: 2, total: "11.50", "cou
 
 const plain = await mysql.createConnection(connection);
 const [found] = await plain.execute("SELECT id, settings->>'$.theme' AS theme, ? / 4 AS part FROM users WHERE email = ? LIMIT ?", [1, "ANN@example.org", 5]);
-assert.deepEqual(found.map((row) => [row.id, row.theme, Number(row.part)]), [[id, "dark", 0.25]]);
+assert.deepEqual(found.map((row) => [row.id, row.theme, row.part]), [[id, "dark", 0.25]]);
 const [changed] = await plain.execute("UPDATE orders SET price = price * (? / 100) WHERE placed < ?", [90, new Date(Date.now() + 2 * 86400e3)]);
 assert.equal(changed.affectedRows, 2);
 await plain.end();

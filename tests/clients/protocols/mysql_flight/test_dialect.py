@@ -175,6 +175,13 @@ def test_ids_and_counts_are_mariadbs(db, login, mariadb):
             "UPDATE n SET hits = 1",
             "UPDATE n SET name = 'A' WHERE id = 1",
             "INSERT INTO n (name) VALUES ('f') ON DUPLICATE KEY UPDATE hits = hits + 1",
+            "INSERT INTO n (id, name) VALUES (2, 'x') ON DUPLICATE KEY UPDATE hits = 7",
+            "INSERT INTO n (name) VALUES ('c') ON DUPLICATE KEY UPDATE id = LAST_INSERT_ID(id), hits = 8",
+            "INSERT INTO n (name) VALUES ('c') ON DUPLICATE KEY UPDATE id = 90",
+            "INSERT INTO n (id, name) SELECT NULL, 'h'",
+            "DELETE FROM n WHERE id > 2",
+            "ALTER TABLE n AUTO_INCREMENT = 5",
+            "INSERT INTO n (name) VALUES ('i')",
             "TRUNCATE n",
             "INSERT INTO n (name) SELECT 'g'",
         ]:
@@ -220,6 +227,58 @@ def test_changed_definitions_and_views_are_mariadbs(db, mariadb):
     ]:
         assert rows(db, sql) == rows(mariadb, sql), sql
     assert refusal(db, "SELECT held - 1 FROM Goods")[0] == 1264
+
+
+CASES = [
+    "CREATE TABLE c (k varchar(5) COLLATE utf8mb4_bin); ALTER TABLE c ADD s varchar(5) DEFAULT 'Bob'; INSERT INTO c (k) VALUES ('a');"
+    "SELECT s = 'bob', k = 'A' FROM c",
+    "CREATE TABLE c (e enum('z','a')) COLLATE utf8mb4_bin; ALTER TABLE c ADD s varchar(5); INSERT INTO c VALUES ('a', 'a');"
+    "SELECT s = 'A', e = 'A' FROM c",
+    "CREATE TABLE c (g int AS (ID + 1), ID int PRIMARY KEY, p int, k char(5) DEFAULT 'a ', v varchar(5),"
+    "FOREIGN KEY (p) REFERENCES c (id));"
+    "INSERT INTO c (id, v) VALUES (1, 'b  '); ALTER TABLE c MODIFY v char(5), ADD e enum('x','y') NOT NULL; SELECT * FROM c",
+    "CREATE TABLE c (id int, n int, m int); CREATE TABLE d (id int); INSERT INTO c VALUES (1, 1, 1); INSERT INTO d VALUES (1);"
+    "UPDATE c JOIN d ON c.id = d.id SET n = m + 7, m = n; SELECT * FROM c",
+    "CREATE TABLE c (id int PRIMARY KEY, a int, b int NOT NULL, UNIQUE (a), UNIQUE (b)); INSERT INTO c VALUES (1, 1, 1), (2, 2, 2);"
+    "INSERT INTO c VALUES (3, 1, 2) ON DUPLICATE KEY UPDATE id = id + 10; SELECT id, -a AS a FROM c ORDER BY (a)",
+    "SET foreign_key_checks = 0; CREATE TABLE c (p int, CONSTRAINT k FOREIGN KEY (p) REFERENCES d (id)); ALTER TABLE c DROP FOREIGN KEY k;"
+    "SET foreign_key_checks = 1; INSERT INTO c VALUES (1); SELECT * FROM c",
+    r"SELECT 'É' REGEXP 'é', 'é' REGEXP '^[[:alpha:]]$', 'a\nb' REGEXP '^[^x]+$', 'a\n' REGEXP 'a$', 'a\nb' REGEXP 'a.b',"
+    "'.' REGEXP '[].$]'",
+    r"SET @`q` = 4, @x = 1 / 3; SELECT UPPER('straße'), LOWER('ΟΔΟΣ'), @q, @x = 0.333333333, '\n1' + 0",
+]
+
+
+@pytest.mark.parametrize("number", range(len(CASES)))
+def test_chosen_statements_give_mariadbs_answer(db, mariadb, number):
+    *changes, query = CASES[number].split(";")
+    for side in (db, mariadb):
+        script(side, *changes)
+    assert rows(db, query) == rows(mariadb, query)
+
+
+def test_waiting_foreign_keys_are_not_lost_and_commit_nothing(db):
+    script(db, "SET foreign_key_checks = 0", "CREATE TABLE c (p int, FOREIGN KEY (p) REFERENCES d (id))")
+    assert refusal(db, "SET foreign_key_checks = 1")[0] == 1146
+    script(db, "CREATE TABLE d (id int PRIMARY KEY)", "BEGIN", "INSERT INTO d VALUES (1)")
+    assert refusal(db, "SET foreign_key_checks = 1")[0] == 1568
+    script(db, "ROLLBACK", "SET foreign_key_checks = 1")
+    assert refusal(db, "INSERT INTO c VALUES (1)")[0] == 1452
+
+
+def test_replace_succeeds_beside_another(db, login):
+    script(db, "CREATE TABLE n (id int PRIMARY KEY, hits int)")
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda _: script(pymysql.connect(**login, autocommit=True), *["REPLACE INTO n VALUES (1, 2)"] * 40), range(2)))
+    assert rows(db, "SELECT * FROM n") == [(1, 2)]
+
+
+def test_a_chain_within_the_limit_does_not_exhaust_the_stack(db):
+    chain = " + ".join(["1"] * 4900)
+    for sql in [f"SELECT ({chain}) IS DISTINCT FROM 1", f"VALUES ({chain})", f"SELECT sum(1) OVER (ORDER BY {chain}) + nothing"]:
+        assert refusal(db, sql)[0] in (1235, 1054)
+    assert refusal(db, "SELECT " + "(" * 60 + "1" + f" + {chain})" * 60)[0] == 1105
+    assert rows(db, "SELECT " + " OR ".join(["(1 = 2 AND 3 = 3)"] * 3000)) == [(0,)]
 
 
 def test_lock_tables_keeps_others_out_across_commits(db, login):

@@ -27,7 +27,25 @@ impl Translator<'_> {
         let table = self.table(written)?;
         let mut draft = Draft::of(self.catalog, written, table);
         for operation in &alter.operations {
-            self.operation(operation, table, &mut draft)?;
+            let is_own = |key: &ForeignKey| key.is_of(&self.name_of(table));
+            match operation {
+                Operation::DropForeignKey { name, .. }
+                    if waiting.iter().any(|key| is_own(key) && key.name == name.value) =>
+                {
+                    waiting.retain(|key| !is_own(key) || key.name != name.value);
+                }
+                // A waiting key has the names of its columns in its text.
+                Operation::RenameColumn { .. }
+                | Operation::ChangeColumn { .. }
+                | Operation::DropColumn { .. }
+                    if waiting.iter().any(is_own) =>
+                {
+                    return Err(refusal(
+                        "renaming or dropping a column while a foreign key waits for foreign_key_checks",
+                    ));
+                }
+                _ => self.operation(operation, table, &mut draft)?,
+            }
         }
         Ok(self.finish(draft, waiting))
     }
@@ -65,7 +83,8 @@ impl Translator<'_> {
             }
             Operation::AlterColumn { column_name, op: AlterColumnOperation::SetDefault { value } } => {
                 let column = column(column_name)?;
-                let default = self.default(value, relation::class_of(table, column))?;
+                let default =
+                    self.default(value, relation::class_of(table, column), Mark::Char.is_on(table, column))?;
                 draft.alter(&format!(
                     "ALTER {} SET DEFAULT {}",
                     quoted(&column.name),
@@ -82,9 +101,8 @@ impl Translator<'_> {
             Operation::AutoIncrement { value, .. } => {
                 let next =
                     self.constant(&value.value)?.constant_integer().ok_or_else(|| refusal(operation))?;
-                let advance =
-                    |column: &String| insert::advance_counter(&draft.table.sql(), column, Some(next - 1));
-                draft.after.extend(draft.counter.as_ref().map(advance));
+                let restart = |column: &String| insert::restart_counter(&draft.table.sql(), column, next);
+                draft.after.extend(draft.counter.as_ref().map(restart));
             }
             // These choose how the change is made.
             Operation::Algorithm { .. } | Operation::Lock { .. } => {}
@@ -109,7 +127,7 @@ impl Translator<'_> {
         // The column must be there before the keys that its options add.
         let place = draft.after.len();
         let mut definition = self.column_definition(name, ty, options, draft)?;
-        let filler = filler(&definition).map(str::to_owned);
+        let filler = filler(&definition);
         let needs_filler = definition.is_required
             && definition.default.is_none()
             && !definition.is_counter
@@ -142,11 +160,8 @@ impl Translator<'_> {
         refuse_if(new.generated.is_some() || old.generated.is_some(), "a change of a generated column")?;
         let current = Value::new(new.name.clone(), relation::class_of(table, old));
         let converted = match new.class {
-            Class::Other | Class::Json => {
-                self.text(&current)?.map(&format!("#0::{}", new.ty.replace('#', "")), new.class)?
-            }
-            Class::Date | Class::DateTime { .. } => self.moment(&current)?,
-            class => self.converted(&current, class)?,
+            Class::Other | Class::Json => self.text(&current)?.map(&format!("#0::{}", new.ty), new.class)?,
+            class => self.of_class(&current, class, new.is_trimmed)?,
         };
         let alter = |action: &str| format!("ALTER {} {action}", new.name);
         let mut actions = vec![alter(if old.identity.is_some() && !new.is_counter {
@@ -184,11 +199,12 @@ fn check_position(position: Option<&ast::MySQLColumnPosition>, last: Option<&str
 }
 
 /// What MySQL gives the existing rows in a new column that is NOT NULL and has no default. `None` where that is not a valid value.
-fn filler(definition: &Definition) -> Option<&'static str> {
+fn filler(definition: &Definition) -> Option<String> {
     match definition.class {
-        class if class.is_number() => Some("0"),
-        Class::Text(_) | Class::Bytes => Some("''"),
-        Class::Time { .. } => Some("'00:00'"),
+        class if class.is_number() => Some("0".to_owned()),
+        Class::Text(_) | Class::Bytes => Some("''".to_owned()),
+        Class::Time { .. } => Some("'00:00'".to_owned()),
+        Class::Other => Some(format!("enum_first(NULL::{})", definition.ty)),
         _ => None,
     }
 }

@@ -2,6 +2,7 @@
 
 use super::Draft;
 use super::keys::{self, Key};
+use crate::dialect::convert::iso_class;
 use crate::dialect::expression::decimal_digits;
 use crate::dialect::from::Named;
 use crate::dialect::relation::{self, Mark, Written, last_name};
@@ -20,6 +21,8 @@ pub(super) struct Definition {
     pub(super) class: Class,
     pub(super) is_required: bool,
     pub(super) is_counter: bool,
+    /// It is a CHAR, which keeps no trailing spaces.
+    pub(super) is_trimmed: bool,
     pub(super) default: Option<String>,
     pub(super) generated: Option<String>,
     /// Named CHECK constraints.
@@ -96,6 +99,10 @@ fn number_type(ty: &DataType) -> Result<Option<Type>> {
         DataType::Float(digits) | DataType::Double(digits @ ExactNumberInfo::PrecisionAndScale(..)) => {
             decimal(digits)?
         }
+        DataType::FloatUnsigned(digits)
+        | DataType::DoubleUnsigned(digits @ ExactNumberInfo::PrecisionAndScale(..)) => {
+            not_negative(decimal(digits)?)
+        }
         _ => return Ok(None),
     }))
 }
@@ -142,7 +149,10 @@ impl Translator<'_> {
                 plain(format!("time({})", digits(precision)), Class::Time { precision: digits(precision) })
             }
             DataType::JSON => plain("jsonb".to_owned(), Class::Json),
-            DataType::Enum(members, None) => plain(self.enumerated_type(members, draft)?, Class::Other),
+            DataType::Enum(members, None) => Type {
+                mark: collation.is_exact().then(|| (Mark::ExactLabels, ANYTHING.to_owned())),
+                ..plain(self.enumerated_type(members, draft)?, Class::Other)
+            },
             _ => return Err(refusal(&format!("the type {ty}"))),
         })
     }
@@ -174,7 +184,7 @@ impl Translator<'_> {
         if draft.column(name).is_ok() {
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, format!("Duplicate column name '{name}'")));
         }
-        let ty = self.declared_type(ty, options, draft)?;
+        let ty = self.declared_type(name, ty, options, draft)?;
         let column = quoted(name);
         let marked = |mark: Mark, condition: &str| {
             format!(
@@ -185,6 +195,7 @@ impl Translator<'_> {
         };
         let mut definition = Definition {
             name: column.clone(),
+            is_trimmed: matches!(ty.mark, Some((Mark::Char, _))),
             marks: Vec::from_iter(ty.mark.map(|(mark, condition)| marked(mark, &condition))),
             ty: ty.name,
             class: ty.class,
@@ -198,7 +209,9 @@ impl Translator<'_> {
             match option {
                 ColumnOption::Null | ColumnOption::CharacterSet(_) | ColumnOption::Collation(_) => {}
                 ColumnOption::NotNull => definition.is_required = true,
-                ColumnOption::Default(expr) => definition.default = self.default(expr, definition.class)?,
+                ColumnOption::Default(expr) => {
+                    definition.default = self.default(expr, definition.class, definition.is_trimmed)?
+                }
                 ColumnOption::DialectSpecific(words)
                     if words.iter().all(|word| word.to_string().eq_ignore_ascii_case("AUTO_INCREMENT")) =>
                 {
@@ -215,11 +228,12 @@ impl Translator<'_> {
                 ColumnOption::PrimaryKey(_) => draft.add_key(Key::of_column(keys::PRIMARY, name)),
                 ColumnOption::Unique(_) => draft.add_key(Key::of_column(&draft.free_index_name(name), name)),
                 // MariaDB writes a column of JSON as a text with this check, which the type makes needless.
-                ColumnOption::Check(check) if is_json_check(check) => {}
+                ColumnOption::Check(check) if ty.class == Class::Json && is_json_check(check, name) => {}
                 ColumnOption::Check(check) => self.check(check, draft)?,
                 ColumnOption::Generated { generation_expr: Some(expr), .. } => {
                     let value = self.in_scope(draft.scope(), |translator| translator.expression(expr))?;
-                    definition.generated = Some(self.of_class(&value, definition.class)?.sql);
+                    definition.generated =
+                        Some(self.of_class(&value, definition.class, definition.is_trimmed)?.sql);
                 }
                 // MySQL 8 reads REFERENCES here and then ignores it, while MariaDB makes a foreign key.
                 _ => return Err(refusal(&format!("the option {option} of a column"))),
@@ -231,6 +245,7 @@ impl Translator<'_> {
     /// The type, with what the options say about it.
     fn declared_type(
         &mut self,
+        column: &str,
         ty: &DataType,
         options: &[&ColumnOption],
         draft: &mut Draft<'_>,
@@ -242,7 +257,9 @@ impl Translator<'_> {
                     collation = self.character_set(last_name(name)?).map(|()| Collation::Insensitive)?
                 }
                 ColumnOption::Collation(name) => collation = self.named_collation(last_name(name)?)?,
-                ColumnOption::Check(check) if is_json_check(check) => ty = &DataType::JSON,
+                ColumnOption::Check(check) if *ty == DataType::LongText && is_json_check(check, column) => {
+                    ty = &DataType::JSON
+                }
                 _ => {}
             }
         }
@@ -250,27 +267,32 @@ impl Translator<'_> {
     }
 
     /// `None` for NULL.
-    pub(super) fn default(&mut self, expr: &Expr, class: Class) -> Result<Option<String>> {
+    pub(super) fn default(&mut self, expr: &Expr, class: Class, is_trimmed: bool) -> Result<Option<String>> {
         let value = self.expression(expr)?;
         Ok(match (value.class, value.constant()) {
             (Class::Null, _) => None,
             (_, Some(text)) if class == Class::Bytes => Some(Value::bytes(text.as_bytes()).sql),
+            (_, Some(text)) if class.is_date() && iso_class(text).is_none() => {
+                return Err(refusal(&format!("the date '{text}'")));
+            }
+            (_, Some(text)) if is_trimmed => Some(literal(text.trim_end_matches(' '))),
             // The engine checks a constant now, and shows it as it was written.
             (_, Some(text)) => Some(literal(text)),
-            (_, None) => Some(self.of_class(&value, class)?.sql),
+            (_, None) => Some(self.of_class(&value, class, is_trimmed)?.sql),
         })
     }
 
-    fn of_class(&self, value: &Value, class: Class) -> Result<Value> {
+    pub(super) fn of_class(&self, value: &Value, class: Class, is_trimmed: bool) -> Result<Value> {
         refuse_if(class == Class::Other, "an expression for an ENUM")?;
         match class {
             Class::Json if value.class != Class::Json => self.text(value)?.map("#0::jsonb", class),
             Class::Date | Class::DateTime { .. } => self.moment(value),
+            Class::Text(_) if is_trimmed => self.text(value)?.map("rtrim(#0, ' ')", class),
             _ => self.converted(value, class),
         }
     }
 }
 
-fn is_json_check(check: &ast::CheckConstraint) -> bool {
-    matches!(&*check.expr, Expr::Function(function) if function.name.to_string().eq_ignore_ascii_case("json_valid"))
+fn is_json_check(check: &ast::CheckConstraint, column: &str) -> bool {
+    check.expr.to_string().replace('`', "").eq_ignore_ascii_case(&format!("json_valid({column})"))
 }

@@ -155,14 +155,17 @@ impl Translator<'_> {
         let target = self.written(&key.foreign_table)?;
         // The target may be this table, or one that is yet to come.
         let known = self.find(target).and_then(|stored| self.catalog.table(&stored));
+        let is_own = target.sql() == draft.table.sql();
         let referred = key.referred_columns.iter().map(|column| {
             let own = known
                 .and_then(|table| Some(&table.columns[relation::ordinal(table, &column.value).ok()?].name));
+            let own = if is_own { draft.column(&column.value).ok() } else { own.map(String::as_str) };
             quoted(own.unwrap_or(&column.value))
         });
-        draft.foreign_key_count += 1;
+        let referred = Vec::from_iter(referred).join(", ");
+        draft.last_key_number += u64::from(key.name.is_none());
         let name = value_of(key.name.as_ref())
-            .map_or_else(|| format!("{}_ibfk_{}", draft.table.name, draft.foreign_key_count), str::to_owned);
+            .map_or_else(|| format!("{}_ibfk_{}", draft.table.name, draft.last_key_number), str::to_owned);
         let index_name = value_of(key.name.as_ref().or(key.index_name.as_ref()))
             .unwrap_or(columns.first().map_or("", String::as_str));
         let index = Key { name: index_name.to_owned(), columns, is_unique: false };
@@ -173,11 +176,11 @@ impl Translator<'_> {
             quoted(&relation::short_name(&name)),
             index.list(),
             target.sql(),
-            Vec::from_iter(referred).join(", ")
+            referred
         );
         draft
             .foreign_keys
-            .push(Reference { index, key: ForeignKey { table: draft.table.sql(), definition } });
+            .push(Reference { index, key: ForeignKey { table: draft.table.sql(), name, definition } });
         Ok(())
     }
 
@@ -218,7 +221,7 @@ impl Translator<'_> {
                     relation::column_list(table, &key.target_columns),
                     actions(key)
                 );
-                detached.push(ForeignKey { table: owner, definition });
+                detached.push(ForeignKey { table: owner, name: key.name.clone(), definition });
             }
         }
         detached

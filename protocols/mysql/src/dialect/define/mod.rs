@@ -27,7 +27,8 @@ struct Draft<'n> {
     indexes: Vec<keys::Key>,
     /// The names of those that were only made for a foreign key.
     implicit: Vec<String>,
-    foreign_key_count: usize,
+    /// Foreign keys without a name are numbered.
+    last_key_number: u64,
     /// The AUTO_INCREMENT column.
     counter: Option<String>,
     /// The statements that must precede that of the table, and those that follow it.
@@ -45,7 +46,7 @@ impl<'n> Draft<'n> {
             columns: Vec::new(),
             indexes: Vec::new(),
             implicit: Vec::new(),
-            foreign_key_count: 0,
+            last_key_number: 0,
             counter: None,
             before: Vec::new(),
             after: Vec::new(),
@@ -59,18 +60,18 @@ impl<'n> Draft<'n> {
             value: Value::new(quoted(&column.name), relation::class_of(table, column)),
         });
         let columns = Vec::from_iter(columns);
-        // The table's own collation is not stored, so new texts are exact only if all that it has are.
-        let mut collations = columns
-            .iter()
-            .filter(|column| column.value.class.is_text())
-            .map(|column| column.value.class.collation());
         Draft {
-            collation: collations.by_ref().min().unwrap_or(Collation::Insensitive),
+            collation: relation::table_collation(table),
             exists: true,
             columns,
             indexes: keys::Key::all_of(table),
             implicit: keys::implicit_indexes(catalog, table),
-            foreign_key_count: table.foreign_keys.len(),
+            last_key_number: table
+                .foreign_keys
+                .iter()
+                .filter_map(|key| key.name.rsplit_once("_ibfk_")?.1.parse().ok())
+                .max()
+                .unwrap_or(0),
             counter: relation::counter(table).map(|ordinal| table.columns[ordinal].name.clone()),
             ..Draft::new(written)
         }
@@ -158,15 +159,30 @@ impl Translator<'_> {
                 !create.columns.is_empty() || !create.constraints.is_empty(),
                 "CREATE TABLE … SELECT with definitions",
             )?;
+            self.warnings.push(Error::new(
+                SqlState::WARNING,
+                "the new columns get no defaults, NOT NULL or limits from those of the query",
+            ));
             return Ok(vec![format!("{head} AS {}", self.stored_query(query, &[])?.sql)]);
         }
-        let mut columns = Vec::new();
-        for column in &create.columns {
+        // A generated column may read any other, so it is translated after those.
+        let is_generated = |column: &ast::ColumnDef| {
+            column.options.iter().any(|option| matches!(option.option, ast::ColumnOption::Generated { .. }))
+        };
+        let mut order = Vec::from_iter(create.columns.iter().enumerate());
+        order.sort_by_key(|(_, column)| is_generated(column));
+        let mut columns = vec![String::new(); order.len()];
+        for (place, column) in order {
             let options = Vec::from_iter(column.options.iter().map(|option| &option.option));
-            columns.push(
-                self.column_definition(&column.name.value, &column.data_type, &options, &mut draft)?.sql(),
-            );
+            columns[place] =
+                self.column_definition(&column.name.value, &column.data_type, &options, &mut draft)?.sql();
         }
+        columns.extend(
+            draft
+                .collation
+                .is_exact()
+                .then(|| format!("CONSTRAINT {} CHECK (true)", quoted(relation::EXACT_TABLE))),
+        );
         for constraint in &create.constraints {
             self.constraint(constraint, &mut draft)?;
         }
@@ -280,7 +296,8 @@ impl Translator<'_> {
         // The catalog has no collation or scale for a view's column, and MySQL no comment, so the comment keeps them.
         for column in &rows.columns {
             let mark = match column.value.class {
-                Class::Text(collation) if !collation.is_exact() => literal(COLLATION),
+                class if class.is_text() && !class.collation().is_exact() => literal(COLLATION),
+                Class::Unsigned => literal(relation::Mark::NotNegative.words()),
                 Class::Decimal { shown: digits, .. }
                 | Class::DateTime { precision: digits }
                 | Class::Time { precision: digits } => format!("'{digits}'"),
@@ -316,7 +333,7 @@ impl Translator<'_> {
             waiting.extend(self.detach_references(table, &mut statements));
         }
         let dropped = Vec::from_iter(dropped.iter().map(|stored| relation::sql_name(self.catalog, stored)));
-        waiting.retain(|key| !dropped.iter().any(|name| *name == key.table || quoted(name) == key.table));
+        waiting.retain(|key| !dropped.iter().any(|name| key.is_of(name)));
         statements.extend((!dropped.is_empty()).then(|| format!("DROP {kind} {}", dropped.join(", "))));
         Ok(statements)
     }

@@ -73,7 +73,7 @@ impl Translator<'_> {
             }
             ("min" | "max", [value]) => {
                 let key = match value.class {
-                    Class::Enum(_) => self.key(&self.text(value)?)?,
+                    Class::Enum { .. } => self.key(&self.text(value)?)?,
                     Class::Text(_) | Class::Null => self.key(value)?,
                     Class::Truth | Class::Bits => self.number(value)?,
                     Class::Json => return Err(mismatch(value.class, "something to sort")),

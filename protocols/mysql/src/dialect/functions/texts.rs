@@ -11,9 +11,9 @@ pub(super) const PLAIN: &[Plain] = &[
     plain("bit_length", &[Bytes], "length(#0) * 8::bigint", Class::Integer),
     plain("char_length character_length", &[Text], "length(#0)", Class::Integer),
     plain("ascii", &[Bytes], "get_byte(#0 || '\\x00'::bytea, 0)", Class::Integer),
-    // That locale maps each character to one other, as MySQL does.
-    plain("upper ucase", &[Text], "upper(#0 COLLATE \"en_US.utf8\")", Class::TEXT),
-    plain("lower lcase", &[Text], "lower(#0 COLLATE \"en_US.utf8\")", Class::TEXT),
+    // That collation maps each character to one other, as MySQL does.
+    plain("upper ucase", &[Text], "upper(#0 COLLATE pg_c_utf8)", Class::TEXT),
+    plain("lower lcase", &[Text], "lower(#0 COLLATE pg_c_utf8)", Class::TEXT),
     plain("ltrim", &[Text], "ltrim(#0, ' ')", Class::TEXT),
     plain("rtrim", &[Text], "rtrim(#0, ' ')", Class::TEXT),
     plain("reverse", &[Text], "reverse(#0)", Class::TEXT),
@@ -37,7 +37,7 @@ pub(super) const PLAIN: &[Plain] = &[
     ),
     plain("md5", &[Bytes], "md5(#0)", Class::TEXT),
     plain("crc32", &[Bytes], "crc32(#0)", Class::Unsigned),
-    plain("unhex", &[Text], "decode(#0, 'hex')", Class::Bytes),
+    plain("unhex", &[Text], "decode(regexp_replace(#0, '\\s', '?'), 'hex')", Class::Bytes),
     plain(
         "substring_index",
         &[Text, Text, Count],

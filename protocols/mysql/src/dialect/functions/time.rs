@@ -96,7 +96,7 @@ impl Translator<'_> {
                 }
             }
             ("from_unixtime", [seconds]) => {
-                let seconds = self.shown(&self.number(seconds)?)?;
+                let seconds = self.shown(&self.number(&seconds.whole())?)?;
                 let precision = if seconds.class.is_exact() { seconds.class.shown_scale().min(6) } else { 6 };
                 seconds.map(
                     "CASE WHEN #0 BETWEEN 0 AND 32536771199 THEN to_timestamp(#0::float8)::timestamp END",
