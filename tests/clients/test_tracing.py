@@ -137,6 +137,9 @@ def test_a_stalled_collector_costs_spans_and_gets_its_batch_again(tmp_path, coll
     collector.replies = [(503, b"")]
     collector.answering.clear()
     with site_in(tmp_path) as site:
+        # The first batch must be under way, or it could take all spans that fit, and leave none for a third request.
+        site.sql("SELECT 1")
+        until(lambda: site.api.call("status", site.token).body["traces"]["queued"] == 0)
         site.sql(*["SELECT 1"] * 100)
         counts = site.api.call("status", site.token).body["traces"]
         assert counts["queued"] <= 20 and counts["dropped"] > 100 and counts["exported"] == 0
