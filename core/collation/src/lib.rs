@@ -3,6 +3,8 @@
 use icu_collator::options::{AlternateHandling, CaseLevel, CollatorOptions, Strength};
 
 /// What makes the key of a text, for a BCP 47 language tag. `None` if the tag is malformed, or has an option that is not supported.
+///
+/// Two private subtags, after `-x-`, give what MySQL's collations have: `pad` ignores trailing spaces, and `bytes` sorts by bytes.
 pub fn sort_key_for(tag: &str) -> Option<impl Fn(&str) -> Vec<u8> + use<>> {
     let locale = icu_locale_core::Locale::try_from_str(tag).ok()?;
     let mut options = CollatorOptions::default();
@@ -18,8 +20,15 @@ pub fn sort_key_for(tag: &str) -> Option<impl Fn(&str) -> Vec<u8> + use<>> {
             _ => return None,
         }
     }
+    let has_subtag = |name: &str| locale.extensions.private.iter().any(|subtag| subtag.as_str() == name);
+    let is_padded = has_subtag("pad");
+    let is_binary = has_subtag("bytes");
     let collator = icu_collator::Collator::try_new(locale.into(), options).ok()?;
     Some(move |text: &str| {
+        let text = if is_padded { text.trim_end_matches(' ') } else { text };
+        if is_binary {
+            return text.as_bytes().to_vec();
+        }
         let mut key = Vec::new();
         let Ok(()) = collator.write_sort_key_to(text, &mut key);
         key

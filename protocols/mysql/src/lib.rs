@@ -14,7 +14,7 @@ mod parameters;
 mod results;
 mod sql;
 
-pub use connection::serve;
+pub use connection::{Lockers, serve};
 pub use dialect::Dialect;
 
 /// Clients choose their features by the number.

@@ -1,5 +1,6 @@
 //! OK packets, column definitions, and rows in the text and the binary format.
 
+use crate::dialect::Dialect;
 use crate::login::UTF8;
 use crate::packet::{Output, put_length, put_string};
 use orrery_base::{Error, Result, SqlState};
@@ -117,15 +118,16 @@ pub(crate) fn put_column(out: &mut Vec<u8>, field: &Field) {
 /// Encodes the rows of one result.
 pub(crate) struct RowWriter {
     is_binary: bool,
+    dialect: Dialect,
     format: FormatSettings,
     scratch: String,
 }
 
 impl RowWriter {
-    pub(crate) fn new(is_binary: bool, session: FormatSettings) -> Self {
+    pub(crate) fn new(is_binary: bool, dialect: Dialect, session: FormatSettings) -> Self {
         // Clients parse dates, so `DateStyle` must not apply.
         let format = FormatSettings { zone: session.zone, ..FormatSettings::default() };
-        RowWriter { is_binary, format, scratch: String::new() }
+        RowWriter { is_binary, dialect, format, scratch: String::new() }
     }
 
     /// Errors: 22008 for a date that MySQL's clients cannot hold. Nothing is written then.
@@ -169,6 +171,11 @@ impl RowWriter {
             (Datum::Int4(value), true) => out.extend(value.to_le_bytes()),
             (Datum::Int8(value), true) => out.extend(value.to_le_bytes()),
             (Datum::Float4(value), true) => out.extend(value.to_le_bytes()),
+            (Datum::Float4(value), false) if self.dialect == Dialect::Mysql => {
+                // MySQL prints six digits of a FLOAT.
+                let shown = format!("{value:.5e}").parse().unwrap_or(f64::from(*value));
+                self.value(out, &Datum::Float8(shown), SqlType::Float8)?
+            }
             (Datum::Float8(value), true) => out.extend(value.to_le_bytes()),
             (Datum::Date(days), true) => put_string(out, &date((*days).into())?),
             (Datum::Timestamp(micros), true) => {

@@ -30,7 +30,12 @@ pub(crate) const SERVICES: &[Service] = &[
                 Some(MysqlDialect::Mysql) => orrery_mysql::Dialect::Mysql,
                 Some(MysqlDialect::Postgres) | None => orrery_mysql::Dialect::Postgres,
             };
-            Box::pin(accepted.serve(move |connection| orrery_mysql::serve(connection, dialect)))
+            let server = accepted.server.clone();
+            Box::pin(async move {
+                accepted
+                    .serve(|connection| orrery_mysql::serve(connection, dialect, &server.mysql_lockers))
+                    .await
+            })
         },
     },
     Service {

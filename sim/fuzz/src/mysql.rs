@@ -6,7 +6,7 @@ use crate::served::Fixture;
 use crate::{Tally, mutate};
 use orrery_base::Error;
 use orrery_base::rng::Rng;
-use orrery_mysql::Dialect;
+use orrery_mysql::{Dialect, Lockers};
 
 const QUERIES: &[&str] = &[
     "begin ; savepoint s ; insert into `t` ( a ) values ( \"b\\\"\" ) , ( N'c' 'd' ) ; rollback to s",
@@ -40,6 +40,7 @@ pub fn iteration(rng: &mut Rng, tally: &mut Tally) -> Result<(), String> {
         let ended = orrery_mysql::serve(
             fixture.connection(Pipe { input: &input, output: &mut output, rng }),
             dialect,
+            &Lockers::default(),
         )
         .await;
         let (mut rest, mut codes) =

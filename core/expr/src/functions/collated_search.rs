@@ -1,6 +1,7 @@
 //! Searches within a text under a nondeterministic collation, where a match may be longer or shorter than what is looked for.
 //!
-//! Each function takes the collation's language tag before the arguments of the built-in one.
+//! Each function takes the collation's language tag before the arguments of the built-in one. With the private subtag `chars`, LIKE
+//! matches one character with one other, as MySQL does.
 
 use super::arrays::text_of;
 use super::collations::{Ties, charge, text_key};
@@ -12,7 +13,8 @@ use orrery_text::collation::{self, Collator};
 use orrery_types::SqlType::{Bool, Int4, Text, Unknown};
 use orrery_types::array::ArrayValue;
 use orrery_types::datum::Datum;
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// The function that takes the place of a built-in one.
@@ -45,10 +47,38 @@ pub fn variant(function: &Scalar) -> Option<&'static Scalar> {
 
 struct Search<'a> {
     collator: &'a Collator,
+    /// Set if the collation matches character by character.
+    folding: Option<&'a RefCell<Folding>>,
     governor: &'a Governor,
     text: &'a str,
     /// The pattern or the delimiter. `None` stands for NULL, which splits a text into its characters.
     wanted: Option<&'a str>,
+}
+
+/// Replaces each character by the first one that was seen to be equal to it, so that a search by bytes can follow.
+#[derive(Default)]
+struct Folding {
+    by_character: BTreeMap<char, char>,
+    by_key: BTreeMap<String, char>,
+}
+
+impl Folding {
+    fn fold(&mut self, text: &str, collator: &Collator) -> String {
+        let fold = |character: char| match character {
+            // No other character may become one of those that mean something in a pattern.
+            '%' | '_' | '\\' => character,
+            _ => *self.by_character.entry(character).or_insert_with(|| {
+                // The digit keeps a space from being taken for padding.
+                let key = text_key(collator, &format!("{character}0"), Ties::Equal);
+                *self.by_key.entry(key).or_insert(character)
+            }),
+        };
+        text.chars().map(fold).collect()
+    }
+}
+
+fn matches_characters(tag: &str) -> bool {
+    tag.split_once("-x-").is_some_and(|(_, private)| private.split('-').any(|subtag| subtag == "chars"))
 }
 
 /// `result` also gets the built-in function's third argument, or NULL.
@@ -58,18 +88,31 @@ fn each_row(
     result: fn(&Search<'_>, &Datum) -> Result<Datum>,
 ) -> Result<Value> {
     let mut collator = Cached::EMPTY;
+    // The tag is a constant, so one folding serves all rows.
+    let folding = RefCell::default();
     call.rows(is_strict, |values| {
         let Datum::Text(text) = &values[1] else { return Ok(Datum::Null) };
         let governor = call.context.governor;
         charge(governor, text.len())?;
         let wanted = (!values[2].is_null()).then(|| text_of(&values[2])).transpose()?;
-        let collator = collator.get(text_of(&values[0])?, collation::collator)?;
-        result(&Search { collator, governor, text, wanted }, values.get(3).unwrap_or(&Datum::Null))
+        let tag = text_of(&values[0])?;
+        let collator = collator.get(tag, collation::collator)?;
+        let folding = matches_characters(tag).then_some(&folding);
+        result(&Search { collator, folding, governor, text, wanted }, values.get(3).unwrap_or(&Datum::Null))
     })
 }
 
 fn position(search: &Search<'_>, _: &Datum) -> Result<Datum> {
     let Some(wanted) = search.wanted.filter(|wanted| !wanted.is_empty()) else { return Ok(Datum::Int4(1)) };
+    // Within ASCII no character equals two others, so the faster search finds the same.
+    if search.text.is_ascii()
+        && wanted.is_ascii()
+        && let Some([text, wanted]) = search.folded(wanted)
+    {
+        return Ok(Datum::Int4(
+            text.find(&wanted).map_or(0, |start| text[..start].chars().count() as i32 + 1),
+        ));
+    }
     let found = search.find(&search.key(wanted)?, 0)?;
     Ok(Datum::Int4(found.map_or(0, |found| search.text[..found.start].chars().count() as i32 + 1)))
 }
@@ -104,9 +147,18 @@ fn string_to_array(search: &Search<'_>, null_marker: &Datum) -> Result<Datum> {
 }
 
 impl Search<'_> {
+    /// The text and what is wanted, unless the collation matches whole substrings.
+    fn folded(&self, wanted: &str) -> Option<[String; 2]> {
+        let mut folding = self.folding?.borrow_mut();
+        Some([self.text, wanted].map(|text| folding.fold(text, self.collator)))
+    }
+
     fn is_like(&self) -> Result<bool> {
         let pattern = self.wanted.unwrap_or_default();
         charge(self.governor, pattern.len())?;
+        if let Some([text, pattern]) = self.folded(pattern) {
+            return Pattern::new(&pattern, Some('\\'), None).matches(&text, self.governor);
+        }
         // These are the places at which the segments so far can end.
         let mut reached = BTreeSet::from([0]);
         for segment in &Pattern::new(pattern, Some('\\'), None).pieces {

@@ -1,7 +1,7 @@
 //! Runs what a statement of MySQL's dialect was translated to.
 
 use super::{Connection, Done};
-use crate::dialect::{self, Action, COLLATION, Given, Plan, Script, Setting, Step, TableLock};
+use crate::dialect::{self, Action, Continuation, Given, Plan, Script, Setting, Step};
 use crate::sql::lexer::Token;
 use crate::sql::{Assignment, Command, Translated};
 use orrery_base::{Error, Result, SqlState};
@@ -10,11 +10,10 @@ use orrery_gateway::Gateway;
 use orrery_gateway::served::quote_name;
 use orrery_types::datum::Datum;
 
-/// The first key of the advisory locks of LOCK TABLES. The second is the table's id.
-const LOCK_SPACE: i32 = i32::from_be_bytes(*b"MySQ");
-
 /// How often a REPLACE may find that another session has taken its key.
 const REPLACE_ATTEMPT_COUNT: usize = 1000;
+/// How many rows a [`Step::Then`] gets at once.
+const BATCH_ROW_COUNT: usize = 64;
 
 /// What the steps of a script have done so far.
 #[derive(Default)]
@@ -22,6 +21,9 @@ struct Tally {
     row_count: u64,
     generated_id: Option<i64>,
     changed_id: Option<i64>,
+    given_id: Option<i64>,
+    /// Each open cursor has a name of its own.
+    cursor_count: usize,
 }
 
 impl<G: Gateway> Connection<'_, G> {
@@ -37,21 +39,37 @@ impl<G: Gateway> Connection<'_, G> {
         let translate =
             || dialect::translate(tokens, parameters, &self.context(), &self.state.dialect, &catalog);
         let plan = self.served.session.off_thread(text.len(), translate)?;
-        if plan.lacks_collation {
-            let sql = format!(
-                "CREATE COLLATION IF NOT EXISTS {COLLATION} (provider = icu, locale = 'und-u-ks-level1', deterministic = false)"
-            );
-            let hint = format!(
-                "MySQL's dialect needs its collation in the database. Have the owner run this through PostgreSQL's port: {sql}"
-            );
-            self.served.query(&sql, Vec::new()).await.map_err(|error| error.with_hint(hint))?;
+        for sql in &plan.missing_collations {
+            let hint = || {
+                let statements = plan.missing_collations.join("; ");
+                format!(
+                    "MySQL's dialect needs its collations in the database. Have the owner run this through PostgreSQL's port: {statements}"
+                )
+            };
+            self.served.query(sql, Vec::new()).await.map_err(|error| error.with_hint(hint()))?;
         }
         Ok(plan)
     }
 
     /// `is_binary` for a prepared statement.
     pub(super) async fn run_plan(&mut self, plan: Plan, is_binary: bool) -> Result<Done> {
-        let done = match plan.action {
+        let is_own_transaction = self.wait_for_lockers(&plan.used_tables).await?;
+        let done = match self.run_action(plan.action, is_binary).await {
+            Err(error) if is_own_transaction => return self.served.roll_back().await.and(Err(error)),
+            outcome => outcome?,
+        };
+        if is_own_transaction {
+            self.served.commit().await?;
+        }
+        self.state.warnings.extend(plan.warnings.into_iter().map(|warning| ("Warning", warning)));
+        if !self.state.dialect.locks.is_empty() {
+            self.keep_locks(matches!(done, Done::Changed { row_count: 1.., .. })).await?;
+        }
+        Ok(done)
+    }
+
+    async fn run_action(&mut self, action: Action, is_binary: bool) -> Result<Done> {
+        Ok(match action {
             Action::Common(command) => self.run_common(*command, is_binary).await?,
             Action::Script(script) => self.run_script(script).await?,
             Action::Set(settings) => self.apply(settings).await?,
@@ -66,12 +84,7 @@ impl<G: Gateway> Connection<'_, G> {
                     outcome => outcome?,
                 }
             }
-        };
-        self.state.warnings.extend(plan.warnings.into_iter().map(|warning| ("Warning", warning)));
-        if !self.state.dialect.locks.is_empty() {
-            self.keep_locks(matches!(done, Done::Changed { row_count: 1.., .. })).await?;
-        }
-        Ok(done)
+        })
     }
 
     async fn run_common(&mut self, command: Command, is_binary: bool) -> Result<Done> {
@@ -91,10 +104,11 @@ impl<G: Gateway> Connection<'_, G> {
         if !self.served.is_in_transaction() {
             self.begin().await?;
         }
-        let tally = match self.run_steps(&script.steps).await {
+        let mut tally = Tally::default();
+        match self.run_steps(&script.steps, &mut tally).await {
             Err(error) if is_own => return self.served.roll_back().await.and(Err(error)),
             outcome => outcome?,
-        };
+        }
         if is_own {
             self.served.commit().await?;
         }
@@ -103,16 +117,14 @@ impl<G: Gateway> Connection<'_, G> {
         if let Some(waiting) = script.waiting_keys {
             self.state.dialect.waiting_keys = waiting;
         }
-        self.state.last_insert_id =
-            tally.generated_id.unwrap_or(if script.hides_ids { 0 } else { self.state.last_insert_id });
+        self.state.last_insert_id = tally.generated_id.unwrap_or(self.state.last_insert_id);
         Ok(Done::Changed {
             row_count: tally.row_count,
-            insert_id: tally.generated_id.or(tally.changed_id).unwrap_or(script.given_id),
+            insert_id: tally.generated_id.or(tally.changed_id).or(tally.given_id).unwrap_or(0),
         })
     }
 
-    async fn run_steps(&mut self, steps: &[Step]) -> Result<Tally> {
-        let mut tally = Tally::default();
+    async fn run_steps(&mut self, steps: &[Step], tally: &mut Tally) -> Result<()> {
         for step in steps {
             let counting = match step {
                 Step::Run(sql) => {
@@ -120,7 +132,15 @@ impl<G: Gateway> Connection<'_, G> {
                     continue;
                 }
                 Step::Replace { deletions, insert } => {
-                    self.replace(deletions, insert, &mut tally).await?;
+                    self.replace(deletions, insert, tally).await?;
+                    continue;
+                }
+                Step::GivenId(id) => {
+                    tally.given_id = Some(*id);
+                    continue;
+                }
+                Step::Then { query, next } => {
+                    self.run_for_rows(query, &**next, tally).await?;
                     continue;
                 }
                 Step::Count(sql) => sql,
@@ -135,9 +155,30 @@ impl<G: Gateway> Connection<'_, G> {
                     chosen
                 }
             };
-            self.count(counting, &mut tally).await?;
+            self.count(counting, tally).await?;
         }
-        Ok(tally)
+        Ok(())
+    }
+
+    /// Runs a [`Step::Then`]. The cursor does not see what the steps change.
+    async fn run_for_rows(&mut self, query: &str, next: &Continuation, tally: &mut Tally) -> Result<()> {
+        tally.cursor_count += 1;
+        let cursor = format!("mysql_rows_{}", tally.cursor_count);
+        self.rows(&format!("DECLARE {cursor} NO SCROLL CURSOR FOR {query}")).await?;
+        let text = |value: Datum| if let Datum::Text(text) = value { Some(text.to_string()) } else { None };
+        loop {
+            let batch =
+                self.served.query(&format!("FETCH {BATCH_ROW_COUNT} FROM {cursor}"), Vec::new()).await?.rows;
+            let rows = Vec::from_iter(batch.into_iter().map(|row| Vec::from_iter(row.into_iter().map(text))));
+            if !rows.is_empty() {
+                Box::pin(self.run_steps(&next(&rows)?, tally)).await?;
+            }
+            if rows.len() < BATCH_ROW_COUNT {
+                break;
+            }
+        }
+        tally.cursor_count -= 1;
+        self.rows(&format!("CLOSE {cursor}")).await.map(drop)
     }
 
     /// Runs a [`Step::Count`]. Returns its own count.
@@ -166,7 +207,7 @@ impl<G: Gateway> Connection<'_, G> {
     }
 
     /// The values of all rows of a statement with a small result.
-    async fn rows(&mut self, sql: &str) -> Result<Vec<Datum>> {
+    pub(super) async fn rows(&mut self, sql: &str) -> Result<Vec<Datum>> {
         Ok(self.served.query_as_written(sql, Vec::new()).await?.rows.concat())
     }
 
@@ -225,47 +266,5 @@ impl<G: Gateway> Connection<'_, G> {
             }
         }
         failure.map_or(Ok(()), Err)
-    }
-
-    /// Replaces the locks of LOCK TABLES. Advisory locks keep others of their kind out across commits.
-    async fn lock(&mut self, locks: Vec<TableLock>) -> Result<Done> {
-        self.state.warnings.clear();
-        if locks.is_empty() && self.state.dialect.locks.is_empty() {
-            return Ok(Done::OK);
-        }
-        self.served.commit().await?;
-        let advisory = |function: &str, lock: &TableLock| {
-            format!(
-                "SELECT pg_advisory_{function}{}({LOCK_SPACE}, {})",
-                if lock.is_exclusive { "" } else { "_shared" },
-                lock.id.cast_signed()
-            )
-        };
-        for lock in std::mem::take(&mut self.state.dialect.locks) {
-            self.rows(&advisory("unlock", &lock)).await?;
-        }
-        for lock in locks {
-            self.rows(&advisory("lock", &lock)).await?;
-            self.state.dialect.locks.push(lock);
-        }
-        Ok(Done::OK)
-    }
-
-    /// The engine's locks on tables last as long as a transaction. With `autocommit` each change is committed, so they are taken anew.
-    async fn keep_locks(&mut self, has_changed: bool) -> Result<()> {
-        if has_changed && !self.state.is_manual {
-            self.served.commit().await?;
-        }
-        if !self.served.is_in_transaction() {
-            self.begin().await?;
-            for lock in self.state.dialect.locks.clone() {
-                let mode = if lock.is_exclusive { "ACCESS EXCLUSIVE" } else { "SHARE" };
-                if let Err(error) = self.rows(&format!("LOCK TABLE {} IN {mode} MODE", lock.table)).await {
-                    self.served.roll_back().await?;
-                    return self.lock(Vec::new()).await.and(Err(error));
-                }
-            }
-        }
-        Ok(())
     }
 }

@@ -157,7 +157,7 @@ impl<G: Gateway> Connection<'_, G> {
         let status = self.status();
         let output = &mut self.channel.output;
         let (start, mut ids) = (output.position(), InsertIds::default());
-        let mut writer = RowWriter::new(sink == Sink::Binary, self.served.session.format());
+        let mut writer = RowWriter::new(sink == Sink::Binary, self.dialect, self.served.session.format());
         let take = |rows: &RowSet<'_>| match rows.fields() {
             None => true,
             Some(_) if sink.takes_ids() => {
@@ -189,7 +189,7 @@ impl<G: Gateway> Connection<'_, G> {
 
     async fn send_rows(&mut self, rows: Rows, sink: Sink) -> Result<Done> {
         let (mut writer, fields) =
-            (RowWriter::new(sink == Sink::Binary, rows.format()), rows.fields().to_vec());
+            (RowWriter::new(sink == Sink::Binary, self.dialect, rows.format()), rows.fields().to_vec());
         let (status, mut ids, mut row_count) = (self.status(), InsertIds::default(), 0);
         // The columns wait for the first batch, so that an early error is the whole answer.
         let (mut rows, mut next) = self.served.host.run(rows.next_batch()).await?;

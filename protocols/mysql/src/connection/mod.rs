@@ -6,6 +6,7 @@ mod execute;
 mod insert_id;
 mod prepared;
 mod session;
+mod table_locks;
 
 use crate::dialect::{Dialect, Session};
 use crate::errors::syntax;
@@ -22,6 +23,7 @@ use orrery_gateway::{Gateway, Login};
 use orrery_types::datum::Datum;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+pub use table_locks::Lockers;
 
 const COM_QUIT: u8 = 0x01;
 const COM_INIT_DB: u8 = 0x02;
@@ -43,7 +45,7 @@ const FATAL_SEND_MICROS: u64 = 1_000_000;
 
 /// Serves a client until it quits. An open transaction is rolled back. Errors: any other reason why the connection ended; the client was
 /// told if possible.
-pub async fn serve<G: Gateway>(gateway: G, dialect: Dialect) -> Result<()> {
+pub async fn serve<G: Gateway>(gateway: G, dialect: Dialect, lockers: &Lockers) -> Result<()> {
     let (mut channel, mut timer) = (Channel::new(gateway), None);
     let conversation = async {
         let (handshake, login) = Handshake::perform(&mut channel).await?;
@@ -55,6 +57,7 @@ pub async fn serve<G: Gateway>(gateway: G, dialect: Dialect) -> Result<()> {
             handshake,
             login,
             dialect,
+            lockers,
             last_statement_id: 0,
             has_more: false,
             served,
@@ -85,6 +88,7 @@ struct Connection<'a, G: Gateway> {
     /// Kept for USE: a session belongs to one database, and the rules for another may differ.
     login: Login,
     dialect: Dialect,
+    lockers: &'a Lockers,
     state: State,
     /// It outlasts a reset, so that an old id never names a new statement.
     last_statement_id: u32,
@@ -108,6 +112,8 @@ struct State {
     statements: prepared::Statements,
     id_columns: insert_id::IdColumns,
     dialect: Session,
+    /// Set while it has tables locked for writing.
+    locker: Option<Lockers>,
 }
 
 impl State {

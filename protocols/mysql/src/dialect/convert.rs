@@ -1,7 +1,9 @@
 //! MySQL's implicit conversions: to the type that an operator takes, to the common type of several values, and to that of a column.
 
-use super::relation::{self, Mark};
-use super::value::{COLLATION, Class, Collation, Origin, Value};
+use super::collation::{Collation, Rules};
+use super::marks::Mark;
+use super::relation;
+use super::value::{Class, Origin, Value};
 use super::{Translator, refusal};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
@@ -174,18 +176,13 @@ impl Translator<'_> {
     }
 
     pub(super) fn collated(&self, text: &Value, collation: Collation) -> Result<Value> {
-        let name = if collation.is_exact() { "\"C\"" } else { self.insensitive() };
+        let name = self.collation_sql(collation.rules);
         let collated = text.map(&format!("#0::text COLLATE {name}"), Class::Text(collation))?;
         Ok(if collated.origin == Origin::Volatile {
             collated
         } else {
             Value { origin: Origin::Column, ..collated }
         })
-    }
-
-    pub(super) fn insensitive(&self) -> &'static str {
-        self.uses_collation.set(true);
-        COLLATION
     }
 
     /// The values in the type in which MySQL compares them. Columns and constants stay bare where they can, so that indexes serve.
@@ -203,7 +200,7 @@ impl Translator<'_> {
             let collation = Collation::of(values);
             let fits = |value: &Value| {
                 value.origin == Origin::Column
-                    && matches!(value.class, Class::Text(own) if own.is_exact() == collation.is_exact())
+                    && matches!(value.class, Class::Text(own) if own.rules == collation.rules)
             };
             // The first value is compared with each of the others, and every such pair needs a column.
             let has_columns = values.first().is_some_and(fits) || values.len() == 2 && fits(&values[1]);
@@ -292,7 +289,22 @@ impl Translator<'_> {
                 self.exact(value)?.map("#0::bigint", class)?
             }
             Class::Integer | Class::Unsigned => self.integer(value)?,
-            Class::Decimal { shown, .. } => self.exact(value)?.map(&format!("round(#0, {shown})"), class)?,
+            Class::Decimal { shown, .. } => {
+                let number = match Mark::of(table, column)
+                    .find(|mark| matches!(mark, Mark::FixedFloat | Mark::FixedDouble))
+                {
+                    // MySQL rounds the fraction of the double, with ties to even.
+                    Some(mark) => {
+                        let ty = if mark == Mark::FixedFloat { "float4" } else { "float8" };
+                        let template = format!(
+                            "(floor(#0) + round((#0 - floor(#0)) * 1e{shown}::float8) / 1e{shown}::float8)::{ty}::float8"
+                        );
+                        self.double(value)?.map(&template, Class::Double)?
+                    }
+                    None => value.clone(),
+                };
+                self.exact(&number)?.map(&format!("round(#0, {shown})"), class)?
+            }
             Class::Numeric => self.exact(value)?,
             Class::Float => self.double(value)?.map("#0::float4", class)?,
             Class::Double => self.double(value)?,
@@ -301,8 +313,13 @@ impl Translator<'_> {
                 self.text(value)?.map("rtrim(#0, ' ')", class)?
             }
             Class::Text(_) => self.text(value)?,
-            Class::Enum { id, is_exact } => self.label(value, id, is_exact)?,
-            Class::Bytes => self.bytes(value)?,
+            Class::Enum { id, rules } => self.label(value, id, rules)?,
+            Class::Bytes => match Mark::of(table, column).next() {
+                Some(Mark::Binary(length)) => self
+                    .bytes(value)?
+                    .map(&format!("#0 || decode(repeat('00', {length} - length(#0)), 'hex')"), class)?,
+                _ => self.bytes(value)?,
+            },
             Class::Date => self.moment(value)?.map("#0::date", class)?,
             Class::DateTime { precision } => {
                 let ty = if column.ty == SqlType::Timestamptz { "timestamptz" } else { "timestamp" };
@@ -319,17 +336,19 @@ impl Translator<'_> {
     }
 
     /// A text as a value of an enumerated type.
-    fn label(&self, value: &Value, id: u32, is_exact: bool) -> Result<Value> {
+    fn label(&self, value: &Value, id: u32, rules: Rules) -> Result<Value> {
         let (ty, labels) = relation::enumeration(self.catalog, id)?;
         if !value.class.is_text() {
             return Err(mismatch(value.class, "a label of an ENUM"));
         }
         let is_meant = |label: &&String| {
-            value.constant().is_some_and(|text| !is_exact && text.to_lowercase() == label.to_lowercase())
+            value
+                .constant()
+                .is_some_and(|text| !rules.is_exact() && text.to_lowercase() == label.to_lowercase())
         };
         let text =
             labels.iter().find(is_meant).map_or_else(|| self.text(value), |label| Ok(Value::text(label)))?;
-        Value::of("#0::#1", Class::Enum { id, is_exact }, &[&text, &Value::new(ty, Class::Other)])
+        Value::of("#0::#1", Class::Enum { id, rules }, &[&text, &Value::new(ty, Class::Other)])
     }
 }
 

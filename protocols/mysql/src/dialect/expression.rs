@@ -1,10 +1,11 @@
 //! Walks an expression's tree.
 
+use super::collation::{Collation, Rules};
 use super::convert::{mismatch, unsigned};
 use super::operators::comparator;
 use super::parse::{DEPTH_MAX, too_deep};
 use super::relation::last_name;
-use super::value::{Class, Collation, Origin, SCALE_MAX, Value};
+use super::value::{Class, Origin, SCALE_MAX, Value};
 use super::{Translator, refusal, refuse_if};
 use orrery_base::{Error, Result, SqlState};
 use sqlparser::ast::{self, BinaryOperator as Operator, CastKind, DataType, Expr, InTarget};
@@ -78,11 +79,8 @@ impl Translator<'_> {
             }
             Expr::Collate { expr, collation } => {
                 let value = self.expression(expr)?;
-                let is_exact = self.named_collation(last_name(collation)?)?.is_exact();
-                self.collated(
-                    &self.text(&value)?,
-                    if is_exact { Collation::AskedExact } else { Collation::AskedInsensitive },
-                )
+                let rules = self.named_collation(last_name(collation)?)?;
+                self.collated(&self.text(&value)?, Collation::of_clause(rules))
             }
             Expr::Subquery(query) => {
                 let rows = self.query(query)?;
@@ -299,7 +297,7 @@ impl Translator<'_> {
     }
 
     fn cast(&self, value: &Value, ty: &DataType) -> Result<Value> {
-        let text = Class::Text(Collation::Insensitive);
+        let text = Class::Text(Collation::of_column(Rules::Insensitive));
         match ty {
             DataType::Char(None) => self.text(value)?.map("#0::text", text),
             DataType::Char(Some(ast::CharacterLength::IntegerLength { length, .. })) => {

@@ -1,13 +1,16 @@
 //! FROM clauses, and the names that they bring into scope.
 
+use super::collation::Rules;
+use super::marks::Mark;
 use super::query::Rows;
 use super::relation::{self, is_same_name, last_name, unknown_column};
-use super::value::{COLLATION, Class, Origin, Value, quoted};
+use super::value::{Class, Origin, Value, quoted};
 use super::{Translator, refusal, refuse_if};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use sqlparser::ast::{self, BinaryOperator, Ident, JoinConstraint, JoinOperator, TableFactor};
+use std::sync::Arc;
 
 #[derive(Clone)]
 pub(super) struct Named {
@@ -39,6 +42,15 @@ pub(super) struct Scope {
     pub(super) windows: Vec<ast::NamedWindowDefinition>,
     /// What `VALUES(name)` stands for in an upsert.
     pub(super) proposed: Vec<Named>,
+}
+
+/// The column of a table that a value is, for CREATE TABLE … SELECT.
+#[derive(Clone)]
+pub(super) struct SourceColumn {
+    pub(super) table: Arc<Table>,
+    pub(super) ordinal: usize,
+    /// An outer join may make it NULL.
+    pub(super) is_optional: bool,
 }
 
 /// A table of a WITH clause.
@@ -195,6 +207,16 @@ impl Translator<'_> {
         for join in &table.joins {
             let (keyword, constraint) = join_kind(&join.join_operator).ok_or_else(|| refusal(join))?;
             let (right_sql, right) = self.factor(&join.relation)?;
+            let optional = match keyword {
+                "LEFT JOIN" => right.relations.as_slice(),
+                "RIGHT JOIN" => &scope.relations,
+                _ => &[],
+            };
+            for column in optional.iter().flat_map(|relation| &relation.columns) {
+                if let Some(source) = self.source_columns.get_mut(&column.value.sql) {
+                    source.is_optional = true;
+                }
+            }
             let condition = self.join(&mut scope, right, constraint, keyword == "RIGHT JOIN")?;
             sql += &format!(" {keyword} {right_sql} ON {condition}");
         }
@@ -273,7 +295,18 @@ impl Translator<'_> {
     pub(super) fn derived(&mut self, rows: Rows, name: &str) -> (String, Relation) {
         let alias = self.new_alias();
         let sql = format!("({}) AS {alias}({})", rows.sql, numbers(rows.columns.len()));
-        (sql, Relation { name: name.to_owned(), columns: numbered(&rows.columns, &alias), alias })
+        (sql, Relation { name: name.to_owned(), columns: self.renumbered(&rows.columns, &alias), alias })
+    }
+
+    /// [`numbered`] columns, which keep their sources.
+    fn renumbered(&mut self, inner: &[Named], alias: &str) -> Vec<Named> {
+        let outer = numbered(inner, alias);
+        for (inner, outer) in inner.iter().zip(&outer) {
+            if let Some(source) = self.source_columns.get(&inner.value.sql).cloned() {
+                self.source_columns.insert(outer.value.sql.clone(), source);
+            }
+        }
+        outer
     }
 
     fn named(&mut self, name: &ast::ObjectName) -> Result<(String, Relation)> {
@@ -286,7 +319,7 @@ impl Translator<'_> {
         let common =
             self.common_tables.iter().rev().find(|common| name.0.len() == 1 && common.name == written.name);
         let (source, columns) = match common {
-            Some(common) => (common.alias.clone(), numbered(&common.columns, &alias)),
+            Some(common) => (common.alias.clone(), self.renumbered(&common.columns.clone(), &alias)),
             None => {
                 let stored = self.find(written).ok_or_else(|| self.unknown_table(written))?;
                 (relation::sql_name(self.catalog, &stored), self.stored_columns(&stored, &alias))
@@ -296,17 +329,29 @@ impl Translator<'_> {
     }
 
     /// The columns of a table or a view, as those of `alias`.
-    pub(super) fn stored_columns(&self, stored: &str, alias: &str) -> Vec<Named> {
-        let Some(view) = self.catalog.view(stored) else {
-            return self.catalog.table(stored).map_or_else(Vec::new, |table| table_columns(table, alias));
+    fn stored_columns(&mut self, stored: &str, alias: &str) -> Vec<Named> {
+        let catalog = self.catalog;
+        let Some(view) = catalog.view(stored) else {
+            let Some(table) = catalog.table(stored) else { return Vec::new() };
+            self.used_tables.insert(table.id.0);
+            let columns = table_columns(table, alias);
+            for ((ordinal, _), column) in table.visible().zip(&columns).filter(|_| self.is_definition) {
+                let source = SourceColumn { table: table.clone(), ordinal, is_optional: false };
+                self.source_columns.insert(column.value.sql.clone(), source);
+            }
+            return columns;
         };
+        self.used_tables.insert(view.id);
         let columns = view.columns.iter().enumerate().map(|(ordinal, column)| {
             let mark = self.column_comment(view.id, ordinal).unwrap_or_default();
-            let class = match (relation::class_of_type(column.ty, mark == COLLATION), mark.parse()) {
+            let class = match (
+                relation::class_of_type(column.ty, Rules::named(mark).unwrap_or(Rules::Exact)),
+                mark.parse(),
+            ) {
                 (Class::Numeric, Ok(scale)) => Class::decimal(scale),
                 (Class::DateTime { .. }, Ok(precision)) => Class::DateTime { precision },
                 (Class::Time { .. }, Ok(precision)) => Class::Time { precision },
-                (Class::Integer, _) if mark == relation::Mark::NotNegative.words() => Class::Unsigned,
+                (Class::Integer, _) if mark == Mark::NotNegative.words() => Class::Unsigned,
                 (class, _) => class,
             };
             Named {

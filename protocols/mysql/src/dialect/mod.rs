@@ -3,12 +3,15 @@
 //!
 //! - MYSQL4: only what is listed here is translated. Anything else is refused, so no construct gets PostgreSQL's meaning by default.
 
+mod collation;
 mod convert;
+mod counter;
 mod define;
 mod expression;
 mod from;
 mod functions;
 mod insert;
+mod marks;
 mod operators;
 mod parse;
 mod query;
@@ -21,7 +24,7 @@ mod value;
 use crate::sql::lexer::Token;
 use crate::sql::variables::Context;
 use crate::sql::{self, Command, Parser, Translated};
-use from::{CommonTable, Scope};
+use from::{CommonTable, Scope, SourceColumn};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
@@ -29,7 +32,8 @@ use parse::Source;
 pub(crate) use session::{ForeignKey, Given, Session, Setting};
 use sqlparser::ast::{self, Statement};
 use std::cell::Cell;
-pub(crate) use value::COLLATION;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Which SQL the port speaks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -65,8 +69,10 @@ const COMMON: &[&str] = &[
 /// A translated statement.
 pub(crate) struct Plan {
     pub(crate) action: Action,
-    /// It needs [`COLLATION`], which the database does not have yet.
-    pub(crate) lacks_collation: bool,
+    /// The statements that create the collations which it needs, and the database does not have yet.
+    pub(crate) missing_collations: Vec<String>,
+    /// The ids of the tables and views that it reads or changes.
+    pub(crate) used_tables: BTreeSet<u32>,
     pub(crate) warnings: Vec<Error>,
 }
 
@@ -88,14 +94,11 @@ pub(crate) struct Script {
     pub(crate) steps: Vec<Step>,
     /// It is a definition, so it commits the open transaction and itself.
     pub(crate) commits: bool,
-    /// What the client hears if no id is generated.
-    pub(crate) given_id: i64,
-    /// Only the engine learns which of its ids are generated, so LAST_INSERT_ID() must not give an earlier one.
-    pub(crate) hides_ids: bool,
     /// What replaces [`Session::waiting_keys`] once it has succeeded.
     pub(crate) waiting_keys: Option<Vec<ForeignKey>>,
 }
 
+#[derive(Clone)]
 pub(crate) enum Step {
     /// Its result means nothing to the client.
     Run(String),
@@ -105,8 +108,24 @@ pub(crate) enum Step {
     Replace { deletions: Vec<String>, insert: String },
     /// A [`Step::Count`] of the first case whose probe gives a row, or of `otherwise`.
     Choose { cases: Vec<Case>, otherwise: String },
+    /// What the client hears if no id is generated.
+    GivenId(i64),
+    /// The query gives texts. For each batch of its rows, `next` says what to do.
+    Then { query: String, next: Arc<Continuation> },
 }
 
+pub(crate) type Continuation = dyn Fn(&[Vec<Option<String>>]) -> Result<Vec<Step>> + Send + Sync;
+
+impl Step {
+    fn then(
+        query: String,
+        next: impl Fn(&[Vec<Option<String>>]) -> Result<Vec<Step>> + Send + Sync + 'static,
+    ) -> Step {
+        Step::Then { query, next: Arc::new(next) }
+    }
+}
+
+#[derive(Clone)]
 pub(crate) struct Case {
     pub(crate) probe: String,
     pub(crate) sql: String,
@@ -136,6 +155,9 @@ struct Translator<'a> {
     /// The SQL is stored, so it must not hold values of the session.
     is_definition: bool,
     uses_collation: Cell<bool>,
+    used_tables: BTreeSet<u32>,
+    /// By the SQL of values. Only definitions fill it.
+    source_columns: BTreeMap<String, SourceColumn>,
     warnings: Vec<Error>,
 }
 
@@ -159,6 +181,8 @@ pub(crate) fn translate(
         is_strict: false,
         is_definition: false,
         uses_collation: Cell::new(false),
+        used_tables: BTreeSet::new(),
+        source_columns: BTreeMap::new(),
         warnings: Vec::new(),
     };
     let action = match parse::height(tokens)? {
@@ -172,8 +196,14 @@ pub(crate) fn translate(
             corosensei::on_stack(stack, || translator.action(tokens))?
         }
     };
-    let lacks_collation = translator.uses_collation.get() && !relation::has_collation(catalog);
-    Ok(Plan { action, lacks_collation, warnings: translator.warnings })
+    let missing_collations =
+        if translator.uses_collation.get() { collation::missing(catalog) } else { Vec::new() };
+    Ok(Plan {
+        action,
+        missing_collations,
+        used_tables: translator.used_tables,
+        warnings: translator.warnings,
+    })
 }
 
 impl Translator<'_> {
@@ -192,6 +222,12 @@ impl Translator<'_> {
             Parser(tokens).take_any(&["UPDATE IGNORE", "DELETE IGNORE", "LOAD DATA", "GRANT", "REVOKE"])
         {
             return Err(refusal(form));
+        }
+        let mut head = Parser(tokens);
+        if head.take("ALTER TABLE")
+            && let Some(script) = self.table_option(head)?
+        {
+            return Ok(Action::Script(script));
         }
         let mut head = Parser(tokens);
         if head.take_any(COMMON).is_some() {

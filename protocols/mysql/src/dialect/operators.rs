@@ -1,7 +1,8 @@
 //! MySQL's operators on translated operands.
 
+use super::collation::Collation;
 use super::convert::{mismatch, unsigned};
-use super::value::{Class, Collation, SCALE_MAX, Value};
+use super::value::{Class, SCALE_MAX, Value};
 use super::{Translator, refusal, refuse_if};
 use orrery_base::Result;
 use sqlparser::ast::{BinaryOperator as Operator, UnaryOperator};
@@ -151,7 +152,7 @@ impl Translator<'_> {
         if subject.class == Class::Bytes {
             return Err(mismatch(subject.class, "the subject of REGEXP"));
         }
-        let is_exact = Collation::of(&[subject.clone(), pattern.clone()]).is_exact();
+        let is_exact = Collation::of(&[subject.clone(), pattern.clone()]).rules.is_exact();
         let template = if is_exact { "#0 COLLATE pg_c_utf8 ~ #1" } else { "#0 COLLATE pg_c_utf8 ~* #1" };
         Value::of(template, Class::Truth, &[&self.text(subject)?, &portable_pattern(pattern)?])
     }

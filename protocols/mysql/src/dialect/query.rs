@@ -158,6 +158,8 @@ impl Translator<'_> {
         refuse_if(rows.columns.len() != classes.len(), "a set operation of different numbers of columns")?;
         let (from, mut relation) = self.derived(rows, "");
         for (column, class) in relation.columns.iter_mut().zip(classes) {
+            // The other parts of the set operation may have what this column's table forbids.
+            self.source_columns.remove(&column.value.sql);
             let converted = match class {
                 // A bare NULL would be a text.
                 Class::Date if column.value.class == Class::Null => Value::new("NULL::date", *class),

@@ -1,10 +1,12 @@
 //! Describes tables with MySQL's types: SHOW CREATE TABLE, SHOW COLUMNS, SHOW INDEX and `information_schema`. These tell what every role
 //! can read in `pg_catalog`.
 
+use super::collation::Collation;
 use super::define::keys::{Key, PRIMARY, actions, rule};
 use super::from::Named;
+use super::marks::{Mark, table_collation};
 use super::query::Rows;
-use super::relation::{self, Mark, Written};
+use super::relation::{self, Written};
 use super::value::{Class, Value, quoted};
 use super::{Translator, refusal};
 use crate::sql::{Parser, literal};
@@ -25,11 +27,7 @@ impl Listing {
             name: name.trim_start_matches('#').replace('+', " "),
             value: Value::new(
                 "",
-                if name.starts_with('#') {
-                    Class::Integer
-                } else {
-                    Class::Text(super::value::Collation::Exact)
-                },
+                if name.starts_with('#') { Class::Integer } else { Class::Text(Collation::EXACT) },
             ),
         };
         let columns = Vec::from_iter(self.columns.split(' ').map(named));
@@ -103,7 +101,10 @@ impl<'a> Translator<'a> {
                 columns: "Table Create+Table",
                 rows: vec![format!("{}, {}", literal(&name), self.create_statement(table))],
             },
-            "SHOW INDEX" | "SHOW INDEXES" | "SHOW KEYS" => indexes(table),
+            "SHOW INDEX" | "SHOW INDEXES" | "SHOW KEYS" => Listing {
+                columns: "Table #Non_unique Key_name #Seq_in_index Column_name Collation Index_type",
+                rows: index_rows(table, &literal(names::last(&table.name))),
+            },
             _ => self.columns(table, form.contains("FULL")),
         };
         let rows = listing.rows();
@@ -161,7 +162,7 @@ impl<'a> Translator<'a> {
                     .map(|view| format!("{}, 'VIEW', NULL, NULL, 'VIEW'", place(&view.name)));
                 let row = |table: &std::sync::Arc<Table>| {
                     let comment = self.comment(table.id.0, CommentedPart::Whole).unwrap_or_default();
-                    let collation = relation::collation_name(relation::table_collation(table));
+                    let collation = table_collation(table).name();
                     format!(
                         "{}, 'BASE TABLE', 'InnoDB', '{collation}', {}",
                         place(&table.name),
@@ -185,6 +186,10 @@ impl<'a> Translator<'a> {
             "referential_constraints" => Listing {
                 columns: "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA TABLE_NAME CONSTRAINT_NAME UPDATE_RULE DELETE_RULE REFERENCED_TABLE_NAME",
                 rows: tables.flat_map(|table| self.reference_rows(table)).collect(),
+            },
+            "statistics" => Listing {
+                columns: "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME #NON_UNIQUE INDEX_NAME #SEQ_IN_INDEX COLUMN_NAME COLLATION INDEX_TYPE",
+                rows: tables.flat_map(|table| index_rows(table, &place(&table.name))).collect(),
             },
             _ => return Err(refusal(&format!("information_schema.{name}"))),
         };
@@ -290,7 +295,7 @@ impl<'a> Translator<'a> {
                 () => column.generated.as_ref().map_or("", |_| "STORED GENERATED"),
             };
             let class = relation::class_of(table, column);
-            let collation = class.is_text().then(|| relation::collation_name(class.collation()));
+            let collation = class.is_text().then(|| class.collation().rules.name());
             let has_default = column.default.is_some() && extra != "auto_increment";
             let default =
                 if has_default { self.default_text(table, column) } else { "NULL::text".to_owned() };
@@ -314,15 +319,19 @@ impl<'a> Translator<'a> {
     }
 
     fn type_name(&self, table: &Table, column: &Column) -> String {
-        let (class, mark) =
-            (relation::class_of(table, column), Mark::of(table, column).find(|mark| *mark != Mark::OnUpdate));
+        let class = relation::class_of(table, column);
+        let mark = Mark::of(table, column)
+            .find(|mark| !matches!(mark, Mark::OnUpdate | Mark::NotNegative | Mark::Labels(_)));
         let name = match (column.ty, mark) {
             (SqlType::Varchar(Some(length)), Some(Mark::Char)) | (SqlType::Char(Some(length)), _) => {
                 format!("char({length})")
             }
             (SqlType::Varchar(Some(length)), _) => format!("varchar({length})"),
-            (_, Some(mark)) if class.is_integer() => mark.words().to_owned(),
-            (SqlType::Bool, _) => Mark::Boolean.words().to_owned(),
+            (_, Some(mark @ (Mark::FixedFloat | Mark::FixedDouble))) => {
+                column.assigned().to_string().replace("numeric", &mark.words())
+            }
+            (_, Some(mark)) => mark.words().into_owned(),
+            (SqlType::Bool, _) => Mark::Boolean.words().into_owned(),
             (SqlType::Int4, _) => "int".to_owned(),
             (SqlType::Float4, _) => "float".to_owned(),
             (SqlType::Float8, _) => "double".to_owned(),
@@ -337,12 +346,12 @@ impl<'a> Translator<'a> {
             }
             _ => column.assigned().to_string().replace("numeric", "decimal"),
         };
-        if mark == Some(Mark::NotNegative) { name + " unsigned" } else { name }
+        if Mark::NotNegative.is_on(table, column) { name + " unsigned" } else { name }
     }
 
     /// An expression for the text of SHOW CREATE TABLE, in MySQL's layout, which SQLAlchemy parses.
     fn create_statement(&self, table: &'a Table) -> String {
-        let collation = relation::collation_name(relation::table_collation(table));
+        let collation = table_collation(table).name();
         let mut lines =
             Vec::from_iter(self.described(table).iter().map(|described| column_line(described, collation)));
         let list = |names: &mut dyn Iterator<Item = &String>| {
@@ -410,15 +419,11 @@ fn column_line(described: &Described<'_>, of_table: &str) -> String {
     format!("{} || coalesce({default}, {no_default}) || {}", literal(&head), literal(&(extra + &comment)))
 }
 
-fn indexes(table: &Table) -> Listing {
+/// A row for each column of each index. `place` are the expressions that name the table.
+fn index_rows(table: &Table, place: &str) -> Vec<String> {
     let mut rows = Vec::new();
     for key in Key::all_of(table) {
-        let head = format!(
-            "{}, {}, {}",
-            literal(names::last(&table.name)),
-            u8::from(!key.is_unique),
-            literal(&key.name)
-        );
+        let head = format!("{place}, {}, {}", u8::from(!key.is_unique), literal(&key.name));
         rows.extend(
             key.columns
                 .iter()
@@ -426,7 +431,7 @@ fn indexes(table: &Table) -> Listing {
                 .map(|(column, place)| format!("{head}, {place}, {}, 'A', 'BTREE'", literal(column))),
         );
     }
-    Listing { columns: "Table #Non_unique Key_name #Seq_in_index Column_name Collation Index_type", rows }
+    rows
 }
 
 /// The precision of a time, in parentheses unless it is 0.

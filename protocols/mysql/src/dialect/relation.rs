@@ -1,102 +1,17 @@
 //! What the catalog says about a table, in MySQL's terms.
 
-use super::value::{COLLATION, Class, Collation, quoted};
+use super::collation::{Collation, Rules};
+use super::marks::Mark;
+use super::value::{Class, quoted};
 use super::{Translator, refusal};
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::catalog::{Catalog, Column, Table, UserTypeKind, is_visible};
+use orrery_types::catalog::{Catalog, Column, Table, UserTypeKind, quoted_end};
 use orrery_types::{SqlType, names};
 use sqlparser::ast::ObjectName;
 use std::sync::Arc;
 
 /// The longest name that the engine keeps.
-const NAME_BYTES_MAX: usize = 63;
-
-/// What MySQL declares about a column, and the engine has no type for. It is kept as the name of a CHECK constraint on the column, so
-/// that it lasts as long as the column does, and is in every backup and dump.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mark {
-    Boolean,
-    TinyInt,
-    MediumInt,
-    UnsignedTinyInt,
-    UnsignedSmallInt,
-    UnsignedMediumInt,
-    UnsignedInt,
-    UnsignedBigInt,
-    /// An unsigned DECIMAL, FLOAT or DOUBLE.
-    NotNegative,
-    Year,
-    Char,
-    /// BINARY or VARBINARY.
-    Length,
-    OnUpdate,
-    /// An ENUM with a binary collation.
-    ExactLabels,
-}
-
-impl Mark {
-    pub(super) const ALL: [Mark; 14] = [
-        Mark::Boolean,
-        Mark::TinyInt,
-        Mark::MediumInt,
-        Mark::UnsignedTinyInt,
-        Mark::UnsignedSmallInt,
-        Mark::UnsignedMediumInt,
-        Mark::UnsignedInt,
-        Mark::UnsignedBigInt,
-        Mark::NotNegative,
-        Mark::Year,
-        Mark::Char,
-        Mark::Length,
-        Mark::OnUpdate,
-        Mark::ExactLabels,
-    ];
-
-    /// That of an integer type is the type's name.
-    pub(super) fn words(self) -> &'static str {
-        match self {
-            Mark::Boolean => "tinyint(1)",
-            Mark::TinyInt => "tinyint",
-            Mark::MediumInt => "mediumint",
-            Mark::UnsignedTinyInt => "tinyint unsigned",
-            Mark::UnsignedSmallInt => "smallint unsigned",
-            Mark::UnsignedMediumInt => "mediumint unsigned",
-            Mark::UnsignedInt => "int unsigned",
-            Mark::UnsignedBigInt => "bigint unsigned",
-            Mark::NotNegative => "unsigned",
-            Mark::Year => "year",
-            Mark::Char => "char",
-            Mark::Length => "binary",
-            Mark::OnUpdate => "on update",
-            Mark::ExactLabels => "exact labels",
-        }
-    }
-
-    pub(super) fn constraint(self, column: &str) -> String {
-        short_name(&format!("{}: {column}", self.words()))
-    }
-
-    pub(super) fn is_on(self, table: &Table, column: &Column) -> bool {
-        let mut candidates = table.checks.iter().filter(|check| check.name.starts_with(self.words()));
-        candidates.any(|check| check.name == self.constraint(&column.name))
-    }
-
-    pub(super) fn of(table: &Table, column: &Column) -> impl Iterator<Item = Mark> {
-        Mark::ALL.into_iter().filter(|mark| mark.is_on(table, column))
-    }
-}
-
-/// The name of a check that only says that a table's new texts get a binary collation.
-pub(super) const EXACT_TABLE: &str = "collate utf8mb4_0900_bin";
-
-/// That of a table's texts that name none.
-pub(super) fn table_collation(table: &Table) -> Collation {
-    if table.checks.iter().any(|check| check.name == EXACT_TABLE) {
-        Collation::Exact
-    } else {
-        Collation::Insensitive
-    }
-}
+pub(super) const NAME_BYTES_MAX: usize = 63;
 
 /// A name that the engine keeps whole. A long one ends in a hash, so that different names stay different.
 pub(super) fn short_name(name: &str) -> String {
@@ -124,34 +39,38 @@ pub(super) fn shown_index_name(stored: &str) -> &str {
 
 pub(super) fn class_of(table: &Table, column: &Column) -> Class {
     let precision = column.modifier.and_then(orrery_types::Typmod::digits).map_or(6, |digits| digits as u8);
-    let is_insensitive = column.declared.collation.as_deref() == Some(COLLATION);
-    match class_of_type(column.assigned(), is_insensitive) {
-        Class::Integer if Mark::of(table, column).any(|mark| mark.words().ends_with("unsigned")) => {
-            Class::Unsigned
+    let rules = column.declared.collation.as_deref().and_then(Rules::named).unwrap_or(Rules::Exact);
+    match class_of_type(column.assigned(), rules) {
+        Class::Integer if Mark::of(table, column).any(Mark::is_unsigned_integer) => Class::Unsigned,
+        Class::Enum { id, .. } => {
+            let of_labels = |mark| if let Mark::Labels(rules) = mark { Some(rules) } else { None };
+            Class::Enum {
+                id,
+                rules: Mark::of(table, column).find_map(of_labels).unwrap_or(Rules::Insensitive),
+            }
         }
-        Class::Enum { id, .. } => Class::Enum { id, is_exact: Mark::ExactLabels.is_on(table, column) },
         Class::DateTime { .. } => Class::DateTime { precision },
         Class::Time { .. } => Class::Time { precision },
         class => class,
     }
 }
 
-pub(super) fn class_of_type(ty: SqlType, is_insensitive: bool) -> Class {
+pub(super) fn class_of_type(ty: SqlType, rules: Rules) -> Class {
     match ty {
         SqlType::Bool => Class::Truth,
         SqlType::Int2 | SqlType::Int4 | SqlType::Int8 => Class::Integer,
         SqlType::Float4 => Class::Float,
         SqlType::Float8 => Class::Double,
         SqlType::Decimal { scale, .. } => Class::decimal(scale),
-        SqlType::Typmod(modifier) => match (class_of_type(ty.base(), false), modifier.parts()) {
+        SqlType::Typmod(modifier) => match (class_of_type(ty.base(), rules), modifier.parts()) {
             (Class::Numeric, (_, _, scale @ 0..=30)) => Class::decimal(scale as u8),
             (class, _) => class,
         },
         SqlType::Numeric => Class::Numeric,
         SqlType::Text | SqlType::Varchar(_) | SqlType::Char(_) | SqlType::Name => {
-            Class::Text(if is_insensitive { Collation::Insensitive } else { Collation::Exact })
+            Class::Text(Collation::of_column(rules))
         }
-        SqlType::Enum(id) => Class::Enum { id, is_exact: !is_insensitive },
+        SqlType::Enum(id) => Class::Enum { id, rules },
         SqlType::Bytea => Class::Bytes,
         SqlType::Date => Class::Date,
         SqlType::Timestamp | SqlType::Timestamptz => Class::DateTime { precision: 6 },
@@ -169,15 +88,15 @@ pub(super) fn enumeration(catalog: &Catalog, id: u32) -> Result<(String, &[Strin
     }
 }
 
-pub(super) fn collation_name(collation: Collation) -> &'static str {
-    if collation.is_exact() { "utf8mb4_0900_bin" } else { COLLATION }
-}
-
-pub(super) fn has_collation(catalog: &Catalog) -> bool {
-    catalog
-        .text_objects
-        .values()
-        .any(|object| names::last(&object.name) == COLLATION && is_visible(catalog, &object.name))
+/// The text of a column's default, if that is a constant.
+pub(super) fn constant_default(column: &Column) -> Option<String> {
+    let code = column.default.as_ref()?.code();
+    if !code.starts_with('\'') {
+        return code.parse::<f64>().is_ok().then(|| code.to_owned());
+    }
+    let (constant, cast) = code.split_at(quoted_end(code.as_bytes(), 0));
+    let is_cast = |character: char| character.is_alphanumeric() || ":\\ (),".contains(character);
+    cast.chars().all(is_cast).then(|| constant[1..constant.len() - 1].replace("''", "'"))
 }
 
 /// How the engine's SQL names what is stored under `stored`.
@@ -304,22 +223,5 @@ impl<'a> Translator<'a> {
 
     pub(super) fn name_of(&self, table: &Table) -> String {
         sql_name(self.catalog, &table.name)
-    }
-
-    /// The collation that stands in for one of MySQL's, with a warning if it differs.
-    pub(super) fn named_collation(&mut self, name: &str) -> Result<Collation> {
-        let name = name.to_ascii_lowercase();
-        let (collation, used) = match name.rsplit('_').next() {
-            Some("bin") => (Collation::Exact, "utf8mb4_0900_bin"),
-            Some("ci") if !name.ends_with("_as_ci") => (Collation::Insensitive, COLLATION),
-            _ => return Err(refusal(&format!("the collation {name}"))),
-        };
-        if name != used {
-            let message = format!(
-                "{used} is used for {name}: trailing spaces count, and no language has rules of its own"
-            );
-            self.warnings.push(Error::new(SqlState::WARNING, message));
-        }
-        Ok(collation)
     }
 }

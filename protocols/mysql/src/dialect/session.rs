@@ -1,8 +1,9 @@
 //! What a connection remembers in MySQL's dialect, and the statements that change it: SET and LOCK TABLES.
 
+use super::collation::Rules;
 use super::parse::user_variable_name;
 use super::relation::Written;
-use super::value::{COLLATION, Class, Value};
+use super::value::{Class, Value};
 use super::{Action, TableLock, Translator, refusal, refuse_if};
 use crate::sql::lexer::{Kind, Token};
 use crate::sql::{Parser, variables};
@@ -81,7 +82,7 @@ impl Session {
         let default = match name {
             "sql_mode" => SQL_MODE,
             "foreign_key_checks" | "unique_checks" | "sql_notes" => "1",
-            "collation_connection" | "collation_database" | "collation_server" => COLLATION,
+            "collation_connection" | "collation_database" | "collation_server" => Rules::Insensitive.name(),
             _ => return None,
         };
         Some(self.variables.get(name).map_or(default, String::as_str))
@@ -106,7 +107,7 @@ impl Session {
             "collation_connection" | "collation_database" | "collation_server" => {
                 let collation = value.to_ascii_lowercase();
                 (collation.starts_with("utf8") && collation.ends_with("_ci"))
-                    .then(|| COLLATION.to_owned())
+                    .then(|| Rules::Insensitive.name().to_owned())
                     .ok_or_else(refused)?
             }
             _ => u8::from(parse_bool(value).ok_or_else(refused)?).to_string(),
@@ -257,22 +258,19 @@ impl Translator<'_> {
             let value = parser.next()?.value()?;
             match option {
                 "COLLATE" => {
-                    refuse_if(self.named_collation(&value)?.is_exact(), "a database with a binary collation")?
+                    let rules = self.named_collation(&value)?;
+                    refuse_if(rules.is_exact(), "a database with a binary collation")?;
+                    if rules != Rules::Insensitive {
+                        let message =
+                            format!("a table that names no collation gets {}", Rules::Insensitive.name());
+                        self.warnings.push(Error::new(SqlState::WARNING, message));
+                    }
                 }
                 "ENCRYPTION" => refuse_if(!value.eq_ignore_ascii_case("N"), "ENCRYPTION")?,
-                _ => self.character_set(&value)?,
+                _ => _ = self.character_set(&value)?,
             }
         }
         Ok(Action::CreateDatabase { name, may_exist })
-    }
-
-    /// All texts are stored in UTF-8, which holds those of any character set.
-    pub(super) fn character_set(&mut self, name: &str) -> Result<()> {
-        refuse_if(name.eq_ignore_ascii_case("binary"), "the character set binary")?;
-        if !name.to_ascii_lowercase().starts_with("utf8") {
-            self.warnings.push(Error::new(SqlState::WARNING, format!("utf8mb4 is used for {name}")));
-        }
-        Ok(())
     }
 }
 

@@ -2,20 +2,31 @@
 
 use super::from::{Relation, Scope, join_kind, table_columns};
 use super::functions::time::now;
-use super::relation::{self, Mark, last_name};
+use super::marks::Mark;
+use super::relation::{self, last_name};
 use super::value::{Class, Origin, Value, quoted};
-use super::{Action, Script, Step, Translator, refusal, refuse_if, single};
-use orrery_base::Result;
+use super::{Action, Script, Step, Translator, counter, refusal, refuse_if, single};
+use crate::sql::literal;
+use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::{self, Table};
 use sqlparser::ast::{self, AssignmentTarget, Expr, TableFactor};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The table that a statement changes.
-pub(super) struct Target<'a> {
-    pub(super) table: &'a Table,
+pub(super) struct Target {
+    pub(super) table: Arc<Table>,
     /// Quoted.
     pub(super) name: String,
     pub(super) relation: Relation,
+}
+
+impl Target {
+    /// The step of [`counter::advance`]. `None` without an AUTO_INCREMENT column.
+    pub(super) fn advance_counter(&self, largest: Option<i64>) -> Option<Step> {
+        let column = &self.table.columns[relation::counter(&self.table)?];
+        Some(Step::Run(counter::advance(&self.name, &column.name, largest)))
+    }
 }
 
 /// A translated SET clause.
@@ -49,23 +60,29 @@ pub(super) fn counted(change: &str, returning: &str) -> String {
     )
 }
 
-impl<'a> Translator<'a> {
+impl Translator<'_> {
     pub(super) fn target(
         &mut self,
         name: &ast::ObjectName,
         alias: Option<&ast::TableAlias>,
-    ) -> Result<Target<'a>> {
+    ) -> Result<Target> {
         let written = self.written(name)?;
         let (table, own_alias) = (self.table(written)?, self.new_alias());
+        if self.session.locks.iter().any(|lock| lock.id == table.id.0 && !lock.is_exclusive) {
+            let message =
+                format!("Table '{}' was locked with a READ lock and can't be updated", written.name);
+            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        self.used_tables.insert(table.id.0);
         let relation = Relation {
             name: alias.map_or(written.name, |alias| &alias.name.value).to_owned(),
             columns: table_columns(table, &own_alias),
             alias: own_alias,
         };
-        Ok(Target { table, name: self.name_of(table), relation })
+        Ok(Target { table: table.clone(), name: self.name_of(table), relation })
     }
 
-    fn target_of(&mut self, factor: &TableFactor) -> Result<Target<'a>> {
+    fn target_of(&mut self, factor: &TableFactor) -> Result<Target> {
         match factor {
             TableFactor::Table { name, alias, args: None, partitions, .. } if partitions.is_empty() => {
                 self.target(name, alias.as_ref())
@@ -102,53 +119,59 @@ impl<'a> Translator<'a> {
             &update.order_by,
             update.limit.as_ref(),
         )?);
+        let order = self.order(&update.order_by)?;
         let assignments = self.assignments(&target, &update.assignments, joined.is_empty())?;
-        self.check_cascades(target.table, |key| {
-            key.target_columns
-                .iter()
-                .any(|column| assignments.columns.contains(column))
-                .then_some(key.on_update)
+        let is_assigned = |ordinal: &usize| assignments.columns.contains(ordinal);
+        self.check_cascades(&target.table, |key| {
+            key.target_columns.iter().any(is_assigned).then_some(key.on_update)
         })?;
         let from = if joined.is_empty() { String::new() } else { format!(" FROM {}", joined.join(", ")) };
-        let sql = format!(
-            "UPDATE {} AS {} SET {}{from} WHERE {}",
-            target.name,
-            target.relation.alias,
-            assignments.sql,
-            conditions.join(" AND ")
+        let head = format!(
+            "UPDATE {} AS {} SET {}{from} WHERE ",
+            target.name, target.relation.alias, assignments.sql
         );
-        let moves_counter =
-            relation::counter(target.table).is_some_and(|counter| assignments.columns.contains(&counter));
-        if self.session.counts_found_rows && !moves_counter {
-            return Ok(single(sql));
+        let condition = conditions.join(" AND ");
+        let moves_counter = relation::counter(&target.table).is_some_and(|counter| is_assigned(&counter));
+        // The order only matters where one row frees a key for the next, as in `SET place = place + 1 ORDER BY place DESC`.
+        let is_ordered = !order.is_empty()
+            && joined.is_empty()
+            && relation::unique_keys(&target.table)?.iter().flatten().any(is_assigned);
+        if self.session.counts_found_rows && !moves_counter && !is_ordered {
+            return Ok(single(head + &condition));
         }
         let weight = if self.session.counts_found_rows {
             "true".to_owned()
         } else {
-            assignments.has_changed(target.table)
+            assignments.has_changed(&target.table)
         };
-        let mut steps = vec![Step::Count(counted(&sql, &format!("({weight})::int, NULL, NULL")))];
-        steps.extend(self.advance_counter(target.table, None).filter(|_| moves_counter));
+        let step = move |condition: &str| {
+            Step::Count(counted(&format!("{head}{condition}"), &format!("({weight})::int, NULL, NULL")))
+        };
+        let mut steps = vec![if is_ordered {
+            each_in_order(&target, &condition, &order, step)
+        } else {
+            step(&condition)
+        }];
+        steps.extend(target.advance_counter(None).filter(|_| moves_counter));
         Ok(Action::Script(Script { steps, ..Script::default() }))
     }
 
     /// The condition for the rows of a WHERE, ORDER BY and LIMIT. The innermost scope has the target.
     fn chosen(
         &mut self,
-        target: &Target<'_>,
+        target: &Target,
         filter: Option<&Expr>,
         order: &[ast::OrderByExpr],
         limit: Option<&Expr>,
     ) -> Result<String> {
-        let condition = filter.map_or(Ok("true".to_owned()), |filter| {
-            Ok::<_, orrery_base::Error>(self.condition(filter)?.sql)
-        })?;
+        let condition =
+            filter.map_or(Ok("true".to_owned()), |filter| Ok::<_, Error>(self.condition(filter)?.sql))?;
         if limit.is_none() {
             return Ok(condition);
         }
         // The subquery uses the target's alias again, so the translated expressions mean its own rows.
         let (key, order, limit) = (
-            row_key(target.table, &target.relation.alias),
+            row_key(&target.table, &target.relation.alias),
             self.order(order)?,
             self.row_count("LIMIT", limit)?,
         );
@@ -161,11 +184,11 @@ impl<'a> Translator<'a> {
     /// Without a join MySQL assigns `in_order`, so a value sees the assignments before it. The innermost scope has the target.
     pub(super) fn assignments(
         &mut self,
-        target: &Target<'_>,
+        target: &Target,
         assignments: &[ast::Assignment],
         in_order: bool,
     ) -> Result<Assignments> {
-        let table = target.table;
+        let table = &target.table;
         let mut values = BTreeMap::new();
         for assignment in assignments {
             let AssignmentTarget::ColumnName(name) = &assignment.target else {
@@ -179,8 +202,7 @@ impl<'a> Translator<'a> {
             let ordinal = relation::ordinal(table, last_name(name)?)?;
             let column = &table.columns[ordinal];
             let value = match is_default(&assignment.value) {
-                // A later assignment cannot read it.
-                true => Value { origin: Origin::Volatile, ..Value::new("DEFAULT", Class::Other) },
+                true => default_of(target, column)?,
                 false => {
                     self.expression(&assignment.value).and_then(|value| self.stored(&value, table, column))?
                 }
@@ -233,7 +255,7 @@ impl<'a> Translator<'a> {
     }
 
     /// Whether any of the assigned values differs from the column's present one.
-    fn changes(&self, target: &Target<'_>, values: &BTreeMap<usize, Value>) -> Result<String> {
+    fn changes(&self, target: &Target, values: &BTreeMap<usize, Value>) -> Result<String> {
         let mut differences = Vec::new();
         for (&ordinal, value) in values {
             let old = Value::new(
@@ -273,7 +295,7 @@ impl<'a> Translator<'a> {
             }
             _ => return Err(refusal("DELETE from several tables")),
         };
-        self.check_cascades(target.table, |key| Some(key.on_delete))?;
+        self.check_cascades(&target.table, |key| Some(key.on_delete))?;
         Ok(single(format!("DELETE FROM {} AS {} WHERE {condition}", target.name, target.relation.alias)))
     }
 
@@ -283,7 +305,7 @@ impl<'a> Translator<'a> {
         name: &str,
         from: &[ast::TableWithJoins],
         filter: Option<&Expr>,
-    ) -> Result<(Target<'a>, String)> {
+    ) -> Result<(Target, String)> {
         self.is_strict = true;
         let mut factors = from.iter().flat_map(|table| {
             [&table.relation].into_iter().chain(table.joins.iter().map(|join| &join.relation))
@@ -299,7 +321,7 @@ impl<'a> Translator<'a> {
         let found =
             scope.relations.iter().find(|relation| relation.name == name).ok_or_else(|| refusal(name))?;
         let (outer, inner) =
-            (row_key(target.table, &target.relation.alias), row_key(target.table, &found.alias));
+            (row_key(&target.table, &target.relation.alias), row_key(&target.table, &found.alias));
         self.scopes.push(scope);
         let condition = self.chosen(&target, filter, &[], None)?;
         Ok((target, format!("({outer}) IN (SELECT {inner} FROM {tables} WHERE {condition})")))
@@ -327,13 +349,63 @@ impl<'a> Translator<'a> {
     }
 }
 
+/// The value of `SET column = DEFAULT`.
+fn default_of(target: &Target, column: &catalog::Column) -> Result<Value> {
+    let class = relation::class_of(&target.table, column);
+    let is_filled = column.identity.is_some() || column.generated.is_some() || column.domain.is_some();
+    match relation::constant_default(column) {
+        // The other branch gives the constant the column's type.
+        Some(constant) => Value::of(
+            "CASE WHEN true THEN #0 ELSE #1 END",
+            class,
+            &[
+                &Value::text(&constant),
+                &Value::new(format!("{}.{}", target.relation.alias, quoted(&column.name)), class),
+            ],
+        ),
+        None if column.default.is_none() && !is_filled => Ok(Value::null()),
+        // A later assignment cannot read it.
+        None => Ok(Value { origin: Origin::Volatile, ..Value::new("DEFAULT", Class::Other) }),
+    }
+}
+
+/// A step that changes the rows which meet `condition` one after the other. `change` takes the condition for one row.
+fn each_in_order(
+    target: &Target,
+    condition: &str,
+    order: &str,
+    change: impl Fn(&str) -> Step + Send + Sync + 'static,
+) -> Step {
+    let key = key_columns(&target.table, &target.relation.alias);
+    let texts =
+        Vec::from_iter(key.iter().enumerate().map(|(index, column)| format!("{column}::text AS c{index}")));
+    let query = format!(
+        "SELECT {} FROM {} AS {} WHERE {condition}{order} FOR UPDATE",
+        texts.join(", "),
+        target.name,
+        target.relation.alias
+    );
+    Step::then(query, move |rows| {
+        let step = |row: &Vec<Option<String>>| {
+            let equalities = key
+                .iter()
+                .zip(row.iter().flatten())
+                .map(|(column, text)| format!("{column} = {}", literal(text)));
+            change(&Vec::from_iter(equalities).join(" AND "))
+        };
+        Ok(rows.iter().map(step).collect())
+    })
+}
+
 /// The columns that tell the rows of `alias` apart.
+fn key_columns(table: &Table, alias: &str) -> Vec<String> {
+    let ordinals = table.identifying_columns();
+    if ordinals.is_empty() {
+        return vec![format!("{alias}.ctid")];
+    }
+    ordinals.into_iter().map(|ordinal| format!("{alias}.{}", quoted(&table.columns[ordinal].name))).collect()
+}
+
 fn row_key(table: &Table, alias: &str) -> String {
-    let names = table
-        .identifying_columns()
-        .into_iter()
-        .map(|ordinal| format!("{alias}.{}", quoted(&table.columns[ordinal].name)));
-    Some(Vec::from_iter(names).join(", "))
-        .filter(|key| !key.is_empty())
-        .unwrap_or_else(|| format!("{alias}.ctid"))
+    key_columns(table, alias).join(", ")
 }

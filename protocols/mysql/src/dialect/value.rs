@@ -1,5 +1,6 @@
 //! A translated expression with its type in MySQL.
 
+use super::collation::{Collation, Rules};
 use super::refusal;
 use crate::sql::{bytea_literal, literal};
 use orrery_base::{Error, Result, SqlState};
@@ -7,8 +8,6 @@ pub(super) use orrery_gateway::served::quote_name as quoted;
 use orrery_types::datum::Datum;
 use orrery_types::text;
 
-/// MySQL's default collation, which ignores case and accents. A database gets it when a statement first needs it.
-pub(crate) const COLLATION: &str = "utf8mb4_0900_ai_ci";
 /// MySQL's limit for the digits after the point.
 pub(super) const SCALE_MAX: u8 = 30;
 /// Some translations repeat an operand, so nesting them multiplies the text.
@@ -40,7 +39,7 @@ pub(super) enum Class {
     /// With the id of its type.
     Enum {
         id: u32,
-        is_exact: bool,
+        rules: Rules,
     },
     Bytes,
     Date,
@@ -54,18 +53,6 @@ pub(super) enum Class {
     Json,
     /// A type that MySQL lacks. It can be selected, stored, and compared with its like or a constant.
     Other,
-}
-
-/// How texts compare. Of two operands the greater decides.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Collation {
-    /// That of constants: insensitive unless a column says otherwise.
-    Default,
-    Insensitive,
-    Exact,
-    /// With a COLLATE clause.
-    AskedInsensitive,
-    AskedExact,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,7 +75,7 @@ pub(crate) struct Value {
 }
 
 impl Class {
-    pub(super) const TEXT: Class = Class::Text(Collation::Default);
+    pub(super) const TEXT: Class = Class::Text(Collation::DEFAULT);
 
     pub(super) const fn decimal(scale: u8) -> Class {
         Class::Decimal { shown: scale, held: scale }
@@ -130,21 +117,10 @@ impl Class {
     pub(super) fn collation(self) -> Collation {
         match self {
             Class::Text(collation) => collation,
-            Class::Enum { is_exact: true, .. } => Collation::Exact,
-            Class::Enum { .. } => Collation::Insensitive,
-            Class::Json | Class::Bytes => Collation::Exact,
-            _ => Collation::Default,
+            Class::Enum { rules, .. } => Collation::of_column(rules),
+            Class::Json | Class::Bytes => Collation::EXACT,
+            _ => Collation::DEFAULT,
         }
-    }
-}
-
-impl Collation {
-    pub(super) fn of(values: &[Value]) -> Collation {
-        values.iter().map(|value| value.class.collation()).max().unwrap_or(Collation::Default)
-    }
-
-    pub(super) fn is_exact(self) -> bool {
-        matches!(self, Collation::Exact | Collation::AskedExact)
     }
 }
 

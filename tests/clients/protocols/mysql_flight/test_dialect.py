@@ -179,6 +179,9 @@ def test_ids_and_counts_are_mariadbs(db, login, mariadb):
             "INSERT INTO n (name) VALUES ('c') ON DUPLICATE KEY UPDATE id = LAST_INSERT_ID(id), hits = 8",
             "INSERT INTO n (name) VALUES ('c') ON DUPLICATE KEY UPDATE id = 90",
             "INSERT INTO n (id, name) SELECT NULL, 'h'",
+            "INSERT INTO n (id, name) VALUES (IF(0, 5, NULL), 'j')",
+            "INSERT INTO n (id, name) VALUES (100 + 1, 'k')",
+            "INSERT INTO n (id, name) SELECT 200, 'l' UNION ALL SELECT NULL, 'm'",
             "DELETE FROM n WHERE id > 2",
             "ALTER TABLE n AUTO_INCREMENT = 5",
             "INSERT INTO n (name) VALUES ('i')",
@@ -246,6 +249,35 @@ CASES = [
     r"SELECT 'É' REGEXP 'é', 'é' REGEXP '^[[:alpha:]]$', 'a\nb' REGEXP '^[^x]+$', 'a\n' REGEXP 'a$', 'a\nb' REGEXP 'a.b',"
     "'.' REGEXP '[].$]'",
     r"SET @`q` = 4, @x = 1 / 3; SELECT UPPER('straße'), LOWER('ΟΔΟΣ'), @q, @x = 0.333333333, '\n1' + 0",
+    "CREATE TABLE c (a varchar(5) UNIQUE, b varchar(5) COLLATE utf8mb4_bin, l varchar(5) CHARACTER SET latin1)"
+    "COLLATE utf8mb4_unicode_ci;"
+    "INSERT IGNORE INTO c VALUES ('a', 'a ', 'x'), ('A ', 'b', 'x'), ('b ', 'a', 'x '), ('c', 'A', NULL);"
+    "SELECT a, a = 'B', a LIKE 'b', a LIKE 'B ', b = 'a', b LIKE 'a', l = 'X', INSTR(a, 'a '),"
+    "(SELECT COUNT(DISTINCT b) FROM c) FROM c ORDER BY b, a",
+    "SELECT 'Straße' LIKE 'strasse', 'æ' LIKE 'ae', 'Straße' LIKE 'STRA_E', 'Émil' LIKE '%emi%', 'a' LIKE '％', LOCATE('SS', 'Straße')",
+    "CREATE TABLE c (id int unsigned AUTO_INCREMENT PRIMARY KEY, u int NOT NULL DEFAULT 4, k char(3), p decimal(5,2) DEFAULT 1.5);"
+    "CREATE TABLE d SELECT c.id, c.u AS v, c.k, c.p, e.u FROM c LEFT JOIN (SELECT * FROM c) AS e ON e.id = c.id;"
+    "INSERT INTO d (k, u) VALUES ('a ', NULL); SELECT * FROM d",
+    "CREATE TABLE c (id int AUTO_INCREMENT PRIMARY KEY, k char(3) UNIQUE DEFAULT 'x'); INSERT INTO c VALUES (7, 'a');"
+    "CREATE TABLE d LIKE c; ALTER TABLE d COMMENT = 'a copy'; ALTER TABLE d ENGINE = InnoDB; INSERT IGNORE INTO d (k) VALUES ('b '), ('B');"
+    "SELECT id, k, index_name FROM d, information_schema.statistics WHERE table_name = 'd' AND seq_in_index = 1 ORDER BY index_name = 'k'",
+    "CREATE TABLE c (a float(7,2), b double(8,2) unsigned, f float, k binary(3), t tinytext, l longblob, v varbinary(9));"
+    "INSERT INTO c (a, b, f, k) VALUES (1.005, 0.125, 123456789, 'a'); SELECT a * 1e0 = 1, b * 1e0, f, k, column_type "
+    "FROM c, information_schema.columns WHERE table_name = 'c' ORDER BY ordinal_position",
+    "CREATE TABLE c (id int PRIMARY KEY, n int); INSERT INTO c VALUES (0, 1), (4, 2); ALTER TABLE c MODIFY id int AUTO_INCREMENT;"
+    "SELECT id > 0 FROM c",
+    "CREATE TABLE c (n int DEFAULT 4, s varchar(5) DEFAULT 'it''s', k int, at datetime ON UPDATE CURRENT_TIMESTAMP);"
+    "INSERT INTO c (at) VALUES ('2020-01-01'); UPDATE c SET n = DEFAULT, s = DEFAULT, k = DEFAULT; SELECT * FROM c",
+    "CREATE TABLE c (place int UNIQUE, s varchar(5)); INSERT INTO c VALUES (1, 'a'), (2, 'b'), (3, 'c');"
+    "UPDATE c SET place = place + 1 WHERE place > 1 ORDER BY place DESC; SELECT * FROM c ORDER BY place",
+    "CREATE TABLE c (k varchar(5) PRIMARY KEY, n int, b blob, at datetime(3)); CREATE TABLE d (k varchar(5), n int);"
+    "INSERT INTO d WITH RECURSIVE r AS (SELECT 1 AS n UNION ALL SELECT n + 1 FROM r WHERE n < 128)"
+    "SELECT IF(n % 3, 'it''s', n % 2), n FROM r;"
+    "INSERT INTO c SELECT k, n, x'00ff', '2024-01-02 03:04:05.678' FROM d ON DUPLICATE KEY UPDATE c.n = c.n + VALUES(n);"
+    "REPLACE INTO c (k, n) SELECT k, n + 1 FROM c WHERE k = '0'; SELECT * FROM c ORDER BY k",
+    "CREATE TABLE c (a int, s varchar(5)); INSERT INTO c VALUES (1, 'a'), (1, 'A'), (1, 'b'), (NULL, 'c');"
+    "SELECT COUNT(DISTINCT a, s) FROM c",
+    "CREATE TABLE c (id int unsigned); INSERT INTO c VALUES (0); CREATE VIEW v AS SELECT id FROM c; SELECT id + 1 FROM v",
 ]
 
 
@@ -294,6 +326,39 @@ def test_lock_tables_keeps_others_out_across_commits(db, login):
     with ThreadPoolExecutor() as pool:
         list(pool.map(add, range(3)))
     assert rows(db, "SELECT hits FROM n") == [(30,)]
+
+
+def test_no_statement_gets_in_between_the_changes_of_a_locked_table(db, login):
+    script(db, "CREATE TABLE n (hits int)", "CREATE VIEW v AS SELECT * FROM n", "INSERT INTO n VALUES (0)", "LOCK TABLES n WRITE")
+    with ThreadPoolExecutor() as pool:
+        readers = [pool.submit(rows, pymysql.connect(**login, autocommit=True), f"SELECT hits FROM {name}") for name in ("n", "v")]
+        script(db, "SELECT SLEEP(0.2)", *(f"UPDATE n SET hits = {hits}" for hits in (1, 2, 3)), "UNLOCK TABLES")
+        assert [reader.result() for reader in readers] == [[(3,)], [(3,)]]
+        script(db, "BEGIN", "UPDATE n SET hits = 4")
+        locker = pool.submit(script, pymysql.connect(**login, autocommit=True), "LOCK TABLES n WRITE", "UNLOCK TABLES")
+        script(db, "SELECT SLEEP(0.2)", "UPDATE n SET hits = 5", "COMMIT")
+        locker.result()
+    script(db, "LOCK TABLES n READ")
+    assert "READ lock" in refusal(db, "DELETE FROM n")[1]
+
+
+def test_named_locks(db, login):
+    other = pymysql.connect(**login, autocommit=True)
+    assert rows(db, "SELECT GET_LOCK('migrate', 0)") == [(1,)]
+    assert rows(other, "SELECT GET_LOCK('migrate', 0.1), RELEASE_LOCK('migrate'), RELEASE_LOCK('none')") == [(0, 0, None)]
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(rows, other, "SELECT GET_LOCK('migrate', -1)")
+        assert rows(db, "SELECT RELEASE_LOCK('migrate')") == waiting.result() == [(1,)]
+    assert rows(other, "SELECT RELEASE_LOCK('migrate')") == rows(db, "SELECT GET_LOCK('migrate', 0)") == [(1,)]
+
+
+def test_a_failure_among_the_rows_of_a_query_leaves_the_transaction_usable(db):
+    script(db, "CREATE TABLE n (id int PRIMARY KEY, hits tinyint, note tinytext)", "BEGIN", "INSERT INTO n (id, hits) VALUES (1, 1)")
+    for _ in range(2):
+        assert refusal(db, "REPLACE INTO n (id, hits) SELECT 1, 2 UNION ALL SELECT 2, 300")[0] == 3819
+    assert refusal(db, "UPDATE n SET note = REPEAT('é', 128)")[0] == 3819
+    script(db, "COMMIT")
+    assert rows(db, "SELECT * FROM n") == [(1, 1, None)]
 
 
 @pytest.mark.parametrize(

@@ -1,10 +1,12 @@
 //! ALTER TABLE.
 
 use super::columns::Definition;
-use super::{Draft, keys};
-use crate::dialect::relation::{self, Mark};
+use super::{Draft, is_plain_engine, keys};
+use crate::dialect::marks::Mark;
+use crate::dialect::relation::{self, Written};
 use crate::dialect::value::{Class, Value, quoted};
-use crate::dialect::{ForeignKey, Translator, insert, refusal, refuse_if};
+use crate::dialect::{ForeignKey, Script, Step, Translator, counter, refusal, refuse_if};
+use crate::sql::{Parser, literal};
 use orrery_base::Result;
 use orrery_types::catalog::{Column, Table};
 use sqlparser::ast::{self, AlterColumnOperation, AlterTableOperation as Operation, ColumnOption, DataType};
@@ -48,6 +50,21 @@ impl Translator<'_> {
             }
         }
         Ok(self.finish(draft, waiting))
+    }
+
+    /// What follows ALTER TABLE, if it only sets an option of the table. `sqlparser` does not know these.
+    pub(in crate::dialect) fn table_option(&self, mut parser: Parser<'_>) -> Result<Option<Script>> {
+        let (schema, name) = self.table_name(&mut parser)?;
+        let Some(option) = parser.take_any(&["COMMENT", "ENGINE"]) else { return Ok(None) };
+        parser.take("=");
+        let value = parser.next()?.value()?;
+        parser.end()?;
+        let table = self.name_of(self.table(Written { schema: schema.as_deref(), name: &name })?);
+        let comment = match option {
+            "COMMENT" => Some(Step::Run(format!("COMMENT ON TABLE {table} IS {}", literal(&value)))),
+            _ => refuse_if(!is_plain_engine(&value), &format!("ENGINE = {value}")).map(|()| None)?,
+        };
+        Ok(Some(Script { steps: Vec::from_iter(comment), commits: true, ..Script::default() }))
     }
 
     fn operation(&mut self, operation: &Operation, table: &Table, draft: &mut Draft<'_>) -> Result<()> {
@@ -101,7 +118,7 @@ impl Translator<'_> {
             Operation::AutoIncrement { value, .. } => {
                 let next =
                     self.constant(&value.value)?.constant_integer().ok_or_else(|| refusal(operation))?;
-                let restart = |column: &String| insert::restart_counter(&draft.table.sql(), column, next);
+                let restart = |column: &String| counter::restart(&draft.table.sql(), column, next);
                 draft.after.extend(draft.counter.as_ref().map(restart));
             }
             // These choose how the change is made.
@@ -186,7 +203,14 @@ impl Translator<'_> {
         for action in actions {
             draft.alter(&action);
         }
-        draft.after.extend(new.is_counter.then(|| insert::advance_counter(&draft.table.sql(), name, None)));
+        draft.after.extend(new.is_counter.then(|| counter::advance(&draft.table.sql(), name, None)));
+        if new.is_counter && old.identity.is_none() && !self.session.keeps_zero_ids() {
+            draft.after.push(format!(
+                "UPDATE {} SET {1} = DEFAULT WHERE {1} = 0",
+                draft.table.sql(),
+                new.name
+            ));
+        }
         Ok(())
     }
 }

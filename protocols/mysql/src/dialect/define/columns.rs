@@ -2,11 +2,13 @@
 
 use super::Draft;
 use super::keys::{self, Key};
+use crate::dialect::collation::{Collation, Rules};
 use crate::dialect::convert::iso_class;
 use crate::dialect::expression::decimal_digits;
 use crate::dialect::from::Named;
-use crate::dialect::relation::{self, Mark, Written, last_name};
-use crate::dialect::value::{Class, Collation, Value, quoted};
+use crate::dialect::marks::{Mark, Size};
+use crate::dialect::relation::{self, Written, last_name};
+use crate::dialect::value::{Class, Value, quoted};
 use crate::dialect::{Translator, refusal, refuse_if};
 use crate::sql::literal;
 use orrery_base::{Error, Result, SqlState};
@@ -47,111 +49,116 @@ impl Definition {
 struct Type {
     name: String,
     class: Class,
-    /// What the engine's type does not say, with the condition that the column's values meet. `#` stands for the column.
-    mark: Option<(Mark, String)>,
+    marks: Vec<Mark>,
 }
 
-/// A condition that every row meets, for a mark that only needs to depend on its column.
-const ANYTHING: &str = "# IS NULL OR # IS NOT NULL";
+impl Type {
+    fn new(name: impl Into<String>, class: Class) -> Type {
+        Type { name: name.into(), class, marks: Vec::new() }
+    }
+
+    fn with(mut self, mark: Mark) -> Type {
+        self.marks.push(mark);
+        self
+    }
+}
 
 fn number_type(ty: &DataType) -> Result<Option<Type>> {
-    let plain = |name: &str, class| Type { name: name.to_owned(), class, mark: None };
-    let ranged = |name: &str, mark: Mark, low: i64, high: i64| Type {
-        mark: Some((mark, format!("# BETWEEN {low} AND {high}"))),
-        ..plain(name, if low == 0 { Class::Unsigned } else { Class::Integer })
+    let ranged = |name: &str, mark: Mark| {
+        Type::new(name, if mark.is_unsigned_integer() { Class::Unsigned } else { Class::Integer }).with(mark)
     };
-    let not_negative = |ty: Type| Type { mark: Some((Mark::NotNegative, "# >= 0".to_owned())), ..ty };
     let decimal = |digits| {
-        decimal_digits(digits)
-            .map(|(precision, scale)| plain(&format!("numeric({precision}, {scale})"), Class::decimal(scale)))
+        decimal_digits(digits).map(|(precision, scale)| {
+            Type::new(format!("numeric({precision}, {scale})"), Class::decimal(scale))
+        })
+    };
+    let float = |digits| match digits {
+        &(ExactNumberInfo::None | ExactNumberInfo::Precision(..=24)) => Ok(Type::new("real", Class::Float)),
+        ExactNumberInfo::Precision(_) => Ok(Type::new("float8", Class::Double)),
+        ExactNumberInfo::PrecisionAndScale(..) => decimal(digits).map(|ty| ty.with(Mark::FixedFloat)),
+    };
+    let double = |digits| match digits {
+        &ExactNumberInfo::None => Ok(Type::new("float8", Class::Double)),
+        _ => decimal(digits).map(|ty| ty.with(Mark::FixedDouble)),
     };
     Ok(Some(match ty {
-        DataType::Bool | DataType::Boolean | DataType::TinyInt(Some(1)) => {
-            ranged("smallint", Mark::Boolean, -128, 127)
-        }
-        DataType::TinyInt(_) => ranged("smallint", Mark::TinyInt, -128, 127),
-        DataType::TinyIntUnsigned(_) => ranged("smallint", Mark::UnsignedTinyInt, 0, u8::MAX.into()),
-        DataType::SmallInt(_) => plain("smallint", Class::Integer),
-        DataType::SmallIntUnsigned(_) => ranged("integer", Mark::UnsignedSmallInt, 0, u16::MAX.into()),
-        DataType::MediumInt(_) => ranged("integer", Mark::MediumInt, -(1 << 23), (1 << 23) - 1),
-        DataType::MediumIntUnsigned(_) => ranged("integer", Mark::UnsignedMediumInt, 0, (1 << 24) - 1),
-        DataType::Int(_) | DataType::Integer(_) => plain("integer", Class::Integer),
-        DataType::IntUnsigned(_) | DataType::IntegerUnsigned(_) => {
-            ranged("bigint", Mark::UnsignedInt, 0, u32::MAX.into())
-        }
-        DataType::BigInt(_) => plain("bigint", Class::Integer),
-        DataType::BigIntUnsigned(_) => ranged("bigint", Mark::UnsignedBigInt, 0, i64::MAX),
+        DataType::Bool | DataType::Boolean | DataType::TinyInt(Some(1)) => ranged("smallint", Mark::Boolean),
+        DataType::TinyInt(_) => ranged("smallint", Mark::TinyInt),
+        DataType::TinyIntUnsigned(_) => ranged("smallint", Mark::UnsignedTinyInt),
+        DataType::SmallInt(_) => Type::new("smallint", Class::Integer),
+        DataType::SmallIntUnsigned(_) => ranged("integer", Mark::UnsignedSmallInt),
+        DataType::MediumInt(_) => ranged("integer", Mark::MediumInt),
+        DataType::MediumIntUnsigned(_) => ranged("integer", Mark::UnsignedMediumInt),
+        DataType::Int(_) | DataType::Integer(_) => Type::new("integer", Class::Integer),
+        DataType::IntUnsigned(_) | DataType::IntegerUnsigned(_) => ranged("bigint", Mark::UnsignedInt),
+        DataType::BigInt(_) => Type::new("bigint", Class::Integer),
+        DataType::BigIntUnsigned(_) => ranged("bigint", Mark::UnsignedBigInt),
         DataType::Custom(name, _) if last_name(name)?.eq_ignore_ascii_case("year") => {
-            ranged("smallint", Mark::Year, 1901, 2155)
+            ranged("smallint", Mark::Year)
         }
         DataType::Decimal(digits) | DataType::Dec(digits) | DataType::Numeric(digits) => decimal(digits)?,
-        DataType::DecimalUnsigned(digits) | DataType::DecUnsigned(digits) => not_negative(decimal(digits)?),
-        DataType::Float(ExactNumberInfo::None | ExactNumberInfo::Precision(..=24)) => {
-            plain("real", Class::Float)
+        DataType::DecimalUnsigned(digits) | DataType::DecUnsigned(digits) => {
+            decimal(digits)?.with(Mark::NotNegative)
         }
-        DataType::FloatUnsigned(ExactNumberInfo::None) => not_negative(plain("real", Class::Float)),
-        DataType::Float(ExactNumberInfo::Precision(_))
-        | DataType::Double(ExactNumberInfo::None)
-        | DataType::DoublePrecision
-        | DataType::Real => plain("float8", Class::Double),
-        DataType::DoubleUnsigned(ExactNumberInfo::None) => not_negative(plain("float8", Class::Double)),
-        // These round what they store to so many digits, as a decimal does.
-        DataType::Float(digits) | DataType::Double(digits @ ExactNumberInfo::PrecisionAndScale(..)) => {
-            decimal(digits)?
-        }
-        DataType::FloatUnsigned(digits)
-        | DataType::DoubleUnsigned(digits @ ExactNumberInfo::PrecisionAndScale(..)) => {
-            not_negative(decimal(digits)?)
-        }
+        DataType::Float(digits) => float(digits)?,
+        DataType::FloatUnsigned(digits) => float(digits)?.with(Mark::NotNegative),
+        DataType::DoublePrecision | DataType::Real => Type::new("float8", Class::Double),
+        DataType::Double(digits) => double(digits)?,
+        DataType::DoubleUnsigned(digits) => double(digits)?.with(Mark::NotNegative),
         _ => return Ok(None),
     }))
 }
 
 impl Translator<'_> {
-    fn column_type(&mut self, ty: &DataType, collation: Collation, draft: &mut Draft<'_>) -> Result<Type> {
+    fn column_type(&mut self, ty: &DataType, rules: Rules, draft: &mut Draft<'_>) -> Result<Type> {
         if let Some(number) = number_type(ty)? {
             return Ok(number);
         }
-        let plain = |name: String, class| Type { name, class, mark: None };
         let text = |name: String| {
-            let collation_name = if collation.is_exact() { "\"C\"" } else { self.insensitive() };
-            plain(format!("{name} COLLATE {collation_name}"), Class::Text(collation))
+            Type::new(
+                format!("{name} COLLATE {}", self.collation_sql(rules)),
+                Class::Text(Collation::of_column(rules)),
+            )
         };
-        let bytes = |condition: String| Type {
-            mark: Some((Mark::Length, condition)),
-            ..plain("bytea".to_owned(), Class::Bytes)
-        };
+        let long_text = |size: Size| text("text".to_owned()).with(Mark::Text(size));
+        let bytes = |mark: Mark| Type::new("bytea", Class::Bytes).with(mark);
         let digits = |precision: &Option<u64>| precision.unwrap_or(0).min(6) as u8;
-        let dated =
-            |name: &str, precision: u8| plain(format!("{name}({precision})"), Class::DateTime { precision });
+        let dated = |name: &str, precision: u8| {
+            Type::new(format!("{name}({precision})"), Class::DateTime { precision })
+        };
         Ok(match ty {
             DataType::Varchar(Some(length))
             | DataType::Nvarchar(Some(length))
             | DataType::CharacterVarying(Some(length)) => text(format!("varchar({length})")),
-            DataType::Char(length) | DataType::Character(length) => Type {
-                mark: Some((Mark::Char, ANYTHING.to_owned())),
-                ..text(length.map_or_else(|| "varchar(1)".to_owned(), |length| format!("varchar({length})")))
-            },
-            DataType::TinyText | DataType::Text | DataType::MediumText | DataType::LongText => {
-                text("text".to_owned())
+            DataType::Char(length) | DataType::Character(length) => {
+                text(length.map_or_else(|| "varchar(1)".to_owned(), |length| format!("varchar({length})")))
+                    .with(Mark::Char)
             }
-            DataType::TinyBlob | DataType::Blob(_) | DataType::MediumBlob | DataType::LongBlob => {
-                plain("bytea".to_owned(), Class::Bytes)
+            DataType::TinyText => long_text(Size::Tiny),
+            DataType::Text => long_text(Size::Plain),
+            DataType::MediumText => long_text(Size::Medium),
+            DataType::LongText => long_text(Size::Long),
+            DataType::TinyBlob | DataType::Blob(Some(..0x100)) => bytes(Mark::Blob(Size::Tiny)),
+            DataType::Blob(None | Some(..0x1_0000)) => bytes(Mark::Blob(Size::Plain)),
+            DataType::MediumBlob | DataType::Blob(Some(..0x100_0000)) => bytes(Mark::Blob(Size::Medium)),
+            DataType::LongBlob | DataType::Blob(Some(_)) => bytes(Mark::Blob(Size::Long)),
+            DataType::Binary(length @ (None | Some(..0x100))) => bytes(Mark::Binary(length.unwrap_or(1))),
+            DataType::Varbinary(Some(ast::BinaryLength::IntegerLength { length })) => {
+                bytes(Mark::VarBinary(*length))
             }
-            DataType::Binary(length) => bytes(format!("length(#) = {}", length.unwrap_or(1))),
-            DataType::Varbinary(Some(length)) => bytes(format!("length(#) <= {length}")),
-            DataType::Date => plain("date".to_owned(), Class::Date),
+            DataType::Date => Type::new("date", Class::Date),
             DataType::Datetime(precision) => dated("timestamp", digits(precision)),
             DataType::Timestamp(precision, ast::TimezoneInfo::None) => {
                 dated("timestamptz", digits(precision))
             }
-            DataType::Time(precision, ast::TimezoneInfo::None) => {
-                plain(format!("time({})", digits(precision)), Class::Time { precision: digits(precision) })
-            }
-            DataType::JSON => plain("jsonb".to_owned(), Class::Json),
+            DataType::Time(precision, ast::TimezoneInfo::None) => Type::new(
+                format!("time({})", digits(precision)),
+                Class::Time { precision: digits(precision) },
+            ),
+            DataType::JSON => Type::new("jsonb", Class::Json),
             DataType::Enum(members, None) => Type {
-                mark: collation.is_exact().then(|| (Mark::ExactLabels, ANYTHING.to_owned())),
-                ..plain(self.enumerated_type(members, draft)?, Class::Other)
+                marks: Vec::from_iter((rules != Rules::Insensitive).then_some(Mark::Labels(rules))),
+                ..Type::new(self.enumerated_type(members, draft)?, Class::Other)
             },
             _ => return Err(refusal(&format!("the type {ty}"))),
         })
@@ -186,17 +193,10 @@ impl Translator<'_> {
         }
         let ty = self.declared_type(name, ty, options, draft)?;
         let column = quoted(name);
-        let marked = |mark: Mark, condition: &str| {
-            format!(
-                "CONSTRAINT {} CHECK ({})",
-                quoted(&mark.constraint(name)),
-                condition.replace('#', &column)
-            )
-        };
         let mut definition = Definition {
             name: column.clone(),
-            is_trimmed: matches!(ty.mark, Some((Mark::Char, _))),
-            marks: Vec::from_iter(ty.mark.map(|(mark, condition)| marked(mark, &condition))),
+            is_trimmed: ty.marks.contains(&Mark::Char),
+            marks: ty.marks.iter().map(|mark| mark.definition(name)).collect(),
             ty: ty.name,
             class: ty.class,
             is_required: false,
@@ -218,7 +218,7 @@ impl Translator<'_> {
                     (definition.is_counter, draft.counter) = (true, Some(name.to_owned()));
                 }
                 ColumnOption::OnUpdate(Expr::Function(_)) => {
-                    definition.marks.push(marked(Mark::OnUpdate, ANYTHING))
+                    definition.marks.push(Mark::OnUpdate.definition(name))
                 }
                 ColumnOption::Comment(text) => draft.after.push(format!(
                     "COMMENT ON COLUMN {}.{column} IS {}",
@@ -253,9 +253,7 @@ impl Translator<'_> {
         let (mut ty, mut collation) = (ty, draft.collation);
         for option in options {
             match option {
-                ColumnOption::CharacterSet(name) => {
-                    collation = self.character_set(last_name(name)?).map(|()| Collation::Insensitive)?
-                }
+                ColumnOption::CharacterSet(name) => collation = self.character_set(last_name(name)?)?,
                 ColumnOption::Collation(name) => collation = self.named_collation(last_name(name)?)?,
                 ColumnOption::Check(check) if *ty == DataType::LongText && is_json_check(check, column) => {
                     ty = &DataType::JSON

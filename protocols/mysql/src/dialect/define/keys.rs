@@ -77,6 +77,11 @@ impl Draft<'_> {
         self.indexes.push(key);
     }
 
+    /// The constraint for CREATE TABLE. A primary key that comes with its table is the key of the rows.
+    pub(super) fn primary_key(&self) -> Option<String> {
+        self.indexes.iter().find(|key| key.name == PRIMARY).map(|key| format!("PRIMARY KEY ({})", key.list()))
+    }
+
     /// MySQL names an index after its first column.
     pub(super) fn free_index_name(&self, column: &str) -> String {
         let mut names =

@@ -2,12 +2,15 @@
 
 mod alter;
 mod columns;
+mod copies;
 pub(super) mod keys;
 
+use super::collation::Rules;
 use super::from::{Named, Relation, Scope};
+use super::marks::{self, Mark};
 use super::relation::{self, Written, last_name};
-use super::value::{COLLATION, Class, Collation, Value, quoted};
-use super::{ForeignKey, Script, Step, Translator, insert, refusal, refuse_if};
+use super::value::{Class, Value, quoted};
+use super::{ForeignKey, Script, Step, Translator, counter, refusal, refuse_if};
 use crate::sql::literal;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::{Catalog, Table};
@@ -20,7 +23,7 @@ struct Draft<'n> {
     /// The table is there already.
     exists: bool,
     /// That of texts that name none.
-    collation: Collation,
+    collation: Rules,
     /// The columns so far, as a constraint or a generated column reads them.
     columns: Vec<Named>,
     /// The indexes so far, each with the name that the client sees.
@@ -42,7 +45,7 @@ impl<'n> Draft<'n> {
         Draft {
             table,
             exists: false,
-            collation: Collation::Insensitive,
+            collation: Rules::Insensitive,
             columns: Vec::new(),
             indexes: Vec::new(),
             implicit: Vec::new(),
@@ -61,7 +64,7 @@ impl<'n> Draft<'n> {
         });
         let columns = Vec::from_iter(columns);
         Draft {
-            collation: relation::table_collation(table),
+            collation: marks::table_collation(table),
             exists: true,
             columns,
             indexes: keys::Key::all_of(table),
@@ -94,6 +97,11 @@ impl<'n> Draft<'n> {
     fn alter(&mut self, action: &str) {
         self.after.push(format!("ALTER TABLE {} {action}", self.table.sql()));
     }
+}
+
+/// Whether a storage engine only chooses how rows are stored.
+fn is_plain_engine(name: &str) -> bool {
+    ["innodb", "myisam", "aria", "memory"].iter().any(|engine| engine.eq_ignore_ascii_case(name))
 }
 
 impl Translator<'_> {
@@ -142,7 +150,6 @@ impl Translator<'_> {
         create: &ast::CreateTable,
         waiting: &mut Vec<ForeignKey>,
     ) -> Result<Vec<String>> {
-        refuse_if(create.like.is_some(), "CREATE TABLE … LIKE")?;
         refuse_if(
             create.or_replace || create.partition_by.is_some() || create.inherits.is_some(),
             "this form of CREATE TABLE",
@@ -154,16 +161,15 @@ impl Translator<'_> {
         let head =
             format!("CREATE {}TABLE {}", if create.temporary { "TEMPORARY " } else { "" }, draft.table.sql());
         let first_id = self.table_options(&create.table_options, &mut draft)?;
+        if let Some(like) = &create.like {
+            return self.create_like(&head, like, draft);
+        }
         if let Some(query) = &create.query {
             refuse_if(
                 !create.columns.is_empty() || !create.constraints.is_empty(),
                 "CREATE TABLE … SELECT with definitions",
             )?;
-            self.warnings.push(Error::new(
-                SqlState::WARNING,
-                "the new columns get no defaults, NOT NULL or limits from those of the query",
-            ));
-            return Ok(vec![format!("{head} AS {}", self.stored_query(query, &[])?.sql)]);
+            return self.create_from_query(&head, query, draft);
         }
         // A generated column may read any other, so it is translated after those.
         let is_generated = |column: &ast::ColumnDef| {
@@ -177,25 +183,14 @@ impl Translator<'_> {
             columns[place] =
                 self.column_definition(&column.name.value, &column.data_type, &options, &mut draft)?.sql();
         }
-        columns.extend(
-            draft
-                .collation
-                .is_exact()
-                .then(|| format!("CONSTRAINT {} CHECK (true)", quoted(relation::EXACT_TABLE))),
-        );
+        columns.extend(marks::table_collation_check(draft.collation));
         for constraint in &create.constraints {
             self.constraint(constraint, &mut draft)?;
         }
-        // A primary key that comes with its table is the key of the rows.
-        let primary_key = draft
-            .indexes
-            .iter()
-            .find(|key| key.name == keys::PRIMARY)
-            .map(|key| format!("PRIMARY KEY ({})", key.list()));
-        columns.extend(primary_key);
+        columns.extend(draft.primary_key());
         draft.before.push(format!("{head} ({})", columns.join(", ")));
         if let (Some(column), Some(first)) = (&draft.counter, first_id) {
-            draft.after.push(insert::advance_counter(&draft.table.sql(), column, Some(first - 1)));
+            draft.after.push(counter::advance(&draft.table.sql(), column, Some(first - 1)));
         }
         Ok(self.finish(draft, waiting))
     }
@@ -212,6 +207,7 @@ impl Translator<'_> {
             other => return Err(refusal(other)),
         };
         let mut first_id = None;
+        let mut collation = None;
         for option in options {
             let (key, value) = match option {
                 SqlOption::Comment(ast::CommentDef::WithEq(text) | ast::CommentDef::WithoutEq(text)) => {
@@ -232,16 +228,15 @@ impl Translator<'_> {
             let value = value.unwrap_or_default();
             match key.to_ascii_uppercase().trim_start_matches("DEFAULT ") {
                 "AUTO_INCREMENT" => first_id = Some(value.parse().map_err(|_| refusal(option))?),
-                "COLLATE" => draft.collation = self.named_collation(&value)?,
-                "CHARSET" | "CHARACTER SET" => self.character_set(&value)?,
+                "COLLATE" => collation = Some(self.named_collation(&value)?),
+                "CHARSET" | "CHARACTER SET" => draft.collation = self.character_set(&value)?,
                 // These choose how rows are stored.
-                "ENGINE"
-                    if ["innodb", "myisam", "aria", "memory"]
-                        .contains(&value.to_ascii_lowercase().as_str()) => {}
+                "ENGINE" if is_plain_engine(&value) => {}
                 "ROW_FORMAT" | "KEY_BLOCK_SIZE" | "STATS_PERSISTENT" | "PACK_KEYS" => {}
                 _ => return Err(refusal(option)),
             }
         }
+        draft.collation = collation.unwrap_or(draft.collation);
         Ok(first_id)
     }
 
@@ -260,6 +255,7 @@ impl Translator<'_> {
             }
             column.value = match column.value.class {
                 Class::Truth => self.number(&column.value)?,
+                _ if self.source_columns.contains_key(&column.value.sql) => column.value.clone(),
                 Class::Decimal { shown, .. } if !self.is_strict => {
                     column.value.with_class(Class::decimal(shown))
                 }
@@ -296,8 +292,8 @@ impl Translator<'_> {
         // The catalog has no collation or scale for a view's column, and MySQL no comment, so the comment keeps them.
         for column in &rows.columns {
             let mark = match column.value.class {
-                class if class.is_text() && !class.collation().is_exact() => literal(COLLATION),
-                Class::Unsigned => literal(relation::Mark::NotNegative.words()),
+                class if class.is_text() => literal(class.collation().rules.name()),
+                Class::Unsigned => literal(&Mark::NotNegative.words()),
                 Class::Decimal { shown: digits, .. }
                 | Class::DateTime { precision: digits }
                 | Class::Time { precision: digits } => format!("'{digits}'"),

@@ -1,8 +1,9 @@
 //! Aggregates and window functions.
 
+use crate::dialect::collation::Collation;
 use crate::dialect::convert::mismatch;
 use crate::dialect::relation::is_same_name;
-use crate::dialect::value::{Class, Collation, Value};
+use crate::dialect::value::{Class, Value};
 use crate::dialect::{Translator, refusal, refuse_if};
 use orrery_base::Result;
 use sqlparser::ast::{self, Expr, FunctionArgumentClause, NamedWindowExpr, WindowFrameBound, WindowType};
@@ -64,6 +65,12 @@ impl Translator<'_> {
         match (call.name, call.arguments) {
             ("count", []) => call.over.map("count(*)#0", Class::Integer),
             ("count", [value]) if call.is_distinct => apply("count", &self.key(value)?, Class::Integer),
+            ("count", [_, _, ..]) if call.is_distinct => {
+                let keys = call.arguments.iter().map(|value| self.key(value)).collect::<Result<Vec<_>>>()?;
+                // A row with a NULL in it is not counted.
+                let template = "count(DISTINCT ROW(#0)) FILTER (WHERE num_nulls(#0) = 0)#1";
+                Value::of(template, Class::Integer, &[&Value::list(&keys, ", "), &call.over])
+            }
             ("count", [value]) => apply("count", value, Class::Integer),
             ("sum", [value]) => sum(value),
             ("avg", [value]) => {

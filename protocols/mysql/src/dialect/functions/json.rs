@@ -1,7 +1,8 @@
 //! Functions of JSON.
 
+use crate::dialect::collation::Collation;
 use crate::dialect::convert::invalid;
-use crate::dialect::value::{Class, Collation, Value};
+use crate::dialect::value::{Class, Value};
 use crate::dialect::{Translator, refusal, refuse_if};
 use orrery_base::Result;
 
@@ -60,7 +61,7 @@ impl Translator<'_> {
     pub(in crate::dialect) fn json_unquote(&self, value: &Value) -> Result<Value> {
         refuse_if(value.class != Class::Json, "JSON_UNQUOTE of anything but JSON")?;
         let template = "CASE jsonb_typeof(#0) WHEN 'string' THEN #0 ->> 0 ELSE #0::text END";
-        self.json(value)?.map(template, Class::Text(Collation::Exact))
+        self.json(value)?.map(template, Class::Text(Collation::EXACT))
     }
 }
 

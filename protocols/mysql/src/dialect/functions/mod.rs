@@ -15,6 +15,14 @@ use sqlparser::ast::{
     self, BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, TrimWhereField,
 };
 
+/// It tries twenty times a second, since a lock's own timeout would be an error. A negative time has no end.
+const GET_LOCK: &str = "WITH RECURSIVE attempts(number, has_lock) AS (SELECT 0, pg_try_advisory_lock(#0) UNION ALL \
+    SELECT number + 1, CASE WHEN pg_sleep(0.05)::text = '' THEN pg_try_advisory_lock(#0) END FROM attempts \
+    WHERE NOT has_lock AND (#1 < 0 OR number < #1 * 20)) SELECT bool_or(has_lock)::int FROM attempts";
+/// It gives 0 for another session's lock, and NULL for one that nobody holds.
+const RELEASE_LOCK: &str = "CASE WHEN pg_advisory_unlock(#0) THEN 1 \
+    WHEN pg_try_advisory_lock(#0) THEN nullif(pg_advisory_unlock(#0)::int, 1) ELSE 0 END";
+
 /// What an argument is converted to.
 #[derive(Clone, Copy)]
 enum Takes {
@@ -218,6 +226,11 @@ impl Translator<'_> {
         }))
     }
 
+    /// The advisory lock that stands for a named one.
+    fn lock_key(&self, name: &Value) -> Result<Value> {
+        self.text(name)?.map("('x' || left(md5(lower(#0)), 16))::bit(64)::bigint", Class::Integer)
+    }
+
     fn of_session(&self, name: &str, arguments: &[Value]) -> Result<Option<Value>> {
         let volatile = |sql: &str, class| Value { origin: Origin::Volatile, ..Value::new(sql, class) };
         let value = match (name, arguments) {
@@ -228,6 +241,17 @@ impl Translator<'_> {
                     &format!("length(pg_sleep({})::text)", self.double(seconds)?.sql),
                     Class::Integer,
                 )));
+            }
+            ("get_lock", [name, seconds]) => {
+                let operands = [&self.lock_key(name)?, &self.double(seconds)?];
+                return Ok(Some(volatile(
+                    &Value::of(GET_LOCK, Class::Integer, &operands)?.sql,
+                    Class::Integer,
+                )));
+            }
+            ("release_lock", [name]) => {
+                let released = self.lock_key(name)?.map(RELEASE_LOCK, Class::Integer)?;
+                return Ok(Some(volatile(&released.sql, Class::Integer)));
             }
             ("current_user", []) => return Ok(Some(Value::new("current_user::text", Class::TEXT))),
             ("user" | "session_user" | "system_user", []) => {

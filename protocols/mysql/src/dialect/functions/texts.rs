@@ -2,7 +2,8 @@
 
 use super::Takes::{Bytes, Count, Text};
 use super::{Plain, plain};
-use crate::dialect::value::{Class, Collation, Value};
+use crate::dialect::collation::{Collation, Rules};
+use crate::dialect::value::{Class, Value};
 use crate::dialect::{Translator, refusal};
 use orrery_base::Result;
 
@@ -79,8 +80,12 @@ impl Translator<'_> {
                 }
             }
             ("locate", [part, text]) | ("instr", [text, part]) => {
-                let keys = self.comparable(&[self.characters(text)?, self.characters(part)?])?;
-                Value::of("strpos(#0, #1)", Class::Integer, &[&keys[0], &keys[1]])?
+                // Spaces at the end of the part count under every collation.
+                let rules =
+                    if class.collation().rules.is_exact() { Rules::Exact } else { Rules::Insensitive };
+                let key =
+                    |value: &Value| self.collated(&self.characters(value)?, Collation::of_clause(rules));
+                Value::of("strpos(#0, #1)", Class::Integer, &[&key(text)?, &key(part)?])?
             }
             ("strcmp", [_, _]) => {
                 let keys = self.comparable(&texts()?)?;
