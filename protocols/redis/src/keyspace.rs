@@ -179,7 +179,7 @@ pub(crate) struct Txn<'a> {
     pub(crate) is_writing: bool,
     /// The running command was blocked.
     pub(crate) is_retry: bool,
-    /// The running command may write a key without reading it. Its second attempt does not, since that takes more privileges.
+    /// The running command may write a key or an element without reading it. Its second attempt does not, since that takes more privileges.
     pub(crate) may_upsert: bool,
     /// `None` outside the queue.
     counts: Option<&'a mut Counts>,
@@ -272,6 +272,10 @@ impl<'a> Txn<'a> {
 
     pub(crate) fn has_valid_counts(&self) -> bool {
         self.counts.as_ref().is_some_and(|counts| counts.is_valid())
+    }
+
+    pub(crate) fn counts_members_of(&self, key: &Bytes) -> bool {
+        self.counts.as_ref().is_some_and(|counts| counts.has(&(self.db, key.clone())))
     }
 
     /// Counts a member that was added to a sorted set, with 1, or removed from it, with -1.

@@ -39,6 +39,10 @@ impl Row {
         self.optional_integer(column).unwrap_or(0)
     }
 
+    pub(crate) fn truth(&self, column: usize) -> bool {
+        matches!(self.0[column], Datum::Bool(true))
+    }
+
     pub(crate) fn float(&self, column: usize) -> f64 {
         if let Datum::Float8(value) = self.0[column] { value } else { 0.0 }
     }

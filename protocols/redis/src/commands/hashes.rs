@@ -23,7 +23,9 @@ async fn all(txn: &mut Txn<'_>, mut args: Args<'_>, show: fn(&[Member]) -> Reply
 async fn put(txn: &mut Txn<'_>, mut object: Object, pairs: &[[Bytes; 2]], event: &str) -> Step<i64> {
     let before = object.length;
     for [field, value] in pairs {
-        if !members::insert(txn, &mut object, field, bytea(value)).await? {
+        if txn.may_upsert {
+            members::upsert(txn, &mut object, field, bytea(value)).await?;
+        } else if !members::insert(txn, &mut object, field, bytea(value)).await? {
             members::update(txn, &object, field, bytea(value)).await?;
         }
     }

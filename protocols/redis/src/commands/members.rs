@@ -144,6 +144,39 @@ pub(super) async fn insert(txn: &mut Txn<'_>, object: &mut Object, name: &Bytes,
     Ok(count > 0)
 }
 
+/// What [`upsert`] has done.
+#[derive(PartialEq, Eq)]
+pub(super) enum Upserted {
+    Added,
+    Replaced,
+    Unchanged,
+}
+
+/// Sets the value of a field or the score of a member with one statement. The transaction must allow that, and a sorted set have no counts.
+pub(super) async fn upsert(
+    txn: &mut Txn<'_>,
+    object: &mut Object,
+    name: &Bytes,
+    value: Datum,
+) -> Step<Upserted> {
+    const FIELD: &str = "INSERT INTO redis.hashes VALUES ($1, $2, $3, $4, $5, $6) ON CONFLICT (db, key, hash, field) \
+        DO UPDATE SET value = excluded.value RETURNING xmax = 0";
+    const MEMBER: &str = "INSERT INTO redis.sorted_sets AS old VALUES ($1, $2, $3, $4, $5, $6) ON CONFLICT (db, key, hash, member) \
+        DO UPDATE SET score = excluded.score WHERE old.score <> excluded.score RETURNING xmax = 0";
+    assert!(txn.may_upsert, "a second attempt must get by with fewer privileges");
+    let text = if object.kind == Kind::Hash { FIELD } else { MEMBER };
+    let output =
+        txn.run_uncharged(text, &object.key, &[Int8(hash(name)), short(name), long(name), value]).await?;
+    Ok(match output.rows.first().map(|row| row.truth(0)) {
+        Some(true) => {
+            object.length += 1;
+            Upserted::Added
+        }
+        Some(false) => Upserted::Replaced,
+        None => Upserted::Unchanged,
+    })
+}
+
 /// Changes the value of a name that is there. The caller adjusts the counts of a sorted set.
 pub(super) async fn update(txn: &mut Txn<'_>, object: &Object, name: &Bytes, value: Datum) -> Step {
     let params = [Int8(hash(name)), short(name), value];

@@ -97,10 +97,33 @@ async fn evaluate(txn: &mut Txn<'_>, mut args: Args<'_>) -> Answer {
     run(txn, &digest, &source.ok_or(refused("NOSCRIPT No matching script."))?, arguments).await
 }
 
+/// Reads the first line, if that is like `#!lua flags=no-writes`.
+fn may_write(source: &[u8]) -> Step<bool> {
+    let Some(rest) = source.strip_prefix(b"#!") else { return Ok(true) };
+    let line = &rest[..memchr::memchr(b'\n', rest).ok_or(refused("ERR Invalid script shebang"))?];
+    let mut words = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+    ensure(words.next() == Some(b"lua"), refused("ERR Unexpected engine in script shebang"))?;
+    let mut may_write = true;
+    for word in words {
+        let flags = word.strip_prefix(b"flags=").ok_or(refused("ERR Unknown lua shebang option"))?;
+        for flag in flags.split(|byte| *byte == b',') {
+            match flag {
+                b"no-writes" => may_write = false,
+                // These are about eviction, Redis's replicas and its Cluster.
+                b"" | b"allow-oom" | b"allow-stale" | b"no-cluster" | b"allow-cross-slot-keys" => {}
+                _ => return Err(refused("ERR Unexpected flag in script shebang")),
+            }
+        }
+    }
+    Ok(may_write)
+}
+
 /// An interpreter that is left in the middle of a script is dropped, which ends it.
 async fn run(txn: &mut Txn<'_>, digest: &str, source: &Bytes, arguments: Option<[Vec<Bytes>; 2]>) -> Answer {
     ensure(source.len() <= SCRIPT_BYTES_MAX, refused("ERR the script is too long"))?;
-    let (db, may_write, deadline) = (txn.db, txn.is_writing, txn.clock() + SCRIPT_MICROS_MAX);
+    let db = txn.db;
+    let may_write = may_write(source)? && txn.is_writing;
+    let deadline = txn.clock() + SCRIPT_MICROS_MAX;
     txn.charge(
         arguments.iter().flatten().flatten().map(|word| word.len() + crate::limits::ITEM_BYTES).sum(),
     )?;

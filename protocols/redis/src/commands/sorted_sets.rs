@@ -1,7 +1,8 @@
 //! Scores and ranks of single members of sorted sets.
 
+use super::members::{self, Upserted};
 use super::prelude::*;
-use super::{members, ranks};
+use super::ranks;
 use crate::counts::Point;
 use crate::keyspace::short;
 use crate::sql::bytes_of;
@@ -31,7 +32,14 @@ async fn add(txn: &mut Txn<'_>, mut args: Args<'_>) -> Answer {
     let scores = pairs.iter().map(|it| args::float(&it[0])).collect::<Option<Vec<_>>>().ok_or(NOT_FLOAT)?;
     let mut object = txn.open(key, Kind::SortedSet).await?;
     let (before, mut change_count, mut last) = (object.length, 0, None);
+    let needs_old_scores = increments || nx || xx || gt || lt || txn.counts_members_of(key);
     for ([_, name], score) in pairs.iter().zip(scores) {
+        if txn.may_upsert && !needs_old_scores {
+            change_count += i64::from(
+                members::upsert(txn, &mut object, name, Float8(score)).await? != Upserted::Unchanged,
+            );
+            continue;
+        }
         let old = members::get(txn, &object, name).await?.map(|it| it.score());
         let score = score + old.filter(|_| increments).unwrap_or(0.0);
         if old.map_or(xx, |old| nx || gt && score <= old || lt && score >= old) {

@@ -76,6 +76,10 @@ impl Counts {
         self.watched.as_ref().is_some_and(|watched| watched.watch.written_at() == watched.through)
     }
 
+    pub(crate) fn has(&self, key: &DbKey) -> bool {
+        self.sets.contains_key(key)
+    }
+
     /// Takes a set's counts out, so that statements can run while they are in use.
     pub(crate) fn take(&mut self, key: &DbKey) -> Option<Blocks> {
         self.sets.remove(key)

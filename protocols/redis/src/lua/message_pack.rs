@@ -157,7 +157,8 @@ impl<'a> Unpacker<'a> {
             ..0x80 | 0xe0.. => tag.cast_signed().into(),
             FLOAT => f32::from_bits(self.integer(4)? as u32).into(),
             DOUBLE => f64::from_bits(self.integer(8)?),
-            UNSIGNED..SIGNED => self.integer(1 << (tag - UNSIGNED))? as f64,
+            // Redis reads 64 bits as a signed number.
+            UNSIGNED..SIGNED => self.integer(1 << (tag - UNSIGNED))?.cast_signed() as f64,
             SIGNED..=0xd3 => {
                 let size = 1 << (tag - SIGNED);
                 let unused_bits = 64 - 8 * size;

@@ -155,8 +155,18 @@ local cmsgpack = {
     pack = function(...) return native.cmsgpack.pack({ ... }, select("#", ...)) end,
     unpack = function(bytes) return select(2, unpack_limit(bytes, math.huge)) end,
     unpack_one = function(bytes, offset) return unpack_limit(bytes, 1, offset) end,
-    unpack_limit = unpack_limit,
+    unpack_limit = function(bytes, count_max, offset)
+        -- To Redis, neither a limit nor an offset means all values, without the offset of the rest.
+        if count_max == 0 and (offset or 0) == 0 then return select(2, unpack_limit(bytes, math.huge)) end
+        return unpack_limit(bytes, count_max, offset)
+    end,
 }
+
+local encode = native.cjson.encode
+function native.cjson.encode(...)
+    if select("#", ...) ~= 1 then error("bad argument #1 to 'encode' (expected 1 argument)", 2) end
+    return encode(...)
+end
 
 local redis = protected {
     call = function(...) return command({ ... }, select("#", ...), true) end,

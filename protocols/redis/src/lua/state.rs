@@ -114,7 +114,13 @@ impl State {
         if let Some(known) = self.compiled.raw_get(script.digest.as_str())? {
             return Ok(known);
         }
-        let chunk = self.lua.load(&script.source[..]).set_name("@user_script").set_mode(ChunkMode::Text);
+        // The line break after a shebang stays, so that errors name the right line.
+        let shebang = memchr::memchr(b'\n', &script.source).filter(|_| script.source.starts_with(b"#!"));
+        let chunk = self
+            .lua
+            .load(&script.source[shebang.unwrap_or(0)..])
+            .set_name("@user_script")
+            .set_mode(ChunkMode::Text);
         // The parser of Lua 5.1 does not protect the chunk's name from the collector.
         self.lua.gc_stop();
         let compiled = chunk.set_environment(self.environment.clone()).into_function();

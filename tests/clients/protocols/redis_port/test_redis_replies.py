@@ -88,6 +88,9 @@ EXPRESSIONS = [
     "{cmsgpack.unpack_limit(cmsgpack.pack(1, 2, 3), 5, 1)}",
     "'k' .. cmsgpack.unpack('\\203\\64\\0\\0\\0\\0\\0\\0\\0')",
     "cmsgpack.pack({[2] = 1})",
+    "{cmsgpack.unpack_limit(cmsgpack.pack(1, 2, 3), 0)}",
+    "'k' .. cmsgpack.unpack('\\207' .. string.rep('\\255', 8))",
+    "cjson.encode()",
     "(function() local t = {} t[1] = t return cmsgpack.pack(t) end)()",
     *(f"cmsgpack.unpack('{it}')" for it in ("\\205\\1", "\\163a", "\\221\\127\\0\\0\\0", "\\193")),
     "redis.log(redis.LOG_DEBUG, 'text')",
@@ -141,6 +144,8 @@ def test_scripts_equal_valkeys(served, tmp_path):
         text, pattern = "".join(rng.choices("aab1 ().]\0", k=rng.randrange(9))), "".join(rng.choices(PIECES, k=rng.randrange(5)))
         calls.append([rng.choice(OF_PATTERNS), text, pattern, str(rng.randint(-3, 10))])
     commands = [["eval", f"return {expression}", "0", *arguments] for expression, *arguments in calls]
+    for line in ["#!lua", "#!lua flags=no-writes,allow-oom", "#!lua flags=odd", "#!lua name=a", "#!js"]:
+        commands += [["eval", f"{line}\nreturn redis.call('{name}', 'shebang')", "0"] for name in ("incr", "get")]
     with valkey(tmp_path) as peer:
         replies = list(zip(commands, ask(served.port, commands), ask(peer, commands), strict=True))
     assert not [f"{str(words):.150} {str(ours):.150} {str(theirs):.150}" for words, ours, theirs in replies if ours != theirs]
