@@ -6,6 +6,7 @@ use orrery_engine::external::{
     ExternalFiles, FileBytes, FileEncoder, FileOption, FileRequest, FileSink, FileTable,
 };
 use orrery_files::Files;
+use std::sync::Arc;
 
 /// For the server, which drives the engine itself, and for `orrery import`.
 pub fn shared_files() -> &'static Files {
@@ -48,11 +49,11 @@ impl ExternalFiles for SessionFiles {
         shared_files().parquet_encoder(fields, options)
     }
 
-    fn read_url(&self, url: &str, governor: &Governor) -> Result<Box<dyn FileBytes>> {
+    fn read_url(&self, url: &str, governor: &Arc<Governor>) -> Result<Box<dyn FileBytes>> {
         shared_files().read_url(url, governor)
     }
 
-    fn write_url(&self, url: &str) -> Result<Box<dyn FileSink>> {
-        shared_files().write_url(url)
+    fn write_url(&self, url: &str, governor: &Arc<Governor>) -> Result<Box<dyn FileSink>> {
+        shared_files().write_url(url, governor)
     }
 }

@@ -229,7 +229,13 @@ impl FileTable for FrameTable {
             .collect()
     }
 
-    fn scan(self: Arc<Self>, columns: &[usize], _: Condition, _: FormatSettings) -> Box<dyn FileRows> {
+    fn scan(
+        self: Arc<Self>,
+        columns: &[usize],
+        _: Condition,
+        _: FormatSettings,
+        _: Arc<orrery_base::Governor>,
+    ) -> Box<dyn FileRows> {
         Box::new(FrameRows {
             chunks: self.chunks.clone(),
             columns: columns.to_vec(),

@@ -1,11 +1,12 @@
 //! Decides once for a set of files whether `03/04/2024` has the day or the month first. It says nothing of `03.04.2024`.
 
-use crate::table::{FileSet, Origin};
+use crate::table::{FileSet, Origin, Purpose};
 use crate::text::convert::DateForm;
 use crate::text::dates::{DateOrder, LocalDate};
 use arrow_array::cast::AsArray;
 use orrery_base::{Governor, Result};
 use orrery_types::SqlType;
+use std::sync::Arc;
 
 /// The orders that some value has proved, by the names of their columns.
 #[derive(Clone, Debug, Default)]
@@ -81,7 +82,7 @@ impl Search {
     }
 
     fn read(&mut self, set: &FileSet, path: &str, columns: &[usize], governor: &Governor) -> Result<()> {
-        let source = set.source(path, None)?;
+        let source = set.source(path, Purpose::Rows(&Arc::new(governor.with_value_limit(usize::MAX))))?;
         if source.columns().is_empty() {
             return Ok(());
         }

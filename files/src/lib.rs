@@ -156,12 +156,12 @@ impl ExternalFiles for Files {
         self.formats.parquet_encoder(fields, options)
     }
 
-    fn read_url(&self, url: &str, governor: &Governor) -> Result<Box<dyn FileBytes>> {
-        Ok(Box::new(Input::remote(self.urls.open(url, Some(governor))?, &input::Outage::default())))
+    fn read_url(&self, url: &str, governor: &Arc<Governor>) -> Result<Box<dyn FileBytes>> {
+        Ok(Box::new(Input::remote(self.urls.open(url, governor)?, &input::Outage::default())))
     }
 
-    fn write_url(&self, url: &str) -> Result<Box<dyn FileSink>> {
-        self.urls.create(url)
+    fn write_url(&self, url: &str, governor: &Arc<Governor>) -> Result<Box<dyn FileSink>> {
+        self.urls.create(url, governor)
     }
 }
 

@@ -112,10 +112,7 @@ pub(crate) fn partition_values(path: &str) -> BTreeMap<String, Option<String>> {
     let decoded =
         |text: &str| percent_encoding::percent_decode_str(text).decode_utf8_lossy().replace('\0', "%00");
     // What follows the path of a web address is no folder.
-    let path = path
-        .split_once('?')
-        .filter(|_| is_url(path) && path.starts_with("http"))
-        .map_or(path, |(path, _)| path);
+    let path = orrery_types::names::without_query(path);
     let pairs = path
         .rsplit(std::path::is_separator)
         .skip(1)

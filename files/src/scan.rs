@@ -2,13 +2,14 @@
 
 use crate::paths::partition_values;
 use crate::pruning::{Bounds, may_match};
-use crate::table::{FileSet, Origin};
+use crate::table::{FileSet, Origin, Purpose};
 use crate::text::error::in_place;
-use orrery_base::Result;
+use orrery_base::{Governor, Result};
 use orrery_plan::external::{Condition, FileRows};
 use orrery_types::SqlType;
 use orrery_types::columns::{Batch, array_of};
 use orrery_types::datum::Datum;
+use orrery_types::names::without_query;
 use orrery_types::text::{self, FormatSettings};
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ pub(crate) struct Scan {
     columns: Vec<usize>,
     condition: Condition,
     settings: FormatSettings,
+    governor: Arc<Governor>,
     next_file: usize,
     current: Option<OpenFile>,
 }
@@ -38,8 +40,9 @@ impl Scan {
         columns: &[usize],
         condition: Condition,
         settings: FormatSettings,
+        governor: Arc<Governor>,
     ) -> Scan {
-        Scan { set, columns: columns.to_vec(), condition, settings, next_file: 0, current: None }
+        Scan { set, columns: columns.to_vec(), condition, settings, governor, next_file: 0, current: None }
     }
 
     /// `None`: it has no wanted row.
@@ -50,7 +53,8 @@ impl Scan {
         }) {
             return Ok(None);
         }
-        let source = self.set.source(path, None)?;
+        let source = self.set.source(path, Purpose::Rows(&self.governor))?;
+        let path = without_query(path);
         if source.columns().is_empty() && source.row_estimate() == 0.0 {
             return Ok(None);
         }
@@ -88,12 +92,12 @@ impl Scan {
             let written = match &self.set.origins[column] {
                 Origin::Stored { .. } => return Ok(None),
                 Origin::Partition(key) => partitions.get(key).and_then(Option::as_deref),
-                Origin::Filename => Some(path),
+                Origin::Filename => Some(without_query(path)),
             };
             let value = written.map_or(Ok(Datum::Null), |it| {
                 text::parse_with(it, self.set.fields[column].ty, self.settings)
             });
-            value.map(Some).map_err(|error| in_place(&error, &format!("{path}: ")))
+            value.map(Some).map_err(|error| in_place(&error, &format!("{}: ", without_query(path))))
         };
         self.columns.iter().map(value).collect()
     }

@@ -15,6 +15,7 @@ use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_plan::Field;
 use orrery_plan::external::{Condition, FileFormat, FileRequest, FileRows, FileTable, is_url};
 use orrery_types::SqlType;
+use orrery_types::names::without_query;
 use orrery_types::text::FormatSettings;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -58,6 +59,12 @@ pub(crate) enum Origin {
     Filename,
 }
 
+/// What a file is opened for.
+pub(crate) enum Purpose<'a> {
+    Types(&'a Governor),
+    Rows(&'a Arc<Governor>),
+}
+
 impl FileSet {
     pub(crate) fn open(
         host: Files,
@@ -95,11 +102,14 @@ impl FileSet {
                 set.outage.overrule(DateOrders::of(&set, set.options.sample_row_count, governor))?;
         }
         match set.fields.len() {
-            0 => Err(Error::new(SqlState::BAD_COPY_FILE_FORMAT, format!("{} has no columns", set.paths[0]))),
+            0 => Err(Error::new(
+                SqlState::BAD_COPY_FILE_FORMAT,
+                format!("{} has no columns", set.first_name()),
+            )),
             1..=COLUMN_COUNT_MAX => Ok(set),
             _ => Err(Error::new(
                 SqlState::TOO_MANY_COLUMNS,
-                format!("{} has more than {COLUMN_COUNT_MAX} columns", set.paths[0]),
+                format!("{} has more than {COLUMN_COUNT_MAX} columns", set.first_name()),
             )),
         }
     }
@@ -120,7 +130,8 @@ impl FileSet {
         for place in 0..count {
             let path = self.paths[place].clone();
             governor.check()?;
-            let source = self.source(&path, Some(governor))?;
+            let source = self.source(&path, Purpose::Types(governor))?;
+            let path = without_query(&path);
             self.row_estimate += source.row_estimate() * self.paths.len() as f64 / count as f64;
             self.options.comma_columns = source.comma_columns().to_vec();
             let names = self.stored_names(&*source);
@@ -136,12 +147,12 @@ impl FileSet {
                 };
                 self.options
                     .notices
-                    .add(&path, source.column_notes().iter().filter(|note| !is_overruled(note)).cloned());
+                    .add(path, source.column_notes().iter().filter(|note| !is_overruled(note)).cloned());
             }
             for (name, column) in names.into_iter().zip(source.columns()).filter(|_| !self.is_declared) {
                 match self.stored.iter().position(|it| it.name == name) {
                     Some(place) => {
-                        self.stored[place].ty = self.united(&self.stored[place], column.ty, &path)?
+                        self.stored[place].ty = self.united(&self.stored[place], column.ty, path)?
                     }
                     None if is_first || unites => self.stored.push(Field { name, ty: column.ty }),
                     None => {}
@@ -170,7 +181,7 @@ impl FileSet {
             let message = format!(
                 "option names has {} names, and {} has {} columns",
                 self.options.names.len(),
-                self.paths[0],
+                self.first_name(),
                 names.len()
             );
             return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
@@ -250,7 +261,11 @@ impl FileSet {
 
     fn no_column(&self, name: &str) -> Error {
         let all: Vec<&str> = self.fields.iter().map(|it| it.name.as_str()).collect();
-        missing(&self.paths[0], name).with_hint(format!("It has {}.", all.join(", ")))
+        missing(self.first_name(), name).with_hint(format!("It has {}.", all.join(", ")))
+    }
+
+    fn first_name(&self) -> &str {
+        without_query(&self.paths[0])
     }
 
     /// Distinct names for SQL.
@@ -266,12 +281,17 @@ impl FileSet {
         }
     }
 
-    /// Opens a file: with a governor to find its types, without one to read it.
-    pub(crate) fn source(&self, path: &str, sampling: Option<&Governor>) -> Result<Box<dyn Source>> {
+    pub(crate) fn source(&self, path: &str, purpose: Purpose<'_>) -> Result<Box<dyn Source>> {
+        let (sampling, governor) = match purpose {
+            Purpose::Types(governor) => (Some(governor), Arc::new(governor.with_value_limit(usize::MAX))),
+            Purpose::Rows(governor) => (None, governor.clone()),
+        };
         let file = match is_url(path) {
-            true => Input::remote(self.host.urls.open(path, sampling)?, &self.outage),
+            true => Input::remote(self.host.urls.open(path, &governor)?, &self.outage),
             false => Input::Local(paths::open(&self.directory, path)?),
         };
+        // The query of a URL may be a signature, which messages must not show.
+        let path = without_query(path);
         let options = &self.options;
         let declared = self.is_declared.then_some(&self.stored[..]);
         match (self.format, sampling) {
@@ -383,8 +403,9 @@ impl FileTable for FileSet {
         columns: &[usize],
         condition: Condition,
         settings: FormatSettings,
+        governor: Arc<Governor>,
     ) -> Box<dyn FileRows> {
-        Box::new(Scan::new(self, columns, condition, settings))
+        Box::new(Scan::new(self, columns, condition, settings, governor))
     }
 }
 

@@ -4,15 +4,17 @@ use orrery_base::{Error, Governor, Result};
 use orrery_plan::external::FileSink;
 use std::fs::File;
 use std::ops::Range;
+use std::sync::Arc;
 
 /// The host's clients of buckets and web servers. Errors of all methods: 42501 for a URL that is not allowed; 58P01, 58030; 0A000.
 pub trait Urls: Send + Sync {
     /// The URLs that a name or a pattern stands for, in alphabetical order.
     fn expand(&self, url: &str, governor: &Governor) -> Result<Vec<String>>;
 
-    fn open(&self, url: &str, governor: Option<&Governor>) -> Result<Opened>;
+    /// The governor can end the wait for each request of the file, now and later.
+    fn open(&self, url: &str, governor: &Arc<Governor>) -> Result<Opened>;
 
-    fn create(&self, url: &str) -> Result<Box<dyn FileSink>>;
+    fn create(&self, url: &str, governor: &Arc<Governor>) -> Result<Box<dyn FileSink>>;
 }
 
 /// How a remote file is read.
@@ -38,11 +40,11 @@ impl Urls for NoUrls {
         Err(refused(url))
     }
 
-    fn open(&self, url: &str, _: Option<&Governor>) -> Result<Opened> {
+    fn open(&self, url: &str, _: &Arc<Governor>) -> Result<Opened> {
         Err(refused(url))
     }
 
-    fn create(&self, url: &str) -> Result<Box<dyn FileSink>> {
+    fn create(&self, url: &str, _: &Arc<Governor>) -> Result<Box<dyn FileSink>> {
         Err(refused(url))
     }
 }

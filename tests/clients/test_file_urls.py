@@ -1,6 +1,7 @@
 """URLs as files: objects of a bucket, and what a web server has."""
 
 import secrets
+import threading
 
 import psycopg
 import pytest
@@ -83,6 +84,37 @@ def test_a_failed_request_is_neither_damage_nor_the_end(site):
     site.bucket.fault = replace
     for url in ("s3://backups/t.csv", f"{site.bucket.url}/backups/t.csv"):
         assert "has changed while it was read" in shell(site, f"SELECT count(noise) FROM '{url}'")
+
+
+def test_a_cut_response_is_asked_for_again(site):
+    site.bucket.objects["t.csv"] = b"a\n" + b"1\n" * 1000
+    cuts = [Answer(206, site.bucket.objects["t.csv"], {"Content-Range": "bytes 0-2001/2002"}, cut_at=100)]
+    site.bucket.fault = lambda asked: cuts.pop() if cuts and asked.headers["Range"] == "bytes=0-2001" else None
+    assert (shell(site, f"SELECT sum(a) FROM '{site.bucket.url}/backups/t.csv'"), cuts) == ("1000", [])
+
+
+def test_a_timeout_does_not_wait_for_a_request(site):
+    site.bucket.objects["t.csv"] = b"a\n1\n"
+    released = threading.Event()
+    site.bucket.fault = lambda asked: None if asked.method == "HEAD" or asked.headers["Range"] == "bytes=0-0" else released.wait() and None
+    try:
+        for sql in ["TABLE 's3://backups/t.csv'", f"TABLE '{site.bucket.url}/backups/t.csv'", "COPY (SELECT 1) TO 's3://backups/u'"]:
+            assert "57014" in shell(site, "SET statement_timeout = 300", sql.replace("TABLE", "SELECT * FROM"))
+    finally:
+        released.set()
+
+
+def test_a_signature_is_not_shown(site):
+    site.bucket.objects["t.csv"] = b"a\n1\n"
+    url = f"{site.bucket.url}/backups/t.csv"
+    assert shell(site, f"SELECT filename FROM read_csv('{url}?signature=secret', filename => true)") == url
+    said = shell(site, f"SELECT * FROM\nread_parquet('{url}?signature=' ||\n'secret')").splitlines()[0]
+    assert url in said and "secret" not in said
+
+
+def test_a_pattern_lists_no_deeper_than_it_can_match(site):
+    site.bucket.objects |= {"d/a.csv": b"a\n1\n", "d/deep//b.csv": b"a\n2\n"}
+    assert shell(site, "SELECT sum(a) FROM 's3://backups/d/*.csv'") == "1"
 
 
 def test_a_web_server_without_ranges(site):

@@ -27,7 +27,12 @@ impl FileReader {
         let value = |expr: &_| eval::constant(expr, &self.place.eval()).ok();
         let condition = self.scan.pushed.as_ref().and_then(|it| file_condition(it, &value));
         let settings = self.place.shared.context.settings();
-        self.scan.table.clone().scan(&self.columns, condition.unwrap_or(Condition::TRUE), settings)
+        self.scan.table.clone().scan(
+            &self.columns,
+            condition.unwrap_or(Condition::TRUE),
+            settings,
+            self.place.shared.context.governor.clone(),
+        )
     }
 
     async fn step(&mut self, cx: &Cx) -> Result<Option<Batch>> {

@@ -25,10 +25,10 @@ pub trait ExternalFiles: Send + Sync {
     fn parquet_encoder(&self, fields: &[Field], options: &[FileOption]) -> Result<Box<dyn FileEncoder>>;
 
     /// Opens what a URL names, for `COPY FROM`. Errors: 42501, 58P01, 58030; 0A000.
-    fn read_url(&self, url: &str, governor: &Governor) -> Result<Box<dyn FileBytes>>;
+    fn read_url(&self, url: &str, governor: &Arc<Governor>) -> Result<Box<dyn FileBytes>>;
 
     /// Begins to write what a URL names, for `COPY TO`. Errors: 42501; 0A000.
-    fn write_url(&self, url: &str) -> Result<Box<dyn FileSink>>;
+    fn write_url(&self, url: &str, governor: &Arc<Governor>) -> Result<Box<dyn FileSink>>;
 }
 
 /// A remote file that is read from its start.
@@ -77,6 +77,7 @@ pub trait FileTable: fmt::Debug + Send + Sync {
         columns: &[usize],
         condition: Condition,
         settings: FormatSettings,
+        governor: Arc<Governor>,
     ) -> Box<dyn FileRows>;
 }
 

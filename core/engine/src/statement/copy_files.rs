@@ -53,7 +53,13 @@ impl Reader {
 impl Writer {
     pub async fn open(running: &mut Running<'_>, name: &str) -> Result<Writer> {
         match is_url(name) {
-            true => running.scope.settings.files.files()?.write_url(name).map(Writer::Remote),
+            true => running
+                .scope
+                .settings
+                .files
+                .files()?
+                .write_url(name, &running.scope.governor)
+                .map(Writer::Remote),
             false => Ok(Writer::Local { file: open(running.cx, name, true).await?, offset: 0 }),
         }
     }

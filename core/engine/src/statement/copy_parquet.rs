@@ -31,8 +31,12 @@ pub(super) async fn from_files(
     // Opening blocks, and a server moves a task that has given way off its runtime's thread.
     cx.yield_now().await;
     let columns: Vec<usize> = (0..copy.columns.len()).collect();
-    let mut rows =
-        files.open(&request, &running.scope.governor)?.scan(&columns, Condition::TRUE, context.settings());
+    let mut rows = files.open(&request, &running.scope.governor)?.scan(
+        &columns,
+        Condition::TRUE,
+        context.settings(),
+        running.scope.governor.clone(),
+    );
     let load = async {
         while let Some(batch) = orrery_exec::next_file_batch(cx, &mut *rows).await? {
             into.write_batch(cx, batch).await?;

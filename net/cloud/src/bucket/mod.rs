@@ -112,14 +112,21 @@ impl Bucket {
         futures_util::stream::iter(objects).map(Ok).try_for_each_concurrent(DELETE_COUNT_MAX, remove).await
     }
 
-    /// The keys that `is_wanted` picks among all below a folder, up to `count_max` of them.
+    /// The keys that `is_wanted` picks in a folder, or if `is_recursive` among all below it, up to `count_max` of them.
     pub(crate) async fn keys(
         &self,
         folder: &str,
+        is_recursive: bool,
         is_wanted: impl Fn(&str) -> bool,
         count_max: usize,
     ) -> Result<Vec<String>> {
-        let mut listing = self.store.list(Some(&self.path(folder)?));
+        let folder = self.path(folder)?;
+        let mut listing = if is_recursive {
+            self.store.list(Some(&folder))
+        } else {
+            let level = self.if_found(self.store.list_with_delimiter(Some(&folder)).await)?;
+            futures_util::stream::iter(level.map(|level| level.objects).unwrap_or_default()).map(Ok).boxed()
+        };
         let mut keys = Vec::new();
         while keys.len() < count_max
             && let Some(object) = self.if_found(listing.try_next().await)?.flatten()

@@ -61,7 +61,7 @@ impl Background {
     pub fn run<T: Send + 'static>(
         &self,
         work: impl Future<Output = Result<T>> + Send + 'static,
-        governor: Option<&Governor>,
+        governor: &Governor,
     ) -> Result<T> {
         let (sender, receiver) = sync_channel(1);
         // The receiver is gone only after a cancellation.
@@ -69,9 +69,7 @@ impl Background {
         let wait = || loop {
             match receiver.recv_timeout(CANCEL_CHECK_INTERVAL) {
                 Ok(outcome) => return outcome,
-                Err(RecvTimeoutError::Timeout) => {
-                    governor.map_or(Ok(()), Governor::check).inspect_err(|_| task.abort())?
-                }
+                Err(RecvTimeoutError::Timeout) => governor.check().inspect_err(|_| task.abort())?,
                 Err(RecvTimeoutError::Disconnected) => {
                     return Err(Error::internal("a request for a file has panicked"));
                 }

@@ -29,6 +29,7 @@ struct Object {
     bucket: Bucket,
     described: ObjectMeta,
     url: String,
+    governor: Arc<Governor>,
 }
 
 impl UrlFiles {
@@ -62,9 +63,10 @@ impl Urls for UrlFiles {
         let root = &url[..url.len() - key.len()];
         let fixed = &key[..key.find(['*', '?', '[']).unwrap_or(key.len())];
         let folder = fixed.rsplit_once('/').map_or("", |(folder, _)| folder).to_owned();
+        let is_recursive = key[fixed.len()..].contains('/') || key.contains("**");
         let is_wanted = orrery_files::matcher(key)?;
-        let listing = async move { bucket.keys(&folder, is_wanted, MATCH_COUNT_MAX + 1).await };
-        let mut keys = background.run(listing, Some(governor))?;
+        let listing = async move { bucket.keys(&folder, is_recursive, is_wanted, MATCH_COUNT_MAX + 1).await };
+        let mut keys = background.run(listing, governor)?;
         // As among local files, an object with just this name is not taken for a pattern.
         if keys.iter().any(|found| found == key) {
             return Ok(vec![url.to_owned()]);
@@ -77,7 +79,7 @@ impl Urls for UrlFiles {
         Ok(keys.into_iter().map(|key| format!("{root}{key}")).collect())
     }
 
-    fn open(&self, url: &str, governor: Option<&Governor>) -> Result<Opened> {
+    fn open(&self, url: &str, governor: &Arc<Governor>) -> Result<Opened> {
         let background = Background::get()?;
         if web::is_web(url) {
             return web::open(background, &self.allowed, url, governor);
@@ -92,16 +94,22 @@ impl Urls for UrlFiles {
             governor,
         )?;
         let described = described.ok_or_else(|| absent(url))?;
-        Ok(Opened::Ranges(Box::new(Object { background, bucket, described, url: url.to_owned() })))
+        Ok(Opened::Ranges(Box::new(Object {
+            background,
+            bucket,
+            described,
+            url: url.to_owned(),
+            governor: governor.clone(),
+        })))
     }
 
-    fn create(&self, url: &str) -> Result<Box<dyn FileSink>> {
+    fn create(&self, url: &str, governor: &Arc<Governor>) -> Result<Box<dyn FileSink>> {
         if web::is_web(url) {
             return Err(Error::unsupported("writing to a web server"));
         }
         let background = Background::get()?;
         let (bucket, key) = self.locate(&background, url)?;
-        Ok(Box::new(upload::Upload::new(background, bucket, key)))
+        Ok(Box::new(upload::Upload::new(background, bucket, key, governor.clone())))
     }
 }
 
@@ -113,8 +121,9 @@ impl RangeReader for Object {
     fn read(&self, range: Range<u64>) -> Result<Vec<u8>> {
         let bucket = self.bucket.clone();
         let described = self.described.clone();
-        let bytes =
-            self.background.run(async move { bucket.get_unchanged(&described, range).await }, None)?;
+        let bytes = self
+            .background
+            .run(async move { bucket.get_unchanged(&described, range).await }, &self.governor)?;
         bytes.map(Vec::from).ok_or_else(|| changed(&self.url))
     }
 }

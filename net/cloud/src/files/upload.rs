@@ -3,7 +3,7 @@
 use super::background::Background;
 use crate::Bucket;
 use object_store::MultipartUpload;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_files::FileSink;
 use std::sync::Arc;
 
@@ -16,6 +16,7 @@ pub(super) struct Upload {
     background: Arc<Background>,
     bucket: Bucket,
     key: String,
+    governor: Arc<Governor>,
     unsent: Vec<u8>,
     /// Begun with the first full part.
     parts: Option<Arc<tokio::sync::Mutex<Box<dyn MultipartUpload>>>>,
@@ -23,8 +24,16 @@ pub(super) struct Upload {
 }
 
 impl Upload {
-    pub fn new(background: Arc<Background>, bucket: Bucket, key: &str) -> Upload {
-        Upload { background, bucket, key: key.to_owned(), unsent: Vec::new(), parts: None, part_count: 0 }
+    pub fn new(background: Arc<Background>, bucket: Bucket, key: &str, governor: Arc<Governor>) -> Upload {
+        Upload {
+            background,
+            bucket,
+            key: key.to_owned(),
+            governor,
+            unsent: Vec::new(),
+            parts: None,
+            part_count: 0,
+        }
     }
 
     fn send_part(&mut self, bytes: Vec<u8>) -> Result<()> {
@@ -41,7 +50,8 @@ impl Upload {
             None => {
                 let bucket = self.bucket.clone();
                 let key = self.key.clone();
-                let begun = self.background.run(async move { bucket.begin_upload(&key).await }, None)?;
+                let begun =
+                    self.background.run(async move { bucket.begin_upload(&key).await }, &self.governor)?;
                 self.parts.insert(Arc::new(begun.into())).clone()
             }
         };
@@ -49,7 +59,7 @@ impl Upload {
         let send = async move {
             parts.lock().await.put_part(bytes.into()).await.map_err(|error| bucket.failed(&error))
         };
-        self.background.run(send, None)
+        self.background.run(send, &self.governor)
     }
 }
 
@@ -69,12 +79,12 @@ impl FileSink for Upload {
         let bucket = self.bucket.clone();
         let Some(parts) = self.parts.clone() else {
             let key = self.key.clone();
-            return self.background.run(async move { bucket.put(&key, last).await }, None);
+            return self.background.run(async move { bucket.put(&key, last).await }, &self.governor);
         };
         self.send_part(last)?;
         let complete =
             async move { parts.lock().await.complete().await.map_err(|error| bucket.failed(&error)) };
-        self.background.run(complete, None)?;
+        self.background.run(complete, &self.governor)?;
         self.parts = None;
         Ok(())
     }
@@ -87,6 +97,6 @@ impl Drop for Upload {
         let bucket = self.bucket.clone();
         let abort = async move { parts.lock().await.abort().await.map_err(|error| bucket.failed(&error)) };
         // The statement has failed already, and that is the error to tell.
-        drop(self.background.run(abort, None));
+        drop(self.background.run(abort, &Governor::default()));
     }
 }

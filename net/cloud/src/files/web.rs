@@ -30,6 +30,7 @@ struct RangedPage {
     background: Arc<Background>,
     page: Page,
     state: State,
+    governor: Arc<Governor>,
 }
 
 /// What tells one content of a file from another.
@@ -47,7 +48,7 @@ pub(super) fn open(
     background: Arc<Background>,
     allowed: &Allowed,
     text: &str,
-    governor: Option<&Governor>,
+    governor: &Arc<Governor>,
 ) -> Result<Opened> {
     allowed.check(text)?;
     let url = Url::parse(text).map_err(|error| {
@@ -56,12 +57,13 @@ pub(super) fn open(
     let shown = format!("{}{}", url.origin().ascii_serialization(), url.path());
     let page = Page { client: http::client(None, Route::to(&url), redirects(allowed.clone()))?, url, shown };
     let own = background.clone();
+    let kept = governor.clone();
     let probe = async move {
         let mut response = page.get(Some(0..1)).await?;
         let state =
             State::of(response.headers()).filter(|_| response.status() == StatusCode::PARTIAL_CONTENT);
         if let Some(state) = state {
-            return Ok(Opened::Ranges(Box::new(RangedPage { background: own, page, state })));
+            return Ok(Opened::Ranges(Box::new(RangedPage { background: own, page, state, governor: kept })));
         }
         // An empty file has no such range, and a server may not know a file's length.
         if response.status() != StatusCode::OK {
@@ -197,7 +199,7 @@ impl RangeReader for RangedPage {
             }
             page.range(range).await
         };
-        let (state, bytes) = self.background.run(request, None).map_err(as_io_error)?;
+        let (state, bytes) = self.background.run(request, &self.governor).map_err(as_io_error)?;
         if state.as_ref() == Some(&self.state) { Ok(bytes) } else { Err(changed(&self.page.shown)) }
     }
 }
