@@ -52,14 +52,14 @@ struct Kept {
 }
 
 impl Correlated {
-    /// Those of `plan`; none ran yet.
-    pub fn new(plan: Arc<Plan>, memory: &Memory) -> Self {
+    /// Those of `plan`; none ran yet. `has_outer_exprs` if expressions outside the plan may refer to them.
+    pub fn new(plan: Arc<Plan>, memory: &Memory, has_outer_exprs: bool) -> Self {
         let kept = Kept { answers: BTreeMap::new(), bytes: 0, reservation: memory.reserve(None) };
         let root_count = if plan.subqueries.is_empty() { 0 } else { node_count(&plan.root) };
         let number = |next: &mut usize, node| Some(std::mem::replace(next, *next + node_count(node)));
         let numbers = plan.subqueries.iter().scan(root_count, number).collect();
         Correlated {
-            demands: subquery::demands(&plan),
+            demands: subquery::demands(&plan, has_outer_exprs),
             subplans: plan.subqueries.iter().map(|_| Subplan::default()).collect(),
             plan,
             numbers,

@@ -179,12 +179,17 @@ impl Query {
     /// Runs the subqueries and opens the operators, if that was not done yet. Gives what expressions outside the plan
     /// (assignments, RETURNING) are evaluated with.
     pub async fn start(&mut self, cx: &Cx) -> Result<Arc<Shared>> {
+        self.start_with(cx, true).await
+    }
+
+    async fn start_with(&mut self, cx: &Cx, has_outer_exprs: bool) -> Result<Arc<Shared>> {
         if let State::Opened(_) = self.state {
             let State::Opened(context) = std::mem::replace(&mut self.state, State::Ended) else {
                 return Err(Error::internal("a query changed its state under way"));
             };
             context.governor.set_deadline(cx.deadline());
-            let (root, shared) = open(&self.plan, context, self.has_effects_above, cx).await?;
+            let (root, shared) =
+                open(&self.plan, context, self.has_effects_above, has_outer_exprs, cx).await?;
             self.state = State::Running { root, shared };
         }
         match &self.state {
@@ -219,7 +224,7 @@ impl Query {
             if matches!(self.state, State::Ended) {
                 return Ok(None);
             }
-            self.start(cx).await?;
+            self.start_with(cx, false).await?;
             // Each wait for the disk renews the budget: work that waits often would never come to its end otherwise.
             cx.check_cancel()?;
             let outcome = self.pull(cx).await;
@@ -256,6 +261,7 @@ async fn open(
     plan: &Arc<Plan>,
     mut context: ExecContext,
     has_effects_above: bool,
+    has_outer_exprs: bool,
     cx: &Cx,
 ) -> Result<(BoxOperator, Arc<Shared>)> {
     if plan.tables.iter().any(|it| it.is_maintained()) {
@@ -270,7 +276,7 @@ async fn open(
         context.environment.quota(),
     );
     let sequences = Arc::new(SequencePool::of(context.environment.session_sequences()));
-    let correlated = Arc::new(Correlated::new(plan.clone(), &memory));
+    let correlated = Arc::new(Correlated::new(plan.clone(), &memory, has_outer_exprs));
     let runtime_filters = Arc::new(RuntimeFilters::new(plan.clone()));
     let splits_batches = plan.splits_batches || context.params.iter().any(is_wide);
     let shared = Arc::new(Shared {

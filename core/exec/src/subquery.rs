@@ -29,7 +29,7 @@ pub enum Demand {
 /// What each subquery of a plan must give: nothing, if it is correlated (or the second plan of such a one). Those that nothing in the
 /// plan refers to are wanted by the expressions beside it (assignments of an UPDATE), whole. With it, whether it can wait until an
 /// evaluation comes to it: where all that ask are operators that wait for answers, and each alone.
-pub fn demands(plan: &Plan) -> Vec<(Demand, bool)> {
+pub fn demands(plan: &Plan, has_outer_exprs: bool) -> Vec<(Demand, bool)> {
     let mut demands = vec![(Demand::Nothing, true); plan.subqueries.len()];
     for node in plan.subqueries.iter().chain([&plan.root]) {
         each_expr_waiting(node, &mut |expr, can_wait| {
@@ -54,7 +54,8 @@ pub fn demands(plan: &Plan) -> Vec<(Demand, bool)> {
         if is_second || is_correlated(node, plan.param_types.len()) || reads_any(node, &common_tables) {
             *demand = (Demand::Nothing, false);
         } else if demand.0 == Demand::Nothing {
-            *demand = (Demand::All, false);
+            // Without such expressions it was in a branch that the planner has dropped, and must not run.
+            *demand = (Demand::All, !has_outer_exprs);
         }
     }
     demands
