@@ -9,7 +9,7 @@ use orrery_plan::external::{Condition, FileRows};
 use orrery_types::SqlType;
 use orrery_types::columns::{Batch, array_of};
 use orrery_types::datum::Datum;
-use orrery_types::names::without_query;
+use orrery_types::names::without_secrets;
 use orrery_types::text::{self, FormatSettings};
 use std::sync::Arc;
 
@@ -54,7 +54,7 @@ impl Scan {
             return Ok(None);
         }
         let source = self.set.source(path, Purpose::Rows(&self.governor))?;
-        let path = without_query(path);
+        let path = &*without_secrets(path);
         if source.columns().is_empty() && source.row_estimate() == 0.0 {
             return Ok(None);
         }
@@ -88,16 +88,17 @@ impl Scan {
     /// For each column, its value if the path has it.
     fn values_in_path(&self, path: &str) -> Result<Vec<Option<Datum>>> {
         let partitions = partition_values(path);
+        let shown = &*without_secrets(path);
         let value = |&column: &usize| {
             let written = match &self.set.origins[column] {
                 Origin::Stored { .. } => return Ok(None),
                 Origin::Partition(key) => partitions.get(key).and_then(Option::as_deref),
-                Origin::Filename => Some(without_query(path)),
+                Origin::Filename => Some(shown),
             };
             let value = written.map_or(Ok(Datum::Null), |it| {
                 text::parse_with(it, self.set.fields[column].ty, self.settings)
             });
-            value.map(Some).map_err(|error| in_place(&error, &format!("{}: ", without_query(path))))
+            value.map(Some).map_err(|error| in_place(&error, &format!("{shown}: ")))
         };
         self.columns.iter().map(value).collect()
     }

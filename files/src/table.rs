@@ -15,7 +15,7 @@ use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_plan::Field;
 use orrery_plan::external::{Condition, FileFormat, FileRequest, FileRows, FileTable, is_url};
 use orrery_types::SqlType;
-use orrery_types::names::without_query;
+use orrery_types::names::without_secrets;
 use orrery_types::text::FormatSettings;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -131,7 +131,7 @@ impl FileSet {
             let path = self.paths[place].clone();
             governor.check()?;
             let source = self.source(&path, Purpose::Types(governor))?;
-            let path = without_query(&path);
+            let path = &*without_secrets(&path);
             self.row_estimate += source.row_estimate() * self.paths.len() as f64 / count as f64;
             self.options.comma_columns = source.comma_columns().to_vec();
             let names = self.stored_names(&*source);
@@ -261,11 +261,11 @@ impl FileSet {
 
     fn no_column(&self, name: &str) -> Error {
         let all: Vec<&str> = self.fields.iter().map(|it| it.name.as_str()).collect();
-        missing(self.first_name(), name).with_hint(format!("It has {}.", all.join(", ")))
+        missing(&self.first_name(), name).with_hint(format!("It has {}.", all.join(", ")))
     }
 
-    fn first_name(&self) -> &str {
-        without_query(&self.paths[0])
+    fn first_name(&self) -> std::borrow::Cow<'_, str> {
+        without_secrets(&self.paths[0])
     }
 
     /// Distinct names for SQL.
@@ -290,8 +290,7 @@ impl FileSet {
             true => Input::remote(self.host.urls.open(path, &governor)?, &self.outage),
             false => Input::Local(paths::open(&self.directory, path)?),
         };
-        // The query of a URL may be a signature, which messages must not show.
-        let path = without_query(path);
+        let path = &*without_secrets(path);
         let options = &self.options;
         let declared = self.is_declared.then_some(&self.stored[..]);
         match (self.format, sampling) {

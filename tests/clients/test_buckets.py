@@ -136,6 +136,13 @@ def test_a_role_whose_credentials_expire(site):
     assert site.restored(COUNT) == "101"
 
 
+def test_a_throttling_with_status_400_is_outlasted(site):
+    archive_and_restore(site).stop()
+    refusals = [refusal(400, "Throttling")] * 2
+    site.bucket.fault = lambda _: refusals.pop() if refusals else None
+    assert (site.restored(COUNT), refusals) == ("100", [])
+
+
 def test_a_proxy(site):
     site.environment.update(AWS_ENDPOINT_URL=f"http://{HOST}:{free_ports(1)[0]}", HTTP_PROXY=site.bucket.url)
     archive_and_restore(site)

@@ -93,6 +93,13 @@ def test_a_cut_response_is_asked_for_again(site):
     assert (shell(site, f"SELECT sum(a) FROM '{site.bucket.url}/backups/t.csv'"), cuts) == ("1000", [])
 
 
+def test_a_first_request_that_fails_is_repeated(site):
+    whole = b"a\n" + b"1\n" * 1000
+    failures = [Answer(200, whole, cut_at=100), Answer(500)]
+    site.bucket.fault = lambda _: failures.pop() if failures else Answer(200, whole)
+    assert shell(site, f"SELECT sum(a) FROM '{site.bucket.url}/t.csv'") == "1000"
+
+
 def test_a_timeout_does_not_wait_for_a_request(site):
     site.bucket.objects["t.csv"] = b"a\n1\n"
     released = threading.Event()
@@ -104,10 +111,25 @@ def test_a_timeout_does_not_wait_for_a_request(site):
         released.set()
 
 
+def test_a_timeout_does_not_wait_for_the_removal_of_its_parts(site):
+    methods = []
+
+    def stall(asked):
+        if "uploadId" in asked.query:
+            methods.append(asked.method)
+            return Answer(503, delay_seconds=8)
+
+    site.bucket.fault = stall
+    large = "COPY (SELECT repeat('x', 9999) FROM generate_series(1, 2000)) TO 's3://backups/u'"
+    assert "57014" in shell(site, "SET statement_timeout = 5000", large)
+    assert methods == ["PUT", "DELETE"], "the removal is asked for, but not repeated until its time is over"
+
+
 def test_a_signature_is_not_shown(site):
     site.bucket.objects["t.csv"] = b"a\n1\n"
     url = f"{site.bucket.url}/backups/t.csv"
     assert shell(site, f"SELECT filename FROM read_csv('{url}?signature=secret', filename => true)") == url
+    assert shell(site, f"SELECT filename FROM read_csv('{url.replace('//', '//ann:secret@')}', filename => true)") == url
     said = shell(site, f"SELECT * FROM\nread_parquet('{url}?signature=' ||\n'secret')").splitlines()[0]
     assert url in said and "secret" not in said
 

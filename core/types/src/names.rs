@@ -24,6 +24,17 @@ pub fn without_query(path: &str) -> &str {
     path.split(['?', '#']).next().filter(|_| is_web).unwrap_or(path)
 }
 
+/// A path or a URL as messages and results show it: the query and the user of a URL may be secrets.
+pub fn without_secrets(path: &str) -> std::borrow::Cow<'_, str> {
+    let path = without_query(path);
+    let Some((scheme @ ("http" | "https"), rest)) = path.split_once("://") else { return path.into() };
+    let authority = rest.split('/').next().unwrap_or(rest);
+    match authority.rfind('@') {
+        Some(user_end) => format!("{scheme}://{}", &rest[user_end + 1..]).into(),
+        None => path.into(),
+    }
+}
+
 /// The stored name of something in a schema.
 pub fn stored_in(schema: u32, name: &str) -> String {
     format!("\0{schema}\0{name}")

@@ -171,8 +171,13 @@ impl Asked {
                 StatusCode::NOT_FOUND if !is_absent => {
                     Err(failure(HttpErrorKind::Unknown, format!("{status}: {said}")))
                 }
-                // S3 has not carried such a request out, and asks for it again.
-                StatusCode::BAD_REQUEST if code == "RequestTimeout" => {
+                // S3, or STS for a role, has not carried such a request out, and asks for it again.
+                StatusCode::BAD_REQUEST
+                    if matches!(
+                        code,
+                        "RequestTimeout" | "Throttling" | "ThrottlingException" | "IDPCommunicationError"
+                    ) =>
+                {
                     Err(failure(HttpErrorKind::Request, format!("{status}: {said}")))
                 }
                 _ => Ok(said.into()),

@@ -4,6 +4,7 @@ use super::web::is_web;
 use crate::http::Url;
 use crate::{Service, misconfigured};
 use orrery_base::{Error, Result};
+use orrery_types::names::without_secrets;
 use percent_encoding::percent_decode_str;
 
 #[derive(Clone)]
@@ -34,7 +35,7 @@ impl Allowed {
         if normalized(url).is_some_and(|normal| folders.iter().any(|folder| normal.starts_with(folder))) {
             return Ok(());
         }
-        Err(Error::denied(format!("this server may not open \"{url}\""))
+        Err(Error::denied(format!("this server may not open \"{}\"", without_secrets(url)))
             .with_hint("Its operator lists the prefixes of such URLs under file_urls in the configuration."))
     }
 }

@@ -6,11 +6,14 @@ use object_store::MultipartUpload;
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_files::FileSink;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Some services want all parts but the last to be of one size.
 const PART_BYTES: usize = 16 << 20;
 /// S3's limit.
 const PART_COUNT_MAX: usize = 10_000;
+/// How long a failed statement waits for the removal of its parts, which then goes on without it.
+const ABORT_WAIT_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct Upload {
     background: Arc<Background>,
@@ -97,6 +100,7 @@ impl Drop for Upload {
         let bucket = self.bucket.clone();
         let abort = async move { parts.lock().await.abort().await.map_err(|error| bucket.failed(&error)) };
         // The statement has failed already, and that is the error to tell.
-        drop(self.background.run(abort, &Governor::default()));
+        let wait = async move { Ok(tokio::time::timeout(ABORT_WAIT_MAX, tokio::spawn(abort)).await) };
+        drop(self.background.run(wait, &Governor::default()));
     }
 }

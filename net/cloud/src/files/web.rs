@@ -6,6 +6,7 @@ use crate::http::{self, Client, HeaderMap, HeaderValue, Redirects, Route, Status
 use crate::root_cause;
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_files::{Opened, RangeReader};
+use orrery_types::names::without_secrets;
 use reqwest::Response;
 use std::io::{Seek, Write};
 use std::ops::Range;
@@ -40,6 +41,12 @@ struct State {
     validator: Option<HeaderValue>,
 }
 
+/// How a page can be read.
+enum Probed {
+    Ranges(State),
+    Copy(std::fs::File),
+}
+
 pub(super) fn is_web(url: &str) -> bool {
     url.starts_with("https://") || url.starts_with("http://")
 }
@@ -52,30 +59,32 @@ pub(super) fn open(
 ) -> Result<Opened> {
     allowed.check(text)?;
     let url = Url::parse(text).map_err(|error| {
-        Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid URL \"{text}\": {error}"))
+        Error::new(
+            SqlState::INVALID_PARAMETER_VALUE,
+            format!("invalid URL \"{}\": {error}", without_secrets(text)),
+        )
     })?;
     let shown = format!("{}{}", url.origin().ascii_serialization(), url.path());
     let page = Page { client: http::client(None, Route::to(&url), redirects(allowed.clone()))?, url, shown };
-    let own = background.clone();
-    let kept = governor.clone();
-    let probe = async move {
-        let mut response = page.get(Some(0..1)).await?;
-        let state =
-            State::of(response.headers()).filter(|_| response.status() == StatusCode::PARTIAL_CONTENT);
-        if let Some(state) = state {
-            return Ok(Opened::Ranges(Box::new(RangedPage { background: own, page, state, governor: kept })));
+    let first = page.clone();
+    let probed = background.run(async move { outlast_cuts(|| first.probe()).await }, governor);
+    Ok(match probed.map_err(as_io_error)? {
+        Probed::Ranges(state) => {
+            Opened::Ranges(Box::new(RangedPage { background, page, state, governor: governor.clone() }))
         }
-        // An empty file has no such range, and a server may not know a file's length.
-        if response.status() != StatusCode::OK {
-            response = page.get(None).await?;
+        Probed::Copy(copy) => Opened::Copy(copy),
+    })
+}
+
+/// A connection may be cut at any time, and what was asked for can be asked for again.
+async fn outlast_cuts<T, Attempt: Future<Output = Result<T>>>(attempt: impl Fn() -> Attempt) -> Result<T> {
+    for _ in 1..ATTEMPT_COUNT {
+        match attempt().await {
+            Err(error) if error.code() == SqlState::CONNECTION_FAILURE => sleep(FIRST_PAUSE).await,
+            outcome => return outcome,
         }
-        let could_not_copy = |error: std::io::Error| page.failed(format!("its temporary copy: {error}"));
-        let mut copy = tempfile::tempfile().map_err(could_not_copy)?;
-        page.receive(response, |chunk| copy.write_all(chunk).map_err(could_not_copy)).await?;
-        copy.rewind().map_err(could_not_copy)?;
-        Ok(Opened::Copy(copy))
-    };
-    background.run(probe, governor).map_err(as_io_error)
+    }
+    attempt().await
 }
 
 /// A client would take the class of connection errors for the end of its own connection.
@@ -103,6 +112,24 @@ fn redirects(allowed: Allowed) -> Redirects {
 }
 
 impl Page {
+    async fn probe(&self) -> Result<Probed> {
+        let mut response = self.get(Some(0..1)).await?;
+        let state =
+            State::of(response.headers()).filter(|_| response.status() == StatusCode::PARTIAL_CONTENT);
+        if let Some(state) = state {
+            return Ok(Probed::Ranges(state));
+        }
+        // An empty file has no such range, and a server may not know a file's length.
+        if response.status() != StatusCode::OK {
+            response = self.get(None).await?;
+        }
+        let could_not_copy = |error: std::io::Error| self.failed(format!("its temporary copy: {error}"));
+        let mut copy = tempfile::tempfile().map_err(could_not_copy)?;
+        self.receive(response, |chunk| copy.write_all(chunk).map_err(could_not_copy)).await?;
+        copy.rewind().map_err(could_not_copy)?;
+        Ok(Probed::Copy(copy))
+    }
+
     /// Repeats a request that the server cannot answer now.
     async fn get(&self, range: Option<Range<u64>>) -> Result<Response> {
         let deadline = Instant::now() + RETRY_TIMEOUT;
@@ -118,13 +145,15 @@ impl Page {
             let response = sent.map_err(|error| self.cut_off(error))?;
             let resumption =
                 Instant::now() + http::retry_after(response.headers()).unwrap_or(pause).max(pause);
+            // A read changes nothing, so it can be repeated even after an error of unknown effect.
+            let may_pass = |status| http::is_transient(status) || status == StatusCode::INTERNAL_SERVER_ERROR;
             match response.status() {
                 StatusCode::OK => return Ok(response),
                 StatusCode::PARTIAL_CONTENT | StatusCode::RANGE_NOT_SATISFIABLE if range.is_some() => {
                     return Ok(response);
                 }
                 StatusCode::NOT_FOUND => return Err(absent(&self.shown)),
-                status if http::is_transient(status) && resumption < deadline => {
+                status if may_pass(status) && resumption < deadline => {
                     sleep(resumption - Instant::now()).await
                 }
                 status => return Err(self.failed(status)),
@@ -189,16 +218,7 @@ impl RangeReader for RangedPage {
 
     fn read(&self, range: Range<u64>) -> Result<Vec<u8>> {
         let page = self.page.clone();
-        let request = async move {
-            // A connection may be cut at any time, and a range can be asked for again.
-            for _ in 1..ATTEMPT_COUNT {
-                match page.range(range.clone()).await {
-                    Err(error) if error.code() == SqlState::CONNECTION_FAILURE => sleep(FIRST_PAUSE).await,
-                    outcome => return outcome,
-                }
-            }
-            page.range(range).await
-        };
+        let request = async move { outlast_cuts(|| page.range(range.clone())).await };
         let (state, bytes) = self.background.run(request, &self.governor).map_err(as_io_error)?;
         if state.as_ref() == Some(&self.state) { Ok(bytes) } else { Err(changed(&self.page.shown)) }
     }
