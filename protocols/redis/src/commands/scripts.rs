@@ -86,7 +86,15 @@ async fn evaluate(txn: &mut Txn<'_>, mut args: Args<'_>) -> Answer {
     let lists = args.rest.split_at_checked(key_count as usize);
     let (keys, values) = lists.ok_or(refused("ERR Number of keys can't be greater than number of args"))?;
     let arguments = Some([keys, values].map(<[Bytes]>::to_vec));
+    let check_flags = |source: &[u8]| {
+        let declares_writes = source.starts_with(b"#!") && may_write(source)?;
+        ensure(
+            !(declares_writes && args.name.ends_with("_ro")),
+            refused("ERR Can not execute a script with write flag using *_ro command."),
+        )
+    };
     if !args.name.starts_with("evalsha") {
+        check_flags(word)?;
         let digest = digest_of(word);
         return run(txn, &digest, word, arguments)
             .await
@@ -94,7 +102,9 @@ async fn evaluate(txn: &mut Txn<'_>, mut args: Args<'_>) -> Answer {
     }
     let digest = shown(word).to_ascii_lowercase();
     let source = lock(&txn.hub.scripts).sources.get(&digest).cloned();
-    run(txn, &digest, &source.ok_or(refused("NOSCRIPT No matching script."))?, arguments).await
+    let source = source.ok_or(refused("NOSCRIPT No matching script."))?;
+    check_flags(&source)?;
+    run(txn, &digest, &source, arguments).await
 }
 
 /// Reads the first line, if that is like `#!lua flags=no-writes`.

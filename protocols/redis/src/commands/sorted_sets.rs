@@ -35,8 +35,9 @@ async fn add(txn: &mut Txn<'_>, mut args: Args<'_>) -> Answer {
     let needs_old_scores = increments || nx || xx || gt || lt || txn.counts_members_of(key);
     for ([_, name], score) in pairs.iter().zip(scores) {
         if txn.may_upsert && !needs_old_scores {
+            // The sum makes 0 of -0, as it does below.
             change_count += i64::from(
-                members::upsert(txn, &mut object, name, Float8(score)).await? != Upserted::Unchanged,
+                members::upsert(txn, &mut object, name, Float8(score + 0.0)).await? != Upserted::Unchanged,
             );
             continue;
         }

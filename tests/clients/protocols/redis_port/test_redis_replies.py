@@ -146,6 +146,9 @@ def test_scripts_equal_valkeys(served, tmp_path):
     commands = [["eval", f"return {expression}", "0", *arguments] for expression, *arguments in calls]
     for line in ["#!lua", "#!lua flags=no-writes,allow-oom", "#!lua flags=odd", "#!lua name=a", "#!js"]:
         commands += [["eval", f"{line}\nreturn redis.call('{name}', 'shebang')", "0"] for name in ("incr", "get")]
+        commands.append(["eval_ro", f"{line}\nreturn 1", "0"])
+    commands.append(["eval", "redis.call('zadd', 'signed', '-0', 'a') return redis.call('zscore', 'signed', 'a')", "0"])
+    commands += [["zadd", "signed", "-0", "b"], ["zscore", "signed", "b"]]
     with valkey(tmp_path) as peer:
         replies = list(zip(commands, ask(served.port, commands), ask(peer, commands), strict=True))
     assert not [f"{str(words):.150} {str(ours):.150} {str(theirs):.150}" for words, ours, theirs in replies if ours != theirs]
