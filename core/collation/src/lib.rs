@@ -4,7 +4,7 @@ use icu_collator::options::{AlternateHandling, CaseLevel, CollatorOptions, Stren
 
 /// What makes the key of a text, for a BCP 47 language tag. `None` if the tag is malformed, or has an option that is not supported.
 ///
-/// Two private subtags, after `-x-`, give what MySQL's collations have: `pad` ignores trailing spaces, and `bytes` sorts by bytes.
+/// Two private subtags, after `-x-`, give what MySQL's collations have: `pad` compares as if spaces followed without end, and `bytes` sorts by bytes.
 pub fn sort_key_for(tag: &str) -> Option<impl Fn(&str) -> Vec<u8> + use<>> {
     let locale = icu_locale_core::Locale::try_from_str(tag).ok()?;
     let mut options = CollatorOptions::default();
@@ -25,7 +25,8 @@ pub fn sort_key_for(tag: &str) -> Option<impl Fn(&str) -> Vec<u8> + use<>> {
     let is_binary = has_subtag("bytes");
     let collator = icu_collator::Collator::try_new(locale.into(), options).ok()?;
     Some(move |text: &str| {
-        let text = if is_padded { text.trim_end_matches(' ') } else { text };
+        let padded = is_padded.then(|| with_padding(text, is_binary));
+        let text = padded.as_deref().unwrap_or(text);
         if is_binary {
             return text.as_bytes().to_vec();
         }
@@ -33,4 +34,29 @@ pub fn sort_key_for(tag: &str) -> Option<impl Fn(&str) -> Vec<u8> + use<>> {
         let Ok(()) = collator.write_sort_key_to(text, &mut key);
         key
     })
+}
+
+/// A text that sorts as `text` would if spaces followed it without end. So the end of a text sorts after a tab, and before a letter.
+///
+/// Each space gets a digit that tells how what follows its run compares with a space. The end is one more space, with the middle digit.
+fn with_padding(text: &str, is_binary: bool) -> String {
+    let is_below_space = |character: char| match is_binary {
+        true => character < ' ',
+        false => matches!(character, '\t'..='\r' | '\u{85}' | '\u{2028}' | '\u{2029}'),
+    };
+    let is_space = |character: char| {
+        character == ' ' || !is_binary && character.is_whitespace() && !is_below_space(character)
+    };
+    let mut padded = String::with_capacity(text.len() + 2);
+    let mut space_count = 0;
+    for character in text.chars() {
+        if is_space(character) {
+            space_count += 1;
+            continue;
+        }
+        let space = if is_below_space(character) { " 0" } else { " 2" };
+        padded.extend(std::iter::repeat_n(space, std::mem::take(&mut space_count)));
+        padded.push(character);
+    }
+    padded + " 1"
 }

@@ -279,19 +279,23 @@ impl Session {
     }
 
     /// In a usable transaction block, moves a hidden savepoint here, for clients that expect an error to undo only its statement.
-    /// Errors: 55006 while a statement runs.
+    /// The statements up to the next mark have one `statement_timestamp()`. Errors: 55006 while a statement runs.
     pub fn mark_statement(&self) -> Result<()> {
         let mut state = self.handle.slot.take()?;
         state.mark_succeeded();
         let Some(block) = state.explicit.as_mut().filter(|it| !it.failed) else { return Ok(()) };
         block.forget_savepoint(STATEMENT_SAVEPOINT);
+        block.marked_start = Some(std::sync::OnceLock::new());
         control::savepoint(&mut state, STATEMENT_SAVEPOINT)
     }
 
     /// Removes the savepoint of [`Session::mark_statement`], and returns whether there was one.
     pub fn unmark_statement(&self) -> bool {
         self.handle.slot.with(|state| {
-            state.explicit.as_mut().is_some_and(|block| block.forget_savepoint(STATEMENT_SAVEPOINT))
+            state.explicit.as_mut().is_some_and(|block| {
+                block.marked_start = None;
+                block.forget_savepoint(STATEMENT_SAVEPOINT)
+            })
         }) == Some(true)
     }
 

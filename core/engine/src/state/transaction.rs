@@ -32,6 +32,8 @@ pub(crate) struct TransactionBlock {
     pub(crate) is_safe: bool,
     /// The start time, which `now()` returns.
     pub(crate) start: u64,
+    /// Set while a mark says where a client's statement begins. The statements that carry it out share the time of the first.
+    pub(crate) marked_start: Option<std::sync::OnceLock<u64>>,
     pub(crate) txn: Option<Arc<Txn>>,
     /// The transaction's private catalog.
     pub(crate) own: OwnCatalog,
@@ -95,6 +97,7 @@ impl TransactionBlock {
             is_of_statement: false,
             is_safe: false,
             start,
+            marked_start: None,
             txn: None,
             own: OwnCatalog::default(),
             only_locked: false,

@@ -32,18 +32,14 @@ impl Running<'_> {
                 &cast
             }
         };
+        let statement_start = self.statement_start();
         let (db, state, txn) = (&self.session.db, &mut **self.state, &*self.scope.txn);
         let context = RowContext {
             hooks: &db.hooks,
             txn,
             params,
             transaction_start: self.scope.start,
-            statement_start: self
-                .scope
-                .calls
-                .frame
-                .as_ref()
-                .map_or_else(|| self.cx.now(), |it| it.statement_start),
+            statement_start,
             format: &state.settings.format,
             random: &state.random,
             sequences: &Reserved(db, &ready.catalog),

@@ -527,12 +527,7 @@ impl Running<'_> {
             work_memory_bytes: self.state.operator_memory_bytes(&self.session.db),
             governor: self.scope.governor.clone(),
             transaction_start: self.scope.start,
-            statement_start: self
-                .scope
-                .calls
-                .frame
-                .as_ref()
-                .map_or_else(|| self.cx.now(), |it| it.statement_start),
+            statement_start: self.statement_start(),
             format: self.state.settings.format,
             random: self.state.random.clone(),
             running: Some(self.identifiers()),
@@ -560,6 +555,16 @@ impl Running<'_> {
             exec::cast_params(&context, types, params)?.into()
         };
         Ok(context)
+    }
+
+    /// What `statement_timestamp()` gives: the time of the client's statement, which this one may be a part of.
+    pub(super) fn statement_start(&self) -> u64 {
+        let marked = self.state.explicit.as_ref().and_then(|block| block.marked_start.as_ref());
+        match (&self.scope.calls.frame, marked) {
+            (Some(frame), _) => frame.statement_start,
+            (None, Some(marked)) => *marked.get_or_init(|| self.cx.now()),
+            (None, None) => self.cx.now(),
+        }
     }
 
     /// What functions can tell of the running statement.

@@ -20,8 +20,8 @@ const BATCH_ROW_COUNT: usize = 64;
 struct Tally {
     row_count: u64,
     generated_id: Option<i64>,
-    changed_id: Option<i64>,
-    given_id: Option<i64>,
+    /// The last id that was given, or whose row an upsert has changed.
+    known_id: Option<i64>,
     /// Each open cursor has a name of its own.
     cursor_count: usize,
 }
@@ -53,7 +53,8 @@ impl<G: Gateway> Connection<'_, G> {
 
     /// `is_binary` for a prepared statement.
     pub(super) async fn run_plan(&mut self, plan: Plan, is_binary: bool) -> Result<Done> {
-        let is_own_transaction = self.wait_for_lockers(&plan.used_tables).await?;
+        let has_just_begun = std::mem::take(&mut self.state.has_just_begun);
+        let is_own_transaction = self.wait_for_lockers(&plan.used_tables, has_just_begun).await?;
         let done = match self.run_action(plan.action, is_binary).await {
             Err(error) if is_own_transaction => return self.served.roll_back().await.and(Err(error)),
             outcome => outcome?,
@@ -92,7 +93,9 @@ impl<G: Gateway> Connection<'_, G> {
         if begins && !self.state.dialect.locks.is_empty() {
             self.lock(Vec::new()).await?;
         }
-        self.run(command, is_binary.then(Vec::new)).await
+        let done = self.run(command, is_binary.then(Vec::new)).await?;
+        self.state.has_just_begun = begins;
+        Ok(done)
     }
 
     async fn run_script(&mut self, script: Script) -> Result<Done> {
@@ -120,7 +123,7 @@ impl<G: Gateway> Connection<'_, G> {
         self.state.last_insert_id = tally.generated_id.unwrap_or(self.state.last_insert_id);
         Ok(Done::Changed {
             row_count: tally.row_count,
-            insert_id: tally.generated_id.or(tally.changed_id).or(tally.given_id).unwrap_or(0),
+            insert_id: tally.generated_id.or(tally.known_id).unwrap_or(0),
         })
     }
 
@@ -133,10 +136,6 @@ impl<G: Gateway> Connection<'_, G> {
                 }
                 Step::Replace { deletions, insert } => {
                     self.replace(deletions, insert, tally).await?;
-                    continue;
-                }
-                Step::GivenId(id) => {
-                    tally.given_id = Some(*id);
                     continue;
                 }
                 Step::Then { query, next } => {
@@ -190,7 +189,7 @@ impl<G: Gateway> Connection<'_, G> {
         let row_count = integer(0).unwrap_or(0).unsigned_abs();
         tally.row_count += row_count;
         tally.generated_id = tally.generated_id.or(integer(1));
-        tally.changed_id = integer(2).or(tally.changed_id);
+        tally.known_id = integer(2).or(tally.known_id);
         Ok(row_count)
     }
 

@@ -114,6 +114,8 @@ struct State {
     dialect: Session,
     /// Set while it has tables locked for writing.
     locker: Option<Lockers>,
+    /// The last statement of MySQL's dialect was BEGIN.
+    has_just_begun: bool,
 }
 
 impl State {

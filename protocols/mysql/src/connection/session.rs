@@ -65,6 +65,9 @@ impl<G: Gateway> Connection<'_, G> {
         if self.served.is_in_transaction() {
             return Err(in_transaction("USE"));
         }
+        if self.dialect == crate::Dialect::Mysql {
+            self.check_no_named_locks().await?;
+        }
         self.leave().await?;
         let login = Login { database, ..self.login.clone() };
         let mut served = self.channel.transport.log_in(login.clone()).await?;

@@ -1,9 +1,9 @@
 //! LOCK TABLES in MySQL's dialect. Its locks outlast commits, and the engine's locks on tables do not, so it also takes advisory ones.
 
 use super::{Connection, Done};
-use crate::dialect::TableLock;
+use crate::dialect::{TableLock, tables_below};
 use crate::sql::literal;
-use orrery_base::Result;
+use orrery_base::{Error, Result, SqlState};
 use orrery_engine::TaskRunner;
 use orrery_gateway::Gateway;
 use orrery_types::catalog::{Catalog, visible_name};
@@ -23,49 +23,89 @@ impl Lockers {
     }
 }
 
-/// The ids and the quoted names of the tables among `relations`, and of those that its views read.
-fn tables_below(catalog: &Catalog, relations: &BTreeSet<u32>) -> Vec<(u32, String)> {
-    let mut found = BTreeSet::new();
-    let mut pending = Vec::from_iter(relations.iter().copied());
-    while let Some(id) = pending.pop() {
-        if found.insert(id)
-            && let Some(view) = catalog.name_by_id(id).and_then(|name| catalog.view(name))
-        {
-            pending.extend(&view.depends);
-        }
-    }
-    found
-        .into_iter()
-        .filter_map(|id| Some((id, visible_name(catalog, &catalog.table_by_id(id)?.name))))
-        .collect()
+/// The quoted name of a table. `None` once it is dropped.
+fn name_of(catalog: &Catalog, id: u32) -> Option<String> {
+    Some(visible_name(catalog, &catalog.table_by_id(id)?.name))
+}
+
+/// A call of `pg_advisory_<function>` for a table.
+fn advisory(function: &str, lock: &TableLock) -> String {
+    let mode = if lock.is_exclusive { "" } else { "_shared" };
+    format!("SELECT pg_advisory_{function}{mode}({LOCK_SPACE}, {})", lock.id.cast_signed())
 }
 
 impl<G: Gateway> Connection<'_, G> {
     /// Keeps a statement from getting in between two changes of a locked table. Returns whether it has begun a transaction for that,
     /// which must end with the statement.
-    pub(super) async fn wait_for_lockers(&mut self, tables: &BTreeSet<u32>) -> Result<bool> {
-        if tables.is_empty() || self.lockers.count() == 0 || !self.state.dialect.locks.is_empty() {
+    pub(super) async fn wait_for_lockers(
+        &mut self,
+        relations: &BTreeSet<u32>,
+        has_just_begun: bool,
+    ) -> Result<bool> {
+        if relations.is_empty() || self.lockers.count() == 0 || !self.state.dialect.locks.is_empty() {
             return Ok(false);
         }
+        let is_empty = has_just_begun || !self.served.is_in_transaction();
         let is_own = !self.served.is_in_transaction() && !self.state.is_manual;
         if !self.served.is_in_transaction() {
             self.begin().await?;
         }
+        let mut held = Vec::new();
+        let outcome = self.share_locks(relations, is_empty.then_some(&mut held)).await;
+        if outcome.is_err() && is_own {
+            self.served.roll_back().await?;
+        } else if outcome.is_err() && !held.is_empty() && self.served.is_in_transaction() {
+            self.served.undo_statement()?;
+        }
+        for lock in held {
+            self.rows(&advisory("unlock", &lock)).await?;
+        }
+        outcome.map(|()| is_own)
+    }
+
+    /// Takes shared locks for the transaction. If that is still empty, `held` gets the locks of the session that the caller must release.
+    async fn share_locks(
+        &mut self,
+        relations: &BTreeSet<u32>,
+        held: Option<&mut Vec<TableLock>>,
+    ) -> Result<()> {
         let catalog = self.served.host.run(self.served.session.catalog()).await?;
-        for (id, name) in tables_below(&catalog, tables) {
+        let locks = Vec::from_iter(
+            tables_below(&catalog, relations).into_iter().map(|id| TableLock { id, is_exclusive: false }),
+        );
+        if let Some(held) = held {
+            for lock in &locks {
+                self.rows(&advisory("lock", lock)).await?;
+                held.push(lock.clone());
+            }
+            // The statement that has waited took the snapshot of REPEATABLE READ before the locker was done.
+            self.rows("COMMIT AND CHAIN").await?;
+            self.served.mark_statement()?;
+        }
+        for lock in &locks {
+            let name = name_of(&catalog, lock.id).expect("the table is in this catalog");
             // The locker is waiting for a transaction that has used the table already, so that one must not wait for the locker.
             let sql = format!(
-                "SELECT pg_advisory_xact_lock_shared({LOCK_SPACE}, {}) WHERE NOT EXISTS \
-                 (SELECT FROM pg_catalog.pg_locks WHERE pid = pg_backend_pid() AND relation = {}::regclass)",
-                id.cast_signed(),
+                "{} WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_locks WHERE pid = pg_backend_pid() AND relation = {}::regclass)",
+                advisory("xact_lock", lock),
                 literal(&name)
             );
-            match self.served.query(&sql, Vec::new()).await {
-                Err(error) if is_own => return self.served.roll_back().await.and(Err(error)),
-                outcome => _ = outcome?,
-            }
+            self.served.query(&sql, Vec::new()).await?;
         }
-        Ok(is_own)
+        Ok(())
+    }
+
+    /// The locks of GET_LOCK end with the session, which USE replaces. Errors: 55000.
+    pub(super) async fn check_no_named_locks(&mut self) -> Result<()> {
+        let sql = "SELECT 1 FROM pg_catalog.pg_locks WHERE pid = pg_backend_pid() AND locktype = 'advisory'";
+        self.served.admit(sql).await?;
+        match self.served.query(sql, Vec::new()).await?.rows.is_empty() {
+            true => Ok(()),
+            false => Err(Error::new(
+                SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "USE would release the locks of GET_LOCK, whose names belong to the database",
+            )),
+        }
     }
 
     /// Replaces the locks of LOCK TABLES. Advisory locks keep others of their kind out across commits.
@@ -75,13 +115,6 @@ impl<G: Gateway> Connection<'_, G> {
             return Ok(Done::OK);
         }
         self.served.commit().await?;
-        let advisory = |function: &str, lock: &TableLock| {
-            format!(
-                "SELECT pg_advisory_{function}{}({LOCK_SPACE}, {})",
-                if lock.is_exclusive { "" } else { "_shared" },
-                lock.id.cast_signed()
-            )
-        };
         for lock in std::mem::take(&mut self.state.dialect.locks) {
             self.rows(&advisory("unlock", &lock)).await?;
         }
@@ -98,14 +131,24 @@ impl<G: Gateway> Connection<'_, G> {
         if has_changed && !self.state.is_manual {
             self.served.commit().await?;
         }
-        if !self.served.is_in_transaction() {
-            self.begin().await?;
-            for lock in self.state.dialect.locks.clone() {
-                let mode = if lock.is_exclusive { "ACCESS EXCLUSIVE" } else { "SHARE" };
-                if let Err(error) = self.rows(&format!("LOCK TABLE {} IN {mode} MODE", lock.table)).await {
-                    self.served.roll_back().await?;
-                    return self.lock(Vec::new()).await.and(Err(error));
-                }
+        if self.served.is_in_transaction() {
+            return Ok(());
+        }
+        // The last statement may have renamed or dropped a table.
+        let catalog = self.served.host.run(self.served.session.catalog()).await?;
+        let statement = |lock: &TableLock| {
+            let mode = if lock.is_exclusive { "ACCESS EXCLUSIVE" } else { "SHARE" };
+            Some(format!("LOCK TABLE {} IN {mode} MODE", name_of(&catalog, lock.id)?))
+        };
+        let statements = Vec::from_iter(self.state.dialect.locks.iter().filter_map(statement));
+        if statements.is_empty() {
+            return self.lock(Vec::new()).await.map(drop);
+        }
+        self.begin().await?;
+        for sql in statements {
+            if let Err(error) = self.rows(&sql).await {
+                self.served.roll_back().await?;
+                return self.lock(Vec::new()).await.and(Err(error));
             }
         }
         Ok(())

@@ -57,6 +57,24 @@ impl Rules {
         }
     }
 
+    /// Those that stand in for a collation of MySQL's, whose name is in lower case. That of a language has none: it tells apart
+    /// letters that these take for the same. Only the default of `latin1` is let through, since old dumps name it without meaning to.
+    pub(super) fn standing_for(name: &str) -> Result<Rules> {
+        let is_padded = !name.contains("_0900_") && !name.contains("_nopad_");
+        let is_neutral = |word: &str| {
+            ["general", "unicode", "520", "0900", "uca1400", "mysql500", "nopad", "ai", "ci"].contains(&word)
+        };
+        let is_insensitive =
+            name.ends_with("_ci") && name.split('_').skip(1).all(is_neutral) || name == "latin1_swedish_ci";
+        Ok(match (name.ends_with("_bin"), is_padded) {
+            (true, true) => Rules::PaddedExact,
+            (true, false) => Rules::Exact,
+            (false, true) if is_insensitive => Rules::PaddedInsensitive,
+            (false, false) if is_insensitive => Rules::Insensitive,
+            (false, _) => return Err(refusal(&format!("the collation {name}"))),
+        })
+    }
+
     pub(super) fn is_exact(self) -> bool {
         matches!(self, Rules::PaddedExact | Rules::Exact)
     }
@@ -98,6 +116,14 @@ pub(super) fn missing(catalog: &Catalog) -> Vec<String> {
 }
 
 impl Translator<'_> {
+    /// The same, unless only constants decide: those have the connection's rules.
+    pub(super) fn settled(&self, collation: Collation) -> Collation {
+        match collation.coercibility {
+            Coercibility::Constant => Collation { rules: self.session.collation(), ..collation },
+            Coercibility::Column | Coercibility::Clause => collation,
+        }
+    }
+
     /// What follows COLLATE in the engine's SQL.
     pub(super) fn collation_sql(&self, rules: Rules) -> &'static str {
         if rules.locale().is_none() {
@@ -110,18 +136,12 @@ impl Translator<'_> {
     /// The rules that stand in for a collation of MySQL's, with a warning if they differ.
     pub(super) fn named_collation(&mut self, name: &str) -> Result<Rules> {
         let name = name.to_ascii_lowercase();
-        let is_padded = !name.contains("_0900_") && !name.contains("_nopad_");
-        let rules = match name.rsplit('_').next() {
-            Some("bin") if is_padded => Rules::PaddedExact,
-            Some("bin") => Rules::Exact,
-            Some("ci") if name.ends_with("_as_ci") => return Err(refusal(&format!("the collation {name}"))),
-            Some("ci") if is_padded => Rules::PaddedInsensitive,
-            Some("ci") => Rules::Insensitive,
-            _ => return Err(refusal(&format!("the collation {name}"))),
-        };
+        let rules = Rules::standing_for(&name)?;
         if name != rules.name() && !rules.is_exact() {
-            let message =
-                format!("{} is used for {name}, so letters beyond ASCII may sort differently", rules.name());
+            let message = format!(
+                "{} is used for {name}, so letters beyond ASCII may compare and sort differently",
+                rules.name()
+            );
             self.warnings.push(Error::new(SqlState::WARNING, message));
         }
         Ok(rules)
@@ -131,9 +151,14 @@ impl Translator<'_> {
     pub(super) fn character_set(&mut self, name: &str) -> Result<Rules> {
         let name = name.to_ascii_lowercase();
         refuse_if(name == "binary", "the character set binary")?;
-        if !name.starts_with("utf8") {
-            self.warnings.push(Error::new(SqlState::WARNING, format!("utf8mb4 is used for {name}")));
+        if name == "utf8mb4" {
+            return Ok(Rules::Insensitive);
         }
-        Ok(if name == "utf8mb4" { Rules::Insensitive } else { Rules::PaddedInsensitive })
+        let message = format!(
+            "{} is used for {name}, so letters beyond ASCII may compare and sort differently",
+            Rules::PaddedInsensitive.name()
+        );
+        self.warnings.push(Error::new(SqlState::WARNING, message));
+        Ok(Rules::PaddedInsensitive)
     }
 }

@@ -176,6 +176,7 @@ impl Translator<'_> {
     }
 
     pub(super) fn collated(&self, text: &Value, collation: Collation) -> Result<Value> {
+        let collation = self.settled(collation);
         let name = self.collation_sql(collation.rules);
         let collated = text.map(&format!("#0::text COLLATE {name}"), Class::Text(collation))?;
         Ok(if collated.origin == Origin::Volatile {
@@ -197,7 +198,7 @@ impl Translator<'_> {
                 .collect()
         };
         if all(&|value| value.class.is_text()) {
-            let collation = Collation::of(values);
+            let collation = self.settled(Collation::of(values));
             let fits = |value: &Value| {
                 value.origin == Origin::Column
                     && matches!(value.class, Class::Text(own) if own.rules == collation.rules)

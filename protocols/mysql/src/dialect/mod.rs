@@ -29,6 +29,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use parse::Source;
+pub(crate) use relation::tables_below;
 pub(crate) use session::{ForeignKey, Given, Session, Setting};
 use sqlparser::ast::{self, Statement};
 use std::cell::Cell;
@@ -102,14 +103,12 @@ pub(crate) struct Script {
 pub(crate) enum Step {
     /// Its result means nothing to the client.
     Run(String),
-    /// It gives one row: the count of affected rows, the first generated id, and the id of a row that an upsert has changed.
+    /// It gives one row: the count of affected rows, the first generated id, and the last id that was given or whose row an upsert has changed.
     Count(String),
     /// Counts like [`Step::Count`]. All of it is repeated until the INSERT finds its keys free, since another session may take them.
     Replace { deletions: Vec<String>, insert: String },
     /// A [`Step::Count`] of the first case whose probe gives a row, or of `otherwise`.
     Choose { cases: Vec<Case>, otherwise: String },
-    /// What the client hears if no id is generated.
-    GivenId(i64),
     /// The query gives texts. For each batch of its rows, `next` says what to do.
     Then { query: String, next: Arc<Continuation> },
 }
@@ -133,8 +132,7 @@ pub(crate) struct Case {
 
 #[derive(Clone)]
 pub(crate) struct TableLock {
-    /// Quoted.
-    pub(crate) table: String,
+    /// That of the table.
     pub(crate) id: u32,
     pub(crate) is_exclusive: bool,
 }
@@ -233,10 +231,11 @@ impl Translator<'_> {
         if head.take_any(COMMON).is_some() {
             return Ok(Action::Common(Box::new(sql::parse(tokens, self.cx)?)));
         }
-        match head.take_any(&["SET", "CREATE DATABASE", "CREATE SCHEMA", "LOCK", "UNLOCK"]) {
+        match head.take_any(&["SET", "CREATE DATABASE", "CREATE SCHEMA", "LOCK", "UNLOCK", "DO"]) {
             Some("SET") => self.settings(head).map(Action::Set),
             Some("LOCK") => self.locks(head).map(Action::Lock),
             Some("UNLOCK") => head.expect(&["TABLES", "TABLE"]).map(|_| Action::Lock(Vec::new())),
+            Some("DO") => self.evaluation(head),
             Some(_) => self.create_database(head),
             None => {
                 let statement = self.source.statement(self.cx, self.session)?;

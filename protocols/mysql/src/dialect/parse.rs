@@ -376,6 +376,11 @@ impl Dialect for Grammar {
         MySqlDialect {}.is_table_factor_alias(is_explicit, keyword, parser)
     }
 
+    fn is_column_alias(&self, keyword: &Keyword, parser: &mut Parser<'_>) -> bool {
+        // ON DUPLICATE KEY may follow the list of a SELECT without FROM.
+        *keyword != Keyword::ON && MySqlDialect {}.is_column_alias(keyword, parser)
+    }
+
     fn prec_value(&self, precedence: Precedence) -> u8 {
         (match precedence {
             Precedence::Or => Level::Or,

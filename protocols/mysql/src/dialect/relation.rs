@@ -8,6 +8,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::{Catalog, Column, Table, UserTypeKind, quoted_end};
 use orrery_types::{SqlType, names};
 use sqlparser::ast::ObjectName;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The longest name that the engine keeps.
@@ -216,6 +217,17 @@ impl<'a> Translator<'a> {
         self.catalog.table(&stored).ok_or_else(|| refusal(&format!("this use of the view {}", written.name)))
     }
 
+    /// [`Translator::table`] for a statement that changes its rows or its definition. Errors: 55000 under the session's own READ lock.
+    pub(super) fn table_to_change(&self, written: Written<'_>) -> Result<&'a Arc<Table>> {
+        let table = self.table(written)?;
+        if self.session.locks.iter().any(|lock| lock.id == table.id.0 && !lock.is_exclusive) {
+            let message =
+                format!("Table '{}' was locked with a READ lock and can't be updated", written.name);
+            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        Ok(table)
+    }
+
     pub(super) fn unknown_table(&self, written: Written<'_>) -> Error {
         let schema = written.schema.unwrap_or(self.cx.database);
         Error::new(SqlState::UNDEFINED_TABLE, format!("Table '{schema}.{}' doesn't exist", written.name))
@@ -224,4 +236,19 @@ impl<'a> Translator<'a> {
     pub(super) fn name_of(&self, table: &Table) -> String {
         sql_name(self.catalog, &table.name)
     }
+}
+
+/// The ids of the tables among `relations`, and of those that its views read.
+pub(crate) fn tables_below(catalog: &Catalog, relations: &BTreeSet<u32>) -> BTreeSet<u32> {
+    let mut found = BTreeSet::new();
+    let mut pending = Vec::from_iter(relations.iter().copied());
+    while let Some(id) = pending.pop() {
+        if found.insert(id)
+            && let Some(view) = catalog.name_by_id(id).and_then(|name| catalog.view(name))
+        {
+            pending.extend(&view.depends);
+        }
+    }
+    found.retain(|id| catalog.table_by_id(*id).is_some());
+    found
 }

@@ -2,9 +2,9 @@
 
 use super::collation::Rules;
 use super::parse::user_variable_name;
-use super::relation::Written;
+use super::relation::{Written, tables_below};
 use super::value::{Class, Value};
-use super::{Action, TableLock, Translator, refusal, refuse_if};
+use super::{Action, Script, Step, TableLock, Translator, refusal, refuse_if};
 use crate::sql::lexer::{Kind, Token};
 use crate::sql::{Parser, variables};
 use orrery_base::{Error, Result, SqlState};
@@ -106,8 +106,9 @@ impl Session {
             }
             "collation_connection" | "collation_database" | "collation_server" => {
                 let collation = value.to_ascii_lowercase();
-                (collation.starts_with("utf8") && collation.ends_with("_ci"))
-                    .then(|| Rules::Insensitive.name().to_owned())
+                let rules = Rules::standing_for(&collation)?;
+                (collation.starts_with("utf8") && !rules.is_exact())
+                    .then(|| rules.name().to_owned())
                     .ok_or_else(refused)?
             }
             _ => u8::from(parse_bool(value).ok_or_else(refused)?).to_string(),
@@ -149,6 +150,13 @@ impl Session {
 
     pub(crate) fn checks_foreign_keys(&self) -> bool {
         self.variable("foreign_key_checks") == Some("1")
+    }
+
+    /// That of constants.
+    pub(super) fn collation(&self) -> Rules {
+        self.variable("collation_connection")
+            .and_then(Rules::named)
+            .expect("only the names of rules are stored")
     }
 
     pub(super) fn keeps_zero_ids(&self) -> bool {
@@ -224,18 +232,40 @@ impl Translator<'_> {
     /// What follows LOCK.
     pub(super) fn locks(&self, mut parser: Parser<'_>) -> Result<Vec<TableLock>> {
         parser.expect(&["TABLES", "TABLE"])?;
-        let mut locks = Vec::new();
-        while locks.is_empty() || parser.take(",") {
+        // Two connections that take the same locks in the same order cannot deadlock.
+        let mut exclusive_by_id = BTreeMap::new();
+        loop {
             let (schema, name) = self.table_name(&mut parser)?;
-            let table = self.table(Written { schema: schema.as_deref(), name: &name })?;
+            let written = Written { schema: schema.as_deref(), name: &name };
+            let stored = self.find(written).ok_or_else(|| self.unknown_table(written))?;
+            let id = match self.catalog.view(&stored) {
+                Some(view) => view.id,
+                None => self.table(written)?.id.0,
+            };
+            // An alias only says under which name the table will be used.
+            if parser.take("AS")
+                || parser.rest().first().is_some_and(|next| !next.is_any(&["READ", "WRITE", "LOW_PRIORITY"]))
+            {
+                parser.name()?;
+            }
             let is_exclusive =
                 parser.expect(&["READ LOCAL", "READ", "WRITE", "LOW_PRIORITY WRITE"])?.ends_with("WRITE");
-            locks.push(TableLock { table: self.name_of(table), id: table.id.0, is_exclusive });
+            for table in tables_below(self.catalog, &[id].into()) {
+                *exclusive_by_id.entry(table).or_insert(false) |= is_exclusive;
+            }
+            if !parser.take(",") {
+                break;
+            }
         }
         parser.end()?;
-        // Two connections that take the same locks in the same order cannot deadlock.
-        locks.sort_by_key(|lock| lock.id);
-        Ok(locks)
+        Ok(exclusive_by_id.into_iter().map(|(id, is_exclusive)| TableLock { id, is_exclusive }).collect())
+    }
+
+    /// What follows DO.
+    pub(super) fn evaluation(&mut self, parser: Parser<'_>) -> Result<Action> {
+        let expr = self.source.expression(parser.rest(), self.cx, self.session)?;
+        let query = format!("SELECT {}", self.expression(&expr)?.sql);
+        Ok(Action::Script(Script { steps: vec![Step::Run(query)], ..Script::default() }))
     }
 
     /// The schema, unless it is the current database, and the name of a table.

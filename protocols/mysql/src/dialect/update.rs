@@ -7,7 +7,7 @@ use super::relation::{self, last_name};
 use super::value::{Class, Origin, Value, quoted};
 use super::{Action, Script, Step, Translator, counter, refusal, refuse_if, single};
 use crate::sql::literal;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Result};
 use orrery_types::catalog::{self, Table};
 use sqlparser::ast::{self, AssignmentTarget, Expr, TableFactor};
 use std::collections::BTreeMap;
@@ -53,10 +53,11 @@ pub(super) fn is_default(expr: &Expr) -> bool {
     matches!(expr, Expr::Identifier(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("DEFAULT"))
 }
 
-/// A [`Step::Count`] of a change. `returning` gives each row's weight in the count, its generated id, and its id if an upsert has changed it.
+/// A [`Step::Count`] of a change. `returning` gives each row's weight in the count, its generated id, and its id if that was given or an upsert has changed the row.
 pub(super) fn counted(change: &str, returning: &str) -> String {
     format!(
-        "WITH changed(weight, id, changed_id) AS ({change} RETURNING {returning}) SELECT sum(weight)::bigint, min(id::bigint), min(changed_id::bigint) FROM changed"
+        "WITH changed(weight, id, known_id) AS ({change} RETURNING {returning}) SELECT sum(weight)::bigint, min(id::bigint), \
+         (array_agg(known_id::bigint) FILTER (WHERE known_id IS NOT NULL))[count(known_id)::int] FROM changed"
     )
 }
 
@@ -67,12 +68,8 @@ impl Translator<'_> {
         alias: Option<&ast::TableAlias>,
     ) -> Result<Target> {
         let written = self.written(name)?;
-        let (table, own_alias) = (self.table(written)?, self.new_alias());
-        if self.session.locks.iter().any(|lock| lock.id == table.id.0 && !lock.is_exclusive) {
-            let message =
-                format!("Table '{}' was locked with a READ lock and can't be updated", written.name);
-            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-        }
+        let table = self.table_to_change(written)?;
+        let own_alias = self.new_alias();
         self.used_tables.insert(table.id.0);
         let relation = Relation {
             name: alias.map_or(written.name, |alias| &alias.name.value).to_owned(),
@@ -120,7 +117,11 @@ impl Translator<'_> {
             update.limit.as_ref(),
         )?);
         let order = self.order(&update.order_by)?;
+        let used_before = std::mem::take(&mut self.used_tables);
         let assignments = self.assignments(&target, &update.assignments, joined.is_empty())?;
+        let reads_own_table =
+            relation::tables_below(self.catalog, &self.used_tables).contains(&target.table.id.0);
+        self.used_tables.extend(used_before);
         let is_assigned = |ordinal: &usize| assignments.columns.contains(ordinal);
         self.check_cascades(&target.table, |key| {
             key.target_columns.iter().any(is_assigned).then_some(key.on_update)
@@ -136,6 +137,11 @@ impl Translator<'_> {
         let is_ordered = !order.is_empty()
             && joined.is_empty()
             && relation::unique_keys(&target.table)?.iter().flatten().any(is_assigned);
+        // Each row would see the changes of those before it.
+        refuse_if(
+            is_ordered && reads_own_table,
+            "an ordered UPDATE of a key whose values read their own table",
+        )?;
         if self.session.counts_found_rows && !moves_counter && !is_ordered {
             return Ok(single(head + &condition));
         }

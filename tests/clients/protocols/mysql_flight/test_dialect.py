@@ -182,6 +182,9 @@ def test_ids_and_counts_are_mariadbs(db, login, mariadb):
             "INSERT INTO n (id, name) VALUES (IF(0, 5, NULL), 'j')",
             "INSERT INTO n (id, name) VALUES (100 + 1, 'k')",
             "INSERT INTO n (id, name) SELECT 200, 'l' UNION ALL SELECT NULL, 'm'",
+            "INSERT INTO n (id, name) SELECT 301, 'n' UNION ALL SELECT 300, 'o'",
+            "INSERT IGNORE INTO n (id, name) VALUES (300, 'p')",
+            "INSERT INTO n (id, name) VALUES (300, 'o') ON DUPLICATE KEY UPDATE name = 'o'",
             "DELETE FROM n WHERE id > 2",
             "ALTER TABLE n AUTO_INCREMENT = 5",
             "INSERT INTO n (name) VALUES ('i')",
@@ -278,6 +281,19 @@ CASES = [
     "CREATE TABLE c (a int, s varchar(5)); INSERT INTO c VALUES (1, 'a'), (1, 'A'), (1, 'b'), (NULL, 'c');"
     "SELECT COUNT(DISTINCT a, s) FROM c",
     "CREATE TABLE c (id int unsigned); INSERT INTO c VALUES (0); CREATE VIEW v AS SELECT id FROM c; SELECT id + 1 FROM v",
+    "CREATE TABLE c (id int PRIMARY KEY, n int, k int DEFAULT 4); INSERT INTO c VALUES (1, 5, 0);"
+    "REPLACE INTO c (id, n) VALUES (1, (SELECT n + 1 FROM (SELECT * FROM c) AS d WHERE id = 1));"
+    "INSERT INTO c SELECT 1, 2, 3 ON DUPLICATE KEY UPDATE k = k + 1; SELECT * FROM c",
+    "CREATE TABLE c (id int UNIQUE, a datetime(6), b datetime(6) DEFAULT NOW(6), d datetime(6));"
+    "REPLACE INTO c (id, a) VALUES (1, NOW(6)), (2, NOW(6)); UPDATE c SET id = id + 1, d = NOW(6) ORDER BY id DESC;"
+    "SELECT COUNT(DISTINCT a), COUNT(DISTINCT d), MIN(a = b), MIN(d > a) FROM c",
+    "CREATE TABLE c (id int, a varchar(5) COLLATE utf8mb4_unicode_ci, b varchar(5) COLLATE utf8mb4_bin);"
+    r"INSERT INTO c (id, a) VALUES (1, 'a'), (2, 'a\t'), (3, 'a b'), (4, 'a \n'), (5, 'a  b'), (6, 'a '), (7, 'a!'); UPDATE c SET b = a;"
+    "SELECT id, FIND_IN_SET(a, 'x,A'), RANK() OVER (ORDER BY a), RANK() OVER (ORDER BY b) FROM c ORDER BY id",
+    "CREATE TABLE c (s varchar(5)); INSERT INTO c VALUES ('a'); SET NAMES utf8mb4 COLLATE utf8mb4_unicode_ci; DO 1 + 1;"
+    "SELECT 'a' = 'A ', 'a ' IN ('b', 'a'), s = 'a ', s = LEAST('a ', 'b') FROM c",
+    "CREATE TABLE c (n int); CREATE TABLE d (n int); CREATE VIEW v AS SELECT * FROM d; LOCK TABLES c WRITE, c AS e READ, v WRITE, d WRITE;"
+    "INSERT INTO d VALUES (1); DROP TABLE c; ALTER TABLE d RENAME TO f; UNLOCK TABLES; SELECT * FROM f",
 ]
 
 
@@ -339,7 +355,23 @@ def test_no_statement_gets_in_between_the_changes_of_a_locked_table(db, login):
         script(db, "SELECT SLEEP(0.2)", "UPDATE n SET hits = 5", "COMMIT")
         locker.result()
     script(db, "LOCK TABLES n READ")
-    assert "READ lock" in refusal(db, "DELETE FROM n")[1]
+    for sql in ["DELETE FROM n", "TRUNCATE n", "DROP TABLE n", "ALTER TABLE n ADD m int", "CREATE INDEX k ON n (hits)"]:
+        assert "READ lock" in refusal(db, sql)[1], sql
+
+
+@pytest.mark.parametrize("start", ["BEGIN", "SET autocommit = 0", "DO 1"])
+def test_a_snapshot_is_taken_after_the_wait_for_a_locked_table(db, login, start):
+    script(db, "CREATE TABLE n (hits int)", "INSERT INTO n VALUES (0)", "LOCK TABLES n WRITE", "UPDATE n SET hits = 1")
+    reader, second = (pymysql.connect(**login, autocommit=True) for _ in range(2))
+    script(reader, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ", start)
+    with ThreadPoolExecutor() as pool:
+        reading = pool.submit(rows, reader, "SELECT hits FROM n")
+        script(db, "DO SLEEP(0.2)")
+        locking = pool.submit(script, second, "LOCK TABLES n WRITE", "UNLOCK TABLES")
+        script(db, "DO SLEEP(0.2)", "UPDATE n SET hits = 2", "UNLOCK TABLES")
+        assert reading.result() == [(2,)]
+        script(reader, "COMMIT")
+        locking.result()
 
 
 def test_named_locks(db, login):
@@ -350,6 +382,19 @@ def test_named_locks(db, login):
         waiting = pool.submit(rows, other, "SELECT GET_LOCK('migrate', -1)")
         assert rows(db, "SELECT RELEASE_LOCK('migrate')") == waiting.result() == [(1,)]
     assert rows(other, "SELECT RELEASE_LOCK('migrate')") == rows(db, "SELECT GET_LOCK('migrate', 0)") == [(1,)]
+    assert "GET_LOCK" in refusal(db, "USE postgres")[1]
+    script(other, "DO GET_LOCK('other', 0)")
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(rows, other, "SELECT GET_LOCK('migrate', -1)")
+        script(db, "DO SLEEP(0.3)")
+        assert refusal(db, "SELECT GET_LOCK('other', -1)")[0] == 1213
+        assert rows(db, "SELECT RELEASE_LOCK('migrate')") == waiting.result() == [(1,)]
+    script(db, "USE postgres")
+
+
+def test_an_ordered_update_does_not_read_its_own_changes(db):
+    script(db, "CREATE TABLE n (id int PRIMARY KEY)", "CREATE VIEW v AS SELECT MAX(id) AS id FROM n")
+    assert refusal(db, "UPDATE n SET id = id + (SELECT id FROM v) ORDER BY id DESC")[0] == 1235
 
 
 def test_a_failure_among_the_rows_of_a_query_leaves_the_transaction_usable(db):
@@ -367,6 +412,8 @@ def test_a_failure_among_the_rows_of_a_query_leaves_the_transaction_usable(db):
         ("CREATE DEFINER=`root`@`localhost` PROCEDURE p() BEGIN SELECT 1", 1235, "stored PROCEDURE"),
         ("CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.a = 1", 1235, "stored TRIGGER"),
         ("CALL p()", 1235, "stored PROCEDURE"),
+        ("SELECT GET_LOCK(n, 0) FROM (SELECT 'a' AS n) AS t", 1235, "named lock"),
+        ("CREATE TABLE t (s text COLLATE utf8mb4_turkish_ci)", 1235, "utf8mb4_turkish_ci"),
         ("SELECT 1::int", 1064, "syntax error"),
         ("SELECT pg_backend_pid()", 1305, "pg_backend_pid"),
         ("SET sql_mode = 'ANSI_QUOTES'", 1235, "ANSI_QUOTES"),
@@ -374,7 +421,7 @@ def test_a_failure_among_the_rows_of_a_query_leaves_the_transaction_usable(db):
         ("SELECT 1" + " + 1" * 100_000, 1105, "too many operators"),
         ("SELECT " + "SUBSTRING(" * 25 + "'a'" + ", -1)" * 25, 1105, "nested too deeply"),
     ],
-    ids=range(9),
+    ids=range(11),
 )
 def test_what_has_no_translation_is_refused_by_name(db, sql, number, words):
     given_number, message = refusal(db, sql)

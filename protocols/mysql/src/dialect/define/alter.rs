@@ -26,7 +26,7 @@ impl Translator<'_> {
             return self.rename_table(&alter.name, new, &[]);
         }
         let written = self.written(&alter.name)?;
-        let table = self.table(written)?;
+        let table = self.table_to_change(written)?;
         let mut draft = Draft::of(self.catalog, written, table);
         for operation in &alter.operations {
             let is_own = |key: &ForeignKey| key.is_of(&self.name_of(table));
@@ -59,7 +59,7 @@ impl Translator<'_> {
         parser.take("=");
         let value = parser.next()?.value()?;
         parser.end()?;
-        let table = self.name_of(self.table(Written { schema: schema.as_deref(), name: &name })?);
+        let table = self.name_of(self.table_to_change(Written { schema: schema.as_deref(), name: &name })?);
         let comment = match option {
             "COMMENT" => Some(Step::Run(format!("COMMENT ON TABLE {table} IS {}", literal(&value)))),
             _ => refuse_if(!is_plain_engine(&value), &format!("ENGINE = {value}")).map(|()| None)?,

@@ -238,7 +238,7 @@ impl Translator<'_> {
             "this form of CREATE INDEX",
         )?;
         let written = self.written(&create.table_name)?;
-        let mut draft = Draft::of(self.catalog, written, self.table(written)?);
+        let mut draft = Draft::of(self.catalog, written, self.table_to_change(written)?);
         let key =
             draft.key(create.name.as_ref().map(last_name).transpose()?, &create.columns, create.unique)?;
         draft.add_key(key);

@@ -125,7 +125,7 @@ impl Translator<'_> {
                 if names.len() == 1 =>
             {
                 let written = self.written(table)?;
-                vec![self.drop_index(self.table(written)?, last_name(&names[0])?)?]
+                vec![self.drop_index(self.table_to_change(written)?, last_name(&names[0])?)?]
             }
             Statement::Drop {
                 object_type: kind @ (ObjectType::Table | ObjectType::View),
@@ -320,7 +320,8 @@ impl Translator<'_> {
                     && (!only_temporary || orrery_types::catalog::is_temporary(stored))
             };
             match self.find(written).filter(is_meant) {
-                Some(stored) => dropped.push(stored),
+                Some(stored) if kind == ObjectType::View => dropped.push(stored),
+                Some(_) => dropped.push(self.table_to_change(written)?.name.clone()),
                 None if may_be_missing => {}
                 None => return Err(self.unknown_table(written)),
             }
@@ -338,7 +339,7 @@ impl Translator<'_> {
         let ([target], None) = (truncate.table_names.as_slice(), &truncate.partitions) else {
             return Err(refusal(truncate));
         };
-        let (table, mut statements) = (self.table(self.written(&target.name)?)?, Vec::new());
+        let (table, mut statements) = (self.table_to_change(self.written(&target.name)?)?, Vec::new());
         let detached = self.detach_references(table, &mut statements);
         statements.push(format!("TRUNCATE {} RESTART IDENTITY", self.name_of(table)));
         statements.extend(detached.iter().map(ForeignKey::statement));
@@ -362,7 +363,7 @@ impl Translator<'_> {
             .find(|pair| pair.new_name == *old)
             .map_or(old, |pair| &pair.old_name);
         let (table, old, new) =
-            (self.table(self.written(first_name)?)?, self.written(old)?, self.written(new)?);
+            (self.table_to_change(self.written(first_name)?)?, self.written(old)?, self.written(new)?);
         if old.schema != new.schema {
             return Err(Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,

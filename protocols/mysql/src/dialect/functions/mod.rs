@@ -15,10 +15,11 @@ use sqlparser::ast::{
     self, BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, TrimWhereField,
 };
 
-/// It tries twenty times a second, since a lock's own timeout would be an error. A negative time has no end.
-const GET_LOCK: &str = "WITH RECURSIVE attempts(number, has_lock) AS (SELECT 0, pg_try_advisory_lock(#0) UNION ALL \
+/// A negative time has no end. Otherwise it tries twenty times a second, since a lock's own timeout would be an error.
+const GET_LOCK: &str = "CASE WHEN #1 < 0 THEN length(pg_advisory_lock(#0)::text) + 1 ELSE \
+    (WITH RECURSIVE attempts(number, has_lock) AS (SELECT 0, pg_try_advisory_lock(#0) UNION ALL \
     SELECT number + 1, CASE WHEN pg_sleep(0.05)::text = '' THEN pg_try_advisory_lock(#0) END FROM attempts \
-    WHERE NOT has_lock AND (#1 < 0 OR number < #1 * 20)) SELECT bool_or(has_lock)::int FROM attempts";
+    WHERE NOT has_lock AND number < #1 * 20) SELECT bool_or(has_lock)::int FROM attempts) END";
 /// It gives 0 for another session's lock, and NULL for one that nobody holds.
 const RELEASE_LOCK: &str = "CASE WHEN pg_advisory_unlock(#0) THEN 1 \
     WHEN pg_try_advisory_lock(#0) THEN nullif(pg_advisory_unlock(#0)::int, 1) ELSE 0 END";
@@ -228,6 +229,11 @@ impl Translator<'_> {
 
     /// The advisory lock that stands for a named one.
     fn lock_key(&self, name: &Value) -> Result<Value> {
+        // The engine may evaluate the call for other rows than MySQL, or once for all of them.
+        refuse_if(
+            self.scopes.iter().any(|scope| !scope.relations.is_empty()),
+            "a named lock in a statement over rows",
+        )?;
         self.text(name)?.map("('x' || left(md5(lower(#0)), 16))::bit(64)::bigint", Class::Integer)
     }
 

@@ -57,6 +57,9 @@ impl Translator<'_> {
         let class = Class::Text(Collation::of(arguments));
         let texts = || arguments.iter().map(|value| self.characters(value)).collect::<Result<Vec<_>>>();
         let count = |value: &Value| self.integer(value)?.map("#0::int", Class::Integer);
+        // In a search, spaces at the end count under every collation.
+        let rules = if class.collation().rules.is_exact() { Rules::Exact } else { Rules::Insensitive };
+        let unpadded = |value: &Value| self.collated(&self.characters(value)?, Collation::of_clause(rules));
         Ok(Some(match (name, arguments) {
             ("concat", [_, ..]) if arguments.iter().any(|value| value.class == Class::Bytes) => {
                 let parts = arguments.iter().map(|value| self.bytes(value)).collect::<Result<Vec<_>>>()?;
@@ -80,22 +83,16 @@ impl Translator<'_> {
                 }
             }
             ("locate", [part, text]) | ("instr", [text, part]) => {
-                // Spaces at the end of the part count under every collation.
-                let rules =
-                    if class.collation().rules.is_exact() { Rules::Exact } else { Rules::Insensitive };
-                let key =
-                    |value: &Value| self.collated(&self.characters(value)?, Collation::of_clause(rules));
-                Value::of("strpos(#0, #1)", Class::Integer, &[&key(text)?, &key(part)?])?
+                Value::of("strpos(#0, #1)", Class::Integer, &[&unpadded(text)?, &unpadded(part)?])?
             }
             ("strcmp", [_, _]) => {
                 let keys = self.comparable(&texts()?)?;
                 Value::of("(#0 > #1)::int - (#0 < #1)::int", Class::Integer, &[&keys[0], &keys[1]])?
             }
-            ("find_in_set", [_, _]) => {
-                let keys = self.comparable(&texts()?)?;
+            ("find_in_set", [member, set]) => {
                 let template = "coalesce((SELECT min(place) FROM unnest(string_to_array(#1 COLLATE \"C\", ',')) WITH ORDINALITY \
                     AS members(member, place) WHERE member = #0), length(#0 || #1) * 0)";
-                Value::of(template, Class::Integer, &[&keys[0], &keys[1]])?
+                Value::of(template, Class::Integer, &[&unpadded(member)?, &self.characters(set)?])?
             }
             ("hex", [value]) if value.class.is_number() => {
                 self.integer(value)?.map("upper(to_hex(#0))", Class::TEXT)?

@@ -75,16 +75,13 @@ impl Destination {
     /// The SQL of a [`Step::Count`] for an INSERT. `key` is the one on which an upsert updates.
     fn counted(&self, insert: &str, key: Option<&[usize]>, is_generated: bool) -> String {
         let table = &self.target.table;
-        let id = self
-            .counter
-            .filter(|_| is_generated)
-            .map_or("NULL".to_owned(), |ordinal| quoted(&table.columns[ordinal].name));
+        let own =
+            self.counter.map_or("NULL::bigint".to_owned(), |ordinal| quoted(&table.columns[ordinal].name));
+        let (id, given) = if is_generated { (own.as_str(), "NULL") } else { ("NULL", own.as_str()) };
         match (&self.conflict, key) {
             (Conflict::Update(upsert), Some(key)) => {
-                let own = self
-                    .counter
-                    .map_or("NULL::bigint".to_owned(), |ordinal| quoted(&table.columns[ordinal].name));
-                let (weight, found) = (&upsert.weight, if upsert.tells_id { &own } else { "NULL" });
+                let weight = &upsert.weight;
+                let found = if upsert.tells_id { &own } else { "NULL" };
                 counted(
                     &format!(
                         "{insert} ON CONFLICT ({}) DO UPDATE SET {}",
@@ -92,14 +89,15 @@ impl Destination {
                         upsert.assignments
                     ),
                     &format!(
-                        "{weight}, CASE WHEN xmax = 0 THEN {id}::bigint ELSE {found} END, CASE WHEN {weight} = 2 THEN {own} END"
+                        "{weight}, CASE WHEN xmax = 0 THEN {id}::bigint ELSE {found} END, \
+                         CASE WHEN xmax = 0 THEN {given}::bigint WHEN {weight} = 2 THEN {own} END"
                     ),
                 )
             }
             (Conflict::Ignore | Conflict::Replace, _) => {
-                counted(&format!("{insert} ON CONFLICT DO NOTHING"), &format!("1, {id}, NULL"))
+                counted(&format!("{insert} ON CONFLICT DO NOTHING"), &format!("1, {id}, {given}"))
             }
-            _ => counted(insert, &format!("1, {id}, NULL")),
+            _ => counted(insert, &format!("1, {id}, {given}")),
         }
     }
 
@@ -165,11 +163,6 @@ impl Destination {
         (id != 0 || self.keeps_zero_ids).then(|| Value::integer(id))
     }
 
-    /// [`Destination::id`] of what a query has given.
-    fn read_id(&self, text: Option<&str>) -> Option<Value> {
-        self.id(text?.parse().expect("the id was cast to an integer"))
-    }
-
     /// The steps that insert rows. A given id moves the counter for the rows after it, so rows with and without ids go in turns.
     pub(super) fn steps(self: &Arc<Self>, rows: &[Row]) -> Result<Vec<Step>> {
         let kind = |row: &Row| self.given_id(row).map(|id| id.constant().is_some());
@@ -177,7 +170,8 @@ impl Destination {
         for run in rows.chunk_by(|row, next| kind(row) == kind(next)) {
             let is_generated = self.given_id(&run[0]).is_none();
             if !is_generated && kind(&run[0]) == Some(false) {
-                steps.extend(run.iter().map(|row| self.step_of_computed_id(row.clone())));
+                // The id is computed first, since NULL and 0 ask for a new one.
+                steps.extend(run.iter().map(|row| self.step_of_computed(row.clone())));
                 continue;
             }
             match self.conflict {
@@ -190,29 +184,36 @@ impl Destination {
                     }
                 }
             }
-            let ids = || run.iter().filter_map(|row| self.given_id(row)?.constant_integer());
-            steps.extend(ids().next_back().map(Step::GivenId));
+            let ids = run.iter().filter_map(|row| self.given_id(row)?.constant_integer());
             if !is_generated || self.moves_counter() {
                 let is_certain = matches!(self.conflict, Conflict::Fail | Conflict::Replace);
-                steps.extend(self.target.advance_counter(ids().max().filter(|_| is_certain)));
+                steps.extend(self.target.advance_counter(ids.max().filter(|_| is_certain)));
             }
         }
         Ok(steps)
     }
 
-    /// Computes the id first, since NULL and 0 ask for a new one.
-    fn step_of_computed_id(self: &Arc<Self>, row: Row) -> Step {
-        let place = self
-            .columns
-            .iter()
-            .position(|ordinal| Some(*ordinal) == self.counter)
-            .expect("the row has an id");
-        let query = format!("SELECT {}::text", row[place].as_ref().map_or("NULL", |id| &id.sql));
+    /// A value that a query has given as a text.
+    fn read(&self, text: Option<&str>, ordinal: usize) -> Option<Value> {
+        match Some(ordinal) == self.counter {
+            true => self.id(text?.parse().expect("the id was cast to an integer")),
+            // A constant without a cast takes the type of its column.
+            false => Some(text.map_or_else(Value::null, Value::text)),
+        }
+    }
+
+    /// Computes the values of a row before anything is changed for it.
+    pub(super) fn step_of_computed(self: &Arc<Self>, row: Row) -> Step {
+        let text =
+            |value: &Option<Value>| format!("{}::text", value.as_ref().map_or("NULL", |value| &value.sql));
+        let query = format!("SELECT {}", Vec::from_iter(row.iter().map(text)).join(", "));
         let destination = self.clone();
         Step::then(query, move |computed| {
-            let mut row = row.clone();
-            row[place] = destination.read_id(computed[0][0].as_deref());
-            destination.steps(&[row])
+            let places = row.iter().zip(&computed[0]).zip(&destination.columns);
+            let values = places.map(|((value, text), &ordinal)| {
+                value.as_ref().and_then(|_| destination.read(text.as_deref(), ordinal))
+            });
+            destination.steps(&[values.collect()])
         })
     }
 
@@ -282,11 +283,7 @@ impl Destination {
         let destination = self.clone();
         Step::then(format!("SELECT {} FROM {from}", texts.join(", ")), move |rows| {
             let value =
-                |(text, &ordinal): (&Option<String>, &usize)| match Some(ordinal) == destination.counter {
-                    true => destination.read_id(text.as_deref()),
-                    // A constant without a cast takes the type of its column.
-                    false => Some(text.as_deref().map_or_else(Value::null, Value::text)),
-                };
+                |(text, &ordinal): (&Option<String>, &usize)| destination.read(text.as_deref(), ordinal);
             let row = |texts: &Vec<Option<String>>| {
                 Row::from_iter(texts.iter().zip(&destination.columns).map(value))
             };

@@ -50,6 +50,7 @@ impl Translator<'_> {
             keeps_zero_ids,
             conflict,
         });
+        let relation_count = self.relation_count;
         let rows = match insert.source.as_deref() {
             None => {
                 vec![self.row(&destination, insert.assignments.iter().map(|assignment| &assignment.value))?]
@@ -71,7 +72,13 @@ impl Translator<'_> {
                 Translated { sql: destination.statement(&rows), insert, ..Translated::default() };
             return Ok(Action::Common(Box::new(Command::Sql(translated))));
         }
-        Ok(Action::Script(Script { steps: destination.steps(&rows)?, ..Script::default() }))
+        // A subquery may read the row that REPLACE deletes before it inserts.
+        let steps =
+            match matches!(destination.conflict, Conflict::Replace) && self.relation_count > relation_count {
+                true => rows.into_iter().map(|row| destination.step_of_computed(row)).collect(),
+                false => destination.steps(&rows)?,
+            };
+        Ok(Action::Script(Script { steps, ..Script::default() }))
     }
 
     fn conflict(&mut self, insert: &ast::Insert, target: &Target) -> Result<Conflict> {
