@@ -142,7 +142,7 @@ impl Translator<'_> {
                 | Statement::Drop { temporary: true, .. }
         );
         let steps = statements.into_iter().map(Step::Run).collect();
-        Ok(Script { steps, commits: !is_temporary, waiting_keys: Some(waiting), ..Script::default() })
+        Ok(Script { steps, commits: !is_temporary, waiting_keys: Some(waiting) })
     }
 
     fn create_table(
