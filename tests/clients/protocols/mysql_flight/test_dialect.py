@@ -284,6 +284,16 @@ CASES = [
     "CREATE TABLE c (id int PRIMARY KEY, n int, k int DEFAULT 4); INSERT INTO c VALUES (1, 5, 0);"
     "REPLACE INTO c (id, n) VALUES (1, (SELECT n + 1 FROM (SELECT * FROM c) AS d WHERE id = 1));"
     "INSERT INTO c SELECT 1, 2, 3 ON DUPLICATE KEY UPDATE k = k + 1; SELECT * FROM c",
+    "CREATE TABLE c (id int AUTO_INCREMENT PRIMARY KEY, k varchar(5), d date, n int, UNIQUE (k, d));"
+    + "".join(
+        f"INSERT INTO c (k, d, n) VALUES {values} ON DUPLICATE KEY UPDATE n = n * 10 + VALUES(n);"
+        for values in [
+            "('a', '2024-01-02', 1), ('b', '2024-01-02', 2), (NULL, NULL, 3)",
+            "('B', '2024-01-02', 4), ('c', '2024-01-02', 5)",
+            "('a', '2024-01-02', 6), ('A', '2024-01-02 00:00:00', 7), ('d', DEFAULT, 8)",
+        ]
+    )
+    + "SELECT k, d, n FROM c ORDER BY id",
     "CREATE TABLE c (id int UNIQUE, a datetime(6), b datetime(6) DEFAULT NOW(6), d datetime(6));"
     "REPLACE INTO c (id, a) VALUES (1, NOW(6)), (2, NOW(6)); UPDATE c SET id = id + 1, d = NOW(6) ORDER BY id DESC;"
     "SELECT COUNT(DISTINCT a), COUNT(DISTINCT d), MIN(a = b), MIN(d > a) FROM c",

@@ -6,6 +6,7 @@ use crate::dialect::update::{Target, counted};
 use crate::dialect::value::{Class, Value, quoted};
 use crate::dialect::{Case, Step, refusal};
 use orrery_base::Result;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The values of a row, in the order of the statement's columns. `None` is the column's default.
@@ -21,6 +22,8 @@ pub(super) struct Destination {
     /// `NO_AUTO_VALUE_ON_ZERO`
     pub(super) keeps_zero_ids: bool,
     pub(super) conflict: Conflict,
+    /// The assignments of an upsert have a subquery, which must see the rows before its own.
+    pub(super) reads_tables: bool,
 }
 
 /// What becomes of a row whose key is taken.
@@ -158,6 +161,32 @@ impl Destination {
         Ok(Step::Choose { cases: cases.collect(), otherwise })
     }
 
+    /// The steps of an upsert. Rows that can only collide on one key, and not with each other, go in one statement.
+    fn steps_of_upsert(&self, rows: &[Row]) -> Result<Vec<Step>> {
+        let one_by_one = rows.iter().map(|row| self.step_of_row(row)).collect::<Result<Vec<_>>>()?;
+        let mut keys = BTreeSet::new();
+        for row in rows {
+            keys.extend(self.collisions(row)?.into_iter().map(|(key, _)| key));
+        }
+        if rows.len() == 1 || keys.len() != 1 || self.moves_counter() || self.reads_tables {
+            return Ok(one_by_one);
+        }
+        let key = keys.pop_first().expect("there is one");
+        let tuples =
+            Vec::from_iter(rows.iter().filter_map(|row| Some(format!("({})", self.key_values(row, &key)?))));
+        let obstacle = has_duplicates(&format!("VALUES {}", tuples.join(", ")), key.len());
+        let at_once = self.counted(&self.statement(rows), Some(&key), self.given_id(&rows[0]).is_none());
+        Ok(vec![unless(&obstacle, vec![Step::Count(at_once)], one_by_one)])
+    }
+
+    /// A row's values for a key, as a list. `None` if it leaves one to the default.
+    fn key_values(&self, row: &Row, key: &[usize]) -> Option<String> {
+        let part = |&ordinal: &usize| {
+            Some(in_collation_of(self.value(row, ordinal)?, &self.target.table.columns[ordinal]))
+        };
+        Some(key.iter().map(part).collect::<Option<Vec<_>>>()?.join(", "))
+    }
+
     /// The value of a given id. `None` if it asks for a new one.
     pub(super) fn id(&self, id: i64) -> Option<Value> {
         (id != 0 || self.keeps_zero_ids).then(|| Value::integer(id))
@@ -178,11 +207,12 @@ impl Destination {
                 Conflict::Fail | Conflict::Ignore => {
                     steps.push(Step::Count(self.counted(&self.statement(run), None, is_generated)))
                 }
-                Conflict::Replace | Conflict::Update(_) => {
+                Conflict::Replace => {
                     for row in run {
                         steps.push(self.step_of_row(row)?);
                     }
                 }
+                Conflict::Update(_) => steps.extend(self.steps_of_upsert(run)?),
             }
             let ids = run.iter().filter_map(|row| self.given_id(row)?.constant_integer());
             if !is_generated || self.moves_counter() {
@@ -242,15 +272,8 @@ impl Destination {
             given.map(|id| format!("EXISTS (SELECT FROM {from} WHERE coalesce({}, 0) = 0)", id.sql)),
         );
         if let Some(key) = &key {
-            let part = |&ordinal: &usize| {
-                Some(in_collation_of(self.value(&row, ordinal)?, &self.target.table.columns[ordinal]))
-            };
-            let parts = Vec::from_iter(key.iter().filter_map(part));
-            let names = numbers(parts.len());
-            obstacles.push(format!(
-                "EXISTS (SELECT FROM (SELECT {} FROM {from}) AS keys({names}) GROUP BY {names} HAVING count(*) > 1)",
-                parts.join(", ")
-            ));
+            let parts = self.key_values(&row, key).expect("the row may collide on the key");
+            obstacles.push(has_duplicates(&format!("SELECT {parts} FROM {from}"), key.len()));
         }
         let (ordinals, selected): (Vec<usize>, Vec<Value>) = self
             .columns
@@ -268,13 +291,7 @@ impl Destination {
             return Ok(at_once.remove(0));
         }
         at_once.extend(given.and_then(|_| self.target.advance_counter(None)));
-        Ok(Step::then(format!("SELECT ({})::text", obstacles.join(" OR ")), move |answer| {
-            Ok(if answer[0][0].as_deref() == Some("true") {
-                vec![one_by_one.clone()]
-            } else {
-                at_once.clone()
-            })
-        }))
+        Ok(unless(&obstacles.join(" OR "), at_once, vec![one_by_one]))
     }
 
     /// Inserts the rows of a query as if they had been written out.
@@ -290,6 +307,19 @@ impl Destination {
             destination.steps(&Vec::from_iter(rows.iter().map(row)))
         })
     }
+}
+
+/// A step that takes the `usual` steps, unless a condition holds.
+fn unless(condition: &str, usual: Vec<Step>, otherwise: Vec<Step>) -> Step {
+    Step::then(format!("SELECT ({condition})::text"), move |answer| {
+        Ok(if answer[0][0].as_deref() == Some("true") { otherwise.clone() } else { usual.clone() })
+    })
+}
+
+/// The condition that a query gives a row twice.
+fn has_duplicates(query: &str, column_count: usize) -> String {
+    let names = numbers(column_count);
+    format!("EXISTS (SELECT FROM ({query}) AS keys({names}) GROUP BY {names} HAVING count(*) > 1)")
 }
 
 fn in_collation_of(value: &Value, column: &orrery_types::catalog::Column) -> String {

@@ -41,6 +41,7 @@ impl Translator<'_> {
         if columns.is_empty() {
             columns = table.visible().map(|(ordinal, _)| ordinal).collect();
         }
+        let relation_count = self.relation_count;
         let conflict = self.conflict(insert, &target)?;
         let keeps_zero_ids = self.session.keeps_zero_ids();
         let destination = Arc::new(Destination {
@@ -49,8 +50,8 @@ impl Translator<'_> {
             counter: relation::counter(table),
             keeps_zero_ids,
             conflict,
+            reads_tables: self.relation_count > relation_count,
         });
-        let relation_count = self.relation_count;
         let rows = match insert.source.as_deref() {
             None => {
                 vec![self.row(&destination, insert.assignments.iter().map(|assignment| &assignment.value))?]
@@ -72,12 +73,13 @@ impl Translator<'_> {
                 Translated { sql: destination.statement(&rows), insert, ..Translated::default() };
             return Ok(Action::Common(Box::new(Command::Sql(translated))));
         }
-        // A subquery may read the row that REPLACE deletes before it inserts.
-        let steps =
-            match matches!(destination.conflict, Conflict::Replace) && self.relation_count > relation_count {
-                true => rows.into_iter().map(|row| destination.step_of_computed(row)).collect(),
-                false => destination.steps(&rows)?,
-            };
+        // A subquery may read the rows before its own, or the one that REPLACE deletes before it inserts.
+        let steps = match matches!(destination.conflict, Conflict::Replace | Conflict::Update(_))
+            && self.relation_count > relation_count
+        {
+            true => rows.into_iter().map(|row| destination.step_of_computed(row)).collect(),
+            false => destination.steps(&rows)?,
+        };
         Ok(Action::Script(Script { steps, ..Script::default() }))
     }
 
