@@ -32,6 +32,7 @@ pub use cast::cast_column;
 pub use input::Input;
 pub use options::{invalid_option, parse_count};
 pub use orrery_plan::external::{FileFormat, FileSink, has_parquet_name, starts_as_parquet};
+pub use orrery_types::names::without_secrets;
 pub use paths::matcher;
 pub use text_rows::TextRows;
 pub use urls::{NoUrls, Opened, RangeReader, Urls};

@@ -4,7 +4,7 @@ use super::web::is_web;
 use crate::http::Url;
 use crate::{Service, misconfigured};
 use orrery_base::{Error, Result};
-use orrery_types::names::without_secrets;
+use orrery_files::without_secrets;
 use percent_encoding::percent_decode_str;
 
 #[derive(Clone)]
