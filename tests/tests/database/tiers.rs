@@ -96,7 +96,11 @@ fn a_copy_of_the_file_reads_the_objects_and_changes_them_only_once_it_owns_them(
     fs::copy(&file, &copy).unwrap();
     let connection = &mut open(&copy).1;
     run(connection, "delete from t where id = 3000; checkpoint");
-    assert!(value(connection, "select max(problem) from orrery.tiers").contains("another copy"));
+    // The checkpoint also starts a round in the background, which leaves the table alone and must not hide its problem.
+    for _ in 0..20 {
+        assert!(value(connection, "select max(problem) from orrery.tiers").contains("another copy"));
+        std::thread::sleep(std::time::Duration::from_millis(10));
+    }
     assert_eq!(keys(&folder), before);
     assert_eq!(value(&mut open(&file).1, SUM), "18003000");
     fs::remove_file(before.last().unwrap()).unwrap();

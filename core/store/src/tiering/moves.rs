@@ -53,6 +53,12 @@ impl TierMover<'_> {
         trees.extend(
             tiers.keys().copied().filter(|it| is_wanted(it) && self.is_upload_due(cx, *it, is_requested)),
         );
+        // A tree that waits for its next attempt keeps the problem of the last one.
+        let version = self.store.pages.current();
+        let is_waiting =
+            |tree: TreeId| is_wanted(&tree) && !version.is_remote(tree) && !trees.contains(&tree);
+        problems.extend(self.tier_problems().into_iter().filter(|(tree, _)| tree.is_some_and(is_waiting)));
+        drop(version);
         // It is asked once, since storage that is out of reach takes long to fail.
         let access = match trees.iter().any(is_wanted) {
             true => {
