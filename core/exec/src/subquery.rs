@@ -7,6 +7,7 @@ use arrow_array::ArrayRef;
 use orrery_base::{Cx, Result};
 use orrery_expr::functions::nextval;
 use orrery_expr::{Expr, SubqueryUse};
+use orrery_plan::logical::FIRST_SUBQUERY_ROWS;
 use orrery_plan::nodes::{inputs, own_exprs};
 use orrery_plan::{Op, Plan, PlanNode};
 use orrery_types::columns;
@@ -46,6 +47,14 @@ pub fn demands(plan: &Plan, has_outer_exprs: bool) -> Vec<(Demand, bool)> {
                 }
             });
         });
+    }
+    // The rows of a WITH query are read as a table, which cannot wait for them.
+    for working in plan.working_tables() {
+        if let Some(demand) =
+            working.checked_sub(FIRST_SUBQUERY_ROWS).and_then(|index| demands.get_mut(index))
+        {
+            *demand = (Demand::All, false);
+        }
     }
     let mut common_tables = Vec::new();
     plan.subqueries.iter().chain([&plan.root]).for_each(|node| add_common_tables(node, &mut common_tables));
