@@ -9,7 +9,7 @@ async function main() {
   const worker = new Worker("mail", async (job) => job.data.number + 1, { connection, concurrency: 10 });
   let completedCount = 0;
   const finished = new Promise((resolve, reject) => {
-    worker.on("completed", () => ++completedCount === jobCount && resolve());
+    worker.on("completed", () => ++completedCount === jobCount && resolve(undefined));
     worker.on("error", reject);
   });
   for (let number = 0; number < jobCount; number++) {
