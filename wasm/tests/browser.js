@@ -327,6 +327,8 @@ async function cluster(browser, url) {
     await page.select("#speed", "1");
   };
   await hasRun();
+  // The last node shows as a follower before its promotion is committed, and until then no other leader can be elected.
+  await until(() => /· [1-9]\d*\.\d+ s/.test(document.getElementById("status").textContent));
   await roles("^leader,follower,follower$");
   await page.click(".card:nth-child(1) [data-letter=c]");
   await roles("^candidate,.*leader");
