@@ -14,6 +14,9 @@ const READ_FROM: &str = "SELECT member, long_member, score FROM redis.sorted_set
     AND (score, member) >= ($3::float8, $4::bytea) ORDER BY score, member OFFSET $5 LIMIT $6";
 const POINT_FROM: &str = "SELECT score, member FROM redis.sorted_sets WHERE db = $1 AND key = $2 \
     AND (score, member) >= ($3::float8, $4::bytea) ORDER BY score, member OFFSET $5 LIMIT 1";
+/// The sum keeps it off the index of scores, through which each row would be fetched by itself. Sorting a whole set is much faster.
+const EVERY_POINT: &str = "SELECT score, member FROM (SELECT score, member, row_number() OVER (ORDER BY score + 0, member) - 1 AS rank \
+    FROM redis.sorted_sets WHERE db = $1 AND key = $2) AS ranked WHERE rank > 0 AND rank % $3::bigint = 0 ORDER BY rank";
 
 /// The number of members before a point.
 pub(super) async fn of_point(txn: &mut Txn<'_>, set: &Object, point: &Point) -> Step<i64> {
@@ -64,23 +67,41 @@ async fn block_with(
     let mut blocks = known.unwrap_or_else(|| Blocks::whole(set.length));
     let mut block = choose(&blocks);
     if blocks.size(block) > 2 * BLOCK_SIZE {
-        let mut cuts: Vec<Point> = Vec::new();
-        for _ in 0..(blocks.size(block) - 1) / BLOCK_SIZE {
-            let params =
-                [&datums(cuts.last().unwrap_or(blocks.start(block)))[..], &[Int8(BLOCK_SIZE)]].concat();
-            // These rows are no part of the command's answer, so they do not count against its size.
-            match txn.run_uncharged(POINT_FROM, &set.key, &params).await?.rows.first() {
-                Some(row) => cuts.push(Point { score: row.float(0), member: row.bytes(1) }),
-                None if txn.has_valid_counts() => return Err(inconsistent().into()),
-                None => return Ok(None),
-            }
-        }
+        let Some(cuts) = cuts_of(txn, set, &blocks, block).await? else { return Ok(None) };
         blocks.split(block, cuts, BLOCK_SIZE);
         block = choose(&blocks);
     }
     let found = (blocks.start(block).clone(), blocks.count_before(block));
     txn.counts()?.put(key, blocks, is_new);
     Ok(Some(found))
+}
+
+/// The points that cut a block into new ones. `None` if another writer has made the counts useless.
+async fn cuts_of(txn: &mut Txn<'_>, set: &Object, blocks: &Blocks, block: usize) -> Step<Option<Vec<Point>>> {
+    let cut_count = ((blocks.size(block) - 1) / BLOCK_SIZE) as usize;
+    let point = |row: &Row| Point { score: row.float(0), member: row.bytes(1) };
+    let mut cuts: Vec<Point> = Vec::new();
+    // These rows are no part of the command's answer, so they do not count against its size.
+    if blocks.len() == 1 {
+        cuts.extend(
+            txn.run_uncharged(EVERY_POINT, &set.key, &[Int8(BLOCK_SIZE)]).await?.rows.iter().map(point),
+        );
+    } else {
+        for _ in 0..cut_count {
+            let params =
+                [&datums(cuts.last().unwrap_or(blocks.start(block)))[..], &[Int8(BLOCK_SIZE)]].concat();
+            let Some(cut) = txn.run_uncharged(POINT_FROM, &set.key, &params).await?.rows.first().map(point)
+            else {
+                break;
+            };
+            cuts.push(cut);
+        }
+    }
+    match cuts.len() == cut_count {
+        true => Ok(Some(cuts)),
+        false if txn.has_valid_counts() => Err(inconsistent().into()),
+        false => Ok(None),
+    }
 }
 
 fn datums(point: &Point) -> [Datum; 2] {
