@@ -116,7 +116,9 @@ impl Window {
         let forms: Vec<SortForm> = self.partition.iter().map(ascending).collect();
         let keys = encode_sort(&columns, &forms, batch.row_count)?;
         let mut first = 0;
-        for row in 0..batch.row_count {
+        // Without PARTITION BY only the first row can begin one. Comparing empty keys is slow on some processors.
+        let candidate_count = if self.partition.is_empty() { 1 } else { batch.row_count };
+        for row in 0..candidate_count {
             let begins = match (row, &self.last_key) {
                 (0, Some(last)) => keys.row(0) != last.as_slice(),
                 (0, None) => true,
@@ -163,7 +165,8 @@ impl Window {
         let order = evaluate_all(&exprs, &batch, &self.place.eval())?;
         let forms: Vec<SortForm> = self.order.iter().map(form).collect();
         let keys = encode_sort(&order, &forms, batch.row_count)?;
-        let block = Block::new(batch.row_count, starts, |a, b| keys.row(a) == keys.row(b));
+        let block =
+            Block::new(batch.row_count, starts, |a, b| order.is_empty() || keys.row(a) == keys.row(b));
         let mut columns = batch.columns.clone();
         let calls = std::mem::take(&mut self.calls);
         for call in &calls {
