@@ -22,6 +22,17 @@ pub trait Platform: Send + Sync {
     /// Does work that may hold its thread for long, without holding up other tasks.
     fn block(&self, work: &mut dyn FnMut());
 
+    /// Starts such work on another thread. That costs less than [`Platform::block`] if it is done again and again.
+    fn offload(&self, work: Box<dyn FnOnce() + Send>) {
+        let mut work = Some(work);
+        self.block(&mut || work.take().into_iter().for_each(|work| work()));
+    }
+
+    /// Is ready when the tasks that can run now have run.
+    fn gather(&self) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
+
     /// Bytes that nobody can guess.
     fn fill_random(&self, bytes: &mut [u8]);
 
@@ -90,7 +101,8 @@ impl dyn Platform + '_ {
         tokio::select! {
             biased;
             answer = future => Some(answer),
-            () = self.sleep(limit) => None,
+            // Most futures are ready at once, and then need no timer.
+            () = async { self.sleep(limit).await } => None,
         }
     }
 
@@ -148,6 +160,11 @@ pub trait Storage: Send + Sync {
 
     fn shard_volumes(&self, _database: u64) -> Vec<u64> {
         Vec::new()
+    }
+
+    /// The size of the disk that has the shards, if it is known.
+    fn disk_space(&self) -> Option<orrery_shard::DiskSpace> {
+        None
     }
 
     /// Removes one volume, or all.

@@ -21,6 +21,8 @@ use std::time::Duration;
 
 /// Slices in a row before the runtime gets its turn.
 const SLICE_COUNT_MAX: usize = 256;
+/// Slices in a row that end in a wait which is over at once, before the task counts as long.
+const SHORT_SLICE_COUNT_MAX: usize = 8;
 /// Tasks in a row before it does. A caller that loops over tasks which are ready at once would otherwise keep its worker thread.
 const TASK_COUNT_MAX: usize = 128;
 
@@ -74,17 +76,62 @@ impl Runner {
         loop {
             // A task that has used up its slices goes on where it may take long.
             let (mut answer, requests) =
-                if is_busy { (Poll::Pending, Vec::new()) } else { self.slice(&mut task) };
+                if is_busy { (Poll::Pending, Vec::new()) } else { self.short_slices(&mut task) };
+            if answer.is_pending() && requests.is_empty() && task.is_gathering() {
+                self.platform.gather().await;
+                is_busy = false;
+                continue;
+            }
             if is_busy || !requests.is_empty() || answer.is_pending() && self.can_go_on() {
                 answer = self.platform.blocking(|| self.go_on(&mut task, answer, requests));
             }
-            is_busy = answer.is_pending() && self.can_go_on();
+            is_busy = answer.is_pending() && self.can_go_on() && !task.is_gathering();
             if let Poll::Ready(answer) = answer {
                 task.ended(|| self.platform.now());
                 return answer;
             }
             self.suspend(task.wake_at()).await;
         }
+    }
+
+    /// Like [`Runner::run`], for a task that waits for the disk all the time. It does that on another thread, so
+    /// the runtime's own threads keep their places and their caches.
+    pub(crate) async fn run_offloaded(mut self, mut task: Task<()>) {
+        loop {
+            let (mut answer, requests) = self.short_slices(&mut task);
+            if !requests.is_empty() {
+                let (sender, receiver) = tokio::sync::oneshot::channel();
+                let platform = self.platform.clone();
+                platform.offload(Box::new(move || {
+                    let answer = self.go_on(&mut task, answer, requests);
+                    // Nobody receives once the runtime has ended.
+                    drop(sender.send((self, task, answer)));
+                }));
+                let Ok(returned) = receiver.await else { return };
+                (self, task, answer) = returned;
+            }
+            if answer.is_ready() {
+                return;
+            } else if task.is_gathering() {
+                self.platform.gather().await;
+            } else {
+                self.suspend(task.wake_at()).await;
+            }
+        }
+    }
+
+    /// Polls on the runtime's own thread, and again if what the task waited for has come in the meantime.
+    fn short_slices<T>(&self, task: &mut Task<T>) -> (Poll<T>, Vec<IoRequest>) {
+        let mut polled = self.slice(task);
+        for _ in 1..SHORT_SLICE_COUNT_MAX {
+            let (answer, requests) = &polled;
+            let has_paused = task.has_given_way() || task.is_gathering();
+            if answer.is_ready() || !requests.is_empty() || has_paused || !self.can_go_on() {
+                break;
+            }
+            polled = self.slice(task);
+        }
+        polled
     }
 
     fn slice<T>(&self, task: &mut Task<T>) -> (Poll<T>, Vec<IoRequest>) {
@@ -111,7 +158,8 @@ impl Runner {
                     Poll::Ready(())
                 });
             }
-            if answer.is_ready() || !self.can_go_on() || slice_count == SLICE_COUNT_MAX {
+            if answer.is_ready() || !self.can_go_on() || task.is_gathering() || slice_count == SLICE_COUNT_MAX
+            {
                 break;
             }
             (answer, requests) = self.slice(task);

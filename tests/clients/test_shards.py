@@ -88,7 +88,7 @@ def begin_on_follower(connection, sql):
     "statement",
     [
         "UPDATE plain SET n = 2",
-        "SAVEPOINT s; DELETE FROM orders; ROLLBACK TO s",
+        "SAVEPOINT s; DELETE FROM orders; UPDATE plain SET n = 3; ROLLBACK TO s",
         "SET work_mem = '5MB'",
         "NOTIFY c",
         "CREATE INDEX i ON orders (total); DROP INDEX i",
@@ -223,6 +223,17 @@ def test_split_points_end_with_the_encoding_of_their_key(cluster):
     cluster.value("DROP TABLE scaled")
 
 
+def test_an_erasure_ends_only_the_snapshots_of_its_own_tables(cluster):
+    cluster.value("CREATE TABLE people AS SELECT 1 AS id; ALTER TABLE people SHARD BY HASH")
+    with cluster.connect(cluster.follower()) as reader:
+        reader.execute(f"BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; {TOTAL}")
+        cluster.value("ERASE FROM people")
+        cluster.value("SELECT count(*) FROM people", cluster.follower())
+        assert reader.execute(TOTAL).fetchone() == (300,)
+        with pytest.raises(psycopg.Error, match="rows were erased"):
+            reader.execute("TABLE people")
+
+
 def test_a_backup_is_one_plain_file(cluster):
     cluster.value("CREATE TABLE gone AS SELECT 'a dropped ' || 'row' AS body; ALTER TABLE gone SHARD BY HASH")
     cluster.value("DROP TABLE gone")
@@ -262,7 +273,7 @@ def test_leaving_the_cluster_gathers_the_shards(cluster):
     for node in NODES:
         cluster.kill(node)
     (folder,) = cluster.home.glob("data2/shards/*")
-    shutil.rmtree(next(folder.iterdir()))
+    shutil.rmtree(next(folder.glob("[0-9]*")))
     assert "lacks some" in cluster.orrery("cluster", "leave", "data2/postgres.db").stderr
     shutil.copytree(cluster.home / "data3/shards", folder.parent, dirs_exist_ok=True)
     for command in (["cluster", "leave"], ["cluster", "leave"], ["check"]):

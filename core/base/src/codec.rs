@@ -30,6 +30,26 @@ pub trait Stored: Sized {
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Bytes(pub Arc<[u8]>);
 
+impl std::ops::Deref for Bytes {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl From<&[u8]> for Bytes {
+    fn from(bytes: &[u8]) -> Bytes {
+        Bytes(bytes.into())
+    }
+}
+
+impl From<Vec<u8>> for Bytes {
+    fn from(bytes: Vec<u8>) -> Bytes {
+        Bytes(bytes.into())
+    }
+}
+
 impl Stored for Bytes {
     fn put(&self, out: &mut Vec<u8>) {
         self.0.len().put(out);
@@ -193,6 +213,16 @@ impl Stored for String {
     fn take(input: &mut &[u8]) -> Option<Self> {
         let len = usize::take(input)?;
         String::from_utf8(input.split_off(..len)?.to_vec()).ok()
+    }
+}
+
+impl<T: Stored> Stored for Box<T> {
+    fn put(&self, out: &mut Vec<u8>) {
+        T::put(self, out);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        T::take(input).map(Box::new)
     }
 }
 

@@ -256,6 +256,8 @@ pub enum Cause {
     NameTaken { name: String },
     /// A row that a statement has waited for went to another partition.
     RowLeftPartition,
+    /// A follower has met something that only the cluster's leader can do.
+    NeedsLeader,
 }
 crate::stored!(enum Cause {
     0 = ChunksChanged {},
@@ -267,6 +269,7 @@ crate::stored!(enum Cause {
     6 = NameTaken { name },
     7 = JobCode {},
     8 = RowLeftPartition {},
+    9 = NeedsLeader {},
 });
 
 /// What an error can name apart from its message, for programs: PostgreSQL's fields of these names.
@@ -295,6 +298,15 @@ impl Error {
             subjects,
             cause: None,
         }))
+    }
+
+    /// The error of a transaction on a follower that cannot go on there. A client sees it only if its statement
+    /// could not be restarted on the leader.
+    #[cold]
+    #[doc(hidden)]
+    pub fn needs_leader(reason: &str) -> Self {
+        let message = format!("could not run the statement on this node, because {reason}");
+        Error::new(SqlState::SERIALIZATION_FAILURE, message).caused_by(Cause::NeedsLeader)
     }
 
     /// What is not built yet is refused by name (L6).

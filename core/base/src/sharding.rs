@@ -170,12 +170,42 @@ pub enum ShardAction {
     Revert {
         decision: u64,
     },
+    /// Sets how many replicas each shard is to have. `None` stands for the default.
+    SetReplicaCount {
+        count: Option<usize>,
+    },
+    /// Removes a replica without a replacement, or calls a move to that node off.
+    Remove {
+        shard: u64,
+        node: u16,
+    },
+    /// Founds a shard that has lost its majority anew from one replica, by default the one with the longest log.
+    Recover {
+        shard: u64,
+        node: Option<u16>,
+    },
+    /// Replaces a shard that has lost its majority by an empty one.
+    Abandon {
+        shard: u64,
+    },
 }
 
 stored!(enum ShardAction {
     1 = Split { at }, 2 = Merge { at }, 3 = Move { shard, from, to }, 4 = Lead { shard, node }, 5 = Drain { node, is_on },
-    6 = Revert { decision },
+    6 = Revert { decision }, 7 = SetReplicaCount { count }, 8 = Remove { shard, node }, 9 = Recover { shard, node },
+    10 = Abandon { shard },
 });
+
+impl ShardAction {
+    /// Whether release 0.1.0 knows the action.
+    pub fn is_of_first_release(&self) -> bool {
+        use ShardAction::*;
+        match self {
+            Split { .. } | Merge { .. } | Move { .. } | Lead { .. } | Drain { .. } | Revert { .. } => true,
+            SetReplicaCount { .. } | Remove { .. } | Recover { .. } | Abandon { .. } => false,
+        }
+    }
+}
 
 /// An action that was taken (L7).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -219,6 +249,14 @@ stored!(Pushdown { program, aggregates, needs_order });
 /// What a [`Pushdown`] makes of some rows: the places of those that are left, in order, with their new values if any.
 pub type PushdownOutput = Vec<(usize, Option<Vec<u8>>)>;
 
+/// A row lock that a statement is about to take.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct WantedLock {
+    pub tree: TreeId,
+    pub key: Vec<u8>,
+    pub mode: RowLock,
+}
+
 /// The part of a transaction that knows of shards.
 pub trait Sharding: Send + Sync {
     /// `None` for a tree that every node has.
@@ -256,14 +294,8 @@ pub trait Sharding: Send + Sync {
         pushdown: &Pushdown,
     ) -> Result<Box<dyn Scan>>;
 
-    /// Takes the locks if all are free, without a round trip for each.
-    fn lock_ahead<'a>(
-        &'a self,
-        cx: &'a Cx,
-        tree: TreeId,
-        keys: Vec<Vec<u8>>,
-        mode: RowLock,
-    ) -> BoxFuture<'a, Result<()>>;
+    /// Takes the locks on sharded rows if all are free, with one round trip. Returns whether it has them.
+    fn lock_ahead<'a>(&'a self, cx: &'a Cx, wanted: Vec<WantedLock>) -> BoxFuture<'a, Result<bool>>;
 
     /// Waits until a split or merge is done, and until another action has begun. No rollback undoes it. Errors: 55000, 22023, 57P03.
     fn change_shards<'a>(&'a self, cx: &'a Cx, action: ShardAction) -> BoxFuture<'a, Result<()>>;

@@ -42,7 +42,7 @@ pub use session::mirror::{BlockImage, Mirrored, SessionChanges, StatementImage};
 pub use session::portals::PortalRows;
 pub use session::received_rows::ReceivedRows;
 pub use session::replication::{CreatedSlot, SlotSnapshot};
-pub use session::routing::Need;
+pub use session::routing::{Need, RunKind};
 pub use session::runner::{Answer, DirectOutput, Host, Request, TaskRunner, TraceEvent};
 pub use session::subscription;
 pub use state::activity::{Connection, Encryption};

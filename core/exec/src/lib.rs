@@ -73,7 +73,7 @@ pub use build::{CopiedColumns, CopiedRows, build_index, duplicated, refuse_newer
 pub use calls::{CallChannel, CallRequest, CallResult, ChunkRequest};
 pub use dml::referrer_tree;
 pub use dml::{
-    ConstraintCheck, ConstraintModes, Deferred, Parts, Violation, change, check_foreign_key,
+    ConstraintCheck, ConstraintModes, Deferred, MovedCheck, Parts, Violation, change, check_foreign_key,
     has_referring_row, insert_many, repeated,
 };
 pub use dml::{fire_truncate_triggers, last_orphan_ends, past_referrers, rows_of, violated_domain};

@@ -40,6 +40,17 @@ impl Parser<'_> {
             ShardAction::Lead { shard: self.unsigned()?, node: self.node_after("to")? }
         } else if self.accept_all(&["revert", "shard", "decision"])? {
             ShardAction::Revert { decision: self.unsigned()? }
+        } else if self.accept_all(&["set", "shard", "replicas"])? {
+            self.expect("to")?;
+            ShardAction::SetReplicaCount {
+                count: if self.accept("default")? { None } else { Some(self.unsigned()?) },
+            }
+        } else if self.accept_all(&["recover", "shard"])? {
+            let shard = self.unsigned()?;
+            let names_node = self.accept_all(&["from", "node"])?;
+            ShardAction::Recover { shard, node: names_node.then(|| self.unsigned()).transpose()? }
+        } else if self.accept_all(&["abandon", "shard"])? {
+            ShardAction::Abandon { shard: self.unsigned()? }
         } else {
             return Ok(None);
         }))

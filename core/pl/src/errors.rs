@@ -3,7 +3,7 @@
 use crate::control::Control;
 use crate::instance::Call;
 use orrery_base::error::Subject;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Cause, Error, Result, SqlState};
 use orrery_parse::plpgsql::{Diagnostic, ErrorField, Raise, Reference, SqlId, condition_codes};
 use orrery_types::datum::Datum;
 use orrery_types::notice::{Notice, Severity};
@@ -51,6 +51,10 @@ impl Call<'_> {
             let Control::Protected(handlers) = entry else { continue };
             self.host.end_subtransaction(false);
             self.follow_catalog();
+            // The statement starts again on the leader, where this error does not arise.
+            if error.is_caused_by(Cause::NeedsLeader) {
+                continue;
+            }
             if let Some((_, address)) =
                 handlers.all.iter().find(|it| it.0.iter().any(|condition| catches(*condition, error.code())))
             {

@@ -1,63 +1,65 @@
-//! Reads the rows or the changes of all shards, for continuous backup.
+//! Reads the rows or the changes of all shards, for continuous backup and for index builds beside writers.
 
 use crate::key::BATCH_BYTES;
-use crate::message::{ExportRequest, Reply, Request, row_bytes};
+use crate::message::{Export, row_bytes};
 use crate::router::{Backoff, Router};
 use crate::wait::join_all;
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_store::sharded::{ShardExport, ShardRow};
 use std::sync::Arc;
 
-/// Shards that are asked at once.
+/// How many shards are asked at once.
 const WINDOW: usize = 8;
 
-pub(crate) struct Export {
+pub(crate) struct Exporter {
     pub router: Arc<Router>,
-    pub unread: Vec<ExportRequest>,
+    pub unread: Vec<Export>,
 }
 
-impl ShardExport for Export {
+impl ShardExport for Exporter {
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Vec<ShardRow>>>> {
         Box::pin(async move {
-            let (mut rows, mut backoff) = (Vec::new(), Backoff::default());
+            let mut rows = Vec::new();
+            let mut backoff = Backoff::default();
             while !self.unread.is_empty() && rows.iter().map(row_bytes).sum::<usize>() < 3 * BATCH_BYTES {
                 match self.fetch(cx, &mut rows).await? {
                     true => backoff = Backoff::default(),
                     false => backoff.pause(&self.router, cx).await?,
                 }
             }
-            Ok(Some(rows).filter(|it| !it.is_empty()))
+            Ok(Some(rows).filter(|rows| !rows.is_empty()))
         })
     }
 }
 
-impl Export {
-    /// Returns whether a shard has answered.
+impl Exporter {
+    /// Asks some shards for their next page. Returns whether one has answered.
     async fn fetch(&mut self, cx: &Cx, into: &mut Vec<ShardRow>) -> Result<bool> {
         let router = &*self.router;
         if router.map().shards.is_empty() && !router.fetch_map(cx).await? {
             return Ok(false);
         }
-        // A key means the same in each shard, so a request goes on after a split.
+        // A key means the same in each shard, so a request goes on in both halves after a split.
         let map = router.map();
-        let cut = |it: ExportRequest| {
-            map.cut(&it.span).into_iter().map(move |span| ExportRequest { span, ..it.clone() })
+        let cut = |request: Export| {
+            map.cut(&request.span).into_iter().map(move |span| Export { span, ..request.clone() })
         };
-        let mut asked =
-            Vec::from_iter(self.unread.drain(self.unread.len().saturating_sub(WINDOW)..).flat_map(cut));
+        let first_taken = self.unread.len().saturating_sub(WINDOW);
+        let mut asked = Vec::from_iter(self.unread.drain(first_taken..).flat_map(cut));
         self.unread.extend(asked.drain(asked.len().min(WINDOW)..));
-        let calls = Vec::from_iter(
-            asked.iter().map(|it| router.try_at(cx, &it.span.start, Request::Export { export: it.clone() })),
-        );
-        let (replies, mut has_answer) = (join_all(calls).await, false);
-        for (request, reply) in asked.into_iter().zip(replies) {
-            let Some(Reply::Exported { rows, resume }) = reply? else {
+        let calls = asked.iter().map(|request| router.try_at(cx, &request.span.start, request.clone()));
+        let pages = join_all(Vec::from_iter(calls)).await;
+        let mut has_answer = false;
+        for (request, page) in asked.into_iter().zip(pages) {
+            let Some(page) = page? else {
                 self.unread.push(request);
                 continue;
             };
             has_answer = true;
-            into.extend(rows);
-            self.unread.extend(resume.is_some().then_some(ExportRequest { resume, ..request }));
+            into.extend(page.rows);
+            if page.resume.is_some() {
+                self.unread.push(Export { resume: page.resume, ..request });
+            }
         }
         Ok(has_answer)
     }

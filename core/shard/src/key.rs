@@ -1,10 +1,11 @@
-//! Keys, and what a transaction holds on them.
+//! Keys, the names of transactions, and what a transaction holds on a key.
 
 use orrery_base::codec::Bytes;
 use orrery_base::kv::RowLock;
-use orrery_base::sharding::{Position, ShardedTree};
+use orrery_base::sharding::{Position, ShardedTree, Span};
 use orrery_base::{Timestamp, stored};
 use orrery_store::NodeNumber;
+use std::cmp::Ordering;
 
 /// A key that knows its position, so that a shard needs no catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,6 +17,7 @@ pub struct Key {
 
 stored!(Key { tree, bytes, route });
 
+/// What turns the bytes of a key into its position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Route {
     space: u32,
@@ -27,20 +29,27 @@ stored!(Route { space, hash, shard_key_bytes });
 
 impl Route {
     pub fn position(self, key: &[u8]) -> Position {
-        let mut position = Vec::with_capacity(8 + key.len());
-        self.position_into(key, &mut position);
-        position
+        [&self.space.to_be_bytes(), self.hash_or(key)].concat()
     }
 
-    pub fn position_into(self, key: &[u8], position: &mut Position) {
-        position.clear();
-        position.extend_from_slice(&self.space.to_be_bytes());
-        position.extend_from_slice(self.hash.as_ref().map_or(key, |it| it));
+    /// Compares the key's position with another, without building it.
+    pub fn compare(self, key: &[u8], other: &[u8]) -> Ordering {
+        let space = self.space.to_be_bytes();
+        let (other_space, other_rest) = other.split_at(other.len().min(space.len()));
+        space[..].cmp(other_space).then_with(|| self.hash_or(key).cmp(other_rest))
     }
 
-    /// The first position of the key's shard key. Splits there keep colocated rows together.
+    pub fn is_in(self, key: &[u8], span: &Span) -> bool {
+        self.compare(key, &span.start).is_ge() && self.compare(key, &span.end).is_lt()
+    }
+
+    /// The first position of the key's shard key. A split there keeps colocated rows together.
     pub fn boundary(self, key: &[u8]) -> Position {
         self.position(key.get(..self.shard_key_bytes.into()).unwrap_or(key))
+    }
+
+    fn hash_or<'a>(&'a self, key: &'a [u8]) -> &'a [u8] {
+        self.hash.as_ref().map_or(key, |hash| hash)
     }
 }
 
@@ -55,19 +64,23 @@ impl Key {
     }
 
     pub fn position(&self) -> Position {
-        self.route.position(&self.bytes.0)
+        self.route.position(&self.bytes)
     }
 
-    /// Orders before the real key with these bytes, and after all lower ones.
+    pub(crate) fn is_in(&self, span: &Span) -> bool {
+        self.route.is_in(&self.bytes, span)
+    }
+
+    /// A search key that orders before the real key with these bytes, and after all lower ones.
     pub(crate) fn before(tree: u32, bytes: &[u8]) -> Key {
         Key { tree, bytes: Bytes(bytes.into()), route: Route::default() }
     }
 }
 
-/// One start of a node: a random number, with the node's in its low bits.
+/// One start of a node: a random number, with the node's number in its low bits.
 pub(crate) type Process = u64;
 
-/// A transaction among those that run.
+/// The name of a transaction or a lease among those that run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Owner {
     pub process: Process,
@@ -82,7 +95,7 @@ impl Owner {
     }
 }
 
-/// Its bytes order by `start`, so garbage collection deletes a prefix of the verdicts.
+/// The bytes of an id order by `start`, so garbage collection deletes a prefix of the commit decisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TxnId {
     pub start: Timestamp,
@@ -91,19 +104,49 @@ pub(crate) struct TxnId {
 
 stored!(TxnId { start, owner });
 
-/// Where a transaction's verdict is logged; `None`: in the home.
-pub(crate) type Anchor = Option<Position>;
+/// The participant that logs a transaction's commit decision.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Primary {
+    Metadata {},
+    /// Whichever shard has this position.
+    Shard {
+        position: Position,
+    },
+}
 
-/// The commit time, or `None` for an abort.
-pub(crate) type Verdict = Option<Timestamp>;
+stored!(enum Primary { 0 = Metadata {}, 1 = Shard { position } });
+
+/// The outcome of a transaction (SHARD1).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Decision {
+    Abort {},
+    Commit { time: Timestamp },
+}
+
+stored!(enum Decision { 0 = Abort {}, 1 = Commit { time } });
+
+impl Decision {
+    pub const ABORT: Decision = Decision::Abort {};
+
+    pub fn of(commit_time: Option<Timestamp>) -> Decision {
+        commit_time.map_or(Decision::ABORT, |time| Decision::Commit { time })
+    }
+
+    pub fn commit_time(self) -> Option<Timestamp> {
+        match self {
+            Decision::Abort {} => None,
+            Decision::Commit { time } => Some(time),
+        }
+    }
+}
 
 /// A row lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Grant {
-    /// Counts the transaction's requests, so that a late release does not meet a later lock.
+    /// Counts the transaction's requests from 1, so that a late release does not meet a later lock.
     pub request: u64,
     pub mode: RowLock,
-    /// Differs if the lock was lost and a repeated request got it again (SHARD4).
+    /// The token differs if the lock was lost and a repeated request got it again (SHARD4).
     pub token: u64,
 }
 
@@ -112,28 +155,95 @@ stored!(Grant { request, mode, token });
 /// All that a committing transaction has of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Item {
-    /// Unique among the transaction's items.
+    /// The ordinal is unique among the transaction's items.
     pub ordinal: u64,
     pub key: Key,
-    /// `Some(None)` deletes.
+    /// `Some(None)` deletes the row.
     pub write: Option<Option<Bytes>>,
     pub grants: Vec<Grant>,
 }
 
 stored!(Item { ordinal, key, write, grants });
 
-/// About the bytes of one message or one commit in a shard.
-pub(crate) const BATCH_BYTES: usize = 256 << 10;
-
 impl Item {
-    pub fn byte_count(&self) -> usize {
-        64 + self.key.bytes.0.len() + self.write.iter().flatten().map(|it| it.0.len()).sum::<usize>()
+    /// An item that only leads a request to the key's shard.
+    pub fn naming(key: Key) -> Item {
+        Item { ordinal: 0, key, write: None, grants: Vec::new() }
     }
 }
 
-/// Takes about [`BATCH_BYTES`], and at least one.
+/// A write that ROLLBACK TO can still undo.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct MarkedWrite {
+    pub mark: u32,
+    /// `None` deletes the row.
+    pub value: Option<Bytes>,
+}
+
+stored!(MarkedWrite { mark, value });
+
+/// All that a running transaction has of one key, on its way out of the coordinator's memory.
+#[derive(Clone, Debug)]
+pub(crate) struct StagedItem {
+    /// The ordinal is unique among all items that the transaction stages.
+    pub ordinal: u64,
+    pub key: Key,
+    /// The oldest write comes first.
+    pub writes: Vec<MarkedWrite>,
+    pub grants: Vec<Grant>,
+}
+
+stored!(StagedItem { ordinal, key, writes, grants });
+
+/// A rollback of staged writes: of those from a mark on that were staged up to a flush.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Rollback {
+    pub from_mark: u32,
+    pub through_flush: u32,
+}
+
+stored!(Rollback { from_mark, through_flush });
+
+/// About the bytes of one message or one commit in a shard.
+pub(crate) const BATCH_BYTES: usize = 256 << 10;
+/// What an item takes in a message beside its key and its values.
+const ITEM_OVERHEAD_BYTES: usize = 64;
+
+/// Something that is sent to the shard of its key, in batches.
+pub(crate) trait Keyed: Clone + Send + Sync {
+    fn key(&self) -> &Key;
+    fn byte_count(&self) -> usize;
+}
+
+impl Keyed for Item {
+    fn key(&self) -> &Key {
+        &self.key
+    }
+
+    fn byte_count(&self) -> usize {
+        ITEM_OVERHEAD_BYTES + self.key.bytes.len() + self.write.as_ref().map_or(0, value_bytes)
+    }
+}
+
+impl Keyed for StagedItem {
+    fn key(&self) -> &Key {
+        &self.key
+    }
+
+    fn byte_count(&self) -> usize {
+        let written_bytes: usize = self.writes.iter().map(|write| value_bytes(&write.value)).sum();
+        ITEM_OVERHEAD_BYTES + self.key.bytes.len() + written_bytes
+    }
+}
+
+pub(crate) fn value_bytes(value: &Option<Bytes>) -> usize {
+    value.as_ref().map_or(0, |value| value.len())
+}
+
+/// Takes about [`BATCH_BYTES`] from the front of `all`, and at least one element.
 pub(crate) fn take_batch<T>(all: &mut impl Iterator<Item = T>, byte_count: impl Fn(&T) -> usize) -> Vec<T> {
-    let (mut batch, mut bytes) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     while bytes < BATCH_BYTES
         && let Some(next) = all.next()
     {
@@ -141,4 +251,35 @@ pub(crate) fn take_batch<T>(all: &mut impl Iterator<Item = T>, byte_count: impl 
         batch.push(next);
     }
     batch
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use orrery_base::codec::Stored;
+    use orrery_base::sharding::Scheme;
+
+    #[test]
+    fn a_key_compares_as_its_position_does() {
+        let others: [&[u8]; 7] =
+            [b"", b"\0\0", b"\0\0\0\x07", b"\0\0\0\x07a", b"\0\0\0\x07ab", b"\0\0\0\x07\xff", b"\0\0\0\x08"];
+        for is_hashed in [false, true] {
+            let tree =
+                ShardedTree { number: 1000, scheme: Scheme { space: 7, is_hashed, widths: Vec::new() } };
+            let key = Key::new(&tree, b"ab");
+            for other in others {
+                assert_eq!(key.route.compare(&key.bytes, other), key.position()[..].cmp(other), "{other:?}");
+            }
+        }
+    }
+
+    /// Release 0.1.0 has stored both as options.
+    #[test]
+    fn primaries_and_decisions_keep_their_bytes() {
+        assert_eq!(Primary::Metadata {}.to_bytes(), None::<Position>.to_bytes());
+        assert_eq!(Primary::Shard { position: vec![1, 2] }.to_bytes(), Some(vec![1_u8, 2]).to_bytes());
+        for time in [None, Some(Timestamp(9))] {
+            assert_eq!(Decision::of(time).to_bytes(), time.to_bytes());
+        }
+    }
 }

@@ -9,36 +9,65 @@ use std::task::{Poll, Waker};
 
 /// State with a condition variable.
 #[derive(Default)]
-pub(crate) struct Monitor<T>(Mutex<(T, Vec<Waker>)>);
+pub(crate) struct Monitor<T> {
+    inner: Mutex<Monitored<T>>,
+}
+
+#[derive(Default)]
+struct Monitored<T> {
+    state: T,
+    wakers: Vec<Waker>,
+}
 
 impl<T> Monitor<T> {
     pub fn new(state: T) -> Self {
-        Monitor(Mutex::new((state, Vec::new())))
+        Monitor { inner: Mutex::new(Monitored { state, wakers: Vec::new() }) }
     }
 
-    /// For reads, and for changes that nobody waits for.
+    /// Reads the state, or makes a change that nobody waits for.
     pub fn with<R>(&self, look: impl FnOnce(&mut T) -> R) -> R {
-        look(&mut lock(&self.0).0)
+        look(&mut lock(&self.inner).state)
     }
 
+    /// Changes the state, and wakes all who wait.
     pub fn notify<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
-        let mut inner = lock(&self.0);
-        let (answer, wakers) = (change(&mut inner.0), std::mem::take(&mut inner.1));
+        let mut inner = lock(&self.inner);
+        let answer = change(&mut inner.state);
+        let wakers = std::mem::take(&mut inner.wakers);
         drop(inner);
         wakers.into_iter().for_each(Waker::wake);
         answer
     }
 
+    /// Returns what `take` gives, or else has the waker woken by the next change.
+    pub fn poll<R>(&self, waker: &Waker, take: impl FnOnce(&mut T) -> Option<R>) -> Poll<R> {
+        let mut inner = lock(&self.inner);
+        let taken = take(&mut inner.state);
+        if taken.is_none() && !inner.wakers.last().is_some_and(|last| last.will_wake(waker)) {
+            inner.wakers.push(waker.clone());
+        }
+        taken.map_or(Poll::Pending, Poll::Ready)
+    }
+
     pub async fn until<R>(&self, mut take: impl FnMut(&mut T) -> Option<R>) -> R {
-        poll_fn(|context| {
-            let mut inner = lock(&self.0);
-            let taken = take(&mut inner.0);
-            if taken.is_none() && !inner.1.last().is_some_and(|it| it.will_wake(context.waker())) {
-                inner.1.push(context.waker().clone());
-            }
-            taken.map_or(Poll::Pending, Poll::Ready)
-        })
-        .await
+        poll_fn(|context| self.poll(context.waker(), &mut take)).await
+    }
+}
+
+/// Wakes one task, without troubling those who wait for other changes of the same state.
+#[derive(Default)]
+pub(crate) struct Signal {
+    is_raised: Monitor<bool>,
+}
+
+impl Signal {
+    pub fn raise(&self) {
+        self.is_raised.notify(|is_raised| *is_raised = true);
+    }
+
+    /// Waits until the signal is raised, and lowers it.
+    pub async fn raised(&self) {
+        self.is_raised.until(|is_raised| std::mem::take(is_raised).then_some(())).await;
     }
 }
 
@@ -47,42 +76,52 @@ impl<T> Monitor<T> {
 pub(crate) struct Batched<T> {
     turn: AsyncMutex,
     started_count: AtomicU64,
-    /// The number and the outcome of the last run that ended.
-    last: Mutex<(u64, T)>,
+    last: Mutex<LastRun<T>>,
+}
+
+#[derive(Default)]
+struct LastRun<T> {
+    number: u64,
+    outcome: T,
 }
 
 impl<T: Clone> Batched<T> {
-    /// A run that fails is not shared: the error may be the caller's own cancellation.
+    /// A run that fails is not shared, because the error may be the caller's own cancellation.
     pub async fn run<E>(&self, operation: impl Future<Output = Result<T, E>>) -> Result<T, E> {
         let too_early = self.started_count.load(Ordering::SeqCst);
         let _turn = self.turn.enter().await;
-        if lock(&self.last).0 <= too_early {
+        if lock(&self.last).number <= too_early {
             let number = self.started_count.fetch_add(1, Ordering::SeqCst) + 1;
             let outcome = operation.await?;
-            *lock(&self.last) = (number, outcome);
+            *lock(&self.last) = LastRun { number, outcome };
         }
-        Ok(lock(&self.last).1.clone())
+        Ok(lock(&self.last).outcome.clone())
     }
 }
 
-pub(crate) fn join_all<F: Future>(futures: Vec<F>) -> impl Future<Output = Vec<F::Output>> {
-    let mut all = Vec::from_iter(futures.into_iter().map(|it| (Box::pin(it), None)));
+/// Runs futures concurrently, and returns their outputs in order.
+pub(crate) fn join_all<F: Future>(
+    futures: impl IntoIterator<Item = F>,
+) -> impl Future<Output = Vec<F::Output>> {
+    let mut futures = Vec::from_iter(futures.into_iter().map(Box::pin));
+    let mut outputs = Vec::from_iter(futures.iter().map(|_| None));
     poll_fn(move |context| {
-        for (future, output) in all.iter_mut().filter(|it| it.1.is_none()) {
+        for (future, output) in futures.iter_mut().zip(&mut outputs).filter(|(_, output)| output.is_none()) {
             if let Poll::Ready(value) = future.as_mut().poll(context) {
                 *output = Some(value);
             }
         }
-        match all.iter().all(|it| it.1.is_some()) {
-            true => Poll::Ready(all.drain(..).filter_map(|it| it.1).collect()),
+        match outputs.iter().all(Option::is_some) {
+            true => Poll::Ready(outputs.drain(..).flatten().collect()),
             false => Poll::Pending,
         }
     })
 }
 
-/// `None` if `limit` ends first.
+/// Runs `work`, and returns `None` if `limit` ends first.
 pub(crate) async fn unless<T>(limit: impl Future, work: impl Future<Output = T>) -> Option<T> {
-    let (mut limit, mut work) = (std::pin::pin!(limit), std::pin::pin!(work));
+    let mut limit = std::pin::pin!(limit);
+    let mut work = std::pin::pin!(work);
     poll_fn(|context| match work.as_mut().poll(context) {
         Poll::Ready(value) => Poll::Ready(Some(value)),
         Poll::Pending => limit.as_mut().poll(context).map(|_| None),

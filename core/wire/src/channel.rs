@@ -28,6 +28,7 @@ pub struct Channel<T> {
     input: Vec<u8>,
     /// How much of the input was handed out.
     taken: usize,
+    flush_count: u64,
     /// A longer message is read without being kept, and ends the connection.
     pub(crate) kept_bytes_max: usize,
     /// How much of such a message has not been read yet.
@@ -37,6 +38,13 @@ pub struct Channel<T> {
     pub(crate) is_torn: bool,
     /// Set while it waits for the client, rather than for the database.
     pub(crate) is_waiting: Arc<AtomicBool>,
+}
+
+/// A place in a channel's output.
+#[derive(Clone, Copy)]
+pub(crate) struct OutputMark {
+    flush_count: u64,
+    len: usize,
 }
 
 /// Keeps [`Channel::is_waiting`] set.
@@ -61,6 +69,7 @@ impl<T: Transport> Channel<T> {
             transport,
             input: Vec::new(),
             taken: 0,
+            flush_count: 0,
             kept_bytes_max: usize::MAX,
             refused_bytes: 0,
             output: Output::default(),
@@ -170,9 +179,23 @@ impl<T: Transport> Channel<T> {
             let _waiting = Waiting::begin(&self.is_waiting);
             self.transport.send(&self.output.bytes).await?;
             self.is_torn = false;
+            self.flush_count += 1;
             self.output.bytes.clear();
         }
         Ok(())
+    }
+
+    pub(crate) fn output_mark(&self) -> OutputMark {
+        OutputMark { flush_count: self.flush_count, len: self.output.bytes.len() }
+    }
+
+    /// Drops the output since a mark, unless a part of it has been sent. Returns whether it did.
+    pub(crate) fn take_back_output(&mut self, mark: OutputMark) -> bool {
+        let is_unsent = self.flush_count == mark.flush_count;
+        if is_unsent {
+            self.output.bytes.truncate(mark.len);
+        }
+        is_unsent
     }
 
     /// Frees the memory of large messages, unless more input is waiting.

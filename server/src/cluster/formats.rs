@@ -6,6 +6,8 @@
 //! - FORMAT2: once the catalog has that format, nothing is taken from an older node or sent to it. So it is neither admitted nor given
 //!   entries that it would misread.
 //! - FORMAT3: range tombstones are logged only while every member is known to understand format 7.
+//! - FORMAT4: shards use the journal, staged writes and their newer messages only while every member is known to understand format 13.
+//!   From then on an older node is treated as in FORMAT2.
 
 use super::ClusterNode;
 use crate::database::Database;
@@ -25,10 +27,12 @@ pub(super) enum Understood {
     Format7,
     Format10,
     Format12,
+    Format13,
 }
 
 /// In the order of preference.
-pub(super) const PROTOCOLS: [(&[u8], Understood); 4] = [
+pub(super) const PROTOCOLS: [(&[u8], Understood); 5] = [
+    (b"orrery/7", Understood::Format13),
     (b"orrery/6", Understood::Format12),
     (b"orrery/5", Understood::Format10),
     (b"orrery/4", Understood::Format7),
@@ -48,7 +52,7 @@ impl Understood {
             Understood::Format3 => CatalogFormat::V3,
             Understood::Format4 | Understood::Format7 => CatalogFormat::V4,
             Understood::Format10 => CatalogFormat::V10,
-            Understood::Format12 => CatalogFormat::V12,
+            Understood::Format12 | Understood::Format13 => CatalogFormat::V12,
         }
     }
 }
@@ -62,6 +66,8 @@ struct Known {
     of_nodes: BTreeMap<NodeNumber, Understood>,
     /// The newest that a catalog of the node was seen to have.
     of_catalog: CatalogFormat,
+    /// Shards have used the forms of FORMAT4.
+    has_upgraded_shards: bool,
     database: Weak<Database>,
 }
 
@@ -77,10 +83,25 @@ impl Formats {
         known.of_catalog = known.of_catalog.max(format);
     }
 
-    /// FORMAT2
+    pub(super) fn record_upgraded_shards(&self) {
+        lock(&self.0).has_upgraded_shards = true;
+    }
+
+    /// Whether a member that has not been heard since this node's start must be upgraded, or would be refused.
+    fn rules_out_older_nodes(&self) -> bool {
+        let known = lock(&self.0);
+        // The catalog keeps every earlier release out from format 10 on.
+        let has_met_older = known.of_nodes.values().any(|understood| *understood < Understood::Format13);
+        known.has_upgraded_shards || known.of_catalog >= CatalogFormat::V10 && !has_met_older
+    }
+
+    /// FORMAT2 and FORMAT4
     pub(super) fn is_too_old(&self, node: NodeNumber) -> bool {
         let known = lock(&self.0);
-        known.of_nodes.get(&node).is_some_and(|understood| understood.catalog() < known.of_catalog)
+        known.of_nodes.get(&node).is_some_and(|understood| {
+            understood.catalog() < known.of_catalog
+                || known.has_upgraded_shards && *understood < Understood::Format13
+        })
     }
 }
 
@@ -101,7 +122,7 @@ impl ClusterNode {
         }
         match self.formats.is_too_old(node) {
             true => Err(orrery_base::Error::denied(format!(
-                "node {node} runs an earlier release, which cannot read the catalog: upgrade it"
+                "node {node} runs an earlier release, which cannot read the catalog or the shards: upgrade it"
             ))),
             false => Ok(()),
         }
@@ -116,7 +137,7 @@ impl ClusterNode {
         let known = lock(&self.formats.0);
         let of_node = |number| {
             if number == self.number {
-                Understood::Format12
+                Understood::Format13
             } else {
                 known.of_nodes.get(&number).copied().unwrap_or_default()
             }
@@ -124,13 +145,18 @@ impl ClusterNode {
         status.members.iter().map(|member| of_node(member.number)).min().unwrap_or_default()
     }
 
-    /// FORMAT1 and FORMAT3. It is called at each tick.
+    /// FORMAT1, FORMAT3 and FORMAT4. It is called at each tick.
     pub(super) fn follow_members(&self, database: &Database, status: &ClusterStatus) {
         let understood = self.understood_by_all(status);
         // A release from before format 4 is in no other group than the first.
         let least = if database.name == self.first.name { CatalogFormat::V3 } else { CatalogFormat::V4 };
         database.engine.set_members_format(understood.catalog().max(least));
         database.engine.store().set_members_read_ranges(understood >= Understood::Format7);
+        let are_upgraded = understood >= Understood::Format13 || self.formats.rules_out_older_nodes();
+        if are_upgraded && database.engine.store().is_sharded() {
+            self.formats.record_upgraded_shards();
+        }
+        database.shard_node().inspect(|node| node.set_members_upgraded(are_upgraded));
         // A schema change may have been under way when an older member came, and any of the databases may have made one.
         if let Some(format) = database.engine.last_known_format() {
             self.formats.record_catalog(format);

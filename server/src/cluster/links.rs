@@ -384,6 +384,8 @@ impl ClusterNode {
                 () = lanes[0].has_news.notified() => {}
                 () = lanes[lanes.len() - 1].has_news.notified(), if lanes.len() > 1 => {}
             }
+            // The runtime would run this task right after the one that has woken it, and each message would be a packet.
+            self.platform.gather().await;
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use orrery_base::Result;
 use orrery_base::sharding::{ShardAction, ShardStatus};
 use orrery_base::task::{Task, lock};
 use orrery_drivers::Driver;
-use orrery_shard::{HOME, Host, Message, Node, NodeConfig, Volume};
+use orrery_shard::{DiskSpace, Host, JOURNAL, METADATA, Message, Node, NodeConfig, Volume};
 use orrery_store::sharded::Shards;
 use orrery_store::{Member, NodeNumber, StoreOptions};
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ struct ShardHost {
     storage: Arc<dyn Storage>,
     /// See [`super::Group::id`].
     group: u64,
-    home: Member,
+    metadata: Member,
     store: StoreOptions,
     disks: Mutex<BTreeMap<Volume, Arc<dyn Driver>>>,
     /// The threads of a parallel query call it too, and are outside the runtime.
@@ -38,18 +38,20 @@ pub(crate) struct DatabaseShards {
 }
 
 impl ShardHost {
-    /// Names the folder. It stays when the database is renamed, or its home's files are put aside.
+    /// Names the folder. It stays when the database is renamed, or its own files are put aside.
     fn database_id(&self) -> u64 {
-        self.home.status().cluster
+        self.metadata.status().cluster
     }
 }
 
 impl Host for ShardHost {
     fn open(&self, volume: Volume) -> Result<StoreOptions> {
         self.platform.blocking(|| {
-            let encryption = self.home.store().keyring().map(Into::into);
-            let disk = self.storage.open_shard(self.database_id(), volume)?;
-            lock(&self.disks).insert(volume, disk);
+            let encryption = self.metadata.store().keyring().map(Into::into);
+            if !lock(&self.disks).contains_key(&volume) {
+                let disk = self.storage.open_shard(self.database_id(), volume)?;
+                lock(&self.disks).insert(volume, disk);
+            }
             Ok(StoreOptions { encryption, ..self.store.clone() })
         })
     }
@@ -59,8 +61,13 @@ impl Host for ShardHost {
         let (mut runner, running) = (Runner::new(self.platform.clone(), disk), self.running.clone());
         let _runtime = self.runtime.as_ref().map(Handle::enter);
         self.platform.spawn(Box::pin(async move {
-            runner.run(task).await;
-            drop((runner, running));
+            if volume == JOURNAL {
+                runner.run_offloaded(task).await;
+            } else {
+                runner.run(task).await;
+                drop(runner);
+            }
+            drop(running);
         }));
     }
 
@@ -86,6 +93,10 @@ impl Host for ShardHost {
         }
     }
 
+    fn disk_space(&self) -> Option<DiskSpace> {
+        self.storage.disk_space()
+    }
+
     fn warn(&self, line: &str) {
         self.cluster.upgrade().inspect(|it| it.complain(line));
     }
@@ -105,7 +116,7 @@ impl ClusterNode {
         let config = NodeConfig {
             number: self.number,
             zone: server.config.zone.clone(),
-            home_nodes: self.peers.keys().copied().collect(),
+            metadata_nodes: self.peers.keys().copied().collect(),
             seed: u64::from_le_bytes(self.platform.random()),
             election_ticks: self.options.election_ticks,
             txn_bytes_max: database.engine.store().memory_bytes() / 8,
@@ -117,12 +128,15 @@ impl ClusterNode {
             platform: self.platform.clone(),
             storage,
             group,
-            home: database.member(),
+            metadata: database.member(),
             store,
-            disks: Mutex::new(database.files().upgrade().map(|it| (HOME, it)).into_iter().collect()),
+            disks: Mutex::new(database.files().upgrade().map(|it| (METADATA, it)).into_iter().collect()),
             runtime: Handle::try_current().ok(),
             running: Arc::default(),
         });
+        if host.volumes().contains(&JOURNAL) {
+            self.formats.record_upgraded_shards();
+        }
         let node = Node::new(
             config,
             Some(database.engine.store().clone()),

@@ -22,17 +22,31 @@ struct Sample {
     stats: StoreStats,
 }
 
+impl Sample {
+    fn database(&self) -> &str {
+        let (database, _) = &self.name;
+        database
+    }
+}
+
 impl Databases {
-    /// Divides the budgets that the words of `options` do not set, again and again. Returns at once if there is nothing to divide.
+    /// Divides the budgets that the words of `options` do not set, again and again.
     pub(crate) async fn divide_memory(&self, options: &str) {
         let is_set = |name| options.split_whitespace().any(|word| word.starts_with(name));
         let mut seen = Seen::new();
-        while !is_set("memory=") {
+        loop {
             let mut all = self.sample_stores();
-            if !is_set("pool=") {
-                self.divide_pool(&mut all, &seen);
+            // With a size for each database, that is divided only between the database and its shards.
+            let share_budget =
+                |left: &Sample, right: &Sample| !is_set("memory=") || left.database() == right.database();
+            for sharers in
+                all.chunk_by_mut(share_budget).filter(|sharers| sharers.len() > 1 || !is_set("memory="))
+            {
+                if !is_set("pool=") {
+                    self.divide_pool(sharers, &seen);
+                }
+                self.divide_memtables(sharers, &seen);
             }
-            self.divide_memtables(&all, &seen);
             seen = all.into_iter().map(|it| (it.name, it.stats)).collect();
             self.platform.sleep(PAUSE).await;
         }
@@ -42,7 +56,7 @@ impl Databases {
         let mut all = Vec::new();
         for database in self.all() {
             let shards = database.shard_node().into_iter().flat_map(|it| it.stores());
-            let stores = shards.chain([(orrery_shard::HOME, database.engine.store().clone())]);
+            let stores = shards.chain([(orrery_shard::METADATA, database.engine.store().clone())]);
             all.extend(stores.map(|(volume, store)| Sample {
                 name: (database.name.clone(), volume),
                 stats: store.stats(),

@@ -18,8 +18,8 @@ use crate::traces::SpanContext;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::Need;
 use orrery_engine::{Execution, Host, Prepared, Request, Session, TaskRunner, TraceEvent};
+use orrery_engine::{Need, RunKind};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 
@@ -193,7 +193,7 @@ impl RequestSession {
         };
         let texts = work.statements.iter().map(|it| &it.sql).chain(&planned);
         let statements = texts.filter_map(|it| self.served.session.prepare(it).ok()).collect();
-        self.served.host.run(self.served.session.need(statements, false)).await
+        self.served.host.run(self.served.session.need(statements, RunKind::Final)).await
     }
 
     async fn all_here(&mut self, work: &Work, chunks: &mpsc::Sender<Chunk>) -> Chunk {

@@ -132,6 +132,12 @@ impl Storage for Directory {
         shard_files::volumes(&self.path, database)
     }
 
+    fn disk_space(&self) -> Option<orrery_shard::DiskSpace> {
+        let disk = rustix::fs::statvfs(&self.path).ok()?;
+        let bytes = |block_count: u64| block_count.saturating_mul(disk.f_frsize);
+        Some(orrery_shard::DiskSpace { free_bytes: bytes(disk.f_bavail), total_bytes: bytes(disk.f_blocks) })
+    }
+
     fn remove_shards(&self, database: u64, volume: Option<u64>) -> Result<()> {
         let folder = shard_files::folder(&self.path, database, volume);
         gone(std::fs::remove_dir_all(&folder)).map_err(failed(format!("remove {}", folder.display())))

@@ -1,6 +1,8 @@
-//! The files of shards in a data directory: `shards/DATABASE_ID/VOLUME/shard.db`, with its log beside it.
+//! The files of shards in a data directory: `shards/DATABASE_ID/VOLUME/shard.db`, with its log beside it. The volume of
+//! the node's journal is named `journal`.
 
 use orrery_drivers::served::{SHARD_FILE, SHARDS_FOLDER};
+use orrery_shard::JOURNAL;
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -8,10 +10,16 @@ use std::path::{Path, PathBuf};
 /// A split or a move writes a whole shard to a disk on which others commit.
 pub(super) const BYTES_PER_SYNC: u64 = 2 << 20;
 
+pub(super) const JOURNAL_FOLDER: &str = "journal";
+
 /// Of one volume, or of all.
 pub(super) fn folder(data: &Path, database: u64, volume: Option<u64>) -> PathBuf {
     let all = data.join(SHARDS_FOLDER).join(format!("{database:016x}"));
-    volume.iter().fold(all, |all, it| all.join(it.to_string()))
+    match volume {
+        Some(JOURNAL) => all.join(JOURNAL_FOLDER),
+        Some(volume) => all.join(volume.to_string()),
+        None => all,
+    }
 }
 
 /// Makes the folder of a volume durably, and returns the path of its file.
@@ -28,5 +36,6 @@ pub(super) fn prepare(data: &Path, database: u64, volume: u64) -> io::Result<Pat
 
 pub(super) fn volumes(data: &Path, database: u64) -> Vec<u64> {
     let entries = std::fs::read_dir(folder(data, database, None)).into_iter().flatten().flatten();
-    entries.filter_map(|it| it.file_name().to_str()?.parse().ok()).collect()
+    let volume = |name: &str| if name == JOURNAL_FOLDER { Some(JOURNAL) } else { name.parse().ok() };
+    entries.filter_map(|entry| volume(entry.file_name().to_str()?)).collect()
 }

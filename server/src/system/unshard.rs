@@ -4,21 +4,23 @@
 //! So after a kill the command can run again.
 
 use super::{failed, shard_files};
+use orrery_base::disk::FileId;
 use orrery_base::kv::{ReadMode, Transaction};
 use orrery_base::task::Task;
-use orrery_base::{Cx, Error, Result, SqlState, TreeId};
+use orrery_base::{AlignedBuf, Cx, Error, Result, SqlState, TreeId};
+use orrery_drivers::served::SHARD_FILE;
 use orrery_drivers::{Driver, FileDriver, FileOptions};
-use orrery_shard::{PreparedRow, SalvagedRow, StoppedReplica};
+use orrery_shard::{JournalContents, PreparedRow, SalvagedRow, StoppedReplica};
 use orrery_store::sharded::SHARD_TREES;
 use orrery_store::{Cluster, Store, StoreOptions};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Of each replica, which is read once.
 const POOL_BYTES: u64 = 4 << 20;
 
-struct Home<'a> {
+struct Metadata<'a> {
     disk: &'a FileDriver,
     store: Arc<Store>,
     /// By their numbers in the shards.
@@ -47,14 +49,14 @@ pub(super) fn gather_shards(disk: &FileDriver, options: &StoreOptions) -> Result
     }
     drop(node);
     let replicas = if trees.is_empty() { Vec::new() } else { open_replicas(&aside, &for_reading)? };
-    let home = Home { disk, store: open(disk, options)?, trees };
-    home.copy(replicas)?;
-    let (store, txn) = (home.store.clone(), home.store.begin(Default::default())?);
+    let metadata = Metadata { disk, store: open(disk, options)?, trees };
+    metadata.copy(replicas)?;
+    let (store, txn) = (metadata.store.clone(), metadata.store.begin(Default::default())?);
     SHARD_TREES.into_iter().try_for_each(|it| txn.drop_tree(it))?;
     run(disk, |cx| async move { txn.commit(&cx).await.and(store.close(&cx).await) })
 }
 
-impl Home<'_> {
+impl Metadata<'_> {
     fn copy(&self, replicas: Vec<(FileDriver, StoppedReplica)>) -> Result<()> {
         let (mut prepared, mut stores) = (Vec::new(), Vec::new());
         for (disk, mut replica) in replicas {
@@ -65,7 +67,13 @@ impl Home<'_> {
                 self.write(&rows)?;
             }
             let store = replica.store().clone();
-            prepared.extend(run(&disk, |cx| async move { replica.prepared_rows(&cx).await })?);
+            loop {
+                let rows;
+                (rows, replica) =
+                    run(&disk, |cx| async move { (replica.next_prepared_rows(&cx).await, replica) });
+                let Some(rows) = rows? else { break };
+                prepared.extend(rows);
+            }
             stores.push((disk, store));
         }
         for (disk, store) in stores.iter().map(|it| (&it.0, &it.1)).chain([(self.disk, &self.store)]) {
@@ -114,12 +122,13 @@ async fn sharded_trees(cx: Cx, store: Arc<Store>) -> Result<BTreeMap<u32, TreeId
 fn open_replicas(folder: &Path, options: &StoreOptions) -> Result<Vec<(FileDriver, StoppedReplica)>> {
     let (options, mut replicas) =
         (StoreOptions { pool_budget_bytes: POOL_BYTES, object_store: None, ..options.clone() }, Vec::new());
-    for file in std::fs::read_dir(folder)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|it| it.path().join(orrery_drivers::served::SHARD_FILE))
-    {
+    let is_journal = |volume: &PathBuf| {
+        volume.file_name().is_some_and(|name| name.to_string_lossy().starts_with(shard_files::JOURNAL_FOLDER))
+    };
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let (journals, volumes): (Vec<_>, Vec<_>) = entries.map(|entry| entry.path()).partition(is_journal);
+    journals.iter().try_for_each(|journal| replay(folder, journal))?;
+    for file in volumes.into_iter().map(|volume| volume.join(SHARD_FILE)) {
         let named = |error: Error| error.reworded(|why| format!("{}: {why}", file.display()));
         let disk =
             FileDriver::open(&file, &FileOptions { create: false, read_only: true, subtask_thread_count: 0 })
@@ -135,7 +144,39 @@ fn open_replicas(folder: &Path, options: &StoreOptions) -> Result<Vec<(FileDrive
         SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
         "this node lacks some of the database's shards",
     )
-    .with_hint(format!("Copy the replicas of other stopped nodes into {}.", folder.display())))
+    .with_hint(format!("Copy the replicas of other stopped nodes into {}, and their journals as journal-2, journal-3 and so on.", folder.display())))
+}
+
+/// Writes the last commits of a node that was killed into its replicas. The journal stays, since a replay can be repeated.
+fn replay(folder: &Path, journal: &Path) -> Result<()> {
+    let open_volume = |volume: &Path, read_only| {
+        FileDriver::open(
+            volume.join(SHARD_FILE),
+            &FileOptions { create: false, read_only, subtask_thread_count: 0 },
+        )
+    };
+    let contents = run(&open_volume(journal, true)?, |cx| async move { JournalContents::read(&cx).await })?;
+    let mut by_volume = BTreeMap::<PathBuf, Vec<_>>::new();
+    for write in contents.writes {
+        by_volume.entry(folder.join(write.volume.to_string())).or_default().push(write);
+    }
+    // The journal may have writes of a replica that has moved away, or that was not copied here.
+    for (volume, writes) in by_volume.into_iter().filter(|(volume, _)| volume.exists()) {
+        run(&open_volume(&volume, false)?, |cx| async move {
+            let mut files = BTreeSet::new();
+            for write in writes {
+                let mut data = AlignedBuf::default();
+                write.expand_into(&mut data);
+                cx.write(FileId::Log(write.file), write.offset, data).await?;
+                files.insert(write.file);
+            }
+            for file in files {
+                cx.sync(FileId::Log(file)).await?;
+            }
+            Ok::<(), Error>(())
+        })?;
+    }
+    Ok(())
 }
 
 fn open(disk: &FileDriver, options: &StoreOptions) -> Result<Arc<Store>> {

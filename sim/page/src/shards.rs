@@ -100,6 +100,10 @@ fn words(ShardDecision { action, reason, .. }: &ShardDecision) -> String {
             format!("{} node {node}", if *is_on { "Drain" } else { "Stop draining" })
         }
         ShardAction::Revert { decision } => format!("Revert decision {decision}"),
+        ShardAction::SetReplicaCount { .. } => "Change the number of replicas".to_owned(),
+        ShardAction::Remove { shard, node } => format!("Remove shard {shard} from node {node}"),
+        ShardAction::Recover { shard, .. } => format!("Recover shard {shard}"),
+        ShardAction::Abandon { shard } => format!("Abandon shard {shard}"),
     };
     format!("{action}: {reason}")
 }

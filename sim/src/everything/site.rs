@@ -2,7 +2,7 @@
 
 use crate::disk::Disk;
 use crate::knobs::Knobs;
-use crate::shards::world::{HOME_NODE_COUNT, Setup, World};
+use crate::shards::world::{METADATA_NODE_COUNT, Setup, World};
 use crate::simulator::{Simulator, Step};
 use crate::trace::Trace;
 use orrery_base::rng::Rng;
@@ -166,8 +166,8 @@ pub(super) fn cluster(seed: u64, knobs: &Knobs, hooks: Arc<SimHooks>, keeps_trac
     let policy =
         Policy { pause_ticks: 4, hold_micros: 1_000_000, settle_micros: 2_000_000, ..Policy::default() };
     let setup = Setup {
-        node_count: HOME_NODE_COUNT,
-        home_node_count: HOME_NODE_COUNT,
+        node_count: METADATA_NODE_COUNT,
+        metadata_node_count: METADATA_NODE_COUNT,
         has_sql: true,
         store,
         policy,
@@ -197,7 +197,7 @@ impl Site for World {
         let places = self
             .leader()
             .filter(|_| rng.chance(1, 2))
-            .map_or(0..HOME_NODE_COUNT, |leader| leader..leader + 1);
+            .map_or(0..METADATA_NODE_COUNT, |leader| leader..leader + 1);
         places.clone().for_each(|place| self.stop(place, rng.chance(2, 3)));
         places.for_each(|place| self.start(place));
     }

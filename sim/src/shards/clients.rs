@@ -9,7 +9,7 @@ use orrery_base::sharding::{Scheme, ShardedTree};
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SqlState};
-use orrery_shard::{Coordinator, Key};
+use orrery_shard::{Committed, Coordinator, Key, LockOptions, ScanOptions};
 use orrery_store::sharded::Shards;
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -20,7 +20,7 @@ use std::task::Poll;
 pub(super) const TABLE_COUNT: usize = 2;
 pub(super) const KEY_COUNT: u8 = 16;
 
-/// Its number is beyond those that the home gives out, so it is never taken for a dropped one.
+/// Its number is beyond those that the metadata group gives out, so it is never taken for a dropped one.
 pub(super) fn tree(table: usize) -> ShardedTree {
     let scheme = Scheme { space: table as u32, is_hashed: table == 1, widths: vec![Some(1)] };
     ShardedTree { number: 1_000_000 + 2 * table as u32, scheme }
@@ -33,6 +33,11 @@ pub(super) fn key((table, key): Row) -> Key {
 /// It is colocated with the row.
 fn marker((table, key): Row, number: u64) -> Key {
     Key::new(&ShardedTree { number: tree(table).number + 1, ..tree(table) }, &(key, number).to_bytes())
+}
+
+/// The options of a lock for a write.
+pub(super) fn exclusive(txn: &Coordinator) -> LockOptions {
+    LockOptions { mode: RowLock::Update, waits: true, snapshot: txn.start(), mark: 0 }
 }
 
 pub(super) fn draw_row(rng: &mut Rng) -> Row {
@@ -68,20 +73,24 @@ impl Client {
 
     pub async fn update(&mut self) -> Result<()> {
         let (txn, mut update) = (self.begin().await?, Update::default());
+        // It behaves like a transaction that outgrows its memory.
+        let is_large = self.rng.chance(1, 5) && self.at.node.members_are_upgraded();
         for mark in 1..self.rng.range(2..6) as u32 {
             let (row, mode) = (
                 draw_row(&mut self.rng),
                 *self.rng.pick(&[RowLock::Share, RowLock::Update, RowLock::Update]),
             );
-            let Some((found, _)) =
-                txn.lock(&self.cx, &key(row), (mode, self.rng.chance(9, 10)), (txn.start(), mark)).await?
-            else {
+            let options = LockOptions { mode, waits: self.rng.chance(9, 10), snapshot: txn.start(), mark };
+            let Some(Committed { value: found, .. }) = txn.lock(&self.cx, &key(row), options).await? else {
                 continue;
             };
             let value = (mode == RowLock::Update).then(|| self.rng.chance(5, 6).then_some(self.number));
             value.map_or(Ok(()), |value| {
                 txn.write(key(row), value.map(|it| it.to_bytes()).as_deref(), mark)
             })?;
+            if is_large && self.rng.chance(1, 2) {
+                txn.flush(&self.cx).await?;
+            }
             if self.rng.chance(1, 10) {
                 txn.undo_writes_from(mark);
                 txn.unlock_from(mark);
@@ -141,7 +150,7 @@ impl Client {
         // No lock may be left, and no commit may be on its way.
         let locker = self.begin().await?;
         for row in (0..TABLE_COUNT).flat_map(|table| (0..KEY_COUNT).map(move |key| (table, key))) {
-            locker.lock(&self.cx, &key(row), (RowLock::Update, true), (locker.start(), 0)).await?;
+            locker.lock(&self.cx, &key(row), exclusive(&locker)).await?;
         }
         let (txn, mut committed) = (self.begin().await?, BTreeMap::new());
         for table in 0..TABLE_COUNT {
@@ -151,7 +160,7 @@ impl Client {
             lock(&self.history).updates.iter().map(|(number, it)| (*number, marker(it.marker, *number))),
         );
         for (number, key) in markers {
-            let (value, time) = txn.read(&self.cx, &key, txn.start(), false).await?;
+            let Committed { value, time } = txn.read(&self.cx, &key, txn.start(), false).await?;
             committed.extend(value.map(|_| (number, time)));
         }
         lock(&self.history).judge(&committed).map_err(Error::internal)
@@ -182,7 +191,7 @@ impl Client {
         let found = txn
             .read(&self.cx, &key(row), txn.start(), false)
             .await?
-            .0
+            .value
             .and_then(|it| Some((row, u64::from_bytes(&it.0)?)));
         lock(&self.history).reads.push(Read {
             snapshot: txn.start(),
@@ -204,8 +213,14 @@ impl Client {
             KeyRange { start: Bound::Included(vec![first]), end: Bound::Included(vec![last]) },
             self.rng.chance(1, 2),
         );
-        let (mut scan, mut rows) =
-            (txn.scan(&tree(table), range, reverse, (txn.start(), Some(u32::MAX))), CollectedRows::default());
+        let (mut scan, mut rows) = (
+            txn.scan(
+                &tree(table),
+                range,
+                ScanOptions { snapshot: txn.start(), mark: Some(u32::MAX), reverse },
+            ),
+            CollectedRows::default(),
+        );
         while scan.next_batch(&self.cx, &mut rows).await? {}
         if reverse {
             rows.0.reverse();

@@ -1,11 +1,11 @@
-//! What the wire protocol does on a follower of the home: it runs a statement there, or moves the transaction to the leader.
+//! What the wire protocol does on a follower of the metadata group: it runs a statement there, or moves the transaction to the leader.
 
 use super::clients::think;
 use super::process::Running;
 use crate::workload::tuning::query;
 use orrery_base::task::lock;
-use orrery_base::{Cx, Error, Result, SqlState};
-use orrery_engine::{Need, Session, SessionChanges};
+use orrery_base::{Cause, Cx, Error, Result, SqlState};
+use orrery_engine::{Need, RunKind, Session, SessionChanges};
 use std::sync::{Arc, Mutex};
 
 /// Runs a statement of a transaction that began on a follower. `false`: it needs the leader.
@@ -13,10 +13,11 @@ pub(super) async fn run_here(cx: &Cx, session: &Session, text: &str) -> Result<b
     let (statements, mut has_caught_up) = (vec![session.prepare(text)?], false);
     let has_written = session.writes_on_follower();
     loop {
-        match cx.run(session.need(statements.clone(), false)).await? {
+        match cx.run(session.need(statements.clone(), RunKind::Tentative)).await? {
             Need::Session => break,
             Need::Replica => {}
-            Need::Leader if cx.run(session.admit_to_shards(statements.clone(), true)).await? => {}
+            Need::PrefersLeader | Need::Leader
+                if cx.run(session.admit_to_shards(statements.clone(), RunKind::Tentative, true)).await? => {}
             Need::PrefersLeader | Need::Leader => return Ok(false),
         }
         if std::mem::replace(&mut has_caught_up, true) {
@@ -27,7 +28,22 @@ pub(super) async fn run_here(cx: &Cx, session: &Session, text: &str) -> Result<b
             false => session.database().store().member().expect("it is a node").catch_up(cx).await?,
         }
     }
-    query(cx, session, text).await.map_err(|it| it.with_hint(text))?;
+    let prepared = &statements[0];
+    let is_tentative = prepared.may_need_restart();
+    if is_tentative {
+        session.begin_tentative();
+    }
+    match query(cx, session, text).await {
+        Err(error) if is_tentative && error.is_caused_by(Cause::NeedsLeader) => {
+            orrery_base::probe!(cx.hooks(), "shards: a routine needs the leader");
+            prepared.record_need_for_leader();
+            return session.undo_tentative().map(|()| false);
+        }
+        outcome => {
+            session.end_tentative();
+            outcome.map_err(|error| error.with_hint(text)).inspect_err(|_| session.fail_transaction())?;
+        }
+    }
     if session.is_in_implicit_block() {
         query(cx, session, "COMMIT").await?;
     }
@@ -53,7 +69,7 @@ pub(super) async fn finish_on_leader(
     let moved =
         if session.writes_on_follower() { Some(cx.run(session.move_transaction()).await?) } else { None };
     let mut changes = SessionChanges::default();
-    (changes.block, changes.moved) = (session.take_block(), moved.as_ref().map(|it| it.state.clone()));
+    (changes.block, changes.moved) = (session.take_whole_block(), moved.as_ref().map(|it| it.state.clone()));
     let outcome = Arc::new(Mutex::new(Err(Error::new(
         SqlState::TRANSACTION_RESOLUTION_UNKNOWN,
         "the leader was lost",

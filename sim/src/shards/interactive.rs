@@ -1,12 +1,11 @@
 //! A sharded bank that a person steers, for the page `wasm/cluster/shards.html`. Time passes in whole steps, so a run depends only on its seed
 //! and on the steps of its commands, and not on the frames of a browser.
 
-use super::clients::{key, think, tree};
+use super::clients::{exclusive, key, think, tree};
 use super::process::Running;
 use super::script::Script;
 use super::world::{Setup, World};
 use orrery_base::codec::{Bytes, Stored};
-use orrery_base::kv::RowLock;
 use orrery_base::rng::Rng;
 use orrery_base::sharding::{ShardAction, ShardDecision, ShardStatus};
 use orrery_base::task::lock;
@@ -83,7 +82,7 @@ impl Bank {
         };
         let setup = Setup {
             node_count,
-            home_node_count: super::world::HOME_NODE_COUNT,
+            metadata_node_count: super::world::METADATA_NODE_COUNT,
             has_sql: false,
             store: crate::cluster::Setup::default().store,
             policy,
@@ -271,8 +270,8 @@ fn coins(row: Option<Bytes>) -> (u64, u64) {
 async fn transfer(cx: &Cx, at: &Running, accounts: [u8; 2], attempts: &Mutex<u64>) -> Result<()> {
     let txn = at.node.coordinate(cx).await?;
     for (account, more) in accounts.into_iter().zip([(1, 0), (0, 1)]) {
-        let found = txn.lock(cx, &key((0, account)), (RowLock::Update, true), (txn.start(), 0)).await?;
-        let (sent, received) = coins(found.and_then(|it| it.0));
+        let found = txn.lock(cx, &key((0, account)), exclusive(&txn)).await?;
+        let (sent, received) = coins(found.and_then(|found| found.value));
         txn.write(key((0, account)), Some(&(sent + more.0, received + more.1).to_bytes()), 0)?;
     }
     *lock(attempts) += 1;
@@ -283,7 +282,7 @@ async fn transfer(cx: &Cx, at: &Running, accounts: [u8; 2], attempts: &Mutex<u64
 async fn audit(cx: &Cx, at: &Running) -> Result<(u64, u64)> {
     let (txn, mut sums) = (at.node.coordinate(cx).await?, (0, 0));
     for account in 0..ACCOUNT_COUNT {
-        let (sent, received) = coins(txn.read(cx, &key((0, account)), txn.start(), false).await?.0);
+        let (sent, received) = coins(txn.read(cx, &key((0, account)), txn.start(), false).await?.value);
         sums = (sums.0 + sent, sums.1 + received);
     }
     Ok(sums)

@@ -1,4 +1,4 @@
-//! The workload `shards`: nodes with a home and many shards, each replica on a disk of its own ([`world`], [`process`]).
+//! The workload `shards`: nodes with a metadata group and many shards, each replica on a disk of its own ([`world`], [`process`]).
 //!
 //! [`clients`] coordinate transactions on every node, and [`history`] judges their record. In some seeds [`sql`] runs beside them. [`script`]
 //! draws the splits, merges, moves and faults from a seed. [`scaling`] counts the work as the cluster grows.

@@ -1,20 +1,20 @@
-//! One start of a node: the host of its shards, and the driver of its home.
+//! One start of a node: the host of its shards, and the driver of its metadata group.
 
 use orrery_base::task::{Task, lock};
 use orrery_base::{Cx, Error, Result, SimHooks, stored};
 use orrery_engine::{Database, DatabaseOptions};
-use orrery_shard::{HOME, Host, Message, Node, NodeConfig, Volume};
+use orrery_shard::{DiskSpace, Host, METADATA, Message, Node, NodeConfig, Volume};
 use orrery_store::{Envelope, NodeNumber, Store, StoreOptions};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 #[derive(Debug)]
 pub(super) enum Packet {
-    Home { envelope: Envelope },
+    Metadata { envelope: Envelope },
     Shards { message: Message },
 }
 
-stored!(enum Packet { 1 = Home { envelope }, 2 = Shards { message } });
+stored!(enum Packet { 1 = Metadata { envelope }, 2 = Shards { message } });
 
 /// What a process asks of its machine.
 pub(super) enum Output {
@@ -29,7 +29,7 @@ pub(super) enum Output {
 #[derive(Clone)]
 pub(crate) struct Running {
     pub node: Arc<Node>,
-    pub home: Option<Arc<Store>>,
+    pub metadata: Option<Arc<Store>>,
     pub engine: Option<Database>,
 }
 
@@ -63,6 +63,10 @@ impl Host for Process {
         self.push(Output::Remove(volume));
     }
 
+    fn disk_space(&self) -> Option<DiskSpace> {
+        None
+    }
+
     fn warn(&self, line: &str) {
         self.push(Output::Warn(line.to_owned()));
     }
@@ -70,14 +74,16 @@ impl Host for Process {
 
 impl Process {
     pub fn run<F: Future<Output = ()> + Send + 'static>(&self, body: impl FnOnce(Cx) -> F) {
-        self.spawn(HOME, Task::new(self.hooks.clone(), body));
+        self.spawn(METADATA, Task::new(self.hooks.clone(), body));
     }
 
-    pub fn boot(self: &Arc<Self>, config: NodeConfig, home: Option<StoreOptions>, has_sql: bool) {
+    pub fn boot(self: &Arc<Self>, config: NodeConfig, metadata: Option<StoreOptions>, has_sql: bool) {
         let this = self.clone();
         self.run(|cx| async move {
             this.push(
-                this.open_node(&cx, config, home, has_sql).await.map_or_else(Output::Halted, Output::Opened),
+                this.open_node(&cx, config, metadata, has_sql)
+                    .await
+                    .map_or_else(Output::Halted, Output::Opened),
             )
         });
     }
@@ -90,10 +96,10 @@ impl Process {
         self: &Arc<Self>,
         cx: &Cx,
         config: NodeConfig,
-        home: Option<StoreOptions>,
+        metadata: Option<StoreOptions>,
         has_sql: bool,
     ) -> Result<Running> {
-        let (home, engine) = match home {
+        let (metadata, engine) = match metadata {
             Some(store) if has_sql => {
                 let db =
                     cx.run(Database::open(self.hooks.clone(), DatabaseOptions { store, name: None })).await?;
@@ -103,25 +109,29 @@ impl Process {
             Some(options) => (Some(Store::open(cx, options).await?), None),
             None => (None, None),
         };
-        home.iter().for_each(|it| self.drive_home(it.clone(), engine.clone()));
-        Ok(Running { node: Node::new(config, home.clone(), self.clone(), self.hooks.clone()), home, engine })
+        metadata.iter().for_each(|it| self.drive_metadata(it.clone(), engine.clone()));
+        Ok(Running {
+            node: Node::new(config, metadata.clone(), self.clone(), self.hooks.clone()),
+            metadata,
+            engine,
+        })
     }
 
-    fn drive_home(self: &Arc<Self>, home: Arc<Store>, engine: Option<Database>) {
-        let member = home.member().expect("it was opened as a node");
+    fn drive_metadata(self: &Arc<Self>, metadata: Arc<Store>, engine: Option<Database>) {
+        let member = metadata.member().expect("it was opened as a node");
         for (_, task) in member.background_tasks() {
             let this = self.clone();
             self.run(|cx| async move { this.push(Output::Halted(cx.run(task).await)) });
         }
         match engine {
             Some(engine) => self.run(|cx| async move { drop(cx.run(engine.housekeeping()).await) }),
-            None => self.run(|cx| async move { drop(home.housekeeping(&cx).await) }),
+            None => self.run(|cx| async move { drop(metadata.housekeeping(&cx).await) }),
         }
         let this = self.clone();
         self.run(|_| async move {
             while let Ok(envelopes) = member.outgoing().await {
                 envelopes.into_iter().for_each(|envelope| {
-                    this.push(Output::Send(envelope.recipient(), Packet::Home { envelope }.into()))
+                    this.push(Output::Send(envelope.recipient(), Packet::Metadata { envelope }.into()))
                 });
             }
         });

@@ -1,13 +1,12 @@
 //! Counts the work of transactions as nodes, shards and clients grow together. Each shard is a warehouse, whose clients run where it is led.
 
-use super::clients::{think, tree};
+use super::clients::{exclusive, think, tree};
 use super::follower::run_here;
 use super::process::Running;
 use super::script::Script;
-use super::world::{HOME_NODE_COUNT, Setup, World};
+use super::world::{METADATA_NODE_COUNT, Setup, World};
 use crate::report::SeedOutcome;
 use crate::workload::tuning::query;
-use orrery_base::kv::RowLock;
 use orrery_base::rng::Rng;
 use orrery_base::sharding::ShardAction;
 use orrery_base::task::lock;
@@ -48,11 +47,11 @@ enum Access {
     Insert,
 }
 
-/// In SQL there are at most [`orrery_store::MEMBER_COUNT_MAX`] nodes, all with the home. Without it there may be 64, and three have the home.
+/// In SQL there are at most [`orrery_store::MEMBER_COUNT_MAX`] nodes, all with the metadata group. Without it there may be 64, and three have the metadata group.
 pub fn measure(node_count: usize, mix: Mix, has_sql: bool) -> Result<Work, SeedOutcome> {
     let setup = Setup {
         node_count,
-        home_node_count: if has_sql { node_count } else { HOME_NODE_COUNT },
+        metadata_node_count: if has_sql { node_count } else { METADATA_NODE_COUNT },
         has_sql,
         store: Default::default(),
         policy: Policy { pause_ticks: 2, ..Policy::default() },
@@ -164,7 +163,7 @@ async fn run_keys(cx: &Cx, at: &Running, rows: &[(Access, u64, u64)]) -> Result<
         if access == Access::Read {
             txn.read(cx, &key, txn.start(), false).await?;
         } else {
-            txn.lock(cx, &key, (RowLock::Update, true), (txn.start(), 0)).await?;
+            txn.lock(cx, &key, exclusive(&txn)).await?;
             txn.write(key, Some(&[0; 100]), 0)?;
         }
     }

@@ -3,7 +3,7 @@
 
 use super::clients::{Client, draw_row, key, tree};
 use super::history::History;
-use super::world::{HOME_NODE_COUNT, Setup, World};
+use super::world::{METADATA_NODE_COUNT, Setup, World};
 use crate::network::Weather;
 use crate::report::{SeedOutcome, SeedReport};
 use crate::seed::{SeedOptions, caught};
@@ -33,7 +33,7 @@ enum Trouble {
     /// Its timers stand still, and only its replicas of shards are cut off.
     StallReplicas,
     SetClock,
-    TransferHome,
+    TransferMetadata,
     FailDisk,
 }
 
@@ -57,11 +57,13 @@ pub(crate) fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
         retention_micros: *rng.pick(&[0, 0, 100_000_000]),
         collect_ticks: *rng.pick(&[10, 40, 1_000]),
         read_lease_micros: *rng.pick(&[20_000, 5_000_000]),
+        journal_bytes: *rng.pick(&[32 << 10, 256 << 10]),
+        move_ticks: *rng.pick(&[40, 1_200]),
         ..Policy::default()
     };
     let setup = Setup {
         node_count: *rng.pick(&[3, 4, 5, 6]),
-        home_node_count: HOME_NODE_COUNT,
+        metadata_node_count: METADATA_NODE_COUNT,
         has_sql: seed % 4 == 3,
         store: crate::cluster::Setup::default().store,
         policy,
@@ -69,6 +71,7 @@ pub(crate) fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
     };
     let hooks = SimHooks::simulated(seed, *rng.pick(&[0, 0, 20]), options.bug);
     let mut script = Script::new(World::new(seed, setup, hooks, options.keep_trace));
+    script.world.upgraded_at = *rng.pick(&[0, 0, 0, 0, 6_000_000]);
     let outcome = caught(|| script.follow().err().unwrap_or(SeedOutcome::Pass));
     let (mut reached, trace) = (
         script.world.hooks.probes(),
@@ -90,12 +93,17 @@ impl Script {
         Script { world, history: Arc::default(), client_count: 0 }
     }
 
-    /// Waits for the home's members, and makes the first shard.
+    /// Waits for the metadata group's members, and makes the first shard.
     pub fn found(&mut self) -> Result<(), SeedOutcome> {
         self.advance(1_000_000)?;
         self.until_done("making the first shard", |client| {
             Box::pin(async {
-                let txn = client.at.home.as_ref().expect("it leads the home").begin(Default::default())?;
+                let txn = client
+                    .at
+                    .metadata
+                    .as_ref()
+                    .expect("it leads the metadata group")
+                    .begin(Default::default())?;
                 txn.shard_tree(&client.cx, TreeId(999), tree(0).scheme).await
             })
         })
@@ -126,7 +134,7 @@ impl Script {
                     self.start(self.world.leader().unwrap_or(0), false, |it| Box::pin(it.run_sql()))
                 }
                 draw if draw < 300 && has_sql => {
-                    self.start(place % HOME_NODE_COUNT, false, |it| Box::pin(it.run_sql()))
+                    self.start(place % METADATA_NODE_COUNT, false, |it| Box::pin(it.run_sql()))
                 }
                 draw if (360..380).contains(&draw) => self.start(place, true, |it| Box::pin(it.archive())),
                 draw if draw < 380 => self.start(place, true, |it| Box::pin(it.read())),
@@ -137,7 +145,7 @@ impl Script {
                 && self.world.rng.chance(1, 2)
             {
                 // Random faults seldom end its leases and give their locks away within the pause.
-                self.transfer_home();
+                self.transfer_metadata();
                 self.advance(200_000)?;
                 self.start(self.world.leader().unwrap_or(0), false, |it| Box::pin(it.hold_up_transfers()));
             }
@@ -197,7 +205,7 @@ impl Script {
             StallReplicas,
             SetClock,
             SetClock,
-            TransferHome,
+            TransferMetadata,
             FailDisk,
         ];
         let (trouble, count) = (*world.rng.pick(&all), world.machines.len());
@@ -228,16 +236,22 @@ impl Script {
                 world.machines[place].clock_error =
                     *world.rng.pick(&[-3_600_000_000, -3_000_000, -200_000, 200_000, 3_000_000])
             }
-            TransferHome => self.transfer_home(),
+            TransferMetadata => self.transfer_metadata(),
             FailDisk => {
                 world.machines[place].disks.values_mut().for_each(|it| it.faults.sync_error_per_mille = 20)
             }
         }
     }
 
-    fn transfer_home(&mut self) {
+    fn transfer_metadata(&mut self) {
         self.world.spawn(self.world.leader().unwrap_or(0), |_, at| async move {
-            drop(at.home.and_then(|it| it.member()).expect("it has the home").transfer(None).await);
+            drop(
+                at.metadata
+                    .and_then(|it| it.member())
+                    .expect("it has the metadata group")
+                    .transfer(None)
+                    .await,
+            );
         });
     }
 
@@ -263,7 +277,7 @@ impl Script {
         Err(SeedOutcome::Stuck(format!("{what} takes for ever")))
     }
 
-    /// Repeats an errand on the home's leader until it succeeds.
+    /// Repeats an errand on the metadata leader until it succeeds.
     fn until_done(&mut self, what: &str, errand: Errand) -> Result<(), SeedOutcome> {
         let (end, last) = (self.world.now + HEALING_MICROS, Arc::new(Mutex::new(None)));
         while self.world.now < end {

@@ -23,11 +23,23 @@ const SCHEMA: &str = "BEGIN;
     CREATE TABLE proofs (n int);
     CREATE TABLE parents (id int PRIMARY KEY);
     CREATE TABLE children (parent int REFERENCES parents ON DELETE CASCADE);
+    CREATE TABLE heirs (parent int REFERENCES parents ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED);
+    ALTER TABLE heirs SHARD BY HASH;
     ALTER TABLE accounts SHARD BY HASH (id);
     ALTER TABLE transfers SHARD BY HASH (account) COLOCATE WITH accounts;
     ALTER TABLE children SHARD BY HASH;
     COMMIT;
     ALTER TABLE accounts SPLIT INTO 2";
+/// It writes a sharded row before it finds out whether it needs the leader.
+const CREDIT: &str =
+    "CREATE OR REPLACE FUNCTION credit(target text, account int, amount bigint) RETURNS void LANGUAGE plpgsql AS $$
+    BEGIN
+        UPDATE accounts SET balance = balance + amount WHERE id = account;
+        IF target = 'vault' THEN
+            UPDATE vault SET balance = balance + amount;
+            UPDATE accounts SET balance = balance - amount WHERE id = account;
+        END IF;
+    END $$";
 const CHANGES: [&str; 13] = [
     "ALTER TABLE parents UNSHARD",
     "ALTER TABLE parents SHARD BY RANGE (id)",
@@ -48,7 +60,10 @@ const ON_CALL: &str =
 
 impl Client {
     pub async fn create_tables(&mut self) -> Result<()> {
-        self.run(&self.session(), SCHEMA).await
+        let session = self.session();
+        // While there is no leader, a move goes to any node. One that has the tables then has the function too.
+        query(&self.cx, &session, CREDIT).await?;
+        self.run(&session, SCHEMA).await
     }
 
     pub async fn run_sql(&mut self) -> Result<()> {
@@ -60,6 +75,10 @@ impl Client {
             8..10 if session.is_on_follower() => return self.transfer(&session, table).await,
             8..11 => format!(
                 "BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE {table} SET on_call = NOT on_call WHERE id = {id} AND (NOT on_call OR {ON_CALL} > 1); COMMIT"
+            ),
+            11 if session.is_on_follower() => format!(
+                "BEGIN; INSERT INTO heirs VALUES ({}); UPDATE {table} SET balance = balance WHERE id = 0; COMMIT",
+                self.rng.below(3)
             ),
             11..13 => format!(
                 "INSERT INTO parents VALUES ({id}) ON CONFLICT DO NOTHING; BEGIN; INSERT INTO children VALUES ({id}); COMMIT"
@@ -151,10 +170,26 @@ impl Client {
             (self.rng.below(10), self.rng.below(if table == "vault" { 1 } else { 10 }), self.number);
         let mut steps = [
             format!("UPDATE accounts SET balance = balance - {number} WHERE id = {from}"),
-            format!("UPDATE {table} SET balance = balance + {number} WHERE id = {to}"),
+            match self.rng.chance(1, 4) {
+                true => format!("SELECT credit('{table}', {to}, {number})"),
+                false => format!("UPDATE {table} SET balance = balance + {number} WHERE id = {to}"),
+            },
             format!("INSERT INTO transfers VALUES ({from}, {number})"),
         ];
         self.rng.shuffle(&mut steps);
+        let mut steps = Vec::from(steps);
+        if self.rng.chance(1, 2) {
+            // The sum is wrong unless this is undone, on whichever node the transaction is by then.
+            let spoiled = *self.rng.pick(&["accounts", "accounts", "vault"]);
+            let undone = [
+                "SAVEPOINT s".to_owned(),
+                format!("UPDATE accounts SET balance = balance + 7 WHERE id = {from}"),
+                format!("UPDATE {spoiled} SET balance = balance + 1 WHERE id = 0"),
+                "ROLLBACK TO s".to_owned(),
+            ];
+            let at = self.rng.below(4) as usize;
+            steps.splice(at..at, undone);
+        }
         let level = *self.rng.pick(&["READ COMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]);
         let outcome =
             self.run(session, &format!("BEGIN ISOLATION LEVEL {level}; {}; COMMIT", steps.join(";"))).await;
@@ -179,7 +214,7 @@ impl Client {
         }
         let text = format!(
             "SELECT (SELECT sum(balance)::bigint FROM accounts WHERE balance > -100000000) + (SELECT balance FROM vault), {ON_CALL},
-            (SELECT count(*) FROM children WHERE parent + 0 NOT IN (SELECT id FROM parents))"
+            (SELECT count(*) FROM (TABLE children UNION ALL TABLE heirs) AS young WHERE parent + 0 NOT IN (SELECT id FROM parents))"
         );
         match Vec::from_iter(query(&self.cx, session, &text).await?.concat().iter().map(number))[..] {
             [0, 1..=3, 0] => Ok(()),

@@ -12,20 +12,20 @@ use orrery_base::rng::Rng;
 use orrery_base::task::{IoCompletion, Task, lock};
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Duty, SimHooks};
-use orrery_shard::{HOME, NodeConfig, Policy, Volume};
+use orrery_shard::{METADATA, NodeConfig, Policy, Volume};
 use orrery_store::{Cluster, Member, NodeOptions, StoreOptions};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Wake, Waker};
 
-/// The usual [`Setup::home_node_count`].
-pub(crate) const HOME_NODE_COUNT: usize = 3;
+/// The usual [`Setup::metadata_node_count`].
+pub(crate) const METADATA_NODE_COUNT: usize = 3;
 
 pub(crate) struct Setup {
     pub node_count: usize,
-    /// The first nodes have the home. The others hold only shards.
-    pub home_node_count: usize,
+    /// The first nodes have the metadata group. The others hold only shards.
+    pub metadata_node_count: usize,
     pub has_sql: bool,
     pub store: StoreOptions,
     pub policy: Policy,
@@ -84,6 +84,8 @@ pub(crate) struct World {
     pub machines: Vec<Machine>,
     pub network: Network,
     pub now: Micros,
+    /// Until then the nodes take one of them for release 0.1.0.
+    pub upgraded_at: Micros,
     pub rng: Rng,
     pub trace: Trace,
     agenda: Agenda<Event>,
@@ -98,8 +100,20 @@ impl World {
         let (network, rng, trace) =
             (Network::new(seed, Weather::FAIR), Rng::fork(seed, "world"), Trace::new(keeps_trace));
         let (now, agenda, actors, ready, last_id) = Default::default();
-        let mut world =
-            World { setup, hooks, machines, network, now, rng, trace, agenda, actors, ready, last_id };
+        let mut world = World {
+            setup,
+            hooks,
+            machines,
+            network,
+            now,
+            upgraded_at: 0,
+            rng,
+            trace,
+            agenda,
+            actors,
+            ready,
+            last_id,
+        };
         for place in 0..world.machines.len() {
             world.start(place);
             world.agenda.add(world.rng.below(Member::TICK_MICROS), Event::Tick(place));
@@ -113,28 +127,29 @@ impl World {
         if machine.process.is_some() {
             return;
         }
-        let (number, home_nodes) = (place as u16 + 1, Vec::from_iter(1..=setup.home_node_count as u16));
+        let (number, metadata_nodes) =
+            (place as u16 + 1, Vec::from_iter(1..=setup.metadata_node_count as u16));
         let is_first = place == 0 && self.now == 0;
         let node = NodeOptions {
             number,
             address: number.to_string(),
-            peers: home_nodes.clone(),
+            peers: metadata_nodes.clone(),
             is_first,
             ..NodeOptions::default()
         };
-        let home =
+        let metadata =
             StoreOptions { seed: self.rng.next_u64(), cluster: Cluster::Node(node), ..setup.store.clone() };
         let config = NodeConfig {
             number,
             zone: None,
-            home_nodes,
+            metadata_nodes,
             seed: self.rng.next_u64(),
             takes_replicas: true,
             election_ticks: None,
             txn_bytes_max: 1 << 24,
             policy: setup.policy.clone(),
         };
-        let volumes = Mutex::new(machine.disks.keys().copied().filter(|it| *it != HOME).collect());
+        let volumes = Mutex::new(machine.disks.keys().copied().filter(|it| *it != METADATA).collect());
         let process = Process {
             hooks: self.hooks.clone(),
             store: setup.store.clone(),
@@ -143,7 +158,7 @@ impl World {
         };
         machine.process.insert(Arc::new(process)).boot(
             config,
-            (place < setup.home_node_count).then_some(home),
+            (place < setup.metadata_node_count).then_some(metadata),
             setup.has_sql,
         );
     }
@@ -175,11 +190,11 @@ impl World {
         }
     }
 
-    /// The place of the home's leader.
+    /// The place of the metadata leader.
     pub fn leader(&self) -> Option<usize> {
         let term =
-            |place: usize| self.machines[place].running.as_ref()?.home.as_ref()?.member()?.leading_term();
-        (0..self.setup.home_node_count).filter_map(|it| Some((term(it)?, it))).max().map(|it| it.1)
+            |place: usize| self.machines[place].running.as_ref()?.metadata.as_ref()?.member()?.leading_term();
+        (0..self.setup.metadata_node_count).filter_map(|it| Some((term(it)?, it))).max().map(|it| it.1)
     }
 
     /// Errors: a node has found damage, which nothing here causes.
@@ -252,10 +267,12 @@ impl World {
                 self.agenda.add(self.now + Member::TICK_MICROS + place as u64 * 100, Event::Tick(place));
                 let machine = &self.machines[place];
                 let running = machine.running.as_ref().filter(|_| machine.skips_ticks_until <= self.now)?;
-                if let Some(home) = running.home.as_ref().and_then(|it| it.member()) {
-                    home.verify();
-                    home.tick(self.clock(place));
+                if let Some(metadata) = running.metadata.as_ref().and_then(|it| it.member()) {
+                    metadata.verify();
+                    metadata.tick(self.clock(place));
                 }
+                running.node.set_members_upgraded(self.now >= self.upgraded_at);
+                running.node.verify();
                 running.node.tick(self.clock(place));
                 return Some(place);
             }
@@ -268,7 +285,7 @@ impl World {
                     std::fmt::from_fn(|f| write!(f, "to {}: {:.700}", place + 1, format!("{packet:?}")));
                 self.trace.event_of(&bytes, self.now, "network", format_args!("{brief}"));
                 match packet {
-                    Packet::Home { envelope } => running.home.as_ref()?.member()?.deliver(envelope),
+                    Packet::Metadata { envelope } => running.metadata.as_ref()?.member()?.deliver(envelope),
                     Packet::Shards { message }
                         if message.is_replication() && self.now < self.machines[place].deaf_until => {}
                     Packet::Shards { message } => running.node.deliver(message),

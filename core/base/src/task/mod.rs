@@ -122,6 +122,16 @@ impl<T> Task<T> {
         self.cx.wake_at()
     }
 
+    /// Whether the last poll ended with work left to do, rather than with a wait.
+    pub fn has_given_way(&self) -> bool {
+        self.cx.0.has_given_way.load(Ordering::Relaxed) || self.cx.0.budget.load(Ordering::Relaxed) < 0
+    }
+
+    /// Whether the last poll ended in [`Cx::gather`].
+    pub fn is_gathering(&self) -> bool {
+        self.cx.0.is_gathering.load(Ordering::Relaxed)
+    }
+
     /// The handle that cancels it.
     pub fn cancel_handle(&self) -> Cancel {
         self.cx.0.cancel.clone()
@@ -217,9 +227,19 @@ struct CxInner {
     deadline: AtomicU64,
     /// At the beginning of this slice it was cancelled, or its deadline had passed.
     is_over: AtomicBool,
+    /// See [`Task::has_given_way`].
+    has_given_way: AtomicBool,
+    is_gathering: AtomicBool,
     wake_at: AtomicU64,
     cancel: Cancel,
     hooks: Arc<SimHooks>,
+    disk_filter: std::sync::OnceLock<std::sync::Arc<dyn DiskFilter>>,
+}
+
+/// Stands between a task and its driver's disk.
+pub trait DiskFilter: Send + Sync {
+    /// Returns the request if the driver is to perform it. Otherwise the filter completes it, now or later.
+    fn filter(&self, request: IoRequest) -> Option<IoRequest>;
 }
 
 #[derive(Default)]
@@ -248,10 +268,24 @@ impl Cx {
             slice_bytes,
             deadline: AtomicU64::new(u64::MAX),
             is_over: AtomicBool::new(false),
+            has_given_way: AtomicBool::new(false),
+            is_gathering: AtomicBool::new(false),
             wake_at: AtomicU64::new(u64::MAX),
             cancel,
             hooks,
+            disk_filter: std::sync::OnceLock::new(),
         }))
+    }
+
+    /// Has all further requests pass a filter, also those of sub-tasks and of the tasks that this one runs.
+    pub fn set_disk_filter(&self, filter: std::sync::Arc<dyn DiskFilter>) {
+        assert!(self.0.disk_filter.set(filter).is_ok(), "a task has one disk filter");
+    }
+
+    fn inherit_disk_filter(&self, parent: &Cx) {
+        if let Some(filter) = parent.0.disk_filter.get() {
+            self.0.disk_filter.get_or_init(|| filter.clone());
+        }
     }
 
     fn start_slice(&self, now: Micros) {
@@ -263,6 +297,8 @@ impl Cx {
         self.0.is_over.store(self.check_cancel().is_err(), Ordering::Relaxed);
         self.0.budget.store(self.0.slice_bytes, Ordering::Relaxed);
         self.0.wake_at.store(u64::MAX, Ordering::Relaxed);
+        self.0.has_given_way.store(false, Ordering::Relaxed);
+        self.0.is_gathering.store(false, Ordering::Relaxed);
     }
 
     /// Somebody set the clock back: the deadline is as far away as it was. A little less than a second says nothing, since the parts of
@@ -324,7 +360,12 @@ impl Cx {
     /// Submits a request without waiting. The future gives the reply; dropping it forgets the reply, not the request.
     pub fn submit(&self, op: DiskOp) -> IoReply {
         let slot = Arc::new(IoSlot::default());
-        lock(&self.0.outbox).requests.push(IoRequest { op, slot: Some(slot.clone()) });
+        let request = IoRequest { op, slot: Some(slot.clone()) };
+        let for_driver = match self.0.disk_filter.get() {
+            Some(filter) => filter.filter(request),
+            None => Some(request),
+        };
+        lock(&self.0.outbox).requests.extend(for_driver);
         IoReply(slot)
     }
 
@@ -336,22 +377,28 @@ impl Cx {
     /// Runs a task of its own kind inside this one, as a driver would: its requests, sub-tasks and timers become this
     /// one's. For callers that are tasks themselves (the simulator's clients).
     pub async fn run<T>(&self, mut task: Task<T>) -> T {
-        std::future::poll_fn(|context| {
-            let answer = task.poll(context.waker(), self.now());
-            let (mut requests, mut subtasks) = (task.take_requests(), task.take_subtasks());
-            let mut outbox = lock(&self.0.outbox);
-            outbox.requests.append(&mut requests);
-            outbox.subtasks.append(&mut subtasks);
-            drop(outbox);
-            if let Some(at) = task.wake_at() {
-                self.wake_no_later_than(at);
-            }
-            if answer.is_ready() {
-                task.ended(|| self.now());
-            }
-            answer
-        })
-        .await
+        std::future::poll_fn(|context| self.poll_task(&mut task, context.waker())).await
+    }
+
+    /// One step of [`Cx::run`], for a caller that keeps the task.
+    pub fn poll_task<T>(&self, task: &mut Task<T>, waker: &Waker) -> Poll<T> {
+        task.cx.inherit_disk_filter(self);
+        let answer = task.poll(waker, self.now());
+        let (mut requests, mut subtasks) = (task.take_requests(), task.take_subtasks());
+        let mut outbox = lock(&self.0.outbox);
+        outbox.requests.append(&mut requests);
+        outbox.subtasks.append(&mut subtasks);
+        drop(outbox);
+        if let Some(at) = task.wake_at() {
+            self.wake_no_later_than(at);
+        }
+        if task.has_given_way() {
+            self.0.has_given_way.store(true, Ordering::Relaxed);
+        }
+        if answer.is_ready() {
+            task.ended(|| self.now());
+        }
+        answer
     }
 
     /// Reads exactly `len` bytes, however short the single reads are; fewer only where the file ends.
@@ -420,11 +467,22 @@ impl Cx {
 
     /// Gives way once.
     pub async fn yield_now(&self) {
+        Cx::pause_once(&self.0.has_given_way).await;
+    }
+
+    /// Asks the driver to run the tasks that are ready first, so that their work joins this one's next batch. An
+    /// idle driver goes on at once.
+    pub async fn gather(&self) {
+        Cx::pause_once(&self.0.is_gathering).await;
+    }
+
+    async fn pause_once(reason: &AtomicBool) {
         let mut yielded = false;
         std::future::poll_fn(|context| {
             if std::mem::replace(&mut yielded, true) {
                 return Poll::Ready(());
             }
+            reason.store(true, Ordering::Relaxed);
             context.waker().wake_by_ref();
             Poll::Pending
         })

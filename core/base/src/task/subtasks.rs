@@ -126,6 +126,7 @@ impl<T: Send + 'static> Part<T> {
     fn start(parent: &Cx, body: SubTaskBody<T>) -> Self {
         let cx = Cx::with_cancel(parent.0.hooks.clone(), parent.0.cancel.clone());
         cx.0.deadline.store(parent.0.deadline.load(Ordering::Relaxed), Ordering::Relaxed);
+        cx.inherit_disk_filter(parent);
         let result = Arc::new(Mutex::new(None));
         let (future, into) = (body(cx.clone()), result.clone());
         let future: BoxFuture<'static, ()> = Box::pin(async move {

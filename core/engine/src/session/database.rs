@@ -1,6 +1,7 @@
 //! The handle of an open database: its sessions, its background task, checkpoints and closing.
 
 use super::change_upkeep::{FoldViews, RenewBaselines, TrimChangeLog};
+use super::resharding::Reshard;
 use super::retention_policies::RunPolicies;
 use crate::session::Session;
 use crate::state::audit::FlushAuditLog;
@@ -113,6 +114,7 @@ impl Database {
                 keep_running(MaintainVectors::default(), &db, &cx),
                 keep_running(FlushAuditLog, &db, &cx),
                 keep_running(RunPolicies, &db, &cx),
+                keep_running(Reshard, &db, &cx),
                 keep_running(FoldViews::new(&db), &db, &cx),
                 keep_running(TrimChangeLog::new(&db), &db, &cx),
                 keep_running(RenewBaselines, &db, &cx),

@@ -7,11 +7,12 @@
 use crate::session::Session;
 use crate::state::described::{Described, StatementDescription};
 use crate::state::prepared::CACHED_TEXT_BYTES_MAX;
+use crate::state::session::SessionState;
 use crate::state::settings::Settings;
 use crate::state::settings::image::SettingsImage;
-use crate::state::transaction::TransactionBlock;
+use crate::state::transaction::{BlockDetails, Marks, TransactionBlock};
 use crate::statement::{control, describe};
-use orrery_base::codec::Bytes;
+use orrery_base::codec::{Bytes, Stored};
 use orrery_base::hash::hash64;
 use orrery_base::task::Task;
 use orrery_base::{Cause, Error, Result, SqlState, stored};
@@ -77,8 +78,37 @@ pub struct BlockImage {
     start: u64,
     /// If it has changed any: those that outlast its commit, and after SET LOCAL those in force.
     settings: Vec<SettingsImage>,
+    details: BlockDetails,
 }
-stored!(BlockImage { level, read_only, deferrable, is_implicit, start, settings });
+
+/// In the stored level of a [`BlockImage`], this bit says that its details follow. Release 0.1.0 lacks them.
+const HAS_DETAILS: usize = 1 << 4;
+
+impl Stored for BlockImage {
+    fn put(&self, out: &mut Vec<u8>) {
+        let has_details = self.details != BlockDetails::default();
+        (self.level | if has_details { HAS_DETAILS } else { 0 }).put(out);
+        [self.read_only, self.deferrable, self.is_implicit].iter().for_each(|flag| flag.put(out));
+        self.start.put(out);
+        self.settings.put(out);
+        if has_details {
+            self.details.put(out);
+        }
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        let level = usize::take(input)?;
+        Some(BlockImage {
+            level: level & !HAS_DETAILS,
+            read_only: Stored::take(input)?,
+            deferrable: Stored::take(input)?,
+            is_implicit: Stored::take(input)?,
+            start: Stored::take(input)?,
+            settings: Stored::take(input)?,
+            details: if level & HAS_DETAILS == 0 { BlockDetails::default() } else { Stored::take(input)? },
+        })
+    }
+}
 
 impl SessionChanges {
     /// Leaves the other side's settings as they are.
@@ -154,6 +184,17 @@ impl Session {
         self.handle.slot.with(|it| it.explicit.as_ref().is_none_or(can_move)) == Some(true)
     }
 
+    /// Like [`Session::can_move`], for a caller that moves the block with [`Session::take_whole_block`].
+    pub fn can_move_whole(&self) -> bool {
+        let has_details = |state: &mut SessionState| {
+            state.explicit.as_ref().is_some_and(|block| {
+                block.can_move_with_details() && (!block.read_only || block.leased_txn().is_some())
+            })
+        };
+        self.can_move()
+            || self.handle.db.store.has_upgraded_shards() && self.handle.slot.with(has_details) == Some(true)
+    }
+
     /// Shows in `pg_stat_activity` which statement the leader runs for the session, if any, and in what block.
     pub fn show_forwarded(&self, text: Option<&[u8]>, block: Option<bool>, now: u64) {
         let shown = |it: &[u8]| {
@@ -173,14 +214,30 @@ impl Session {
     /// Must precede [`Session::take_block`] if [`Session::writes_on_follower`]. Errors: 40001, 57P03.
     pub fn move_transaction(&self) -> Task<Result<MovedTxn>> {
         self.handle.task(|session, cx| async move {
-            let txn = session.slot.with(|it| it.explicit.as_ref()?.leased_txn().cloned()).flatten();
-            txn.ok_or_else(|| Error::internal("no transaction is to be moved"))?.move_to_leader(&cx).await
+            let leased_txn = |state: &mut SessionState| {
+                let block = state.explicit.as_mut()?;
+                let txn = block.leased_txn().cloned()?;
+                if orrery_base::injected_bug!(session.db.hooks, ShardMoveDropsChecks) {
+                    block.deferred = Arc::default();
+                }
+                Some(block.prepare_move().map(|()| txn))
+            };
+            let txn = session.slot.with(leased_txn).flatten();
+            txn.ok_or_else(|| Error::internal("no transaction is to be moved"))??.move_to_leader(&cx).await
         })
     }
 
     /// Whether the open block has a transaction. Before the session's first statement in it, that has moved here with its locks.
     pub fn has_begun_transaction(&self) -> bool {
         self.handle.slot.with(|it| it.explicit.as_ref().is_some_and(|it| it.txn.is_some())) == Some(true)
+    }
+
+    /// [`Session::take_block`] with the block's savepoints and its snapshot, if the cluster can take them.
+    pub fn take_whole_block(&self) -> Option<BlockImage> {
+        let details =
+            self.handle.slot.with(|state| state.explicit.as_ref().map(TransactionBlock::details)).flatten();
+        let details = details.filter(|_| self.handle.db.store.has_upgraded_shards()).unwrap_or_default();
+        self.take_block().map(|image| BlockImage { details, ..image })
     }
 
     /// Ends the open block here, so that it can go on elsewhere.
@@ -195,7 +252,15 @@ impl Session {
         }
         let TransactionBlock { read_only, deferrable, is_implicit, start, .. } = block;
         let level = LEVELS.iter().position(|it| *it == block.level)?;
-        Some(BlockImage { level, read_only, deferrable, is_implicit, start, settings })
+        Some(BlockImage {
+            level,
+            read_only,
+            deferrable,
+            is_implicit,
+            start,
+            settings,
+            details: BlockDetails::default(),
+        })
     }
 
     /// An empty block that can stand for the open one on the other side. It shows the settings that are in force here.
@@ -206,7 +271,15 @@ impl Session {
         let level = LEVELS.iter().position(|level| *level == block.level)?;
         let has_changed = !Arc::ptr_eq(&known.settings, &state.settings);
         let settings = Vec::from_iter(has_changed.then(|| state.settings.image()));
-        Some(BlockImage { level, read_only, deferrable, is_implicit, start, settings })
+        Some(BlockImage {
+            level,
+            read_only,
+            deferrable,
+            is_implicit,
+            start,
+            settings,
+            details: BlockDetails::default(),
+        })
     }
 
     /// The inverse of [`Session::take_block`].
@@ -216,6 +289,10 @@ impl Session {
         (block.deferrable, block.is_implicit) = (image.deferrable, image.is_implicit);
         self.handle.slot.with(|state| {
             state.channels.roll_back_to(0);
+            let marks = Marks { cursors: state.cursors.count(), channels: state.channels.mark() };
+            if block.adopt_details(&image.details, &state.settings, marks).is_err() {
+                block.failed = true;
+            }
             for (settings, is_local) in image.settings.iter().zip([false, true]) {
                 block.before_set(&state.settings, is_local);
                 block.failed |= Arc::make_mut(&mut state.settings).apply_image(settings).is_err();
@@ -282,9 +359,15 @@ impl Session {
         }
         known.statements = state.prepared.clone();
         drop(state);
+        let level = changes.block.as_ref().and_then(|block| LEVELS.get(block.level)).copied();
+        let snapshot = changes.block.as_ref().and_then(|block| block.details.snapshot);
         changes.block.into_iter().for_each(|it| self.put_block(it));
         if let Some(moved) = changes.moved {
-            let txn = self.handle.db.store.resume_moved(&moved.0)?;
+            let txn = self.handle.db.store.resume_moved(
+                &moved,
+                level.unwrap_or(Level::ReadCommitted).isolation(),
+                snapshot,
+            )?;
             self.handle.slot.with(|it| it.explicit.as_mut().map(|it| it.txn = Some(txn)));
         }
         changes.unnamed.map(|it| self.unbound(it)).transpose()

@@ -14,12 +14,14 @@ pub(crate) mod mirror;
 pub(crate) mod portals;
 pub(crate) mod received_rows;
 pub(crate) mod replication;
+mod resharding;
 mod retention_policies;
 pub(crate) mod routing;
 pub(crate) mod runner;
 pub(crate) mod served;
 pub mod subscription;
 mod tenants;
+mod tentative;
 
 use crate::session::describe::TableDescription;
 use crate::state::auto_parameters::{ForText, Places};

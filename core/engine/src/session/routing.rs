@@ -2,9 +2,10 @@
 
 use crate::session::Session;
 use crate::state::catalog_cache;
+use crate::state::placement::RoutineUse;
 use crate::state::prepared::{Planned, Prepared};
 use crate::state::session::{SessionHandle, SessionState};
-use crate::statement::{bind, placement};
+use crate::statement::placement;
 use orrery_base::kv::{Isolation, TableLock};
 use orrery_base::task::Task;
 use orrery_base::{Cx, Result, TreeId};
@@ -13,6 +14,7 @@ use orrery_parse::ast::{ChannelCommand, CopySource, Statement as Ast};
 use orrery_sql::bind::{Bound, Control, SetConfigItem};
 use orrery_types::catalog::Catalog;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// What statements need. Each variant includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,18 +28,28 @@ pub enum Need {
     Leader,
 }
 
+/// How statements are going to run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunKind {
+    /// To their end, on the node where they begin.
+    Final,
+    /// One statement, which starts again on the leader if a routine needs that: see [`Session::begin_tentative`].
+    Tentative,
+    /// Their result may stay open.
+    Portal,
+}
+
 impl Session {
-    /// Judges statements that run one after the other, by this node's catalog. `opens_portal` says that a result
-    /// may stay open. It starts no transaction. Errors: those of reading the catalog.
-    pub fn need(&self, statements: Vec<Arc<Prepared>>, opens_portal: bool) -> Task<Result<Need>> {
+    /// Judges statements that run one after the other, by this node's catalog. It starts no transaction.
+    /// Errors: those of reading the catalog.
+    pub fn need(&self, statements: Vec<Arc<Prepared>>, kind: RunKind) -> Task<Result<Need>> {
         self.handle.task(move |session, cx| async move {
             let newest = catalog_cache::newest(&session.db, &cx).await?;
             let mut state = session.slot.take()?;
             state.mark_succeeded();
             let mut judge = Judge {
-                opens_portal,
                 is_alone: statements.len() == 1,
-                ..Judge::new(&session, &cx, &mut state, &newest)
+                ..Judge::new(&session, &cx, &mut state, &newest, kind)
             };
             Ok(statements.iter().map(|it| judge.next(it)).max().unwrap_or(Need::Session))
         })
@@ -45,21 +57,31 @@ impl Session {
 
     /// For statements that need the leader: whether they write only sharded tables, so that this node can run them after all. If they are
     /// about to run, it also gives them a block and a transaction that has their table locks. The node must then catch up.
-    pub fn admit_to_shards(&self, statements: Vec<Arc<Prepared>>, will_run: bool) -> Task<Result<bool>> {
+    pub fn admit_to_shards(
+        &self,
+        statements: Vec<Arc<Prepared>>,
+        kind: RunKind,
+        will_run: bool,
+    ) -> Task<Result<bool>> {
         self.handle.task(move |session, cx| async move {
             let mut state = session.slot.take()?;
             state.mark_succeeded();
             cx.set_deadline(state.deadline(|| cx.now()));
-            let txn = state.explicit.as_ref().and_then(|it| it.leased_txn().cloned());
+            let open_txn = state.explicit.as_ref().and_then(|block| block.leased_txn().cloned());
             let newest = catalog_cache::newest(&session.db, &cx).await?;
-            let Some(locks) = Judge::new(&session, &cx, &mut state, &newest).locks_for_shards(&statements)
-            else {
-                return Ok(false);
-            };
-            if !will_run {
+            let mut judge = Judge::new(&session, &cx, &mut state, &newest, kind);
+            let Some(locks) = judge.locks_for_shards(&statements) else { return Ok(false) };
+            let isolation = judge.isolation;
+            let keeps_snapshot = isolation != Isolation::ReadCommitted;
+            // Describing a statement in a block takes that block's snapshot, which must be leased as well.
+            let takes_snapshot = keeps_snapshot && state.explicit.is_some();
+            if !will_run && !takes_snapshot {
                 return Ok(true);
             }
-            let txn = txn.map_or_else(|| session.db.store.begin_with_leases(), Ok)?;
+            let txn = open_txn.clone().map_or_else(|| session.db.store.begin_with_leases(isolation), Ok)?;
+            if keeps_snapshot && !txn.lease_snapshot(&cx).await? {
+                return Ok(false);
+            }
             for (table, mode) in locks {
                 if !txn.lease_table(&cx, table, mode).await? {
                     return Ok(false);
@@ -67,8 +89,11 @@ impl Session {
             }
             // A new lease brings the schema changes that came before it.
             let is_judged = session.db.schema.is_current(&newest);
-            if is_judged {
-                state.implicit_block(cx.now()).txn = Some(txn);
+            if is_judged && open_txn.is_none() {
+                let block = state.implicit_block(cx.now());
+                block.replace_txn(txn);
+                // The first statement takes the snapshot, after the node has caught up.
+                block.only_locked = keeps_snapshot;
             }
             Ok(is_judged)
         })
@@ -106,10 +131,12 @@ struct Judge<'a> {
     is_read_only: bool,
     is_in_block: bool,
     has_snapshot: bool,
+    /// The block had a transaction before the statements.
+    had_txn: bool,
     has_leases: bool,
     /// No other statement is judged under the settings that this one may change.
     is_alone: bool,
-    opens_portal: bool,
+    kind: RunKind,
 }
 
 impl<'a> Judge<'a> {
@@ -118,6 +145,7 @@ impl<'a> Judge<'a> {
         cx: &Cx,
         state: &'a mut SessionState,
         newest: &Arc<Catalog>,
+        kind: RunKind,
     ) -> Judge<'a> {
         let catalog = state.view(&session.db).of(newest);
         let (block, settings) = (state.explicit.as_ref(), &state.settings);
@@ -129,9 +157,10 @@ impl<'a> Judge<'a> {
             is_read_only: block.map_or(settings.read_only, |it| it.read_only),
             has_snapshot: isolation != Isolation::ReadCommitted
                 && block.is_some_and(|it| it.txn.is_some() && !it.only_locked),
+            had_txn: block.is_some_and(|block| block.txn.is_some()),
             has_leases,
             isolation,
-            opens_portal: false,
+            kind,
             is_alone: false,
             session,
             state,
@@ -145,31 +174,53 @@ impl<'a> Judge<'a> {
             Vec::new(),
             self.may_write_here() && self.state.explicit.as_ref().is_none_or(|it| !it.has_open_rows()),
         );
+        let mut may_use_shards = false;
         for (place, prepared) in statements.iter().enumerate() {
             let need = self.next(prepared);
             is_fit &= self.may_write_here();
             match &*prepared.parsed.statement {
-                Ast::Begin(modes) if modes.deferrable.is_none() => {}
+                // The transaction would be begun before the statement that gives it its level.
+                Ast::Begin(modes)
+                    if modes.deferrable.is_none() && self.isolation == Isolation::ReadCommitted => {}
+                Ast::Savepoint(_) | Ast::Release(_) if need <= Need::Replica => {}
                 Ast::Commit { .. } | Ast::Rollback { .. } if place + 1 == statements.len() => {}
                 Ast::Query(_) if need <= Need::Replica => {}
+                // A snapshot that is kept must be leased, but only sharded rows make that worthwhile.
+                Ast::Query(_) if self.of_query(prepared) == Need::Replica => {
+                    let planned = self.bind(prepared)?;
+                    let placement = placement::of(&planned)?;
+                    may_use_shards |= placement::reads_sharded_table(&self.session.db, placement);
+                    locks.extend_from_slice(&placement.table_locks);
+                }
                 Ast::Query(_) | Ast::Insert(_) | Ast::Update(_) | Ast::Delete(_) | Ast::Merge(_)
                     if is_fit =>
                 {
                     let planned = self
                         .bind(prepared)
                         .filter(|it| placement::reason_for_leader(&self.session.db, it).is_none())?;
-                    locks.extend(bind::table_locks(&planned.bound));
+                    let placement = placement::of(&planned)?;
+                    let calls_routine = placement.routines != RoutineUse::None;
+                    if calls_routine && self.kind != RunKind::Tentative {
+                        return None;
+                    }
+                    // Only running a routine shows which tables it writes.
+                    may_use_shards |= placement.writes || placement.routines == RoutineUse::RunsStatements;
+                    locks.extend_from_slice(&placement.table_locks);
                 }
                 _ => return None,
             }
         }
-        (is_fit && !locks.is_empty()).then_some(locks)
+        (is_fit && may_use_shards).then_some(locks)
     }
 
     fn may_write_here(&self) -> bool {
-        self.isolation == Isolation::ReadCommitted
-            && !self.is_read_only
-            && self.session.db.store.has_sharded_trees()
+        let store = &self.session.db.store;
+        let is_possible = match self.isolation {
+            Isolation::ReadCommitted => store.has_sharded_trees(),
+            Isolation::RepeatableRead => store.has_upgraded_shards() && (self.has_leases || !self.had_txn),
+            Isolation::Serializable => false,
+        };
+        is_possible && !self.is_read_only
     }
 
     fn bind(&self, prepared: &Prepared) -> Option<Planned> {
@@ -189,15 +240,23 @@ impl<'a> Judge<'a> {
         } else if prepared.ends_block() {
             (self.is_read_only, self.has_snapshot) = (self.state.settings.read_only, false);
         }
+        let opens_portal = self.kind == RunKind::Portal;
         let least = match self.isolation {
             _ if prepared.is_control() => Need::Session,
             Isolation::Serializable => Need::Leader,
-            Isolation::ReadCommitted if !self.opens_portal => Need::Replica,
+            Isolation::ReadCommitted if !opens_portal => Need::Replica,
             _ => Need::PrefersLeader,
         };
         match self.of_statement(prepared).max(least) {
+            // A transaction with leases can still move, and its commit must take a new time.
+            need if self.has_snapshot && self.has_leases => match self.of_statement(prepared) {
+                Need::Replica if !prepared.ends_block() && !opens_portal => Need::Session,
+                Need::Replica if opens_portal => need,
+                own_need => own_need,
+            },
             Need::Replica | Need::PrefersLeader if self.has_snapshot => Need::Session,
-            Need::PrefersLeader if self.is_read_only => Need::Replica,
+            // A held cursor must be where the session's later transactions may run.
+            Need::PrefersLeader if self.is_read_only && !declares_held_cursor(prepared) => Need::Replica,
             need => need,
         }
     }
@@ -230,6 +289,10 @@ impl<'a> Judge<'a> {
                 if self.is_in_block =>
             {
                 Need::PrefersLeader
+            }
+            // A block can take its savepoints along when it moves.
+            Ast::Savepoint(_) if self.may_write_here() && self.session.db.store.has_upgraded_shards() => {
+                Need::Session
             }
             Ast::PrepareTransaction(_) if self.has_leases => Need::Leader,
             // Its time must not be that of an old snapshot.
@@ -272,6 +335,16 @@ impl<'a> Judge<'a> {
             plan if plan.calls_volatile_routine => Need::PrefersLeader,
             _ => Need::Replica,
         };
-        statement.parts().into_iter().map(of_part).max().unwrap_or(Need::Replica)
+        // Even a routine that cannot write may call one that does.
+        let may_write_in_routine = placement::of(&planned).is_some_and(|placement| {
+            placement.routines == RoutineUse::RunsStatements
+                && (self.kind != RunKind::Tentative || placement.has_needed_leader.load(Ordering::Relaxed))
+        });
+        let least = if may_write_in_routine { Need::PrefersLeader } else { Need::Replica };
+        statement.parts().into_iter().map(of_part).fold(least, Need::max)
     }
+}
+
+fn declares_held_cursor(prepared: &Prepared) -> bool {
+    matches!(&*prepared.parsed.statement, Ast::Declare(declare) if declare.hold)
 }

@@ -6,9 +6,9 @@ use crate::state::{audit, sequences};
 use orrery_base::codec::Bytes;
 use orrery_base::kv::RowRef;
 use orrery_base::sharding::PushdownOutput;
-use orrery_base::{BoxFuture, Cx, Error, SqlState, TreeId};
+use orrery_base::{BoxFuture, Cx, Error, SqlState, TreeId, TxnId};
 use orrery_store::Observer;
-use orrery_store::sharded::{SHARD_MAP, SHARD_VERDICTS, SqlService};
+use orrery_store::sharded::{SHARD_DECISIONS, SHARD_MAP, SqlService};
 use orrery_types::catalog::CatalogFormat;
 use orrery_types::catalog::trees::TUNING_DIRECTIVES;
 use orrery_types::catalog::trees::{CHANGE_READERS, CHANGE_RELATIONS, SEQUENCE_VALUES};
@@ -28,7 +28,7 @@ impl Observer for Caches {
                     CHANGE_READERS,
                     CHANGE_RELATIONS,
                     SHARD_MAP,
-                    SHARD_VERDICTS,
+                    SHARD_DECISIONS,
                 ]
                 .contains(tree)
                 && !orrery_store::CHANGE_TREES.contains(tree)
@@ -47,12 +47,16 @@ impl Observer for Caches {
         }
         if let Some(db) = db.filter(|_| trees.contains(&SEQUENCE_VALUES)) {
             db.sequences.forget_all();
+            if trees.contains(&SHARD_MAP) {
+                db.sequences.forget_from_leader();
+            }
         }
     }
 
     fn begin_leading(&self) {
         if let Some(db) = self.0.upgrade() {
             db.sequences.forget_all();
+            db.sequences.forget_from_leader();
         }
     }
 }
@@ -73,6 +77,14 @@ impl SqlService for Service {
                 .ok_or_else(|| Error::new(SqlState::CANNOT_CONNECT_NOW, "the database is closed"))?;
             sequences::reserve_for_follower(&db, cx, &request.0).await
         })
+    }
+
+    fn sessions(&self) -> Vec<(TxnId, u32)> {
+        let owners = self.0.upgrade().map(|db| db.sessions.owners()).unwrap_or_default();
+        owners
+            .into_iter()
+            .filter_map(|(txn, owner)| Some((TxnId(txn), owner.session.try_into().ok()?)))
+            .collect()
     }
 }
 

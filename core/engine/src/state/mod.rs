@@ -30,6 +30,7 @@ pub(crate) mod notifications;
 pub(crate) mod open_query;
 pub(crate) mod params;
 pub(crate) mod partition_plans;
+pub(crate) mod placement;
 pub(crate) mod plan_cache;
 pub(crate) mod prepared;
 pub(crate) mod quotas;

@@ -8,6 +8,7 @@ use crate::state::custom_plans::CustomPlans;
 use crate::state::params::ParamTypes;
 use crate::state::params::Params;
 use crate::state::partition_plans::PartitionPlans;
+use crate::state::placement::{Placement, RoutineUse};
 use crate::state::referrer_lookups;
 use crate::state::statement_log::LoggedStatement;
 use crate::state::tuning_hooks::{Profile, Stamp, Steering};
@@ -26,6 +27,7 @@ use orrery_sql::bind::{self, BindSettings, Bound, ParamUse, Signature};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock};
 
 /// What [`ParamUse::takes`] said of the first other type that a parameter was given. Asking resolves an operator, which costs more than a lookup by key.
@@ -95,6 +97,7 @@ pub(crate) struct Planned {
     pub(crate) profile: Option<Arc<Profile>>,
     stamp: Stamp,
     pub(crate) cached_query: super::result_cache::key::QuerySlot,
+    pub(crate) placement: Arc<OnceLock<Placement>>,
 }
 
 /// What planning a statement takes beside the things that its plan is cached by.
@@ -173,6 +176,7 @@ impl Planned {
             custom,
             partition_plans: Arc::default(),
             cached_query: Arc::default(),
+            placement: Arc::default(),
             ..self.clone()
         }
     }
@@ -664,6 +668,28 @@ impl Prepared {
         known.map_or_else(|| self.bind_steered(catalog, settings, Planning { steering: None, governor }), Ok)
     }
 
+    /// Whether it is a query, or a change of rows.
+    pub fn is_dml(&self) -> bool {
+        use ast::Statement::{Delete, Insert, Merge, Query, Update};
+        matches!(*self.parsed.statement, Query(_) | Insert(_) | Update(_) | Delete(_) | Merge(_))
+    }
+
+    /// Whether a statement that was judged as [`crate::RunKind::Tentative`] may have to start again.
+    pub fn may_need_restart(&self) -> bool {
+        self.is_dml()
+            && self.with_placement(|placement| placement.routines != RoutineUse::None) != Some(false)
+    }
+
+    /// Sends its later runs to the leader, until it is planned anew.
+    pub fn record_need_for_leader(&self) {
+        self.with_placement(|placement| placement.has_needed_leader.store(true, Ordering::Relaxed));
+    }
+
+    /// That of its latest plan, if it was found.
+    fn with_placement<T>(&self, read: impl FnOnce(&Placement) -> T) -> Option<T> {
+        lock(&self.planned).as_ref()?.placement.get().map(read)
+    }
+
     /// Like [`Prepared::bind`], for execution: self-tuning may steer the planner.
     pub(crate) fn bind_steered(
         &self,
@@ -953,6 +979,7 @@ impl Prepared {
             profile,
             stamp,
             cached_query: Arc::default(),
+            placement: Arc::default(),
         })
     }
 }

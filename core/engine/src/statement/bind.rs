@@ -60,6 +60,18 @@ enum Runs {
     Any,
 }
 
+fn is_nested_on_follower(scope: &Scope) -> bool {
+    scope.calls.frame.is_some() && scope.txn.uses_leases()
+}
+
+/// Whether this node must catch up before the statement takes its snapshot.
+fn needs_new_time(scope: &Scope) -> bool {
+    // On the leader, a statement of a volatile routine would see all commits so far (CAL1).
+    let takes_snapshot =
+        || scope.isolation == Isolation::ReadCommitted && scope.calls.kept_catalog().is_none();
+    is_nested_on_follower(scope) && takes_snapshot() || scope.txn.lags_behind_shards()
+}
+
 async fn bind_and_lock(
     db: &Arc<DatabaseState>,
     cx: &Cx,
@@ -71,7 +83,7 @@ async fn bind_and_lock(
     if orrery_sql::bind::defines(&prepared.parsed.statement) {
         settings.format.now = Some(scope.start as i64);
     }
-    if scope.txn.lags_behind_shards() {
+    if needs_new_time(scope) {
         scope.txn.catch_up_with_shards(cx).await?;
     }
     for _ in 0..ROUND_COUNT_MAX {
@@ -122,6 +134,9 @@ async fn bind_and_lock(
             && let Some(what) = writing_command(&bound)
         {
             return Err(write_refusal(db, scope, what, kept.is_some()));
+        }
+        if is_nested_on_follower(scope) {
+            super::placement::check_nested(db, &planned)?;
         }
         // A time-travel query reads immutable versions, so it needs no table locks, even if a table is
         // dropped meanwhile.

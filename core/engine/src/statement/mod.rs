@@ -35,6 +35,7 @@ pub(crate) mod routines;
 mod row_path;
 pub(crate) mod run;
 mod sandbox;
+pub(crate) mod shard_layout;
 pub(crate) mod show;
 pub(crate) mod slot_functions;
 pub(crate) mod spool;

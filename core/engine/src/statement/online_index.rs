@@ -111,7 +111,7 @@ async fn build_and_publish(
     loop {
         let mut count = 0;
         while progress.snapshot.is_none()
-            || progress.watch.backlog() > BACKLOG_MAX / 4 && count < CATCH_UP_COUNT_MAX
+            || count < CATCH_UP_COUNT_MAX && progress.backlog(db, cx).await? > BACKLOG_MAX / 4
         {
             let writer = begin(db)?;
             writer.set_lock_timeout(lock_timeout(running));
@@ -130,7 +130,7 @@ async fn build_and_publish(
             return Ok(None);
         }
         if try_locks(running, &[(table.id, TableLock::Share)], since, timeout_min).await? {
-            if progress.watch.backlog() <= BACKLOG_MAX
+            if progress.backlog(db, cx).await? <= BACKLOG_MAX
                 || count == CATCH_UP_COUNT_MAX
                 || cx.now().saturating_sub(since) > LOCK_WAIT_MICROS_MAX
             {
@@ -173,6 +173,12 @@ struct Progress<'a> {
 }
 
 impl Progress<'_> {
+    /// How many writes the next catch-up has to look at.
+    async fn backlog(&self, db: &DatabaseState, cx: &Cx) -> Result<usize> {
+        self.watch.follow_shards(cx, &db.store, db.store.published()).await?;
+        Ok(self.watch.backlog())
+    }
+
     /// Writes what brings the tree to a new snapshot, and returns the statement as it binds now, unless the table was altered.
     async fn catch_up(
         &mut self,
@@ -192,6 +198,7 @@ impl Progress<'_> {
         if !is_same || !online::is_unfinished(cx, writer, self.build.index.tree).await? {
             return Ok(None);
         }
+        self.watch.follow_shards(cx, &db.store, to.snapshot_timestamp()).await?;
         let keys = self.watch.take_until(to.snapshot_timestamp()).filter(|_| self.snapshot.is_some());
         let context = running.context(&ready.catalog, &[], &[])?;
         let from = self.snapshot.as_deref().map(|it| it as &dyn Transaction);

@@ -1,79 +1,157 @@
 //! Where a statement over sharded tables runs: in their shards, on the session's node, or on the cluster's leader.
 
 use crate::state::database::DatabaseState;
+use crate::state::placement::{Placement, RoutineUse};
 use crate::state::prepared::Planned;
 use crate::statement::bind;
+use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::functions::EvalContext;
-use orrery_plan::PlanNode;
-use orrery_plan::WriteEffects;
-use orrery_types::catalog::{Index, Table};
+use orrery_expr::routine::Callee;
+use orrery_plan::{PlanNode, Relations, Statement, WriteEffects};
+use orrery_types::catalog::{Index, Table, Volatility};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Why a statement that writes or locks rows must run on the leader. `None` if a follower can run it at READ COMMITTED.
-pub(crate) fn reason_for_leader(db: &DatabaseState, planned: &Planned) -> Option<&'static str> {
-    let Some(statement) = planned.statement() else { return Some("it is no change of rows") };
-    let (relations, (mut changed, read)) =
-        (bind::relations_of(&planned.bound), bind::own_tables_of(&planned.bound));
-    let related = || relations.iter().flat_map(|it| it.tables.values());
-    for it in related().filter(|it| it.is_changed) {
-        changed.extend(
-            [&it.table].into_iter().chain(&it.parts).chain(it.root.iter().flat_map(|it| it.all_tables())),
-        );
-    }
-    let locked = Vec::from_iter(statement.parts().into_iter().flat_map(|it| it.source().locked_tables()));
-    changed.extend(read.into_iter().filter(|it| locked.contains(&it.id)));
-    // A lock on a row in a shard does not bring this node the newest rows of other tables that refer to it.
-    let referrers = BTreeSet::from_iter(related().flat_map(|it| &it.referrers).map(|it| it.table));
-    let mut searched = related()
-        .filter(|it| referrers.contains(&it.table.id.0))
-        .flat_map(|it| it.parts.iter().chain([&it.table]));
-    let is_sharded = |table: &Table| match table.is_partitioned() {
-        true => !table.is_hypertable(),
-        false => table
-            .indexes
-            .iter()
-            .map(|it| it.tree)
-            .chain([table.tree])
-            .all(|it| db.store.sharded_tree(it).is_some()),
-    };
-    let of_effects = |table: &&Arc<Table>| {
-        let around = relations.iter().map(|relations| Some(&***relations)).chain([None]);
-        around.map(|relations| WriteEffects::of(table, relations)).find_map(effect_for_leader)
-    };
-    Some(
-        if changed.is_empty()
-            || !changed.iter().all(|it| is_sharded(it))
-            || !searched.all(|it| is_sharded(it))
-        {
-            "a table or an index is not sharded"
-        } else if relations.iter().any(|it| it.all_triggers().next().is_some()) {
-            "it may fire a trigger"
-        } else if let Some(reason) = changed.iter().find_map(of_effects) {
-            reason
-        } else if statement.any_expr(needs_leader) {
-            "it calls a function that needs the leader"
-        } else if db.audit.policy.may_be_on() {
-            "the database has an audit policy"
-        } else {
-            return None;
-        },
-    )
+const NOT_SHARDED: &str = "a table or an index is not sharded";
+
+/// Returns `None` for what is neither a query nor a change of rows.
+pub(crate) fn of(planned: &Planned) -> Option<&Placement> {
+    let statement = planned.statement()?;
+    Some(planned.placement.get_or_init(|| find(planned, statement)))
 }
 
-/// The effect of a write that only the leader can carry out, if there is one.
-fn effect_for_leader(effects: WriteEffects<'_>) -> Option<&'static str> {
-    // The caller has looked at the triggers of all tables, and it looks at the rules with the statement's other expressions.
-    let WriteEffects { indexes, references, referrers, is_captured, triggers: _, has_row_rules: _ } = effects;
-    let mut keys = references.iter().chain(referrers.iter().map(|referrer| &referrer.key));
-    let is_deferred = |&Index { timing: (_, is_initially_deferred), .. }: &Index| is_initially_deferred;
-    if is_captured {
-        Some("it adds to the change log")
-    } else if keys.any(|key| key.deferred) || indexes.iter().any(is_deferred) {
-        Some("a constraint is deferred")
+/// Why a statement cannot run in a transaction that writes on a follower.
+pub(crate) fn reason_for_leader(db: &DatabaseState, planned: &Planned) -> Option<&'static str> {
+    let Some(placement) = of(planned) else { return Some("it is no change of rows") };
+    let needs_upgrade = placement.defers_checks || placement.routines == RoutineUse::RunsStatements;
+    if placement.trees_to_be_sharded.iter().any(|tree| db.store.sharded_tree(*tree).is_none()) {
+        Some(NOT_SHARDED)
+    } else if placement.reason_for_leader.is_some() {
+        placement.reason_for_leader
+    } else if placement.has_needed_leader.load(Ordering::Relaxed) {
+        Some("one of its routines has needed the leader")
+    } else if needs_upgrade && placement.writes && !db.store.has_upgraded_shards() {
+        Some("a node runs an earlier release")
+    } else if db.audit.policy.may_be_on() {
+        Some("the database has an audit policy")
     } else {
         None
+    }
+}
+
+/// For a statement of a routine in such a transaction. Errors: [`Error::needs_leader`].
+pub(super) fn check_nested(db: &DatabaseState, planned: &Planned) -> Result<()> {
+    reason_for_leader(db, planned).map_or(Ok(()), |reason| Err(Error::needs_leader(reason)))
+}
+
+pub(crate) fn reads_sharded_table(db: &DatabaseState, placement: &Placement) -> bool {
+    placement.read_trees.iter().any(|tree| db.store.sharded_tree(*tree).is_some())
+}
+
+fn find(planned: &Planned, statement: &Statement) -> Placement {
+    let relations = bind::relations_of(&planned.bound);
+    let changed = changed_tables(planned, statement, &relations);
+    let to_be_sharded = || changed.iter().copied().chain(referring_tables(&relations));
+    let trees_of = |table: &'_ Arc<Table>| {
+        Vec::from_iter(table.indexes.iter().map(|index| index.tree).chain([table.tree]))
+    };
+    let effects = || {
+        changed.iter().flat_map(|table| {
+            let around = relations.iter().map(|relations| Some(&***relations)).chain([None]);
+            around.map(move |relations| WriteEffects::of(table, relations))
+        })
+    };
+    let triggers = || relations.iter().flat_map(|relations| relations.all_triggers());
+    let defers_checks = effects().any(|effects| defers_checks(&effects));
+    let related = relations.iter().flat_map(|relations| relations.tables.values());
+    let has_partitions = related
+        .map(|related| &related.table)
+        .chain(changed.iter().copied())
+        .any(|table| table.is_partitioned() || table.inheritance.bound.is_some());
+    let reason_for_leader = if to_be_sharded().any(|table| table.is_hypertable()) {
+        Some(NOT_SHARDED)
+    } else if effects().any(|effects| effects.is_captured) {
+        Some("it adds to the change log")
+    } else if triggers().any(|trigger| matches!(trigger.kind.constraint, Some((_, true)))) {
+        Some("a trigger is deferred")
+    } else if defers_checks && has_partitions {
+        Some("a constraint of a partitioned table is deferred")
+    } else if statement.any_expr(needs_leader) {
+        Some("it calls a function that needs the leader")
+    } else {
+        None
+    };
+    let in_expressions = if statement.any_expr(|expr| use_in(expr) == RoutineUse::RunsStatements) {
+        RoutineUse::RunsStatements
+    } else if statement.any_expr(|expr| use_in(expr) == RoutineUse::Computes) {
+        RoutineUse::Computes
+    } else {
+        RoutineUse::None
+    };
+    let (_, read) = bind::tables_of(&planned.bound);
+    Placement {
+        reason_for_leader,
+        writes: !changed.is_empty(),
+        trees_to_be_sharded: to_be_sharded()
+            .filter(|table| !table.is_partitioned())
+            .flat_map(trees_of)
+            .collect(),
+        read_trees: read.iter().map(|table| table.tree).collect(),
+        table_locks: bind::table_locks(&planned.bound),
+        routines: triggers().map(|trigger| use_of(&trigger.callee)).fold(in_expressions, RoutineUse::max),
+        defers_checks,
+        has_needed_leader: AtomicBool::new(false),
+    }
+}
+
+/// The tables whose rows a statement may change or lock, with those that the actions of foreign keys reach.
+fn changed_tables<'a>(
+    planned: &'a Planned,
+    statement: &Statement,
+    relations: &[&'a Arc<Relations>],
+) -> Vec<&'a Arc<Table>> {
+    let (mut changed, read) = bind::own_tables_of(&planned.bound);
+    for related in
+        relations.iter().flat_map(|relations| relations.tables.values()).filter(|related| related.is_changed)
+    {
+        changed.push(&related.table);
+        changed.extend(&related.parts);
+        changed.extend(related.root.iter().flat_map(|root| root.all_tables()));
+    }
+    let locked = Vec::from_iter(statement.parts().into_iter().flat_map(|part| part.source().locked_tables()));
+    changed.extend(read.into_iter().filter(|table| locked.contains(&table.id)));
+    changed
+}
+
+/// A lock on a row in a shard does not bring a follower the newest rows of unsharded tables that refer to it.
+fn referring_tables<'a>(relations: &[&'a Arc<Relations>]) -> Vec<&'a Arc<Table>> {
+    let related = || relations.iter().flat_map(|relations| relations.tables.values());
+    let referrers =
+        BTreeSet::from_iter(related().flat_map(|related| &related.referrers).map(|referrer| referrer.table));
+    let referring = related().filter(|related| referrers.contains(&related.table.id.0));
+    referring.flat_map(|related| related.parts.iter().chain([&related.table])).collect()
+}
+
+fn defers_checks(effects: &WriteEffects<'_>) -> bool {
+    // Each new effect must be judged here. Triggers and the change log are judged apart, and rules with the other expressions.
+    let WriteEffects { indexes, references, referrers, is_captured: _, triggers: _, has_row_rules: _ } =
+        effects;
+    let mut keys = references.iter().chain(referrers.iter().map(|referrer| &referrer.key));
+    let is_deferred = |&Index { timing: (_, is_initially_deferred), .. }: &Index| is_initially_deferred;
+    keys.any(|key| key.deferred) || indexes.iter().any(is_deferred)
+}
+
+fn use_in(expr: &Expr) -> RoutineUse {
+    if let Expr::Callee(callee) = expr { use_of(callee) } else { RoutineUse::None }
+}
+
+fn use_of(callee: &Callee) -> RoutineUse {
+    match callee.routine.function.volatility {
+        _ if callee.suspends => RoutineUse::RunsStatements,
+        Volatility::Immutable => RoutineUse::None,
+        Volatility::Stable | Volatility::Volatile => RoutineUse::Computes,
     }
 }
 
@@ -87,7 +165,7 @@ fn needs_leader(expr: &Expr) -> bool {
             true
         }
         Expr::Call { function, .. } if function.name == "set_config" => true,
-        _ => expr.uses_shared_state() || expr.is_volatile_routine(),
+        _ => expr.uses_shared_state(),
     }
 }
 

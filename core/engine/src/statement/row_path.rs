@@ -6,6 +6,7 @@ use crate::statement::fast_path::fitting;
 use crate::statement::result::{Execution, Rows, Tag};
 use crate::statement::run::{LOAD_COUNT_MAX, Running};
 use orrery_base::kv::Transaction;
+use orrery_base::sharding::Sharding;
 use orrery_base::{Result, probe};
 use orrery_exec::Batch;
 use orrery_exec::row::{RowContext, RowOutcome};
@@ -49,8 +50,14 @@ impl Running<'_> {
             may_wait: true,
         };
         let (scratch, mut batch) = (&mut state.plans.scratch, None);
+        // Where the transaction stood before it asked for a row's lock instead of the row.
+        let mut before_early_lock = None;
         for _ in 0..LOAD_COUNT_MAX {
             let outcome = plan.run(&context, scratch, &mut |rows| rows.batch(0).map(|it| batch = it).is_ok());
+            if let (RowOutcome::Done(0) | RowOutcome::Fallback, Some(before)) = (outcome, before_early_lock) {
+                // The row may not qualify, and then must not stay locked.
+                txn.rollback_to(before);
+            }
             match outcome {
                 RowOutcome::Done(row_count) => {
                     if let Some(table) = statement.target() {
@@ -62,7 +69,22 @@ impl Running<'_> {
                     self.cx.charge(256 * (1 + scratch.scanned_rows() as usize)).await?;
                     return Ok(Some((row_count, batch)));
                 }
-                RowOutcome::Missing(page) => txn.load(self.cx, page).await?,
+                RowOutcome::Missing(page) => {
+                    let is_first = page.is_remote_read() && before_early_lock.is_none();
+                    if let Some(wanted) = is_first.then(|| plan.lock_for_missing_row(scratch)).flatten() {
+                        before_early_lock = Some(txn.savepoint());
+                        if txn.lock_ahead(self.cx, vec![wanted]).await? {
+                            continue;
+                        }
+                    }
+                    txn.load(self.cx, page).await?
+                }
+                RowOutcome::Assumed => {
+                    if !scratch.lock_assumed(self.cx, txn).await? {
+                        // The batch executor waits for the locks one by one.
+                        return Ok(None);
+                    }
+                }
                 RowOutcome::Locked => scratch.wait_for_row(self.cx, txn).await?,
                 RowOutcome::Fallback => return Ok(None),
             }

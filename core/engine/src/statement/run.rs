@@ -583,6 +583,7 @@ impl Running<'_> {
             regexes: self.state.regexes.clone(),
             sample_seed: Arc::default(),
             followed_until: store.is_following().then(|| store.published().micros()),
+            writes_on_follower: self.scope.txn.uses_leases(),
         }
     }
 

@@ -12,7 +12,7 @@ use crate::state::replication::slots;
 use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Scan, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{Result, TreeId};
-use orrery_store::sharded::SHARD_TREES;
+use orrery_store::sharded::{FORMER_LAYOUT, SHARD_TREES};
 use orrery_store::{Durability, Txn, TxnOptions};
 use orrery_types::catalog::trees::SERVER_MARK;
 use std::collections::BTreeSet;
@@ -29,6 +29,8 @@ pub struct BackupSource {
     trees: Vec<TreeId>,
     sharded: BTreeSet<TreeId>,
     scan: Option<(TreeId, Box<dyn Scan>)>,
+    /// How the sharded trees are laid out, until it has been read.
+    layout: Option<BackupChunk>,
 }
 
 /// Rows of one tree, in order.
@@ -99,7 +101,10 @@ impl Database {
             trees.extend(&sharded);
             trees.sort_by(|a, b| b.cmp(a));
             trees.dedup();
-            Ok(BackupSource { db, txn, trees, sharded, scan: None })
+            let mut layout = BackupChunk::new(FORMER_LAYOUT);
+            txn.layout_rows(&cx).await?.iter().for_each(|(key, value)| layout.push(key, value));
+            let layout = Some(layout).filter(|layout| layout.row_count() > 0);
+            Ok(BackupSource { db, txn, trees, sharded, scan: None, layout })
         })
     }
 
@@ -138,7 +143,7 @@ impl BackupSource {
     /// Leaves out no tree, for a copy that takes the place of its source. Call it before the first chunk.
     #[must_use]
     pub fn with_all_trees(self) -> BackupSource {
-        BackupSource { trees: self.txn.trees().into_iter().rev().collect(), ..self }
+        BackupSource { trees: self.txn.trees().into_iter().rev().collect(), layout: None, ..self }
     }
 
     /// The next chunk, and the copy to go on with; `None` at its end. Errors: XX001, the disk's.
@@ -147,6 +152,9 @@ impl BackupSource {
             loop {
                 if self.scan.is_none() {
                     let Some(tree) = self.trees.pop() else {
+                        if let Some(layout) = self.layout.take() {
+                            return Ok(Some((layout, self)));
+                        }
                         self.txn.rollback();
                         return Ok(None);
                     };

@@ -34,9 +34,13 @@ impl RowWriter<'_> {
 
     pub(super) async fn work_off(&mut self, cx: &Cx) -> Result<()> {
         let context = &self.runtime.context;
-        while let Some(referential) = &mut self.referential
-            && let Some(event) = referential.queue.pop_front()
-        {
+        let mut event_count = 0;
+        while let Some(referential) = &mut self.referential {
+            if event_count % super::ahead::EVENT_WINDOW == 0 && referential.has_many_sharded_checks(context) {
+                Box::pin(referential.lock_parents_ahead(cx, context)).await?;
+            }
+            event_count += 1;
+            let Some(event) = referential.queue.pop_front() else { break };
             cx.charge(256).await?;
             if referential.is_skipped(context, &event)?
                 || referential.waits(context.deferred.as_deref(), &event)?

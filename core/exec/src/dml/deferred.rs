@@ -4,6 +4,7 @@
 //! ROLLBACK TO takes back both the queuing of either and its being done.
 
 use super::foreign::{Constraint, Event};
+use super::moved_checks::MovedCheck;
 use super::triggers::QueuedTrigger;
 use crate::ExecContext;
 use orrery_base::task::lock;
@@ -17,9 +18,48 @@ use std::sync::{Arc, Mutex};
 /// What waits in a transaction.
 #[derive(Default)]
 pub struct Deferred {
-    waiting: Mutex<Queue<(Arc<Relations>, Event)>>,
+    waiting: Mutex<Queue<Check>>,
     modes: Mutex<ConstraintModes>,
     triggers: Mutex<Queue<QueuedTrigger>>,
+}
+
+#[derive(Clone)]
+enum Check {
+    Own { relations: Arc<Relations>, event: Event },
+    Moved(MovedCheck),
+}
+
+impl Check {
+    fn constraint(&self) -> Result<Constraint<'_>> {
+        match self {
+            Check::Own { relations, event } => event.constraint(relations),
+            Check::Moved(check) => Ok(Constraint::of_moved(check)),
+        }
+    }
+
+    fn is_of(&self, table: u32) -> bool {
+        match self {
+            Check::Own { relations, event } => event.is_of(relations, table),
+            Check::Moved(check) => check.table == table || check.target == table,
+        }
+    }
+
+    fn is_of_index(&self) -> bool {
+        match self {
+            Check::Own { event, .. } => matches!(event, Event::Repeats { .. }),
+            Check::Moved(check) => check.is_of_index(),
+        }
+    }
+
+    async fn run(&self, cx: &Cx, context: &ExecContext, catalog: &Catalog) -> Result<()> {
+        match self {
+            Check::Own { relations, event } => event.check_late(cx, context, relations, Some(catalog)).await,
+            Check::Moved(check) => match check.resolve(catalog)? {
+                Some((relations, event)) => event.check_late(cx, context, &relations, Some(catalog)).await,
+                None => Ok(()),
+            },
+        }
+    }
 }
 
 struct Queue<T> {
@@ -72,7 +112,37 @@ pub struct ConstraintModes {
     marks: [QueueMark; 2],
 }
 
+impl ConstraintModes {
+    /// How many checks were queued at the savepoint.
+    pub fn check_count(&self) -> usize {
+        let [(item_count, _), _] = self.marks;
+        item_count
+    }
+
+    /// Those of a savepoint in a transaction that has moved here.
+    pub fn after_checks(check_count: usize) -> ConstraintModes {
+        ConstraintModes { marks: [(check_count, 0), (0, 0)], ..ConstraintModes::default() }
+    }
+}
+
 impl Deferred {
+    /// The checks of a transaction that moves to another node. It has set no modes, and deferred no trigger.
+    pub fn to_moved(&self) -> Result<Vec<MovedCheck>> {
+        if self.has_modes() || self.trigger_count() > 0 {
+            return Err(Error::internal("deferred triggers and modes cannot be moved"));
+        }
+        let moved = |(check, _): &(Check, bool)| match check {
+            Check::Own { relations, event } => MovedCheck::of(event, relations),
+            Check::Moved(check) => Ok(check.clone()),
+        };
+        lock(&self.waiting).items.iter().map(moved).collect()
+    }
+
+    /// The inverse of [`Deferred::to_moved`].
+    pub fn add_moved(&self, checks: &[MovedCheck]) {
+        lock(&self.waiting).items.extend(checks.iter().map(|check| (Check::Moved(check.clone()), false)));
+    }
+
     /// Whether SET CONSTRAINTS has run.
     pub fn has_modes(&self) -> bool {
         let modes = lock(&self.modes);
@@ -120,7 +190,7 @@ impl Deferred {
     }
 
     pub(crate) fn push(&self, relations: Arc<Relations>, event: Event) {
-        lock(&self.waiting).items.push(((relations, event), false));
+        lock(&self.waiting).items.push((Check::Own { relations, event }, false));
     }
 
     pub(super) fn push_trigger(&self, trigger: QueuedTrigger) {
@@ -132,9 +202,9 @@ impl Deferred {
         lock(&self.triggers).take(position, |it| is_end || !self.is_deferred(&it.constraint()))
     }
 
-    fn next_check(&self, position: &mut usize, is_end: bool) -> Option<(Arc<Relations>, Event)> {
-        lock(&self.waiting).take(position, |(relations, event)| {
-            is_end || !event.constraint(relations).is_ok_and(|it| self.is_deferred(&it))
+    fn next_check(&self, position: &mut usize, is_end: bool) -> Option<Check> {
+        lock(&self.waiting).take(position, |check| {
+            is_end || !check.constraint().is_ok_and(|constraint| self.is_deferred(&constraint))
         })
     }
 
@@ -148,15 +218,13 @@ impl Deferred {
         if matches!(command, "CREATE TRIGGER" | "ALTER TRIGGER" | "COMMENT") {
             return Ok(());
         }
-        let is_affected = |event: &Event| match command {
+        let is_affected = |check: &Check| match command {
             // A dropped trigger must not fire later, but no check depends on it.
             "DROP TRIGGER" => false,
-            "REINDEX" => matches!(event, Event::Repeats { .. }),
+            "REINDEX" => check.is_of_index(),
             _ => true,
         };
-        let is_of = |(relations, event): &(Arc<Relations>, Event)| {
-            is_affected(event) && event.is_of(relations, table)
-        };
+        let is_of = |check: &Check| is_affected(check) && check.is_of(table);
         if !lock(&self.waiting).pending().any(is_of)
             && (command == "REINDEX" || lock(&self.triggers).pending().all(|it| it.trigger.table != table))
         {
@@ -196,9 +264,9 @@ impl Deferred {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let mut position = 0;
-            while let Some((relations, event)) = self.next_check(&mut position, is_end) {
+            while let Some(check) = self.next_check(&mut position, is_end) {
                 cx.charge(256).await?;
-                event.check_late(cx, context, &relations, Some(catalog)).await?;
+                check.run(cx, context, catalog).await?;
             }
             if !may_return {
                 let mut waiting = lock(&self.waiting);

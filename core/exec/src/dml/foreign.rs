@@ -13,6 +13,7 @@ use super::check::of_constraint;
 use super::check::shown_key;
 use super::deferred::Deferred;
 use super::inexact_keys::{Periods, indexed_values};
+use super::moved_checks::MovedCheck;
 use super::referrers::Referrers;
 use super::triggers::QueuedTrigger;
 
@@ -64,6 +65,10 @@ pub(crate) struct Constraint<'a> {
 }
 
 impl<'a> Constraint<'a> {
+    pub(super) fn of_moved(MovedCheck { table, target, name, .. }: &'a MovedCheck) -> Self {
+        Constraint { table: *table, target: *target, name, timing: (true, true), may_wait: true }
+    }
+
     fn of_key(table: u32, key: &'a ForeignKey, may_wait: bool) -> Self {
         let ForeignKey { name, target, deferrable, deferred, .. } = key;
         Constraint { table, target: *target, name, timing: (*deferrable, *deferred), may_wait }

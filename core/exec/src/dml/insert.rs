@@ -149,6 +149,10 @@ pub(super) async fn insert_batch(
             .lock_ahead(cx, rows.len(), lock, |row, key| encode::primary_key(target.table, &rows[row], key))
             .await?;
     }
+    if upsert.is_none() && statement.skip.is_none() && target.has_sharded_unique_index() {
+        Box::pin(target.lock_entries_ahead(cx, rows.iter().map(|row| [None, Some(&row[..])]).collect()))
+            .await?;
+    }
     let mut inserted = Inserted::default();
     let width = target.types.len();
     let reads_old = statement

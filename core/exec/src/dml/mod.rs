@@ -10,6 +10,7 @@
 //! - DML4: constraints are checked on the newest versions (`Current` reads), never on the snapshot.
 
 mod actions;
+mod ahead;
 mod change;
 mod check;
 mod chunks;
@@ -20,6 +21,7 @@ mod inexact_keys;
 mod insert;
 mod latest;
 mod merge;
+mod moved_checks;
 mod partitioned;
 mod parts;
 mod past_cascade;
@@ -43,6 +45,7 @@ pub(super) use target::{Newest, Target};
 pub use check::violated_domain;
 pub use deferred::{ConstraintModes, Deferred};
 pub use foreign::{check_foreign_key, has_referring_row};
+pub use moved_checks::MovedCheck;
 pub use parts::Parts;
 pub use past_cascade::{last_orphan_ends, past_referrers};
 pub use triggers::fire_truncate_triggers;

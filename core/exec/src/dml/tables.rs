@@ -377,6 +377,15 @@ impl<'a> Tables<'a> {
         let Some(assignments) = assignments else {
             let beside =
                 &remaining(beside, writer.before_change(cx, target, &mut found, None).await?.as_ref())?;
+            if target.has_sharded_unique_index() {
+                Box::pin(
+                    target.lock_entries_ahead(
+                        cx,
+                        found.rows.iter().map(|row| [Some(&row[..]), None]).collect(),
+                    ),
+                )
+                .await?;
+            }
             for (key, row) in found.keys.iter().zip(&found.rows) {
                 writer.delete(cx, target, (key, row), None).await?;
             }

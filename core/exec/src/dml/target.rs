@@ -130,25 +130,6 @@ impl<'a> Target<'a> {
         self.context.has_nested_writes() && self.context.environment.has_deleted(tree, key)
     }
 
-    /// In a sharded table, asks at once for the locks of rows that are about to be locked one by one.
-    pub(super) async fn lock_ahead(
-        &self,
-        cx: &Cx,
-        row_count: usize,
-        mode: RowLock,
-        key_of: impl Fn(usize, &mut Vec<u8>) -> Result<()>,
-    ) -> Result<()> {
-        let tree = self.table.tree;
-        let Some(sharding) =
-            self.context.txn.sharding().filter(|it| row_count > 2 && it.sharded_tree(tree).is_some())
-        else {
-            return Ok(());
-        };
-        let mut keys = vec![Vec::new(); row_count];
-        keys.iter_mut().enumerate().try_for_each(|(row, key)| key_of(row, key))?;
-        sharding.lock_ahead(cx, tree, keys, mode).await
-    }
-
     /// Errors: 27000 if a routine that the statement called has changed a locked row since it was read. Writing over it would lose
     /// that change and leave its index entries.
     pub(super) async fn check_unchanged(&self, cx: &Cx, key: &[u8], row: &[Datum]) -> Result<()> {

@@ -119,8 +119,8 @@ impl ForeignKeys {
         if !probe.make_key(row, frame)? {
             return require(!key.match_full || key.columns.len() == 1);
         }
-        frame.lock(probe.tree, RowLock::KeyShare)?;
-        require(frame.has_key(probe.tree, ReadMode::Current)?)
+        let is_locked = frame.lock_or_assume(probe.tree, RowLock::KeyShare)?;
+        require(!is_locked || frame.has_key(probe.tree, ReadMode::Current)?)
     }
 }
 

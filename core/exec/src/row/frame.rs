@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use orrery_base::kv::{Lookup, ReadMode, RowLock, Savepoint, Transaction, Wait};
 use orrery_base::long_values::ColumnSet;
+use orrery_base::sharding::WantedLock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, PagePtr, Result, SimHooks, TreeId, injected_bug};
 use orrery_expr::functions::{Randomness, SessionSequences};
@@ -64,7 +65,11 @@ pub struct RowScratch {
     pub(super) scanned_rows: u64,
     drawn: Vec<Drawn>,
     missing: Option<PagePtr>,
+    /// The tree in which the current key was missing.
+    missing_tree: Option<TreeId>,
     awaited: Option<(TreeId, RowLock)>,
+    /// The locks in other nodes' shards that the run has assumed to be free.
+    assumed: Vec<WantedLock>,
 }
 
 struct Drawn {
@@ -84,6 +89,17 @@ impl RowScratch {
         let (tree, mode) = self.awaited.ok_or_else(|| Error::internal("no row is awaited"))?;
         txn.lock(cx, tree, &self.key, mode, Wait::Block).await.map(drop)
     }
+
+    /// After [`RowOutcome::Assumed`], asks for all those locks at once. Returns whether they were free.
+    pub async fn lock_assumed(&mut self, cx: &Cx, txn: &dyn Transaction) -> Result<bool> {
+        let sharding = txn.sharding().ok_or_else(|| Error::internal("no lock was assumed"))?;
+        sharding.lock_ahead(cx, std::mem::take(&mut self.assumed)).await
+    }
+
+    /// The row whose value the last run lacked, if it is in this tree.
+    pub(super) fn missing_key(&self, tree: TreeId) -> Option<&[u8]> {
+        (self.missing_tree == Some(tree)).then_some(&self.key)
+    }
 }
 
 /// Why a run ends early (ROW1).
@@ -93,6 +109,7 @@ pub(super) enum Stop {
     OverBudget,
     Missing,
     Locked,
+    Assumed,
 }
 
 impl From<Error> for Stop {
@@ -150,6 +167,7 @@ impl<'a> Frame<'a> {
         scratch.registers.clear();
         scratch.registers.resize(register_count, Cell::Unset);
         scratch.scanned_rows = 0;
+        scratch.assumed.clear();
         Frame { context, scratch, budget, working: &[] }
     }
 
@@ -237,13 +255,18 @@ impl<'a> Frame<'a> {
         match self.context.txn.get_columns(tree, key, mode, wanted, &mut take)? {
             Lookup::Found { newer } => Ok(Some((value.ok_or(Stop::OverBudget)?, newer))),
             Lookup::Absent { .. } => Ok(None),
-            Lookup::Missing(page) => Err(self.miss(page)),
+            Lookup::Missing(page) => {
+                let stop = self.miss(page);
+                self.scratch.missing_tree = Some(tree);
+                Err(stop)
+            }
         }
     }
 
     #[cold]
     pub(super) fn miss(&mut self, page: PagePtr) -> Stop {
         self.scratch.missing = Some(page);
+        self.scratch.missing_tree = None;
         Stop::Missing
     }
 
@@ -251,6 +274,25 @@ impl<'a> Frame<'a> {
     #[inline]
     pub(super) fn lock(&self, tree: TreeId, mode: RowLock) -> Step {
         require(self.context.txn.try_lock(tree, &self.scratch.key, mode)?)
+    }
+
+    /// Like [`Frame::lock`], but returns `false` for a lock that only another node can grant. The run then goes on
+    /// as if the key were as it should be, only to find the other locks that it needs.
+    #[inline]
+    pub(super) fn lock_or_assume(&mut self, tree: TreeId, mode: RowLock) -> Step<bool> {
+        let RowContext { txn, may_wait, .. } = self.context;
+        if txn.try_lock(tree, &self.scratch.key, mode)? {
+            return Ok(true);
+        }
+        require(*may_wait && txn.sharding().is_some_and(|sharding| sharding.sharded_tree(tree).is_some()))?;
+        self.scratch.assumed.push(WantedLock { tree, key: self.scratch.key.clone(), mode });
+        Ok(false)
+    }
+
+    /// A run that has assumed a lock has no result.
+    #[inline]
+    pub(super) fn require_no_assumption(&self) -> Step {
+        if self.scratch.assumed.is_empty() { Ok(()) } else { Err(Stop::Assumed) }
     }
 
     /// Locks the current key, or has the caller wait for it.
@@ -288,7 +330,7 @@ impl<'a> Frame<'a> {
         let RowContext { txn, sequences, hooks, .. } = self.context;
         match start.filter(|_| !injected_bug!(hooks, FallbackKeepsWrites)) {
             // Earlier rows stay locked during a wait, so that statements which lock in one order do not deadlock.
-            Some(start) if stop == Stop::Locked => txn.undo_writes_to(start),
+            Some(start) if matches!(stop, Stop::Locked | Stop::Assumed) => txn.undo_writes_to(start),
             Some(start) => txn.rollback_to(start),
             None => {}
         }
@@ -299,6 +341,7 @@ impl<'a> Frame<'a> {
         match (stop, self.scratch.missing) {
             (Stop::Missing, Some(page)) => RowOutcome::Missing(page),
             (Stop::Locked, _) => RowOutcome::Locked,
+            (Stop::Assumed, _) => RowOutcome::Assumed,
             _ => RowOutcome::Fallback,
         }
     }

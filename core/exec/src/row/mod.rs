@@ -26,6 +26,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use orrery_base::PagePtr;
+use orrery_base::sharding::WantedLock;
 use orrery_plan::{Field, Statement};
 
 use crate::Batch;
@@ -73,6 +74,8 @@ pub enum RowOutcome {
     Missing(PagePtr),
     /// Another transaction holds a row: [`RowScratch::wait_for_row`] and run again.
     Locked,
+    /// It needs locks in shards: [`RowScratch::lock_assumed`] and run again.
+    Assumed,
     /// The batch executor must run the statement.
     Fallback,
 }
@@ -104,6 +107,18 @@ impl RowPlan {
     /// See [`Statement::is_point`].
     pub fn is_point(&self) -> bool {
         self.is_point
+    }
+
+    /// After [`RowOutcome::Missing`]: the lock that a point statement takes next if the missing row qualifies. A
+    /// shard answers a lock with the row, so asking for it instead saves a round trip.
+    pub fn lock_for_missing_row(&self, scratch: &RowScratch) -> Option<WantedLock> {
+        let mut root = &self.root;
+        while let RowOp::Project(input, _) = root {
+            root = input;
+        }
+        let RowOp::Write(_, write) = root else { return None };
+        let (tree, mode) = write.lock_of_each_row().filter(|_| self.is_point)?;
+        Some(WantedLock { tree, key: scratch.missing_key(tree)?.to_vec(), mode })
     }
 
     /// Runs it once.
@@ -150,6 +165,7 @@ impl RowPlan {
             row_count += 1;
             frame.push_result(&self.output).map(|()| true)
         })?;
+        frame.require_no_assumption()?;
         let rows = RowSet {
             fields: self.fields.as_ref(),
             cells: &frame.scratch.result,

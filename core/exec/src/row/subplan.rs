@@ -130,7 +130,7 @@ impl Subplan {
                 plan.skipped_runs.store(SKIPPED_RUN_COUNT, Relaxed);
                 None
             }
-            RowOutcome::Missing(_) | RowOutcome::Locked | RowOutcome::Fallback => None,
+            RowOutcome::Missing(_) | RowOutcome::Locked | RowOutcome::Assumed | RowOutcome::Fallback => None,
         }
     }
 }

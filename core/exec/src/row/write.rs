@@ -74,6 +74,14 @@ pub(super) struct ConflictUpdate {
 }
 
 impl Write {
+    /// The tree and the mode in which the rows of the input are locked, unless they are new.
+    pub(super) fn lock_of_each_row(&self) -> Option<(TreeId, RowLock)> {
+        match &self.action {
+            Action::Change(target, _) | Action::Lock(target, _) => Some((self.codec.table.tree, target.lock)),
+            Action::Insert(..) => None,
+        }
+    }
+
     #[inline(never)]
     pub(super) fn run<'a>(&self, input: &RowOp, frame: &mut Frame<'a>, sink: Sink<'_, 'a>) -> Step<bool> {
         let mut touched = Vec::new();
@@ -325,7 +333,9 @@ fn write_entry(table: &Table, index: &Index, change: &Change, row_key: Span, fra
 
 /// Locks the current key, and checks that no row has it, neither now nor in a snapshot that the transaction keeps (DML3, DML4).
 fn claim(tree: TreeId, frame: &mut Frame<'_>) -> Step {
-    frame.lock(tree, RowLock::Update)?;
+    if !frame.lock_or_assume(tree, RowLock::Update)? {
+        return Ok(());
+    }
     let newest = if injected_bug!(frame.context.hooks, SnapshotReadUniqueCheck) {
         ReadMode::Snapshot
     } else {

@@ -30,6 +30,8 @@ pub struct Running {
     pub sample_seed: Arc<OnceLock<u64>>,
     /// On a cluster's node that does not lead: the time of the last commit that it has applied.
     pub followed_until: Option<u64>,
+    /// The transaction writes on such a node.
+    pub writes_on_follower: bool,
 }
 
 type Eval = fn(&EvalContext<'_>, &[Value], usize) -> Result<Value>;
@@ -56,14 +58,23 @@ fn clock(context: &EvalContext<'_>) -> Result<i64> {
         .map_err(|_| orrery_types::civil::timestamp_out_of_range())
 }
 
-fn txn_number(context: &EvalContext<'_>, _: &[Value], _: usize) -> Result<Value> {
+/// Each node numbers its transactions by itself, so only the leader's numbers may be stored.
+fn numbered<'a>(context: &EvalContext<'a>) -> Result<&'a Running> {
     let running = running(context)?;
+    match running.writes_on_follower {
+        true => Err(Error::needs_leader("it asks for the transaction's number")),
+        false => Ok(running),
+    }
+}
+
+fn txn_number(context: &EvalContext<'_>, _: &[Value], _: usize) -> Result<Value> {
+    let running = numbered(context)?;
     running.numbered_txn.store(running.txn, Ordering::Relaxed);
     one(&Datum::Int8(running.txn as i64), SqlType::Int8)
 }
 
 fn known_txn_number(context: &EvalContext<'_>, _: &[Value], _: usize) -> Result<Value> {
-    let running = running(context)?;
+    let running = numbered(context)?;
     let is_known = running.numbered_txn.load(Ordering::Relaxed) == running.txn;
     one(&if is_known { Datum::Int8(running.txn as i64) } else { Datum::Null }, SqlType::Int8)
 }

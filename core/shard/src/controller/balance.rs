@@ -1,100 +1,77 @@
-//! The balancer: a function from the map and the nodes' reports to the next action (L7). Repair comes first, then zones, sizes, and an even share
-//! for each node. One replica moves at a time.
+//! The balancer: a function from the map and the nodes' reports to the next action (L7).
+//!
+//! Repair comes first, then zones, free space, the sizes of shards, and an even share for each node. Several
+//! replicas may be on their way at once, but only one to each node. A move that is late is called off.
 
-use super::registry::Registry;
-use crate::host::Policy;
-use crate::map::{Shard, ShardMap};
+use super::placement::{Placement, Purpose, Weights};
+use crate::host::TICKS_PER_SECOND;
+use crate::map::{Replica, Shard};
 use orrery_base::sharding::ShardAction;
-use orrery_base::time::Micros;
 use orrery_store::NodeNumber;
-use std::collections::BTreeMap;
 
 /// Splits by load stop at so many shards for each node, since a further one would add no processor.
 const BUSY_SHARDS_PER_NODE: usize = 4;
-/// A shard weighs as much as so many operations a second, beside its own.
-const IDLE_WEIGHT: u64 = 100;
-/// Giving out snapshots weighs this part of all shards together,
-const ORACLE_SHARE: u64 = 8;
-/// from so many nodes on.
-const ORACLE_NODE_COUNT_MIN: usize = 6;
+/// The deadline of a move allows for this speed.
+const SLOWEST_BYTES_PER_SECOND: u64 = 1 << 20;
+/// A replica whose disk refuses writes gets only this part of the time for an empty one.
+const STUCK_SHARE: u64 = 20;
+
+#[derive(Debug)]
+pub(super) struct Proposal {
+    pub step: Step,
+    pub reason: String,
+}
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Proposal {
+pub(super) enum Step {
     Act(ShardAction),
-    /// Its leader must find the position.
+    /// A move to this node has failed.
+    CallOff {
+        shard: u64,
+        node: NodeNumber,
+    },
+    /// The shard's leader must find the position.
     Split {
         shard: u64,
         by_load: bool,
     },
 }
 
-#[derive(Clone, Copy)]
-pub(super) struct Balancer<'a> {
-    pub map: &'a ShardMap,
-    pub registry: &'a Registry,
-    pub policy: &'a Policy,
-    pub now: Micros,
+/// The size of a shard that may be split or merged.
+struct Size {
+    bytes: u64,
+    operations_per_second: u64,
 }
 
-type Reasoned = Option<(Proposal, String)>;
+/// A move of a replica or of a leadership that would narrow the difference between two nodes. The best is the
+/// greatest.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Gain {
+    difference: u64,
+    weight: u64,
+    shard: u64,
+    from: NodeNumber,
+    to: NodeNumber,
+}
 
-impl<'a> Balancer<'a> {
-    pub fn propose(self) -> Reasoned {
-        let shards = || self.map.shards.iter();
-        // A move to a node that has died would never end.
-        if let Some(repair) = shards().filter(|it| self.is_changing(it)).find_map(|it| self.replace_lost(it))
-        {
-            return Some(repair);
-        }
-        let makes_progress = |it: &Shard| {
-            self.registry.leader_of(it).is_some()
-                && it.staying().iter().all(|it| self.registry.report_of(*it).is_some())
-        };
-        if shards().any(|it| self.is_changing(it) && makes_progress(it)) {
-            return None;
-        }
-        self.steady()
-            .find_map(|it| self.replace_lost(it).or_else(|| self.complete(it)))
-            .or_else(|| self.movable().find_map(|it| self.spread_over_zones(it)))
-            .or_else(|| self.steady().find_map(|it| self.split(it)))
-            .or_else(|| self.map.shards.windows(2).find_map(|it| self.merge(&it[0], &it[1])))
+fn act(action: ShardAction, reason: String) -> Option<Proposal> {
+    Some(Proposal { step: Step::Act(action), reason })
+}
+
+impl<'a> Placement<'a> {
+    pub fn propose(self) -> Option<Proposal> {
+        let mut changing = self.map.shards.iter().filter(|shard| self.is_changing(shard));
+        changing
+            .find_map(|shard| self.call_off(shard).or_else(|| self.replace_lost(shard)))
+            .or_else(|| {
+                self.steady().find_map(|shard| self.replace_lost(shard).or_else(|| self.complete(shard)))
+            })
+            .or_else(|| self.movable().find_map(|shard| self.spread_over_zones(shard)))
+            .or_else(|| self.movable().find_map(|shard| self.make_room(shard)))
+            .or_else(|| self.steady().find_map(|shard| self.split(shard)))
+            .or_else(|| self.map.shards.windows(2).find_map(|pair| self.merge(&pair[0], &pair[1])))
             .or_else(|| self.even_replicas())
             .or_else(|| self.even_leaders())
-    }
-
-    /// The best node for a replica beside those on `others`.
-    pub fn target(self, others: &[NodeNumber], excluded: &[NodeNumber]) -> Option<NodeNumber> {
-        let free = self.replica_weights().into_iter().filter(|it| !excluded.contains(&it.0));
-        free.min_by_key(|&(node, weight)| (self.crowding(node, others), weight)).map(|it| it.0)
-    }
-
-    /// Of the available nodes.
-    pub fn leader_weights(self) -> BTreeMap<NodeNumber, u64> {
-        let mut weights = self.weights(|shard, node| shard.preferred == node);
-        if weights.len() >= ORACLE_NODE_COUNT_MIN {
-            let total: u64 = weights.values().sum();
-            weights.entry(self.registry.oracle).and_modify(|it| *it += total / ORACLE_SHARE);
-        }
-        weights
-    }
-
-    fn replica_weights(self) -> BTreeMap<NodeNumber, u64> {
-        self.weights(|shard, node| shard.replicas.iter().any(|it| it.node == node && !it.is_leaving))
-    }
-
-    fn weights(self, counts: impl Fn(&Shard, NodeNumber) -> bool) -> BTreeMap<NodeNumber, u64> {
-        let of_node =
-            |node| self.map.shards.iter().filter(|it| counts(it, node)).map(|it| self.weight(it)).sum();
-        self.registry.available(self.map).into_iter().map(|node| (node, of_node(node))).collect()
-    }
-
-    fn weight(self, shard: &Shard) -> u64 {
-        IDLE_WEIGHT + self.registry.load_of(shard)
-    }
-
-    /// How many of `others` are in the node's zone.
-    fn crowding(self, node: NodeNumber, others: &[NodeNumber]) -> usize {
-        others.iter().filter(|it| self.registry.share_zone(node, **it)).count()
     }
 
     fn is_changing(self, shard: &Shard) -> bool {
@@ -102,152 +79,261 @@ impl<'a> Balancer<'a> {
     }
 
     fn steady(self) -> impl Iterator<Item = &'a Shard> {
-        self.map.shards.iter().filter(move |it| !self.is_changing(it))
+        self.map.shards.iter().filter(move |shard| !self.is_changing(shard))
     }
 
     fn movable(self) -> impl Iterator<Item = &'a Shard> {
-        self.steady().filter(move |it| {
-            it.held_until <= self.now && it.nodes().iter().all(|it| self.registry.report_of(*it).is_some())
+        self.steady().filter(move |shard| {
+            shard.held_until <= self.now
+                && shard.nodes().iter().all(|node| self.registry.report_of(*node).is_some())
         })
     }
 
-    fn move_away(self, shard: &Shard, from: NodeNumber, reason: String) -> Reasoned {
-        let to = self.target(&beside(shard, from), &shard.nodes())?;
-        Some((Proposal::Act(ShardAction::Move { shard: shard.id, from: Some(from), to }), reason))
+    /// Whether a copy is being written to the node. A shard without a leader sends none.
+    fn is_receiving(self, node: NodeNumber) -> bool {
+        let is_sent_there = |shard: &Shard| {
+            let newest = shard.replicas.iter().rfind(|replica| !replica.is_leaving);
+            let has_no_vote =
+                |replica: &Replica| replica.node == node && self.registry.log_end_of(replica).is_none();
+            newest.is_some_and(has_no_vote)
+                && self.registry.leader_of(shard).is_some()
+                && !self.registry.has_its_members(shard)
+        };
+        self.map.shards.iter().any(is_sent_there)
     }
 
-    fn replace_lost(self, shard: &Shard) -> Reasoned {
+    /// The best node for one more replica, unless that is busy with another. `from` is about to lose its own.
+    fn target(self, shard: &Shard, from: Option<NodeNumber>, purpose: Purpose) -> Option<NodeNumber> {
+        let best =
+            self.best_node(self.registry.bytes_of(shard), purpose, &beside(shard, from), &shard.nodes());
+        best.filter(|node| !self.is_receiving(*node))
+    }
+
+    fn move_away(
+        self,
+        shard: &Shard,
+        from: NodeNumber,
+        purpose: Purpose,
+        reason: String,
+    ) -> Option<Proposal> {
+        let to = self.target(shard, Some(from), purpose)?;
+        act(ShardAction::Move { shard: shard.id, from: Some(from), to }, reason)
+    }
+
+    /// Gives up a replica that is on its way and will not arrive.
+    fn call_off(self, shard: &Shard) -> Option<Proposal> {
         let (leader, _) = self.registry.leader_of(shard)?;
-        shard.replicas.iter().filter(|it| !it.is_leaving && it.node != leader).find_map(|replica| {
-            let node = replica.node;
-            if self.registry.report_of(node).is_some_and(|it| it.broken.contains(&replica.volume)) {
-                let action = ShardAction::Move { shard: shard.id, from: Some(node), to: node };
-                return Some((Proposal::Act(action), format!("the replica on node {node} is damaged")));
-            }
-            self.registry
-                .is_dead(node, self.policy)
-                .then(|| self.move_away(shard, node, format!("node {node} does not answer")))?
-        })
-    }
-
-    fn complete(self, shard: &Shard) -> Reasoned {
-        let nodes = shard.nodes();
-        if let Some(&node) = nodes.iter().find(|it| self.map.draining.contains(it)) {
-            return self.move_away(shard, node, format!("node {node} is being drained"));
+        let replica = shard.replicas.iter().rfind(|replica| !replica.is_leaving)?;
+        if replica.node == leader
+            || !self.registry.is_joining(replica)
+            || self.registry.has_its_members(shard)
+        {
+            return None;
         }
-        let to = (nodes.len() < self.policy.replica_count).then(|| self.target(&nodes, &nodes))??;
-        let reason = format!("it has {} of {} replicas", nodes.len(), self.policy.replica_count);
-        Some((Proposal::Act(ShardAction::Move { shard: shard.id, from: None, to }), reason))
-    }
-
-    fn spread_over_zones(self, shard: &Shard) -> Reasoned {
-        let has_better_zone = |from: &NodeNumber| {
-            let others = beside(shard, *from);
-            let crowding = self.crowding(*from, &others);
-            crowding > 0
-                && self
-                    .target(&others, &shard.nodes())
-                    .is_some_and(|to| self.crowding(to, &others) < crowding)
-        };
-        let from = shard.nodes().into_iter().find(has_better_zone)?;
-        self.move_away(shard, from, format!("node {from} shares its zone with another replica"))
-    }
-
-    /// Bytes and load, if they are those of its present span and it may be split or merged.
-    fn size(self, shard: &Shard) -> Option<(u64, u64)> {
-        let (_, report) = self.registry.leader_of(shard)?;
-        let is_settled =
-            self.map.transfer.is_none() && shard.settled_at <= self.now && !self.is_changing(shard);
-        (is_settled && report.span == shard.span && !report.has_foreign_rows)
-            .then_some((report.bytes(), report.operations_per_second?))
-    }
-
-    fn split(self, shard: &Shard) -> Reasoned {
-        let (bytes, load) = self.size(shard)?;
-        let is_busy = |it: &&Shard| 4 * self.registry.load_of(it) > self.policy.split_operations_per_second;
-        let has_processors = || {
-            self.map.shards.iter().filter(is_busy).count()
-                < BUSY_SHARDS_PER_NODE * self.registry.live().count()
-        };
-        match () {
-            () if bytes > self.policy.split_bytes => Some((
-                Proposal::Split { shard: shard.id, by_load: false },
-                format!("shard {} has {bytes} bytes", shard.id),
-            )),
-            () if load > self.policy.split_operations_per_second && has_processors() => Some((
-                Proposal::Split { shard: shard.id, by_load: true },
-                format!("shard {} serves {load} operations a second", shard.id),
-            )),
-            () => None,
+        let node = replica.node;
+        if self.map.draining.contains(&node) {
+            return act(
+                ShardAction::Remove { shard: shard.id, node },
+                format!("node {node} is being drained"),
+            );
         }
+        let ticks = self.registry.joining_ticks(replica);
+        let copy_ticks = self.registry.bytes_of(shard) * TICKS_PER_SECOND / SLOWEST_BYTES_PER_SECOND;
+        let is_stuck = self.registry.disk_of(node)?.stuck.contains(&replica.volume);
+        let reason = if is_stuck && ticks > self.policy.move_ticks / STUCK_SHARE {
+            format!("the disk of node {node} refuses the new replica")
+        } else if ticks > self.policy.move_ticks + copy_ticks {
+            format!("the new replica on node {node} does not vote after {} s", ticks / TICKS_PER_SECOND)
+        } else {
+            return None;
+        };
+        Some(Proposal { step: Step::CallOff { shard: shard.id, node }, reason })
     }
 
-    fn merge(self, left: &Shard, right: &Shard) -> Reasoned {
-        let (one, other) = self.size(left).zip(self.size(right)).filter(|_| !right.is_pinned)?;
-        let (bytes, load) = (one.0 + other.0, one.1 + other.1);
-        (bytes < self.policy.split_bytes / 4 && load < self.policy.split_operations_per_second / 8).then(
-            || {
-                let reason = format!(
-                    "shards {} and {} have {bytes} bytes and serve {load} operations a second",
-                    left.id, right.id
-                );
-                (Proposal::Act(ShardAction::Merge { at: right.span.start.clone() }), reason)
+    fn replace_lost(self, shard: &Shard) -> Option<Proposal> {
+        let (leader, _) = self.registry.leader_of(shard)?;
+        shard.replicas.iter().filter(|replica| !replica.is_leaving && replica.node != leader).find_map(
+            |replica| {
+                let node = replica.node;
+                if self.registry.report_of(node).is_some_and(|report| report.broken.contains(&replica.volume))
+                {
+                    let action = ShardAction::Move { shard: shard.id, from: Some(node), to: node };
+                    return act(action, format!("the replica on node {node} is damaged"));
+                }
+                let is_dead = self.registry.is_dead(node, self.policy);
+                is_dead.then(|| {
+                    self.move_away(shard, node, Purpose::Repair, format!("node {node} does not answer"))
+                })?
             },
         )
     }
 
-    /// The difference between two nodes, if moving the shard narrows it by more than noise could.
-    fn gain(
-        self,
-        weights: &BTreeMap<NodeNumber, u64>,
-        shard: &Shard,
-        from: NodeNumber,
-        to: NodeNumber,
-    ) -> Option<u64> {
-        let (more, less) = (*weights.get(&from)?, *weights.get(&to)?);
-        more.checked_sub(less).filter(|it| 2 * it > 3 * self.weight(shard) && *it > more / 8)
+    /// Gives a shard its number of replicas, on nodes that are not being drained.
+    fn complete(self, shard: &Shard) -> Option<Proposal> {
+        let nodes = shard.nodes();
+        let reason = format!("it has {} replicas, and should have {}", nodes.len(), self.replica_count());
+        let drained = nodes.iter().copied().find(|node| self.map.draining.contains(node));
+        // Only a user's setting takes replicas away, since an earlier release could not read the action.
+        if self.map.extension.replica_count.is_some_and(|count| nodes.len() > count) {
+            let weights = self.replica_weights();
+            let is_spare = |node: &NodeNumber| {
+                let weight = weights.get(node).copied();
+                (weight.is_none(), self.crowding(*node, &beside(shard, Some(*node))), weight)
+            };
+            let node = nodes.iter().copied().max_by_key(is_spare)?;
+            return act(ShardAction::Remove { shard: shard.id, node }, reason);
+        }
+        if let Some(node) = drained {
+            return self.move_away(shard, node, Purpose::Repair, format!("node {node} is being drained"));
+        }
+        let to =
+            (nodes.len() < self.replica_count()).then(|| self.target(shard, None, Purpose::Repair))??;
+        act(ShardAction::Move { shard: shard.id, from: None, to }, reason)
     }
 
-    fn even_replicas(self) -> Reasoned {
-        let (weights, mut best) = (self.replica_weights(), None);
-        for (shard, from) in
-            self.movable().flat_map(|shard| shard.replicas.iter().map(move |it| (shard, it.node)))
-        {
-            let others = beside(shard, from);
-            let targets = weights.keys().filter(|to| {
-                !others.contains(to) && self.crowding(**to, &others) <= self.crowding(from, &others)
-            });
-            best = best.max(
-                targets
-                    .filter_map(|&to| {
-                        Some((self.gain(&weights, shard, from, to)?, self.weight(shard), shard.id, from, to))
-                    })
-                    .max(),
-            );
+    fn spread_over_zones(self, shard: &Shard) -> Option<Proposal> {
+        let has_better_zone = |from: &NodeNumber| {
+            let others = beside(shard, Some(*from));
+            let crowding = self.crowding(*from, &others);
+            let is_better = |to| self.crowding(to, &others) < crowding;
+            crowding > 0 && self.target(shard, Some(*from), Purpose::Balance).is_some_and(is_better)
+        };
+        let from = shard.nodes().into_iter().find(has_better_zone)?;
+        self.move_away(
+            shard,
+            from,
+            Purpose::Balance,
+            format!("node {from} shares its zone with another replica"),
+        )
+    }
+
+    /// Moves a replica off a node that is short of space, one at a time, since the node frees it only afterwards.
+    fn make_room(self, shard: &Shard) -> Option<Proposal> {
+        let is_losing_one = |node: NodeNumber| {
+            self.map
+                .shards
+                .iter()
+                .any(|other| other.replica_on(node).is_some_and(|replica| replica.is_leaving))
+        };
+        let keeps_zones = |from: NodeNumber| {
+            let others = beside(shard, Some(from));
+            let to = self.target(shard, Some(from), Purpose::Balance);
+            to.is_some_and(|to| self.crowding(to, &others) <= self.crowding(from, &others))
+        };
+        let needs_room = |node: &NodeNumber| {
+            self.is_short_of_space(*node, 0) && !is_losing_one(*node) && keeps_zones(*node)
+        };
+        let from = shard.nodes().into_iter().find(needs_room)?;
+        self.move_away(shard, from, Purpose::Balance, format!("node {from} is short of space"))
+    }
+
+    /// Returns `None` unless the figures are those of the shard's present span, and it may be split or merged.
+    fn size(self, shard: &Shard) -> Option<Size> {
+        let (_, report) = self.registry.leader_of(shard)?;
+        let is_settled = self.map.transfer.is_none()
+            && shard.settled_at <= self.now
+            && !self.is_changing(shard)
+            && !self.registry.has_staged_writes(shard);
+        let is_current = report.span == shard.span && !report.has_foreign_rows;
+        (is_settled && is_current)
+            .then_some(Size { bytes: report.bytes(), operations_per_second: report.operations_per_second? })
+    }
+
+    fn split(self, shard: &Shard) -> Option<Proposal> {
+        let Size { bytes, operations_per_second: load } = self.size(shard)?;
+        let is_busy =
+            |shard: &&Shard| 4 * self.registry.load_of(shard) > self.policy.split_operations_per_second;
+        let has_processors = || {
+            self.map.shards.iter().filter(is_busy).count()
+                < BUSY_SHARDS_PER_NODE * self.registry.live_nodes().count()
+        };
+        let (by_load, reason) = if bytes > self.policy.split_bytes {
+            (false, format!("shard {} has {bytes} bytes", shard.id))
+        } else if load > self.policy.split_operations_per_second && has_processors() {
+            (true, format!("shard {} serves {load} operations a second", shard.id))
+        } else {
+            return None;
+        };
+        Some(Proposal { step: Step::Split { shard: shard.id, by_load }, reason })
+    }
+
+    fn merge(self, left: &Shard, right: &Shard) -> Option<Proposal> {
+        let sizes = [self.size(left)?, self.size(right)?];
+        let bytes: u64 = sizes.iter().map(|size| size.bytes).sum();
+        let load: u64 = sizes.iter().map(|size| size.operations_per_second).sum();
+        let is_small =
+            bytes < self.policy.split_bytes / 4 && load < self.policy.split_operations_per_second / 8;
+        let has_room =
+            left.nodes().into_iter().all(|node| self.has_room(node, self.registry.bytes_of(right)));
+        if right.is_pinned || !is_small || !has_room {
+            return None;
         }
-        let (_, _, shard, from, to) = best?;
+        let reason = format!(
+            "shards {} and {} have {bytes} bytes and serve {load} operations a second",
+            left.id, right.id
+        );
+        act(ShardAction::Merge { at: right.span.start.clone() }, reason)
+    }
+
+    /// Returns `None` unless the move narrows the difference by more than noise could.
+    fn gain(self, weights: &Weights, shard: &Shard, from: NodeNumber, to: NodeNumber) -> Option<Gain> {
+        let heavier = *weights.get(&from)?;
+        let difference = heavier.checked_sub(*weights.get(&to)?)?;
+        let weight = self.weight(shard);
+        (2 * difference > 3 * weight && difference > heavier / 8).then_some(Gain {
+            difference,
+            weight,
+            shard: shard.id,
+            from,
+            to,
+        })
+    }
+
+    fn even_replicas(self) -> Option<Proposal> {
+        let weights = self.replica_weights();
+        let idle_nodes = Vec::from_iter(weights.keys().copied().filter(|node| !self.is_receiving(*node)));
+        let mut best = None;
+        for shard in self.movable() {
+            for from in shard.nodes() {
+                let others = beside(shard, Some(from));
+                let keeps_zones = |to: &&NodeNumber| {
+                    !others.contains(to) && self.crowding(**to, &others) <= self.crowding(from, &others)
+                };
+                let gains = idle_nodes
+                    .iter()
+                    .filter(keeps_zones)
+                    .filter_map(|to| self.gain(&weights, shard, from, *to));
+                for gain in gains {
+                    if Some(&gain) > best.as_ref()
+                        && self.can_take(gain.to, self.registry.bytes_of(shard), Purpose::Balance)
+                    {
+                        best = Some(gain);
+                    }
+                }
+            }
+        }
+        let Gain { shard, from, to, .. } = best?;
         let reason = format!(
             "the replicas of node {from} weigh {}, those of node {to} {}",
             weights[&from], weights[&to]
         );
-        Some((Proposal::Act(ShardAction::Move { shard, from: Some(from), to }), reason))
+        act(ShardAction::Move { shard, from: Some(from), to }, reason)
     }
 
-    fn even_leaders(self) -> Reasoned {
+    fn even_leaders(self) -> Option<Proposal> {
         let weights = self.leader_weights();
-        let choices = self.movable().flat_map(|shard| shard.replicas.iter().map(move |it| (shard, it.node)));
-        let gains = choices.filter_map(|(it, to)| {
-            Some((self.gain(&weights, it, it.preferred, to)?, self.weight(it), it.id, it.preferred, to))
-        });
-        let (_, _, shard, from, node) = gains.max()?;
+        let choices = self.movable().flat_map(|shard| shard.nodes().into_iter().map(move |to| (shard, to)));
+        let Gain { shard, from, to, .. } =
+            choices.filter_map(|(shard, to)| self.gain(&weights, shard, shard.preferred, to)).max()?;
         let reason = format!(
-            "the leaders on node {from} weigh {}, those on node {node} {}",
-            weights[&from], weights[&node]
+            "the leaders on node {from} weigh {}, those on node {to} {}",
+            weights[&from], weights[&to]
         );
-        Some((Proposal::Act(ShardAction::Lead { shard, node }), reason))
+        act(ShardAction::Lead { shard, node: to }, reason)
     }
 }
 
-fn beside(shard: &Shard, node: NodeNumber) -> Vec<NodeNumber> {
-    shard.staying().into_iter().filter(|it| *it != node).collect()
+/// The nodes whose replicas stay, without one that is about to lose its own.
+fn beside(shard: &Shard, leaving: Option<NodeNumber>) -> Vec<NodeNumber> {
+    shard.staying().into_iter().filter(|node| Some(*node) != leaving).collect()
 }

@@ -1,209 +1,220 @@
-//! What the home's leader does for the shards: it is the oracle, logs verdicts, and owns the map. A [`Controller`] lasts for one term.
+//! What the metadata leader does for the shards. It is the timestamp oracle, logs commit decisions, and owns the
+//! map. A [`Controller`] lasts for one term.
 
 mod actions;
 mod balance;
 mod collect;
+mod commands;
 mod leases;
+mod oracle;
+mod placement;
+mod recovery;
 mod registry;
 mod steer;
 #[cfg(test)]
 mod tests;
 
-use crate::key::TxnId;
-use crate::map::ShardMap;
-use crate::message::{Body, HomeRequest, Reply, Served, Stop, decoded};
+pub(crate) use oracle::TimeCall;
+
+use crate::key::{Decision, TxnId};
+use crate::map::{MapExtension, Shard, ShardMap};
+use crate::message::{
+    Answer, Body, DiskReport, MetadataRequest, NodeReport, Reply, Reported, ShardResult, Status, Stop,
+    decoded,
+};
 use crate::router::Router;
-use crate::wait::{Batched, Monitor};
+use crate::wait::{Monitor, unless};
 use actions::Edit;
-use balance::Balancer;
 use orrery_base::codec::Stored;
 use orrery_base::kv::{self, KeyRange, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::sharding::{ShardAction, ShardDecision};
-use orrery_base::{Cx, Result, SqlState, Timestamp, TreeId};
-use orrery_store::sharded::{SHARD_MAP, SHARD_VERDICTS};
-use orrery_store::{AsyncMutex, ClosedTime, Member, Store, Txn};
+use orrery_base::{Cx, Result, SqlState, Timestamp};
+use orrery_store::sharded::{MAP_KEY, SHARD_DECISIONS, SHARD_MAP};
+use orrery_store::{AsyncMutex, Member, Store, Txn};
+use placement::Placement;
 use registry::Registry;
 use std::sync::{Arc, Mutex};
 
-/// Keys in [`SHARD_MAP`].
-const MAP_KEY: &[u8] = &[0];
-/// The verdicts of transactions that began earlier may be gone.
+/// Keys in [`SHARD_MAP`]. [`orrery_store::sharded`] has two more.
+/// The commit decisions of transactions that began earlier may be gone.
 const FLOOR_KEY: &[u8] = &[1];
-const DECISION_PREFIX: &[u8] = &[2];
-/// A decision is kept for so many versions of the map.
-const DECISION_VERSIONS: u64 = 4096;
+const HISTORY_PREFIX: &[u8] = &[2];
+const MAP_EXTENSION_KEY: &[u8] = &[4];
+/// The record of an action is kept for so many versions of the map.
+const HISTORY_VERSIONS: u64 = 4096;
 
 pub(crate) struct Controller {
     router: Arc<Router>,
-    home: Arc<Store>,
+    metadata: Arc<Store>,
     member: Member,
     pub term: u64,
     state: Monitor<State>,
     editing: AsyncMutex,
-    times: Batched<Option<ClosedTime>>,
+    time_calls: oracle::TimeCalls,
     leases: Mutex<leases::LeaseTable>,
 }
 
 #[derive(Default)]
 struct State {
-    /// `None` until it has been read.
+    /// This is `None` until the map has been read.
     map: Option<Arc<ShardMap>>,
     registry: Registry,
 }
 
-/// What an edit records beside the map: an action, its reason and its inverse.
-type Record = Option<(ShardAction, String, Option<ShardAction>)>;
+/// What an edit records beside the map.
+struct Record {
+    action: ShardAction,
+    reason: String,
+    inverse: Option<ShardAction>,
+}
+
+/// Who wants a change of the map.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Author {
+    User,
+    Balancer,
+}
 
 impl Controller {
-    /// `None` unless this node leads the home.
+    /// Returns `None` unless this node leads the metadata group.
     pub fn new(router: &Arc<Router>) -> Option<Arc<Controller>> {
-        let (home, member) = router.home.clone().zip(router.home_member())?;
-        let (term, (state, editing, times, leases)) = (member.leading_term()?, Default::default());
+        let member = router.metadata_member()?;
         Some(Arc::new(Controller {
             router: router.clone(),
-            home,
+            metadata: member.store().clone(),
+            term: member.leading_term()?,
             member,
-            term,
-            state,
-            editing,
-            times,
-            leases,
+            state: Monitor::default(),
+            editing: AsyncMutex::default(),
+            time_calls: oracle::TimeCalls::default(),
+            leases: Mutex::default(),
         }))
     }
 
     pub fn tick(&self) {
-        self.state.notify(|it| {
-            (it.registry.ticks, it.registry.oracle) = (it.registry.ticks + 1, self.router.config.number)
+        self.time_calls.wake();
+        self.state.notify(|State { map, registry }| {
+            registry.oracle = self.router.config.number;
+            registry.tick(map.as_deref());
         });
     }
 
-    pub async fn serve(&self, cx: &Cx, request: HomeRequest) -> Served {
-        match request {
-            HomeRequest::Time { process, least } => {
-                let mut closed = self.close_time(cx).await?;
-                if closed.time <= least {
-                    closed = self.member.close_time(cx, least).await?;
-                }
-                self.with_lease_term(process, closed)
+    pub async fn serve(&self, cx: &Cx, request: MetadataRequest) -> ShardResult<Reply> {
+        /// Boxes the future, since those of the rare requests are large.
+        macro_rules! answer {
+            ($future:expr) => {
+                Box::pin($future).await?.into_reply()
+            };
+        }
+        Ok(match request {
+            MetadataRequest::CloseTime { request } => answer!(self.close_time_after(cx, request)),
+            MetadataRequest::CloseUnconfirmedTime { .. } => unreachable!("the oracle's own task answers it"),
+            MetadataRequest::TakeLease { request } => answer!(self.grant_lease(cx, request)),
+            MetadataRequest::RenewLeases { request } => answer!(self.renew_leases(cx, request)),
+            MetadataRequest::RenewLongLeases { request } => answer!(self.renew_long_leases(cx, request)),
+            MetadataRequest::NextValues { request } => {
+                answer!(self.metadata.sql_service().ok_or(Stop::Retry)?.next_values(cx, request.wanted))
             }
-            HomeRequest::UnconfirmedTime { process } => {
-                self.with_lease_term(process, self.member.close_time(cx, Timestamp::ZERO).await?)
-            }
-            HomeRequest::Lease { request } => Box::pin(self.grant_lease(cx, &request)).await,
-            HomeRequest::RenewLeases { below, live, least } => {
-                Box::pin(self.renew_leases(cx, below, &live, least)).await
-            }
-            HomeRequest::NextValues { request } => Ok(Reply::Values {
-                answer: self.home.sql_service().ok_or(Stop::Retry)?.next_values(cx, request).await?,
-            }),
-            HomeRequest::Map {} => {
+            MetadataRequest::GetMap { .. } => {
                 self.confirm(cx).await?;
-                Ok(Reply::Map { map: self.read_map(cx).await? })
+                answer!(self.read_map(cx))
             }
-            HomeRequest::Abort { txn } => Box::pin(self.abort(cx, txn)).await,
-            HomeRequest::Report { report } => {
-                self.state.notify(|it| it.registry.record(report));
-                let published = self.member.published_time();
-                self.until(|map, registry| {
-                    Some(Reply::Reported {
-                        map_version: map.version,
-                        published,
-                        trees: registry.tree_sizes(map),
-                    })
-                })
-                .await
+            MetadataRequest::AbortInMetadata { request } => answer!(self.abort(cx, request.txn)),
+            MetadataRequest::NodeReport { request } => answer!(self.take_report(request, None)),
+            MetadataRequest::ReportWithDisk { request } => {
+                answer!(self.take_report(request.report, Some(request.disk)))
             }
-            HomeRequest::NewTree {} => Box::pin(self.new_tree(cx)).await,
-            HomeRequest::Change { action } => Box::pin(self.change(cx, action)).await,
-            HomeRequest::Status {} => {
-                let shards = self
-                    .until(|map, registry| {
-                        Some(map.shards.iter().map(|it| registry.status(map, it)).collect())
-                    })
-                    .await?;
-                Ok(Reply::Status { shards, decisions: self.decisions(cx).await? })
-            }
-        }
+            MetadataRequest::NewTree { .. } => answer!(self.new_tree(cx)),
+            MetadataRequest::Change { request } => answer!(self.change(cx, request.action)),
+            MetadataRequest::GetStatus { .. } => answer!(self.status(cx)),
+        })
     }
 
-    fn check_leading(&self) -> Served<()> {
-        if self.member.leading_term() == Some(self.term) && !self.router.is_closed() {
-            Ok(())
-        } else {
-            Err(Stop::Retry)
-        }
+    fn check_leading(&self) -> ShardResult<()> {
+        let is_leading = self.member.leading_term() == Some(self.term) && !self.router.is_closed();
+        if is_leading { Ok(()) } else { Err(Stop::Retry) }
     }
 
-    async fn confirm(&self, cx: &Cx) -> Served<()> {
-        crate::wait::unless(self.member.leadership_changed(true), self.member.read_index(cx))
+    /// Makes sure that no other node has led since the call.
+    async fn confirm(&self, cx: &Cx) -> ShardResult<()> {
+        unless(self.member.leadership_changed(true), self.member.read_index(cx))
             .await
             .ok_or(Stop::Retry)??;
         self.check_leading()
     }
 
-    fn begin(&self) -> Served<Arc<Txn>> {
-        let txn = self.home.begin(Default::default())?;
+    fn begin(&self) -> ShardResult<Arc<Txn>> {
+        let txn = self.metadata.begin(Default::default())?;
         self.check_leading().map(|()| txn)
     }
 
-    async fn until<T>(&self, mut take: impl FnMut(&Arc<ShardMap>, &Registry) -> Option<T>) -> Served<T> {
-        self.state
-            .until(|it| self.check_leading().map(|()| take(it.map.as_ref()?, &it.registry)).transpose())
-            .await
+    async fn until<T>(&self, mut take: impl FnMut(&Arc<ShardMap>, &Registry) -> Option<T>) -> ShardResult<T> {
+        let look = |state: &mut State| {
+            self.check_leading().map(|()| take(state.map.as_ref()?, &state.registry)).transpose()
+        };
+        self.state.until(look).await
     }
 
     /// Waits until the nodes have had time to report.
-    async fn until_informed(&self) -> Served<()> {
+    async fn until_informed(&self) -> ShardResult<()> {
         let members = self.member.status().members;
         self.until(|map, registry| {
-            let mut known = members.iter().map(|it| it.number).chain(map.all().flat_map(|it| it.nodes()));
-            (registry.ticks > registry::LIVE_TICKS || known.all(|it| registry.report_of(it).is_some()))
+            let mut known =
+                members.iter().map(|member| member.number).chain(map.all().flat_map(Shard::nodes));
+            (registry.ticks > registry::LIVE_TICKS || known.all(|node| registry.report_of(node).is_some()))
                 .then_some(())
         })
         .await
     }
 
-    async fn close_time(&self, cx: &Cx) -> Served<ClosedTime> {
-        let close = async {
-            // Without a map, the next leader would log no fence.
-            if !self.home.is_sharded() || self.confirm(cx).await.is_err() {
-                return Served::Ok(None);
-            }
-            Ok(self.member.close_time(cx, Timestamp::ZERO).await.ok())
+    async fn take_report(&self, report: NodeReport, disk: Option<DiskReport>) -> ShardResult<Reported> {
+        self.state.notify(|state| state.registry.record(report, disk));
+        let published = self.member.published_time();
+        self.until(|map, registry| {
+            Some(Reported { map_version: map.version, published, trees: registry.tree_sizes(map) })
+        })
+        .await
+    }
+
+    async fn status(&self, cx: &Cx) -> ShardResult<Status> {
+        let all_shards = |map: &Arc<ShardMap>, registry: &Registry| {
+            Some(map.shards.iter().map(|shard| registry.status(map, shard)).collect())
         };
-        self.times.run(close).await?.ok_or(Stop::Retry)
+        Ok(Status { shards: self.until(all_shards).await?, decisions: self.history(cx).await? })
     }
 
-    async fn read_map(&self, cx: &Cx) -> Served<ShardMap> {
-        let bytes = kv::value_of(cx, &*self.begin()?, SHARD_MAP, MAP_KEY, ReadMode::Snapshot).await?;
-        Ok(bytes.as_deref().map(decoded).transpose()?.unwrap_or_default())
+    async fn read_map(&self, cx: &Cx) -> ShardResult<ShardMap> {
+        let txn = self.begin()?;
+        let map = kv::value_of(cx, &*txn, SHARD_MAP, MAP_KEY, ReadMode::Snapshot).await?;
+        let extension = kv::value_of(cx, &*txn, SHARD_MAP, MAP_EXTENSION_KEY, ReadMode::Snapshot).await?;
+        Ok(ShardMap {
+            extension: extension.as_deref().map(decoded).transpose()?.unwrap_or_default(),
+            ..map.as_deref().map(decoded).transpose()?.unwrap_or_default()
+        })
     }
 
-    async fn decisions(&self, cx: &Cx) -> Served<Vec<ShardDecision>> {
-        let rows = kv::rows_of(
-            cx,
-            &*self.begin()?,
-            SHARD_MAP,
-            KeyRange::prefix(DECISION_PREFIX),
-            ReadMode::Snapshot,
-        )
-        .await?;
-        Ok(rows.iter().map(|it| decoded(&it.1)).collect::<Result<_>>()?)
+    /// The latest actions, the oldest first.
+    async fn history(&self, cx: &Cx) -> ShardResult<Vec<ShardDecision>> {
+        let rows =
+            kv::rows_of(cx, &*self.begin()?, SHARD_MAP, KeyRange::prefix(HISTORY_PREFIX), ReadMode::Snapshot)
+                .await?;
+        Ok(rows.iter().map(|(_, value)| decoded(value)).collect::<Result<_>>()?)
+    }
+
+    fn placement<'a>(&'a self, cx: &Cx, map: &'a ShardMap, registry: &'a Registry) -> Placement<'a> {
+        Placement { map, registry, policy: &self.router.config.policy, now: cx.now() }
     }
 
     /// Changes the map, and tells the nodes.
     async fn edit(
         &self,
         cx: &Cx,
-        is_by_user: bool,
-        mut change: impl FnMut(&mut Edit<'_>) -> Result<Record>,
-    ) -> Served<Arc<ShardMap>> {
+        author: Author,
+        mut change: impl FnMut(&mut Edit<'_>) -> Result<Option<Record>>,
+    ) -> ShardResult<Arc<ShardMap>> {
         let _editing = self.editing.enter().await;
         let apply = |map: &Arc<ShardMap>, registry: &Registry| {
-            let mut edit = Edit::new(
-                Balancer { map, registry, policy: &self.router.config.policy, now: cx.now() },
-                is_by_user,
-            );
+            let mut edit = Edit::new(self.placement(cx, map, registry), author);
             Some(change(&mut edit).map(|record| (map.clone(), edit.map, record)))
         };
         let (old, mut map, record) = self.until(apply).await?.map_err(Stop::Fail)?;
@@ -211,83 +222,55 @@ impl Controller {
             return Ok(old);
         }
         map.version += 1;
-        let (txn, decision_key) = (self.begin()?, |id: u64| [DECISION_PREFIX, &id.to_be_bytes()].concat());
+        map.verify();
+        let txn = self.begin()?;
         txn.put(SHARD_MAP, MAP_KEY, &map.to_bytes())?;
-        txn.delete(SHARD_MAP, &decision_key(map.version.saturating_sub(DECISION_VERSIONS)))?;
-        if let Some((action, reason, inverse)) = record {
-            txn.put(
-                SHARD_MAP,
-                &decision_key(map.version),
-                &ShardDecision { id: map.version, time: cx.now(), action, reason, inverse }.to_bytes(),
-            )?;
+        match map.extension == MapExtension::default() {
+            true => txn.delete(SHARD_MAP, MAP_EXTENSION_KEY)?,
+            false => txn.put(SHARD_MAP, MAP_EXTENSION_KEY, &map.extension.to_bytes())?,
+        }
+        let history_key = |version: u64| [HISTORY_PREFIX, &version.to_be_bytes()].concat();
+        txn.delete(SHARD_MAP, &history_key(map.version.saturating_sub(HISTORY_VERSIONS)))?;
+        if let Some(Record { action, reason, inverse }) = record {
+            let decision = ShardDecision { id: map.version, time: cx.now(), action, reason, inverse };
+            txn.put(SHARD_MAP, &history_key(map.version), &decision.to_bytes())?;
         }
         txn.commit(cx).await?;
         let map = Arc::new(map);
         let nodes = self.state.notify(|state| {
             state.map = Some(map.clone());
-            Vec::from_iter(state.registry.live().map(|it| it.0))
+            Vec::from_iter(state.registry.live_nodes())
         });
-        nodes.into_iter().for_each(|it| self.router.send(it, Body::MapChanged {}));
+        nodes.into_iter().for_each(|node| self.router.send(node, Body::MapChanged {}));
         Ok(map)
     }
 
-    async fn new_tree(&self, cx: &Cx) -> Served {
-        let count_tree = |edit: &mut Edit<'_>| {
-            edit.map.tree_count += 1;
+    /// [`Controller::edit`] for the controller's own steps, which leave no record.
+    async fn update(&self, cx: &Cx, mut change: impl FnMut(&mut ShardMap)) -> ShardResult<Arc<ShardMap>> {
+        let without_record = |edit: &mut Edit<'_>| {
+            change(&mut edit.map);
             Ok(None)
         };
-        let number = TreeId::FIRST_USER.0 + self.edit(cx, true, count_tree).await?.tree_count - 1;
-        self.until(|map, _| map.shards.first().map(drop)).await?;
-        Ok(Reply::Tree { number })
+        self.edit(cx, Author::Balancer, without_record).await
     }
 
-    async fn change(&self, cx: &Cx, mut action: ShardAction) -> Served {
-        if !self.home.is_sharded() {
-            return Err(Stop::fail(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "the database has no shards"));
-        }
-        let mut reason = "a user asked for it".to_owned();
-        if let ShardAction::Revert { decision } = action
-            && let Some(inverse) =
-                self.decisions(cx).await?.into_iter().find(|it| it.id == decision).and_then(|it| it.inverse)
-        {
-            (action, reason) = (inverse, format!("a user reverted decision {decision}"));
-        }
-        self.until_informed().await?;
-        // A transfer of another action, or one that was given up, leaves this one to do.
-        while self.act(cx, &action, &reason, true).await? {
-            self.until(|map, _| map.transfer.is_none().then_some(())).await?;
-        }
-        Ok(Reply::Done {})
-    }
-
-    /// Returns whether the action is a split or a merge, and a transfer is under way.
-    async fn act(&self, cx: &Cx, action: &ShardAction, reason: &str, is_by_user: bool) -> Served<bool> {
-        let must_wait = |map: &ShardMap| {
-            matches!(action, ShardAction::Split { .. } | ShardAction::Merge { .. }) && map.transfer.is_some()
-        };
-        let apply = |edit: &mut Edit<'_>| match must_wait(&edit.map) {
-            true => Ok(None),
-            false => edit.apply(action).map(|inverse| Some((action.clone(), reason.to_owned(), inverse))),
-        };
-        self.edit(cx, is_by_user, apply).await.map(|it| must_wait(&it))
-    }
-
-    /// The other writer of a verdict here is [`orrery_store::sharded::HomeCommit::decide`].
-    async fn abort(&self, cx: &Cx, id: TxnId) -> Served {
-        let (txn, key) = (self.begin()?, id.to_bytes());
-        txn.lock(cx, SHARD_VERDICTS, &key, RowLock::Update, Wait::Block).await?;
-        if let Some(value) = kv::value_of(cx, &*txn, SHARD_VERDICTS, &key, ReadMode::Current).await? {
-            return Ok(Reply::Verdict { verdict: Timestamp::from_bytes(&value) });
+    /// The other writer of a decision here is [`orrery_store::sharded::MetadataCommit::decide`].
+    async fn abort(&self, cx: &Cx, id: TxnId) -> ShardResult<Decision> {
+        let txn = self.begin()?;
+        let key = id.to_bytes();
+        txn.lock(cx, SHARD_DECISIONS, &key, RowLock::Update, Wait::Block).await?;
+        if let Some(value) = kv::value_of(cx, &*txn, SHARD_DECISIONS, &key, ReadMode::Current).await? {
+            return Ok(Decision::of(Timestamp::from_bytes(&value)));
         }
         let floor = kv::value_of(cx, &*txn, SHARD_MAP, FLOOR_KEY, ReadMode::Current).await?;
-        if floor.is_some_and(|it| key < it) {
+        if floor.is_some_and(|floor| key < floor) {
             return Err(Stop::fail(
                 SqlState::SNAPSHOT_TOO_OLD,
-                "the verdict of the transaction is no longer kept",
+                "the outcome of the transaction is no longer kept",
             ));
         }
-        txn.put(SHARD_VERDICTS, &key, &[])?;
+        txn.put(SHARD_DECISIONS, &key, &[])?;
         txn.commit(cx).await?;
-        Ok(Reply::Verdict { verdict: None })
+        Ok(Decision::ABORT)
     }
 }

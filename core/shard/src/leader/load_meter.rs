@@ -1,10 +1,10 @@
 //! Measures a shard's load, and finds the position that halves its load or its size.
 
 use super::Leader;
-use super::rows::{AllRows, Version};
+use super::rows::{self, AllRows, Version};
 use crate::host::TICKS_PER_SECOND;
 use crate::key::Route;
-use crate::message::{Reply, Served, decoded};
+use crate::message::{FindSplit, ShardResult, SplitPoint, StoredRow, decoded};
 use orrery_base::hash::hash64;
 use orrery_base::sharding::Position;
 use orrery_base::{Cx, TreeId};
@@ -18,9 +18,9 @@ const WINDOW_SECONDS: usize = 10;
 pub(super) struct LoadMeter {
     ticks: u64,
     count: u64,
-    /// `count` at the end of each of the last seconds.
+    /// The count at the end of each of the last seconds.
     totals: VecDeque<u64>,
-    /// Of recent operations, the oldest first.
+    /// The positions of some recent operations, the oldest first.
     samples: VecDeque<Position>,
 }
 
@@ -49,43 +49,47 @@ impl LoadMeter {
 }
 
 impl Leader {
-    pub(super) async fn find_split(&self, cx: &Cx, by_load: bool) -> Served {
+    pub(super) async fn find_split(
+        &self,
+        cx: &Cx,
+        FindSplit { by_load }: FindSplit,
+    ) -> ShardResult<SplitPoint> {
         let samples = match by_load {
-            true => Vec::from(self.state.with(|it| it.meter.samples.clone())),
+            true => Vec::from(self.state.with(|state| state.meter.samples.clone())),
             false => self.sample_rows(cx).await?,
         };
         // Load that moves along the keys, as that of appends or of a scan, would all go to one side.
         let (earlier, later) = samples.split_at(samples.len() / 2);
-        let halves_load =
-            |at: &Position| [earlier, later].iter().all(|it| 4 * smaller_side(it, at) >= it.len().max(1));
-        let best = samples.iter().max_by_key(|it| smaller_side(&samples, it));
-        Ok(Reply::Split {
-            at: best
-                .filter(|it| if by_load { halves_load(it) } else { smaller_side(&samples, it) > 0 })
-                .cloned(),
-        })
+        let helps = |at: &&Position| match by_load {
+            true => [earlier, later].iter().all(|half| 4 * smaller_side(half, at) >= half.len().max(1)),
+            false => smaller_side(&samples, at) > 0,
+        };
+        let best = samples.iter().max_by_key(|at| smaller_side(&samples, at));
+        Ok(SplitPoint { at: best.filter(helps).cloned() })
     }
 
-    /// Positions at equal distances in bytes; none if it is not too large after all.
-    async fn sample_rows(&self, cx: &Cx) -> Served<Vec<Position>> {
+    /// Returns positions at equal distances in bytes, or none if the shard is not too large after all.
+    async fn sample_rows(&self, cx: &Cx) -> ShardResult<Vec<Position>> {
         // In memory, a row counts as often as it was written.
         self.store.checkpoint(cx).await?;
-        if self.report().is_none_or(|it| it.bytes() <= self.router.config.policy.split_bytes) {
+        if self.report().is_none_or(|report| report.bytes() <= self.router.config.policy.split_bytes) {
             return Ok(Vec::new());
         }
-        let (span, snapshot) = (self.descriptor()?.span, self.begin()?);
-        let (mut rows, mut samples, mut stride, mut bytes) = (AllRows::of(&snapshot), Vec::new(), 1, 0);
-        while let Some(rows) = rows.next(cx, &snapshot, |it| span.contains(it)).await? {
-            for (key, value) in rows
-                .into_iter()
-                .filter(|it| TreeId(it.tree) >= TreeId::FIRST_USER)
-                .filter_map(|it| Some((it.key, it.value?)))
-            {
-                bytes += key.0.len() + value.0.len();
+        let span = self.descriptor()?.span;
+        let snapshot = self.begin()?;
+        let mut all_rows = AllRows::of(&snapshot);
+        let mut samples = Vec::new();
+        let mut stride = 1;
+        let mut bytes = 0;
+        while let Some(batch) = all_rows.next(cx, &snapshot, |position| span.contains(position)).await? {
+            for StoredRow { tree, key, value } in batch {
+                let Some(value) = value.filter(|_| rows::is_user_tree(TreeId(tree))) else { continue };
+                bytes += key.len() + value.len();
                 while bytes >= (samples.len() + 1) * stride {
-                    samples.push(decoded::<Version>(&value.0)?.route.boundary(&key.0));
+                    samples.push(decoded::<Version>(&value)?.route.boundary(&key));
                     if samples.len() == 2 * SAMPLE_COUNT {
-                        (samples, stride) = (samples.into_iter().skip(1).step_by(2).collect(), 2 * stride);
+                        samples = samples.into_iter().skip(1).step_by(2).collect();
+                        stride *= 2;
                     }
                 }
             }
@@ -95,6 +99,6 @@ impl Leader {
 }
 
 fn smaller_side(samples: &[Position], at: &Position) -> usize {
-    let below = samples.iter().filter(|it| *it < at).count();
+    let below = samples.iter().filter(|sample| *sample < at).count();
     below.min(samples.len() - below)
 }

@@ -1,20 +1,22 @@
 //! The row locks and prepared writes of a shard, in its leader's memory.
 
 use super::rows::{Intent, ParkedLock};
-use crate::key::{Grant, Item, Key, TxnId};
+use crate::key::{Grant, Key, TxnId};
 use crate::message::WaitEdge;
 use orrery_base::Timestamp;
-use orrery_base::kv::KeyRange;
+use orrery_base::kv::{KeyRange, RowLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+/// The number of the entry that stands for a staged lock. Real requests count from 1.
+const STAGED_REQUEST: u64 = 0;
+
 #[derive(Default)]
 pub(super) struct LockTable {
-    /// In the order of arrival.
+    /// The entries of a key are in the order of their arrival.
     queues: BTreeMap<Key, Vec<Entry>>,
-    /// The intents that write.
-    writes: BTreeMap<Key, (TxnId, Timestamp)>,
-    pub participants: BTreeMap<TxnId, Participant>,
+    writes: BTreeMap<Key, PreparedWrite>,
+    participants: BTreeMap<TxnId, Participant>,
 }
 
 #[derive(Clone, Copy)]
@@ -28,68 +30,119 @@ pub(super) struct Entry {
 pub(super) enum EntryState {
     Waiting,
     Granted,
-    /// It was chosen to break a deadlock.
+    /// The request was chosen to break a deadlock.
     Victim,
 }
 
-/// What one transaction has here.
+#[derive(Clone, Copy)]
+pub(super) struct PreparedWrite {
+    pub txn: TxnId,
+    /// The least commit time.
+    pub time: Timestamp,
+}
+
+/// What one transaction has in the table.
 #[derive(Default)]
-pub(super) struct Participant {
+struct Participant {
     locked: BTreeSet<Key>,
-    pub intents: BTreeMap<Key, Intent>,
-    /// Ticks since it was known to run.
-    pub unconfirmed_ticks: u64,
+    intents: BTreeMap<Key, Intent>,
     has_waited: bool,
+}
+
+impl Entry {
+    fn is(&self, txn: TxnId, request: u64) -> bool {
+        self.txn == txn && self.grant.request == request
+    }
 }
 
 impl LockTable {
     pub fn entry(&self, txn: TxnId, key: &Key, request: u64) -> Option<Entry> {
-        self.queues.get(key)?.iter().find(|it| it.txn == txn && it.grant.request == request).copied()
+        self.queues.get(key)?.iter().find(|entry| entry.is(txn, request)).copied()
     }
 
     /// A repeated request keeps its place and its token.
-    pub fn enqueue(&mut self, txn: TxnId, key: &Key, grant: Grant) {
-        if self.entry(txn, key, grant.request).is_some() {
-            return;
+    pub fn enqueue(&mut self, txn: TxnId, key: &Key, grant: Grant) -> EntryState {
+        if let Some(entry) = self.entry(txn, key, grant.request) {
+            return entry.state;
         }
-        let (queue, participant) =
-            (self.queues.entry(key.clone()).or_default(), self.participants.entry(txn).or_default());
-        participant.locked.insert(key.clone());
+        let queue = self.queues.entry(key.clone()).or_default();
         queue.push(Entry { txn, grant, state: EntryState::Waiting });
         grant_free(queue);
-        participant.has_waited |= queue.last().is_some_and(|it| it.state == EntryState::Waiting);
+        let state = queue[queue.len() - 1].state;
+        let participant = self.participants.entry(txn).or_default();
+        participant.locked.insert(key.clone());
+        participant.has_waited |= state == EntryState::Waiting;
+        state
+    }
+
+    /// Puts a lock that is in the store back into the table, ahead of the requests that came without knowing it.
+    pub fn restore_staged(&mut self, txn: TxnId, key: &Key, mode: RowLock) {
+        let queue = self.queues.entry(key.clone()).or_default();
+        let mode = queue
+            .iter()
+            .filter(|entry| entry.is(txn, STAGED_REQUEST))
+            .fold(mode, |mode, entry| mode.max(entry.grant.mode));
+        queue.retain(|entry| !entry.is(txn, STAGED_REQUEST));
+        // None of these has been told of its grant, since each looks for staged locks first.
+        let is_mistaken = |entry: &&mut Entry| {
+            entry.txn != txn && entry.state == EntryState::Granted && entry.grant.mode.conflicts_with(mode)
+        };
+        for entry in queue.iter_mut().filter(is_mistaken) {
+            entry.state = EntryState::Waiting;
+            self.participants.entry(entry.txn).or_default().has_waited = true;
+        }
+        queue.insert(
+            0,
+            Entry {
+                txn,
+                grant: Grant { request: STAGED_REQUEST, mode, token: 0 },
+                state: EntryState::Granted,
+            },
+        );
+        self.participants.entry(txn).or_default().locked.insert(key.clone());
+    }
+
+    /// Forgets locks that are in the store now, unless another transaction has a request for the key.
+    pub fn forget_staged(&mut self, txn: TxnId, key: &Key, grants: &[Grant]) {
+        let is_contended =
+            self.queues.get(key).is_some_and(|queue| queue.iter().any(|entry| entry.txn != txn));
+        if let Some(mode) = grants.iter().map(|grant| grant.mode).max().filter(|_| is_contended) {
+            self.restore_staged(txn, key, mode);
+        }
+        grants.iter().for_each(|grant| self.release(txn, key, Some(grant.request)));
     }
 
     /// Whether a request waits for a transaction that is not committing yet.
-    pub fn waits_for_open(&self, txn: TxnId, key: &Key, request: u64) -> bool {
-        let queue = self.queues.get(key).map_or(&[][..], |it| it);
-        let place = queue.iter().position(|it| it.txn == txn && it.grant.request == request);
-        place.is_some_and(|place| blockers(queue, place).any(|it| !self.is_prepared(it, key)))
+    pub fn waits_for_unprepared(&self, txn: TxnId, key: &Key, request: u64) -> bool {
+        let Some(queue) = self.queues.get(key) else { return false };
+        let index = queue.iter().position(|entry| entry.is(txn, request));
+        index.is_some_and(|index| blockers(queue, index).any(|blocker| !self.is_prepared(blocker, key)))
     }
 
     pub fn is_prepared(&self, txn: TxnId, key: &Key) -> bool {
-        self.participants.get(&txn).is_some_and(|it| it.intents.contains_key(key))
+        self.participants.get(&txn).is_some_and(|participant| participant.intents.contains_key(key))
     }
 
-    /// SHARD4
-    pub fn holds_locks(&self, txn: TxnId, item: &Item) -> bool {
-        let is_held = |grant: &Grant| {
-            self.entry(txn, &item.key, grant.request)
-                .is_some_and(|it| it.state == EntryState::Granted && it.grant == *grant)
-        };
-        item.grants.iter().all(is_held)
+    /// Whether the transaction has had all these locks since they were granted (SHARD4).
+    pub fn holds(&self, txn: TxnId, key: &Key, grants: &[Grant]) -> bool {
+        grants.iter().all(|grant| {
+            let entry = self.entry(txn, key, grant.request);
+            entry.is_some_and(|entry| entry.state == EntryState::Granted && entry.grant == *grant)
+        })
     }
 
-    /// Ends one request, or all for the key. The locks of an intent stay.
+    /// Ends one request, or all of the transaction's for the key. The locks of an intent stay.
     pub fn release(&mut self, txn: TxnId, key: &Key, request: Option<u64>) {
-        let Some(participant) = self.participants.get_mut(&txn).filter(|it| !it.intents.contains_key(key))
-        else {
+        let Some(participant) = self.participants.get_mut(&txn) else { return };
+        if participant.intents.contains_key(key) {
             return;
-        };
+        }
         if let Some(queue) = self.queues.get_mut(key) {
-            queue.retain(|it| it.txn != txn || request.is_some_and(|request| it.grant.request != request));
+            queue.retain(|entry| {
+                entry.txn != txn || request.is_some_and(|request| entry.grant.request != request)
+            });
             grant_free(queue);
-            if queue.iter().all(|it| it.txn != txn) {
+            if queue.iter().all(|entry| entry.txn != txn) {
                 participant.locked.remove(key);
             }
             if queue.is_empty() {
@@ -102,24 +155,24 @@ impl LockTable {
     }
 
     pub fn release_all(&mut self, txn: TxnId) {
-        for key in self.participants.get(&txn).map(|it| it.locked.clone()).unwrap_or_default() {
-            self.release(txn, &key, None);
-        }
+        let locked = self.participants.get(&txn).map(|participant| participant.locked.clone());
+        locked.iter().flatten().for_each(|key| self.release(txn, key, None));
     }
 
     pub fn add_intent(&mut self, intent: Intent) {
-        let (txn, key) = (intent.txn, intent.item.key.clone());
-        intent.item.grants.iter().for_each(|it| self.enqueue(txn, &key, *it));
+        let Intent { txn, time, .. } = intent;
+        let key = intent.item.key.clone();
+        for grant in &intent.item.grants {
+            self.enqueue(txn, &key, *grant);
+        }
         if intent.item.write.is_some() {
-            assert!(
-                self.writes.insert(key.clone(), (txn, intent.time)).is_none(),
-                "a key has one prepared write"
-            );
+            let earlier = self.writes.insert(key.clone(), PreparedWrite { txn, time });
+            assert!(earlier.is_none(), "a key has one prepared write");
         }
         self.participants.entry(txn).or_default().intents.insert(key, intent);
     }
 
-    /// Releases its locks too.
+    /// Removes an intent with its locks.
     pub fn remove_intent(&mut self, Intent { txn, item, .. }: &Intent) {
         if item.write.is_some() {
             self.writes.remove(&item.key);
@@ -128,54 +181,79 @@ impl LockTable {
         self.release(*txn, &item.key, None);
     }
 
-    pub fn writer_of(&self, key: &Key) -> Option<TxnId> {
-        self.writes.get(key).map(|it| it.0)
+    /// The transactions that have locks, requests or intents.
+    pub fn participants(&self) -> impl Iterator<Item = TxnId> {
+        self.participants.keys().copied()
     }
 
-    pub fn prepared_at(&self, key: &Key) -> Option<Timestamp> {
-        self.writes.get(key).map(|it| it.1)
+    /// The intents of earlier transactions come first.
+    pub fn intents(&self) -> impl Iterator<Item = &Intent> {
+        self.participants.values().flat_map(|participant| participant.intents.values())
     }
 
-    pub fn has_any_write(&self, through: Timestamp) -> bool {
-        self.writes.values().any(|it| it.1 <= through)
+    pub fn intents_of(&self, txn: TxnId) -> impl Iterator<Item = &Intent> {
+        self.participants.get(&txn).into_iter().flat_map(|participant| participant.intents.values())
+    }
+
+    pub fn prepared_write(&self, key: &Key) -> Option<PreparedWrite> {
+        self.writes.get(key).copied()
+    }
+
+    pub fn prepared_writes(&self) -> impl Iterator<Item = (&Key, &PreparedWrite)> {
+        self.writes.iter()
     }
 
     /// Whether a write in the range is prepared at or before a time.
     pub fn has_write(&self, tree: u32, range: &KeyRange, through: Timestamp) -> bool {
         let first =
             if let Bound::Included(key) | Bound::Excluded(key) = &range.start { &key[..] } else { &[] };
-        let from_first = self.writes.range(Key::before(tree, first)..).take_while(|it| it.0.tree == tree);
-        let mut within = from_first.take_while(|it| *it.0.bytes.0 == *first || range.contains(&it.0.bytes.0));
-        within.any(|(_, (_, time))| *time <= through)
+        let is_within = |key: &Key| key.tree == tree && (*key.bytes == *first || range.contains(&key.bytes));
+        let mut within = self.writes.range(Key::before(tree, first)..).take_while(|(key, _)| is_within(key));
+        within.any(|(_, write)| write.time <= through)
     }
 
+    /// The locks that the next leader would not find among the intents or the staged rows.
     pub fn parked(&self) -> Vec<ParkedLock> {
-        let entries = self.queues.iter().flat_map(|(key, queue)| queue.iter().map(move |it| (key, it)));
-        let granted =
-            entries.filter(|(key, it)| it.state == EntryState::Granted && !self.is_prepared(it.txn, key));
-        granted.map(|(key, it)| ParkedLock { key: key.clone(), txn: it.txn, grant: it.grant }).collect()
+        let mut parked = Vec::new();
+        for (key, queue) in &self.queues {
+            let granted = queue.iter().filter(|entry| entry.state == EntryState::Granted);
+            let unlogged = granted
+                .filter(|entry| entry.grant.request != STAGED_REQUEST && !self.is_prepared(entry.txn, key));
+            parked.extend(unlogged.map(|entry| ParkedLock {
+                key: key.clone(),
+                txn: entry.txn,
+                grant: entry.grant,
+            }));
+        }
+        parked
     }
 
     pub fn waits(&self) -> Vec<WaitEdge> {
         let mut edges = Vec::new();
-        for queue in self.queues.values().filter(|it| it.len() > 1) {
-            for (place, entry) in queue.iter().enumerate().filter(|it| it.1.state == EntryState::Waiting) {
-                let (waiter, request) = (entry.txn.owner, Some(entry.grant.request));
-                edges.extend(blockers(queue, place).map(|it| WaitEdge { waiter, request, holder: it.owner }));
+        // This spares a visit to each lock of a large transaction.
+        if self.participants.values().all(|participant| !participant.has_waited) {
+            return edges;
+        }
+        for queue in self.queues.values().filter(|queue| queue.len() > 1) {
+            for (index, entry) in
+                queue.iter().enumerate().filter(|(_, entry)| entry.state == EntryState::Waiting)
+            {
+                let edge = |holder: TxnId| WaitEdge {
+                    waiter: entry.txn.owner,
+                    request: Some(entry.grant.request),
+                    holder: holder.owner,
+                };
+                edges.extend(blockers(queue, index).map(edge));
             }
         }
         edges
     }
 
-    /// False only if nobody waits. It does not visit the locks.
-    pub fn may_have_waits(&self) -> bool {
-        self.participants.values().any(|it| it.has_waited)
-    }
-
     pub fn break_wait(&mut self, edge: WaitEdge) {
-        let is_victim = |it: &&mut Entry| {
-            (it.txn.owner, Some(it.grant.request), it.state)
-                == (edge.waiter, edge.request, EntryState::Waiting)
+        let is_victim = |entry: &&mut Entry| {
+            entry.txn.owner == edge.waiter
+                && Some(entry.grant.request) == edge.request
+                && entry.state == EntryState::Waiting
         };
         for queue in self.queues.values_mut() {
             if let Some(entry) = queue.iter_mut().find(is_victim) {
@@ -184,23 +262,53 @@ impl LockTable {
             }
         }
     }
+
+    pub fn verify(&self) {
+        for (key, queue) in &self.queues {
+            assert!(!queue.is_empty(), "an empty queue is removed");
+            for (index, entry) in queue.iter().enumerate() {
+                assert!(
+                    self.participants[&entry.txn].locked.contains(key),
+                    "a transaction knows its requests"
+                );
+                let is_blocked = blockers(queue, index).next().is_some();
+                assert!(
+                    entry.state != EntryState::Waiting || is_blocked,
+                    "a request waits only for somebody"
+                );
+            }
+            let granted = Vec::from_iter(queue.iter().filter(|entry| entry.state == EntryState::Granted));
+            for entry in &granted {
+                let conflicts = |other: &&Entry| {
+                    other.txn != entry.txn && other.grant.mode.conflicts_with(entry.grant.mode)
+                };
+                assert!(!granted.iter().any(conflicts), "granted locks do not conflict");
+            }
+        }
+        for (key, write) in &self.writes {
+            assert!(self.is_prepared(write.txn, key), "a prepared write has its intent");
+        }
+    }
 }
 
 /// A holder's request for a stronger lock passes those that wait, since they wait for it.
-fn blockers(queue: &[Entry], place: usize) -> impl Iterator<Item = TxnId> {
-    let Entry { txn, grant, .. } = queue[place];
-    let is_upgrade = queue.iter().any(|it| it.txn == txn && it.state == EntryState::Granted);
-    let is_ahead = move |(at, it): &(usize, &Entry)| {
-        it.state == EntryState::Granted || it.state == EntryState::Waiting && *at < place && !is_upgrade
-    };
-    let ahead = queue.iter().enumerate().filter(is_ahead).map(|it| it.1);
-    ahead.filter(move |it| it.txn != txn && it.grant.mode.conflicts_with(grant.mode)).map(|it| it.txn)
+fn blockers(queue: &[Entry], index: usize) -> impl Iterator<Item = TxnId> {
+    let Entry { txn, grant, .. } = queue[index];
+    let is_upgrade = queue.iter().any(|entry| entry.txn == txn && entry.state == EntryState::Granted);
+    queue.iter().enumerate().filter_map(move |(other_index, other)| {
+        let is_ahead = match other.state {
+            EntryState::Granted => true,
+            EntryState::Waiting => other_index < index && !is_upgrade,
+            EntryState::Victim => false,
+        };
+        (is_ahead && other.txn != txn && other.grant.mode.conflicts_with(grant.mode)).then_some(other.txn)
+    })
 }
 
 fn grant_free(queue: &mut [Entry]) {
-    for place in 0..queue.len() {
-        if queue[place].state == EntryState::Waiting && blockers(queue, place).next().is_none() {
-            queue[place].state = EntryState::Granted;
+    for index in 0..queue.len() {
+        if queue[index].state == EntryState::Waiting && blockers(queue, index).next().is_none() {
+            queue[index].state = EntryState::Granted;
         }
     }
 }

@@ -1,33 +1,45 @@
-//! A shard on the node that leads it. A [`Leader`] is loaded from the store, and ends with its term, with a change of its span, or with a write
-//! whose outcome it does not know. So its memory always agrees with the log.
+//! A shard on the node that leads it.
 //!
-//! Locks are in memory only. A planned end parks them in the store for the next leader, so only a failover fails transactions.
+//! A [`Leader`] is loaded from the store. It ends with its term, with a change of its span, or with a write whose
+//! outcome it does not know. So its memory always agrees with the log.
+//!
+//! Row locks are in memory only. A planned end parks them in the store for the next leader, so only a failover
+//! fails transactions.
 
 mod collect;
 mod commit;
+mod dead_ranges;
 mod direct;
 mod export;
+mod load;
 mod load_meter;
 mod locks;
 mod read;
+mod read_lease;
 mod rows;
 mod scan;
+mod staged;
 pub mod stopped;
 mod transfer;
 mod upkeep;
 mod write;
 
-use crate::host::READ_LEASE_MICROS;
-use crate::key::{BATCH_BYTES, Item, TxnId};
-use crate::message::{HomeRequest, Reply, Request, Served, ShardReport, Stop, WaitEdge, decoded};
+use crate::key::{BATCH_BYTES, Key, Keyed, TxnId};
+use crate::message::{
+    Answer, Found, Many, OwnWrites, Reply, ShardReport, ShardRequest, ShardResult, Stop, TreeSize, WaitEdge,
+    WithOwnWrites,
+};
 use crate::router::Router;
 use crate::wait::Monitor;
+use dead_ranges::DeadRanges;
 use load_meter::LoadMeter;
 use locks::LockTable;
-use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, Transaction};
-use orrery_base::{Cx, SqlState, Timestamp, TreeId, injected_bug, probe};
+use orrery_base::kv::{Isolation, Transaction};
+use orrery_base::{Cx, SqlState, Timestamp, TreeId};
 use orrery_store::{AsyncMutex, Member, Store, Txn, TxnOptions};
-use rows::{DESCRIPTOR, DESCRIPTOR_KEY, Descriptor, INTENTS, Intent, PARKED_LOCKS, ParkedLock};
+use read_lease::ReadLease;
+use rows::Descriptor;
+use staged::StagedTxns;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -38,6 +50,8 @@ pub(crate) struct Leader {
     member: Member,
     pub term: u64,
     state: Monitor<State>,
+    /// Repeats [`State::has_ended`] for those who wait for nothing else, so that commits do not wake them.
+    has_ended: Monitor<bool>,
     /// Held by whatever changes the descriptor or the members.
     maintenance: AsyncMutex,
 }
@@ -46,11 +60,11 @@ pub(crate) struct Leader {
 struct State {
     descriptor: Descriptor,
     locks: LockTable,
+    staged: StagedTxns,
     /// The latest time of a read, a prepare or a commit (SHARD2).
     clock: Timestamp,
-    /// No other leader commits at or before this time (SHARD8).
-    confirmed: Timestamp,
-    /// Nothing more is locked or written, because it is about to end.
+    read_lease: ReadLease,
+    /// Nothing more is locked or written, because the leader is about to end.
     is_frozen: bool,
     has_ended: bool,
     writer_count: usize,
@@ -58,28 +72,29 @@ struct State {
     busy: BTreeSet<TxnId>,
     /// Those of them that import rows, with the time of their undo records.
     imports: BTreeMap<TxnId, Timestamp>,
-    /// During the copy of a transfer.
+    /// This is set during the copy of a transfer.
     changes: Option<write::Changes>,
+    dead_ranges: DeadRanges,
     meter: LoadMeter,
     upkeep: upkeep::Running,
 }
 
 impl State {
-    fn check_running(&self) -> Served<()> {
+    fn check_running(&self) -> ShardResult<()> {
         if self.has_ended { Err(Stop::Retry) } else { Ok(()) }
     }
 
     /// SHARD5
-    fn check_holds(&self, position: &[u8]) -> Served<()> {
+    fn check_holds(&self, key: &Key) -> ShardResult<()> {
         self.check_running()?;
-        if self.descriptor.span.contains(position) { Ok(()) } else { Err(Stop::Moved) }
+        if key.is_in(&self.descriptor.span) { Ok(()) } else { Err(Stop::Moved) }
     }
 
-    fn check_items(&self, items: &[Item]) -> Served<()> {
-        items.iter().try_for_each(|it| self.check_holds(&it.key.position()))
+    fn check_items(&self, items: &[impl Keyed]) -> ShardResult<()> {
+        items.iter().try_for_each(|item| self.check_holds(item.key()))
     }
 
-    fn check_horizon(&self, time: Timestamp) -> Served<()> {
+    fn check_horizon(&self, time: Timestamp) -> ShardResult<()> {
         match time < self.descriptor.horizon {
             true => Err(Stop::fail(
                 SqlState::SNAPSHOT_TOO_OLD,
@@ -88,168 +103,156 @@ impl State {
             false => Ok(()),
         }
     }
+
+    /// Keeps later prepares and commits after a time.
+    fn advance_clock(&mut self, time: Timestamp) {
+        self.clock = self.clock.max(time);
+    }
 }
 
 impl Leader {
-    /// No write of an earlier leader on this node may be under way. `last_term` is that leader's.
-    pub async fn load(
-        cx: &Cx,
-        router: Arc<Router>,
-        shard: u64,
-        store: Arc<Store>,
-        last_term: u64,
-    ) -> Served<Arc<Leader>> {
-        let member = store.member().ok_or(Stop::Retry)?;
-        let term = member.leading_term().ok_or(Stop::Retry)?;
-        let mut state = State::default();
-        if !injected_bug!(cx.hooks(), ShardForgetsClock) {
-            state.clock = router.closed_time(cx).await?.time;
-            if term != last_term && !injected_bug!(cx.hooks(), ShardIgnoresReadLease) {
-                state.clock = outlast_read_lease(cx, &router, state.clock).await?;
-            }
+    pub async fn serve(&self, cx: &Cx, request: ShardRequest) -> ShardResult<Reply> {
+        /// Boxes the future, since those of the rare requests are large.
+        macro_rules! answer {
+            ($future:expr) => {
+                Box::pin($future).await?.into_reply()
+            };
         }
-        let mut leader = Leader {
-            router,
-            shard,
-            store,
-            member,
-            term,
-            state: Monitor::default(),
-            maintenance: AsyncMutex::default(),
+        let (own, request) = match request {
+            ShardRequest::WithOwnWrites { request: WithOwnWrites { own, read } } => (Some(own), *read),
+            request => (None, request),
         };
-        let txn = leader.begin()?;
-        state.descriptor =
-            rows::read(cx, &txn, DESCRIPTOR, DESCRIPTOR_KEY, ReadMode::Snapshot).await?.unwrap_or_default();
-        for (_, value) in kv::rows_of(cx, &*txn, INTENTS, KeyRange::all(), ReadMode::Snapshot).await? {
-            let intent: Intent = decoded(&value)?;
-            if state.descriptor.span.contains(&intent.item.key.position()) {
-                probe!(cx.hooks(), "shards: a leader finds a prepared transaction");
-                state.locks.add_intent(intent);
-            }
-        }
-        for (key, value) in kv::rows_of(cx, &*txn, PARKED_LOCKS, KeyRange::all(), ReadMode::Snapshot).await? {
-            let parked: ParkedLock = decoded(&value)?;
-            if state.descriptor.span.contains(&parked.key.position()) {
-                probe!(cx.hooks(), "shards: a leader takes over a lock");
-                state.locks.enqueue(parked.txn, &parked.key, parked.grant);
-                txn.delete(PARKED_LOCKS, &key)?;
-            }
-        }
-        txn.commit(cx).await?;
-        leader.state = Monitor::new(state);
-        Ok(Arc::new(leader))
+        let own = own.as_ref();
+        Ok(match request {
+            ShardRequest::Get { request } => answer!(self.get(cx, request, own)),
+            ShardRequest::Lock { request } => answer!(self.lock(cx, request, own)),
+            ShardRequest::Many { request } => answer!(self.serve_many(cx, request, own)),
+            ShardRequest::Scan { request } => answer!(self.scan(cx, request, own)),
+            ShardRequest::Unlock { request } => answer!(self.unlock(request)),
+            ShardRequest::Prepare { request } => answer!(self.prepare(cx, request)),
+            ShardRequest::Commit { request } => answer!(self.commit(cx, request)),
+            ShardRequest::Abort { request } => answer!(self.abort(cx, request)),
+            ShardRequest::Resolve { request } => answer!(self.resolve(cx, request)),
+            ShardRequest::Stage { request } => answer!(self.stage(cx, request)),
+            ShardRequest::PrepareStaged { request } => answer!(self.prepare_staged(cx, request)),
+            ShardRequest::Import { request } => answer!(self.import(cx, request)),
+            ShardRequest::Export { request } => answer!(self.export(cx, request)),
+            ShardRequest::GiveAway { request } => answer!(self.give_away(cx, request)),
+            ShardRequest::Receive { request } => answer!(self.receive(cx, request)),
+            ShardRequest::Activate { request } => answer!(self.activate(cx, request)),
+            ShardRequest::FindSplit { request } => answer!(self.find_split(cx, request)),
+            ShardRequest::Collect { request } => answer!(self.collect(cx, request)),
+            ShardRequest::Scrub { request } => answer!(self.scrub(cx, request)),
+            ShardRequest::Probe { .. } => answer!(self.hear_from_majority(cx)),
+            ShardRequest::WithOwnWrites { .. } => return Err(malformed_request()),
+        })
     }
 
-    pub async fn serve(&self, cx: &Cx, request: Request) -> Served {
-        // The rare requests have large futures.
-        match request {
-            Request::Get { key, at } => self.get(cx, &key, at).await,
-            Request::Scan { scan } => Box::pin(self.scan(cx, scan)).await,
-            Request::Many { requests } => Box::pin(self.serve_many(cx, requests)).await,
-            Request::Export { export } => Box::pin(self.export(cx, export)).await,
-            Request::Scrub { span, erasure } => Box::pin(self.scrub(cx, &span, erasure)).await,
-            Request::Lock { lock } => self.lock(cx, lock).await,
-            Request::Unlock { txn, items } => self.unlock(txn, &items).await,
-            Request::Prepare { txn, anchor, items } => Box::pin(self.prepare(cx, txn, anchor, items)).await,
-            Request::Commit { txn, anchor, items, least, deadline } => {
-                Box::pin(self.commit(cx, txn, anchor, items, least..=deadline)).await
-            }
-            Request::Abort { txn, anchor } => Box::pin(self.abort(cx, txn, anchor)).await,
-            Request::Resolve { txn, verdict, items } => {
-                Box::pin(self.resolve(cx, txn, verdict)).await?;
-                self.state.with(|it| it.check_items(&items)).map(|()| Reply::Done {})
-            }
-            Request::Import { txn, items, time } => Box::pin(self.import(cx, txn, items, time)).await,
-            Request::Transfer { transfer, target } => Box::pin(self.transfer(cx, &transfer, &target)).await,
-            Request::Receive { attempt, batch, rows } => {
-                Box::pin(self.receive(cx, attempt, batch, rows)).await
-            }
-            Request::Activate { transfer, horizon } => Box::pin(self.activate(cx, &transfer, horizon)).await,
-            Request::FindSplit { by_load } => Box::pin(self.find_split(cx, by_load)).await,
-            Request::Collect { span, garbage } => Box::pin(self.collect(cx, &span, &garbage)).await,
-        }
-    }
-
-    async fn serve_many(&self, cx: &Cx, requests: Vec<Request>) -> Served {
-        let (mut replies, mut bytes) = (Vec::new(), 0);
-        for request in requests {
+    async fn serve_many(
+        &self,
+        cx: &Cx,
+        many: Many,
+        own: Option<&OwnWrites>,
+    ) -> ShardResult<Vec<Option<Found>>> {
+        let mut answers = Vec::new();
+        let mut bytes = 0;
+        for request in many.requests {
             let served = match request {
                 _ if bytes >= BATCH_BYTES => break,
-                Request::Get { key, at } => self.get(cx, &key, at).await,
-                Request::Lock { lock } => self.lock(cx, lock).await,
-                _ => Err(Stop::fail(SqlState::INTERNAL_ERROR, "only reads and locks come in batches")),
+                ShardRequest::Get { request } => self.get(cx, request, own).await.map(Some),
+                ShardRequest::Lock { request } => self.lock(cx, request, own).await,
+                _ => Err(malformed_request()),
             };
-            let reply = match served {
-                Err(_) if !replies.is_empty() => break,
+            let answer = match served {
+                // The caller asks for the rest again, and then gets the error.
+                Err(_) if !answers.is_empty() => break,
                 served => served?,
             };
-            bytes += reply.byte_count();
-            replies.push(reply);
+            bytes += answer.as_ref().map_or(0, Found::byte_count);
+            answers.push(answer);
         }
-        Ok(Reply::Many { replies })
+        Ok(answers)
     }
 
     pub fn end(&self) {
-        self.state.notify(|it| it.has_ended = true);
+        self.state.notify(|state| state.has_ended = true);
+        self.has_ended.notify(|has_ended| *has_ended = true);
     }
 
-    /// Waits until it has ended and its last write is over.
     pub async fn ended(&self) {
-        self.state.until(|it| (it.has_ended && it.writer_count == 0).then_some(())).await;
+        self.has_ended.until(|has_ended| has_ended.then_some(())).await;
+    }
+
+    /// After the end, waits until the last write is over.
+    pub async fn drained(&self) {
+        self.state.until(|state| (state.writer_count == 0).then_some(())).await;
     }
 
     pub fn waits(&self) -> Vec<WaitEdge> {
-        self.state.with(|it| if it.locks.may_have_waits() { it.locks.waits() } else { Vec::new() })
+        self.state.with(|state| state.locks.waits())
     }
 
     pub fn break_wait(&self, edge: WaitEdge) {
-        self.state.notify(|it| it.locks.break_wait(edge));
+        self.state.notify(|state| state.locks.break_wait(edge));
+    }
+
+    /// SHARD9
+    pub fn has_staged_writes(&self) -> bool {
+        self.state.with(|state| !state.staged.is_empty())
     }
 
     pub fn report(&self) -> Option<ShardReport> {
-        let (txn, status) = (self.begin().ok()?, self.member.status());
+        let txn = self.begin().ok()?;
         let unmerged = self.store.unmerged_bytes();
-        let bytes = |tree| txn.estimated_byte_count(tree) + unmerged.get(&tree).unwrap_or(&0);
-        let trees = txn.trees().into_iter().filter(|it| *it >= TreeId::FIRST_USER);
-        let trees = trees.map(|it| (it.0, (txn.estimated_row_count(it), bytes(it)))).collect();
-        let voters = status
-            .members
-            .iter()
-            .map(|it| (it.is_voter && !status.is_changing).then_some(it.number))
-            .collect();
-        let (Descriptor { span, has_foreign_rows, .. }, operations_per_second) =
-            self.state.with(|it| (it.descriptor.clone(), it.meter.rate()));
-        Some(ShardReport { term: self.term, span, voters, trees, has_foreign_rows, operations_per_second })
+        let size_of = |tree: TreeId| TreeSize {
+            row_count: txn.estimated_row_count(tree),
+            bytes: txn.estimated_byte_count(tree) + unmerged.get(&tree).unwrap_or(&0),
+        };
+        let trees = rows::user_trees(&txn).map(|number| (number, size_of(TreeId(number)))).collect();
+        let status = self.member.status();
+        let members = status.members.iter();
+        let voters =
+            members.map(|member| (member.is_voter && !status.is_changing).then_some(member.number)).collect();
+        Some(self.state.with(|state| ShardReport {
+            term: self.term,
+            span: state.descriptor.span.clone(),
+            voters,
+            trees,
+            has_foreign_rows: state.descriptor.has_foreign_rows,
+            operations_per_second: state.meter.rate(),
+        }))
     }
 
-    /// A transaction of the store that can commit only in this leader's term.
-    fn begin(&self) -> Served<Arc<Txn>> {
+    /// Panics unless the leader's memory is consistent.
+    pub fn verify(&self) {
+        self.state.with(|state| {
+            state.locks.verify();
+            state.staged.verify();
+            state.dead_ranges.verify();
+            assert!(state.busy.len() <= state.writer_count, "each busy transaction has a permit");
+            assert!(state.imports.keys().all(|txn| state.busy.contains(txn)), "an import has a permit");
+            for intent in state.locks.intents().filter(|_| !state.has_ended) {
+                assert!(intent.item.key.is_in(&state.descriptor.span), "an intent is in the span (SHARD5)");
+            }
+        });
+    }
+
+    /// Begins a transaction of the store that can commit only in this leader's term.
+    fn begin(&self) -> ShardResult<Arc<Txn>> {
         let txn = self.store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: false })?;
         if self.member.leading_term() == Some(self.term) { Ok(txn) } else { Err(Stop::Retry) }
     }
 
-    fn descriptor(&self) -> Served<Descriptor> {
-        self.state.with(|it| it.check_running().map(|()| it.descriptor.clone()))
+    fn descriptor(&self) -> ShardResult<Descriptor> {
+        self.state.with(|state| state.check_running().map(|()| state.descriptor.clone()))
     }
 
     /// Waits until `take` gives a value or fails, or the leader ends.
-    async fn until<T>(&self, mut take: impl FnMut(&mut State) -> Served<Option<T>>) -> Served<T> {
+    async fn until<T>(&self, mut take: impl FnMut(&mut State) -> ShardResult<Option<T>>) -> ShardResult<T> {
         self.state.until(|state| state.check_running().and_then(|()| take(state)).transpose()).await
     }
 }
 
-/// Closes a time after the read leases that began up to `now` (SHARD8).
-async fn outlast_read_lease(cx: &Cx, router: &Router, now: Timestamp) -> Served<Timestamp> {
-    // Without the wait, each election would move commit times further ahead of the clocks.
-    router.sleep(cx, READ_LEASE_MICROS).await?;
-    let request = HomeRequest::Time { process: router.process, least: end_of_read_lease(router, now) };
-    if let Reply::Closed { closed, .. } = router.ask_home(cx, request).await? {
-        Ok(closed.time)
-    } else {
-        Err(Stop::Retry)
-    }
-}
-
-fn end_of_read_lease(router: &Router, start: Timestamp) -> Timestamp {
-    Timestamp::from_micros(start.micros() + router.config.policy.read_lease_micros)
+fn malformed_request() -> Stop {
+    Stop::fail(SqlState::INTERNAL_ERROR, "a request to a shard contains one that it cannot contain")
 }

@@ -1,8 +1,10 @@
-//! The rows of a shard's store (docs/internals/format.md). Each but the descriptor has a position, so a split copies them without knowing what they are.
+//! The rows of a shard's store (docs/internals/format.md).
 //!
-//! A user's tree has the newest version of each key. That points to the version before it in the undo log, which is in the order of time.
+//! A user's tree has the newest version of each key. That points to the version before it in the undo log, which
+//! is in the order of time. These rows, intents, parked locks and decisions have a position, so a split copies
+//! them without knowing what they are.
 
-use crate::key::{Anchor, Grant, Item, Key, Route, TxnId, Verdict};
+use crate::key::{Decision, Grant, Item, Key, Primary, Route, TxnId};
 use crate::message::{Attempt, StoredRow, decoded};
 use orrery_base::codec::{Bytes, Stored};
 use orrery_base::kv::{self, KeyRange, ReadMode};
@@ -10,13 +12,29 @@ use orrery_base::sharding::{Position, Span};
 use orrery_base::system_trees::SystemTree;
 use orrery_base::{Cx, Error, Result, Timestamp, TreeId, probe, stored};
 use orrery_store::Txn;
+use std::ops::Range;
 
 pub(super) const DESCRIPTOR: TreeId = SystemTree::ShardDescriptor.id();
 pub(super) const UNDO: TreeId = SystemTree::ShardUndo.id();
 pub(super) const INTENTS: TreeId = SystemTree::ShardIntents.id();
 pub(super) const PARKED_LOCKS: TreeId = SystemTree::ShardParkedLocks.id();
-pub(super) const VERDICTS: TreeId = SystemTree::ShardLocalVerdicts.id();
+pub(super) const DECISIONS: TreeId = SystemTree::ShardLocalDecisions.id();
+/// The trees of staged writes have numbers in this range, and those of users are below it.
+pub(super) const STAGED_TREES: Range<u32> = 0x7000_0000..0x8000_0000;
+
+/// Keys in [`DESCRIPTOR`].
 pub(super) const DESCRIPTOR_KEY: &[u8] = &[0];
+pub(super) const READ_LEASE_KEY: &[u8] = &[1];
+pub(super) const STAGED_TXN_PREFIX: &[u8] = &[2];
+
+pub(super) fn is_user_tree(TreeId(number): TreeId) -> bool {
+    TreeId(number) >= TreeId::FIRST_USER && number < STAGED_TREES.start
+}
+
+/// The numbers of the users' trees that may have rows in a snapshot, in order.
+pub(super) fn user_trees(txn: &Txn) -> impl Iterator<Item = u32> + use<> {
+    txn.trees().into_iter().filter(|tree| is_user_tree(*tree)).map(|TreeId(number)| number)
+}
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Descriptor {
@@ -25,13 +43,21 @@ pub(super) struct Descriptor {
     pub transfer: u64,
     /// See [`crate::message::Garbage::horizon`].
     pub horizon: Timestamp,
-    /// The copy that it receives, and how many batches it has of it.
-    pub incoming: Option<(Attempt, u64)>,
+    pub incoming: Option<IncomingCopy>,
     /// There may be rows outside the span.
     pub has_foreign_rows: bool,
 }
 
 stored!(Descriptor { span, transfer, horizon, incoming, has_foreign_rows });
+
+/// What the target of a transfer has received.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct IncomingCopy {
+    pub attempt: Attempt,
+    pub batch_count: u64,
+}
+
+stored!(IncomingCopy { attempt, batch_count });
 
 pub(super) struct Version {
     pub route: Route,
@@ -43,15 +69,24 @@ pub(super) struct Version {
 
 stored!(Version { route, time, previous, value });
 
+/// A [`Version`] in the bytes of its row.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct VersionRef<'a> {
+    pub route: Route,
+    pub time: Timestamp,
+    pub value: Option<&'a [u8]>,
+}
+
 impl Version {
-    /// The route, the time and the value, without a copy.
-    pub fn peek(mut bytes: &[u8]) -> Option<(Route, Timestamp, Option<&[u8]>)> {
+    /// Decodes a row without a copy.
+    pub fn peek(mut bytes: &[u8]) -> Option<VersionRef<'_>> {
         let (route, time) = Stored::take(&mut bytes)?;
-        let mut field = || {
-            <Option<usize> as Stored>::take(&mut bytes)?
-                .map_or(Some(None), |len| bytes.split_off(..len).map(Some))
+        let mut optional_bytes = || match <Option<usize> as Stored>::take(&mut bytes)? {
+            Some(len) => bytes.split_off(..len).map(Some),
+            None => Some(None),
         };
-        field().and(field()).map(|value| (route, time, value))
+        let _previous = optional_bytes()?;
+        Some(VersionRef { route, time, value: optional_bytes()? })
     }
 
     /// The version before this one, unless that was garbage.
@@ -59,7 +94,7 @@ impl Version {
         let Some(previous) = &self.previous else { return Ok(None) };
         probe!(cx.hooks(), "shards: a read follows the undo log");
         cx.charge(1024).await?;
-        Ok(read::<Undo>(cx, txn, UNDO, &previous.0, ReadMode::Snapshot).await?.map(|it| it.version))
+        Ok(read::<Undo>(cx, txn, UNDO, previous).await?.map(|undo| undo.version))
     }
 
     /// Goes back to the version of a time, which is not before the horizon.
@@ -69,19 +104,18 @@ impl Version {
         mut version: Option<Version>,
         time: Timestamp,
     ) -> Result<Option<Version>> {
-        while let Some(later) = version.take_if(|it| it.time > time).filter(|it| it.previous.is_some()) {
-            version = Some(
-                later
-                    .earlier(cx, txn)
-                    .await?
-                    .ok_or_else(|| Error::corrupt("a shard's undo log lacks a version"))?,
-            );
+        while let Some(later) = version.take_if(|version| version.time > time)
+            && later.previous.is_some()
+        {
+            let earlier = later.earlier(cx, txn).await?;
+            version = Some(earlier.ok_or_else(|| Error::corrupt("a shard's undo log lacks a version"))?);
         }
         Ok(version)
     }
 }
 
-/// Its key begins with the time of the write. An insert has one too, so the log lists all changes.
+/// The key of an undo record begins with the time of the write. An insert has one too, so the log lists all
+/// changes.
 pub(super) struct Undo {
     pub key: Key,
     pub version: Version,
@@ -95,16 +129,16 @@ stored!(Undo { key, version, was_deleted });
 pub(super) struct Intent {
     pub item: Item,
     pub txn: TxnId,
-    pub anchor: Anchor,
+    pub primary: Primary,
     /// The least commit time.
     pub time: Timestamp,
 }
 
-stored!(Intent { item, txn, anchor, time });
+stored!(Intent { item, txn, primary, time });
 
 impl Intent {
-    pub fn key(&self) -> Vec<u8> {
-        (self.txn, self.item.ordinal).to_bytes()
+    pub fn key(&self) -> Bytes {
+        (self.txn, self.item.ordinal).to_bytes().into()
     }
 }
 
@@ -117,72 +151,78 @@ pub(super) struct ParkedLock {
 
 stored!(ParkedLock { key, txn, grant });
 
-/// Its key is the transaction's id.
-pub(super) struct VerdictRow {
-    pub anchor: Position,
-    pub verdict: Verdict,
+/// The key of a decision is the transaction's id.
+pub(super) struct DecisionRow {
+    /// See [`Primary::Shard`].
+    pub position: Position,
+    pub decision: Decision,
 }
 
-stored!(VerdictRow { anchor, verdict });
+stored!(DecisionRow { position, decision });
 
 pub(super) fn position_of(tree: TreeId, key: &[u8], value: &[u8]) -> Result<Position> {
     Ok(match tree {
         UNDO => decoded::<Undo>(value)?.key.position(),
         INTENTS => decoded::<Intent>(value)?.item.key.position(),
         PARKED_LOCKS => decoded::<ParkedLock>(value)?.key.position(),
-        VERDICTS => decoded::<VerdictRow>(value)?.anchor,
-        _ => decoded::<Version>(value)?.route.position(key),
+        DECISIONS => decoded::<DecisionRow>(value)?.position,
+        _ => Version::peek(value).ok_or_else(damaged_row)?.route.position(key),
     })
 }
 
-pub(super) async fn read<T: Stored>(
+pub(super) fn damaged_row() -> Error {
+    Error::corrupt("a row of a shard is damaged")
+}
+
+/// Reads a row of the transaction's snapshot.
+pub(super) async fn read<T: Stored>(cx: &Cx, txn: &Txn, tree: TreeId, key: &[u8]) -> Result<Option<T>> {
+    kv::value_of(cx, txn, tree, key, ReadMode::Snapshot).await?.as_deref().map(decoded).transpose()
+}
+
+/// Reads a row as it is now.
+pub(super) async fn read_current<T: Stored>(
     cx: &Cx,
     txn: &Txn,
     tree: TreeId,
     key: &[u8],
-    mode: ReadMode,
 ) -> Result<Option<T>> {
-    kv::value_of(cx, txn, tree, key, mode).await?.as_deref().map(decoded).transpose()
+    kv::value_of(cx, txn, tree, key, ReadMode::Current).await?.as_deref().map(decoded).transpose()
 }
 
 /// Goes through the rows of a snapshot that have a position.
 pub(super) struct AllRows {
-    /// The next one last.
+    /// The next tree is the last.
     trees: Vec<TreeId>,
     unread: KeyRange,
 }
 
 impl AllRows {
     pub fn of(txn: &Txn) -> AllRows {
-        let has_positions = |tree: &TreeId| *tree >= TreeId::FIRST_USER || (UNDO..=VERDICTS).contains(tree);
+        let has_positions = |tree: &TreeId| is_user_tree(*tree) || (UNDO..=DECISIONS).contains(tree);
         AllRows {
             trees: txn.trees().into_iter().rev().filter(has_positions).collect(),
             unread: KeyRange::all(),
         }
     }
 
-    /// Those of the next rows whose position is wanted; `None` at the end.
+    /// Returns those of the next rows whose position is wanted, or `None` at the end.
     pub async fn next(
         &mut self,
         cx: &Cx,
         txn: &Txn,
         is_wanted: impl Fn(&[u8]) -> bool,
     ) -> Result<Option<Vec<StoredRow>>> {
-        let Some(&tree) = self.trees.last() else { return Ok(None) };
-        let (rows, mut wanted) =
-            (orrery_store::read_rows(cx, txn, tree, &mut self.unread).await?, Vec::new());
+        let Some(&tree @ TreeId(number)) = self.trees.last() else { return Ok(None) };
+        let rows = orrery_store::read_rows(cx, txn, tree, &mut self.unread).await?;
         if rows.is_empty() {
             self.trees.pop();
             self.unread = KeyRange::all();
         }
+        let mut wanted = Vec::new();
         for (key, value) in rows {
             cx.charge(256 + value.len()).await?;
             if is_wanted(&position_of(tree, &key, &value)?) {
-                wanted.push(StoredRow {
-                    tree: tree.0,
-                    key: Bytes(key.into()),
-                    value: Some(Bytes(value.into())),
-                });
+                wanted.push(StoredRow { tree: number, key: key.into(), value: Some(value.into()) });
             }
         }
         Ok(Some(wanted))
@@ -204,7 +244,8 @@ mod tests {
         let version =
             Version { route: key.route, time: Timestamp(9), previous: None, value: Some(Bytes([5].into())) };
         assert_eq!(version.to_bytes(), [7, 0, 1, 0, 0, 0, 0, 0, 0, 0, 9, 0, 1, 1, 5]);
-        assert_eq!(Version::peek(&version.to_bytes()), Some((key.route, Timestamp(9), Some(&[5][..]))));
+        let expected = VersionRef { route: key.route, time: Timestamp(9), value: Some(&[5]) };
+        assert_eq!(Version::peek(&version.to_bytes()), Some(expected));
         let undo = Undo { key, version, was_deleted: true }.to_bytes();
         assert_eq!(undo[..8], [0xe8, 7, 2, b'a', b'b', 7, 0, 1]);
         assert_eq!(position_of(UNDO, &[], &undo).unwrap(), b"\0\0\0\x07ab");

@@ -1,11 +1,12 @@
-//! What a leader does unasked: it ends the transactions of coordinators that are gone, follows the map with its members and its leadership,
-//! and deletes the rows that it has given away.
+//! What a leader does unasked. It ends the transactions of coordinators that are gone, follows the map with its
+//! members and its leadership, and deletes the rows that it has given away.
 
-use super::Leader;
 use super::rows::Descriptor;
+use super::staged::Phase;
+use super::{Leader, State};
 use crate::host::Volume;
-use crate::key::TxnId;
-use crate::message::{Call, Reply, Served};
+use crate::key::{Decision, TxnId};
+use crate::message::{Call, ShardResult};
 use crate::wait::unless;
 use orrery_base::{Cx, SqlState, probe};
 use orrery_store::{ClusterStatus, Member, MemberStatus, NodeNumber};
@@ -22,6 +23,8 @@ const HAND_OVER_LAG_MAX: u64 = 64;
 /// The tasks that are under way.
 #[derive(Default)]
 pub(super) struct Running {
+    /// The transactions that the shard had at the last check.
+    seen: BTreeSet<TxnId>,
     checks: BTreeSet<TxnId>,
     has_job: bool,
     /// A leader begins no job before it has served for a while, since a job that fails may end it.
@@ -35,103 +38,134 @@ enum Job {
     DeleteForeignRows,
 }
 
+impl State {
+    fn transactions(&self) -> impl Iterator<Item = TxnId> {
+        self.locks.participants().chain(self.staged.records().map(|record| record.txn))
+    }
+
+    /// Returns the transactions that have lasted from one check to the next, and are not being checked.
+    fn take_due_checks(&mut self) -> Vec<TxnId> {
+        if !self.upkeep.ticks.is_multiple_of(CHECK_TICKS) {
+            return Vec::new();
+        }
+        let present = BTreeSet::from_iter(self.transactions());
+        let lasting = &present & &self.upkeep.seen;
+        self.upkeep.seen = present;
+        lasting.into_iter().filter(|txn| self.upkeep.checks.insert(*txn)).collect()
+    }
+}
+
 impl Leader {
-    /// Returns whether it has work that needs its group awake.
+    /// Returns whether the leader has work that needs its group awake.
     pub fn tick(self: &Arc<Self>, volume: Volume, status: &ClusterStatus) -> bool {
-        let (job, has_lost_term) = (self.due_job(status), self.member.leading_term() != Some(self.term));
-        let (due, starts_job, is_busy) = self.state.notify(|state| {
-            state.has_ended |= has_lost_term;
+        if self.member.leading_term() != Some(self.term) {
+            self.end();
+        }
+        // This drops the wakers of those who no longer wait.
+        self.has_ended.notify(|_| {});
+        let has_due_job = self.due_job(status).is_some();
+        let due_checks = self.state.notify(|state| {
             state.meter.tick();
             state.upkeep.ticks += 1;
-            let mut due = Vec::new();
-            for (txn, participant) in &mut state.locks.participants {
-                participant.unconfirmed_ticks += 1;
-                if participant.unconfirmed_ticks >= CHECK_TICKS && state.upkeep.checks.insert(*txn) {
-                    participant.unconfirmed_ticks = 0;
-                    due.push(*txn);
-                }
-            }
-            let may_start = job.is_some() && state.upkeep.ticks > self.router.silence_ticks();
-            let starts_job = may_start && !std::mem::replace(&mut state.upkeep.has_job, true);
-            (due, starts_job, state.writer_count > 0 || !state.locks.participants.is_empty())
+            state.take_due_checks()
         });
-        for txn in due {
+        for txn in due_checks {
             let leader = self.clone();
             self.router.spawn(volume, |cx| async move {
-                leader.router.record_job(
-                    &cx,
-                    "abandoned transaction cleanup",
-                    leader.end_if_abandoned(&cx, txn).await,
-                );
-                leader.state.with(|it| it.upkeep.checks.remove(&txn));
+                let outcome = leader.end_if_abandoned(&cx, txn).await;
+                leader.router.record_job(&cx, "abandoned transaction cleanup", outcome);
+                leader.state.with(|state| state.upkeep.checks.remove(&txn));
             });
         }
-        if starts_job {
+        let claim_job = |State { upkeep, .. }: &mut State| {
+            upkeep.ticks > self.router.silence_ticks() && !std::mem::replace(&mut upkeep.has_job, true)
+        };
+        if has_due_job && self.state.with(claim_job) {
             let leader = self.clone();
             self.router.spawn(volume, |cx| async move {
                 leader.router.record_job(&cx, "shard upkeep", leader.do_job(&cx).await);
-                leader.state.with(|it| it.upkeep.has_job = false);
+                leader.state.with(|state| state.upkeep.has_job = false);
             });
         }
-        is_busy || job.is_some() || self.maintenance.is_taken()
+        let is_busy =
+            self.state.with(|state| state.writer_count > 0 || state.transactions().next().is_some());
+        is_busy || has_due_job || self.maintenance.is_taken()
     }
 
     /// To err here only fails a transaction that could have committed.
-    async fn end_if_abandoned(&self, cx: &Cx, txn: TxnId) -> Served<()> {
+    async fn end_if_abandoned(&self, cx: &Cx, txn: TxnId) -> ShardResult<()> {
+        let staged_phase =
+            || self.state.with(|state| state.staged.get(txn).map(|record| record.phase.clone()));
+        // A leader that takes over a commit applies it without being asked.
+        if let Some(Phase::Committed { time, .. }) = staged_phase() {
+            return self.end_transaction(cx, txn, Decision::Commit { time }).await;
+        }
         for _ in 0..MISSED_CALL_COUNT {
             match self.router.call(cx, txn.owner.node(), Call::IsRunning { owner: txn.owner }).await? {
-                Some(Reply::Done {}) => return Ok(()),
-                Some(_) => break,
+                Some(true) => return Ok(()),
+                Some(false) => break,
                 None => {}
             }
         }
-        let anchor = self.state.notify(|state| {
-            state.locks.release_all(txn);
-            state.locks.participants.get(&txn)?.intents.values().next().map(|it| it.anchor.clone())
-        });
-        let Some(anchor) = anchor else { return Ok(()) };
-        let verdict = match self.router.abort(cx, txn, &anchor).await {
-            // A verdict is kept as long as an intent needs it, and the transaction is too old to get one.
-            Err(error) if error.code() == SqlState::SNAPSHOT_TOO_OLD => None,
-            verdict => verdict?,
-        };
-        match verdict {
-            Some(_) => probe!(cx.hooks(), "shards: an abandoned transaction had committed"),
-            None => probe!(cx.hooks(), "shards: an abandoned transaction is aborted"),
+        if staged_phase().is_some() {
+            self.discard_unprepared(cx, txn).await?;
         }
-        self.resolve(cx, txn, verdict).await
+        let primary = self.state.notify(|state| match state.staged.get(txn).map(|record| &record.phase) {
+            Some(Phase::Prepared { primary, .. }) => Some(primary.clone()),
+            Some(_) => None,
+            None => {
+                state.locks.release_all(txn);
+                state.locks.intents_of(txn).next().map(|intent| intent.primary.clone())
+            }
+        });
+        let Some(primary) = primary else { return Ok(()) };
+        let decision = match self.router.abort(cx, txn, &primary).await {
+            // A decision is kept as long as an intent needs it, and the transaction is too old to get one.
+            Err(error) if error.code() == SqlState::SNAPSHOT_TOO_OLD => Decision::ABORT,
+            decision => decision?,
+        };
+        match decision {
+            Decision::Commit { .. } => probe!(cx.hooks(), "shards: an abandoned transaction had committed"),
+            Decision::Abort {} => probe!(cx.hooks(), "shards: an abandoned transaction is aborted"),
+        }
+        self.end_transaction(cx, txn, decision).await
     }
 
     fn due_job(&self, status: &ClusterStatus) -> Option<Job> {
         let map = self.router.map();
         let shard = map.shard(self.shard)?;
         let staying = shard.staying();
-        let is_near = |it: &MemberStatus| {
-            it.progress
-                .is_some_and(|it| it.1 == "replicate" && it.0 + HAND_OVER_LAG_MAX >= status.commit_index)
+        let voter =
+            |node: NodeNumber| status.members.iter().find(|member| member.number == node && member.is_voter);
+        let can_lead = |member: &MemberStatus| {
+            let is_near =
+                |(matched, flow)| flow == "replicate" && matched + HAND_OVER_LAG_MAX >= status.commit_index;
+            member.is_fit && member.progress.is_some_and(is_near)
         };
-        let can_lead = |node: &NodeNumber| {
-            status.members.iter().any(|it| it.number == *node && it.is_voter && it.is_fit && is_near(it))
-        };
+        // A leader whose replica is leaving takes any successor.
         let others = staying.iter().copied().filter(|_| !staying.contains(&status.number));
-        let successor =
-            std::iter::once(shard.preferred).chain(others).filter(|it| *it != status.number).find(can_lead);
-        let all_vote =
-            staying.iter().all(|node| status.members.iter().any(|it| it.number == *node && it.is_voter));
-        let extra = status
-            .members
-            .iter()
-            .filter(|it| all_vote && it.number != status.number && !staying.contains(&it.number));
-        let has_waste = |it: &Descriptor| it.has_foreign_rows && it.incoming.is_none() && !it.span.is_empty();
-        successor
-            .map(Job::HandOver)
-            .or(extra.min_by_key(|it| it.is_heard).map(|it| Job::Remove(it.number)))
-            .or(self.state.with(|it| has_waste(&it.descriptor)).then_some(Job::DeleteForeignRows))
+        let mut candidates =
+            std::iter::once(shard.preferred).chain(others).filter(|node| *node != status.number);
+        if let Some(successor) = candidates.find(|node| voter(*node).is_some_and(can_lead)) {
+            return Some(Job::HandOver(successor));
+        }
+        if staying.iter().all(|node| voter(*node).is_some()) {
+            let is_extra =
+                |member: &&MemberStatus| member.number != status.number && !staying.contains(&member.number);
+            // Silent members go first, so that the others keep a majority.
+            if let Some(extra) = status.members.iter().filter(is_extra).min_by_key(|member| member.is_heard) {
+                return Some(Job::Remove(extra.number));
+            }
+        }
+        let has_waste = |State { descriptor, .. }: &mut State| {
+            descriptor.has_foreign_rows && descriptor.incoming.is_none() && !descriptor.span.is_empty()
+        };
+        self.state.with(has_waste).then_some(Job::DeleteForeignRows)
     }
 
-    async fn do_job(&self, cx: &Cx) -> Served<()> {
+    async fn do_job(&self, cx: &Cx) -> ShardResult<()> {
         let Some(_maintenance) = self.maintenance.try_enter() else { return Ok(()) };
-        // The members first: the map that follows knows all who were added.
+        // The members are read first, so that the map knows all who were added.
         let status = self.member.status();
         let is_current = self.router.fetch_map(cx).await?;
         match self.due_job(&status).filter(|_| is_current) {
@@ -139,7 +173,7 @@ impl Leader {
             Some(Job::Remove(node)) => Ok(self.member.remove(node).await?),
             Some(Job::DeleteForeignRows) => {
                 self.delete_foreign_rows(cx).await?;
-                // Until then the deleted rows count in its size.
+                // Until the checkpoint, the deleted rows count in the shard's size.
                 self.store.checkpoint(cx).await?;
                 self.store_descriptor(cx, Descriptor { has_foreign_rows: false, ..self.descriptor()? }).await
             }
@@ -157,7 +191,7 @@ impl Leader {
         }
     }
 
-    async fn hand_over(&self, cx: &Cx, to: Option<NodeNumber>) -> Served<()> {
+    async fn hand_over(&self, cx: &Cx, to: Option<NodeNumber>) -> ShardResult<()> {
         let _frozen = self.freeze(cx).await?;
         probe!(cx.hooks(), "shards: a leader hands over");
         let limit = self.router.sleep(cx, 2 * self.router.silence_ticks() * Member::TICK_MICROS);

@@ -1,21 +1,30 @@
 //! The one way in which a leader writes to its store.
 
-use super::rows::{self, DESCRIPTOR, DESCRIPTOR_KEY, Descriptor, PARKED_LOCKS, UNDO, Undo, Version};
+use super::rows::{
+    self, DESCRIPTOR, DESCRIPTOR_KEY, Descriptor, PARKED_LOCKS, READ_LEASE_KEY, UNDO, Undo, Version,
+};
 use super::{Leader, State};
 use crate::key::{Item, Key, TxnId};
-use crate::message::{Served, StoredRow};
+use crate::message::{ShardResult, StoredRow};
 use orrery_base::codec::{Bytes, Stored};
-use orrery_base::kv::{ReadMode, RowLock, Transaction, Wait};
+use orrery_base::kv::{RowLock, Transaction, Wait};
 use orrery_base::sharding::{Position, Span};
-use orrery_base::{Cx, Result, Timestamp, TreeId};
+use orrery_base::{Cx, Result, Timestamp, TreeId, injected_bug};
 use orrery_store::Txn;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// The key of a row in the shard's store.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RowId {
+    pub tree: TreeId,
+    pub key: Bytes,
+}
+
 /// The rows of a span that were written since they were last copied.
 pub(super) struct Changes {
     pub span: Span,
-    pub keys: BTreeSet<(TreeId, Vec<u8>)>,
+    pub rows: BTreeSet<RowId>,
 }
 
 /// The right to write. A leader is not frozen or replaced while one exists.
@@ -28,11 +37,18 @@ pub(super) struct Permit<'a> {
 
 impl Drop for Permit<'_> {
     fn drop(&mut self) {
-        self.leader.state.notify(|state| {
+        let has_ended = self.leader.state.notify(|state| {
             state.writer_count -= 1;
             state.has_ended |= self.ends_leader;
-            self.txn.map(|it| (state.busy.remove(&it), state.imports.remove(&it)))
+            if let Some(txn) = &self.txn {
+                state.busy.remove(txn);
+                state.imports.remove(txn);
+            }
+            state.has_ended
         });
+        if has_ended {
+            self.leader.end();
+        }
     }
 }
 
@@ -41,89 +57,102 @@ pub(super) struct Batch {
     pub txn: Arc<Txn>,
     /// The least time of its undo records. An import has old rows, and the archive must still find them.
     pub logged_at: Timestamp,
-    written: Vec<(Position, TreeId, Vec<u8>)>,
+    written: Vec<(Position, RowId)>,
 }
 
 impl Batch {
-    pub fn put(&mut self, position: Position, tree: TreeId, key: Vec<u8>, value: &impl Stored) -> Result<()> {
-        self.txn.put(tree, &key, &value.to_bytes()).map(|()| self.written.push((position, tree, key)))
+    pub fn put(&mut self, position: Position, tree: TreeId, key: Bytes, value: &impl Stored) -> Result<()> {
+        self.txn.put(tree, &key, &value.to_bytes())?;
+        self.written.push((position, RowId { tree, key }));
+        Ok(())
     }
 
-    pub fn delete(&mut self, position: Position, tree: TreeId, key: Vec<u8>) -> Result<()> {
-        self.txn.delete(tree, &key).map(|()| self.written.push((position, tree, key)))
+    pub fn delete(&mut self, position: Position, tree: TreeId, key: Bytes) -> Result<()> {
+        self.txn.delete(tree, &key)?;
+        self.written.push((position, RowId { tree, key }));
+        Ok(())
     }
 
-    /// For rows outside the span.
+    /// Writes a row outside the span.
     pub fn copy(&self, StoredRow { tree, key, value }: &StoredRow) -> Result<()> {
         match value {
-            Some(value) => self.txn.put(TreeId(*tree), &key.0, &value.0),
-            None => self.txn.delete(TreeId(*tree), &key.0),
+            Some(value) => self.txn.put(TreeId(*tree), key, value),
+            None => self.txn.delete(TreeId(*tree), key),
         }
     }
 
-    /// The store's own lock keeps garbage collection away from the row.
+    /// Reads the newest version. The store's own lock keeps garbage collection away from the row.
     pub async fn lock_version(&self, cx: &Cx, key: &Key) -> Result<Option<Version>> {
-        self.txn.lock(cx, TreeId(key.tree), &key.bytes.0, RowLock::Update, Wait::Block).await?;
-        rows::read(cx, &self.txn, TreeId(key.tree), &key.bytes.0, ReadMode::Current).await
+        self.txn.lock(cx, TreeId(key.tree), &key.bytes, RowLock::Update, Wait::Block).await?;
+        rows::read_current(cx, &self.txn, TreeId(key.tree), &key.bytes).await
     }
 
     /// Makes an item's write the newest version, unless it has been applied before (SHARD6).
-    pub async fn apply(
-        &mut self,
-        cx: &Cx,
-        txn: TxnId,
-        Item { ordinal, key, write, .. }: &Item,
-        time: Timestamp,
-    ) -> Result<()> {
-        let Some(value) = write.clone() else { return Ok(()) };
-        let found = self.lock_version(cx, key).await?;
-        if found.as_ref().is_some_and(|it| it.time >= time) {
+    pub async fn apply(&mut self, cx: &Cx, txn: TxnId, item: &Item, time: Timestamp) -> Result<()> {
+        let Item { ordinal, key, write: Some(value), .. } = item else { return Ok(()) };
+        let replaced = self.lock_version(cx, key).await?;
+        if replaced.as_ref().is_some_and(|replaced| replaced.time >= time) {
             return Ok(());
         }
-        let undo_key = (time.max(self.logged_at), (txn.owner, *ordinal)).to_bytes();
-        let previous = (found.is_some() || value.is_none()).then(|| Bytes(undo_key[..].into()));
-        let version =
-            found.unwrap_or(Version { route: key.route, time: Timestamp::ZERO, previous: None, value: None });
-        self.put(
-            key.position(),
-            UNDO,
-            undo_key,
-            &Undo { key: key.clone(), version, was_deleted: value.is_none() },
-        )?;
-        self.put(
-            key.position(),
-            TreeId(key.tree),
-            key.bytes.0.to_vec(),
-            &Version { route: key.route, time, previous, value },
-        )
+        let undo_key = Bytes::from((time.max(self.logged_at), (txn.owner, *ordinal)).to_bytes());
+        // Garbage collection finds a tombstone by its undo record, so that is named even without a version.
+        let previous = (replaced.is_some() || value.is_none()).then(|| undo_key.clone());
+        let absent = Version { route: key.route, time: Timestamp::ZERO, previous: None, value: None };
+        let undo =
+            Undo { key: key.clone(), version: replaced.unwrap_or(absent), was_deleted: value.is_none() };
+        self.put(key.position(), UNDO, undo_key, &undo)?;
+        let version = Version { route: key.route, time, previous, value: value.clone() };
+        self.put(key.position(), TreeId(key.tree), key.bytes.clone(), &version)
     }
 }
 
 impl Permit<'_> {
-    pub fn batch(&self) -> Served<Batch> {
+    pub fn batch(&self) -> ShardResult<Batch> {
         Ok(Batch { txn: self.leader.begin()?, logged_at: Timestamp::ZERO, written: Vec::new() })
     }
 
     /// `then` brings the leader's memory up to date.
-    pub async fn commit(&mut self, cx: &Cx, batch: Batch, then: impl FnOnce(&mut State)) -> Served<()> {
+    pub async fn commit(&mut self, cx: &Cx, batch: Batch, then: impl FnOnce(&mut State)) -> ShardResult<()> {
+        let leader = self.leader;
         self.ends_leader = true;
+        let has_writes = !batch.written.is_empty();
+        let lease_end =
+            has_writes.then(|| leader.state.with(|state| state.begin_logged_lease(&leader.router)));
+        let lease_end = lease_end.flatten();
+        if let Some(end) = lease_end {
+            batch.txn.put(DESCRIPTOR, READ_LEASE_KEY, &end.to_bytes())?;
+        }
         batch.txn.commit(cx).await?;
         self.ends_leader = false;
-        self.leader.state.with(|state| {
-            if let Some(Changes { span, keys }) = &mut state.changes {
-                keys.extend(
-                    batch.written.into_iter().filter(|it| span.contains(&it.0)).map(|it| (it.1, it.2)),
-                );
+        leader.state.with(|state| {
+            if let Some(end) = lease_end {
+                state.read_lease.end = state.read_lease.end.max(end);
+                state.read_lease.is_being_logged = false;
+            }
+            for (position, row) in batch.written {
+                if rows::is_user_tree(row.tree) && !injected_bug!(cx.hooks(), ShardKeepsDeadRange) {
+                    state.dead_ranges.record_write(&row);
+                }
+                if let Some(changes) =
+                    state.changes.as_mut().filter(|changes| changes.span.contains(&position))
+                {
+                    changes.rows.insert(row);
+                }
             }
             then(state);
         });
         Ok(())
     }
 
-    pub async fn commit_descriptor(&mut self, cx: &Cx, batch: Batch, descriptor: Descriptor) -> Served<()> {
+    pub async fn commit_descriptor(
+        &mut self,
+        cx: &Cx,
+        batch: Batch,
+        descriptor: Descriptor,
+    ) -> ShardResult<()> {
         batch.txn.put(DESCRIPTOR, DESCRIPTOR_KEY, &descriptor.to_bytes())?;
         let adopt = |state: &mut State| {
-            // It has neither the intents nor the clock of other positions.
+            // The leader has neither the intents nor the clock of other positions.
             state.has_ended |= state.descriptor.span != descriptor.span;
             state.descriptor = descriptor;
         };
@@ -132,38 +161,60 @@ impl Permit<'_> {
 }
 
 /// A leader that only serves reads. It ends when this is dropped.
-pub(super) struct Frozen<'a>(pub Permit<'a>);
+pub(super) struct Frozen<'a> {
+    permit: Permit<'a>,
+}
+
+impl Frozen<'_> {
+    pub async fn commit_descriptor(&mut self, cx: &Cx, descriptor: Descriptor) -> ShardResult<()> {
+        self.permit.commit_descriptor(cx, self.permit.batch()?, descriptor).await
+    }
+}
 
 impl Drop for Frozen<'_> {
     fn drop(&mut self) {
-        self.0.ends_leader = true;
+        self.permit.ends_leader = true;
     }
 }
 
 impl Leader {
-    /// Waits until it may write, and no other write for `txn` is under way.
-    pub(super) async fn permit(&self, txn: Option<TxnId>) -> Served<Permit<'_>> {
+    /// Waits until the leader may write, and no other write for `txn` is under way.
+    pub(super) async fn permit(&self, txn: Option<TxnId>) -> ShardResult<Permit<'_>> {
         let enter = |state: &mut State| {
-            let may_write = !state.is_frozen && txn.is_none_or(|it| state.busy.insert(it));
+            let may_write = !state.is_frozen && txn.is_none_or(|txn| state.busy.insert(txn));
             Ok(may_write.then(|| state.writer_count += 1))
         };
         self.until(enter).await.map(|()| Permit { leader: self, txn, ends_leader: false })
     }
 
     /// Waits for the writes under way, and parks the locks. The caller holds the maintenance lock.
-    pub(super) async fn freeze(&self, cx: &Cx) -> Served<Frozen<'_>> {
-        let mut frozen = Frozen(self.permit(None).await?);
-        self.state.with(|it| it.is_frozen = true);
-        let parked = self.until(|it| Ok((it.writer_count == 1).then(|| it.locks.parked()))).await?;
-        let mut batch = frozen.0.batch()?;
+    pub(super) async fn freeze(&self, cx: &Cx) -> ShardResult<Frozen<'_>> {
+        let mut frozen = Frozen { permit: self.permit(None).await? };
+        self.state.with(|state| state.is_frozen = true);
+        let park = |state: &mut State| {
+            Ok((state.writer_count == 1).then(|| {
+                state.shorten_read_lease(&self.router);
+                state.locks.parked()
+            }))
+        };
+        let parked = self.until(park).await?;
+        let mut batch = frozen.permit.batch()?;
         for lock in parked {
-            batch.put(lock.key.position(), PARKED_LOCKS, (lock.txn, lock.grant.request).to_bytes(), &lock)?;
+            batch.put(
+                lock.key.position(),
+                PARKED_LOCKS,
+                (lock.txn, lock.grant.request).to_bytes().into(),
+                &lock,
+            )?;
         }
-        frozen.0.commit(cx, batch, |_| {}).await.map(|()| frozen)
+        // The next leader need not wait for a lease that nobody uses.
+        batch.txn.delete(DESCRIPTOR, READ_LEASE_KEY)?;
+        frozen.permit.commit(cx, batch, |_| {}).await?;
+        Ok(frozen)
     }
 
     /// The caller holds the maintenance lock.
-    pub(super) async fn store_descriptor(&self, cx: &Cx, descriptor: Descriptor) -> Served<()> {
+    pub(super) async fn store_descriptor(&self, cx: &Cx, descriptor: Descriptor) -> ShardResult<()> {
         let mut permit = self.permit(None).await?;
         permit.commit_descriptor(cx, permit.batch()?, descriptor).await
     }

@@ -1,34 +1,45 @@
-//! Finds deadlocks across shards and the home. A node on which a lock has been awaited for a while gathers the wait-for graph from all nodes.
-//! It breaks a cycle if it has the cycle's greatest waiter in a shard, so that each cycle has one victim.
+//! Finds deadlocks across the shards and the metadata group.
+//!
+//! A node on which a lock has been awaited for a while gathers the wait-for graph from all nodes. It breaks a cycle
+//! if it has the cycle's greatest waiter in a shard, so that each cycle has one victim.
 
 use super::Node;
 use crate::key::Owner;
-use crate::message::{Call, Reply, WaitEdge};
+use crate::map::Shard;
+use crate::message::{Answer, Call, WaitEdge};
 use crate::wait::join_all;
 use orrery_base::task::lock;
-use orrery_base::{Cx, Result, injected_bug, probe};
-use orrery_store::Member;
+use orrery_base::{Cx, Result, TxnId, injected_bug, probe};
+use orrery_store::{Member, NodeNumber};
 use std::collections::BTreeSet;
 
 const CHECK_MICROS: u64 = 2 * Member::TICK_MICROS;
 
-type Graph = BTreeSet<WaitEdge>;
+pub(super) type Graph = BTreeSet<WaitEdge>;
 
 impl Node {
+    /// This node's part of the wait-for graph.
     pub(super) fn waits(&self) -> Vec<WaitEdge> {
-        let here = |number| Owner { process: self.router.process, number };
+        let here = |TxnId(number)| Owner { process: self.router.process, number };
         let edge = |waiter, holder| WaitEdge { waiter, request: None, holder };
         let mut edges = self.transactions.leases.waits();
-        edges.extend(self.replicas().iter().filter_map(|it| it.leader()).flat_map(|it| it.waits()));
         edges.extend(
-            self.router.home.iter().flat_map(|it| it.lock_waits()).map(|it| edge(here(it.0.0), here(it.1.0))),
+            self.replicas().iter().filter_map(|replica| replica.leader()).flat_map(|leader| leader.waits()),
         );
-        // A lease, and a transaction that has moved here, have another name in the home's lock table.
-        edges.extend(
-            lock(&self.controller).iter().flat_map(|it| it.lease_owners()).map(|it| edge(here(it.0.0), it.1)),
-        );
-        for (number, id) in lock(&self.transactions.open).iter().filter(|it| here(*it.0) != it.1.owner) {
-            edges.extend([edge(here(*number), id.owner), edge(id.owner, here(*number))]);
+        for (waiter, holder) in self.router.metadata.iter().flat_map(|metadata| metadata.lock_waits()) {
+            edges.push(edge(here(waiter), here(holder)));
+        }
+        // A lease, and a transaction that has moved here, have another name in the metadata group's lock table.
+        for (local_name, lease) in
+            lock(&self.controller).iter().flat_map(|controller| controller.lease_owners())
+        {
+            edges.push(edge(here(local_name), lease));
+        }
+        for (&number, txn) in lock(&self.transactions.open).iter() {
+            let local_name = here(TxnId(number));
+            if local_name != txn.owner {
+                edges.extend([edge(local_name, txn.owner), edge(txn.owner, local_name)]);
+            }
         }
         edges
     }
@@ -38,14 +49,14 @@ impl Node {
         let mut before = Graph::new();
         loop {
             self.router.sleep(cx, CHECK_MICROS).await?;
-            let own = Graph::from_iter(self.waits().into_iter().filter(|it| it.request.is_some()));
-            let lasting = &own & &before;
-            before = own;
+            let breakable = Graph::from_iter(self.waits().into_iter().filter(|edge| edge.request.is_some()));
+            let lasting = &breakable & &before;
+            before = breakable;
             if lasting.is_empty() {
                 continue;
             }
             let first = self.gather_waits(cx).await;
-            if !lasting.iter().any(|it| is_victim(&first, it)) {
+            if !lasting.iter().any(|edge| is_victim(&first, edge)) {
                 continue;
             }
             // The nodes answer at different times. Waits that are in two rounds did exist together.
@@ -53,45 +64,51 @@ impl Node {
             for edge in &lasting {
                 if is_victim(&graph, edge) {
                     probe!(cx.hooks(), "shards: a deadlock is broken");
-                    self.replicas().iter().filter_map(|it| it.leader()).for_each(|it| it.break_wait(*edge));
+                    self.replicas()
+                        .iter()
+                        .filter_map(|replica| replica.leader())
+                        .for_each(|leader| leader.break_wait(*edge));
                     self.transactions.leases.break_wait(*edge);
-                    graph.retain(|it| it.waiter != edge.waiter);
+                    graph.retain(|other| other.waiter != edge.waiter);
                 }
             }
         }
     }
 
-    async fn gather_waits(&self, cx: &Cx) -> Graph {
-        let mut nodes = BTreeSet::from_iter(self.router.map().all().flat_map(|it| it.nodes()));
-        match self.router.home_member() {
-            Some(home) => nodes.extend(home.status().members.iter().map(|it| it.number)),
-            None => nodes.extend(&self.router.config.home_nodes),
-        }
-        nodes.retain(|it| {
-            *it == self.router.config.number || !injected_bug!(cx.hooks(), ShardMissesDeadlocks)
+    pub(super) async fn gather_waits(&self, cx: &Cx) -> Graph {
+        let mut answers = self.ask_all_nodes::<Vec<WaitEdge>>(cx, Call::Waits {}).await;
+        answers.retain(|(node, _)| {
+            *node == self.router.config.number || !injected_bug!(cx.hooks(), ShardMissesDeadlocks)
         });
-        let replies =
-            join_all(nodes.into_iter().map(|it| self.router.call(cx, it, Call::Waits {})).collect()).await;
-        replies
-            .into_iter()
-            .flat_map(|it| if let Ok(Some(Reply::Waits { edges })) = it { edges } else { Vec::new() })
-            .collect()
+        answers.into_iter().flat_map(|(_, edges)| edges).collect()
     }
+
+    /// Returns the answers of the nodes that give one.
+    pub(super) async fn ask_all_nodes<A: Answer>(&self, cx: &Cx, call: Call) -> Vec<(NodeNumber, A)> {
+        let mut nodes = BTreeSet::from_iter(self.router.map().all().flat_map(Shard::nodes));
+        match self.router.metadata_member() {
+            Some(metadata) => nodes.extend(metadata.status().members.iter().map(|member| member.number)),
+            None => nodes.extend(&self.router.config.metadata_nodes),
+        }
+        let calls = Vec::from_iter(nodes.iter().map(|node| self.router.call::<A>(cx, *node, call.clone())));
+        let answers = nodes.into_iter().zip(join_all(calls).await);
+        answers.filter_map(|(node, answer)| Some((node, answer.ok()??))).collect()
+    }
+}
+
+/// The edges from one waiter.
+pub(super) fn waits_of(graph: &Graph, waiter: Owner) -> impl Iterator<Item = &WaitEdge> {
+    let least = WaitEdge { waiter, request: None, holder: Owner::default() };
+    graph.range(least..).take_while(move |edge| edge.waiter == waiter)
 }
 
 /// Whether the edge is in a cycle in which no greater transaction waits in a shard.
 fn is_victim(graph: &Graph, edge: &WaitEdge) -> bool {
-    let (mut seen, mut open) = (BTreeSet::new(), vec![edge.holder]);
+    let mut reached = BTreeSet::new();
+    let mut open = vec![edge.holder];
     while let Some(waiter) = open.pop() {
-        let waits = graph
-            .range(WaitEdge { waiter, request: None, holder: Owner::default() }..)
-            .take_while(|it| it.waiter == waiter);
-        open.extend(
-            waits
-                .filter(|it| it.request.is_none() || waiter < edge.waiter)
-                .map(|it| it.holder)
-                .filter(|it| seen.insert(*it)),
-        );
+        let followed = waits_of(graph, waiter).filter(|wait| wait.request.is_none() || waiter < edge.waiter);
+        open.extend(followed.map(|wait| wait.holder).filter(|holder| reached.insert(*holder)));
     }
-    graph.contains(edge) && seen.contains(&edge.waiter)
+    graph.contains(edge) && reached.contains(&edge.waiter)
 }

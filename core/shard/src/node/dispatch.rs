@@ -1,11 +1,12 @@
 //! Hands messages to whom they are for, and answers calls.
 
 use super::Node;
-use crate::host::{HOME, Volume};
-use crate::message::{Body, Call, Message, Reply, Served};
+use crate::controller::TimeCall;
+use crate::host::{METADATA, Volume};
+use crate::message::{Answer, Body, Call, Message, MetadataRequest, Reply, ShardRequest, ShardResult};
 use crate::router::BYTES_PER_TICK;
 use orrery_base::task::lock;
-use orrery_base::{Cx, Result, Timestamp};
+use orrery_base::{Cx, Result, Timestamp, buggify, probe};
 use orrery_store::{Member, NodeNumber};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,14 +14,18 @@ use std::sync::Arc;
 /// An archive that lags further needs a new base.
 const ARCHIVE_LAG_MICROS_MAX: u64 = 3_600_000_000;
 
-/// The caller, and its number for the call.
-pub(super) type CallId = (NodeNumber, u64);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct CallId {
+    caller: NodeNumber,
+    /// The caller's number for the call.
+    number: u64,
+}
 
 impl Node {
     pub fn deliver(self: &Arc<Self>, message: Message) {
-        if let Some((_, to)) = message.relay.filter(|it| it.1 != self.router.config.number) {
-            orrery_base::probe!(self.router.hooks, "shards: a message goes through a third node");
-            return self.router.host.send(to, message);
+        if let Some(relay) = message.relay.filter(|relay| relay.to != self.router.config.number) {
+            probe!(self.router.hooks, "shards: a message goes through a third node");
+            return self.router.host.send(relay.to, message);
         }
         let Message { from, relay, body } = message;
         match body {
@@ -30,96 +35,116 @@ impl Node {
                 }
             }
             Body::Call { id, call } => {
-                lock(&self.router.paths).returns.insert(from, relay.map(|it| it.0));
-                self.serve((from, id), call);
+                lock(&self.router.paths).returns.insert(from, relay.map(|relay| relay.through));
+                self.serve(CallId { caller: from, number: id }, call);
             }
             Body::Answer { id, reply } => self.router.record_answer(id, reply),
             Body::Working { ids, bytes } => {
-                ids.into_iter().for_each(|it| self.router.record_working(it, bytes))
+                ids.into_iter().for_each(|id| self.router.record_working(id, bytes))
             }
             Body::Quiet { shards } => {
-                for (replica, at) in
-                    shards.into_iter().filter_map(|(shard, at)| Some((self.replica(shard)?, at)))
-                {
-                    replica.rest(from, at);
+                for (shard, end) in shards {
+                    self.replica(shard).inspect(|replica| replica.rest(from, end));
                 }
             }
-            Body::MapChanged {} => self.is_report_due.notify(|it| *it = true),
+            Body::MapChanged {} => self.map_has_changed.raise(),
         }
     }
 
     fn serve(self: &Arc<Self>, id: CallId, call: Call) {
         match call {
-            Call::Shard { shard, request } => {
-                let Some(replica) = self.replica(shard) else {
-                    return self.answer(id, Reply::NotLeader { hint: None });
-                };
-                let Some(leader) = replica.leader() else {
-                    return self.answer(id, Reply::NotLeader { hint: leader_of(replica.member()) });
-                };
-                replica.wake();
-                self.serve_in_task(id, (replica.volume, replica.member()), |cx| async move {
-                    leader.serve(&cx, request).await
-                });
-            }
-            Call::Home { request } => {
-                let home = self.router.home_member();
-                let Some(controller) = self.controller() else {
-                    return self.answer(id, Reply::NotLeader { hint: leader_of(home) });
-                };
-                self.serve_in_task(
-                    id,
-                    (HOME, home),
-                    |cx| async move { controller.serve(&cx, request).await },
-                );
-            }
+            Call::Shard { shard, request } => self.serve_for_shard(id, shard, request),
+            Call::Metadata { request } => self.serve_for_metadata(id, request),
             Call::IsRunning { owner } => {
-                let is_running = owner.process == self.router.process
-                    && lock(&self.transactions.open).contains_key(&owner.number);
-                self.answer(id, if is_running { Reply::Done {} } else { Reply::Refused {} });
+                let is_here = owner.process == self.router.process;
+                let is_running = is_here && lock(&self.transactions.open).contains_key(&owner.number);
+                self.answer(id, is_running.into_reply());
             }
-            Call::Waits {} => self.answer(id, Reply::Waits { edges: self.waits() }),
+            Call::Waits {} => self.answer(id, self.waits().into_reply()),
+            Call::Sessions {} => self.answer(id, self.sessions().into_reply()),
             Call::Oldest {} => {
                 let node = self.clone();
-                self.serve_in_task(id, (HOME, None), |cx| async move {
-                    Ok(Reply::Time { time: node.oldest(&cx).await? })
+                self.serve_in_task(id, METADATA, None, |cx| async move {
+                    Ok(node.oldest(&cx).await?.into_reply())
                 });
             }
         }
     }
 
-    fn serve_in_task<F>(
-        self: &Arc<Self>,
-        id: CallId,
-        (volume, member): (Volume, Option<Member>),
-        serve: impl FnOnce(Cx) -> F + Send + 'static,
-    ) where
-        F: Future<Output = Served> + Send + 'static,
-    {
-        if lock(&self.serving).insert(id, false).is_some() {
-            return;
+    fn serve_for_shard(self: &Arc<Self>, id: CallId, shard: u64, request: ShardRequest) {
+        let Some(replica) = self.replica(shard) else {
+            return self.answer(id, Reply::NotLeader { hint: None });
+        };
+        let Some(leader) = replica.leader() else {
+            return self.answer(id, Reply::NotLeader { hint: leader_of(replica.member()) });
+        };
+        replica.wake();
+        if !buggify!(self.router.hooks, "shards: a read gets a task")
+            && let Some(reply) = leader.try_serve(&request)
+        {
+            return self.answer(id, reply);
         }
-        let node = self.clone();
-        self.router.spawn(volume, |cx| async move {
-            let reply = serve(cx).await.unwrap_or_else(|stop| stop.into_reply(leader_of(member)));
-            node.answer(id, reply);
-            lock(&node.serving).remove(&id);
+        self.serve_in_task(id, replica.volume, replica.member(), |cx| async move {
+            leader.serve(&cx, request).await
         });
     }
 
-    fn answer(&self, (caller, id): CallId, reply: Reply) {
-        if let bytes @ BYTES_PER_TICK.. = reply.byte_count() {
-            self.router.send(caller, Body::Working { ids: vec![id], bytes });
+    fn serve_for_metadata(self: &Arc<Self>, id: CallId, request: MetadataRequest) {
+        let member = self.router.metadata_member();
+        let Some(controller) = self.controller() else {
+            return self.answer(id, Reply::NotLeader { hint: leader_of(member) });
+        };
+        let Some(wanted) = TimeCall::wanted_by(&request) else {
+            return self.serve_in_task(id, METADATA, member, |cx| async move {
+                controller.fence(controller.serve(&cx, request).await?)
+            });
+        };
+        if self.begin_serving(id) {
+            let node = self.clone();
+            let oracle = controller.clone();
+            let answer = Box::new(move |served: ShardResult<Reply>| {
+                node.end_serving(id, member, served.and_then(|reply| oracle.fence(reply)));
+            });
+            controller.queue_time_call(TimeCall { wanted, answer });
         }
-        self.router.send(caller, Body::Answer { id, reply });
+    }
+
+    fn serve_in_task<F: Future<Output = ShardResult<Reply>> + Send + 'static>(
+        self: &Arc<Self>,
+        id: CallId,
+        volume: Volume,
+        member: Option<Member>,
+        serve: impl FnOnce(Cx) -> F + Send + 'static,
+    ) {
+        if self.begin_serving(id) {
+            let node = self.clone();
+            self.router.spawn(volume, |cx| async move { node.end_serving(id, member, serve(cx).await) });
+        }
+    }
+
+    /// Returns `false` for the repetition of a call that is being served.
+    fn begin_serving(&self, id: CallId) -> bool {
+        lock(&self.serving).insert(id, false).is_none()
+    }
+
+    fn end_serving(&self, id: CallId, member: Option<Member>, served: ShardResult<Reply>) {
+        self.answer(id, served.unwrap_or_else(|stop| stop.into_reply(leader_of(member))));
+        lock(&self.serving).remove(&id);
+    }
+
+    fn answer(&self, CallId { caller, number }: CallId, reply: Reply) {
+        if let bytes @ BYTES_PER_TICK.. = reply.byte_count() {
+            self.router.send(caller, Body::Working { ids: vec![number], bytes });
+        }
+        self.router.send(caller, Body::Answer { id: number, reply });
     }
 
     /// Tells callers of the calls that have lasted for a tick.
     pub(super) fn send_working(&self) {
         let mut by_caller = BTreeMap::<NodeNumber, Vec<u64>>::new();
-        for ((caller, id), is_old) in lock(&self.serving).iter_mut() {
-            if std::mem::replace(is_old, true) {
-                by_caller.entry(*caller).or_default().push(*id);
+        for (id, has_seen_tick) in lock(&self.serving).iter_mut() {
+            if std::mem::replace(has_seen_tick, true) {
+                by_caller.entry(id.caller).or_default().push(id.number);
             }
         }
         by_caller
@@ -127,24 +152,22 @@ impl Node {
             .for_each(|(caller, ids)| self.router.send(caller, Body::Working { ids, bytes: 0 }));
     }
 
+    /// The earliest time that this node's transactions and its archive may need.
     async fn oldest(&self, cx: &Cx) -> Result<Timestamp> {
         let now = self.router.catch_up(cx).await?;
-        let in_home = self.router.home.as_ref().map_or(now, |it| it.oldest_snapshot());
+        let metadata = self.router.metadata.as_ref();
+        let oldest_snapshot = metadata.map_or(now, |metadata| metadata.oldest_snapshot());
         let lag_limit = Timestamp::from_micros(now.micros().saturating_sub(ARCHIVE_LAG_MICROS_MAX));
-        let archived = self
-            .router
-            .home
-            .as_ref()
-            .and_then(|it| it.shards_archived_through())
-            .filter(|it| *it > lag_limit);
+        let archived =
+            metadata.and_then(|metadata| metadata.shards_archived_through()).filter(|time| *time > lag_limit);
         Ok(lock(&self.transactions.open)
             .values()
-            .map(|it| it.start)
+            .map(|txn| txn.start)
             .chain(archived)
-            .fold(in_home, Timestamp::min))
+            .fold(oldest_snapshot, Timestamp::min))
     }
 }
 
 fn leader_of(member: Option<Member>) -> Option<NodeNumber> {
-    Some(member?.leader()?.0)
+    member?.leader().map(|(leader, _)| leader)
 }

@@ -1,21 +1,25 @@
-//! The life of one replica: its store is opened, runs until it halts or is told to stop, and is opened again after a failure of the disk.
+//! The life of one replica. Its store is opened, runs until it halts or is told to stop, and is opened again after
+//! a failure of the disk.
 //!
-//! An idle group sends no heartbeats. Its leader's node names it in one message for all such groups, and its followers do not tick while that comes.
+//! An idle group sends no heartbeats. Its leader's node names it in one message for all such groups, and its
+//! followers do not tick while that comes.
 
 use crate::host::{TICKS_PER_SECOND, Volume};
 use crate::leader::Leader;
 use crate::map::Shard;
-use crate::message::Body;
+use crate::message::{Body, LogEnd};
 use crate::router::Router;
 use crate::wait::{Monitor, unless};
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Duty, Error, probe};
-use orrery_store::{Cluster, ClusterStatus, Envelope, Member, NodeNumber, NodeOptions, Store, StoreOptions};
+use orrery_base::{Cx, Duty, Error, Result, SqlState, probe};
+use orrery_store::{
+    Cluster, ClusterStatus, Envelope, Member, MemberStatus, NodeNumber, NodeOptions, Store, StoreOptions,
+};
 use std::sync::Arc;
 
 /// A leader without work for so long becomes quiet.
 const IDLE_TICKS: u64 = 2 * TICKS_PER_SECOND;
-/// Between two heartbeats for quiet groups.
+/// The time between two heartbeats for quiet groups.
 pub(super) const QUIET_TICKS: u64 = 4;
 const REOPEN_MICROS: Micros = 500_000;
 
@@ -26,6 +30,16 @@ pub(super) struct LocalReplica {
     state: Monitor<State>,
 }
 
+/// Whether a replica is the first of its group.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Founding {
+    No,
+    /// It founds a new shard. It tries once, since a second group must not get the same id.
+    Empty,
+    /// It is the only replica of a shard that replaces a lost one, and keeps what its files have.
+    WithOwnRows,
+}
+
 #[derive(Default)]
 struct State {
     member: Option<Member>,
@@ -34,7 +48,9 @@ struct State {
     is_stopping: bool,
     has_stopped: bool,
     is_broken: bool,
-    /// On the leader.
+    /// The last attempt to open or to run the store has met a full disk.
+    has_met_full_disk: bool,
+    /// On the leader: for how long the group has had no work.
     idle_ticks: u64,
     /// On a follower: how many ticks it may still skip.
     rest_ticks: u64,
@@ -44,8 +60,9 @@ impl LocalReplica {
     pub fn start(
         router: &Arc<Router>,
         shard: &Shard,
-        (volume, options): (Volume, StoreOptions),
-        founds: bool,
+        volume: Volume,
+        options: StoreOptions,
+        founding: Founding,
     ) -> Arc<LocalReplica> {
         let replica = Arc::new(LocalReplica {
             router: router.clone(),
@@ -53,36 +70,46 @@ impl LocalReplica {
             volume,
             state: Monitor::default(),
         });
-        let (this, peers) = (replica.clone(), shard.nodes());
+        let this = replica.clone();
+        let peers = shard.nodes();
         router.spawn(volume, |cx| async move {
-            this.keep_open(&cx, &options, peers, founds).await;
-            this.state.notify(|it| it.has_stopped = true);
+            this.keep_open(&cx, &options, peers, founding).await;
+            this.state.notify(|state| state.has_stopped = true);
         });
         replica
     }
 
     pub fn stop(&self) {
-        self.state.notify(|it| it.is_stopping = true);
+        self.state.notify(|state| state.is_stopping = true);
     }
 
     pub fn has_stopped(&self) -> bool {
-        self.state.with(|it| it.has_stopped)
+        self.state.with(|state| state.has_stopped)
     }
 
     pub fn is_broken(&self) -> bool {
-        self.state.with(|it| it.is_broken)
+        self.state.with(|state| state.is_broken)
+    }
+
+    /// Whether the disk refuses the replica's writes.
+    pub fn is_stuck(&self) -> bool {
+        self.state.with(|state| state.has_met_full_disk)
+            || self.member().is_some_and(|member| member.status().is_stuck)
     }
 
     pub fn member(&self) -> Option<Member> {
-        self.state.with(|it| it.member.clone())
+        self.state.with(|state| state.member.clone())
     }
 
     pub fn leader(&self) -> Option<Arc<Leader>> {
-        self.state.with(|it| it.leader.clone())
+        self.state.with(|state| state.leader.clone())
     }
 
     pub fn wake(&self) {
-        self.state.with(|it| (it.idle_ticks, it.rest_ticks) = (0, 0));
+        self.state.with(|state| {
+            state.idle_ticks = 0;
+            state.rest_ticks = 0;
+        });
     }
 
     pub fn deliver(&self, envelope: Envelope) {
@@ -95,32 +122,36 @@ impl LocalReplica {
     }
 
     /// The leader's node says that the group is quiet.
-    pub fn rest(&self, leader: NodeNumber, (term, index): (u64, u64)) {
-        if self
-            .member()
-            .map(|it| it.status())
-            .is_some_and(|it| (it.leader, it.term, it.applied_index) == (Some(leader), term, index))
-        {
-            self.state.with(|it| it.rest_ticks = QUIET_TICKS + 2);
+    pub fn rest(&self, leader: NodeNumber, end: LogEnd) {
+        let agrees = |status: ClusterStatus| {
+            status.leader == Some(leader) && status.term == end.term && status.applied_index == end.index
+        };
+        if self.member().is_some_and(|member| agrees(member.status())) {
+            self.state.with(|state| state.rest_ticks = QUIET_TICKS + 2);
         }
     }
 
     /// Returns the group's status if it is quiet and this node leads it.
     pub fn tick(&self, now: Micros) -> Option<ClusterStatus> {
-        if self.state.with(|it| it.rest_ticks.checked_sub(1).map(|left| it.rest_ticks = left)).is_some() {
+        let rests =
+            |state: &mut State| state.rest_ticks.checked_sub(1).map(|left| state.rest_ticks = left).is_some();
+        if self.state.with(rests) {
             return None;
         }
         let member = self.member()?;
         let status = member.status();
-        let has_all = || {
-            status
-                .members
-                .iter()
-                .all(|it| it.is_voter && it.is_fit && it.progress.is_some_and(|it| it.0 == status.last_index))
+        // A replica whose move was called off would ask to join again each time that the leader removes it.
+        if !status.is_full_member() && self.is_leaving() {
+            return None;
+        }
+        let has_all = |member: &MemberStatus| {
+            member.is_voter
+                && member.is_fit
+                && member.progress.is_some_and(|(matched, _)| matched == status.last_index)
         };
-        let is_idle = self.leader().is_some_and(|it| !it.tick(self.volume, &status))
+        let is_idle = self.leader().is_some_and(|leader| !leader.tick(self.volume, &status))
             && !status.is_repairing
-            && has_all();
+            && status.members.iter().all(has_all);
         let is_quiet = self.state.with(|state| {
             state.is_broken |= status.role == "removed";
             state.idle_ticks = if is_idle { state.idle_ticks + 1 } else { 0 };
@@ -133,35 +164,33 @@ impl LocalReplica {
         is_quiet.then_some(status)
     }
 
+    fn is_leaving(&self) -> bool {
+        let map = self.router.map();
+        let own = map.shard(self.shard).and_then(|shard| shard.replica_on(self.router.config.number));
+        own.is_some_and(|replica| replica.is_leaving)
+    }
+
     async fn keep_open(
         self: &Arc<Self>,
         cx: &Cx,
         options: &StoreOptions,
         peers: Vec<NodeNumber>,
-        mut founds: bool,
+        mut founding: Founding,
     ) {
-        let config = &self.router.config;
-        while !self.state.with(|it| it.is_stopping) {
-            let node = NodeOptions {
-                number: config.number,
-                address: config.number.to_string(),
-                peers: peers.clone(),
-                is_first: std::mem::take(&mut founds),
-                group: Some(self.shard),
-                election_ticks: config.election_ticks,
-                is_archived: false,
-            };
-            // A shard keeps its own versions.
-            let options = StoreOptions {
-                seed: self.router.unique_number(),
-                cluster: Cluster::Node(node),
-                history_micros: 0,
-                ..options.clone()
-            };
-            let failure = match Store::open(cx, options).await {
+        // Such a replica may have forgotten a vote, so it must not return to its group.
+        if self.router.journal.has_lost_writes_of(self.volume) && founding != Founding::WithOwnRows {
+            return self.state.with(|state| state.is_broken = true);
+        }
+        while !self.state.with(|state| state.is_stopping) {
+            let opened = self.open(cx, options, &peers, founding).await;
+            if founding == Founding::Empty {
+                founding = Founding::No;
+            }
+            let failure = match opened {
                 Ok(store) => self.run(cx, store).await,
                 Err(error) => Some(error),
             };
+            self.router.journal.until_idle(self.volume).await;
             let Some(error) = failure else { return };
             self.router.host.warn(&format!(
                 "shard {} is closed: {} ({})",
@@ -169,24 +198,69 @@ impl LocalReplica {
                 error.message(),
                 error.code()
             ));
-            if error.duty() == Duty::Corrupt {
-                return self.state.with(|it| it.is_broken = true);
-            } else if self.router.sleep(cx, REOPEN_MICROS).await.is_err() {
+            self.state.with(|state| {
+                state.is_broken |= error.duty() == Duty::Corrupt;
+                state.has_met_full_disk = error.code() == SqlState::DISK_FULL;
+            });
+            if error.duty() == Duty::Corrupt || self.router.sleep(cx, REOPEN_MICROS).await.is_err() {
                 return;
             }
         }
     }
 
+    async fn open(
+        &self,
+        cx: &Cx,
+        options: &StoreOptions,
+        peers: &[NodeNumber],
+        founding: Founding,
+    ) -> Result<Arc<Store>> {
+        let config = &self.router.config;
+        // A shard keeps its own versions.
+        let options_as = |cluster| StoreOptions {
+            seed: self.router.unique_number(),
+            cluster,
+            history_micros: 0,
+            ..options.clone()
+        };
+        if founding == Founding::WithOwnRows {
+            let store = Store::open(cx, options_as(Cluster::None)).await?;
+            let is_of_lost_group = store.stored_group().is_some_and(|group| group != self.shard);
+            store.close(cx).await?;
+            drop(store);
+            if is_of_lost_group {
+                Store::open(cx, options_as(Cluster::Leave)).await?.close(cx).await?;
+            }
+        }
+        let node = NodeOptions {
+            number: config.number,
+            address: config.number.to_string(),
+            peers: peers.to_vec(),
+            is_first: founding != Founding::No,
+            group: Some(self.shard),
+            election_ticks: config.election_ticks,
+            is_archived: false,
+        };
+        Store::open(cx, options_as(Cluster::Node(node))).await
+    }
+
     /// Returns why the store has halted, unless it was told to stop.
     async fn run(self: &Arc<Self>, cx: &Cx, store: Arc<Store>) -> Option<Error> {
         let member = store.member()?;
-        self.state.with(|it| (it.member, it.halted) = (Some(member.clone()), None));
+        // Nobody reads a shard's followers, so they can learn of a commit with the next entries.
+        member.announce_commits_lazily();
+        self.state.with(|state| {
+            state.member = Some(member.clone());
+            state.halted = None;
+            state.has_met_full_disk = false;
+        });
         self.spawn_drivers(&store, member);
-        let failure =
-            self.state.until(|it| (it.is_stopping || it.halted.is_some()).then(|| it.halted.clone())).await;
+        let is_over =
+            |state: &mut State| (state.is_stopping || state.halted.is_some()).then(|| state.halted.clone());
+        let failure = self.state.until(is_over).await;
         // A store that does not close cleanly recovers from its log when it is opened again.
         drop(store.close(cx).await);
-        self.state.with(|it| it.member = None);
+        self.state.with(|state| state.member = None);
         // No task of this store may write to the files once they are opened again or removed.
         while Arc::strong_count(&store) > 1 && self.router.sleep(cx, Member::TICK_MICROS).await.is_ok() {}
         failure
@@ -197,17 +271,19 @@ impl LocalReplica {
             let this = self.clone();
             self.router.spawn(self.volume, |cx| async move {
                 let error = cx.run(task).await;
-                this.state.notify(|it| it.halted = Some(error));
+                this.state.notify(|state| state.halted = Some(error));
             });
         }
-        let own = store.clone();
-        // It records its failures among the store's jobs, and ends only when that closes.
-        self.router.spawn(self.volume, |cx| async move { drop(own.housekeeping(&cx).await) });
-        let (this, own, sender) = (self.clone(), store.clone(), member.clone());
-        self.router.spawn(self.volume, |cx| async move { this.lead(&cx, &own, &member).await });
-        let (router, shard) = (self.router.clone(), self.shard);
+        let store = store.clone();
+        // Housekeeping records its failures among the store's jobs, and ends only when that closes.
+        self.router.spawn(self.volume, |cx| async move { drop(store.housekeeping(&cx).await) });
+        let this = self.clone();
+        let leading = member.clone();
+        self.router.spawn(self.volume, |cx| async move { this.lead(&cx, &leading).await });
+        let router = self.router.clone();
+        let shard = self.shard;
         self.router.spawn(self.volume, |_| async move {
-            while let Ok(envelopes) = sender.outgoing().await {
+            while let Ok(envelopes) = member.outgoing().await {
                 envelopes
                     .into_iter()
                     .for_each(|envelope| router.send(envelope.recipient(), Body::Raft { shard, envelope }));
@@ -215,17 +291,17 @@ impl LocalReplica {
         });
     }
 
-    async fn lead(&self, cx: &Cx, store: &Arc<Store>, member: &Member) {
+    async fn lead(&self, cx: &Cx, member: &Member) {
         let mut last_term = 0;
         while member.leadership_changed(false).await.is_ok() {
-            match Leader::load(cx, self.router.clone(), self.shard, store.clone(), last_term).await {
+            match Leader::load(cx, self.router.clone(), self.shard, member.store().clone(), last_term).await {
                 Ok(leader) => {
                     last_term = leader.term;
-                    self.state.with(|it| it.leader = Some(leader.clone()));
+                    self.state.with(|state| state.leader = Some(leader.clone()));
                     unless(member.leadership_changed(true), leader.ended()).await;
                     leader.end();
-                    self.state.with(|it| it.leader = None);
-                    leader.ended().await;
+                    self.state.with(|state| state.leader = None);
+                    leader.drained().await;
                 }
                 Err(_) if self.router.sleep(cx, Member::TICK_MICROS).await.is_ok() => {}
                 Err(_) => return,

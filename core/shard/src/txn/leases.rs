@@ -1,22 +1,25 @@
-//! A follower's side of leases. Its transactions share a lease for each table lock, so most take their locks without a message. Such a lease
-//! soon takes no new users, and ends with its last one, so that a schema change gets its turn.
+//! A follower's side of leases.
 //!
-//! A transaction's own lease has its locks on rows of the home, and those for which it had to wait.
+//! The transactions of a follower share one lease for each table lock, so most take their locks without a message.
+//! Such a lease takes new users until the metadata leader recalls it, because somebody waits for the table. It ends
+//! with its last user. A transaction's own lease has its locks on rows of the metadata group, and the locks for
+//! which it had to wait.
 
 use crate::key::Owner;
-use crate::message::{HomeRequest, LeaseRequest, Reply, WaitEdge, wrong_reply};
+use crate::message::{LeaseAnswer, RenewLeases, RenewLongLeases, Renewed, TakeLease, WaitEdge, wrong_reply};
 use crate::router::Router;
 use crate::wait::{Monitor, unless};
+use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SqlState, Timestamp, injected_bug, probe};
 use orrery_store::Member;
-use orrery_store::sharded::HomeLock;
+use orrery_store::sharded::MetadataLock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// How long a shared lease takes new users,
-const SHARED_TICKS: u64 = 4;
-/// unless none has come for so long.
+/// A shared lease that nobody would recall takes new users only for so long.
+const SHORT_LEASE_TICKS: u64 = 4;
+/// A shared lease takes no more users when none has come for so long.
 const IDLE_TICKS: u64 = 1;
 const RETRY_MICROS_MAX: Micros = 32_000;
 
@@ -27,11 +30,11 @@ pub(crate) struct Leases {
 
 #[derive(Default)]
 struct State {
-    shared: BTreeMap<HomeLock, SharedLease>,
+    shared: BTreeMap<MetadataLock, SharedLease>,
     /// By the numbers of their transactions.
     users: BTreeMap<u64, User>,
     /// A commit with an unknown outcome may happen up to this time.
-    least: Timestamp,
+    last_commit_time: Timestamp,
     /// The leader should hear at once that a lease has ended.
     is_urgent: bool,
     /// The leader may have a lease of this node.
@@ -49,12 +52,22 @@ struct SharedLease {
 struct User {
     shared: Vec<u64>,
     own: Option<u64>,
-    locks: BTreeSet<HomeLock>,
-    /// Of all its leases.
+    locks: BTreeSet<MetadataLock>,
+    /// The epoch of all its leases.
     epoch: Option<u64>,
-    /// The number of its wait, and whom that is for.
-    wait: Option<(u64, Vec<Owner>)>,
+    wait: Option<LockWait>,
     is_victim: bool,
+}
+
+struct LockWait {
+    number: u64,
+    blockers: Vec<Owner>,
+}
+
+/// The outcome of a request for a lease.
+enum Asked {
+    Granted { epoch: u64 },
+    Blocked { by: Vec<Owner> },
 }
 
 impl User {
@@ -62,7 +75,7 @@ impl User {
         self.shared.iter().copied().chain(self.own)
     }
 
-    fn add(&mut self, lock: Option<HomeLock>, epoch: u64) -> Result<()> {
+    fn add(&mut self, lock: Option<MetadataLock>, epoch: u64) -> Result<()> {
         self.locks.extend(lock);
         if *self.epoch.get_or_insert(epoch) == epoch { Ok(()) } else { Err(leases_lost()) }
     }
@@ -73,88 +86,86 @@ impl Leases {
         Leases { router, state: Monitor::default() }
     }
 
-    pub fn has(&self, txn: u64, lock: HomeLock) -> bool {
-        self.state.with(|it| it.users.get(&txn).is_some_and(|it| it.locks.contains(&lock)))
+    pub fn has(&self, txn: u64, lock: MetadataLock) -> bool {
+        self.state.with(|state| state.users.get(&txn).is_some_and(|user| user.locks.contains(&lock)))
     }
 
     /// See [`orrery_store::Txn::lease_table`].
-    pub async fn share(&self, cx: &Cx, txn: u64, lock: HomeLock) -> Result<bool> {
+    pub async fn share(&self, cx: &Cx, txn: u64, lock: MetadataLock) -> Result<bool> {
         if self.has(txn, lock) {
             return Ok(true);
         }
         let now = self.router.ticks();
-        let (number, epoch) = self.state.with(|state| {
-            let (number, epoch) =
-                state.shared.get_mut(&lock).map_or((self.router.unique_number(), None), |lease| {
-                    lease.used_tick = now;
-                    (lease.number, Some(lease.epoch))
-                });
+        let (number, known_epoch) = self.state.with(|state| {
+            let known = state.shared.get_mut(&lock);
+            let number = known.as_ref().map_or_else(|| self.router.unique_number(), |lease| lease.number);
             state.users.entry(txn).or_default().shared.push(number);
+            let epoch = known.map(|lease| {
+                lease.used_tick = now;
+                lease.epoch
+            });
             (number, epoch)
         });
-        if let Some(epoch) = epoch {
-            return self.with_user(txn, |it| it.add(Some(lock), epoch))?.map(|()| true);
+        if let Some(epoch) = known_epoch {
+            return self.with_user(txn, |user| user.add(Some(lock), epoch))?.map(|()| true);
         }
-        let request = LeaseRequest {
-            lease: self.owner(number),
-            lock: Some(lock),
-            inherits: Vec::new(),
-            is_shared: true,
-        };
-        let Ok(epoch) = self.ask(cx, txn, request).await? else { return Ok(false) };
+        let request =
+            TakeLease { lease: self.owner(number), lock: Some(lock), inherits: Vec::new(), is_shared: true };
+        let Asked::Granted { epoch } = Box::pin(self.ask(cx, txn, request)).await? else { return Ok(false) };
         self.state.with(|state| {
-            state.shared.retain(|_, it| it.epoch == epoch);
-            // If its transaction has ended, so may the lease have.
+            state.shared.retain(|_, lease| lease.epoch == epoch);
+            // If the transaction has ended, the lease may have too.
             if state.users.contains_key(&txn) {
-                state.shared.insert(
-                    lock,
-                    SharedLease { number, epoch, first_tick: now, used_tick: self.router.ticks() },
-                );
+                let lease = SharedLease { number, epoch, first_tick: now, used_tick: self.router.ticks() };
+                state.shared.insert(lock, lease);
             }
         });
         Ok(true)
     }
 
     /// See [`orrery_store::sharded::ShardedTxn::lease`]. The leader keeps no queue for it, so it asks again.
-    pub async fn lock(&self, cx: &Cx, txn: u64, lock: HomeLock, timeout: Micros) -> Result<bool> {
-        let (wait, mut waited) = (self.router.unique_number(), 0);
+    pub async fn lock(&self, cx: &Cx, txn: u64, lock: MetadataLock, timeout: Micros) -> Result<bool> {
+        let number = self.router.unique_number();
+        let mut waited = 0;
         let is_held = loop {
-            let Err(blockers) = self.ask(cx, txn, self.own_request(txn, Some(lock))).await? else {
+            let Asked::Blocked { by } = self.ask(cx, txn, self.own_request(txn, Some(lock))).await? else {
                 break true;
             };
-            probe!(cx.hooks(), "shards: a follower waits for a lock of the home");
+            probe!(cx.hooks(), "shards: a follower waits for a lock of the metadata group");
             if waited >= timeout {
                 break false;
-            } else if self.with_user(txn, |it| it.is_victim)? {
+            } else if self.with_user(txn, |user| user.is_victim)? {
                 return Err(Error::new(SqlState::DEADLOCK_DETECTED, "deadlock detected"));
             }
-            self.with_user(txn, |it| it.wait = Some((wait, blockers)))?;
+            self.with_user(txn, |user| user.wait = Some(LockWait { number, blockers: by }))?;
             let pause = waited.clamp(500, RETRY_MICROS_MAX);
             self.router.sleep(cx, pause).await?;
             waited += pause;
         };
-        self.with_user(txn, |it| (it.wait, it.is_victim) = (None, false)).map(|()| is_held)
+        self.with_user(txn, |user| {
+            user.wait = None;
+            user.is_victim = false;
+            is_held
+        })
     }
 
     /// Puts all of a transaction's locks into its own lease, and returns that with its epoch.
     pub async fn gather(&self, cx: &Cx, txn: u64) -> Result<(Owner, u64)> {
         let request = self.own_request(txn, None);
-        let (lease, epoch) = (request.lease, self.ask(cx, txn, request).await?.map_err(|_| leases_lost())?);
-        self.with_user(txn, |it| it.shared.clear()).map(|()| (lease, epoch))
+        let lease = request.lease;
+        let Asked::Granted { epoch } = self.ask(cx, txn, request).await? else { return Err(leases_lost()) };
+        self.with_user(txn, |user| user.shared.clear()).map(|()| (lease, epoch))
     }
 
-    /// The latest time, after `least`, at which a transaction may commit. Errors: 40001.
-    pub async fn deadline(&self, cx: &Cx, txn: u64, least: Timestamp) -> Result<Timestamp> {
-        let Some(epoch) = self.with_user(txn, |it| it.epoch)? else { return Err(leases_lost()) };
-        let known = || {
-            orrery_base::task::lock(&self.router.lease_term)
-                .filter(|it| it.epoch == epoch)
-                .map(|it| it.deadline)
-        };
+    /// The latest time at which a transaction may commit, which should be after `after`. Errors: 40001.
+    pub async fn deadline(&self, cx: &Cx, txn: u64, after: Timestamp) -> Result<Timestamp> {
+        let epoch = self.with_user(txn, |user| user.epoch)?.ok_or_else(leases_lost)?;
+        let known =
+            || lock(&self.router.lease_term).filter(|term| term.epoch == epoch).map(|term| term.deadline);
         // The last answer may be an old one that came late.
         for _ in 0..2 {
-            if known() <= Some(least) {
-                self.router.closed_time(cx).await?;
+            if known() <= Some(after) {
+                Box::pin(self.router.closed_time(cx)).await?;
             }
         }
         known()
@@ -164,12 +175,12 @@ impl Leases {
 
     /// SHARD7
     pub fn record_unknown_commit(&self, deadline: Timestamp) {
-        self.state.with(|it| it.least = it.least.max(deadline));
+        self.state.with(|state| state.last_commit_time = state.last_commit_time.max(deadline));
     }
 
     pub fn release(&self, txn: u64) {
-        if self.state.with(|it| it.users.remove(&txn)).is_some_and(|it| it.own.is_some()) {
-            self.state.notify(|it| it.is_urgent = true);
+        if self.state.with(|state| state.users.remove(&txn)).is_some_and(|user| user.own.is_some()) {
+            self.state.notify(|state| state.is_urgent = true);
         }
     }
 
@@ -177,16 +188,17 @@ impl Leases {
     pub fn waits(&self) -> Vec<WaitEdge> {
         let mut edges = Vec::new();
         self.state.with(|state| {
-            for (txn, user) in state.users.iter().map(|it| (self.owner(*it.0), it.1)) {
-                edges.extend(user.leases().map(|it| WaitEdge {
-                    waiter: self.owner(it),
+            for (number, user) in &state.users {
+                let txn = self.owner(*number);
+                edges.extend(user.leases().map(|lease| WaitEdge {
+                    waiter: self.owner(lease),
                     request: None,
                     holder: txn,
                 }));
-                if let Some((wait, blockers)) = &user.wait {
+                if let Some(LockWait { number, blockers }) = &user.wait {
                     edges.extend(blockers.iter().map(|&holder| WaitEdge {
                         waiter: txn,
-                        request: Some(*wait),
+                        request: Some(*number),
                         holder,
                     }));
                 }
@@ -196,45 +208,65 @@ impl Leases {
     }
 
     pub fn break_wait(&self, edge: WaitEdge) {
-        if edge.waiter.process == self.router.process {
-            drop(self.with_user(edge.waiter.number, |it| {
-                it.is_victim |= it.wait.as_ref().map(|it| it.0) == edge.request
-            }));
+        self.state.with(|state| {
+            let is_here = edge.waiter.process == self.router.process;
+            if let Some(user) = state.users.get_mut(&edge.waiter.number).filter(|_| is_here) {
+                user.is_victim |= user.wait.as_ref().map(|wait| wait.number) == edge.request;
+            }
+        });
+    }
+
+    /// Tells the leader which leases are in use, at each tick while there are any. Errors: 57P03 when the node is
+    /// closed.
+    pub async fn keep_renewing(&self, cx: &Cx) -> Result<()> {
+        loop {
+            self.state.until(|state| (state.may_hold || self.router.is_closed()).then_some(())).await;
+            let is_urgent = self.state.until(|state| std::mem::take(&mut state.is_urgent).then_some(()));
+            unless(is_urgent, self.router.sleep(cx, Member::TICK_MICROS)).await.transpose()?;
+            let Ok(Some(Renewed { granted, recalled })) = self.renew(cx).await else {
+                // The leader may have changed. The next user of each lock asks again, and so finds that out.
+                self.state.with(|state| {
+                    state.may_hold = true;
+                    state.shared.clear();
+                });
+                continue;
+            };
+            self.router.metadata_member().inspect(|member| member.offer_time(granted.closed));
+            let epoch = granted.leases.map(|term| term.epoch);
+            self.state.with(|state| {
+                let count = state.shared.len();
+                state
+                    .shared
+                    .retain(|_, lease| !recalled.contains(&lease.number) && Some(lease.epoch) == epoch);
+                state.is_urgent |= state.shared.len() < count;
+            });
         }
     }
 
-    /// Tells the leader which leases are in use, at each tick while there are any. Errors: 57P03 when the node is closed.
-    pub async fn keep_renewing(&self, cx: &Cx) -> Result<()> {
-        loop {
-            self.state.until(|it| (it.may_hold || self.router.is_closed()).then_some(())).await;
-            let is_urgent = self.state.until(|it| std::mem::take(&mut it.is_urgent).then_some(()));
-            unless(is_urgent, self.router.sleep(cx, Member::TICK_MICROS)).await.transpose()?;
-            let now = self.router.ticks();
-            let request = self.state.with(|state| {
-                state
-                    .shared
-                    .retain(|_, it| now <= (it.first_tick + SHARED_TICKS).min(it.used_tick + IDLE_TICKS));
-                let live = BTreeSet::from_iter(
-                    state
-                        .shared
-                        .values()
-                        .map(|it| it.number)
-                        .chain(state.users.values().flat_map(User::leases)),
-                );
-                state.may_hold = !live.is_empty();
-                HomeRequest::RenewLeases {
-                    below: self.owner(self.router.unique_number()),
-                    live,
-                    least: state.least,
-                }
-            });
-            match self.router.try_home(cx, request).await {
-                Ok(Some(Reply::Closed { closed, .. })) => {
-                    drop(self.router.home_member().inspect(|it| it.offer_time(closed)))
-                }
-                _ => self.state.with(|it| (it.may_hold, it.shared) = (true, BTreeMap::new())),
+    async fn renew(&self, cx: &Cx) -> Result<Option<Renewed>> {
+        let now = self.router.ticks();
+        let can_be_recalled = self.router.members_are_upgraded();
+        let takes_users = |lock: &MetadataLock, lease: &mut SharedLease| {
+            // A snapshot keeps old versions alive, so that lease is replaced as long as it is used.
+            let is_long = can_be_recalled && *lock != MetadataLock::Snapshot {};
+            now <= lease.used_tick + IDLE_TICKS && (is_long || now <= lease.first_tick + SHORT_LEASE_TICKS)
+        };
+        let renewal = self.state.with(|state| {
+            state.shared.retain(takes_users);
+            let shared = state.shared.values().map(|lease| lease.number);
+            let live = BTreeSet::from_iter(shared.chain(state.users.values().flat_map(User::leases)));
+            state.may_hold = !live.is_empty();
+            RenewLeases {
+                below: self.owner(self.router.unique_number()),
+                live,
+                last_commit_time: state.last_commit_time,
             }
+        });
+        if can_be_recalled {
+            return self.router.try_metadata(cx, RenewLongLeases { renewal }).await;
         }
+        let granted = self.router.try_metadata(cx, renewal).await?;
+        Ok(granted.map(|granted| Renewed { granted, recalled: BTreeSet::new() }))
     }
 
     /// Wakes [`Leases::keep_renewing`] after the router was closed.
@@ -242,33 +274,35 @@ impl Leases {
         self.state.notify(|_| {});
     }
 
-    fn own_request(&self, txn: u64, lock: Option<HomeLock>) -> LeaseRequest {
+    fn own_request(&self, txn: u64, lock: Option<MetadataLock>) -> TakeLease {
         self.state.with(|state| {
             let user = state.users.entry(txn).or_default();
             let lease = self.owner(*user.own.get_or_insert(self.router.unique_number()));
-            // As a holder of the table's lock, it passes those who wait for that.
-            let inherits =
-                if matches!(lock, Some(HomeLock::Row { .. })) { Vec::new() } else { user.shared.clone() };
-            LeaseRequest { lease, lock, inherits, is_shared: false }
+            // As a holder of the table's lock, the lease passes those who wait for that.
+            let is_row = matches!(lock, Some(MetadataLock::Row { .. }));
+            TakeLease {
+                lease,
+                lock,
+                inherits: if is_row { Vec::new() } else { user.shared.clone() },
+                is_shared: false,
+            }
         })
     }
 
-    /// Returns the epoch, or who is in the way.
-    async fn ask(&self, cx: &Cx, txn: u64, request: LeaseRequest) -> Result<Result<u64, Vec<Owner>>> {
+    async fn ask(&self, cx: &Cx, txn: u64, request: TakeLease) -> Result<Asked> {
         let lock = request.lock;
-        self.state.notify(|it| it.may_hold = true);
-        match self.router.ask_home(cx, HomeRequest::Lease { request }).await? {
-            Reply::Closed { closed, leases: Some(term) } => {
-                self.router.home_member().ok_or_else(wrong_reply)?.follow_time(cx, closed).await?;
-                self.with_user(txn, |it| it.add(lock, term.epoch))?.map(|()| Ok(term.epoch))
-            }
-            Reply::Blocked { by } => Ok(Err(by)),
-            _ => Err(wrong_reply()),
-        }
+        self.state.notify(|state| state.may_hold = true);
+        let granted = match self.router.ask_metadata(cx, request).await? {
+            LeaseAnswer::Granted(granted) => granted,
+            LeaseAnswer::Blocked { by } => return Ok(Asked::Blocked { by }),
+        };
+        let epoch = granted.leases.ok_or_else(wrong_reply)?.epoch;
+        self.router.metadata_member().ok_or_else(wrong_reply)?.follow_time(cx, granted.closed).await?;
+        self.with_user(txn, |user| user.add(lock, epoch))?.map(|()| Asked::Granted { epoch })
     }
 
     fn with_user<T>(&self, txn: u64, look: impl FnOnce(&mut User) -> T) -> Result<T> {
-        self.state.with(|it| it.users.get_mut(&txn).map(look)).ok_or_else(leases_lost)
+        self.state.with(|state| state.users.get_mut(&txn).map(look)).ok_or_else(leases_lost)
     }
 
     fn owner(&self, number: u64) -> Owner {

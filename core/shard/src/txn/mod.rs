@@ -1,33 +1,36 @@
 //! The coordinator of a transaction. It runs on any node, buffers the writes, and remembers the locks.
 
+mod buffer;
+mod cache;
 mod commit;
 mod leases;
 mod moved;
 mod scan;
+mod send;
+mod staging;
 mod statements;
 mod versions;
 
 pub(crate) use leases::leases_lost;
 pub(crate) use moved::MovedState;
+pub use scan::ScanOptions;
 pub(crate) use statements::SqlTxn;
 
-use crate::host::HOME;
 use crate::key::{Grant, Item, Key, Owner, TxnId};
 use crate::leader::Leader;
-use crate::message::{Found, LockRequest, ReadTime, Reply, Request, wrong_reply};
-use crate::router::Router;
+use crate::message::{Found, Get, Lock, OwnWrites, ReadTime, Request, Unlock, wrong_reply};
+use crate::router::{PointRequest, Router};
+use buffer::{Buffer, KeyLock};
 use orrery_base::codec::Bytes;
 use orrery_base::kv::RowLock;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, SqlState, Timestamp, buggify};
+use staging::Staging;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-/// What a write or a lock takes in memory beside its bytes, here and in its shard.
-const OVERHEAD_BYTES: usize = 256;
-
-/// A value or its absence, with the time of its commit.
-type Committed = (Option<Bytes>, Timestamp);
+/// Writes are staged between two batches of rows, and one batch of a table with many indexes may take this much.
+const BATCH_HEADROOM_BYTES: usize = 64 << 20;
 
 /// Finds the leader of a shard, if it is on this node.
 type LocalLeaders = Box<dyn Fn(u64) -> Option<Arc<Leader>> + Send + Sync>;
@@ -53,7 +56,7 @@ impl Transactions {
 
     fn local_leader(&self, key: &Key) -> Option<Arc<Leader>> {
         let map = self.router.map();
-        (self.local_leaders)(map.shards.get(map.place_of(&key.position()))?.id)
+        (self.local_leaders)(map.shards.get(map.shard_index_of(key))?.id)
             .filter(|_| !buggify!(self.router.hooks, "shards: a request to this node is a message"))
     }
 
@@ -63,11 +66,42 @@ impl Transactions {
     }
 }
 
+/// A value or its absence, with the time of its commit.
+#[derive(Clone, Debug, Default)]
+pub struct Committed {
+    pub value: Option<Bytes>,
+    pub time: Timestamp,
+}
+
+impl From<Found> for Committed {
+    fn from(Found { value, time, .. }: Found) -> Committed {
+        Committed { value, time }
+    }
+}
+
+/// How row locks are asked for.
+#[derive(Clone, Copy, Debug)]
+pub struct LockOptions {
+    pub mode: RowLock,
+    /// A request that may not wait is refused if it would have to.
+    pub waits: bool,
+    pub snapshot: Timestamp,
+    pub mark: u32,
+}
+
+/// What the requests for several locks have in common.
+struct LockView {
+    waits: bool,
+    snapshot: Timestamp,
+    mark: u32,
+    own: Option<OwnWrites>,
+}
+
 /// See the module. Writes and locks carry a *mark*, to which they can be rolled back. Dropping it rolls back.
 pub struct Coordinator {
     router: Arc<Router>,
     all: Arc<Transactions>,
-    /// On this node. It is not that of its id if it has moved here.
+    /// The transaction's number on this node. It is not that of its id if it has moved here.
     number: u64,
     id: TxnId,
     state: Mutex<State>,
@@ -75,35 +109,24 @@ pub struct Coordinator {
 
 #[derive(Default)]
 struct State {
-    keys: BTreeMap<Key, Held>,
-    /// The keys of all writes, and of all locks, in the order of their marks.
-    written: Vec<(u32, Key)>,
-    locked: Vec<(u32, Key)>,
+    buffer: Buffer,
+    /// This is set from the first flush on.
+    staging: Option<Staging>,
     request_count: u64,
-    bytes: usize,
-    /// The latest time that it has read at.
+    /// The latest time that the transaction has read at.
     seen: Timestamp,
     has_ended: bool,
 }
 
-#[derive(Default)]
-struct Held {
-    writes: Vec<(u32, Option<Bytes>)>,
-    grants: Vec<Grant>,
-}
-
-impl Held {
-    fn write_before(&self, mark: u32) -> Option<&Option<Bytes>> {
-        self.writes.iter().rev().find(|it| it.0 < mark).map(|it| &it.1)
-    }
-}
-
 /// Withdraws the requests for locks that were not granted.
-struct Asking<'a>(&'a Coordinator, Vec<(Key, Grant)>);
+struct LockRequests<'a> {
+    txn: &'a Coordinator,
+    ungranted: Vec<KeyLock>,
+}
 
-impl Drop for Asking<'_> {
+impl Drop for LockRequests<'_> {
     fn drop(&mut self) {
-        self.0.release(std::mem::take(&mut self.1));
+        self.txn.release(std::mem::take(&mut self.ungranted));
     }
 }
 
@@ -124,90 +147,109 @@ impl Coordinator {
         })
     }
 
-    /// Its first snapshot.
+    /// The transaction's first snapshot.
     pub fn start(&self) -> Timestamp {
         self.id.start
     }
 
-    /// The committed value at a snapshot, or the newest, with the time of its commit. Errors: 57P03, 57014, 72000.
+    /// Reads the committed value at a snapshot, or the newest. Errors: 57P03, 57014, 72000.
     pub async fn read(&self, cx: &Cx, key: &Key, snapshot: Timestamp, is_current: bool) -> Result<Committed> {
         let at = ReadTime { snapshot, is_current };
         match self.try_read(key, at) {
             Some(found) => Ok(found),
-            None => self.read_all(cx, std::slice::from_ref(key), at).await?.pop().ok_or_else(wrong_reply),
+            None => {
+                self.read_all(cx, std::slice::from_ref(key), at, None).await?.pop().ok_or_else(wrong_reply)
+            }
         }
     }
 
     /// See [`Leader::try_get`].
     fn try_read(&self, key: &Key, at: ReadTime) -> Option<Committed> {
-        self.all.local_leader(key)?.try_get(key, at).inspect(|it| self.record_seen(it.1.max(at.snapshot)))
+        let found = self.all.local_leader(key)?.try_get(key, at)?;
+        self.record_seen(found.time.max(at.snapshot));
+        Some(found.into())
     }
 
-    async fn read_all(&self, cx: &Cx, keys: &[Key], at: ReadTime) -> Result<Vec<Committed>> {
-        let requests =
-            Vec::from_iter(keys.iter().map(|it| (it.position(), Request::Get { key: it.clone(), at })));
-        let take = |reply| {
-            let Reply::Value { found } = reply else { return Err(wrong_reply()) };
-            self.record_seen(found.time.max(at.snapshot));
-            Ok((found.value, found.time))
-        };
-        self.router.ask_all(cx, &requests).await?.into_iter().map(take).collect()
-    }
-
-    /// Takes a row lock, and reads the newest committed value. `None` if it may not wait and would have to. Errors: 40P01, 53200, those of a read.
-    pub async fn lock(
-        &self,
-        cx: &Cx,
-        key: &Key,
-        how: (RowLock, bool),
-        at: (Timestamp, u32),
-    ) -> Result<Option<Committed>> {
-        if self.try_lock(key, how.0, at).is_some()
-            && let found @ Some(_) = self.try_read(key, ReadTime { snapshot: at.0, is_current: true })
-        {
-            return Ok(found);
-        }
-        Ok(self.lock_all(cx, std::slice::from_ref(key), how, at).await?.pop().flatten())
-    }
-
-    /// See [`Leader::try_lock`].
-    fn try_lock(&self, key: &Key, mode: RowLock, (snapshot, mark): (Timestamp, u32)) -> Option<()> {
-        let (leader, grant) = (self.all.local_leader(key)?, self.new_grant(mode).ok()?);
-        self.record_seen(leader.try_lock(self.id, key, grant, snapshot)?);
-        lock(&self.state).add_lock(key.clone(), grant, mark);
-        Some(())
-    }
-
-    async fn lock_all(
+    async fn read_all(
         &self,
         cx: &Cx,
         keys: &[Key],
-        (mode, waits): (RowLock, bool),
-        (snapshot, mark): (Timestamp, u32),
-    ) -> Result<Vec<Option<Committed>>> {
-        let mut asking = Asking(
-            self,
-            keys.iter().map(|it| Ok((it.clone(), self.new_grant(mode)?))).collect::<Result<_>>()?,
-        );
-        let requests = Vec::from_iter(asking.1.iter().map(|(key, grant)| {
-            let lock =
-                LockRequest { txn: self.id, key: key.clone(), request: grant.request, mode, waits, snapshot };
-            (key.position(), Request::Lock { lock })
-        }));
-        let (replies, mut all) = (self.router.ask_all(cx, &requests).await?, Vec::new());
-        for ((key, grant), reply) in std::mem::take(&mut asking.1).into_iter().zip(replies) {
-            all.push(
-                if let Reply::Value { found: Found { value, time, grant: Some((token, clock)) } } = reply {
-                    self.record_seen(clock.max(time).max(snapshot));
-                    lock(&self.state).add_lock(key, Grant { token, ..grant }, mark);
-                    Some((value, time))
-                } else {
-                    asking.1.push((key, grant));
-                    None
-                },
-            );
+        at: ReadTime,
+        own: Option<OwnWrites>,
+    ) -> Result<Vec<Committed>> {
+        let request =
+            |key: &Key| PointRequest { key: key.clone(), request: Get { key: key.clone(), at }.encode() };
+        let mut values = Vec::new();
+        for found in self.router.ask_all(cx, own, &Vec::from_iter(keys.iter().map(request))).await? {
+            let found = found.ok_or_else(wrong_reply)?;
+            self.record_seen(found.time.max(at.snapshot));
+            values.push(found.into());
         }
-        Ok(all)
+        Ok(values)
+    }
+
+    /// Takes a row lock, and reads the newest committed value. Returns `None` if the request is refused.
+    /// Errors: 40P01, 53200, and those of a read.
+    pub async fn lock(&self, cx: &Cx, key: &Key, options: LockOptions) -> Result<Option<Committed>> {
+        if self.try_lock(key, options)
+            && let found @ Some(_) = self.try_read(key, ReadTime::current(options.snapshot))
+        {
+            return Ok(found);
+        }
+        let LockOptions { mode, waits, snapshot, mark } = options;
+        let view = LockView { waits, snapshot, mark, own: None };
+        Ok(self.lock_all(cx, &[(key.clone(), mode)], view).await?.pop().flatten())
+    }
+
+    /// See [`Leader::try_lock`].
+    fn try_lock(&self, key: &Key, options: LockOptions) -> bool {
+        let attempt = || {
+            let leader = self.all.local_leader(key)?;
+            let grant = self.new_grant(options.mode).ok()?;
+            self.record_seen(leader.try_lock(self.id, key, grant, options.snapshot)?);
+            lock(&self.state).buffer.add_lock(KeyLock { key: key.clone(), grant }, options.mark);
+            Some(())
+        };
+        attempt().is_some()
+    }
+
+    /// Locks each key in the mode beside it.
+    async fn lock_all(
+        &self,
+        cx: &Cx,
+        keys: &[(Key, RowLock)],
+        LockView { waits, snapshot, mark, own }: LockView,
+    ) -> Result<Vec<Option<Committed>>> {
+        let new_lock =
+            |(key, mode): &(Key, RowLock)| Ok(KeyLock { key: key.clone(), grant: self.new_grant(*mode)? });
+        let mut asked =
+            LockRequests { txn: self, ungranted: keys.iter().map(new_lock).collect::<Result<_>>()? };
+        let request = |KeyLock { key, grant }: &KeyLock| {
+            let lock = Lock {
+                txn: self.id,
+                key: key.clone(),
+                request: grant.request,
+                mode: grant.mode,
+                waits,
+                snapshot,
+            };
+            PointRequest { key: key.clone(), request: lock.encode() }
+        };
+        let answers =
+            self.router.ask_all(cx, own, &Vec::from_iter(asked.ungranted.iter().map(request))).await?;
+        let mut values = Vec::new();
+        for (mut wanted, answer) in std::mem::take(&mut asked.ungranted).into_iter().zip(answers) {
+            let Some(found @ Found { lock: Some(held), .. }) = answer else {
+                asked.ungranted.push(wanted);
+                values.push(None);
+                continue;
+            };
+            self.record_seen(held.clock.max(found.time).max(snapshot));
+            wanted.grant.token = held.token;
+            lock(&self.state).buffer.add_lock(wanted, mark);
+            values.push(Some(found.into()));
+        }
+        Ok(values)
     }
 
     fn new_grant(&self, mode: RowLock) -> Result<Grant> {
@@ -217,64 +259,50 @@ impl Coordinator {
         Ok(Grant { request: state.request_count, mode, token: 0 })
     }
 
-    /// Errors: 53200.
+    /// Errors: 53200 unless the caller has heeded [`Coordinator::needs_flush`].
     pub fn write(&self, key: Key, value: Option<&[u8]>, mark: u32) -> Result<()> {
         let mut state = lock(&self.state);
-        self.check_memory(&state).map(|()| state.add_write(key, value.map(|it| Bytes(it.into())), mark))
+        self.check_memory(&state)?;
+        state.buffer.add_write(key, value.map(Bytes::from), mark);
+        Ok(())
     }
 
-    pub fn undo_writes_from(&self, mark: u32) {
+    /// Returns whether staged writes were undone too.
+    pub fn undo_writes_from(&self, mark: u32) -> bool {
         let mut state = lock(&self.state);
-        while let Some((_, key)) = state.written.pop_if(|it| it.0 >= mark) {
-            let value = state.keys.get_mut(&key).and_then(|it| it.writes.pop()?.1);
-            state.forget(&key, value.as_ref());
-        }
+        state.buffer.undo_writes_from(mark);
+        state.staging.as_mut().is_some_and(|staging| staging.undo_writes_from(mark))
     }
 
+    /// A lock that was staged lasts until the transaction ends.
     pub fn unlock_from(&self, mark: u32) {
-        let (mut state, mut released) = (lock(&self.state), Vec::new());
-        while let Some((_, key)) = state.locked.pop_if(|it| it.0 >= mark) {
-            released
-                .extend(state.keys.get_mut(&key).and_then(|it| it.grants.pop()).map(|it| (key.clone(), it)));
-            state.forget(&key, None);
-        }
-        drop(state);
+        let released = lock(&self.state).buffer.take_locks_from(mark);
         self.release(released);
     }
 
     /// Rolls back what was not committed.
     fn end(&self) {
         self.unlock_from(0);
-        if !std::mem::replace(&mut *lock(&self.state), State { has_ended: true, ..State::default() })
-            .has_ended
-        {
+        let state = self.take_state();
+        if !state.has_ended {
+            state.staging.inspect(|staging| self.discard_staged_later(staging));
             self.all.forget(self.number);
         }
     }
 
-    /// In the background. If that fails, the shard finds out when the transaction has ended.
-    fn release(&self, mut locks: Vec<(Key, Grant)>) {
-        locks.retain(|(key, grant)| {
-            self.all.local_leader(key).and_then(|it| it.try_unlock(self.id, key, *grant)).is_none()
-        });
-        let items = Vec::from_iter(locks.into_iter().map(|(key, grant)| Item {
-            ordinal: 0,
-            key,
-            write: None,
-            grants: vec![grant],
-        }));
-        let txn = self.id;
-        self.send_later(items, move |items| Request::Unlock { txn, items });
+    fn take_state(&self) -> State {
+        std::mem::replace(&mut *lock(&self.state), State { has_ended: true, ..State::default() })
     }
 
-    fn send_later(&self, items: Vec<Item>, request: impl Fn(Vec<Item>) -> Request + Send + Sync + 'static) {
-        if !items.is_empty() {
-            let router = self.router.clone();
-            self.router.spawn(HOME, |cx| async move {
-                // A shard that misses this ends the transaction itself, once it finds it abandoned.
-                drop(commit::send_items(&router, &cx, items, &request).await)
-            });
-        }
+    /// Releases locks in the background. If that fails, the shard finds out when the transaction has ended.
+    fn release(&self, mut locks: Vec<KeyLock>) {
+        let txn = self.id;
+        locks.retain(|KeyLock { key, grant }| {
+            !self.all.local_leader(key).is_some_and(|leader| leader.try_unlock(txn, key, *grant))
+        });
+        let items =
+            locks.into_iter().map(|KeyLock { key, grant }| Item { grants: vec![grant], ..Item::naming(key) });
+        send::in_background(&self.router, items.collect(), move |items| Unlock { txn, items });
     }
 
     fn record_seen(&self, time: Timestamp) {
@@ -283,14 +311,19 @@ impl Coordinator {
     }
 
     fn check_memory(&self, state: &State) -> Result<()> {
-        if state.bytes <= self.router.config.txn_bytes_max {
+        let headroom_bytes = if self.router.members_are_upgraded() { BATCH_HEADROOM_BYTES } else { 0 };
+        if state.buffer.byte_count() <= self.router.config.txn_bytes_max + headroom_bytes {
             return Ok(());
         }
+        let hint = match self.router.members_are_upgraded() {
+            true => "Write fewer large rows in one statement, or raise the memory.",
+            false => "Upgrade all nodes of the cluster, or commit more often.",
+        };
         Err(Error::new(
             SqlState::OUT_OF_MEMORY,
             "the transaction's changes of sharded tables do not fit into memory",
         )
-        .with_hint("Commit more often, or load the table before it is sharded."))
+        .with_hint(hint))
     }
 }
 
@@ -298,40 +331,4 @@ impl Drop for Coordinator {
     fn drop(&mut self) {
         self.end();
     }
-}
-
-impl State {
-    fn add_lock(&mut self, key: Key, grant: Grant, mark: u32) {
-        self.bytes += held_bytes(&key, None);
-        self.keys.entry(key.clone()).or_default().grants.push(grant);
-        self.locked.push((mark, key));
-    }
-
-    fn add_write(&mut self, key: Key, value: Option<Bytes>, mark: u32) {
-        self.bytes += held_bytes(&key, value.as_ref());
-        self.keys.entry(key.clone()).or_default().writes.push((mark, value));
-        self.written.push((mark, key));
-    }
-
-    fn take_items(&mut self) -> Vec<Item> {
-        let item = |(ordinal, (key, mut held)): (u64, (Key, Held))| Item {
-            ordinal,
-            key,
-            write: held.writes.pop().map(|it| it.1),
-            grants: held.grants,
-        };
-        (0..).zip(std::mem::take(&mut self.keys)).map(item).collect()
-    }
-
-    /// After a write or a lock of the key was removed.
-    fn forget(&mut self, key: &Key, value: Option<&Bytes>) {
-        self.bytes -= held_bytes(key, value);
-        if self.keys.get(key).is_some_and(|it| it.writes.is_empty() && it.grants.is_empty()) {
-            self.keys.remove(key);
-        }
-    }
-}
-
-fn held_bytes(key: &Key, value: Option<&Bytes>) -> usize {
-    OVERHEAD_BYTES + key.bytes.0.len() + value.map_or(0, |it| it.0.len())
 }

@@ -1,97 +1,119 @@
-//! Scans in key order: shard after shard for a tree that is sharded by range, and merged from all for a hashed one. The transaction's own writes
-//! go over them.
+//! Scans in key order: shard after shard for a tree that is sharded by range, and merged from all shards for a
+//! hashed one. The writes in the coordinator's memory go over the rows.
 
 use super::Coordinator;
 use crate::key::Key;
-use crate::message::{ReadTime, Reply, Request, ScanOutput, ScanRequest};
+use crate::message::{self, AsOwner, ReadTime, ScanOutput, ScannedRow};
 use crate::router::Backoff;
 use crate::wait::join_all;
 use orrery_base::codec::Bytes;
 use orrery_base::kv::{Flow, KeyRange, RowRef, RowSink, SINK_ROW_COUNT_MAX, Scan};
 use orrery_base::sharding::ShardedTree;
 use orrery_base::task::lock;
-use orrery_base::{BoxFuture, Cx, Result, Timestamp, buggify};
+use orrery_base::{BoxFuture, Cx, Result, Timestamp, buggify, probe};
+use orrery_store::sharded::StatementView;
 use std::collections::VecDeque;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Rows of the first request to a shard, since many scans stop early. Each further one asks for more.
+/// The rows of the first request to a shard, since many scans stop early. Each further one asks for more.
 const FIRST_ROW_COUNT: usize = 64;
 const ROW_COUNT_MAX: usize = 8192;
 
+#[derive(Clone, Copy, Debug)]
+pub struct ScanOptions {
+    pub snapshot: Timestamp,
+    /// The scan has the own writes below this mark. Without one, it has all of them and the newest versions.
+    pub mark: Option<u32>,
+    pub reverse: bool,
+}
+
+impl ScanOptions {
+    pub(super) fn of_statement(view: &StatementView, reverse: bool) -> ScanOptions {
+        ScanOptions { snapshot: view.snapshot, mark: Some(view.statement_start), reverse }
+    }
+}
+
 struct ShardScan {
     txn: Arc<Coordinator>,
-    tree: u32,
+    /// The request for all rows that were not returned yet, while own writes are left among them.
+    unreturned: message::Scan,
     /// All shards are read at once.
     is_parallel: bool,
     needs_order: bool,
-    reverse: bool,
-    /// In the order of the scan.
+    /// The cursors are in the order of the scan.
     cursors: VecDeque<Cursor>,
-    /// Own writes below this mark count.
-    own_limit: u32,
-    /// Where own writes are still to be looked for.
-    own_range: KeyRange,
-    next_own: Option<(Bytes, Option<Bytes>)>,
+    mark_limit: u32,
+    /// The next own write in the coordinator's memory, and the number of flushes when it was found there.
+    next_own: Option<Row>,
+    flush_count: u32,
+}
+
+/// A row, or an own deletion.
+struct Row {
+    key: Bytes,
+    value: Option<Bytes>,
 }
 
 struct Cursor {
-    rows: VecDeque<(Bytes, Bytes)>,
-    /// For the rows after them.
-    rest: Option<ScanRequest>,
+    rows: VecDeque<ScannedRow>,
+    /// The request for the rows after those.
+    rest: Option<message::Scan>,
 }
 
 impl Coordinator {
-    /// A scan at a snapshot, with the own writes below a mark. Without a mark it has the newest versions and all own writes.
     pub fn scan(
         self: &Arc<Self>,
         tree: &ShardedTree,
         range: KeyRange,
-        reverse: bool,
-        at: (Timestamp, Option<u32>),
+        options: ScanOptions,
     ) -> Box<dyn Scan> {
-        self.scan_for(ScanOutput::Rows {}, tree, range, reverse, at)
+        self.scan_for(ScanOutput::Rows {}, tree, range, options)
     }
 
     pub(super) fn scan_for(
         self: &Arc<Self>,
-        mut output: ScanOutput,
+        output: ScanOutput,
         tree: &ShardedTree,
         range: KeyRange,
-        reverse: bool,
-        (snapshot, mark): (Timestamp, Option<u32>),
+        ScanOptions { snapshot, mark, reverse }: ScanOptions,
     ) -> Box<dyn Scan> {
+        let request = message::Scan {
+            tree: tree.number,
+            span: tree.scheme.span(&range),
+            range,
+            reverse,
+            at: ReadTime { snapshot, is_current: mark.is_none() },
+            row_count_max: FIRST_ROW_COUNT,
+            output,
+        };
         let mut scan = ShardScan {
             txn: self.clone(),
-            tree: tree.number,
+            unreturned: request,
             is_parallel: tree.scheme.is_hashed,
             needs_order: true,
-            reverse,
             cursors: VecDeque::new(),
-            own_limit: mark.unwrap_or(u32::MAX),
-            own_range: range.clone(),
+            mark_limit: mark.unwrap_or(u32::MAX),
             next_own: None,
+            flush_count: 0,
         };
-        scan.next_own = scan.take_own();
-        let mut row_count_max = FIRST_ROW_COUNT;
-        match &output {
-            ScanOutput::Pushed { pushdown } if pushdown.aggregates && scan.next_own.is_some() => {
-                output = ScanOutput::Rows {}
+        scan.find_own();
+        if let ScanOutput::Pushed { pushdown } = &scan.unreturned.output
+            && pushdown.aggregates
+        {
+            if scan.next_own.is_some() {
+                // An aggregate would contain the rows that own writes replace.
+                scan.unreturned.output = ScanOutput::Rows {};
+            } else if !pushdown.needs_order {
+                scan.is_parallel = true;
+                scan.needs_order = false;
+                scan.unreturned.row_count_max = ROW_COUNT_MAX;
             }
-            ScanOutput::Pushed { pushdown } if pushdown.aggregates && !pushdown.needs_order => {
-                (scan.is_parallel, scan.needs_order, row_count_max) = (true, false, ROW_COUNT_MAX);
-            }
-            _ => {}
         }
         if buggify!(self.router.hooks, "shards: a scan begins with one row") {
-            row_count_max = 1;
+            scan.unreturned.row_count_max = 1;
         }
-        let (span, at) = (tree.scheme.span(&range), ReadTime { snapshot, is_current: mark.is_none() });
-        let request = ScanRequest { tree: tree.number, span, range, reverse, at, row_count_max, output };
-        scan.cursors.push_back(Cursor {
-            rows: VecDeque::new(),
-            rest: Some(request).filter(|it| !it.span.is_empty()),
-        });
+        scan.open_cursors();
         Box::new(scan)
     }
 }
@@ -104,20 +126,20 @@ impl Scan for ShardScan {
                 if self.cursors.is_empty() && self.next_own.is_none() {
                     return Ok(false);
                 }
-                let taken = Vec::from_iter(
-                    std::iter::from_fn(|| self.take_row())
-                        .take(sink.wanted_rows().clamp(1, SINK_ROW_COUNT_MAX)),
-                );
+                let wanted_count = sink.wanted_rows().clamp(1, SINK_ROW_COUNT_MAX);
+                let taken = Vec::from_iter(std::iter::from_fn(|| self.take_row()).take(wanted_count));
+                if let Some(last) = taken.last().filter(|_| self.next_own.is_some()) {
+                    self.unreturned.pass(&last.key);
+                }
                 cx.charge(256 * taken.len()).await?;
-                let rows = taken.iter().filter_map(|(key, value)| {
-                    Some(RowRef { key_prefix: &[], key_suffix: &key.0, value: &value.as_ref()?.0 })
-                });
-                let rows = Vec::from_iter(rows);
+                let rows = Vec::from_iter(taken.iter().filter_map(|Row { key, value }| {
+                    Some(RowRef { key_prefix: &[], key_suffix: key, value: value.as_ref()? })
+                }));
                 let flow = match sink.wants_keys() {
                     _ if rows.is_empty() => Flow::More,
                     true => sink.rows(&rows)?,
                     false => {
-                        sink.values(&Vec::from_iter(rows.iter().map(|it| it.value)), Default::default())?
+                        sink.values(&Vec::from_iter(rows.iter().map(|row| row.value)), Default::default())?
                     }
                 };
                 if flow == Flow::Full {
@@ -129,6 +151,11 @@ impl Scan for ShardScan {
 }
 
 impl ShardScan {
+    fn open_cursors(&mut self) {
+        let rest = Some(self.unreturned.clone()).filter(|request| !request.span.is_empty());
+        self.cursors = [Cursor { rows: VecDeque::new(), rest }].into();
+    }
+
     /// How many cursors may have the next row.
     fn active_count(&self) -> usize {
         if self.is_parallel { self.cursors.len() } else { self.cursors.len().min(1) }
@@ -136,22 +163,25 @@ impl ShardScan {
 
     /// Fetches until each of those has a row.
     async fn fill(&mut self, cx: &Cx) -> Result<()> {
+        // A flush has moved own writes into the shards, and the pages that were fetched before lack them.
+        if self.next_own.is_some() && lock(&self.txn.state).flush_count() != self.flush_count {
+            probe!(cx.hooks(), "shards: a scan starts again after a flush");
+            self.find_own();
+            self.open_cursors();
+        }
         let mut backoff = Backoff::default();
         loop {
             self.cut_cursors();
-            let (count, txn) = (self.active_count(), &*self.txn);
-            let fetches = Vec::from_iter(
-                self.cursors
-                    .iter_mut()
-                    .take(count)
-                    .filter(|it| it.rows.is_empty())
-                    .map(|it| it.fetch(cx, txn)),
-            );
+            let active_count = self.active_count();
+            let mut fetches = Vec::new();
+            for cursor in self.cursors.iter_mut().take(active_count).filter(|cursor| cursor.rows.is_empty()) {
+                fetches.push(cursor.fetch(cx, &self.txn, self.mark_limit));
+            }
             if fetches.is_empty() {
                 return Ok(());
             }
             if join_all(fetches).await.into_iter().collect::<Result<Vec<bool>>>()?.contains(&false) {
-                backoff.pause(&txn.router, cx).await?;
+                backoff.pause(&self.txn.router, cx).await?;
             } else {
                 // A filter may leave no row of many pages.
                 backoff = Backoff::default();
@@ -168,81 +198,96 @@ impl ShardScan {
                 None if cursor.rows.is_empty() => {}
                 Some(request) if cursor.rows.is_empty() && !map.shards.is_empty() => {
                     let mut spans = map.cut(&request.span);
-                    if self.reverse {
+                    if request.reverse {
                         spans.reverse();
                     }
-                    let requests = spans.into_iter().map(|span| ScanRequest { span, ..request.clone() });
-                    self.cursors.extend(requests.map(|it| Cursor { rows: VecDeque::new(), rest: Some(it) }));
+                    let cursor = |span| Cursor {
+                        rows: VecDeque::new(),
+                        rest: Some(message::Scan { span, ..request.clone() }),
+                    };
+                    self.cursors.extend(spans.into_iter().map(cursor));
                 }
                 _ => self.cursors.push_back(cursor),
             }
         }
     }
 
-    /// The next row or own deletion; `None` at the end, or when a cursor must fetch first.
-    fn take_row(&mut self) -> Option<(Bytes, Option<Bytes>)> {
-        let (reverse, mut first) = (self.reverse, None::<(usize, &Bytes)>);
-        let precedes = |a: &Bytes, b: &Bytes| if reverse { a > b } else { a < b };
-        for (place, cursor) in self.cursors.iter().take(self.active_count()).enumerate() {
+    /// Returns `None` at the end, or when a cursor must fetch first.
+    fn take_row(&mut self) -> Option<Row> {
+        let reverse = self.unreturned.reverse;
+        let precedes = |left: &Bytes, right: &Bytes| if reverse { left > right } else { left < right };
+        let mut first = None::<(usize, &Bytes)>;
+        for (index, cursor) in self.cursors.iter().take(self.active_count()).enumerate() {
             if cursor.rows.is_empty() && !self.needs_order {
                 continue;
             }
-            let key = &cursor.rows.front()?.0;
-            if first.is_none_or(|it| precedes(key, it.1)) {
-                first = Some((place, key));
+            let key = &cursor.rows.front()?.key;
+            if first.is_none_or(|(_, first_key)| precedes(key, first_key)) {
+                first = Some((index, key));
             }
         }
-        if let Some((place, key)) = first {
+        if let Some((index, key)) = first {
             match &self.next_own {
-                Some(own) if precedes(&own.0, key) => {}
-                Some(own) if own.0 == *key => drop(self.cursors[place].rows.pop_front()),
-                _ => return self.cursors[place].rows.pop_front().map(|(key, value)| (key, Some(value))),
+                Some(own) if precedes(&own.key, key) => {}
+                Some(own) if own.key == *key => drop(self.cursors[index].rows.pop_front()),
+                _ => {
+                    let ScannedRow { key, value } = self.cursors[index].rows.pop_front()?;
+                    return Some(Row { key, value: Some(value) });
+                }
             }
         }
         let own = self.next_own.take()?;
-        self.next_own = self.take_own();
+        self.unreturned.pass(&own.key);
+        self.find_own();
         Some(own)
     }
 
-    fn take_own(&mut self) -> Option<(Bytes, Option<Bytes>)> {
-        let after = |key: &[u8]| Key::before(self.tree, &[key, &[0]].concat());
-        let start = match &self.own_range.start {
-            Bound::Included(key) => Key::before(self.tree, key),
+    /// Finds the first own write among the unreturned keys.
+    fn find_own(&mut self) {
+        let message::Scan { tree, range, reverse, .. } = &self.unreturned;
+        let after = |key: &[u8]| Key::before(*tree, &[key, &[0]].concat());
+        let start = match &range.start {
+            Bound::Included(key) => Key::before(*tree, key),
             Bound::Excluded(key) => after(key),
-            Bound::Unbounded => Key::before(self.tree, &[]),
+            Bound::Unbounded => Key::before(*tree, &[]),
         };
-        let end = match &self.own_range.end {
+        let end = match &range.end {
             Bound::Included(key) => after(key),
-            Bound::Excluded(key) => Key::before(self.tree, key),
-            Bound::Unbounded => Key::before(self.tree + 1, &[]),
+            Bound::Excluded(key) => Key::before(*tree, key),
+            Bound::Unbounded => Key::before(tree + 1, &[]),
         };
         let state = lock(&self.txn.state);
-        let keys = (start < end).then(|| state.keys.range(start..end))?;
-        let mut writes = keys
-            .filter_map(|(key, held)| Some((key.bytes.clone(), held.write_before(self.own_limit)?.clone())));
-        let found = if self.reverse { writes.next_back() } else { writes.next() }?;
-        pass(&mut self.own_range, &found.0, self.reverse);
-        Some(found)
+        self.flush_count = state.flush_count();
+        let keys = (start < end).then(|| state.buffer.range(start..end)).into_iter().flatten();
+        let mut writes = keys.filter_map(|(key, held)| {
+            Some(Row { key: key.bytes.clone(), value: held.write_before(self.mark_limit)?.clone() })
+        });
+        self.next_own = if *reverse { writes.next_back() } else { writes.next() };
     }
 }
 
 impl Cursor {
     /// Returns whether the shard has answered.
-    async fn fetch(&mut self, cx: &Cx, txn: &Coordinator) -> Result<bool> {
+    async fn fetch(&mut self, cx: &Cx, txn: &Coordinator, mark_limit: u32) -> Result<bool> {
         let Some(request) = &mut self.rest else { return Ok(true) };
-        let reply =
-            txn.router.try_at(cx, &request.span.start, Request::Scan { scan: request.clone() }).await?;
-        let Some(Reply::Rows { rows, resume, newest }) = reply else { return Ok(false) };
-        txn.record_seen(newest.max(request.at.snapshot));
-        (self.rows, request.row_count_max) = (rows.into(), ROW_COUNT_MAX.min(8 * request.row_count_max));
-        match resume {
-            Some(key) => pass(&mut request.range, &key, request.reverse),
+        let own = lock(&txn.state).own_writes(txn.id, mark_limit)?.filter(|_| mark_limit > 0);
+        let asked = AsOwner { own, read: request.clone() };
+        let Some(page) = txn.router.try_at(cx, &request.span.start, asked).await? else { return Ok(false) };
+        txn.record_seen(page.newest.max(request.at.snapshot));
+        self.rows = page.rows.into();
+        request.row_count_max = ROW_COUNT_MAX.min(8 * request.row_count_max);
+        match page.resume {
+            Some(key) => request.pass(&key),
             None => self.rest = None,
         }
         Ok(true)
     }
 }
 
-fn pass(range: &mut KeyRange, key: &Bytes, reverse: bool) {
-    *(if reverse { &mut range.end } else { &mut range.start }) = Bound::Excluded(key.0.to_vec());
+impl message::Scan {
+    /// Leaves only the keys that come after this one.
+    fn pass(&mut self, key: &[u8]) {
+        *(if self.reverse { &mut self.range.end } else { &mut self.range.start }) =
+            Bound::Excluded(key.to_vec());
+    }
 }

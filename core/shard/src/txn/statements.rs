@@ -1,53 +1,46 @@
-//! A [`Coordinator`] as a part of a transaction of the home, which SQL uses. Point reads there cannot wait, so they name what is missing, and
-//! find it in a cache when they ask again.
+//! A [`Coordinator`] as a part of a transaction of the metadata group, which SQL uses.
 
-use super::Coordinator;
-use super::commit::send_items;
+use super::cache::{Cache, Read, Validity};
+use super::scan::ScanOptions;
 use super::versions::ShardVersions;
-use crate::host::HOME;
+use super::{Committed, Coordinator, LockOptions, LockView, send};
+use crate::host::METADATA;
 use crate::key::{Item, Key};
-use crate::message::{HomeRequest, ReadTime, Reply, Request, ScanOutput, wrong_reply};
-use crate::wait::{Monitor, unless};
+use crate::message::{Import, NewTree, ReadTime, ScanOutput};
+use crate::router::Router;
+use crate::wait::unless;
 use orrery_base::codec::Bytes;
 use orrery_base::kv::{KeyRange, Lookup, Period, ReadMode, RowLock, Scan, Versions, Wait};
 use orrery_base::sharding::{Pushdown, Scheme, ShardedTree};
-use orrery_base::task::lock;
-use orrery_base::{BoxFuture, Cx, PagePtr, Result, Timestamp};
-use orrery_store::sharded::{HomeCommit, HomeLock, MovedTxn, ShardedTxn, StatementView, TreeAccess};
-use std::collections::BTreeMap;
+use orrery_base::task::{Task, lock};
+use orrery_base::{BoxFuture, Cx, PageNo, PagePtr, Result, Timestamp};
+use orrery_store::sharded::{
+    MetadataCommit, MetadataLock, MovedTxn, RowToLock, ShardedTxn, StatementView, TreeAccess,
+};
 use std::sync::{Arc, Mutex};
+use std::task::Poll;
 
-const CACHE_BYTES_MAX: usize = 16 << 20;
-/// Reads that were named and never loaded are forgotten beyond this number.
-const MISSING_COUNT_MAX: usize = 256;
-/// Requests for locks that are under way at once.
-const LOCK_WINDOW: usize = 512;
+/// So many requests for locks are under way at once.
+const LOCK_WINDOW: usize = 4096;
 
 pub(crate) struct SqlTxn {
     txn: Arc<Coordinator>,
     cache: Mutex<Cache>,
 }
 
-/// For whom a cached value is the right one.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Validity {
-    Snapshot(Timestamp),
-    /// The newest version, for the rest of this statement. Unless the key is locked, that ends with the next lock, which may have waited
-    /// for a writer of this key.
-    Current {
-        statement: u32,
-        lock_count: Option<u64>,
-    },
+/// A commit runs within its session's task. If that is dropped, the commit goes on as a task of its own.
+struct UnfinishedCommit {
+    router: Arc<Router>,
+    task: Option<Task<Result<Timestamp>>>,
 }
 
-#[derive(Default)]
-struct Cache {
-    values: BTreeMap<(Key, Validity), (Option<Bytes>, Timestamp)>,
-    bytes: usize,
-    missing: BTreeMap<u64, (Key, Validity, Timestamp)>,
-    missing_count: u64,
-    /// The keys that are read next.
-    ahead: Vec<Key>,
+impl Drop for UnfinishedCommit {
+    fn drop(&mut self) {
+        if let Some(task) = self.task.take() {
+            // Nobody is left to hear the outcome.
+            self.router.spawn(METADATA, |cx| async move { drop(cx.run(task).await) });
+        }
+    }
 }
 
 impl SqlTxn {
@@ -55,71 +48,84 @@ impl SqlTxn {
         SqlTxn { txn, cache: Mutex::default() }
     }
 
-    fn trim_cache(&self) {
-        let mut cache = lock(&self.cache);
-        if cache.bytes > CACHE_BYTES_MAX {
-            (cache.values, cache.bytes) = Default::default();
-        }
-    }
-
     /// A statement that meets a newer version starts again, and its next snapshot must have that version.
-    async fn keep(
-        &self,
-        cx: &Cx,
-        key: Key,
-        validity: Validity,
-        found: (Option<Bytes>, Timestamp),
-    ) -> Result<()> {
-        self.txn.reach(cx, found.1).await?;
-        let mut cache = lock(&self.cache);
-        cache.bytes += super::held_bytes(&key, found.0.as_ref());
-        cache.values.insert((key, validity), found);
+    async fn keep(&self, cx: &Cx, read: Read, found: Committed) -> Result<()> {
+        self.txn.reach(cx, found.time).await?;
+        lock(&self.cache).insert(read, found);
         Ok(())
     }
 
-    /// A read of the newest version must have the commits of all who held one of the transaction's locks, in a shard or in the home. Its time
-    /// also keeps those who have lost such a lock from committing (TIME3, SHARD7).
+    /// A read of the newest version must have the commits of all who held one of the transaction's locks, in a
+    /// shard or in the metadata group. Its time also keeps those who have lost such a lock from committing (TIME3,
+    /// SHARD7).
     fn current_time(&self) -> Timestamp {
         self.latest_seen().max(self.txn.published())
     }
 
-    fn read_time(&self, validity: Validity, snapshot: Timestamp) -> ReadTime {
-        let is_current = matches!(validity, Validity::Current { .. });
-        ReadTime { snapshot: if is_current { self.current_time() } else { snapshot }, is_current }
+    fn read_time(&self, validity: Validity) -> ReadTime {
+        match validity {
+            Validity::Snapshot { time, .. } => ReadTime::at(time),
+            Validity::Locked { .. } | Validity::Unlocked { .. } => ReadTime::current(self.current_time()),
+        }
     }
 
-    async fn fetch(&self, cx: &Cx, keys: Vec<Key>, validity: Validity, snapshot: Timestamp) -> Result<()> {
-        let at = self.read_time(validity, snapshot);
-        for (found, key) in self.txn.read_all(cx, &keys, at).await?.into_iter().zip(keys) {
-            self.keep(cx, key, validity, found).await?;
+    async fn fetch(&self, cx: &Cx, keys: Vec<Key>, validity: Validity) -> Result<()> {
+        let mark_limit = match validity {
+            Validity::Snapshot { statement, .. } => statement.unwrap_or(0),
+            Validity::Locked { .. } | Validity::Unlocked { .. } => u32::MAX,
+        };
+        let own = lock(&self.txn.state).own_writes(self.txn.id, mark_limit)?;
+        for (found, key) in
+            self.txn.read_all(cx, &keys, self.read_time(validity), own).await?.into_iter().zip(keys)
+        {
+            self.keep(cx, Read { key, validity }, found).await?;
         }
         Ok(())
     }
 
-    /// Returns whether it got all.
+    /// Takes a lock that the transaction has, or that a leader on this node grants at once.
+    fn try_lock_key(&self, key: &Key, mode: RowLock, view: StatementView) -> bool {
+        if lock(&self.txn.state).buffer.get(key).and_then(|held| held.strongest_lock()) >= Some(mode) {
+            return true;
+        }
+        let is_held = self
+            .txn
+            .try_lock(key, LockOptions { mode, waits: false, snapshot: view.snapshot, mark: view.mark });
+        if is_held {
+            // What was read under an earlier lock of this statement may have changed since that was released.
+            let validity = Validity::Locked { statement: view.statement_start };
+            lock(&self.cache).remove(&Read { key: key.clone(), validity });
+        }
+        is_held
+    }
+
+    /// Returns whether all locks were granted.
     async fn lock_keys(
         &self,
         cx: &Cx,
-        keys: &[Key],
-        how: (RowLock, bool),
+        keys: &[(Key, RowLock)],
+        waits: bool,
         view: StatementView,
     ) -> Result<bool> {
-        let locking = self.txn.lock_all(cx, keys, how, (view.snapshot, view.mark));
-        let all = match view.lock_timeout.filter(|_| how.1) {
+        let own = lock(&self.txn.state).own_writes(self.txn.id, u32::MAX)?;
+        let has_staged = own.is_some();
+        let locking =
+            self.txn.lock_all(cx, keys, LockView { waits, snapshot: view.snapshot, mark: view.mark, own });
+        let answers = match view.lock_timeout.filter(|_| waits) {
             Some(micros) => {
                 unless(self.txn.router.sleep(cx, micros), locking).await.unwrap_or(Ok(vec![None]))?
             }
             None => locking.await?,
         };
-        for (key, found) in keys.iter().zip(all) {
+        for ((key, _), found) in keys.iter().zip(answers) {
             let Some(found) = found else { return Ok(false) };
-            self.keep(
-                cx,
-                key.clone(),
-                Validity::Current { statement: view.statement_start, lock_count: None },
-                found,
-            )
-            .await?;
+            if found.time <= view.snapshot && !has_staged {
+                // The newest version is also that of the snapshot, and the lock has confirmed that time (SHARD2).
+                let validity = Validity::Snapshot { time: view.snapshot, statement: None };
+                lock(&self.cache).insert(Read { key: key.clone(), validity }, found.clone());
+            }
+            let validity = Validity::Locked { statement: view.statement_start };
+            self.keep(cx, Read { key: key.clone(), validity }, found).await?;
         }
         Ok(true)
     }
@@ -133,60 +139,62 @@ impl ShardedTxn for SqlTxn {
         mode: ReadMode,
         found: &mut dyn FnMut(&[u8]),
     ) -> Lookup {
-        let mut answer = |value: &Option<Bytes>, newer| {
-            value
-                .as_ref()
-                .inspect(|it| found(&it.0))
-                .map_or(Lookup::Absent { newer }, |_| Lookup::Found { newer })
-        };
-        let (key, state) = (Key::new(tree, key), lock(&self.txn.state));
-        let held = state.keys.get(&key);
-        let lock_count = held.is_none_or(|it| it.grants.is_empty()).then_some(state.request_count);
-        let (own_limit, validity) = match mode {
-            ReadMode::Snapshot => (view.statement_start, Validity::Snapshot(view.snapshot)),
-            ReadMode::Current => {
-                (u32::MAX, Validity::Current { statement: view.statement_start, lock_count })
+        let mut answer = |value: &Option<Bytes>, newer: bool| match value {
+            Some(value) => {
+                found(value);
+                Lookup::Found { newer }
             }
+            None => Lookup::Absent { newer },
         };
-        if let Some(own) = held.and_then(|it| it.write_before(own_limit)) {
+        let key = Key::new(tree, key);
+        let state = lock(&self.txn.state);
+        let held = state.buffer.get(&key);
+        let statement = view.statement_start;
+        let mark_limit = if mode == ReadMode::Snapshot { statement } else { u32::MAX };
+        if let Some(own) = held.and_then(|held| held.write_before(mark_limit)) {
             return answer(own, false);
         }
+        let has_staged = state.staging.is_some();
+        let validity = match mode {
+            ReadMode::Snapshot => {
+                Validity::Snapshot { time: view.snapshot, statement: has_staged.then_some(statement) }
+            }
+            ReadMode::Current if held.and_then(|held| held.strongest_lock()).is_some() => {
+                Validity::Locked { statement }
+            }
+            ReadMode::Current => Validity::Unlocked { statement, request_count: state.request_count },
+        };
         drop(state);
-        let (name, at) = ((key, validity), self.read_time(validity, view.snapshot));
-        if let Some((value, time)) =
-            self.txn.try_read(&name.0, at).filter(|it| it.1 <= view.snapshot || it.1 <= self.txn.published())
+        // A version that this node has not published yet takes a load, which waits for that.
+        let is_usable = |local: &Committed| local.time <= view.snapshot || local.time <= self.txn.published();
+        if !has_staged
+            && let Some(local) = self.txn.try_read(&key, self.read_time(validity)).filter(is_usable)
         {
-            return answer(&value, time > view.snapshot);
+            return answer(&local.value, local.time > view.snapshot);
         }
-        let cache = &mut *lock(&self.cache);
-        if let Some((value, time)) = cache.values.get(&name) {
-            return answer(value, *time > view.snapshot);
+        let read = Read { key, validity };
+        let mut cache = lock(&self.cache);
+        match cache.get(&read) {
+            Some(cached) => answer(&cached.value, cached.time > view.snapshot),
+            None => Lookup::Missing(PagePtr::of_remote_read(cache.name_missing(read))),
         }
-        if cache.missing.len() >= MISSING_COUNT_MAX {
-            cache.missing.pop_first();
-        }
-        cache.missing_count += 1;
-        cache.missing.insert(cache.missing_count, (name.0, validity, view.snapshot));
-        Lookup::Missing(PagePtr::of_remote_read(cache.missing_count))
     }
 
     fn prefetch(&self, access: &TreeAccess, keys: &[&[u8]]) {
-        lock(&self.cache).ahead = keys.iter().map(|it| Key::new(&access.tree, it)).collect();
+        lock(&self.cache).ahead = keys.iter().map(|key| Key::new(&access.tree, key)).collect();
     }
 
     fn load<'a>(&'a self, cx: &'a Cx, missing: PagePtr) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            self.trim_cache();
-            let Some((key, validity, snapshot)) = lock(&self.cache).missing.remove(&missing.page_no.0) else {
-                return Ok(());
+            let PageNo(number) = missing.page_no;
+            let (keys, validity) = {
+                let mut cache = lock(&self.cache);
+                cache.trim();
+                let Some(Read { key, validity }) = cache.take_missing(number) else { return Ok(()) };
+                let is_announced = !matches!(validity, Validity::Locked { .. }) && cache.ahead.contains(&key);
+                (if is_announced { std::mem::take(&mut cache.ahead) } else { vec![key] }, validity)
             };
-            let ahead = std::mem::take(&mut lock(&self.cache).ahead);
-            let keys = if matches!(validity, Validity::Snapshot(_)) && ahead.contains(&key) {
-                ahead
-            } else {
-                vec![key]
-            };
-            self.fetch(cx, keys, validity, snapshot).await
+            self.fetch(cx, keys, validity).await
         })
     }
 
@@ -197,23 +205,22 @@ impl ShardedTxn for SqlTxn {
         mode: ReadMode,
         reverse: bool,
     ) -> Box<dyn Scan> {
-        let at = if mode == ReadMode::Snapshot {
-            (view.snapshot, Some(view.statement_start))
-        } else {
-            (self.current_time(), None)
+        let options = match mode {
+            ReadMode::Snapshot => ScanOptions::of_statement(view, reverse),
+            ReadMode::Current => ScanOptions { snapshot: self.current_time(), mark: None, reverse },
         };
-        self.txn.scan(tree, range, reverse, at)
+        self.txn.scan(tree, range, options)
     }
 
     fn scan_with(
         &self,
-        TreeAccess { tree, view }: &TreeAccess,
+        access: &TreeAccess,
         range: KeyRange,
         reverse: bool,
         pushdown: &Pushdown,
     ) -> Box<dyn Scan> {
         let output = ScanOutput::Pushed { pushdown: pushdown.clone() };
-        self.txn.scan_for(output, tree, range, reverse, (view.snapshot, Some(view.statement_start)))
+        self.txn.scan_for(output, &access.tree, range, ScanOptions::of_statement(&access.view, reverse))
     }
 
     fn versions(
@@ -223,14 +230,11 @@ impl ShardedTxn for SqlTxn {
         Period { from, to }: Period,
         is_exact: bool,
     ) -> Box<dyn Versions> {
-        let output = ScanOutput::Versions { from, to, is_exact };
-        Box::new(ShardVersions(self.txn.scan_for(
-            output,
-            &access.tree,
-            range,
-            false,
-            (access.view.snapshot, Some(0)),
-        )))
+        // The transaction's own writes are no versions yet.
+        let options = ScanOptions { snapshot: access.view.snapshot, mark: Some(0), reverse: false };
+        let scan =
+            self.txn.scan_for(ScanOutput::Versions { from, to, is_exact }, &access.tree, range, options);
+        Box::new(ShardVersions { scan })
     }
 
     fn write(&self, access: &TreeAccess, key: &[u8], value: Option<&[u8]>) -> Result<()> {
@@ -238,42 +242,53 @@ impl ShardedTxn for SqlTxn {
     }
 
     fn has_deleted(&self, access: &TreeAccess, key: &[u8]) -> bool {
-        lock(&self.txn.state).keys.get(&Key::new(&access.tree, key)).and_then(|it| it.write_before(u32::MAX))
-            == Some(&None)
+        let key = Key::new(&access.tree, key);
+        let state = lock(&self.txn.state);
+        if let Some(own) = state.buffer.get(&key).and_then(|held| held.write_before(u32::MAX)) {
+            return own.is_none();
+        }
+        // The caller has just locked a row of its snapshot. Another's deletion of that would have a commit time.
+        let read = Read { key, validity: Validity::Locked { statement: access.view.statement_start } };
+        let is_own_deletion = |found: &Committed| found.value.is_none() && found.time == Timestamp::ZERO;
+        let has_staged = state.staging.is_some();
+        drop(state);
+        has_staged && lock(&self.cache).get(&read).is_some_and(is_own_deletion)
     }
 
-    fn try_lock(&self, TreeAccess { tree, view }: &TreeAccess, key: &[u8], mode: RowLock) -> bool {
-        let key = Key::new(tree, key);
-        if lock(&self.txn.state).keys.get(&key).is_some_and(|it| it.grants.iter().any(|it| it.mode >= mode)) {
-            return true;
-        }
-        // What was read under an earlier lock of this statement may have changed since that was released.
-        let name = (key, Validity::Current { statement: view.statement_start, lock_count: None });
-        self.txn
-            .try_lock(&name.0, mode, (view.snapshot, view.mark))
-            .inspect(|()| drop(lock(&self.cache).values.remove(&name)))
-            .is_some()
+    fn try_lock(&self, access: &TreeAccess, key: &[u8], mode: RowLock) -> bool {
+        self.try_lock_key(&Key::new(&access.tree, key), mode, access.view)
     }
 
     fn lock<'a>(
         &'a self,
         cx: &'a Cx,
-        access: TreeAccess,
-        mut keys: Vec<Vec<u8>>,
-        mode: RowLock,
+        view: StatementView,
+        rows: Vec<RowToLock>,
         wait: Wait,
     ) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
-            self.trim_cache();
-            keys.retain(|it| !self.try_lock(&access, it, mode));
-            for keys in keys.chunks(LOCK_WINDOW) {
-                let keys = Vec::from_iter(keys.iter().map(|it| Key::new(&access.tree, it)));
-                if !self.lock_keys(cx, &keys, (mode, wait == Wait::Block), access.view).await? {
+            lock(&self.cache).trim();
+            let mut keys =
+                Vec::from_iter(rows.into_iter().map(|row| (Key::new(&row.tree, &row.key), row.mode)));
+            keys.retain(|(key, mode)| !self.try_lock_key(key, *mode, view));
+            for window in keys.chunks(LOCK_WINDOW) {
+                if !self.lock_keys(cx, window, wait == Wait::Block, view).await? {
                     return Ok(false);
                 }
             }
             Ok(true)
         })
+    }
+
+    fn needs_flush(&self) -> bool {
+        self.txn.needs_flush()
+    }
+
+    fn flush<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+        let state = lock(&self.txn.state);
+        // The buffer has hidden these values so far.
+        lock(&self.cache).retain(|key| !state.buffer.has_write_of(key));
+        Box::pin(self.txn.flush(cx))
     }
 
     fn latest_seen(&self) -> Timestamp {
@@ -284,30 +299,25 @@ impl ShardedTxn for SqlTxn {
         Box::pin(self.txn.refresh(cx, self.latest_seen()))
     }
 
-    fn has_leased(&self, lock: HomeLock) -> bool {
+    fn has_leased(&self, lock: MetadataLock) -> bool {
         self.txn.all.leases.has(self.txn.number, lock)
     }
 
-    fn share_lease<'a>(&'a self, cx: &'a Cx, lock: HomeLock) -> BoxFuture<'a, Result<bool>> {
+    fn share_lease<'a>(&'a self, cx: &'a Cx, lock: MetadataLock) -> BoxFuture<'a, Result<bool>> {
         Box::pin(self.txn.all.leases.share(cx, self.txn.number, lock))
     }
 
-    fn lease<'a>(&'a self, cx: &'a Cx, lock: HomeLock, timeout: u64) -> BoxFuture<'a, Result<bool>> {
+    fn lease<'a>(&'a self, cx: &'a Cx, lock: MetadataLock, timeout: u64) -> BoxFuture<'a, Result<bool>> {
         Box::pin(self.txn.all.leases.lock(cx, self.txn.number, lock, timeout))
     }
 
-    fn move_to_leader<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<MovedTxn>> {
-        Box::pin(self.txn.move_to_leader(cx))
+    fn move_to_leader<'a>(&'a self, cx: &'a Cx, mark: u32) -> BoxFuture<'a, Result<MovedTxn>> {
+        Box::pin(self.txn.move_to_leader(cx, mark))
     }
 
     fn new_tree<'a>(&'a self, cx: &'a Cx, scheme: Scheme) -> BoxFuture<'a, Result<ShardedTree>> {
         Box::pin(async move {
-            let reply = self.txn.router.ask_home(cx, HomeRequest::NewTree {}).await?;
-            if let Reply::Tree { number } = reply {
-                Ok(ShardedTree { number, scheme })
-            } else {
-                Err(wrong_reply())
-            }
+            Ok(ShardedTree { number: self.txn.router.ask_metadata(cx, NewTree).await?.number, scheme })
         })
     }
 
@@ -318,47 +328,58 @@ impl ShardedTxn for SqlTxn {
         rows: Vec<(Vec<u8>, Option<Vec<u8>>)>,
         time: Timestamp,
     ) -> BoxFuture<'a, Result<()>> {
-        let (router, txn) = (&self.txn.router, self.txn.id);
+        let router = &self.txn.router;
         let items = Vec::from_iter(rows.into_iter().map(|(key, value)| Item {
             ordinal: router.unique_number(),
-            key: Key::new(tree, &key),
-            write: Some(value.map(|it| Bytes(it.into()))),
-            grants: Vec::new(),
+            write: Some(value.map(Bytes::from)),
+            ..Item::naming(Key::new(tree, &key))
         }));
         Box::pin(async move {
-            let logged_at =
-                send_items(router, cx, items, &|items| Request::Import { txn, items, time }).await?;
+            let answers =
+                send::all(router, cx, items, |items| Import { txn: self.txn.id, items, time }).await?;
             // An archive that has the transaction's commit must have these rows.
-            self.txn.reach(cx, logged_at).await
+            self.txn.reach(cx, answers.iter().map(|logged| logged.answer).max().unwrap_or_default()).await
         })
     }
 
     fn undo_writes_from(&self, mark: u32) {
-        self.txn.undo_writes_from(mark);
+        if self.txn.undo_writes_from(mark) {
+            lock(&self.cache).retain(|_| false);
+        }
     }
 
     fn unlock_from(&self, mark: u32) {
         self.txn.unlock_from(mark);
     }
 
-    fn takes_part(&self, home_writes: bool) -> bool {
+    fn takes_part(&self, has_metadata_writes: bool) -> bool {
         let state = lock(&self.txn.state);
-        !state.written.is_empty() || home_writes && !state.locked.is_empty()
+        let has_writes = state.buffer.has_writes()
+            || state.staging.as_ref().is_some_and(|staging| staging.may_have_writes());
+        has_writes || has_metadata_writes && (state.buffer.has_locks() || state.staging.is_some())
     }
 
-    fn commit(self: Arc<Self>, home: HomeCommit) -> BoxFuture<'static, Result<Timestamp>> {
-        let (outcome, txn) = (Arc::new(Monitor::new(None)), self.txn.clone());
-        let awaited = outcome.clone();
-        self.txn.router.spawn(HOME, |cx| async move {
-            let committed = txn.commit_with(&cx, Some(&home)).await;
-            if let Ok(time) = committed {
-                // If this fails, the leader has changed or has ended this node's leases, and has passed the time by that.
-                drop(txn.reach(&cx, time).await);
-            }
-            drop(home);
-            outcome.notify(|it| *it = Some(committed));
+    fn commit<'a>(&self, cx: &'a Cx, metadata: MetadataCommit) -> BoxFuture<'a, Result<Timestamp>> {
+        let txn = self.txn.clone();
+        let router = txn.router.clone();
+        // A task of its own is not cancelled with the statement.
+        let task = Task::new(router.hooks.clone(), |cx| async move {
+            let time = txn.commit_with(&cx, Some(&metadata)).await?;
+            // If this fails, the leader has changed or has ended this node's leases, and has passed the time by that.
+            drop(txn.reach(&cx, time).await);
+            drop(metadata);
+            Ok(time)
         });
-        Box::pin(async move { awaited.until(Option::take).await })
+        let mut commit = UnfinishedCommit { router, task: Some(task) };
+        Box::pin(std::future::poll_fn(move |context| {
+            // Naming the whole value moves it into the closure, with its destructor.
+            let commit = &mut commit;
+            let task = &mut commit.task;
+            let outcome =
+                std::task::ready!(cx.poll_task(task.as_mut().expect("it has not ended"), context.waker()));
+            *task = None;
+            Poll::Ready(outcome)
+        }))
     }
 
     fn end(&self) {

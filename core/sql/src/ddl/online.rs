@@ -17,6 +17,9 @@ use super::locks::SchemaLocks;
 use super::virtual_columns::with_index_columns;
 use super::{NewIndex, STATE_KEY};
 
+/// The changed rows of a catch-up are read in groups of so many.
+const READ_AHEAD_COUNT: usize = 256;
+
 const UNFINISHED: u8 = 1;
 /// With a table's id, a key that is only locked: shared while entries are written, exclusively by [`discard_builds`].
 const BUILD_LOCK: u8 = u8::MAX;
@@ -98,12 +101,14 @@ impl IndexBuild {
         adds: bool,
     ) -> Result<()> {
         if let Some(keys) = step.keys {
-            for key in keys {
-                if let Some(row) =
-                    kv::value_of(step.cx, source, self.table.tree, key, ReadMode::Snapshot).await?
-                {
-                    self.apply(step, &[(key.clone(), row)], other, adds).await?;
+            for keys in keys.chunks(READ_AHEAD_COUNT) {
+                self.read_ahead(source, keys.iter());
+                let mut rows = Vec::new();
+                for key in keys {
+                    let row = kv::value_of(step.cx, source, self.table.tree, key, ReadMode::Snapshot).await?;
+                    rows.extend(row.map(|row| (key.clone(), row)));
                 }
+                self.apply(step, &rows, other, adds).await?;
             }
             return Ok(());
         }
@@ -143,6 +148,7 @@ impl IndexBuild {
     ) -> Result<()> {
         let (CatchUp { cx, writer, .. }, tree, governor) = (*step, self.index.tree, &step.context.governor);
         let at = self.access(step);
+        other.inspect(|other| self.read_ahead(*other, rows.iter().map(|(key, _)| key)));
         for ((key, bytes), row) in rows.iter().zip(self.decode(rows.iter().map(|it| &it.1), governor)?) {
             cx.charge(bytes.len() + 128).await?;
             at.spill().await?;
@@ -167,6 +173,13 @@ impl IndexBuild {
             }
         }
         Ok(())
+    }
+
+    /// Has the rows of a sharded table come with one round trip.
+    fn read_ahead<'k>(&self, txn: &dyn Transaction, keys: impl Iterator<Item = &'k Vec<u8>>) {
+        if txn.sharding().is_some_and(|sharding| sharding.sharded_tree(self.table.tree).is_some()) {
+            txn.prefetch_keys(self.table.tree, &Vec::from_iter(keys.map(Vec::as_slice)));
+        }
     }
 
     fn decode<'r>(

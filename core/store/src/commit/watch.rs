@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, Weak};
 
-use orrery_base::{Timestamp, TreeId};
+use orrery_base::{Cx, Result, SqlState, Timestamp, TreeId};
 
 use crate::mem::sealed::SealedWrites;
 use crate::store::Store;
@@ -22,6 +22,8 @@ struct KeyLog {
     byte_count: usize,
     /// The last commit whose keys were too many to keep.
     overflowed_at: Option<Timestamp>,
+    /// For a sharded tree: all commits up to this time are recorded, or were taken. See [`KeyWatch::follow_shards`].
+    followed_through: Option<Timestamp>,
 }
 
 /// The watches of a store.
@@ -54,6 +56,50 @@ impl KeyWatches {
 }
 
 impl KeyWatch {
+    /// Records the commits in shards up to a published time, from their undo logs. The first call records
+    /// nothing, and the caller must keep a snapshot from that of the last call on. Errors: 57P03, 57014.
+    pub async fn follow_shards(&self, cx: &Cx, store: &Store, through: Timestamp) -> Result<()> {
+        let Some(sharded) = store.sharded_tree(self.tree) else { return Ok(()) };
+        let followed_through = lock(&self.log).followed_through;
+        let Some(after) = followed_through else {
+            *lock(&self.log) = KeyLog { followed_through: Some(through), ..KeyLog::default() };
+            return Ok(());
+        };
+        if through <= after {
+            return Ok(());
+        }
+        let mut changes = store.shards()?.export(Some(after), through);
+        let mut keys = Vec::new();
+        let mut byte_count = lock(&self.log).byte_count;
+        let is_complete = loop {
+            match changes.next(cx).await {
+                Ok(None) => break true,
+                Ok(Some(rows)) => {
+                    for row in rows.into_iter().filter(|row| row.tree == sharded.number) {
+                        byte_count += held_bytes(&row.key);
+                        keys.push((row.time, row.key.to_vec()));
+                    }
+                }
+                // An erasure has ended the shards' history.
+                Err(error) if error.code() == SqlState::SNAPSHOT_TOO_OLD => break false,
+                Err(error) => return Err(error),
+            }
+            if byte_count > self.bytes_max {
+                break false;
+            }
+        };
+        let mut log = lock(&self.log);
+        if is_complete {
+            keys.sort_by_key(|(time, _)| *time);
+            log.keys.append(&mut keys);
+            log.byte_count = byte_count;
+        } else {
+            *log = KeyLog { overflowed_at: Some(through), ..KeyLog::default() };
+        }
+        log.followed_through = Some(through);
+        Ok(())
+    }
+
     /// Removes the keys of the commits up to a snapshot, and returns them sorted. `None`: any key may have been written.
     pub fn take_until(&self, snapshot: Timestamp) -> Option<Vec<Vec<u8>>> {
         let mut log = lock(&self.log);

@@ -16,7 +16,7 @@ use orrery_base::task::lock;
 use orrery_base::{Timestamp, TreeId};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 /// Newer than the trees, older than the layers above it.
 pub enum Layer {
@@ -336,6 +336,16 @@ struct State {
     view: Arc<View>,
     published: Timestamp,
     snapshots: Holders,
+    records: Vec<Weak<ViewRecord>>,
+}
+
+/// The views of a short period, so that a snapshot in it can be taken later.
+pub struct ViewRecord {
+    /// The beginning of the period. It is registered as a snapshot, which the owner must release.
+    pub from: Timestamp,
+    until: Timestamp,
+    /// Each view that was replaced, with the timestamp that was published then.
+    replaced: Mutex<Vec<(Timestamp, Arc<View>)>>,
 }
 
 /// The current view, the published timestamp, and who reads at which.
@@ -346,6 +356,9 @@ pub struct Views {
     /// The snapshots that are only kept for later: see [`crate::Txn::set_dormant`].
     pub(crate) dormant_count: AtomicU64,
 }
+
+/// The epoch of a snapshot that was taken as of an earlier time. It is never the current one.
+const PAST_EPOCH: u64 = u64::MAX;
 
 /// A registered snapshot. It must be given back with [`Views::release`].
 pub struct Snapshot {
@@ -361,7 +374,8 @@ impl Views {
     /// Starts with this view, everything up to `published` in it.
     pub fn new(view: View, published: Timestamp) -> Self {
         assert_eq!(view.layers.len(), 1, "a store starts with only its active memtable");
-        let state = State { view: Arc::new(view), published, snapshots: Holders::default() };
+        let state =
+            State { view: Arc::new(view), published, snapshots: Holders::default(), records: Vec::new() };
         Views { state: Mutex::new(state), epoch: AtomicU64::new(0), dormant_count: AtomicU64::new(0) }
     }
 
@@ -379,6 +393,30 @@ impl Views {
         let mut state = lock(&self.state);
         state.snapshots.add(timestamp);
         Snapshot { timestamp, view: state.view.clone(), epoch: self.epoch.load(Ordering::Relaxed) }
+    }
+
+    /// Begins to record the views of the next microseconds.
+    pub fn record(&self, micros: u64) -> Arc<ViewRecord> {
+        let mut state = lock(&self.state);
+        let from = state.published;
+        let until = Timestamp::from_micros(from.micros() + micros);
+        let record = Arc::new(ViewRecord { from, until, replaced: Mutex::default() });
+        state.snapshots.add(from);
+        state.records.retain(|record| record.strong_count() > 0);
+        state.records.push(Arc::downgrade(&record));
+        record
+    }
+
+    /// The snapshot that [`Views::snapshot`] would have given at a time, if the record has its view.
+    pub fn recorded_snapshot(&self, record: &Arc<ViewRecord>, timestamp: Timestamp) -> Option<Snapshot> {
+        let mut state = lock(&self.state);
+        let is_recording = state.records.iter().any(|other| other.as_ptr() == Arc::as_ptr(record));
+        let current = is_recording.then(|| (state.published, state.view.clone()));
+        let replaced = lock(&record.replaced);
+        let (_, view) =
+            replaced.iter().chain(&current).find(|(last, _)| (record.from..=*last).contains(&timestamp))?;
+        state.snapshots.add(timestamp);
+        Some(Snapshot { timestamp, view: view.clone(), epoch: PAST_EPOCH })
     }
 
     /// Registers once more at a timestamp that somebody holds.
@@ -440,6 +478,13 @@ impl Views {
             "the trees hold only published commits (I2)"
         );
         let old = std::mem::replace(&mut state.view, new);
+        let published = state.published;
+        state.records.retain(|record| {
+            record.upgrade().is_some_and(|record| {
+                lock(&record.replaced).push((published, old.clone()));
+                published < record.until
+            })
+        });
         self.epoch.fetch_add(1, Ordering::Release);
         let view = state.view.clone();
         drop(state);
@@ -450,7 +495,7 @@ impl Views {
 
     /// Panics unless the current view holds only published commits and the registry of snapshots is in order.
     pub fn verify(&self) {
-        let State { view, published, snapshots } = &*lock(&self.state);
+        let State { view, published, snapshots, .. } = &*lock(&self.state);
         assert!(
             view.tree.state().commit_timestamp <= *published,
             "the trees hold an unpublished commit (I2)"

@@ -298,6 +298,7 @@ impl Replicator<'_> {
                 probe!(self.store.hooks, "replica: a node begins to lead");
                 replica.observer.get().inspect(|it| it.begin_leading());
                 state.leader_term = Some(term);
+                state.wake(Topic::Leadership);
                 replica.first_writer.store(self.store.next_txn_id.load(Ordering::SeqCst), Ordering::SeqCst);
             }
             state.wake(Topic::Clients);

@@ -194,6 +194,11 @@ impl Member {
         Ok(())
     }
 
+    /// Lets followers learn of a commit with the next entries or the next heartbeat, which saves two messages each.
+    pub fn announce_commits_lazily(&self) {
+        self.change(|state| state.sending.is_lazy = true);
+    }
+
     /// Tells the leader not to hand the leadership to this node any more.
     pub fn announce_stop(&self) {
         self.change(|state| {
@@ -245,7 +250,9 @@ impl Member {
 
     /// Waits until [`Member::is_leading`] differs from `now`. Errors: the reason why the node has halted.
     pub async fn leadership_changed(&self, now: bool) -> Result<()> {
-        self.replica().until(Topic::Clients, |state| (state.leader_term.is_some() != now).then_some(())).await
+        self.replica()
+            .until(Topic::Leadership, |state| (state.leader_term.is_some() != now).then_some(()))
+            .await
     }
 
     /// Transfers leadership to a voter (§3.10); without a number, to any other voter. Errors: 55000, 57P03 on

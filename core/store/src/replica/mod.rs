@@ -142,6 +142,7 @@ enum Topic {
     Repair,
     ServeRepair,
     Send,
+    Leadership,
     Clients,
 }
 
@@ -276,6 +277,7 @@ impl State {
             self.in_doubt.push(proposal.item);
         }
         self.wake(Topic::Apply);
+        self.wake(Topic::Leadership);
         self.wake(Topic::Clients);
     }
 }

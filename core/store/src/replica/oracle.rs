@@ -1,4 +1,4 @@
-//! The timestamp oracle of a sharded database: the leader of its home closes times, at which shards are then read and written. No
+//! The timestamp oracle of a sharded database: the leader of its metadata group closes times, at which shards are then read and written. No
 //! guarantee depends on a clock.
 //!
 //! - TIME1: a closed time is the first timestamp of a microsecond after all earlier times. So a shard may use the rest of any
@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering;
 
 pub(super) const RESERVE_MICROS: Micros = 500_000;
 
-/// No commit after the entry `index` of the home's log has a timestamp up to `time`.
+/// No commit after the entry `index` of the metadata log has a timestamp up to `time`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClosedTime {
     pub time: Timestamp,

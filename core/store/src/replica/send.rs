@@ -36,6 +36,8 @@ pub(super) struct Sending {
     wanted: VecDeque<NodeId>,
     /// The followers that got an empty append in this tick.
     pub nudged: Vec<NodeId>,
+    /// See [`super::Member::announce_commits_lazily`].
+    pub is_lazy: bool,
     /// The last index of the snapshot being sent. The log after it is retained.
     pub index: Option<Index>,
     /// The id of the latest transfer.
@@ -63,10 +65,12 @@ impl State {
     }
 
     /// Whether an append only announces a commit while later entries are in flight, whose commit will be announced too.
+    /// After [`super::Member::announce_commits_lazily`], that holds for any such append.
     /// One in each tick is sent all the same, because it also finds out that appends were lost.
     pub(super) fn is_redundant(&mut self, message: &Message<Record>) -> bool {
-        let is_early = matches!(&message.body, Body::Append { entries, commit, previous } if entries.is_empty() && *commit < previous.index);
-        if !is_early
+        let Body::Append { entries, commit, previous } = &message.body else { return false };
+        let can_wait = entries.is_empty() && (*commit < previous.index || self.sending.is_lazy);
+        if !can_wait
             || self.node.peers().progress().get(&message.to).is_none_or(|it| it.flow != Flow::Replicate)
         {
             return false;

@@ -134,6 +134,15 @@ impl Txn {
         Ok(log)
     }
 
+    /// Has the commit name a sharded tree, so that all nodes end its older snapshots (ERASE1). The tree has no rows
+    /// here, so the deletion changes nothing.
+    pub(crate) fn mark_erased_in_shards(&self, tree: TreeId) {
+        let mut writes = lock(&self.writes);
+        if self.store.sharded_tree(tree).is_some() && !writes.has_tree(tree) {
+            writes.write(tree, &[0], None, self.mark.load(Ordering::Relaxed));
+        }
+    }
+
     #[cold]
     pub(crate) fn log_delete(&self, tree: TreeId, key: &[u8]) -> Result<()> {
         let Some(log) = lock(&self.delete_log).upgrade().filter(|it| it.trees.contains(&tree)) else {
@@ -186,6 +195,18 @@ impl Txn {
         Ok(ErasedRows { erasure, until: until.collect::<Result<_>>()? })
     }
 
+    /// Upholds ERASE1 for a read of a sharded tree at `at`.
+    pub(crate) fn refuse_erased_in_shards(&self, at: Timestamp, tree: TreeId) -> Result<()> {
+        let erased = &self.store.scrub.erased;
+        if at >= erased.newest() || self.options.isolation == Isolation::ReadCommitted {
+            return Ok(());
+        }
+        let state = lock(&erased.state);
+        let erased_at = state.written.get(&tree).copied().unwrap_or_default().max(state.all_shards_written);
+        // An erasure makes the shards give up the history of all trees.
+        if self.is_time_travel || erased_at > at { Err(erased_since()) } else { Ok(()) }
+    }
+
     /// Upholds ERASE1 for a read of `view` at `at`.
     #[inline]
     pub(crate) fn refuse_erased(&self, view: &View, at: Timestamp, tree: TreeId) -> Result<()> {
@@ -214,6 +235,8 @@ pub(crate) struct ErasedTrees {
 struct ErasedState {
     /// When an erasure last wrote to each of the users' trees.
     written: BTreeMap<TreeId, Timestamp>,
+    /// When an erasure was last committed that may not name its sharded trees, as those of release 0.1.0 do not.
+    all_shards_written: Timestamp,
     /// From this tree version on, the history lacks all that was erased up to `purged_through`.
     purged_sequence: u64,
     purged_through: Timestamp,
@@ -272,6 +295,9 @@ impl Scrubber<'_> {
         let layers = Layer::of_commit(writes, commit.timestamp);
         let trees = layers.iter().flat_map(|it| it.trees()).filter(|it| *it >= TreeId::FIRST_USER);
         lock(&self.store.scrub.erased.state).written.extend(trees.map(|tree| (tree, commit.timestamp)));
+        if !self.store.has_upgraded_shards() {
+            lock(&self.store.scrub.erased.state).all_shards_written = commit.timestamp;
+        }
         self.store.scrub.erased.newest.store(commit.timestamp.0, Ordering::Release);
         self.request_scrub();
     }

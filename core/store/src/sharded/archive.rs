@@ -1,7 +1,7 @@
-//! Continuous backup of shards. The archive gets their rows with commit times, beside the home's log. A restore gathers each sharded tree
-//! apart, because only the home's last commit says whose rows those are, and then makes ordinary trees of them.
+//! Continuous backup of shards. The archive gets their rows with commit times, beside the metadata group's log. A restore gathers each sharded tree
+//! apart, because only the metadata group's last commit says whose rows those are, and then makes ordinary trees of them.
 
-use super::{SHARD_TREES, SHARDED_TREES};
+use super::{FORMER_LAYOUT, SHARD_TREES, SHARDED_TREES};
 use crate::{Durability, Store, Txn, read_rows};
 use orrery_base::codec::{Bytes, Stored};
 use orrery_base::kv::{self, KeyRange, ReadMode, Transaction};
@@ -54,7 +54,7 @@ impl Store {
         self.commit_restored(cx, txn).await
     }
 
-    /// Moves the gathered rows into their trees, and removes all else that is about shards.
+    /// Moves the gathered rows into their trees, and keeps only the layout of all else that is about shards.
     pub(crate) async fn unstage(self: &Arc<Self>, cx: &Cx) -> Result<()> {
         let begin = || self.begin(Default::default());
         let listed = kv::rows_of(cx, &*begin()?, SHARDED_TREES, KeyRange::all(), ReadMode::Snapshot).await?;
@@ -72,6 +72,9 @@ impl Store {
             self.commit_restored(cx, txn).await?;
         }
         let txn = begin()?;
+        for (key, value) in txn.layout_rows(cx).await? {
+            txn.put(FORMER_LAYOUT, &key, &value)?;
+        }
         txn.trees()
             .into_iter()
             .filter(|it| STAGED.contains(&it.0) || SHARD_TREES.contains(it))

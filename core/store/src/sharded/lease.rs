@@ -1,32 +1,47 @@
 //! Transactions that write sharded trees from a follower. The leader holds their table locks, and their shared locks on its own rows, in *leases*.
 //! Such a transaction moves to the leader before it does anything else there.
 
-use super::MovedTxn;
+use super::{MovedTxn, ResumedTxn};
 use crate::lock::held::HeldLocks;
 use crate::lock::{Attempt, LockId, not_available, table_mode, timed_out};
+use crate::mem::view::ViewRecord;
 use crate::{Store, Txn, TxnOptions};
 use orrery_base::kv::{Isolation, TableLock, Wait};
-use orrery_base::{Cx, Error, Result, SqlState, TreeId, TxnId, stored};
+use orrery_base::{Cx, Error, Result, SqlState, Timestamp, TreeId, TxnId, stored};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// A lock of the home in one mode.
+/// A transaction takes its snapshot within this time after its lease began.
+const SNAPSHOT_MICROS: u64 = 5_000_000;
+
+/// A lock of the metadata group in one mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum HomeLock {
-    Table { table: u32, mode: u8 },
-    Row { hash: u64, mode: u8 },
+pub enum MetadataLock {
+    Table {
+        table: u32,
+        mode: u8,
+    },
+    Row {
+        hash: u64,
+        mode: u8,
+    },
+    /// The leader keeps the snapshots of the next moments, so that a REPEATABLE READ transaction can move there.
+    /// Release 0.1.0 lacks it.
+    Snapshot {},
 }
 
-stored!(enum HomeLock { 1 = Table { table, mode }, 2 = Row { hash, mode } });
+stored!(enum MetadataLock { 1 = Table { table, mode }, 2 = Row { hash, mode }, 3 = Snapshot {} });
 
-impl HomeLock {
-    /// `None` for one that a follower takes by itself.
-    fn of(id: LockId, mode: u8) -> Option<HomeLock> {
+impl MetadataLock {
+    /// `None` for one that a follower takes by itself. A table that was read at a kept snapshot must keep its
+    /// definition, since the transaction may write it later.
+    fn of(id: LockId, mode: u8, isolation: Isolation) -> Option<MetadataLock> {
+        let keeps_snapshot = isolation != Isolation::ReadCommitted;
         match id {
-            LockId::Table(table) if mode != table_mode(TableLock::AccessShare) => {
-                Some(HomeLock::Table { table: table.0, mode })
+            LockId::Table(table) if keeps_snapshot || mode != table_mode(TableLock::AccessShare) => {
+                Some(MetadataLock::Table { table: table.0, mode })
             }
-            LockId::Row(hash) => Some(HomeLock::Row { hash, mode }),
+            LockId::Row(hash) => Some(MetadataLock::Row { hash, mode }),
             LockId::Table(_) | LockId::Advisory(_) | LockId::Gate(_) => None,
         }
     }
@@ -37,6 +52,19 @@ pub struct Lease {
     store: Arc<Store>,
     pub owner: TxnId,
     held: HeldLocks,
+    snapshots: Option<Arc<KeptSnapshots>>,
+}
+
+/// See [`MetadataLock::Snapshot`].
+struct KeptSnapshots {
+    store: Arc<Store>,
+    views: Arc<ViewRecord>,
+}
+
+impl Drop for KeptSnapshots {
+    fn drop(&mut self) {
+        self.store.views.release(self.views.from);
+    }
 }
 
 impl Lease {
@@ -45,14 +73,23 @@ impl Lease {
             store: store.clone(),
             owner: TxnId(store.next_txn_id.fetch_add(1, Ordering::Relaxed)),
             held: HeldLocks::default(),
+            snapshots: None,
         }
     }
 
     /// Takes a lock, or returns for whom it would wait. Errors: 53200; 40001 for a mode that excludes itself.
-    pub fn try_lock(&mut self, lock: HomeLock) -> Result<Option<Vec<TxnId>>> {
+    pub fn try_lock(&mut self, lock: MetadataLock) -> Result<Option<Vec<TxnId>>> {
         let (id, mode) = match lock {
-            HomeLock::Table { table, mode } => (LockId::Table(TreeId(table)), mode),
-            HomeLock::Row { hash, mode } => (LockId::Row(hash), mode),
+            MetadataLock::Table { table, mode } => (LockId::Table(TreeId(table)), mode),
+            MetadataLock::Row { hash, mode } => (LockId::Row(hash), mode),
+            MetadataLock::Snapshot {} => {
+                let keep = || KeptSnapshots {
+                    store: self.store.clone(),
+                    views: self.store.views.record(SNAPSHOT_MICROS),
+                };
+                self.snapshots.get_or_insert_with(|| Arc::new(keep()));
+                return Ok(None);
+            }
         };
         if !id.is_shared(mode) {
             return Err(needs_leader());
@@ -76,6 +113,7 @@ impl Lease {
 
     /// Takes the locks that another has, ahead of those who wait for them.
     pub fn inherit(&mut self, other: &Lease) -> Result<()> {
+        self.snapshots = self.snapshots.take().or_else(|| other.snapshots.clone());
         other.share_with(self.owner, &mut self.held)
     }
 
@@ -95,23 +133,41 @@ impl Drop for Lease {
     }
 }
 
-const OPTIONS: TxnOptions = TxnOptions { isolation: Isolation::ReadCommitted, read_only: false };
-
 impl Store {
-    /// Begins such a transaction, at READ COMMITTED. Errors: 57P03.
-    pub fn begin_with_leases(self: &Arc<Self>) -> Result<Arc<Txn>> {
+    /// Begins such a transaction. Above READ COMMITTED it needs [`Txn::lease_snapshot`]. Errors: 57P03.
+    pub fn begin_with_leases(self: &Arc<Self>, isolation: Isolation) -> Result<Arc<Txn>> {
+        assert_ne!(isolation, Isolation::Serializable, "only the leader judges conflicts");
         self.refuse_if_closed()?;
-        let txn = Txn::begin(self.clone(), OPTIONS);
+        let txn = Txn::begin(self.clone(), TxnOptions { isolation, read_only: false });
         txn.uses_leases.store(true, Ordering::Relaxed);
         Ok(txn)
     }
 
-    /// On the leader, goes on with [`MovedTxn::state`]. Errors: 40001 if its leases have ended.
-    pub fn resume_moved(self: &Arc<Self>, state: &[u8]) -> Result<Arc<Txn>> {
-        let txn = self.begin(OPTIONS)?;
-        let (part, lease) = self.shards()?.resume(&txn, state)?;
+    /// On the leader, goes on with [`MovedTxn::state`]. At REPEATABLE READ, `snapshot` is the one that it has
+    /// read at so far.
+    /// Errors: 40001 if its leases have ended.
+    pub fn resume_moved(
+        self: &Arc<Self>,
+        state: &[u8],
+        isolation: Isolation,
+        snapshot: Option<Timestamp>,
+    ) -> Result<Arc<Txn>> {
+        let txn = self.begin(TxnOptions { isolation, read_only: false })?;
+        let ResumedTxn { part, lease, mark } = self.shards()?.resume(&txn, state)?;
         txn.has_writes.store(part.takes_part(false), Ordering::Release);
         txn.sharded.get_or_init(|| part);
+        txn.mark.fetch_max(mark, Ordering::Relaxed);
+        txn.statement_start.fetch_max(mark, Ordering::Relaxed);
+        if let Some(time) = snapshot {
+            let kept =
+                lease.snapshots.as_ref().and_then(|kept| self.views.recorded_snapshot(&kept.views, time));
+            txn.replace_snapshot(kept.ok_or_else(|| {
+                Error::new(
+                    SqlState::SERIALIZATION_FAILURE,
+                    "the cluster's leader no longer has the transaction's snapshot",
+                )
+            })?);
+        }
         if !orrery_base::injected_bug!(self.hooks, ShardMoveDropsLocks) {
             lease.share_with(txn.id, &mut orrery_base::task::lock(&txn.held))?;
         }
@@ -128,25 +184,31 @@ impl Txn {
 
     /// Takes a table lock in a lease that the node's transactions share. `false` if it would have to wait, or if the leader is about to change.
     pub async fn lease_table(&self, cx: &Cx, table: TreeId, mode: TableLock) -> Result<bool> {
-        match HomeLock::of(LockId::Table(table), table_mode(mode)) {
+        match MetadataLock::of(LockId::Table(table), table_mode(mode), self.options.isolation) {
             Some(lock) => self.sharded_part()?.share_lease(cx, lock).await,
             None => Ok(true),
         }
     }
 
+    /// Takes [`MetadataLock::Snapshot`] in the same way. The transaction must take its snapshot afterwards.
+    pub async fn lease_snapshot(&self, cx: &Cx) -> Result<bool> {
+        self.sharded_part()?.share_lease(cx, MetadataLock::Snapshot {}).await
+    }
+
     /// Ends it here, for [`Store::resume_moved`]. Errors: 40001, 57P03.
     pub async fn move_to_leader(&self, cx: &Cx) -> Result<MovedTxn> {
-        self.sharded_part()?.move_to_leader(cx).await.inspect(|_| self.rollback())
+        self.sharded_part()?.move_to_leader(cx, self.next_mark()).await.inspect(|_| self.rollback())
     }
 
     /// `None` if the lock needs no lease.
     #[cold]
     pub(crate) fn has_leased(&self, id: LockId, mode: u8) -> Option<bool> {
-        HomeLock::of(id, mode).map(|lock| self.sharded.get().is_some_and(|it| it.has_leased(lock)))
+        MetadataLock::of(id, mode, self.options.isolation)
+            .map(|lock| self.sharded.get().is_some_and(|it| it.has_leased(lock)))
     }
 
     pub(crate) async fn lease(&self, cx: &Cx, id: LockId, mode: u8, wait: Wait) -> Result<bool> {
-        let lock = HomeLock::of(id, mode).ok_or_else(needs_leader)?;
+        let lock = MetadataLock::of(id, mode, self.options.isolation).ok_or_else(needs_leader)?;
         let timeout = if wait == Wait::Block { self.lock_timeout().unwrap_or(u64::MAX) } else { 0 };
         lock_outcome(self.sharded_part()?.lease(cx, lock, timeout).await?, wait)
     }
@@ -163,8 +225,5 @@ pub(crate) fn lock_outcome(is_held: bool, wait: Wait) -> Result<bool> {
 
 /// The statement was judged under an earlier catalog.
 pub(crate) fn needs_leader() -> Error {
-    Error::new(
-        SqlState::SERIALIZATION_FAILURE,
-        "could not write on this node, because the schema has changed",
-    )
+    Error::needs_leader("the schema has changed")
 }

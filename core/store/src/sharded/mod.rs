@@ -1,17 +1,19 @@
-//! The seam between a database's own store, its *home*, and its shards. The package `orrery-shard` implements the traits.
+//! The seam between a database's own store, the *metadata group*, and its shards. The package `orrery-shard` implements the traits.
 //!
 //! A transaction passes reads, row locks and writes of sharded trees on ([`routing`]). Its snapshot, table locks and SERIALIZABLE conflicts
 //! stay here. A store without sharded trees pays one load of a flag for each operation.
 
 mod archive;
 mod copy;
+mod layout;
 pub(crate) mod lease;
 mod routing;
 
 pub use archive::{ShardExport, ShardRow};
-pub use lease::{HomeLock, Lease};
+pub use layout::{FORMER_LAYOUT, LayoutStep, ShardLayout};
+pub use lease::{Lease, MetadataLock};
 pub use orrery_cipher::KeyChange;
-pub use routing::HomeCommit;
+pub use routing::MetadataCommit;
 
 mod health;
 
@@ -34,13 +36,17 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 /// The shard map and the latest decisions.
 pub const SHARD_MAP: TreeId = SystemTree::ShardMap.id();
 /// The outcomes of transactions.
-pub const SHARD_VERDICTS: TreeId = SystemTree::ShardVerdicts.id();
+pub const SHARD_DECISIONS: TreeId = SystemTree::ShardDecisions.id();
 /// A [`ShardedTree`] by the id of its tree.
 pub const SHARDED_TREES: TreeId = SystemTree::ShardedTrees.id();
 /// A copy with ordinary tables has none of these.
-pub const SHARD_TREES: [TreeId; 3] = [SHARD_MAP, SHARD_VERDICTS, SHARDED_TREES];
+pub const SHARD_TREES: [TreeId; 3] = [SHARD_MAP, SHARD_DECISIONS, SHARDED_TREES];
+/// In [`SHARD_MAP`]: the map itself.
+pub const MAP_KEY: &[u8] = &[0];
 /// In [`SHARD_MAP`]: the number of the last erasure that is complete in all shards.
 pub const ERASED_KEY: &[u8] = &[3];
+/// In [`SHARD_MAP`]: the sequence whose position was last set.
+pub const SETVAL_KEY: &[u8] = &[5];
 
 /// What the SQL engine does for other nodes. Only the engine reads the bytes.
 pub trait SqlService: Send + Sync {
@@ -49,6 +55,31 @@ pub trait SqlService: Send + Sync {
 
     /// On the leader, takes values of a sequence.
     fn next_values<'a>(&'a self, cx: &'a Cx, request: Bytes) -> BoxFuture<'a, Result<Bytes>>;
+
+    /// The open transactions of this node's sessions, each with the process id that its client knows.
+    fn sessions(&self) -> Vec<(TxnId, u32)>;
+}
+
+/// One session waits for a lock of another. Process ids are unique in a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RowWait {
+    pub waiter_pid: u32,
+    pub holder_pid: u32,
+}
+
+/// See [`Shards::resume`].
+pub struct ResumedTxn {
+    pub part: Arc<dyn ShardedTxn>,
+    pub lease: Lease,
+    /// No write or lock of the part has a later mark.
+    pub mark: u32,
+}
+
+/// A row of a sharded tree, and how it is to be locked.
+pub struct RowToLock {
+    pub tree: Arc<ShardedTree>,
+    pub key: Vec<u8>,
+    pub mode: RowLock,
 }
 
 /// A transaction on its way from a follower to the leader.
@@ -63,7 +94,10 @@ pub trait Shards: Send + Sync {
     fn begin(&self, txn: &Txn) -> Arc<dyn ShardedTxn>;
 
     /// See [`Store::resume_moved`].
-    fn resume(&self, txn: &Txn, state: &[u8]) -> Result<(Arc<dyn ShardedTxn>, Lease)>;
+    fn resume(&self, txn: &Txn, state: &[u8]) -> Result<ResumedTxn>;
+
+    /// Whether no member of the cluster runs release 0.1.0.
+    fn members_are_upgraded(&self) -> bool;
 
     /// Calls the leader's [`SqlService::next_values`].
     fn next_values<'a>(&'a self, cx: &'a Cx, request: Bytes) -> BoxFuture<'a, Result<Bytes>>;
@@ -71,7 +105,7 @@ pub trait Shards: Send + Sync {
     /// All rows at a published time, or their changes after an earlier one. The versions of a row come in their order.
     fn export(&self, after: Option<Timestamp>, through: Timestamp) -> Box<dyn ShardExport>;
 
-    /// [`crate::Scrubber::change_keys`] for this node's replicas, and then for the home. Errors: also 55006 while a replica is not open.
+    /// [`crate::Scrubber::change_keys`] for this node's replicas, and then for the metadata group. Errors: also 55006 while a replica is not open.
     fn change_keys<'a>(&'a self, cx: &'a Cx, change: &'a KeyChange) -> BoxFuture<'a, Result<()>>;
 
     /// Whether a replica on this node still has data under an old key.
@@ -84,6 +118,12 @@ pub trait Shards: Send + Sync {
     fn change<'a>(&'a self, cx: &'a Cx, action: ShardAction) -> BoxFuture<'a, Result<()>>;
 
     fn status<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<(Vec<ShardStatus>, Vec<ShardDecision>)>>;
+
+    /// Asks all nodes which sessions wait for which. Errors: 57014.
+    fn row_waits<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<Vec<RowWait>>>;
+
+    /// The positions at which users have split, by a stored map. Errors: XX001.
+    fn pinned_boundaries(&self, map: &[u8]) -> Result<Vec<Vec<u8>>>;
 
     /// Each shard's id and the nodes of its replicas, by this node's copy of the map.
     fn replicas(&self) -> Vec<(u64, Vec<u16>)>;
@@ -145,25 +185,32 @@ pub trait ShardedTxn: Send + Sync {
     fn lock<'a>(
         &'a self,
         cx: &'a Cx,
-        access: TreeAccess,
-        keys: Vec<Vec<u8>>,
-        mode: RowLock,
+        view: StatementView,
+        rows: Vec<RowToLock>,
         wait: Wait,
     ) -> BoxFuture<'a, Result<bool>>;
+
+    /// Whether the writes and locks should leave this node's memory.
+    fn needs_flush(&self) -> bool;
+
+    /// Moves them into the shards. After an error, the transaction can only roll back.
+    fn flush<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>>;
 
     /// A time after the commits of all that had its row locks before it.
     fn latest_seen(&self) -> Timestamp;
 
     /// Waits until this node has published that time.
     fn publish_seen<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>>;
-    fn has_leased(&self, lock: HomeLock) -> bool;
+    fn has_leased(&self, lock: MetadataLock) -> bool;
 
     /// See [`Txn::lease_table`].
-    fn share_lease<'a>(&'a self, cx: &'a Cx, lock: HomeLock) -> BoxFuture<'a, Result<bool>>;
+    fn share_lease<'a>(&'a self, cx: &'a Cx, lock: MetadataLock) -> BoxFuture<'a, Result<bool>>;
 
     /// Takes a lock in a lease of its own. `false` after the timeout. Errors: 40P01, 40001.
-    fn lease<'a>(&'a self, cx: &'a Cx, lock: HomeLock, timeout: Micros) -> BoxFuture<'a, Result<bool>>;
-    fn move_to_leader<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<MovedTxn>>;
+    fn lease<'a>(&'a self, cx: &'a Cx, lock: MetadataLock, timeout: Micros) -> BoxFuture<'a, Result<bool>>;
+
+    /// `mark` is that of the transaction's next write.
+    fn move_to_leader<'a>(&'a self, cx: &'a Cx, mark: u32) -> BoxFuture<'a, Result<MovedTxn>>;
 
     fn new_tree<'a>(&'a self, cx: &'a Cx, scheme: Scheme) -> BoxFuture<'a, Result<ShardedTree>>;
 
@@ -179,10 +226,10 @@ pub trait ShardedTxn: Send + Sync {
     fn unlock_from(&self, mark: u32);
 
     /// Whether a commit has anything to do in the shards.
-    fn takes_part(&self, home_writes: bool) -> bool;
+    fn takes_part(&self, has_metadata_writes: bool) -> bool;
 
     /// Commits both parts, even if the future is dropped.
-    fn commit(self: Arc<Self>, home: HomeCommit) -> BoxFuture<'static, Result<Timestamp>>;
+    fn commit<'a>(&self, cx: &'a Cx, metadata: MetadataCommit) -> BoxFuture<'a, Result<Timestamp>>;
     fn end(&self);
 }
 
@@ -221,10 +268,22 @@ impl Store {
         self.sharding.has_trees.load(Ordering::Acquire)
     }
 
+    /// Whether the database has sharded tables, and no member of its cluster runs release 0.1.0.
+    pub fn has_upgraded_shards(&self) -> bool {
+        self.has_sharded_trees() && self.shards().is_ok_and(|shards| shards.members_are_upgraded())
+    }
+
     /// About how many rows all of those have.
     pub fn sharded_row_count(&self) -> u64 {
         let Some(shards) = self.sharding.shards.get().and_then(Weak::upgrade) else { return 0 };
         lock(&self.sharding.trees).values().map(|it| shards.tree_size(it).0).sum()
+    }
+
+    /// About how many bytes they have, counted once for all replicas.
+    pub fn sharded_bytes(&self, trees: impl Iterator<Item = TreeId>) -> u64 {
+        let Some(shards) = self.sharding.shards.get().and_then(Weak::upgrade) else { return 0 };
+        let sizes = trees.filter_map(|tree| self.sharded_tree(tree)).map(|tree| shards.tree_size(&tree));
+        sizes.map(|(_, bytes)| bytes).sum()
     }
 
     /// Errors: 55000.
@@ -263,6 +322,11 @@ impl Store {
     #[inline]
     pub fn sharded_tree(&self, tree: TreeId) -> Option<Arc<ShardedTree>> {
         if self.has_sharded_trees() { self.look_up_sharded(tree) } else { None }
+    }
+
+    #[inline]
+    pub(crate) fn routed_tree(&self, id: TreeId) -> Option<routing::RoutedTree> {
+        self.sharded_tree(id).map(|tree| routing::RoutedTree { id, tree })
     }
 
     #[cold]

@@ -1,27 +1,27 @@
 //! Passes a transaction's operations on sharded trees to its [`ShardedTxn`].
 
-use super::{ERASED_KEY, SHARD_MAP, SHARD_VERDICTS, SHARDED_TREES, ShardedTxn, StatementView, TreeAccess};
+use super::{
+    ERASED_KEY, RowToLock, SHARD_DECISIONS, SHARD_MAP, SHARDED_TREES, ShardedTxn, StatementView, TreeAccess,
+};
 use crate::Txn;
 use crate::commit::Access;
 use crate::scrub::erasure::erased_since;
 use orrery_base::codec::Stored;
-use orrery_base::kv::{
-    self, Isolation, KeyRange, Lookup, Period, ReadMode, RowLock, Scan, Transaction, Versions, Wait,
-};
-use orrery_base::sharding::{Pushdown, Scheme, ShardAction, ShardedTree, Sharding};
+use orrery_base::kv::{self, KeyRange, Lookup, Period, ReadMode, RowLock, Scan, Transaction, Versions, Wait};
+use orrery_base::sharding::{Pushdown, Scheme, ShardAction, ShardedTree, Sharding, WantedLock};
 use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, Timestamp, TreeId, TxnId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// The home part of a transaction that commits in shards too. Dropping it releases its locks.
-pub struct HomeCommit(pub(crate) Arc<Txn>);
+/// The metadata group's part of a transaction that commits in shards too. Dropping it releases its locks.
+pub struct MetadataCommit(pub(crate) Arc<Txn>);
 
-impl HomeCommit {
-    /// Whether the home must log the verdict: it has writes, or it judges the transaction's conflicts.
+impl MetadataCommit {
+    /// Whether the metadata group must log the decision: it has writes, or it judges the transaction's conflicts.
     pub fn must_decide(&self) -> bool {
-        self.0.has_home_writes() || self.0.is_serializable()
+        self.0.has_metadata_writes() || self.0.is_serializable()
     }
 
     /// See [`Txn::uses_leases`].
@@ -34,28 +34,34 @@ impl HomeCommit {
         self.0.store.replicator().commit_deadline(self.0.id)
     }
 
-    /// Commits later than `after`, with a row in [`SHARD_VERDICTS`] that holds the time. Errors: 40001 if the row exists; those of a commit.
-    pub async fn decide(&self, cx: &Cx, verdict: &[u8], after: Timestamp) -> Result<Timestamp> {
+    /// Commits later than `after`, with a row in [`SHARD_DECISIONS`] that holds the time. Errors: 40001 if the row exists; those of a commit.
+    pub async fn decide(&self, cx: &Cx, decision: &[u8], after: Timestamp) -> Result<Timestamp> {
         if self.uses_leases() {
             return Err(super::lease::needs_leader());
         }
         // The transaction itself takes no more operations.
         let guard = self.0.store.begin(Default::default())?;
-        guard.lock(cx, SHARD_VERDICTS, verdict, RowLock::Update, Wait::Block).await?;
-        if kv::value_of(cx, &*guard, SHARD_VERDICTS, verdict, ReadMode::Current).await?.is_some() {
+        guard.lock(cx, SHARD_DECISIONS, decision, RowLock::Update, Wait::Block).await?;
+        if kv::value_of(cx, &*guard, SHARD_DECISIONS, decision, ReadMode::Current).await?.is_some() {
             return Err(Error::new(
                 SqlState::SERIALIZATION_FAILURE,
                 "a shard has aborted the transaction, because its node did not answer",
             ));
         }
-        self.0.commit_here(cx, Some((verdict, after))).await
+        self.0.commit_here(cx, Some((decision, after))).await
     }
 }
 
-impl Drop for HomeCommit {
+impl Drop for MetadataCommit {
     fn drop(&mut self) {
         self.0.end();
     }
+}
+
+/// A sharded tree, with its id in this store.
+pub(crate) struct RoutedTree {
+    pub id: TreeId,
+    pub tree: Arc<ShardedTree>,
 }
 
 /// While it exists, deadlock detection knows that a session's advisory locks wait for its transaction.
@@ -76,18 +82,14 @@ impl Txn {
 
     /// Errors: 55000 outside a cluster, 25000, 72000 (ERASE1).
     #[cold]
-    pub(crate) fn route(&self, tree: Arc<ShardedTree>) -> Result<(&dyn ShardedTxn, TreeAccess)> {
+    pub(crate) fn route(&self, RoutedTree { id, tree }: RoutedTree) -> Result<(&dyn ShardedTxn, TreeAccess)> {
         let view = StatementView {
             snapshot: self.snapshot_timestamp(),
             statement_start: self.statement_start.load(Ordering::Relaxed),
             mark: self.mark.load(Ordering::Relaxed),
             lock_timeout: self.lock_timeout(),
         };
-        if view.snapshot < self.store.scrub.erased.newest()
-            && self.options.isolation != Isolation::ReadCommitted
-        {
-            return Err(erased_since());
-        }
+        self.refuse_erased_in_shards(view.snapshot, id)?;
         Ok((self.sharded_part()?, TreeAccess { tree, view }))
     }
 
@@ -109,7 +111,7 @@ impl Txn {
     /// A period from time zero asks for all that the shards still have. An erasure ends their history.
     pub(crate) fn sharded_versions(
         &self,
-        tree: Arc<ShardedTree>,
+        tree: RoutedTree,
         range: KeyRange,
         period: Period,
     ) -> Result<Box<dyn Versions>> {
@@ -145,7 +147,7 @@ impl Txn {
     #[cold]
     pub(crate) fn read_sharded(
         &self,
-        tree: Arc<ShardedTree>,
+        tree: RoutedTree,
         key: &[u8],
         mode: ReadMode,
         found: &mut dyn FnMut(&[u8]),
@@ -154,12 +156,10 @@ impl Txn {
     }
 
     #[cold]
-    pub(crate) fn write_sharded(
-        &self,
-        tree: Arc<ShardedTree>,
-        key: &[u8],
-        value: Option<&[u8]>,
-    ) -> Result<()> {
+    pub(crate) fn write_sharded(&self, tree: RoutedTree, key: &[u8], value: Option<&[u8]>) -> Result<()> {
+        if self.has_erased() {
+            self.mark_erased_in_shards(tree.id);
+        }
         let (part, access) = self.route(tree)?;
         self.has_writes.store(true, Ordering::Release);
         part.write(&access, key, value)
@@ -240,28 +240,32 @@ impl Sharding for Txn {
         reverse: bool,
         pushdown: &Pushdown,
     ) -> Result<Box<dyn Scan>> {
-        let Some(sharded) = self.store.sharded_tree(tree) else {
+        let Some(sharded) = self.store.routed_tree(tree) else {
             return self.scan(tree, range, ReadMode::Snapshot, reverse);
         };
         self.record_read(ReadMode::Snapshot, Access::Range(tree, &range))?;
         self.route(sharded).map(|(part, access)| part.scan_with(&access, range, reverse, pushdown))
     }
 
-    fn lock_ahead<'a>(
-        &'a self,
-        cx: &'a Cx,
-        tree: TreeId,
-        keys: Vec<Vec<u8>>,
-        mode: RowLock,
-    ) -> BoxFuture<'a, Result<()>> {
+    fn lock_ahead<'a>(&'a self, cx: &'a Cx, wanted: Vec<WantedLock>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
-            let Some(tree) = self.store.sharded_tree(tree) else { return Ok(()) };
-            let (mark, (part, access)) = (self.next_mark(), self.route(tree)?);
+            let mark = self.next_mark();
+            let mut rows = Vec::new();
+            let mut view = None;
+            for WantedLock { tree, key, mode } in wanted {
+                let Some(tree) = self.store.routed_tree(tree) else { continue };
+                let (_, access) = self.route(tree)?;
+                rows.push(RowToLock { tree: access.tree, key, mode });
+                view = Some(access.view);
+            }
+            let Some(view) = view else { return Ok(true) };
+            let part = self.sharded_part()?;
+            let has_all = part.lock(cx, view, rows, Wait::Skip).await?;
             // Statements that lock in the same order must not deadlock over the rest.
-            if !part.lock(cx, access, keys, mode, Wait::Skip).await? {
+            if !has_all {
                 part.unlock_from(mark);
             }
-            Ok(())
+            Ok(has_all)
         })
     }
 

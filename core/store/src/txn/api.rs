@@ -78,7 +78,7 @@ impl Transaction for Txn {
     }
 
     fn prefetch_keys(&self, tree: TreeId, keys: &[&[u8]]) {
-        if let Some(Ok((part, access))) = self.store.sharded_tree(tree).map(|it| self.route(it)) {
+        if let Some(Ok((part, access))) = self.store.routed_tree(tree).map(|it| self.route(it)) {
             return part.prefetch(&access, keys);
         }
         let (reading, reader) = (self.reading(), self.reader.as_ref());
@@ -105,7 +105,7 @@ impl Transaction for Txn {
     }
 
     fn scan(&self, tree: TreeId, range: KeyRange, mode: ReadMode, reverse: bool) -> Result<Box<dyn Scan>> {
-        if let Some(sharded) = self.store.sharded_tree(tree) {
+        if let Some(sharded) = self.store.routed_tree(tree) {
             self.record_read(mode, Access::Range(tree, &range))?;
             return self.route(sharded).map(|(part, access)| part.scan(&access, range, mode, reverse));
         }
@@ -117,7 +117,7 @@ impl Transaction for Txn {
     }
 
     fn versions(&self, tree: TreeId, range: KeyRange, period: Period) -> Result<Box<dyn Versions>> {
-        if let Some(tree) = self.store.sharded_tree(tree) {
+        if let Some(tree) = self.store.routed_tree(tree) {
             return self.sharded_versions(tree, range, period);
         }
         Ok(Box::new(JoinedVersions::new(tree, self.scan_versions(tree, range, period)?)))
@@ -231,7 +231,7 @@ impl Transaction for Txn {
 
     #[inline]
     fn needs_spill(&self) -> bool {
-        self.is_under_pressure()
+        self.is_under_pressure() || self.sharded.get().is_some_and(|part| part.needs_flush())
     }
 
     fn has_many_locks(&self) -> bool {
@@ -245,6 +245,9 @@ impl Transaction for Txn {
                 self.spill(cx).await?;
             }
             self.record_written_anew();
+            if let Some(part) = self.sharded.get().filter(|part| part.needs_flush()) {
+                part.flush(cx).await?;
+            }
             if self.pressure.has_locks_to_store.swap(false, Ordering::Relaxed)
                 && !self.store.options.read_only
             {
@@ -308,7 +311,7 @@ impl Transaction for Txn {
     }
 
     fn try_lock(&self, tree: TreeId, key: &[u8], mode: RowLock) -> Result<bool> {
-        if let Some(tree) = self.store.sharded_tree(tree) {
+        if let Some(tree) = self.store.routed_tree(tree) {
             return self.route(tree).map(|(part, access)| part.try_lock(&access, key, mode));
         }
         self.attempt(LockId::of_row(tree, key), row_mode(mode))
@@ -323,9 +326,10 @@ impl Transaction for Txn {
         wait: Wait,
     ) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
-            if let Some(tree) = self.store.sharded_tree(tree) {
+            if let Some(tree) = self.store.routed_tree(tree) {
                 let ((part, access), _waiting) = (self.route(tree)?, self.wait_in_shard());
-                return lock_outcome(part.lock(cx, access, vec![key.to_vec()], mode, wait).await?, wait);
+                let row = crate::sharded::RowToLock { tree: access.tree, key: key.to_vec(), mode };
+                return lock_outcome(part.lock(cx, access.view, vec![row], wait).await?, wait);
             }
             self.acquire(cx, LockId::of_row(tree, key), Some((tree, key)), row_mode(mode), wait).await
         })
@@ -395,7 +399,7 @@ impl Txn {
 
     /// Whether this transaction itself deleted the key.
     pub fn has_deleted(&self, tree: TreeId, key: &[u8]) -> bool {
-        if let Some(tree) = self.store.sharded_tree(tree) {
+        if let Some(tree) = self.store.routed_tree(tree) {
             return self.route(tree).is_ok_and(|(part, access)| part.has_deleted(&access, key));
         }
         let writes = lock(&self.writes);
@@ -432,7 +436,7 @@ impl Txn {
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, crate::KEY_TOO_LONG).with_detail(detail));
         }
         self.record_write(Access::Key(tree, key))?;
-        if let Some(tree) = self.store.sharded_tree(tree) {
+        if let Some(tree) = self.store.routed_tree(tree) {
             return self.write_sharded(tree, key, value);
         }
         let mut writes = lock(&self.writes);

@@ -33,7 +33,7 @@ use crate::mem::write_set::WriteSet;
 use crate::options::{Durability, TxnOptions};
 use crate::pages::Reader;
 use crate::recovery::ADOPT_BYTES_MIN;
-use crate::sharded::{HomeCommit, SHARD_VERDICTS, ShardedTxn};
+use crate::sharded::{MetadataCommit, SHARD_DECISIONS, ShardedTxn};
 use crate::store::Store;
 use orrery_base::kv::{Isolation, ReadMode};
 use orrery_base::task::lock;
@@ -258,13 +258,15 @@ impl Txn {
         if self.is_serializable() {
             self.store.conflicts.end(self.id, self.store.views.published());
         }
-        let fresh = take_snapshot(&self.store, self.id, self.options);
-        let fresh = Reading { timestamp: fresh.timestamp, view: fresh.view, epoch: fresh.epoch };
-        let old = self.reading_mut().replace(fresh);
+        self.replace_snapshot(take_snapshot(&self.store, self.id, self.options));
+        Ok(())
+    }
+
+    pub(crate) fn replace_snapshot(&self, Snapshot { timestamp, view, epoch }: Snapshot) {
+        let old = self.reading_mut().replace(Reading { timestamp, view, epoch });
         if let Some(old) = old {
             self.store.views.release(old.timestamp);
         }
-        Ok(())
     }
 
     /// Whether it may not write, and is on a cluster's node that did not lead when it began.
@@ -318,12 +320,7 @@ impl Txn {
         );
         let is_stale = self.reading().as_ref().is_some_and(|it| !self.store.views.is_current(it.epoch));
         if is_stale {
-            let fresh = self.store.views.snapshot();
-            let fresh = Reading { timestamp: fresh.timestamp, view: fresh.view, epoch: fresh.epoch };
-            let old = self.reading_mut().replace(fresh);
-            if let Some(old) = old {
-                self.store.views.release(old.timestamp);
-            }
+            self.replace_snapshot(self.store.views.snapshot());
         }
     }
 
@@ -335,13 +332,13 @@ impl Txn {
         if self.state.compare_exchange(OPEN, COMMITTING, Ordering::AcqRel, Ordering::Acquire).is_err() {
             return Err(not_open());
         }
-        match self.sharded.get().filter(|it| it.takes_part(self.has_home_writes())) {
-            Some(sharded) => sharded.clone().commit(HomeCommit(self.clone())).await,
+        match self.sharded.get().filter(|it| it.takes_part(self.has_metadata_writes())) {
+            Some(sharded) => sharded.commit(cx, MetadataCommit(self.clone())).await,
             None => self.commit_here(cx, None).await,
         }
     }
 
-    pub(crate) fn has_home_writes(&self) -> bool {
+    pub(crate) fn has_metadata_writes(&self) -> bool {
         self.has_logged_changes() || !lock(&self.writes).is_empty()
     }
 
@@ -349,29 +346,29 @@ impl Txn {
     async fn ordered_rows(
         &self,
         cx: &Cx,
-        verdict: Option<(&[u8], Timestamp)>,
+        decision: Option<(&[u8], Timestamp)>,
     ) -> Result<(Option<Box<SealedWrites>>, Option<Timestamp>)> {
         let mut rows = WriteSet::default();
         if self.has_logged_changes() {
             self.take_change_position(cx, &mut rows).await?;
         }
-        let timestamp = verdict.map(|(key, after)| {
+        let timestamp = decision.map(|(key, after)| {
             let timestamp = lock(&self.store.sequencer).last_timestamp.max(after).next();
-            rows.write(SHARD_VERDICTS, key, Some(&timestamp.0.to_be_bytes()), 0);
+            rows.write(SHARD_DECISIONS, key, Some(&timestamp.0.to_be_bytes()), 0);
             timestamp
         });
         Ok(((!rows.is_empty()).then(|| Box::new(rows.seal(false))), timestamp))
     }
 
-    /// For `verdict`, see [`HomeCommit::decide`].
+    /// For `decision`, see [`MetadataCommit::decide`].
     pub(crate) async fn commit_here(
         self: &Arc<Self>,
         cx: &Cx,
-        verdict: Option<(&[u8], Timestamp)>,
+        decision: Option<(&[u8], Timestamp)>,
     ) -> Result<Timestamp> {
         let ending = Ending(self);
         let snapshot = self.reading().as_ref().map_or(Timestamp::ZERO, |it| it.timestamp);
-        if verdict.is_none() && !self.has_home_writes() {
+        if decision.is_none() && !self.has_metadata_writes() {
             if self.is_serializable() {
                 self.commit_reads()?;
             }
@@ -406,8 +403,10 @@ impl Txn {
         }
         let encoding = self.store.encode(cx, self.id, &writes).await?;
         let is_ordered = self.has_logged_changes() || self.store.sharding.has_map.load(Ordering::Relaxed);
-        let (turn, (change_entry, timestamp)) = match is_ordered || verdict.is_some() {
-            true => (Some(self.store.change_order.turn.enter().await), self.ordered_rows(cx, verdict).await?),
+        let (turn, (change_entry, timestamp)) = match is_ordered || decision.is_some() {
+            true => {
+                (Some(self.store.change_order.turn.enter().await), self.ordered_rows(cx, decision).await?)
+            }
             false => (None, (None, None)),
         };
         let frame = encoding.finish(cx, &writes, change_entry.as_deref()).await?;

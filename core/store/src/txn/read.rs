@@ -35,7 +35,7 @@ impl Txn {
     ) -> Result<Lookup> {
         self.check_open()?;
         self.record_read(mode, Access::Key(tree, key))?;
-        if let Some(tree) = self.store.sharded_tree(tree) {
+        if let Some(tree) = self.store.routed_tree(tree) {
             return self.read_sharded(tree, key, mode, found);
         }
         let mut incomplete = None;

@@ -248,6 +248,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             self.refresh_settings();
         }
         self.phase = Phase::Working;
+        self.forget_replaced_tentative(&request);
         if self.needs_routing()
             && let routed @ (Routed::Elsewhere | Routed::Closed) = Box::pin(self.route(&request, raw)).await?
         {
@@ -259,7 +260,10 @@ impl<T: Transport, H: Host> Backend<T, H> {
         {
             self.bind_if_mirrored(&self.text(name)?).await?;
         }
-        self.answer(request).await.map(|()| Routed::Here)
+        match self.take_tentative(&request) {
+            Some(tentative) => Box::pin(self.answer_tentatively(request, raw, tentative)).await,
+            None => self.answer(request).await.map(|()| Routed::Here),
+        }
     }
 
     async fn answer(&mut self, request: Message<'_>) -> Step {

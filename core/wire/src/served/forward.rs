@@ -13,7 +13,8 @@ use crate::{Router, Upstream, violation};
 use orrery_base::codec::Stored;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{
-    Execution, Host, Mailbox, Mirrored, Need, Notice, Prepared, ReceivedRows, Session, StatementDescription,
+    Execution, Host, Mailbox, Mirrored, Need, Notice, Prepared, ReceivedRows, RunKind, Session,
+    StatementDescription,
 };
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -247,7 +248,7 @@ impl<H: Host> ServedSession<H> {
         if self.session.transaction_status() == Some(true) {
             return Ok(None);
         }
-        let need = self.host.run(self.session.need(vec![prepared.clone()], false)).await?;
+        let need = self.host.run(self.session.need(vec![prepared.clone()], RunKind::Final)).await?;
         let accepts_old_rows = self.session.settings().is_some_and(|settings| settings.max_staleness_ms > 0);
         // Such a session goes on reading without a leader.
         let is_cut_off = accepts_old_rows && !self.forwarder().router.hears_leader();

@@ -12,7 +12,7 @@ use crate::statement::result::{Execution, Rows};
 use crate::statement::run::{self, Running};
 use crate::statement::{bind, control, cursors, privileges, spool, temporary};
 use orrery_base::kv::Transaction;
-use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
+use orrery_base::{BoxFuture, Cause, Cx, Error, Result, SqlState};
 use orrery_exec::spool::SpoolWriter;
 use orrery_exec::{Batch, CallRequest, CallResult};
 use orrery_expr::functions::{self, EvalContext};
@@ -154,6 +154,9 @@ impl<'a> SessionHost<'a> {
     async fn run_statement(&mut self, prepared: &Arc<Prepared>, values: Vec<Datum>) -> Result<Execution> {
         refuse_in_routine(prepared)?;
         self.running.state.settings.sandbox.check_statement(&prepared.parsed.statement)?;
+        if self.running.scope.txn.uses_leases() && !prepared.is_dml() {
+            return Err(Error::needs_leader("a routine runs a utility statement"));
+        }
         // After a procedure that may commit, its caller reads nothing more, and must not hold an old snapshot meanwhile.
         if !self.may_commit && (prepared.is_control() || self.running.scope.calls.kept_catalog().is_none()) {
             self.caller.get_or_insert_with(|| self.running.scope.txn.suspend_statement());
@@ -194,8 +197,19 @@ impl<'a> SessionHost<'a> {
 
     /// A handler can read an error, so it must look as the client would see it.
     fn shown(&self, error: Error) -> Error {
-        let error = privileges::redacted(&self.running.scope.own, error);
-        shown_error(error)
+        let error = shown_error(privileges::redacted(&self.running.scope.own, error));
+        if self.is_refused_by_follower(&error) { error.caused_by(Cause::NeedsLeader) } else { error }
+    }
+
+    /// Whether a write has failed only because this node does not lead.
+    fn is_refused_by_follower(&self, error: &Error) -> bool {
+        let Running { session, state, scope, .. } = &self.running;
+        let is_read_only = state.explicit.as_ref().map_or(state.settings.read_only, |block| block.read_only)
+            || state.settings.sandbox.is_read_only()
+            || scope.is_time_travel;
+        error.code() == SqlState::READ_ONLY_SQL_TRANSACTION
+            && session.db.store.is_following()
+            && !is_read_only
     }
 }
 

@@ -138,7 +138,7 @@ pub(crate) async fn rows(
         SystemViewKind::Quotas => tenants::quotas(environment),
         SystemViewKind::Erasures => Box::pin(protection::erasures(environment, cx)).await?,
         SystemViewKind::EncryptionKeys => protection::keys(environment),
-        SystemViewKind::Blockers => process::blockers(environment),
+        SystemViewKind::Blockers => Box::pin(process::blockers(environment, cx)).await?,
         SystemViewKind::DatabaseSizes => database_sizes(environment),
         SystemViewKind::Process => Box::pin(process::rows(environment, cx)).await?,
         SystemViewKind::Slots => Box::pin(replication::slots(environment, cx)).await?,
@@ -394,9 +394,14 @@ fn sizes(environment: &StatementEnvironment) -> ViewRows {
 
 /// The log, and the pages of all tables and indexes.
 fn used_bytes(environment: &StatementEnvironment) -> u64 {
-    let (store, tables) = (&environment.db.store, environment.catalog.tables.values());
-    let trees = tables.flat_map(|table| table.indexes.iter().map(|it| it.tree).chain([table.tree]));
-    store.stats().log_bytes + trees.map(|tree| store.tree_stats(tree).page_bytes).sum::<u64>()
+    let store = &environment.db.store;
+    store.stats().log_bytes
+        + all_trees(environment).map(|tree| store.tree_stats(tree).page_bytes).sum::<u64>()
+}
+
+fn all_trees(environment: &StatementEnvironment) -> impl Iterator<Item = orrery_base::TreeId> {
+    let tables = environment.catalog.tables.values();
+    tables.flat_map(|table| table.indexes.iter().map(|index| index.tree).chain([table.tree]))
 }
 
 /// The databases that the user may connect to. A server measures their files, so that it need not open them.
@@ -410,8 +415,12 @@ fn database_sizes(environment: &StatementEnvironment) -> ViewRows {
     let row = |(id, name): (u32, &str)| {
         let on_disk = server.and_then(|it| it.database_bytes(name));
         let bytes = on_disk.or_else(|| (id == DATABASE).then(|| used_bytes(environment)));
+        let in_shards = match id {
+            DATABASE => environment.db.store.sharded_bytes(all_trees(environment)),
+            _ => 0,
+        };
         // A database that nobody has used yet has no file.
-        vec![Datum::Int8(oids::object(id)), text(name), int(bytes.unwrap_or(0))]
+        vec![Datum::Int8(oids::object(id)), text(name), int(bytes.unwrap_or(0) + in_shards)]
     };
     seen.map(row).collect()
 }

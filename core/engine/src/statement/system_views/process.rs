@@ -7,7 +7,10 @@ use orrery_types::datum::Datum;
 use std::collections::BTreeSet;
 
 /// Each waiting session with those that hold what it wants, or wait for it in front of it.
-pub(super) fn blockers(environment: &StatementEnvironment) -> ViewRows {
+pub(super) async fn blockers(
+    environment: &StatementEnvironment,
+    cx: &orrery_base::Cx,
+) -> orrery_base::Result<ViewRows> {
     let all = (0..).map_while(|part| environment.db.store.locks(part)).flatten();
     let contended: Vec<LockInfo> = all.filter(|it| it.waiter_count > 0 || !it.is_granted).collect();
     let owners = environment.db.sessions.owners();
@@ -18,7 +21,15 @@ pub(super) fn blockers(environment: &StatementEnvironment) -> ViewRows {
         let ahead = contended[..place].iter().filter(|it| it.mode.conflicts_with(waiter.mode));
         pairs.extend(ahead.filter_map(|it| process(waiter).zip(process(it))).filter(|it| it.0 != it.1));
     }
-    pairs.into_iter().map(|(waiter, blocker)| vec![Datum::Int4(waiter), Datum::Int4(blocker)]).collect()
+    if environment.db.store.has_sharded_trees() {
+        let waits = environment.db.store.shards()?.row_waits(cx).await?;
+        pairs.extend(
+            waits
+                .iter()
+                .filter_map(|wait| i32::try_from(wait.waiter_pid).ok().zip(wait.holder_pid.try_into().ok())),
+        );
+    }
+    Ok(pairs.into_iter().map(|(waiter, blocker)| vec![Datum::Int4(waiter), Datum::Int4(blocker)]).collect())
 }
 
 /// The log has no byte positions that outlast a checkpoint, so the time of the newest commit stands for its end.

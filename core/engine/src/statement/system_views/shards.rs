@@ -66,6 +66,13 @@ pub(super) async fn decisions(environment: &StatementEnvironment, cx: &Cx) -> Re
                 format!("{} node {node}", if is_on { "drain" } else { "stop draining" })
             }
             ShardAction::Revert { decision } => format!("revert decision {decision}"),
+            ShardAction::SetReplicaCount { count: Some(count) } => {
+                format!("keep {count} replicas of each shard")
+            }
+            ShardAction::SetReplicaCount { count: None } => "keep the default number of replicas".to_owned(),
+            ShardAction::Remove { shard, node } => format!("remove shard {shard} from node {node}"),
+            ShardAction::Recover { shard, .. } => format!("recover shard {shard}"),
+            ShardAction::Abandon { shard } => format!("abandon shard {shard}"),
         };
         vec![int(id), timestamp(time), text(action), text(reason), Datum::Bool(inverse.is_some())]
     };

@@ -26,7 +26,7 @@ mod syntax;
 use crate::session::Session;
 use crate::state::sequences;
 use crate::state::session::SessionHandle;
-use crate::statement::bind;
+use crate::statement::{bind, shard_layout};
 use orrery_base::task::Task;
 use orrery_base::{Cx, Result};
 use orrery_types::catalog::{Catalog, Table, is_temporary};
@@ -72,6 +72,7 @@ async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
     for sequence in catalog.sequences.values().filter(|it| it.name.is_some()) {
         positions.insert(sequence.id, sequences::position_of(&session.db, cx, &scope.txn, sequence).await?);
     }
+    let layout = scope.txn.shard_layout(cx).await?;
     if state.explicit.is_none() {
         scope.txn.rollback();
     }
@@ -89,6 +90,7 @@ async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
         out: SchemaScript::default(),
     };
     script.before_the_rows();
+    script.out.before.extend(in_cluster_only(&shard_layout::statements(&catalog, &layout)));
     script.has_rows = true;
     script.after_the_rows();
     let alterations = declared::alterations(&catalog, &script.lasting_tables());
@@ -104,6 +106,24 @@ async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
     script.out.after.extend(comments::policy_statements(&catalog));
     script.out.after.append(&mut script.refreshes);
     Ok(script.out)
+}
+
+/// Wraps the statements that shard tables, so that a database outside a cluster takes the script too.
+fn in_cluster_only(statements: &[String]) -> Option<String> {
+    let runs =
+        String::from_iter(statements.iter().map(|statement| format!("EXECUTE {}; ", literal(statement))));
+    let handler =
+        "WHEN object_not_in_prerequisite_state THEN RAISE NOTICE 'the tables are not sharded: %', SQLERRM;";
+    (!statements.is_empty())
+        .then(|| format!("DO {}", dollar_quoted(&format!("BEGIN {runs}EXCEPTION {handler} END"))))
+}
+
+fn dollar_quoted(body: &str) -> String {
+    let tag = (0..)
+        .map(|number| format!("$shards{number}$"))
+        .find(|tag| !body.contains(tag))
+        .expect("a text is finite");
+    format!("{tag}{body}{tag}")
 }
 
 /// A script under way.

@@ -13,15 +13,18 @@
 
 mod counterpart;
 mod relay;
+mod tentative;
 
-use super::{Backend, Ends, Step};
+use super::{Backend, Step};
 use crate::channel::Transport;
 use crate::frontend::{Message, Target};
 use orrery_base::task::BoxFuture;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Host, Need, Prepared};
+use orrery_engine::{Host, Need, Prepared, RunKind};
+use relay::FirstMessage;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use tentative::Tentative;
 
 pub(super) use counterpart::{Counterpart, bytes_max};
 
@@ -69,6 +72,7 @@ pub(super) struct Forwarding {
     is_aborted: bool,
     /// The session may have written since the node last caught up for it. It must see that, whatever staleness it accepts.
     has_forwarded: bool,
+    tentative: Option<Tentative>,
 }
 
 /// What became of a message.
@@ -97,6 +101,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             staleness_ms: None,
             is_aborted: false,
             has_forwarded: false,
+            tentative: None,
         };
         Backend { forwarding: Some(Box::new(forwarding)), ..self }
     }
@@ -131,13 +136,22 @@ impl<T: Transport, H: Host> Backend<T, H> {
             return Ok(Routed::Here);
         }
         let has_written_here = self.served.session.writes_on_follower();
-        let has_results = self.portals.keys().any(|it| !it.is_empty());
-        let can_move = self.forwarding().began_on_follower && self.served.session.can_move() && !has_results;
+        let can_move = self.can_move();
+        let kind = match (request, &statements[..]) {
+            (Message::Bind(bind), _) if !bind.portal.is_empty() => RunKind::Portal,
+            (Message::FunctionCall(_), _) => RunKind::Final,
+            (_, [only]) if only.is_dml() && can_move => RunKind::Tentative,
+            _ => RunKind::Final,
+        };
+        let (tag, body) = raw;
         // A session that accepts old rows goes on reading without a leader.
         let is_cut_off = self.settings.max_staleness_ms > 0 && !self.forwarding().router.hears_leader();
         loop {
-            let mut need = self.need_of(request, statements.clone()).await?;
-            if need == Need::Leader && can_move && self.admit_to_shards(request, &statements).await? {
+            let mut need = self.need_of(request, statements.clone(), kind).await?;
+            if need >= Need::PrefersLeader
+                && can_move
+                && self.admit_to_shards(request, &statements, kind).await?
+            {
                 need = Need::Replica;
             }
             let writes_here = self.served.session.writes_on_follower();
@@ -145,19 +159,14 @@ impl<T: Transport, H: Host> Backend<T, H> {
             if can_move && (need == Need::Leader || need == Need::PrefersLeader && !stays) {
                 if let Some(link) = self.link().await? {
                     check_cancel()?;
-                    let moved = if writes_here {
-                        Some(self.served.host.run(self.served.session.move_transaction()).await?)
-                    } else {
-                        None
-                    };
-                    return self.relay(link, moved, raw).await.map_err(Ends::Connection);
+                    return self.move_and_relay(link, FirstMessage { tag, body, answered_bind: None }).await;
                 } else if writes_here {
                     return Err(leader_changed().into());
                 }
                 if !self.served.session.is_on_follower() {
                     self.served
                         .session
-                        .take_block()
+                        .take_whole_block()
                         .into_iter()
                         .for_each(|it| self.served.session.put_block(it));
                     self.forwarding().began_on_follower = false;
@@ -176,6 +185,12 @@ impl<T: Transport, H: Host> Backend<T, H> {
                     self.forwarding().end_round();
                 }
                 check_cancel()?;
+                if let (RunKind::Tentative, [prepared], b'Q' | b'B') = (kind, &statements[..], tag)
+                    && prepared.may_need_restart()
+                {
+                    let bind = (tag == b'B').then(|| body.to_vec());
+                    self.forwarding().tentative = Some(Tentative { prepared: prepared.clone(), bind });
+                }
                 return Ok(Routed::Here);
             }
             // The catalog may be newer afterwards, so the statements are judged again.
@@ -188,26 +203,43 @@ impl<T: Transport, H: Host> Backend<T, H> {
         }
     }
 
+    /// Whether the open transaction, if there is one, could go on on the leader.
+    fn can_move(&mut self) -> bool {
+        let has_results = self.portals.keys().any(|name| !name.is_empty());
+        self.forwarding().began_on_follower && self.served.session.can_move_whole() && !has_results
+    }
+
     /// See [`orrery_engine::Session::admit_to_shards`].
-    async fn admit_to_shards(&mut self, request: &Message<'_>, statements: &[Arc<Prepared>]) -> Result<bool> {
+    async fn admit_to_shards(
+        &mut self,
+        request: &Message<'_>,
+        statements: &[Arc<Prepared>],
+        kind: RunKind,
+    ) -> Result<bool> {
         let session = &self.served.session;
         let is_possible =
             session.has_sharded_tables() && session.is_on_follower() && !session.has_leader_state();
-        if !is_possible || matches!(request, Message::Bind(it) if !it.portal.is_empty()) {
+        if !is_possible || kind == RunKind::Portal {
             return Ok(false);
         }
         self.served
             .host
             .run(session.admit_to_shards(
                 statements.to_vec(),
+                kind,
                 matches!(request, Message::Query(_) | Message::Bind(_)),
             ))
             .await
     }
 
-    async fn need_of(&mut self, request: &Message<'_>, statements: Vec<Arc<Prepared>>) -> Result<Need> {
+    async fn need_of(
+        &mut self,
+        request: &Message<'_>,
+        statements: Vec<Arc<Prepared>>,
+        kind: RunKind,
+    ) -> Result<Need> {
         let link = self.forwarding().link.as_mut();
-        let opens_portal = match (request, link) {
+        match (request, link) {
             (
                 Message::Bind(crate::frontend::Bind { statement: [], .. })
                 | Message::Describe(Target::Statement, []),
@@ -216,17 +248,13 @@ impl<T: Transport, H: Host> Backend<T, H> {
             (
                 Message::Query(_) | Message::Parse { name: [], .. } | Message::Close(Target::Statement, []),
                 Some(link),
-            ) => {
-                link.has_unnamed = false;
-                false
-            }
-            (Message::Bind(bind), _) => !bind.portal.is_empty(),
-            _ => false,
-        };
+            ) => link.has_unnamed = false,
+            _ => {}
+        }
         if statements.is_empty() {
             return Ok(Need::Session);
         }
-        self.served.host.run(self.served.session.need(statements, opens_portal)).await
+        self.served.host.run(self.served.session.need(statements, kind)).await
     }
 
     /// The statements that a message brings or names. If that fails, answering the message reports why.

@@ -30,6 +30,14 @@ pub(super) struct Link {
     pub has_unnamed: bool,
 }
 
+/// The client's message from which on a round is relayed.
+pub(super) struct FirstMessage<'a> {
+    pub tag: u8,
+    pub body: &'a [u8],
+    /// The body of a Bind message that must go before it, and that this node has answered.
+    pub answered_bind: Option<&'a [u8]>,
+}
+
 #[derive(Default)]
 struct Round {
     /// The client's messages, while they can be sent to another leader.
@@ -48,6 +56,8 @@ struct Round {
     ends_block: bool,
     /// It follows another round of this relay.
     is_later: bool,
+    /// The client has the next BindComplete already.
+    skips_bind_complete: bool,
 }
 
 enum End {
@@ -116,17 +126,26 @@ impl<T: Transport, H: Host> Backend<T, H> {
         }))
     }
 
-    /// Moves the transaction to the counterpart, and relays from this message on. Errors: why the connection ends.
-    pub(super) async fn relay(
+    /// Moves the transaction to the counterpart, and relays from a message on.
+    pub(super) async fn move_and_relay(&mut self, link: Link, first: FirstMessage<'_>) -> Step<Routed> {
+        let moved = match self.served.session.writes_on_follower() {
+            true => Some(self.served.host.run(self.served.session.move_transaction()).await?),
+            false => None,
+        };
+        self.relay(link, moved, first).await.map_err(Ends::Connection)
+    }
+
+    /// Errors: why the connection ends.
+    async fn relay(
         &mut self,
         mut link: Link,
         moved: Option<MovedTxn>,
-        (tag, body): (u8, &[u8]),
+        FirstMessage { tag, body, answered_bind }: FirstMessage<'_>,
     ) -> Result<Routed> {
         self.portals.clear();
         self.report_settings().await;
         self.served.release();
-        let block = self.served.session.take_block();
+        let block = self.served.session.take_whole_block();
         let mut changes = self.served.session.changes(&mut link.mirrored);
         (changes.block, changes.unnamed) =
             (block.clone(), self.unnamed_statement.as_deref().map(StatementImage::of));
@@ -137,6 +156,10 @@ impl<T: Transport, H: Host> Backend<T, H> {
         let unnamed = self.unnamed_statement.clone();
         let mut round =
             Round { block: block.as_ref().filter(|it| !it.is_implicit).map(|_| false), ..Round::default() };
+        if let Some(bind) = answered_bind {
+            (round.is_answered, round.skips_bind_complete) = (true, true);
+            self.pass_on(&mut link, &mut round, b'B', bind)?;
+        }
         self.pass_on(&mut link, &mut round, tag, body)?;
         let end = self.exchange(&mut link, &mut round).await?;
         self.phase = Phase::Idle;
@@ -228,6 +251,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             match tag {
                 CHANGES => link.is_pinned = self.apply_changes(body, &mut link.mirrored)?,
                 REDIRECT => end = Some(End::Redirected),
+                b'2' if std::mem::take(&mut round.skips_bind_complete) => continue,
                 b'E' if body.starts_with(b"SFATAL\0") => end = Some(End::Closed),
                 b'Z' => {
                     let block = (body != b"I").then_some(body == b"E");

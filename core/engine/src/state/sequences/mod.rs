@@ -12,15 +12,19 @@
 //! The values of one request are consecutive, unless the sequence reaches its limit or others keep draining it.
 //! MySQL's drivers compute the ids of an INSERT from the first.
 
+mod from_leader;
+
+pub(crate) use from_leader::{reserve_at_leader, reserve_for_follower};
+
 use crate::state::database::DatabaseState;
-use orrery_base::codec::{Bytes, Stored};
 use orrery_base::kv::{self, Isolation, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result};
 use orrery_expr::functions::SequenceRange;
 use orrery_sql::ddl::SEQUENCE_VALUES;
+use orrery_store::sharded::{SETVAL_KEY, SHARD_MAP};
 use orrery_store::{Txn, TxnOptions};
-use orrery_types::catalog::{Catalog, Sequence, codec};
+use orrery_types::catalog::{Catalog, Sequence};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -33,8 +37,19 @@ struct Blocks {
     blocks: BTreeMap<u32, Block>,
     /// How often `setval` was called, by value id. A block reserved before a call is discarded.
     setval_counts: BTreeMap<u32, u64>,
-    /// On a follower: hidden row ids from the leader, by value id.
-    row_ids: BTreeMap<u32, SequenceRange>,
+    /// On a follower: the values that it has taken ahead from the leader, by value id.
+    from_leader: BTreeMap<u32, Block>,
+    /// How often those were discarded. A block that was asked for earlier is discarded too.
+    discard_count: u64,
+    /// On a follower: its requests to the leader, by value id.
+    requests: BTreeMap<u32, Arc<from_leader::Requests>>,
+}
+
+impl Blocks {
+    /// A node has blocks of its own only while it leads.
+    fn block_mut(&mut self, value_id: u32) -> Option<&mut Block> {
+        self.from_leader.get_mut(&value_id).or(self.blocks.get_mut(&value_id))
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -47,6 +62,7 @@ struct Block {
     end: i64,
     /// A range that is being reserved and continues after this block.
     in_progress: Option<SequenceRange>,
+    is_from_leader: bool,
 }
 
 struct UnusedBlock {
@@ -58,6 +74,17 @@ struct UnusedBlock {
 }
 
 impl Block {
+    /// Takes at most `count` values of a block that has some left.
+    fn take(&mut self, sequence: &Sequence, count: u32) -> SequenceRange {
+        let first = self.next;
+        let count = count.min(self.left);
+        let last = first + i64::from(count - 1) * sequence.increment;
+        self.left -= count;
+        self.last = Some(last);
+        self.next = last.wrapping_add(sequence.increment);
+        (first, count)
+    }
+
     /// The sequence's position, if it has reserved values that are unused.
     fn position(&self) -> Option<(i64, bool)> {
         let is_ahead = self.left > 0 || self.in_progress.is_some();
@@ -74,23 +101,8 @@ impl Sequences {
     /// Takes at most `count` consecutive values of what is reserved, if the block suits the caller.
     fn take(&self, sequence: &Sequence, count: u32, suits: impl Fn(&Block) -> bool) -> Option<SequenceRange> {
         let mut state = lock(&self.0);
-        let block =
-            state.blocks.get_mut(&sequence.value_id).filter(|block| block.left > 0 && suits(block))?;
-        let run = (block.next, count.min(block.left));
-        let last = block.next + i64::from(run.1 - 1) * sequence.increment;
-        block.left -= run.1;
-        block.last = Some(last);
-        block.next = last.wrapping_add(sequence.increment);
-        Some(run)
-    }
-
-    fn take_row_ids(&self, sequence: &Sequence, count: u32) -> Option<SequenceRange> {
-        let mut state = lock(&self.0);
-        let left = state.row_ids.get_mut(&sequence.value_id).filter(|it| it.1 >= count)?;
-        Some((
-            std::mem::replace(left, (left.0 + i64::from(count) * sequence.increment, left.1 - count)).0,
-            count,
-        ))
+        let block = state.block_mut(sequence.value_id).filter(|block| block.left > 0 && suits(block))?;
+        Some(block.take(sequence, count))
     }
 
     fn setval_count(&self, value_id: u32) -> u64 {
@@ -108,7 +120,7 @@ impl Sequences {
 
     /// Records that a range is being reserved.
     fn begin(&self, value_id: u32, run: SequenceRange, end: i64) {
-        let empty = Block { next: run.0, left: 0, last: None, end, in_progress: None };
+        let empty = Block { next: run.0, left: 0, last: None, end, in_progress: None, is_from_leader: false };
         lock(&self.0).blocks.entry(value_id).or_insert(empty).in_progress = Some(run);
     }
 
@@ -139,6 +151,13 @@ impl Sequences {
     pub(crate) fn forget_all(&self) {
         let ids: Vec<u32> = lock(&self.0).blocks.keys().copied().collect();
         ids.into_iter().for_each(|id| self.forget(id));
+    }
+
+    /// Discards the values that were taken ahead from the leader, because `setval` was called or this node leads.
+    pub(crate) fn forget_from_leader(&self) {
+        let mut state = lock(&self.0);
+        state.from_leader.clear();
+        state.discard_count += 1;
     }
 
     /// The position of a sequence that has unused reserved values.
@@ -204,41 +223,6 @@ pub(crate) async fn reserve(
         }
     }
     Ok(runs)
-}
-
-/// [`reserve`] on a follower. The values of a named sequence grow in the order of their use on all nodes, so none is taken ahead.
-pub(crate) async fn reserve_at_leader(
-    db: &DatabaseState,
-    cx: &Cx,
-    sequence: &Sequence,
-    count: u32,
-) -> Result<Vec<SequenceRange>> {
-    const ROW_ID_COUNT: u32 = 1024;
-    let takes_ahead = sequence.name.is_none() && count <= ROW_ID_COUNT / 4;
-    loop {
-        if let Some(run) = db.sequences.take_row_ids(sequence, count) {
-            return Ok(vec![run]);
-        }
-        let request = (codec::encode_sequence(sequence), if takes_ahead { ROW_ID_COUNT } else { count });
-        let answer = db.store.shards()?.next_values(cx, Bytes(request.to_bytes().into())).await?;
-        let runs = Vec::<SequenceRange>::from_bytes(&answer.0).ok_or_else(malformed)?;
-        if !takes_ahead {
-            return Ok(runs);
-        }
-        lock(&db.sequences.0)
-            .row_ids
-            .extend(runs.into_iter().max_by_key(|it| it.1).map(|it| (sequence.value_id, it)));
-    }
-}
-
-/// The leader's side of that.
-pub(crate) async fn reserve_for_follower(db: &Arc<DatabaseState>, cx: &Cx, request: &[u8]) -> Result<Bytes> {
-    let (sequence, count) = <(Vec<u8>, u32)>::from_bytes(request).ok_or_else(malformed)?;
-    Ok(Bytes(reserve(db, cx, &codec::decode_sequence(&sequence)?, count).await?.to_bytes().into()))
-}
-
-fn malformed() -> Error {
-    Error::internal("a message about a sequence is malformed")
 }
 
 /// Fills the block durably up to `count` values, unless `least` are left by now. Returns false if the new values would not follow
@@ -358,6 +342,10 @@ pub(crate) async fn set_position(
     let key = sequence.value_id.to_be_bytes();
     txn.lock(cx, SEQUENCE_VALUES, &key, RowLock::Update, Wait::Block).await?;
     txn.put(SEQUENCE_VALUES, &key, &encode(position))?;
+    if db.store.is_sharded() {
+        // The followers discard what they have taken ahead when they apply this.
+        txn.put(SHARD_MAP, SETVAL_KEY, &key)?;
+    }
     // This happens under the row lock, so a session that now finds no block waits for the commit.
     db.sequences.forget(sequence.value_id);
     txn.commit(cx).await.map(drop)
@@ -389,7 +377,7 @@ impl orrery_exec::row::RowSequences for Reserved<'_> {
 
     fn give_back(&self, sequence: u32, value: i64) {
         let Some(sequence) = self.1.sequences.get(&sequence) else { return };
-        if let Some(block) = lock(&self.0.sequences.0).blocks.get_mut(&sequence.value_id)
+        if let Some(block) = lock(&self.0.sequences.0).block_mut(sequence.value_id)
             && block.last == Some(value)
             && block.next == value.wrapping_add(sequence.increment)
         {

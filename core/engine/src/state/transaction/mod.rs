@@ -1,5 +1,9 @@
 //! The session's transaction: explicit between BEGIN and COMMIT, implicit around a single statement.
 
+mod moving;
+
+pub(crate) use moving::BlockDetails;
+
 use crate::state::audit::event::Actor;
 use crate::state::audit::trail::PendingCommit;
 use crate::state::catalog_cache::ChangeInFlight;
@@ -42,6 +46,7 @@ pub(crate) struct TransactionBlock {
     /// A statement failed, so only ROLLBACK is accepted (25P02).
     pub(crate) failed: bool,
     savepoints: Vec<NamedSavepoint>,
+    moved: moving::MovedParts,
     /// The settings before the transaction's first SET, which ROLLBACK restores.
     settings_at_begin: Option<Arc<Settings>>,
     /// The settings without the effects of SET LOCAL, which COMMIT restores.
@@ -103,6 +108,7 @@ impl TransactionBlock {
             only_locked: false,
             failed: false,
             savepoints: Vec::new(),
+            moved: moving::MovedParts::default(),
             settings_at_begin: None,
             settings_session: None,
             deferred: Arc::default(),
@@ -125,6 +131,14 @@ impl TransactionBlock {
         }
         self.txn = Some(txn.clone());
         Ok(txn)
+    }
+
+    /// Goes on in another transaction. The one that the block has must have nothing to roll back.
+    pub(crate) fn replace_txn(&mut self, txn: Arc<Txn>) {
+        assert!(self.txn.as_ref().is_none_or(|old| !old.has_written()), "its writes would be lost");
+        let beginning = txn.savepoint();
+        self.savepoints.iter_mut().for_each(|savepoint| savepoint.at = Some(beginning));
+        self.txn = Some(txn);
     }
 
     /// SAVEPOINT name

@@ -1,0 +1,108 @@
+"""What an operator does when replicas of a shard are lost, and how a restored cluster gets its shards back."""
+
+import shutil
+
+import pytest
+from nodes import NODES, cluster_in, until
+from psycopg import errors
+
+TABLE = "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 100); ALTER TABLE t SHARD BY RANGE (id)"
+LAYOUT = """
+CREATE TABLE "A b" (name text, n int, PRIMARY KEY (name, n)); CREATE TABLE near (name text PRIMARY KEY); CREATE TABLE spread (n int);
+INSERT INTO "A b" VALUES ('a', 1), ('z', 2); INSERT INTO spread VALUES (3);
+ALTER TABLE "A b" SHARD BY RANGE (name); ALTER TABLE near SHARD BY RANGE (name) COLOCATE WITH "A b"; ALTER TABLE spread SHARD BY HASH;
+ALTER TABLE near SPLIT AT VALUES ('it''s'); ALTER TABLE spread SPLIT INTO 2"""
+BOUNDS = "SELECT array_agg(concat_ws(' ', relation, start_key) ORDER BY relation, start_key) FROM orrery.shards WHERE relation IS NOT NULL"
+SUM = 'SELECT (SELECT sum(n) FROM "A b") + (SELECT sum(n) FROM spread)'
+
+
+def replicas(cluster):
+    return cluster.value("SELECT CASE WHEN NOT is_changing THEN replicas END FROM orrery.shards", 1)
+
+
+@pytest.fixture
+def five(tmp_path):
+    with cluster_in(tmp_path, "--election-timeout", "1s") as cluster:
+        cluster.found()
+        cluster.value(TABLE)
+        cluster.add(4)
+        cluster.add(5)
+        until(lambda: len(cluster.status(1)["members"]) == 5)
+        cluster.leader()
+        yield cluster
+
+
+@pytest.mark.slow
+def test_five_replicas_outlast_two_nodes(five):
+    five.value("ALTER SYSTEM SET SHARD REPLICAS TO 5")
+    until(lambda: replicas(five) == [1, 2, 3, 4, 5])
+    five.kill(2)
+    five.kill(3)
+    until(lambda: five.status(1).get("leader") in five.processes)
+    assert five.value("WITH added AS (INSERT INTO t VALUES (0)) SELECT count(*) FROM t", 1) == 100
+
+
+@pytest.mark.parametrize(("command", "row_count"), [("RECOVER", 100), pytest.param("ABANDON", 0, marks=pytest.mark.slow)])
+def test_a_shard_without_a_majority_is_replaced_online(five, command, row_count):
+    assert until(lambda: replicas(five)) == [1, 2, 3]
+    lost = f"ALTER SYSTEM {command} SHARD {five.value('SELECT shard FROM orrery.shards')}"
+    with pytest.raises(errors.ObjectNotInPrerequisiteState, match="is not lost"):
+        five.value(lost)
+    for node in range(1, 6):
+        five.kill(node)
+    # The survivors have not heard the lost nodes since their own start.
+    for node in (1, 4, 5):
+        five.start(node)
+    until(lambda: five.status(1).get("leader") in five.processes)
+    five.value(lost, 1)
+    assert five.value("SELECT count(*) FROM t", 4) == row_count
+    five.value("INSERT INTO t VALUES (0)", 5)
+    until(lambda: replicas(five) == [1, 4, 5])
+    # The lost nodes return with a majority of the old group.
+    for node in (2, 3):
+        five.start(node)
+    for node in (2, 3):
+        five.value(f"INSERT INTO t VALUES ({-node})", node)
+    assert five.value("SELECT count(*) FROM t", 1) == row_count + 3
+
+
+@pytest.mark.parametrize("way", ["archive", pytest.param("backup", marks=pytest.mark.slow), "export"])
+def test_a_new_cluster_gets_the_same_shards(tmp_path, way):
+    for name in ("old", "new"):
+        (tmp_path / name).mkdir()
+    with cluster_in(tmp_path / "old", "--archive", "archive") as old, cluster_in(tmp_path / "new") as new:
+        old.found()
+        old.value(LAYOUT)
+        bounds, file = old.value(BOUNDS), f"data{old.leader()}/postgres.db"
+        target = new.home / "data1"
+
+        def is_restored():
+            shutil.rmtree(target, ignore_errors=True)
+            old.orrery("restore", "archive", "--data", str(target))
+            return old.orrery(str(target / "postgres.db"), "-At", "-c", "TABLE last").stdout == "1\n"
+
+        if way == "archive":
+            old.value("CREATE TABLE last AS SELECT 1")
+            until(is_restored)
+        elif way == "backup":
+            target.mkdir(mode=0o700)
+            assert old.orrery("backup", file, str(target / "postgres.db")).returncode == 0
+        new.found()
+        if way == "export":
+            (old.home / "script.sql").write_text(old.orrery("export", file).stdout)
+            # The cluster has the superuser already.
+            for database in (["plain.db"], [str(new.home / f"data{new.leader()}/postgres.db"), "--keep-going"]):
+                done = old.orrery(*database, "-f", "script.sql", "-At", "-c", SUM)
+                assert done.stdout.endswith("6\n"), done.stderr
+        until(lambda: new.value(BOUNDS) == bounds)
+        assert [new.value(SUM, node) for node in NODES] == [6] * 3
+
+
+def test_a_batch_with_many_keys_is_staged_in_little_memory(tmp_path):
+    with cluster_in(tmp_path, "-o", "memory=16MB") as cluster:
+        cluster.found()
+        cluster.value("CREATE TABLE t (id int PRIMARY KEY, a int UNIQUE, b int UNIQUE); ALTER TABLE t SHARD BY HASH (id)")
+        cluster.value("INSERT INTO t SELECT n, n, n FROM generate_series(1, 5000) n", cluster.follower())
+        with pytest.raises(errors.UniqueViolation):
+            cluster.value("INSERT INTO t SELECT -n, -n, 4999 + n * (1 - n) FROM generate_series(5000, 1, -1) n")
+        assert cluster.value("SELECT count(*) FROM t") == 5000
