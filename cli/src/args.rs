@@ -149,6 +149,9 @@ pub enum Verb {
         /// Of an archive: a key that was removed since the time to restore
         #[arg(long, value_name = "FILE")]
         old_key_file: Vec<std::path::PathBuf>,
+        /// Of a cluster's archive: leave the rows of shards there, for the new cluster to load once it has formed
+        #[arg(long, conflicts_with_all = ["database", "list", "name", "old_key_file"])]
+        shards: bool,
     },
     /// Encrypt a database that nobody has open
     Encrypt {

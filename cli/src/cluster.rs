@@ -12,6 +12,8 @@ pub enum ClusterVerb {
     Init(Target),
     /// Have a running node put its files aside and join as a new one
     Join(Target),
+    /// Check the rows and indexes of all databases, and the files of all shards, while the cluster runs
+    Check(Target),
     /// Move all shards off a node, and wait until that is done
     Drain {
         node: u16,
@@ -105,6 +107,7 @@ pub fn run(verb: &ClusterVerb) -> Result<String> {
             orrery_server::system::leave_cluster(database, crate::keys::key_for(database)?)?;
             return Ok(format!("{} is a plain database now\n", database.display()));
         }
+        ClusterVerb::Check(at) => return check(at),
         ClusterVerb::Drain { node, cancel: false, at } => return drain(*node, at),
         ClusterVerb::Drain { node, cancel: true, at } => (at, Request::Drain { node: *node, is_on: false }),
         ClusterVerb::MayStop { node, at } => (at, Request::MayStop(*node)),
@@ -122,6 +125,15 @@ pub fn run(verb: &ClusterVerb) -> Result<String> {
         ClusterVerb::MayStop { node, .. } => format!("node {} may stop\n", node.unwrap_or(status.node)),
         _ => shown(&status),
     })
+}
+
+/// Errors: XX001 with the findings.
+fn check(at: &Target) -> Result<String> {
+    let findings = at.ask(Request::Check)?.findings;
+    match findings.is_empty() {
+        true => Ok("the check has found nothing wrong\n".to_owned()),
+        false => Err(Error::corrupt("the check has found something wrong").with_detail(findings.join("\n"))),
+    }
 }
 
 fn drain(node: u16, at: &Target) -> Result<String> {

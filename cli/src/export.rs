@@ -10,7 +10,7 @@ use std::path::Path;
 
 use orrerydb::TableRows;
 
-use crate::db::Session;
+use crate::db::{self, Session};
 use crate::error::{Result, ShellError};
 use crate::format::RowSink;
 
@@ -19,11 +19,46 @@ const BUFFER_BYTES: usize = 256 << 10;
 /// The script in a folder.
 const SCRIPT_FILE: &str = "schema.sql";
 
-/// Exports everything the session sees, into the folder `to` or to standard output.
+/// Exports the database at `path`, into the folder `to` or to standard output.
 ///
 /// # Errors
 /// What the database says; the output fails; there is a script in the folder.
-pub fn run(session: &mut dyn Session, to: Option<&str>) -> Result<()> {
+pub fn of_database(path: &str, to: Option<&str>) -> Result<()> {
+    // Sharded tables may not fit into a copy, so their node reads them. A server has no key-value interface.
+    if let Some(mut session) = attach_if_sharded(path)? {
+        run(session.as_mut(), to)?;
+        return session.close();
+    }
+    // What a writer replaces while it is read could not be written out any more: a busy database is copied first.
+    let copy = db::copy_if_busy(path)?;
+    let mut session = db::open_as_told(&copy.as_ref().map_or(path.to_owned(), db::Copy::path), &[], true)?;
+    run(session.as_mut(), to)?;
+    if session.has_pairs()? {
+        eprintln!("NOTICE:  the pairs of the key-value interface are not exported");
+    }
+    session.close()
+}
+
+/// Returns a session in the node that serves the database, if that has shards.
+#[cfg(unix)]
+fn attach_if_sharded(path: &str) -> Result<Option<Box<dyn Session>>> {
+    let folder =
+        Path::new(path).parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    if !crate::restore::has_running_node(&folder.to_string_lossy()) {
+        return Ok(None);
+    }
+    let mut session = db::open(path, false)?;
+    let mut shard_count = Count(0);
+    session.execute("SELECT count(*) FROM orrery.shards", &mut shard_count)?;
+    if matches!(shard_count, Count(0)) { session.close().map(|()| None) } else { Ok(Some(session)) }
+}
+
+#[cfg(not(unix))]
+fn attach_if_sharded(_path: &str) -> Result<Option<Box<dyn Session>>> {
+    Ok(None)
+}
+
+fn run(session: &mut dyn Session, to: Option<&str>) -> Result<()> {
     match to {
         None => {
             let mut out = BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock());
@@ -37,9 +72,6 @@ pub fn run(session: &mut dyn Session, to: Option<&str>) -> Result<()> {
             export(session, &mut out, Some(folder))?;
             finish(out, SCRIPT_FILE)?;
         }
-    }
-    if session.has_pairs()? {
-        eprintln!("NOTICE:  the pairs of the key-value interface are not exported");
     }
     Ok(())
 }

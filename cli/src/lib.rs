@@ -119,14 +119,14 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
             Err(db::from_database(restore::refused_by_node(&data)))
         }
         #[cfg(unix)]
-        Verb::Restore { backup, data, database, name, to, timeline, old_key_file, .. }
+        Verb::Restore { backup, data, database, name, to, timeline, old_key_file, shards, .. }
             if orrery_server::archive::is_archive(backup.as_ref()) =>
         {
             let lines = match data {
                 Some(data) => restore::of_archive(
                     &backup,
                     &data,
-                    database.as_deref(),
+                    restore::selection(database.as_deref(), name.as_deref(), shards),
                     name.as_deref(),
                     to.as_deref(),
                     timeline.as_deref(),
@@ -137,19 +137,20 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
             print_lines(lines)
         }
         Verb::Restore {
-            backup, data: Some(data), name, to: None, timeline: None, database: None, ..
+            backup,
+            data: Some(data),
+            name,
+            to: None,
+            timeline: None,
+            database: None,
+            shards: false,
+            ..
         } => Ok(list_copies(&db::restore(&backup, &data, name.as_deref())?)),
         Verb::Restore { backup, .. } => Err(ShellError::Usage(format!(
-            "--timeline, --to, --database and --list are for an archive, and {backup} is none"
+            "--shards, --timeline, --to, --database and --list are for an archive, and {backup} is none"
         ))),
         Verb::Export { database, to } => {
-            // What a writer replaces while it is read could not be written out any more: a busy database is copied first.
-            let copy = db::copy_if_busy(&database)?;
-            let source = copy.as_ref().map_or(database, db::Copy::path);
-            let mut session = db::open_as_told(&source, &[], true)?;
-            export::run(session.as_mut(), to.as_deref())?;
-            session.close()?;
-            Ok(ExitCode::SUCCESS)
+            export::of_database(&database, to.as_deref()).map(|()| ExitCode::SUCCESS)
         }
         #[cfg(unix)]
         Verb::Serve(arguments) => {

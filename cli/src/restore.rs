@@ -7,11 +7,20 @@ use orrerydb::{Database, Error, Options, Result, SqlState, Value};
 use std::path::Path;
 use std::path::PathBuf;
 
+pub fn selection<'a>(database: Option<&'a str>, name: Option<&str>, leaves_shards: bool) -> Selection<'a> {
+    match (database, name) {
+        (Some(database), _) => Selection::Named(database),
+        (None, Some(_)) => Selection::Default,
+        (None, None) if leaves_shards => Selection::AllForCluster,
+        (None, None) => Selection::All,
+    }
+}
+
 /// Returns the lines to print: the time of the last commit, and the files that were made.
 pub fn of_archive(
     location: &str,
     data: &str,
-    database: Option<&str>,
+    selection: Selection<'_>,
     name: Option<&str>,
     to: Option<&str>,
     timeline: Option<&str>,
@@ -40,7 +49,6 @@ pub fn of_archive(
     let scratch = tempfile::tempdir_in(beside).map_err(|error| {
         Error::new(SqlState::IO_ERROR, format!("could not write to {}: {error}", beside.display()))
     })?;
-    let selection = database.map_or(name.map_or(Selection::All, |_| Selection::Default), Selection::Named);
     let restored = archive::restore(Path::new(location), until, selection, scratch.path(), timeline, &keys)?;
     let last = value(
         "SELECT timestamptz 'epoch' + ($1 || ' microseconds')::interval",
@@ -64,12 +72,19 @@ pub fn of_archive(
             );
         }
         restored.move_into(data)?;
+    } else if !restored.awaiting_shards.is_empty() {
+        let message = format!("--shards needs a new data directory, and {} has databases", data.display());
+        return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     } else {
         let source = if let [only] = &restored.files[..] { only } else { scratch.path() };
         for (file, summary) in Database::restore_with_key(source, data, name, keys.first())? {
             list(&file, summary.row_count, summary.file_bytes);
         }
     }
+    let awaiting = restored.awaiting_shards.iter();
+    lines.extend(
+        awaiting.map(|name| format!("database {name} loads its shards once all nodes of its cluster run")),
+    );
     for name in &restored.other_erasures {
         eprintln!("WARNING: rows that only timeline {name} has erased are not left out");
     }

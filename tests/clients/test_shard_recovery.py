@@ -1,5 +1,6 @@
 """What an operator does when replicas of a shard are lost, and how a restored cluster gets its shards back."""
 
+import contextlib
 import shutil
 
 import pytest
@@ -96,6 +97,35 @@ def test_a_new_cluster_gets_the_same_shards(tmp_path, way):
                 assert done.stdout.endswith("6\n"), done.stderr
         until(lambda: new.value(BOUNDS) == bounds)
         assert [new.value(SUM, node) for node in NODES] == [6] * 3
+
+
+def test_a_new_cluster_loads_its_shards_from_the_archive(tmp_path):
+    for name in ("old", "new"):
+        (tmp_path / name).mkdir()
+    with cluster_in(tmp_path / "old", "--archive", "archive") as old, cluster_in(tmp_path / "new") as new:
+        old.found()
+        old.value(LAYOUT)
+        old.value("CREATE INDEX ON spread (n); INSERT INTO near VALUES ('erased'), ('deleted'), ('kept')")
+        until(lambda: "postgres: from" in old.orrery("restore", "archive", "--list").stdout)
+        old.value("DELETE FROM near WHERE name = 'deleted'; UPDATE spread SET n = 4")
+        bounds, then = old.value(BOUNDS), old.value("SELECT now()::text")
+        old.value("ERASE FROM near WHERE name = 'erased'")
+        old.value("UPDATE spread SET n = 100")
+        for node in NODES:
+            old.stop(node)
+        done = old.orrery("restore", "archive", "--data", str(new.home / "data1"), "--to", then, "--shards")
+        assert "database postgres loads its shards" in done.stdout, done.stderr
+        assert "is being restored" in new.orrery("data1/postgres.db", "-c", "TABLE near").stderr
+
+        def restored_sum():
+            with contextlib.suppress(errors.CannotConnectNow):
+                return new.value(SUM, 2)
+
+        new.found()
+        assert until(restored_sum) == 7
+        assert (new.value(BOUNDS), new.value("SELECT array_agg(name) FROM near", 3)) == (bounds, ["kept"])
+        new.value("INSERT INTO spread VALUES (5)", 3)
+        assert new.command(2, "check") == "the check has found nothing wrong\n"
 
 
 def test_a_batch_with_many_keys_is_staged_in_little_memory(tmp_path):

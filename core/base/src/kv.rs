@@ -659,6 +659,28 @@ pub async fn value_of(
     Ok(value)
 }
 
+/// Has these keys of a sharded tree read with one round trip to each shard, so that looking them up next takes none. For another tree it
+/// does nothing.
+pub async fn read_ahead_in_shards(
+    cx: &Cx,
+    txn: &dyn Transaction,
+    tree: TreeId,
+    keys: &[&[u8]],
+    mode: ReadMode,
+) -> Result<()> {
+    if txn.sharding().is_none_or(|sharding| sharding.sharded_tree(tree).is_none()) {
+        return Ok(());
+    }
+    txn.prefetch_keys(tree, keys);
+    // The first key that must come from another node brings all the others.
+    for key in keys {
+        if let Lookup::Missing(missing) = txn.get(tree, key, mode, &mut |_| {})? {
+            return txn.load(cx, missing).await;
+        }
+    }
+    Ok(())
+}
+
 /// All rows of a range, by key: for what is known to be small.
 pub async fn rows_of(
     cx: &Cx,

@@ -188,12 +188,16 @@ pub enum ShardAction {
     Abandon {
         shard: u64,
     },
+    /// Lets the balancer merge at a boundary that a split by a user has pinned.
+    Unpin {
+        at: Position,
+    },
 }
 
 stored!(enum ShardAction {
     1 = Split { at }, 2 = Merge { at }, 3 = Move { shard, from, to }, 4 = Lead { shard, node }, 5 = Drain { node, is_on },
     6 = Revert { decision }, 7 = SetReplicaCount { count }, 8 = Remove { shard, node }, 9 = Recover { shard, node },
-    10 = Abandon { shard },
+    10 = Abandon { shard }, 11 = Unpin { at },
 });
 
 impl ShardAction {
@@ -202,7 +206,7 @@ impl ShardAction {
         use ShardAction::*;
         match self {
             Split { .. } | Merge { .. } | Move { .. } | Lead { .. } | Drain { .. } | Revert { .. } => true,
-            SetReplicaCount { .. } | Remove { .. } | Recover { .. } | Abandon { .. } => false,
+            SetReplicaCount { .. } | Remove { .. } | Recover { .. } | Abandon { .. } | Unpin { .. } => false,
         }
     }
 }
@@ -234,17 +238,19 @@ pub struct ShardStatus {
 
 stored!(ShardStatus { id, span, replicas, leader, bytes, operations_per_second, is_changing });
 
-/// A filter or a partial aggregate, for shards to run over the rows of a scan. A shard may also send its rows as they are.
+/// A filter, a partial aggregate, a top-N sort or a join, for shards to run over the rows of a scan. A shard may also send its rows as they are.
 #[derive(Clone, Debug)]
 pub struct Pushdown {
     /// Only the executor reads it.
     pub program: Bytes,
-    /// One row stands for many, so it cannot be merged with the transaction's own writes.
-    pub aggregates: bool,
+    /// What becomes of a row depends on other rows, so the output cannot be merged with the transaction's own writes.
+    pub combines_rows: bool,
     pub needs_order: bool,
+    /// The tree in which the program looks up a row for each of the scan's.
+    pub joined: Option<TreeId>,
 }
 
-stored!(Pushdown { program, aggregates, needs_order });
+stored!(Pushdown { program, combines_rows, needs_order; joined });
 
 /// What a [`Pushdown`] makes of some rows: the places of those that are left, in order, with their new values if any.
 pub type PushdownOutput = Vec<(usize, Option<Vec<u8>>)>;
@@ -272,6 +278,15 @@ pub trait Sharding: Send + Sync {
 
     /// Moves the rows of a tree that nobody else uses yet to the shards. Errors: 55000 outside a cluster, 57P03.
     fn shard_tree<'a>(&'a self, cx: &'a Cx, tree: TreeId, scheme: Scheme) -> BoxFuture<'a, Result<()>>;
+
+    /// Writes rows straight into the shards of a tree that nobody else uses yet, so that they need no room on this node. Only dropping
+    /// the tree undoes that. No key may be loaded twice. Errors: 54000, 57P03.
+    fn load_rows<'a>(
+        &'a self,
+        cx: &'a Cx,
+        tree: TreeId,
+        rows: Vec<(Vec<u8>, Vec<u8>)>,
+    ) -> BoxFuture<'a, Result<()>>;
 
     /// Copies trees of a table to the shards while others write to them, then takes its `AccessExclusive` lock and copies the rest. It leaves out
     /// the trees that cannot be copied in this way. Errors: as [`Sharding::shard_tree`], and those of locks.

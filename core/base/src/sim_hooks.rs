@@ -265,6 +265,8 @@ injected_bugs! {
     ShardIgnoresStagedLocks = "grant a lock that a large transaction has moved into the shard's store",
     ShardReadSkipsStaged = "read without the committed writes that a large transaction has staged",
     ShardKeepsDeadRange = "go on skipping a range of deleted rows after a write to it",
+    ShardJoinSkipsIntents = "look up the rows of a pushed-down join without waiting for prepared writes",
+    ShardIgnoresReplacement = "use a timestamp without knowing of the shard that has replaced a lost one",
     ShardOracleSkipsFence = "begin to lead the metadata group without passing the times that the last leader closed",
     RaftLeaderCountsUnwritten = "a leader counts its own entry before that is durable",
     RaftStaleWriteVouches = "let the completion of an older write vouch for entries that were overwritten since",

@@ -65,6 +65,7 @@ pub use state::temp_files::TempFileQuota;
 pub use statement::copy::{CopyIn, CopyLayout, CopyOut};
 pub use statement::fast_path::{Admits, FastStep};
 pub use statement::result::{Execution, Rows, Tag};
+pub use statement::shard_parts::ShardParts;
 pub use tools::backup::{BackupChunk, BackupSource};
 pub use tools::export::{SchemaScript, TableRows};
 pub use tools::salvage::{RepairedTable, Salvage};

@@ -1,11 +1,14 @@
 //! Fills a new secondary index from its table's rows.
 
+mod sharded;
 mod sorted;
+
+pub use sharded::{LoadedRow, ShardLoader, load_index};
 
 use super::{ExecContext, scan};
 use crate::VirtualColumns;
 use crate::methods::{BuildSource, IndexAccess, exclusion, method_of};
-use orrery_base::kv::{Flow, Isolation, KeyRange, Lookup, ReadMode, RowRef, RowSink};
+use orrery_base::kv::{self, Flow, Isolation, KeyRange, Lookup, ReadMode, RowRef, RowSink};
 use orrery_base::long_values::ColumnSet;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_types::catalog::{Index, Table};
@@ -78,6 +81,9 @@ pub async fn build_index(
     if let Some(build) = method.build(at, BuildSource::new(context, computed)) {
         return build.await;
     }
+    if let Some(loader) = ShardLoader::open(cx, at.txn, index.tree) {
+        return Box::pin(load_index(at, loader, BuildSource::new(context, computed), context.format)).await;
+    }
     if sorted::is_worthwhile(at) {
         return Box::pin(sorted::build(at, context, computed)).await;
     }
@@ -104,6 +110,14 @@ pub async fn build_index(
         Some(loader) => loader.flush(at).await,
         None => Ok(()),
     }
+}
+
+/// A row that a build has read before, with its virtual columns.
+async fn row_at(at: IndexAccess<'_>, source: BuildSource<'_>, key: &[u8]) -> Result<Vec<Datum>> {
+    let IndexAccess { cx, table, .. } = at;
+    let bytes = kv::value_of(cx, source.txn, table.tree, key, source.mode).await?;
+    let bytes = bytes.ok_or_else(|| Error::internal("a row went away during an index build"))?;
+    source.computed.complete(encode::OldRows::of(table).decode(&encode::layout(table), &bytes)?)
 }
 
 /// Errors: 23505, 23P01.
@@ -146,6 +160,8 @@ pub async fn refuse_newer_rows(cx: &Cx, context: &ExecContext, table: &Table) ->
         while more {
             let mut run = CopiedColumns::new(ColumnSet::NONE);
             more = scan.next_batch(cx, &mut run).await?;
+            let keys = Vec::from_iter(run.copied.0.iter().map(|(key, _)| &key[..]));
+            kv::read_ahead_in_shards(cx, &*context.txn, table.tree, &keys, ReadMode::Current).await?;
             for (key, _) in run.copied.0 {
                 cx.charge(128).await?;
                 let newest = scan::find_key(cx, context, table.tree, &key, ReadMode::Current).await?;

@@ -37,6 +37,16 @@ pub(crate) fn stored_entry<'a>(key: &'a [u8], row_key: &'a [u8]) -> (Cow<'a, [u8
     (stored_key(key), [&[LONG][..], &length, row_key, &key[PREFIX_BYTES..]].concat().into())
 }
 
+/// The row's key in the value of an entry. Errors: XX001.
+pub(crate) fn row_key_of(value: &[u8]) -> Result<&[u8]> {
+    match value {
+        [LONG, low, high, rest @ ..] => {
+            rest.get(..u16::from_le_bytes([*low, *high]).into()).ok_or_else(damaged)
+        }
+        row_key => Ok(row_key),
+    }
+}
+
 pub(crate) fn put_entry(txn: &dyn Transaction, tree: TreeId, key: &[u8], row_key: &[u8]) -> Result<()> {
     let (key, value) = stored_entry(key, row_key);
     if key.is_empty() { Ok(()) } else { txn.put(tree, &key, &value) }

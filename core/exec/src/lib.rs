@@ -70,6 +70,7 @@ mod virtual_columns;
 mod window;
 
 pub use build::{CopiedColumns, CopiedRows, build_index, duplicated, refuse_newer_rows};
+pub use build::{LoadedRow, ShardLoader, load_index};
 pub use calls::{CallChannel, CallRequest, CallResult, ChunkRequest};
 pub use dml::referrer_tree;
 pub use dml::{

@@ -317,7 +317,7 @@ fn build_for(node: &PlanNode, shared: &Arc<Shared>, number: usize, reads: &Reads
 }
 
 fn build_bare(node: &PlanNode, place: Place, reads: &Reads) -> Result<BoxOperator> {
-    if let Some(operator) = crate::pushdown::open_aggregate(node, &place) {
+    if let Some(operator) = crate::pushdown::open(node, &place) {
         return Ok(operator);
     }
     let (shared, number) = (&place.shared.clone(), place.number);

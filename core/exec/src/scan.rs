@@ -552,6 +552,12 @@ impl TableScan {
         self
     }
 
+    /// Has the shards run a program that chooses rows, in place of the filter alone.
+    pub(crate) fn with_pushdown(mut self, pushdown: orrery_base::sharding::Pushdown) -> Self {
+        self.ranges.pushdown = Some(Box::new(pushdown));
+        self
+    }
+
     /// Says what the operator above does with the rows.
     #[must_use]
     pub fn read_as(mut self, reads: &Reads) -> Self {
@@ -579,7 +585,9 @@ impl TableScan {
         batches.null_tested = batches.null_tested_columns();
         let (key, context) = (encode::primary_key_columns(&batches.table), self.place.shared.eval());
         self.ranges.set(super::key_ranges::key_ranges_under(&self.bounds, &key, batches.filter(), &context)?);
-        if self.bounds.equal.len() < key.len() || self.bounds.is_unbounded() {
+        if self.ranges.pushdown.is_none()
+            && (self.bounds.equal.len() < key.len() || self.bounds.is_unbounded())
+        {
             self.ranges.pushdown = crate::pushdown::of_filter(
                 &self.place,
                 &batches.table,

@@ -178,6 +178,8 @@ pub enum SystemViewKind {
     Shards,
     /// `orrery.shard_decisions`
     ShardDecisions,
+    /// `orrery.cluster_activity`
+    ClusterActivity,
     /// `orrery.shard_routes`
     ShardRoutes,
     /// What self-tuning tells.

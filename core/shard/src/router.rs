@@ -15,7 +15,7 @@ use orrery_base::rng::Rng;
 use orrery_base::sharding::ShardAction;
 use orrery_base::task::{Task, lock};
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Error, Result, SimHooks, SqlState};
+use orrery_base::{Cx, Error, Result, SimHooks, SqlState, injected_bug};
 use orrery_store::{Member, NodeNumber, Store};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -369,7 +369,10 @@ impl Router {
         let reply =
             self.try_leader(cx, METADATA, self.config.number, members, Call::Metadata { request }).await?;
         let reply = match reply {
-            Some(Reply::AfterRecovery { replacement, .. }) if self.map().last_id < replacement => {
+            Some(Reply::AfterRecovery { replacement, .. })
+                if self.map().last_id < replacement
+                    && !injected_bug!(self.hooks, ShardIgnoresReplacement) =>
+            {
                 self.send(self.config.number, Body::MapChanged {});
                 None
             }

@@ -12,7 +12,7 @@ use crate::log::format::{
 use crate::options::{Durability, TxnOptions};
 use crate::range_tombstone::DeletedRange;
 use crate::replica::AllRows;
-use crate::sharded::{ShardExport, ShardRow};
+use crate::sharded::{ShardExport, ShardRow, ShardSample};
 use crate::store::Store;
 use crate::txn::Txn;
 use orrery_base::codec::Bytes;
@@ -123,7 +123,12 @@ impl Store {
 
     /// Hashes all rows that a base would hold, and returns the snapshot's timestamp too. Errors: XX001, disk errors.
     pub async fn hash_rows(self: &Arc<Self>, cx: &Cx) -> Result<(u64, Timestamp)> {
-        let (mut rows, mut hash) = (AllRows::of(self)?.with_shards(cx).await?, 0);
+        self.hash_sample(cx, ShardSample::All).await
+    }
+
+    /// Like [`Store::hash_rows`], for a restore that takes only these rows of shards.
+    pub async fn hash_sample(self: &Arc<Self>, cx: &Cx, sample: ShardSample) -> Result<(u64, Timestamp)> {
+        let (mut rows, mut hash) = (AllRows::of(self)?.with_shards(cx, sample).await?, 0);
         while let Some(bytes) = rows.next_bytes(cx, CHUNK_BYTES_MAX).await? {
             hash = hash64(hash, &bytes.0);
         }
@@ -147,6 +152,7 @@ pub struct Restorer {
     /// The same for the commits in shards.
     pub are_shards_complete: bool,
     last_in_shards: Timestamp,
+    pub sample: ShardSample,
 }
 
 struct Partial {
@@ -171,6 +177,7 @@ impl Restorer {
             is_complete: false,
             are_shards_complete: false,
             last_in_shards: Timestamp::ZERO,
+            sample: ShardSample::All,
         }
     }
 
@@ -196,6 +203,7 @@ impl Restorer {
                     (it.time <= self.until || self.index.is_none()) && !self.are_shards_complete
                 });
                 self.last_in_shards = rows.iter().map(|it| it.time).fold(self.last_in_shards, Timestamp::max);
+                rows.retain(|row| self.sample.has(&row.key));
                 self.store.stage(cx, &rows).await?;
             }
             Block::ShardsThrough { time } => self.are_shards_complete |= time >= self.until,

@@ -207,12 +207,14 @@ impl Store {
 
     fn default_log_budget(&self) -> u64 {
         match self.options.log_budget_bytes {
-            // The log of two checkpoints is kept, and one of a small database is cheap.
-            0 => self
-                .data_bytes
-                .load(Relaxed)
-                .saturating_sub(self.history_budget())
-                .clamp(16 << 20, (4 * self.memtable_budget()).max(64 << 20)),
+            0 => {
+                // Stores that share the memory, such as the replicas of shards, also share the disk that one's log would take.
+                let share = self.budgets.memtable_share_bytes.load(Relaxed).saturating_mul(4);
+                let most = (4 * self.memtable_budget()).max(64 << 20).min(share);
+                // The log of two checkpoints is kept, and one of a small database is cheap.
+                let data_bytes = self.data_bytes.load(Relaxed).saturating_sub(self.history_budget());
+                data_bytes.clamp(most.min(16 << 20), most)
+            }
             bytes => bytes,
         }
     }

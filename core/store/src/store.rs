@@ -405,6 +405,11 @@ impl Store {
         self.pages.check(cx, report).await
     }
 
+    /// About how many bytes its trees had at the last checkpoint.
+    pub fn data_bytes(&self) -> u64 {
+        self.data_bytes.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
     /// How many checkpoints there were: one of the figures, for who asks all the time.
     pub fn checkpoint_count(&self) -> u64 {
         self.counters.checkpoints.get()

@@ -65,7 +65,8 @@ pub(super) async fn run(archive: Arc<Archive>, server: Arc<Server>) {
         ahead_since: None,
     };
     while !server.is_stopping.load(Ordering::SeqCst) {
-        while !is_connected(&server) {
+        // A timeline that began now would lack a database, and its retention could remove what is being loaded.
+        while !is_connected(&server) || super::shard_loader::is_restoring(&server).await {
             tokio::time::sleep(SCAN_PAUSE).await;
         }
         if candidate.may_rest() {

@@ -21,6 +21,7 @@ mod objects;
 mod replay;
 mod restore;
 mod settings;
+mod shard_loader;
 mod shipper;
 mod stream;
 mod timelines;
@@ -28,6 +29,7 @@ mod trial;
 mod writer;
 
 pub use restore::{Restored, Selection, describe, is_archive, restore};
+pub(crate) use shard_loader::load_restored_shards;
 pub(crate) use stream::Attachment;
 
 use crate::config::Config;

@@ -9,10 +9,12 @@ use orrery_base::task::Task;
 use orrery_base::{Cx, Error, Result, Timestamp};
 use orrery_drivers::{Driver, FileDriver, FileOptions};
 use orrery_store::Encryption;
-use orrery_store::{Block, Restorer, Store, StoreOptions};
+use orrery_store::sharded::ShardSample;
+use orrery_store::{Block, Restorer, Store, StoreOptions, TxnOptions};
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
+use tokio::task::JoinHandle;
 
 /// Objects that are fetched ahead.
 const PREFETCH_COUNT: usize = 8;
@@ -24,6 +26,42 @@ const MEMORY_BYTES: u64 = 256 << 20;
 pub(super) struct DrivenStore {
     pub store: Arc<Store>,
     pub disk: Arc<dyn Driver>,
+}
+
+/// What a replay has found.
+pub(super) struct Replayed {
+    pub last_commit: Timestamp,
+    /// Later commits were left out.
+    pub until: Timestamp,
+    /// The first so many objects of the generation have all rows of shards up to that time.
+    pub shard_object_count: u64,
+    /// The database had sharded tables at that time.
+    pub has_sharded_trees: bool,
+}
+
+/// Fetches objects in their order, some ahead of their use.
+pub(super) struct Fetcher {
+    objects: Arc<dyn Objects>,
+    keys: std::vec::IntoIter<String>,
+    fetches: VecDeque<JoinHandle<Result<Vec<Block>>>>,
+}
+
+impl Fetcher {
+    pub fn new(objects: &Arc<dyn Objects>, keys: Vec<String>) -> Fetcher {
+        Fetcher { objects: objects.clone(), keys: keys.into_iter(), fetches: VecDeque::new() }
+    }
+
+    /// Errors: XX001, the storage's.
+    pub async fn next(&mut self) -> Result<Option<Vec<Block>>> {
+        for key in self.keys.by_ref().take(PREFETCH_COUNT - self.fetches.len()) {
+            let objects = self.objects.clone();
+            self.fetches.push_back(tokio::spawn(async move { objects.get_value::<Vec<Block>>(&key).await }));
+        }
+        match self.fetches.pop_front() {
+            Some(fetch) => fetch.await.map_err(task_failed)?.map(Some),
+            None => Ok(None),
+        }
+    }
 }
 
 impl DrivenStore {
@@ -64,29 +102,38 @@ impl DrivenStore {
         self.run(|cx, _| async move { restorer.add(&cx, block).await.map(|()| restorer) }).await
     }
 
-    /// Replays the commits up to `until`, and returns the last one's timestamp. Errors: XX001, the storage's, the disk's.
+    /// Replays the commits up to `until`. Errors: XX001, the storage's, the disk's.
     pub async fn replay(
         &self,
         objects: &Arc<dyn Objects>,
         generation: &Generation,
         until: Timestamp,
-    ) -> Result<Timestamp> {
+        sample: ShardSample,
+    ) -> Result<Replayed> {
         let until =
             if generation.has_shards { until.min(Timestamp(generation.complete_through)) } else { until };
         let mut restorer = Restorer::new(self.store.clone(), until);
-        let (mut keys, mut fetches) = (generation.keys().into_iter(), VecDeque::new());
+        restorer.sample = sample;
+        let mut fetcher = Fetcher::new(objects, generation.keys());
+        let mut shard_object_count = 0;
         while !restorer.is_complete || generation.has_shards && !restorer.are_shards_complete {
-            for key in keys.by_ref().take(PREFETCH_COUNT - fetches.len()) {
-                let objects = objects.clone();
-                fetches.push_back(tokio::spawn(async move { objects.get_value::<Vec<Block>>(&key).await }));
-            }
-            let Some(fetch) = fetches.pop_front() else { break };
-            for block in fetch.await.map_err(task_failed)?? {
+            let Some(blocks) = fetcher.next().await? else { break };
+            shard_object_count += u64::from(!restorer.are_shards_complete);
+            for block in blocks {
                 restorer = self.add(restorer, block).await?;
             }
         }
         match restorer.is_complete || restorer.index == Some(generation.end.index) {
-            true => self.run(|cx, _| async move { restorer.finish(&cx).await }).await,
+            true => {
+                let finish = move |cx, store: Arc<Store>| async move {
+                    let txn = store.begin(TxnOptions::default())?;
+                    let has_sharded_trees = !txn.layout_rows(&cx).await?.is_empty();
+                    drop(txn);
+                    let last_commit = restorer.finish(&cx).await?;
+                    Ok(Replayed { last_commit, until, shard_object_count, has_sharded_trees })
+                };
+                self.run(finish).await
+            }
             false => Err(Error::corrupt(format!(
                 "generation {} does not end where the manifest says",
                 generation.id

@@ -4,20 +4,22 @@ use super::erasures;
 use super::lease::LEASE_TIME;
 use super::manifest::{Generation, MANIFEST, MANIFEST_COPY, Manifest, OBJECTS, lacks, unusable_manifest};
 use super::objects::{self, Objects, is_bucket, make_folder, write_file};
-use super::replay::DrivenStore;
+use super::replay::{DrivenStore, Replayed};
+use super::shard_loader::ShardSource;
 use super::timelines::{self, Listing, TIMELINE_FILE, Timeline, TimelineObjects};
 use super::{legacy, now, time_text};
 use crate::databases::MAINTENANCE;
 use crate::databases::registry::{self, Record};
 use crate::system::failed;
-use orrery_base::codec::Bytes;
+use orrery_base::codec::{Bytes, Stored};
 use orrery_base::kv::{self, ReadMode, Transaction};
 use orrery_base::time::Micros;
 use orrery_base::{Result, Timestamp};
 use orrery_cipher::Keyring;
 use orrery_drivers::files::sync_dir;
 use orrery_drivers::served;
-use orrery_store::TxnOptions;
+use orrery_store::sharded::ShardSample;
+use orrery_store::{ErasedRows, TxnOptions};
 use orrery_types::catalog::trees::SERVER_MARK;
 use orrerydb::Key;
 use std::collections::BTreeSet;
@@ -26,7 +28,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long a request is repeated. A restore may make hundreds of thousands, and ends with the first that fails.
-const RETRY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(180);
+pub(super) const RETRY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(180);
 
 /// Databases that were restored into a scratch directory.
 #[derive(Default)]
@@ -38,6 +40,8 @@ pub struct Restored {
     pub timeline: Option<String>,
     /// Databases that existed, and had no base yet.
     pub left_out: Vec<String>,
+    /// Databases whose shards a cluster is to load.
+    pub awaiting_shards: Vec<String>,
     /// Rows of that time that were erased later.
     pub erased_row_count: u64,
     /// The later timelines whose erasures were not applied, because they were written beside this one.
@@ -50,9 +54,17 @@ pub struct Restored {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Selection<'a> {
     All,
+    /// All, for a new cluster: the rows of shards stay in the archive until that loads them.
+    AllForCluster,
     /// The one that the server's `--database` names.
     Default,
     Named(&'a str),
+}
+
+impl Selection<'_> {
+    fn is_whole_server(self) -> bool {
+        matches!(self, Selection::All | Selection::AllForCluster)
+    }
 }
 
 /// Whether a location is a bucket, or a directory with an archive's files.
@@ -90,7 +102,8 @@ pub fn restore(
             return Err(error.with_detail(format!("It is that of timeline {name}.")));
         }
         let timeline = find_timeline(&all, timeline, selection, until)?;
-        let objects = objects_of(timeline.map_or(timelines::FIRST, |timeline| &timeline.name));
+        let timeline_name = timeline.map_or(timelines::FIRST, |timeline| &timeline.name);
+        let objects = objects_of(timeline_name);
         let manifest = manifest_through(&*objects, until).await?;
         let end = until.map_or(Timestamp::MAX, |it| {
             Timestamp(Timestamp::from_micros(it.min(Timestamp::LATEST.micros()) + 1).0 - 1)
@@ -114,7 +127,7 @@ pub fn restore(
             timeline: timeline.filter(|_| all.len() > 1).map(|timeline| timeline.name.clone()),
             ..Restored::default()
         };
-        if selection == Selection::All {
+        if selection.is_whole_server() {
             let waiting = manifest.waiting_at(until.unwrap_or(Micros::MAX)).into_iter();
             restored.left_out.extend(waiting.filter(|name| generations.iter().all(|it| it.0 != name)));
             let archive_id = all.first().map_or(&manifest.id, |first| &first.manifest.id);
@@ -128,28 +141,23 @@ pub fn restore(
         for (name, generation) in generations {
             let file = scratch.join(served::file_name(name));
             let target = DrivenStore::create(&file, keyring.clone().map(Into::into)).await?;
-            let last_commit = target.replay(&objects, generation, end).await?;
+            let leaves_shards = selection == Selection::AllForCluster && generation.has_shards;
+            let sample = if leaves_shards { ShardSample::Nothing } else { ShardSample::All };
+            let replayed = target.replay(&objects, generation, end, sample).await?;
+            let last_commit = replayed.last_commit;
             restored.last_commit = restored.last_commit.max(last_commit.micros());
-            if selection == Selection::All {
+            if selection.is_whole_server() {
                 let roles = roles_of_cluster(&target, generation.end.log).await?;
                 restored.server_files.extend(roles.map(|it| (served::ROLES_FILE, it)));
             }
             let mut erased = erasures::of_generation(&*objects, &manifest, generation).await?;
-            for later in all.iter().filter(|_| generation.dropped.is_none()) {
-                let Some(own) = timeline.filter(|own| own.name < later.name) else { continue };
-                let Some(first) =
-                    later.manifest.databases.get(name).and_then(|generations| generations.first())
-                else {
-                    continue;
-                };
-                // What a test copy erases beside its original is not erased from that.
-                if later.succeeds(own) {
-                    erased.extend(
-                        erasures::of_generation(&*objects_of(&later.name), &later.manifest, first).await?,
-                    );
-                } else if !later.manifest.erasures.is_empty() {
-                    restored.other_erasures.insert(later.name.clone());
-                }
+            if let Some(own) = timeline.filter(|_| generation.dropped.is_none()) {
+                erased.extend(restored.erasures_of_successors(own, &all, name, &objects_of).await?);
+            }
+            if leaves_shards && replayed.has_sharded_trees {
+                let origin = Origin { location, timeline: timeline_name, generation };
+                leave_shards(&target, origin, replayed, std::mem::take(&mut erased)).await?;
+                restored.awaiting_shards.push(name.clone());
             }
             restored.erased_row_count += erasures::apply_and_close(target, erased, last_commit).await?;
             restored.files.push(file);
@@ -161,6 +169,41 @@ pub fn restore(
     })
 }
 
+/// Where a generation is.
+struct Origin<'a> {
+    location: &'a Path,
+    timeline: &'a str,
+    generation: &'a Generation,
+}
+
+/// Records in a restored database what a cluster needs to load its shards.
+async fn leave_shards(
+    target: &DrivenStore,
+    Origin { location, timeline, generation }: Origin<'_>,
+    Replayed { last_commit, until, shard_object_count, .. }: Replayed,
+    erasures: Vec<ErasedRows>,
+) -> Result<()> {
+    // The nodes may run in other folders.
+    let location = match is_bucket(location) {
+        true => location.to_owned(),
+        false => std::path::absolute(location).map_err(failed("find the archive's directory"))?,
+    };
+    let source = ShardSource {
+        location: location.to_string_lossy().into_owned(),
+        timeline: timeline.to_owned(),
+        generation: generation.id.clone(),
+        until,
+        erasures,
+        last_commit,
+    };
+    let txn = target.store.begin(TxnOptions::default())?;
+    let record = move |cx, _| async move {
+        txn.record_pending_restore(&source.to_bytes(), shard_object_count)?;
+        txn.commit(&cx).await.map(drop)
+    };
+    target.run(record).await
+}
+
 /// Errors: 22023.
 fn selected_generations<'a>(
     manifest: &'a Manifest,
@@ -168,7 +211,7 @@ fn selected_generations<'a>(
     until: Option<Micros>,
 ) -> Result<Vec<(&'a String, &'a Generation)>> {
     let is_selected = |name: &&String| match selection {
-        Selection::All => true,
+        Selection::All | Selection::AllForCluster => true,
         Selection::Default => **name == manifest.writer.default_database,
         Selection::Named(only) => *name == only,
     };
@@ -178,7 +221,7 @@ fn selected_generations<'a>(
         let generation = match until {
             Some(time) => manifest.generation_at(name, time)?,
             // Who names a dropped database wants its last state.
-            None => manifest.newest(name).filter(|it| it.dropped.is_none() || selection != Selection::All),
+            None => manifest.newest(name).filter(|it| it.dropped.is_none() || !selection.is_whole_server()),
         };
         generations.extend(generation.map(|it| (name, it)));
     }
@@ -222,7 +265,7 @@ fn find_timeline<'a>(
     let all = timelines::since_last_expiry(all);
     let has_selection = |timeline: &&Timeline| match selection {
         Selection::Named(database) => timeline.manifest.databases.contains_key(database),
-        Selection::All | Selection::Default => true,
+        Selection::All | Selection::AllForCluster | Selection::Default => true,
     };
     // If none fits, the oldest one tells the user why.
     let oldest = all.iter().find(|timeline| timeline.manifest.begin().is_some());
@@ -248,6 +291,30 @@ fn describe_generations(manifest: &Manifest, lines: &mut Vec<String>) {
 }
 
 impl Restored {
+    /// The erasures in a database that the timelines after a restored one have made.
+    async fn erasures_of_successors(
+        &mut self,
+        own: &Timeline,
+        all: &[Timeline],
+        database: &str,
+        objects_of: &impl Fn(&str) -> Arc<dyn Objects>,
+    ) -> Result<Vec<ErasedRows>> {
+        let mut erased = Vec::new();
+        for later in all.iter().filter(|later| own.name < later.name) {
+            let generations = later.manifest.databases.get(database);
+            let Some(first) = generations.and_then(|generations| generations.first()) else { continue };
+            // What a test copy erases beside its original is not erased from that.
+            if later.succeeds(own) {
+                erased.extend(
+                    erasures::of_generation(&*objects_of(&later.name), &later.manifest, first).await?,
+                );
+            } else if !later.manifest.erasures.is_empty() {
+                self.other_erasures.insert(later.name.clone());
+            }
+        }
+        Ok(erased)
+    }
+
     /// Whether [`Restored::move_into`] applies: this is a whole server, and no server has used the directory.
     pub fn can_become(&self, data: &Path) -> bool {
         let is_free = |file: &PathBuf| {

@@ -132,6 +132,9 @@ impl Stream {
 
     async fn run(&mut self) {
         let (archive, mut hurry) = (self.writer.archive.clone(), self.writer.hurry.subscribe());
+        while self.source.is_restoring().await {
+            sleep(archive.settings.interval).await;
+        }
         loop {
             let mut pause = std::pin::pin!(sleep(archive.settings.interval));
             let outcome = self.round(LEADER_TIME).await.and_then(|_| self.start_job());
@@ -161,6 +164,9 @@ impl Stream {
     }
 
     async fn flush(&mut self) -> Result<()> {
+        if self.source.is_restoring().await {
+            return Ok(());
+        }
         if self.current.is_none() {
             self.start_job()?;
             if let Some(finished) = self.job.join_next().await {

@@ -1,5 +1,5 @@
 //! The trial restore: hashes a snapshot of a database, restores the archive to that snapshot's timestamp in a
-//! scratch directory, and compares the hashes.
+//! scratch directory, and compares the hashes. If the rows of shards do not fit there, it reads all of them and restores a sample.
 
 use super::Archive;
 use super::manifest::{Generation, Manifest, unusable_manifest};
@@ -7,11 +7,14 @@ use super::objects::{Objects, Persistent};
 use super::replay::DrivenStore;
 use super::restore::roles_at;
 use orrery_base::{Error, Result, SqlState};
+use orrery_store::sharded::ShardSample;
 use std::path::Path;
 use std::sync::Arc;
 
 /// In the data directory, whose disk is known to be private and writable.
 const SCRATCH: &str = "archive-trial";
+/// The smallest sample is one of so many parts.
+const PART_COUNT_MAX: u64 = 1 << 16;
 
 /// Removes the scratch directory, also when the trial is cancelled.
 struct Scratch<'a>(&'a Path);
@@ -33,7 +36,8 @@ pub(super) async fn run(
     generation: String,
     source: DrivenStore,
 ) -> Result<()> {
-    let hash = |cx, store: Arc<orrery_store::Store>| async move { store.hash_rows(&cx).await };
+    let sample = sample_for(&archive, &name, &source);
+    let hash = move |cx, store: Arc<orrery_store::Store>| async move { store.hash_sample(&cx, sample).await };
     let (expected, timestamp) = source.run(hash).await?;
     let index = source.run(|cx, store| async move { store.durable_through(&cx).await }).await?;
     let has_snapshot = |it: &&Generation| {
@@ -48,14 +52,15 @@ pub(super) async fn run(
     let generation =
         manifest.newest(&name).filter(has_snapshot).ok_or_else(|| unusable_manifest("out of date"))?;
     roles_at(&*objects, &manifest, None).await?;
-    check_space(&archive.data, 2 * (generation.base.bytes + generation.log_bytes()))?;
+    let part_count = if let ShardSample::Part { count, .. } = sample { count } else { 1 };
+    check_space(&archive.data, needed_bytes(generation, &source, part_count))?;
     let _scratch = Scratch(&archive.data);
     let copy = DrivenStore::create(
         &archive.data.join(SCRATCH).join("trial"),
         source.store.keyring().map(Into::into),
     )
     .await?;
-    copy.replay(&objects, generation, timestamp).await?;
+    copy.replay(&objects, generation, timestamp, sample).await?;
     match copy.run(hash).await?.0 {
         found if found == expected => Ok(()),
         found => {
@@ -64,9 +69,35 @@ pub(super) async fn run(
     }
 }
 
+/// The largest sample that takes at most half of the free space. Each trial draws another.
+fn sample_for(archive: &Archive, name: &str, source: &DrivenStore) -> ShardSample {
+    let stored = archive.stored();
+    let Some(generation) = stored.newest(name).filter(|generation| generation.has_shards) else {
+        return ShardSample::All;
+    };
+    let room = free_bytes(&archive.data) / 2;
+    let mut counts = (0..=PART_COUNT_MAX.ilog2()).map(|exponent| 1 << exponent);
+    match counts.find(|count| needed_bytes(generation, source, *count) <= room).unwrap_or(PART_COUNT_MAX) {
+        1 => ShardSample::All,
+        count => ShardSample::Part { number: super::random() % count, count },
+    }
+}
+
+/// For a restore that takes one of so many parts of the rows of shards.
+fn needed_bytes(generation: &Generation, source: &DrivenStore, part_count: u64) -> u64 {
+    let whole = generation.base.bytes + generation.log_bytes();
+    let ordinary = source.store.data_bytes().min(whole);
+    2 * (ordinary + (whole - ordinary) / part_count)
+}
+
+/// A disk that does not say counts as large enough.
+fn free_bytes(data: &Path) -> u64 {
+    rustix::fs::statvfs(data).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
 /// A trial must not fill the disk that commits need.
 fn check_space(data: &Path, bytes: u64) -> Result<()> {
-    match rustix::fs::statvfs(data).is_ok_and(|it| it.f_bavail.saturating_mul(it.f_frsize) < bytes) {
+    match free_bytes(data) < bytes {
         true => Err(Error::new(
             SqlState::DISK_FULL,
             format!("it needs {} MiB of free space in the data directory", bytes >> 20),

@@ -37,6 +37,8 @@ pub enum Request {
         node: NodeNumber,
         is_on: bool,
     },
+    /// Checks all databases and all replicas of their shards, and fills [`Status::findings`].
+    Check,
 }
 
 /// How things stand after the request; or the SQLSTATE and the message of its error.
@@ -69,6 +71,8 @@ pub struct Status {
     pub replicas_left: Option<usize>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replicas: Vec<super::may_stop::ReplicaLine>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<String>,
 }
 
 /// A database's group, as the node knows it.
@@ -179,6 +183,9 @@ impl ClusterNode {
             Request::Status => {}
             Request::MayStop(node) => self.check_may_stop(node.unwrap_or(self.number)).await?,
             Request::Replicas => return Ok(Status { replicas: self.replica_lines(), ..Status::default() }),
+            Request::Check => {
+                return Ok(Status { findings: self.check_databases().await?, ..self.status()? });
+            }
             Request::Init => self.init().await?,
             Request::Join => self.join().await?,
             Request::Drain { node, is_on } => {
@@ -226,6 +233,18 @@ impl ClusterNode {
             archive: self.server()?.archive.get().map(|it| it.status(&|_| true)),
             ..status
         })
+    }
+
+    /// Returns a line for each finding. Errors: 57P03, 55000, the disk's.
+    async fn check_databases(&self) -> Result<Vec<String>> {
+        let mut lines = Vec::new();
+        for group in self.groups() {
+            let database = group.database()?;
+            self.catch_up(&database, 0).await?;
+            let (_, findings) = database.runner().run(database.engine.check_with_shards()).await?;
+            lines.extend(findings.iter().map(|finding| format!("database {}: {finding}", database.name)));
+        }
+        Ok(lines)
     }
 
     /// Runs a removal or a transfer on the leader, wherever that is.

@@ -48,6 +48,7 @@ pub(crate) struct ClusterNode {
     /// The addresses that it was started with, its own among them.
     peers: BTreeMap<NodeNumber, String>,
     client_address: Option<String>,
+    flight_uri: Option<String>,
     options: NodeOptions,
     shard_policy: orrery_shard::Policy,
     /// Tells this process from another with the same number.
@@ -77,6 +78,7 @@ impl ClusterNode {
         Ok(Some(Arc::new(ClusterNode {
             options: config.node_options(number, &peers)?,
             client_address: config.client_address(&peers[&number])?,
+            flight_uri: config.flight_uri(&peers[&number]),
             shard_policy: config.shard_policy()?,
             instance: u64::from_le_bytes(platform.random()),
             keys: Mutex::new(Keys::load(key)?.into()),

@@ -71,6 +71,9 @@ impl Directory {
     }
 
     pub(super) fn start_archive(&self, server: &Arc<Server>) -> Result<()> {
+        if server.cluster.is_some() {
+            tokio::spawn(crate::archive::load_restored_shards(server.clone(), self.keys.credentials.clone()));
+        }
         self.archive.as_ref().map_or(Ok(()), |it| self.read_roles().map(|roles| it.start(server, roles)))
     }
 

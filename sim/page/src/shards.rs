@@ -91,6 +91,7 @@ fn words(ShardDecision { action, reason, .. }: &ShardDecision) -> String {
     let action = match action {
         ShardAction::Split { at } => format!("Split at account {}", account_at(at)),
         ShardAction::Merge { at } => format!("Merge at account {}", account_at(at)),
+        ShardAction::Unpin { at } => format!("Allow a merge at account {}", account_at(at)),
         ShardAction::Move { shard, from: Some(from), to } => {
             format!("Move shard {shard} from node {from} to node {to}")
         }

@@ -44,7 +44,10 @@ impl Job for Reshard {
     async fn run(&mut self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
         let txn = db.store.begin(TxnOptions::default())?;
         if let Some(layout) = txn.former_layout(cx).await? {
-            let statements = shard_layout::statements(&*catalog_cache::newest(db, cx).await?, &layout);
+            let replicas =
+                layout.replica_count.map(|count| format!("ALTER SYSTEM SET SHARD REPLICAS TO {count}"));
+            let mut statements = Vec::from_iter(replicas);
+            statements.extend(shard_layout::statements(&*catalog_cache::newest(db, cx).await?, &layout));
             txn.replace_former_layout(cx, &statements).await?;
         }
         txn.commit(cx).await?;

@@ -5,7 +5,9 @@ use crate::state::catalog_cache;
 use crate::state::placement::RoutineUse;
 use crate::state::prepared::{Planned, Prepared};
 use crate::state::session::{SessionHandle, SessionState};
-use crate::statement::placement;
+use crate::statement::run::Running;
+use crate::statement::shard_parts::ShardParts;
+use crate::statement::{bind, placement};
 use orrery_base::kv::{Isolation, TableLock};
 use orrery_base::task::Task;
 use orrery_base::{Cx, Result, TreeId};
@@ -106,6 +108,23 @@ impl Session {
                 Some(txn) => txn.catch_up_with_shards(&cx).await,
                 None => Ok(()),
             }
+        })
+    }
+
+    /// Finds out whether a query can be read in one part for each shard. Errors: 25P02, 57P03, 57014.
+    pub fn divide_by_shards(&self, prepared: Arc<Prepared>) -> Task<Result<Option<ShardParts>>> {
+        self.handle.task(move |session, cx| async move {
+            let (mut state, mut scope, _) = bind::read_catalog(&session, &cx).await?;
+            let (session, cx) = (&session, &cx);
+            let mut running = Running {
+                session,
+                cx,
+                state: &mut state,
+                scope: &mut scope,
+                deadline: None,
+                is_implicit: true,
+            };
+            running.divide_by_shards(&prepared).await
         })
     }
 

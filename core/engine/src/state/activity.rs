@@ -147,6 +147,7 @@ struct SessionList {
 }
 
 /// The session that a lock owner id belongs to.
+#[derive(Clone, Copy)]
 pub(crate) struct LockOwner {
     pub(crate) session: u64,
     /// When its transaction began; `None` for the owner of session-level advisory locks.

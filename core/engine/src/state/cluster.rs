@@ -65,8 +65,21 @@ impl Observer for Caches {
 pub(crate) struct Service(pub(crate) Weak<DatabaseState>);
 
 impl SqlService for Service {
-    fn run_pushdown(&self, program: &[u8], rows: &[RowRef<'_>]) -> Option<PushdownOutput> {
-        orrery_exec::pushdown::run(program, rows)
+    fn run_pushdown(
+        &self,
+        program: &[u8],
+        rows: &[RowRef<'_>],
+        joined: &[Option<Bytes>],
+    ) -> Option<PushdownOutput> {
+        orrery_exec::pushdown::run(program, rows, joined)
+    }
+
+    fn join_keys(&self, program: &[u8], rows: &[RowRef<'_>]) -> Option<Vec<Option<Vec<u8>>>> {
+        orrery_exec::pushdown::join_keys(program, rows)
+    }
+
+    fn answer_node(&self, request: &[u8]) -> Bytes {
+        self.0.upgrade().map(|db| super::remote_sessions::answer(&db, request)).unwrap_or_default().into()
     }
 
     fn next_values<'a>(&'a self, cx: &'a Cx, request: Bytes) -> BoxFuture<'a, orrery_base::Result<Bytes>> {

@@ -50,6 +50,8 @@ pub struct Prepared {
     counted_as: Option<Arc<str>>,
     /// See [`Prepared::as_of`].
     as_of_micros: Option<u64>,
+    /// See [`Prepared::part_as_of`].
+    pub(crate) shard_part: Option<usize>,
     /// See [`Prepared::record_fields`].
     recorded_fields: Mutex<Option<Arc<[Field]>>>,
     /// Its text in the audit log.
@@ -229,6 +231,7 @@ impl Prepared {
             logged,
             counted_as,
             as_of_micros,
+            shard_part: None,
             recorded_fields,
             audited_text: OnceLock::new(),
             may_write: OnceLock::new(),
@@ -599,6 +602,15 @@ impl Prepared {
         let text = format!("timestamptz 'epoch' + interval '{micros} microseconds'").into();
         let parsed = Parsed { as_of: Some(AsOf { text, at: 0 }), ..(*self.parsed).clone() };
         Ok(Prepared { as_of_micros: Some(micros), ..Prepared::new(Arc::new(parsed), self.declared.clone()) })
+    }
+
+    /// One of the parts that [`crate::Session::divide_by_shards`] has found. It must not be forwarded. Errors: those of [`Prepared::as_of`].
+    pub fn part_as_of(&self, micros: u64, number: usize) -> Result<Prepared> {
+        Ok(Prepared { shard_part: Some(number), ..self.as_of(micros)? })
+    }
+
+    pub(crate) fn has_order_by(&self) -> bool {
+        matches!(&*self.parsed.statement, orrery_parse::ast::Statement::Query(query) if !query.order_by.is_empty())
     }
 
     /// What [`Prepared::as_of`] made it with.

@@ -83,6 +83,9 @@ async fn bind_and_lock(
     if orrery_sql::bind::defines(&prepared.parsed.statement) {
         settings.format.now = Some(scope.start as i64);
     }
+    if db.store.may_have_former_layout() && !scope.ends_restore {
+        Box::pin(db.store.refuse_while_restoring(cx)).await?;
+    }
     if needs_new_time(scope) {
         scope.txn.catch_up_with_shards(cx).await?;
     }

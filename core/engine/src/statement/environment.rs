@@ -6,8 +6,8 @@ use crate::state::advisory_locks::Advisory;
 use crate::state::cursors::Declaration;
 use crate::state::database::DatabaseState;
 use crate::state::described::Described;
-use crate::state::mailbox::Mailbox;
 use crate::state::notifications::Channels;
+use crate::state::remote_sessions::{self, SessionSignal};
 use crate::state::settings::Settings;
 use orrery_types::SqlType;
 use orrery_types::text::FormatSettings;
@@ -294,7 +294,7 @@ impl Signals for StatementEnvironment {
 impl StatementEnvironment {
     async fn send(&self, cx: &Cx, signal: &Signal) -> Result<i64> {
         self.settings.sandbox.check_effect("call a function with side effects")?;
-        let (id, send): (i32, fn(&Mailbox)) = match signal.clone() {
+        let (id, signal) = match signal.clone() {
             Signal::Notify { channel, payload } => {
                 self.db.require_leader("send a notification")?;
                 return self
@@ -314,11 +314,11 @@ impl StatementEnvironment {
                     .await
                     .map(|it| it.0 as i64);
             }
-            Signal::Cancel(id) => (id, Mailbox::cancel),
+            Signal::Cancel(id) => (id, SessionSignal::Cancel),
             Signal::Terminate(_) if !self.settings.is_served => {
                 return Err(Error::unsupported("pg_terminate_backend without a server"));
             }
-            Signal::Terminate(id) => (id, Mailbox::terminate),
+            Signal::Terminate(id) => (id, SessionSignal::Terminate),
             Signal::Reload => {
                 self.catalog.require_superuser("reload the configuration")?;
                 let server = self.db.server.hooks.get();
@@ -333,23 +333,32 @@ impl StatementEnvironment {
                 return snapshots::export(&self.db, &self.txn, kept_in.as_ref()).map(|it| it as i64);
             }
         };
+        let Ok(id @ 1..) = u64::try_from(id) else { return Ok(0) };
         let sessions = system_views::sessions::all(self);
-        let Some(session) = sessions.iter().find(|it| id > 0 && it.activity.id == id as u64) else {
-            return Ok(0);
-        };
-        let (access, own) = (&self.catalog.access, self.catalog.viewer.current);
-        let has_rights = access.can_set_role(own, session.role)
-            || access.inherits(own, session.role)
-            || access.inherits(own, RoleId::SIGNAL_BACKEND);
-        let is_peer = has_rights && session.is_in_reach && !session.is_superuser;
-        if !is_peer && !access.is_superuser(own) {
-            return Err(Error::denied(
-                "must be a superuser, or a member of pg_signal_backend or of the role whose session is signalled",
-            ));
+        if let Some(session) = sessions.iter().find(|session| session.activity.id == id) {
+            self.check_may_signal(session.role, session.is_in_reach && !session.is_superuser)?;
+            signal.send_to(&session.activity.mailbox);
+            self.db.server.hooks.get().inspect(|server| server.cancel_elsewhere(id));
+            return Ok(1);
         }
-        send(&session.activity.mailbox);
-        self.db.server.hooks.get().inspect(|it| it.cancel_elsewhere(session.activity.id));
-        Ok(1)
+        let elsewhere = Box::pin(remote_sessions::list(&self.db, cx)).await?;
+        let Some(session) = elsewhere.iter().find(|session| session.status.id == id) else { return Ok(0) };
+        self.check_may_signal(session.role(), !session.is_superuser)?;
+        Box::pin(remote_sessions::signal(&self.db, cx, id, signal)).await.map(|()| 1)
+    }
+
+    /// Only a superuser may signal a session that is not `is_ordinary`. Errors: 42501.
+    fn check_may_signal(&self, role: RoleId, is_ordinary: bool) -> Result<()> {
+        let (access, own) = (&self.catalog.access, self.catalog.viewer.current);
+        let has_rights = access.can_set_role(own, role)
+            || access.inherits(own, role)
+            || access.inherits(own, RoleId::SIGNAL_BACKEND);
+        if has_rights && is_ordinary || access.is_superuser(own) {
+            return Ok(());
+        }
+        Err(Error::denied(
+            "must be a superuser, or a member of pg_signal_backend or of the role whose session is signalled",
+        ))
     }
 }
 

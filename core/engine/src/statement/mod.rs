@@ -36,6 +36,7 @@ mod row_path;
 pub(crate) mod run;
 mod sandbox;
 pub(crate) mod shard_layout;
+pub(crate) mod shard_parts;
 pub(crate) mod show;
 pub(crate) mod slot_functions;
 pub(crate) mod spool;

@@ -105,7 +105,7 @@ async fn build_and_publish(
     mut build: IndexBuild,
 ) -> Result<Option<Execution>> {
     let (db, cx, begun) = (&running.session.db, running.cx, running.cx.now());
-    build.index.tree = reserve_tree(running, ready, table).await?;
+    reserve_tree(running, ready, table, &mut build).await?;
     let mut progress = Progress { watch: db.store.watch_keys(table.tree), snapshot: None, build, table };
     let mut waiting_since = None;
     loop {
@@ -150,18 +150,23 @@ async fn build_and_publish(
     running.ddl(&Ddl::CreateIndex(built.into_iter().collect()), &ready).await.map(Some)
 }
 
-async fn reserve_tree(running: &Running<'_>, ready: &Ready, table: &Table) -> Result<TreeId> {
+async fn reserve_tree(
+    running: &Running<'_>,
+    ready: &Ready,
+    table: &Table,
+    build: &mut IndexBuild,
+) -> Result<()> {
     let (db, cx) = (&running.session.db, running.cx);
     db.best_effort(cx, "abandoned index cleanup", drop_abandoned(db, cx).await);
     let txn = begin(db)?;
     txn.set_background();
     txn.set_lock_timeout(lock_timeout(running));
     let context = ExecContext { txn: txn.clone(), ..running.context(&ready.catalog, &[], &[])? };
-    let tree = online::reserve_tree(cx, &context, &ready.catalog, table, &*running.scope.txn, &db.ddl_host())
-        .await?;
-    transaction::commit(db, cx, &txn, &OwnCatalog { changed: true, ..OwnCatalog::default() })
-        .await
-        .map(|_| tree)
+    let owner = &*running.scope.txn;
+    build.index.tree =
+        online::reserve_tree(cx, &context, &ready.catalog, table, owner, &db.ddl_host()).await?;
+    build.shard_tree(cx, &*txn).await?;
+    transaction::commit(db, cx, &txn, &OwnCatalog { changed: true, ..OwnCatalog::default() }).await.map(drop)
 }
 
 struct Progress<'a> {

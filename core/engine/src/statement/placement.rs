@@ -179,7 +179,8 @@ pub(super) fn explain(db: &DatabaseState, planned: &Planned, context: &EvalConte
     let Some(statement) = planned.statement().filter(|_| !names.is_empty()) else { return Vec::new() };
     let mut lines = vec![format!("Shards: rows of {} are in shards", names.join(", "))];
     let pushed = |node: &PlanNode| {
-        let (table, what) = orrery_exec::pushdown::describe(node, context)?;
+        let (table, what) =
+            orrery_exec::pushdown::describe(node, &|tree| db.store.sharded_tree(tree), context)?;
         Some(format!("  In the shards of {}: {what}", name_if_sharded(table)?))
     };
     lines.extend(statement.parts().into_iter().flat_map(|it| it.source().gather(&pushed)).rev());

@@ -61,6 +61,7 @@ pub(crate) async fn drop_orphans(
         own: OwnCatalog::default(),
         view: state.view(db).clone(),
         is_time_travel: false,
+        ends_restore: false,
         is_locking: false,
         calls: Default::default(),
         guided: None,

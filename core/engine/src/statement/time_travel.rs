@@ -86,6 +86,9 @@ impl Running<'_> {
     ) -> Result<Execution> {
         let mut scope = self.scope_as_of(as_of).await?;
         let mut as_of_run = Running { scope: &mut scope, ..self.reborrow() };
+        if let Some(number) = prepared.shard_part {
+            Box::pin(as_of_run.confine_to_part(prepared, number)).await?;
+        }
         Box::pin(as_of_run.prepared(prepared, params)).await
     }
 
@@ -104,6 +107,7 @@ impl Running<'_> {
             // Temporary tables have no history.
             view: self.session.db.views.at(Viewpoint { temporary: None, ..self.scope.view.from.clone() }),
             is_time_travel: true,
+            ends_restore: false,
             is_locking: false,
             calls: Default::default(),
             guided: None,

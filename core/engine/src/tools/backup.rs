@@ -87,6 +87,7 @@ impl Database {
     pub fn backup_source(&self) -> Task<Result<BackupSource>> {
         let db = self.0.clone();
         Task::new(self.0.hooks.clone(), move |cx| async move {
+            db.store.refuse_while_restoring(&cx).await?;
             db.audit.record_system("backup", cx.now());
             let options = TxnOptions { isolation: Isolation::RepeatableRead, read_only: true };
             let txn = db.store.begin(options)?;

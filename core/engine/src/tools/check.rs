@@ -40,6 +40,10 @@ pub(crate) async fn tables(
     sought: Sought,
     report: &mut Vec<CheckFinding>,
 ) -> Result<()> {
+    // The tables of a restore that waits for the rows of its shards do not fit each other yet.
+    if store.pending_restore(cx).await.is_ok_and(|pending| pending.is_some()) {
+        return Ok(());
+    }
     let options = TxnOptions { isolation: Isolation::RepeatableRead, read_only: true };
     let txn = store.begin(options)?;
     txn.begin_statement()?;
@@ -229,6 +233,7 @@ impl TableCheck<'_> {
         loop {
             let mut batch = Batch::default();
             let is_more = scan.next_batch(self.cx, &mut batch).await?;
+            self.read_entries_ahead(&layout, &old, &batch).await?;
             for (key, value) in &batch.0 {
                 self.row(&layout, &old, key, value).await?;
             }
@@ -239,6 +244,33 @@ impl TableCheck<'_> {
         if self.wrong_count > NAMED_MAX {
             let message = format!("{} findings in all; the first {NAMED_MAX} are named", self.wrong_count);
             self.report.push(CheckFinding { place: format!("table {}", self.table.name), message });
+        }
+        Ok(())
+    }
+
+    /// Spares [`TableCheck::row`] a round trip for each entry of a sharded index. That reports the rows that cannot be read.
+    async fn read_entries_ahead(
+        &self,
+        layout: &RowLayout,
+        old: &OldRows,
+        Batch(stored): &Batch,
+    ) -> Result<()> {
+        let is_sharded = |index: &&Index| {
+            self.txn.sharding().is_some_and(|sharding| sharding.sharded_tree(index.tree).is_some())
+        };
+        for index in self.table.indexes.iter().filter(is_sharded) {
+            let method = method_of(index);
+            let expected_key = |(key, value): &(Vec<u8>, Vec<u8>)| {
+                let row = self.computed.complete(old.decode(layout, value).ok()?).ok()?;
+                let entry = method
+                    .entry(self.table, index, &row, key)
+                    .ok()
+                    .filter(|entry| !entry.bytes.is_empty())?;
+                method.expect(&entry.bytes, key, &mut Tally::default()).map(|(key, _)| key)
+            };
+            let keys = Vec::from_iter(stored.iter().filter_map(expected_key));
+            let keys = Vec::from_iter(keys.iter().map(Vec::as_slice));
+            kv::read_ahead_in_shards(self.cx, self.txn, index.tree, &keys, ReadMode::Snapshot).await?;
         }
         Ok(())
     }
@@ -317,6 +349,23 @@ impl Database {
     /// Like [`Database::check`], without broken constraints and the indexes that only wait for REINDEX. A backup is whole with those.
     pub fn check_for_damage(&self) -> Task<Result<(CheckSummary, Vec<CheckFinding>)>> {
         self.check_all(Sought::Damage)
+    }
+
+    /// Like [`Database::check`], on a cluster's node. It also has all nodes check their replicas of shards. Errors: also 55000, 57P03.
+    pub fn check_with_shards(&self) -> Task<Result<(CheckSummary, Vec<CheckFinding>)>> {
+        let database = self.clone();
+        Task::new(self.0.hooks.clone(), move |cx| async move {
+            let store = database.store();
+            store.refuse_while_restoring(&cx).await?;
+            let mut findings = Vec::new();
+            if store.is_sharded() {
+                findings = store.shards()?.check_replicas(&cx).await?;
+                store.shards()?.catch_up(&cx).await?;
+            }
+            let (summary, found_here) = cx.run(database.check()).await?;
+            findings.extend(found_here);
+            Ok((CheckSummary { finding_count: findings.len() as u64, ..summary }, findings))
+        })
     }
 
     fn check_all(&self, sought: Sought) -> Task<Result<(CheckSummary, Vec<CheckFinding>)>> {

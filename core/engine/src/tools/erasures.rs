@@ -29,6 +29,16 @@ impl Database {
             session.db.store.scrubber().scrub(&cx).await.map(|_| row_count)
         })
     }
+
+    /// The same on a cluster's leader, whose background tasks scrub the files.
+    pub fn erase_again_in_cluster(
+        &self,
+        erasures: Vec<ErasedRows>,
+        restored: Timestamp,
+    ) -> Task<Result<u64>> {
+        SessionHandle::new(self.0.clone(), INTERNAL_SESSION_ID)
+            .task(move |session, cx| async move { delete_erased(&session, &cx, erasures, restored).await })
+    }
 }
 
 async fn delete_erased(
@@ -39,6 +49,7 @@ async fn delete_erased(
 ) -> Result<u64> {
     let (mut state, mut scope, catalog) = bind::read_catalog(session, cx).await?;
     let (txn, mut row_count) = (scope.txn.clone(), 0);
+    scope.ends_restore = true;
     let known = txn.erasures(cx, 0).await?;
     erasures.retain(|it| known.iter().all(|known| known.salt != it.erasure.salt));
     let mut running =

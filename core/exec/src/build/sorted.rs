@@ -1,21 +1,21 @@
 //! Builds a large ordered index by sorting its entries. In key order they become leaves as they leave the write set, and duplicates stand
 //! side by side.
 
-use super::duplicated;
-use crate::methods::{IndexAccess, method_of};
+use super::{duplicated, row_at};
+use crate::methods::{BuildSource, IndexAccess, method_of};
 use crate::query::{Operator, Place};
 use crate::scan::unordered::UnorderedScan;
 use crate::sort::Sort;
 use crate::{Batch, ExecContext, Query, VirtualColumns};
 use arrow_array::cast::AsArray;
-use orrery_base::kv::{self, KeyRange, ReadMode};
-use orrery_base::{BoxFuture, Cx, Error, Governor, Result, buggify};
+use orrery_base::kv::{KeyRange, ReadMode};
+use orrery_base::{BoxFuture, Cx, Governor, Result, buggify};
 use orrery_expr::Expr;
 use orrery_plan::{Plan, ROW_KEY, SortKey};
+use orrery_types::SqlType;
 use orrery_types::catalog::{Index, Table};
 use orrery_types::columns::{ColumnBuilder, datum_at};
 use orrery_types::datum::Datum;
-use orrery_types::{SqlType, encode};
 use std::sync::Arc;
 
 /// Fewer rows are added one by one.
@@ -66,7 +66,8 @@ pub(super) async fn build(
             [0, 1].map(|column| batch.columns[column].as_binary::<i32>().iter().flatten());
         for (entry, row_key) in entries.zip(row_keys) {
             if entry == previous {
-                return Err(duplicated(table, index, &row_at(at, row_key, computed).await?, context.format));
+                let row = row_at(at, BuildSource::new(context, computed), row_key).await?;
+                return Err(duplicated(table, index, &row, context.format));
             }
             entry.clone_into(&mut previous);
             at.replace(&[], entry, row_key)?;
@@ -74,16 +75,6 @@ pub(super) async fn build(
         }
     }
     Ok(())
-}
-
-async fn row_at(
-    IndexAccess { cx, txn, table, .. }: IndexAccess<'_>,
-    key: &[u8],
-    computed: &VirtualColumns,
-) -> Result<Vec<Datum>> {
-    let bytes = kv::value_of(cx, txn, table.tree, key, ReadMode::Current).await?;
-    let bytes = bytes.ok_or_else(|| Error::internal("a row went away during an index build"))?;
-    computed.complete(encode::OldRows::of(table).decode(&encode::layout(table), &bytes)?)
 }
 
 /// Gives each row's entry, and the row's key.

@@ -73,6 +73,9 @@ impl<'a> ConstraintCheck<'a> {
             Vec::from_iter(table.indexes.iter().filter(|index| {
                 index.unique && !index.is_always_unique() && index.entries == Entries::Sound
             }));
+        for reference in &self.references {
+            reference.read_ahead(cx, txn, table, rows).await?;
+        }
         for row in rows {
             cx.charge(64).await?;
             for (_, column) in
@@ -125,6 +128,37 @@ impl<'a> ConstraintCheck<'a> {
 }
 
 impl Reference<'_> {
+    /// Spares [`Reference::holds`] a round trip for each row if the target is sharded.
+    async fn read_ahead(
+        &self,
+        cx: &Cx,
+        txn: &dyn Transaction,
+        table: &Table,
+        rows: &[Vec<Datum>],
+    ) -> Result<()> {
+        let ForeignKey { columns, target_columns, .. } = self.key;
+        let is_sharded =
+            txn.sharding().is_some_and(|sharding| sharding.sharded_tree(self.target.tree).is_some());
+        if !is_sharded || self.key.comparison == KeyComparison::Period {
+            return Ok(());
+        }
+        let mut by_tree = BTreeMap::<_, Vec<_>>::new();
+        for values in
+            rows.iter().map(|row| pick(row, columns)).filter(|values| !values.iter().any(Datum::is_null))
+        {
+            let Some(values) = converted(&values, table, columns, self.target, target_columns) else {
+                continue;
+            };
+            let (tree, key) = place_of_key(self.target, target_columns, &indexed_values(self.key, values)?)?;
+            by_tree.entry(tree).or_default().push(key);
+        }
+        for (tree, keys) in by_tree {
+            let keys = Vec::from_iter(keys.iter().map(|key| &key[..]));
+            kv::read_ahead_in_shards(cx, txn, tree, &keys, ReadMode::Snapshot).await?;
+        }
+        Ok(())
+    }
+
     async fn holds(&mut self, cx: &Cx, txn: &dyn Transaction, table: &Table, row: &[Datum]) -> Result<bool> {
         let ForeignKey { columns, target_columns, match_full, .. } = self.key;
         let values = pick(row, columns);

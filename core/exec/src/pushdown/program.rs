@@ -1,60 +1,104 @@
 //! What a shard does with one page of rows.
 
 use super::exprs::Portable;
+use super::join::Join;
+use crate::Batch;
 use crate::aggregate::{Groups, accumulated_types, pure_arguments};
+use crate::keys::{SortForm, encode_sort};
 use crate::scan::RowDecoder;
+use arrow_array::ArrayRef;
 use orrery_base::codec::{Bytes, Stored};
 use orrery_base::kv::RowRef;
-use orrery_base::sharding::{Pushdown, PushdownOutput};
-use orrery_base::{Result, stored};
-use orrery_expr::functions::{EvalContext, aggregates};
-use orrery_expr::{AggregateCall, Expr, Stage, eval};
-use orrery_plan::{Op, PlanNode};
+use orrery_base::sharding::PushdownOutput;
+use orrery_base::{Result, TreeId, stored};
+use orrery_expr::functions::EvalContext;
+use orrery_expr::{AggregateCall, Expr, eval};
+use orrery_plan::SortKey;
 use orrery_types::SqlType;
-use orrery_types::catalog::{Table, codec};
+use orrery_types::catalog::Table;
 use orrery_types::columns::datum_at;
+use orrery_types::datum::Datum;
 
-/// The states of aggregates may differ between releases.
-const RELEASE: &str = env!("CARGO_PKG_VERSION");
-/// It is sent for each page.
-const PROGRAM_BYTES_MAX: usize = 64 << 10;
-/// No row of a table begins so. The number of rows follows, then the group's values and its states.
-pub(super) const GROUP_PREFIX: &[u8] = &[0xff; 4];
+/// No row of a table begins so. A [`Group`] or a [`JoinedRow`] follows.
+pub(super) const COMPUTED_PREFIX: &[u8] = &[0xff; 4];
 
+/// The steps are in the order of the fields.
 pub(super) struct Program {
+    pub scanned: Source,
+    pub join: Option<Join>,
+    /// The inner table's tree. Only the statement's node knows it.
+    pub joined_tree: Option<TreeId>,
+    pub projection: Option<Vec<Expr>>,
+    pub output: Output,
+}
+
+/// Some columns of a table's rows.
+pub(super) struct Source {
     /// Only its columns.
-    table: Table,
-    columns: Vec<usize>,
+    pub table: Table,
+    pub columns: Vec<usize>,
     pub filter: Option<Expr>,
-    /// With neither of these, it only filters.
-    groups: Vec<Expr>,
-    calls: Vec<AggregateCall>,
 }
 
-pub(super) struct Encoded {
-    release: String,
-    table: Bytes,
-    columns: Vec<usize>,
-    filter: Vec<Portable>,
-    groups: Vec<Portable>,
-    calls: Vec<EncodedCall>,
+pub(super) enum Output {
+    /// The rows that are left, each with its partner if there is a join.
+    Rows,
+    Groups {
+        groups: Vec<Expr>,
+        calls: Vec<AggregateCall>,
+    },
+    /// The rows that come first in this order.
+    First {
+        keys: Vec<SortKey>,
+        limit: usize,
+    },
 }
 
-stored!(Encoded { release, table, columns, filter, groups, calls });
-
-struct EncodedCall {
-    name: String,
-    signature: Vec<SqlType>,
-    args: Vec<Portable>,
-    filter: Vec<Portable>,
+/// The rows that a step has left.
+pub(super) struct Passed {
+    pub batch: Batch,
+    /// The place of each among the stored rows.
+    pub places: Vec<usize>,
 }
 
-stored!(EncodedCall { name, signature, args, filter });
+pub(super) struct Group {
+    pub row_count: usize,
+    /// The group's values, then its states.
+    pub values: Vec<Datum>,
+}
+
+stored!(Group { row_count, values });
+
+/// A scanned row and its partner, both as they are stored.
+pub(super) struct JoinedRow {
+    pub scanned: Bytes,
+    pub partner: Option<Bytes>,
+}
+
+stored!(JoinedRow { scanned, partner });
+
+impl Source {
+    pub fn new(table: &Table, columns: &[usize], filter: Option<Expr>) -> Source {
+        let table = Table { columns: table.columns.clone(), row_id_sequence: Some(0), ..Table::default() };
+        Source { table, columns: columns.to_vec(), filter }
+    }
+
+    pub fn read(&self, rows: &[RowRef<'_>], context: &EvalContext<'_>) -> Result<Passed> {
+        let mut decoder = RowDecoder::new(&self.table, self.columns.clone(), self.filter.clone());
+        let passed = match rows.is_empty() {
+            true => None,
+            false => decoder.push(rows, &|row, key| rows[row].key_into(key), context)?,
+        };
+        Ok(Passed {
+            batch: decoder.finish()?,
+            places: passed.unwrap_or_else(|| Vec::from_iter(0..rows.len())),
+        })
+    }
+}
 
 impl Program {
-    fn new(table: &Table, columns: &[usize], filter: Option<Expr>) -> Program {
-        let table = Table { columns: table.columns.clone(), row_id_sequence: Some(0), ..Table::default() };
-        Program { table, columns: columns.to_vec(), filter, groups: Vec::new(), calls: Vec::new() }
+    pub fn new(scanned: Source) -> Program {
+        Program { scanned, join: None, joined_tree: None, projection: None, output: Output::Rows }
     }
 
     /// Has the conditions that another node can evaluate.
@@ -66,134 +110,136 @@ impl Program {
     ) -> Option<Program> {
         let mut conditions = Vec::new();
         crate::scan::is_pure(filter).then(|| filter.clone())?.into_conjuncts(&mut conditions);
-        conditions.retain(|it| Portable::of(it, context).is_some());
-        Expr::conjunction(conditions).map(|it| Program::new(table, columns, Some(it)))
+        conditions.retain(|condition| Portable::of(condition, context).is_some());
+        Expr::conjunction(conditions).map(|filter| Program::new(Source::new(table, columns, Some(filter))))
     }
 
-    /// For an aggregate right above a table scan, if groups have several rows.
-    pub fn of_aggregate(node: &PlanNode) -> Option<(&Table, Program)> {
-        let Op::Aggregate { input, groups, aggregates, .. } = &node.op else { return None };
-        let Op::TableScan { table, columns, filter, bounds, .. } = &input.op else { return None };
-        let has_states = |it: &AggregateCall| {
-            it.function.is_decomposable()
-                && !it.distinct
-                && it.order_by.is_empty()
-                && !matches!(it.stage, Stage::Final(_))
-        };
-        let shrinks = if groups.is_empty() {
-            !aggregates.is_empty()
-        } else {
-            2.0 * node.row_estimate <= input.row_estimate
-        };
-        (shrinks && bounds.nearest.is_none() && aggregates.iter().all(has_states)).then(|| {
-            (
-                &**table,
-                Program {
-                    groups: groups.clone(),
-                    calls: aggregates.clone(),
-                    ..Program::new(table, columns, filter.clone())
-                },
-            )
-        })
-    }
-
-    fn aggregates(&self) -> bool {
-        !self.groups.is_empty() || !self.calls.is_empty()
-    }
-
-    pub fn encode(&self, needs_order: bool, context: &EvalContext<'_>) -> Option<Pushdown> {
-        let all =
-            |exprs: &[Expr]| exprs.iter().map(|it| Portable::of(it, context)).collect::<Option<Vec<_>>>();
-        let call = |AggregateCall { function, args, filter, .. }: &AggregateCall| {
-            aggregates(function.name)
-                .iter()
-                .find(|it| it.args == function.args)
-                .filter(|it| std::ptr::eq(**it, *function))?;
-            Some(EncodedCall {
-                name: function.name.to_owned(),
-                signature: function.args.to_vec(),
-                args: all(args)?,
-                filter: all(filter.as_slice())?,
-            })
-        };
-        let encoded = Encoded {
-            release: RELEASE.to_owned(),
-            table: Bytes(codec::encode_table(&self.table).into()),
-            columns: self.columns.clone(),
-            filter: all(self.filter.as_slice())?,
-            groups: all(&self.groups)?,
-            calls: self.calls.iter().map(call).collect::<Option<_>>()?,
-        };
-        let program = Bytes(Some(encoded.to_bytes()).filter(|it| it.len() <= PROGRAM_BYTES_MAX)?.into());
-        Some(Pushdown { program, aggregates: self.aggregates(), needs_order })
-    }
-
-    /// A group takes the place of its first row, so groups stay in the order of the scan.
-    pub fn run(&self, rows: &[RowRef<'_>], context: &EvalContext<'_>) -> Result<PushdownOutput> {
-        let mut decoder = RowDecoder::new(&self.table, self.columns.clone(), self.filter.clone());
-        let passed = decoder
-            .push(rows, &|row, key| rows[row].key_into(key), context)?
-            .unwrap_or_else(|| Vec::from_iter(0..rows.len()));
-        if !self.aggregates() || passed.is_empty() {
-            return Ok(passed.into_iter().map(|it| (it, None)).collect());
+    /// For each row, the key of its partner. A row that the filter refuses has none.
+    pub fn join_keys(&self, rows: &[RowRef<'_>], context: &EvalContext<'_>) -> Result<Vec<Option<Vec<u8>>>> {
+        let mut keys = vec![None; rows.len()];
+        if let Some(join) = &self.join {
+            let Passed { batch, places } = self.scanned.read(rows, context)?;
+            places.into_iter().zip(join.keys_of(&batch, context)?).for_each(|(place, key)| keys[place] = key);
         }
-        let batch = decoder.finish()?;
-        let keys = self
-            .groups
-            .iter()
-            .map(|it| eval::evaluate_array(it, &batch.columns, batch.row_count, context))
-            .collect::<Result<Vec<_>>>()?;
-        let numbers = if keys.is_empty() {
-            vec![0; batch.row_count]
-        } else {
-            Groups::new(&self.groups).numbers(&keys, None)?
-        };
-        // The first row of each, and the number of its rows.
-        let mut groups = Vec::<(usize, usize)>::new();
-        for (row, &number) in numbers.iter().enumerate() {
-            match groups.get_mut(number as usize) {
-                Some(group) => group.1 += 1,
-                None => groups.push((row, 1)),
+        Ok(keys)
+    }
+
+    /// The filter and the join. `joined` has what is under the keys of [`Program::join_keys`].
+    pub fn rows(
+        &self,
+        rows: &[RowRef<'_>],
+        joined: &[Option<Bytes>],
+        context: &EvalContext<'_>,
+    ) -> Result<Passed> {
+        let passed = self.scanned.read(rows, context)?;
+        match &self.join {
+            Some(join) => join.apply(&self.scanned, passed, joined, context),
+            None => Ok(passed),
+        }
+    }
+
+    /// All steps. The output is in the order of the scan.
+    pub fn run(
+        &self,
+        rows: &[RowRef<'_>],
+        joined: &[Option<Bytes>],
+        context: &EvalContext<'_>,
+    ) -> Result<PushdownOutput> {
+        let Passed { mut batch, places } = self.rows(rows, joined, context)?;
+        if places.is_empty() {
+            return Ok(Vec::new());
+        }
+        if let Some(exprs) = &self.projection {
+            batch.columns = evaluate_all(exprs, &batch, context)?;
+        }
+        Ok(match &self.output {
+            Output::Rows if self.join.is_none() => places.into_iter().map(|place| (place, None)).collect(),
+            Output::Rows => {
+                let row = |place: usize| JoinedRow {
+                    scanned: rows[place].value.into(),
+                    partner: joined[place].clone(),
+                };
+                places.into_iter().map(|place| (place, computed(&row(place)))).collect()
             }
-        }
-        let mut states = Vec::new();
-        for call in &self.calls {
-            let (args, selected) = pure_arguments(&call.args, call.filter.as_ref(), &batch, context)?;
-            let mut accumulator = (call.function.accumulator)(&accumulated_types(call));
-            accumulator.update(&args, &numbers, selected.as_ref(), groups.len())?;
-            states.push(accumulator.states(groups.len())?);
-        }
-        let output = |(number, (row, row_count)): (usize, (usize, usize))| {
-            let values = keys.iter().zip(&self.groups).map(|(key, expr)| datum_at(&**key, expr.ty(), row));
-            let values = values
-                .chain(states.iter().map(|it| datum_at(&**it, SqlType::Bytea, number)))
-                .collect::<Result<Vec<_>>>()?;
-            Ok((passed[row], Some([GROUP_PREFIX, &(row_count, values).to_bytes()].concat())))
-        };
-        groups.into_iter().enumerate().map(output).collect()
+            Output::Groups { groups, calls } => {
+                let groups = aggregate(&batch, groups, calls, context)?;
+                groups.into_iter().map(|(first_row, group)| (places[first_row], computed(&group))).collect()
+            }
+            Output::First { keys, limit } => first_rows(&batch, keys, *limit, context)?
+                .into_iter()
+                .map(|row| (places[row], None))
+                .collect(),
+        })
     }
 }
 
-impl Encoded {
-    pub fn decode(self) -> Option<Program> {
-        let call = |call: EncodedCall| {
-            Some(AggregateCall {
-                function: aggregates(&call.name).iter().find(|it| it.args == call.signature)?,
-                args: Portable::into_exprs(call.args)?,
-                order_by: Vec::new(),
-                distinct: false,
-                filter: Portable::into_exprs(call.filter)?.pop(),
-                ty: SqlType::Bytea,
-                position: 0,
-                stage: Stage::Partial,
-            })
-        };
-        Some(Program {
-            table: codec::decode_table(&self.table.0).ok().filter(|_| self.release == RELEASE)?,
-            columns: self.columns,
-            filter: Portable::into_exprs(self.filter)?.pop(),
-            groups: Portable::into_exprs(self.groups)?,
-            calls: self.calls.into_iter().map(call).collect::<Option<_>>()?,
-        })
+fn computed(value: &impl Stored) -> Option<Vec<u8>> {
+    let mut bytes = COMPUTED_PREFIX.to_vec();
+    value.put(&mut bytes);
+    Some(bytes)
+}
+
+fn evaluate_all<'e>(
+    exprs: impl IntoIterator<Item = &'e Expr>,
+    batch: &Batch,
+    context: &EvalContext<'_>,
+) -> Result<Vec<ArrayRef>> {
+    exprs
+        .into_iter()
+        .map(|expr| eval::evaluate_array(expr, &batch.columns, batch.row_count, context))
+        .collect()
+}
+
+/// The groups, each with its first row, in the order of those.
+fn aggregate(
+    batch: &Batch,
+    exprs: &[Expr],
+    calls: &[AggregateCall],
+    context: &EvalContext<'_>,
+) -> Result<Vec<(usize, Group)>> {
+    let keys = evaluate_all(exprs, batch, context)?;
+    let numbers =
+        if keys.is_empty() { vec![0; batch.row_count] } else { Groups::new(exprs).numbers(&keys, None)? };
+    let mut groups = Vec::<(usize, Group)>::new();
+    for (row, &number) in numbers.iter().enumerate() {
+        if let Some((_, group)) = groups.get_mut(number as usize) {
+            group.row_count += 1;
+            continue;
+        }
+        let values = keys.iter().zip(exprs).map(|(key, expr)| datum_at(&**key, expr.ty(), row));
+        groups.push((row, Group { row_count: 1, values: values.collect::<Result<_>>()? }));
     }
+    for call in calls {
+        let (args, selected) = pure_arguments(&call.args, call.filter.as_ref(), batch, context)?;
+        let mut accumulator = (call.function.accumulator)(&accumulated_types(call));
+        accumulator.update(&args, &numbers, selected.as_ref(), groups.len())?;
+        let states = accumulator.states(groups.len())?;
+        for (number, (_, group)) in groups.iter_mut().enumerate() {
+            group.values.push(datum_at(&*states, SqlType::Bytea, number)?);
+        }
+    }
+    Ok(groups)
+}
+
+/// The rows that a stable sort would put first, in the order that they have.
+fn first_rows(
+    batch: &Batch,
+    keys: &[SortKey],
+    limit: usize,
+    context: &EvalContext<'_>,
+) -> Result<Vec<usize>> {
+    let form = |key: &SortKey| SortForm {
+        ty: key.expr.ty(),
+        descending: key.descending,
+        nulls_first: key.nulls_first,
+    };
+    let columns = evaluate_all(keys.iter().map(|key| &key.expr), batch, context)?;
+    let sort_keys = encode_sort(&columns, &Vec::from_iter(keys.iter().map(form)), batch.row_count)?;
+    let mut rows = Vec::from_iter(0..batch.row_count);
+    if limit < rows.len() {
+        rows.select_nth_unstable_by_key(limit, |row| (sort_keys.row(*row), *row));
+        rows.truncate(limit);
+        rows.sort_unstable();
+    }
+    Ok(rows)
 }

@@ -48,6 +48,11 @@ impl<'a> Edit<'a> {
             ShardAction::SetReplicaCount { count } => {
                 ShardAction::SetReplicaCount { count: self.set_replica_count(count)? }
             }
+            ShardAction::Unpin { at } => {
+                let starting = self.map.shards.iter_mut().filter(|shard| shard.span.start == at);
+                starting.for_each(|shard| shard.is_pinned = false);
+                ShardAction::Split { at }
+            }
             ShardAction::Revert { decision } => {
                 return Err(invalid(format!("decision {decision} is not known, or cannot be reverted")));
             }

@@ -29,17 +29,16 @@ use orrery_base::codec::Stored;
 use orrery_base::kv::{self, KeyRange, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::sharding::{ShardAction, ShardDecision};
 use orrery_base::{Cx, Result, SqlState, Timestamp};
-use orrery_store::sharded::{MAP_KEY, SHARD_DECISIONS, SHARD_MAP};
+use orrery_store::sharded::{MAP_EXTENSION_KEY, MAP_KEY, SHARD_DECISIONS, SHARD_MAP};
 use orrery_store::{AsyncMutex, Member, Store, Txn};
 use placement::Placement;
 use registry::Registry;
 use std::sync::{Arc, Mutex};
 
-/// Keys in [`SHARD_MAP`]. [`orrery_store::sharded`] has two more.
+/// Keys in [`SHARD_MAP`]. [`orrery_store::sharded`] has the others.
 /// The commit decisions of transactions that began earlier may be gone.
 const FLOOR_KEY: &[u8] = &[1];
 const HISTORY_PREFIX: &[u8] = &[2];
-const MAP_EXTENSION_KEY: &[u8] = &[4];
 /// The record of an action is kept for so many versions of the map.
 const HISTORY_VERSIONS: u64 = 4096;
 

@@ -41,6 +41,16 @@ pub(super) struct PreparedWrite {
     pub time: Timestamp,
 }
 
+/// See [`LockTable::list`].
+pub(crate) struct RowLockRequest {
+    pub txn: TxnId,
+    pub key: Key,
+    pub mode: RowLock,
+    pub is_granted: bool,
+    /// How many wait for the key.
+    pub waiter_count: u64,
+}
+
 /// What one transaction has in the table.
 #[derive(Default)]
 struct Participant {
@@ -226,6 +236,25 @@ impl LockTable {
             }));
         }
         parked
+    }
+
+    /// The requests of at most so many keys. Those of keys that somebody waits for come first.
+    pub fn list(&self, key_count_max: usize) -> Vec<RowLockRequest> {
+        let waiter_count =
+            |queue: &[Entry]| queue.iter().filter(|entry| entry.state != EntryState::Granted).count();
+        let contended = self.queues.iter().filter(|(_, queue)| waiter_count(queue) > 0);
+        let others = self.queues.iter().filter(|(_, queue)| waiter_count(queue) == 0);
+        let mut requests = Vec::new();
+        for (key, queue) in contended.chain(others).take(key_count_max) {
+            requests.extend(queue.iter().map(|entry| RowLockRequest {
+                txn: entry.txn,
+                key: key.clone(),
+                mode: entry.grant.mode,
+                is_granted: entry.state == EntryState::Granted,
+                waiter_count: waiter_count(queue) as u64,
+            }));
+        }
+        requests
     }
 
     pub fn waits(&self) -> Vec<WaitEdge> {

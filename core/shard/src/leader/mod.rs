@@ -11,6 +11,7 @@ mod commit;
 mod dead_ranges;
 mod direct;
 mod export;
+mod join;
 mod load;
 mod load_meter;
 mod locks;
@@ -190,6 +191,10 @@ impl Leader {
 
     pub fn waits(&self) -> Vec<WaitEdge> {
         self.state.with(|state| state.locks.waits())
+    }
+
+    pub fn list_locks(&self, key_count_max: usize) -> Vec<locks::RowLockRequest> {
+        self.state.with(|state| state.locks.list(key_count_max))
     }
 
     pub fn break_wait(&self, edge: WaitEdge) {

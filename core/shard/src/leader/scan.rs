@@ -106,23 +106,35 @@ impl Leader {
                 value: &page.bytes[row.value.clone()?],
             })
         });
-        Ok(ScanPage { rows: self.output_of(output, &Vec::from_iter(rows)), resume, newest: page.newest })
-    }
-
-    fn output_of(&self, output: &ScanOutput, rows: &[RowRef<'_>]) -> Vec<ScannedRow> {
+        let rows = Vec::from_iter(rows);
+        let mut newest = page.newest;
+        let service = self.router.metadata.as_ref().and_then(|metadata| metadata.sql_service());
+        let left = match (output, service.filter(|_| !buggify!(cx.hooks(), "shards: a program is not run"))) {
+            (ScanOutput::Pushed { pushdown }, Some(service)) => {
+                service.run_pushdown(&pushdown.program, &rows, &[])
+            }
+            (ScanOutput::Joined { pushdown, inner }, Some(service)) => {
+                let keys = service.join_keys(&pushdown.program, &rows).unwrap_or_default();
+                let joined = Box::pin(self.joined_rows(cx, span, inner, keys, at)).await?;
+                joined.filter(|joined| joined.values.len() == rows.len()).and_then(|joined| {
+                    newest = newest.max(joined.newest);
+                    service.run_pushdown(&pushdown.program, &rows, &joined.values)
+                })
+            }
+            _ => None,
+        };
         let copy = |row: &RowRef<'_>, value: Option<&[u8]>| ScannedRow {
             key: row.key_suffix.into(),
             value: value.unwrap_or(row.value).into(),
         };
-        if let ScanOutput::Pushed { pushdown } = output
-            && !buggify!(self.router.hooks, "shards: a program is not run")
-            && let Some(service) = self.router.metadata.as_ref().and_then(|metadata| metadata.sql_service())
-            && let Some(left) = service.run_pushdown(&pushdown.program, rows)
-        {
-            probe!(self.router.hooks, "shards: a program runs in a shard");
-            return left.iter().map(|(index, value)| copy(&rows[*index], value.as_deref())).collect();
-        }
-        rows.iter().map(|row| copy(row, None)).collect()
+        let rows = match left {
+            Some(left) => {
+                probe!(cx.hooks(), "shards: a program runs in a shard");
+                left.iter().map(|(index, value)| copy(&rows[*index], value.as_deref())).collect()
+            }
+            None => rows.iter().map(|row| copy(row, None)).collect(),
+        };
+        Ok(ScanPage { rows, resume, newest })
     }
 }
 

@@ -52,7 +52,7 @@ pub(crate) use reply::*;
 pub(crate) use shard::*;
 
 use crate::key::Owner;
-use orrery_base::codec::Stored;
+use orrery_base::codec::{Bytes, Stored};
 use orrery_base::{Error, Result, stored};
 use orrery_store::{Envelope, NodeNumber};
 use std::collections::BTreeMap;
@@ -161,11 +161,19 @@ pub(crate) enum Call {
     Oldest {},
     /// Asks which sessions run the callee's transactions. Release 0.1.0 lacks it.
     Sessions {},
+    /// Asks for the locks that the callee keeps. Release 0.1.0 lacks it, and the calls after it.
+    Locks {},
+    /// See [`orrery_store::sharded::SqlService::answer_node`].
+    Engine {
+        request: Bytes,
+    },
+    /// Has the callee check the pages of its replicas.
+    Check {},
 }
 
 stored!(enum Call {
     1 = Shard { shard, request }, 2 = Metadata { request }, 3 = IsRunning { owner }, 4 = Waits {}, 5 = Oldest {},
-    6 = Sessions {},
+    6 = Sessions {}, 7 = Locks {}, 8 = Engine { request }, 9 = Check {},
 });
 
 impl Call {

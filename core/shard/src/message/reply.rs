@@ -5,9 +5,10 @@ use crate::key::{Decision, Owner, value_bytes};
 use crate::map::{MapExtension, ShardMap};
 use orrery_base::codec::Bytes;
 use orrery_base::sharding::{Position, ShardDecision, ShardStatus, Span};
+use orrery_base::time::Micros;
 use orrery_base::{Error, Result, SqlState, Timestamp, stored};
 use orrery_store::sharded::ShardRow;
-use orrery_store::{ClosedTime, NodeNumber};
+use orrery_store::{ClosedTime, LockMode, NodeNumber};
 use std::collections::BTreeSet;
 
 /// Release 0.1.0 lacks the variants from 21 on. They answer only requests that it lacks too, or follow from
@@ -95,6 +96,12 @@ pub(crate) enum Reply {
         replacement: u64,
         reply: Box<Reply>,
     },
+    Locks {
+        answer: Vec<ListedLock>,
+    },
+    Findings {
+        answer: Vec<Finding>,
+    },
 }
 
 stored!(enum Reply {
@@ -105,6 +112,7 @@ stored!(enum Reply {
     18 = Exported { answer }, 19 = Blocked { by }, 20 = Values { answer }, 21 = OwnValue { found },
     22 = ExtendedMap { map, extension }, 23 = StagedPrepare { answer }, 24 = Renewed { answer },
     25 = Sessions { answer }, 26 = AfterRecovery { replacement, reply }, 27 = Staged { answer },
+    28 = Locks { answer }, 29 = Findings { answer },
 });
 
 impl Reply {
@@ -168,6 +176,8 @@ answers! {
     Span => Staged,
     Renewed => Renewed,
     Vec<SessionOfTxn> => Sessions,
+    Vec<ListedLock> => Locks,
+    Vec<Finding> => Findings,
 }
 
 impl Answer for Reply {
@@ -418,6 +428,31 @@ pub(crate) struct SessionOfTxn {
 }
 
 stored!(SessionOfTxn { txn, pid });
+
+/// A lock that is held or waited for, as the views show it.
+#[derive(Clone, Debug)]
+pub(crate) struct ListedLock {
+    pub owner: Owner,
+    pub mode: LockMode,
+    /// The id of a row's tree in the metadata group, and the row's key.
+    pub row: Option<(u32, Vec<u8>)>,
+    pub is_granted: bool,
+    pub waiter_count: u64,
+    pub since: Option<Micros>,
+    /// The lock table of the metadata group has it, and not a shard or a lease.
+    pub is_in_lock_table: bool,
+}
+
+stored!(ListedLock { owner, mode, row, is_granted, waiter_count, since, is_in_lock_table });
+
+/// What is wrong with a replica.
+#[derive(Clone, Debug)]
+pub(crate) struct Finding {
+    pub place: String,
+    pub message: String,
+}
+
+stored!(Finding { place, message });
 
 /// Why a request was not served.
 #[derive(Clone, Debug)]

@@ -5,7 +5,7 @@ use crate::key::{Decision, Item, Key, Keyed, Primary, Rollback, StagedItem, TxnI
 use crate::map::{Shard, Transfer};
 use orrery_base::codec::Bytes;
 use orrery_base::kv::{KeyRange, RowLock};
-use orrery_base::sharding::{Position, Pushdown, Span};
+use orrery_base::sharding::{Position, Pushdown, ShardedTree, Span};
 use orrery_base::{Timestamp, stored};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -113,9 +113,16 @@ pub(crate) enum ScanOutput {
         to: Timestamp,
         is_exact: bool,
     },
+    /// The program looks up a row of another tree for each row. Release 0.1.0 lacks this.
+    Joined {
+        pushdown: Pushdown,
+        inner: ShardedTree,
+    },
 }
 
-stored!(enum ScanOutput { 1 = Rows {}, 2 = Pushed { pushdown }, 3 = Versions { from, to, is_exact } });
+stored!(enum ScanOutput {
+    1 = Rows {}, 2 = Pushed { pushdown }, 3 = Versions { from, to, is_exact }, 4 = Joined { pushdown, inner },
+});
 
 pub(crate) struct PastVersion {
     pub since: Timestamp,

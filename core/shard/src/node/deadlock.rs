@@ -85,11 +85,24 @@ impl Node {
 
     /// Returns the answers of the nodes that give one.
     pub(super) async fn ask_all_nodes<A: Answer>(&self, cx: &Cx, call: Call) -> Vec<(NodeNumber, A)> {
+        self.ask_nodes(cx, self.all_nodes(), call).await
+    }
+
+    pub(super) fn all_nodes(&self) -> BTreeSet<NodeNumber> {
         let mut nodes = BTreeSet::from_iter(self.router.map().all().flat_map(Shard::nodes));
         match self.router.metadata_member() {
             Some(metadata) => nodes.extend(metadata.status().members.iter().map(|member| member.number)),
             None => nodes.extend(&self.router.config.metadata_nodes),
         }
+        nodes
+    }
+
+    pub(super) async fn ask_nodes<A: Answer>(
+        &self,
+        cx: &Cx,
+        nodes: BTreeSet<NodeNumber>,
+        call: Call,
+    ) -> Vec<(NodeNumber, A)> {
         let calls = Vec::from_iter(nodes.iter().map(|node| self.router.call::<A>(cx, *node, call.clone())));
         let answers = nodes.into_iter().zip(join_all(calls).await);
         answers.filter_map(|(node, answer)| Some((node, answer.ok()??))).collect()

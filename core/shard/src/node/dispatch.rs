@@ -62,6 +62,18 @@ impl Node {
             }
             Call::Waits {} => self.answer(id, self.waits().into_reply()),
             Call::Sessions {} => self.answer(id, self.sessions().into_reply()),
+            Call::Locks {} => self.answer(id, self.locks().into_reply()),
+            Call::Engine { request } => {
+                let service = self.router.metadata.as_ref().and_then(|metadata| metadata.sql_service());
+                let reply = service.map(|service| service.answer_node(&request).into_reply());
+                self.answer(id, reply.unwrap_or(Reply::NotLeader { hint: None }));
+            }
+            Call::Check {} => {
+                let node = self.clone();
+                self.serve_in_task(id, METADATA, None, |_| async move {
+                    Ok(node.check_own_replicas().await.into_reply())
+                });
+            }
             Call::Oldest {} => {
                 let node = self.clone();
                 self.serve_in_task(id, METADATA, None, |cx| async move {
@@ -152,7 +164,7 @@ impl Node {
             .for_each(|(caller, ids)| self.router.send(caller, Body::Working { ids, bytes: 0 }));
     }
 
-    /// The earliest time that this node's transactions and its archive may need.
+    /// The earliest time that this node's transactions, its archive and its readers of parts may need.
     async fn oldest(&self, cx: &Cx) -> Result<Timestamp> {
         let now = self.router.catch_up(cx).await?;
         let metadata = self.router.metadata.as_ref();
@@ -164,6 +176,7 @@ impl Node {
             .values()
             .map(|txn| txn.start)
             .chain(archived)
+            .chain(metadata.and_then(|metadata| metadata.oldest_held_snapshot(cx.now())))
             .fold(oldest_snapshot, Timestamp::min))
     }
 }

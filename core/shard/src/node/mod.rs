@@ -1,5 +1,6 @@
 //! What one process runs for the shards of one database. It does nothing until the metadata group has a shard map.
 
+mod check;
 mod deadlock;
 mod dispatch;
 mod keys;
@@ -10,7 +11,7 @@ mod sessions;
 use crate::controller::Controller;
 use crate::export::Exporter;
 use crate::host::{Host, METADATA, NodeConfig, Volume};
-use crate::map::ShardMap;
+use crate::map::{MapExtension, Shard, ShardMap};
 use crate::message::{Body, Change, Export, GetStatus, LogEnd, NextValues, Status, TreeSizes, decoded};
 use crate::router::Router;
 use crate::txn::{Coordinator, MovedState, SqlTxn, Transactions, leases_lost};
@@ -21,8 +22,10 @@ use orrery_base::sharding::{ShardAction, ShardDecision, ShardStatus, ShardedTree
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{BoxFuture, Cx, Result, SimHooks, Timestamp, TxnId};
-use orrery_store::sharded::{KeyChange, ResumedTxn, RowWait, ShardExport, ShardedTxn, Shards};
-use orrery_store::{AsyncMutex, ClusterStatus, Member, NodeNumber, Store, Txn};
+use orrery_store::sharded::{
+    KeyChange, MapLayout, MappedShard, RemoteLock, ResumedTxn, RowWait, ShardExport, ShardedTxn, Shards,
+};
+use orrery_store::{AsyncMutex, CheckFinding, ClusterStatus, Member, NodeNumber, Store, Txn};
 use replica::{LocalReplica, QUIET_TICKS};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -283,9 +286,26 @@ impl Shards for Node {
         Box::pin(self.waits_between_sessions(cx))
     }
 
-    fn pinned_boundaries(&self, map: &[u8]) -> Result<Vec<Vec<u8>>> {
+    fn remote_locks<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<Vec<RemoteLock>>> {
+        Box::pin(self.gather_locks(cx))
+    }
+
+    fn ask_other_nodes<'a>(&'a self, cx: &'a Cx, request: Bytes) -> BoxFuture<'a, Result<Vec<(u16, Bytes)>>> {
+        Box::pin(self.ask_other_engines(cx, request))
+    }
+
+    fn check_replicas<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<Vec<CheckFinding>>> {
+        Box::pin(self.check_all_replicas(cx))
+    }
+
+    fn decode_map(&self, map: &[u8]) -> Result<MapLayout> {
         let map: ShardMap = decoded(map)?;
-        Ok(map.shards.into_iter().filter(|shard| shard.is_pinned).map(|shard| shard.span.start).collect())
+        let mapped = |Shard { span, is_pinned, preferred, .. }| MappedShard { span, is_pinned, preferred };
+        Ok(MapLayout { shards: map.shards.into_iter().map(mapped).collect() })
+    }
+
+    fn decode_replica_count(&self, extension: &[u8]) -> Result<Option<usize>> {
+        decoded::<MapExtension>(extension).map(|extension| extension.replica_count)
     }
 
     fn replicas(&self) -> Vec<(u64, Vec<u16>)> {

@@ -90,6 +90,13 @@ impl Leases {
         self.state.with(|state| state.users.get(&txn).is_some_and(|user| user.locks.contains(&lock)))
     }
 
+    /// The numbers of this node's transactions, each with a lock that it has.
+    pub fn list(&self) -> Vec<(u64, MetadataLock)> {
+        let of_user =
+            |(txn, user): (&u64, &User)| Vec::from_iter(user.locks.iter().map(|lock| (*txn, *lock)));
+        self.state.with(|state| state.users.iter().flat_map(of_user).collect())
+    }
+
     /// See [`orrery_store::Txn::lease_table`].
     pub async fn share(&self, cx: &Cx, txn: u64, lock: MetadataLock) -> Result<bool> {
         if self.has(txn, lock) {

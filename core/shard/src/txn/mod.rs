@@ -23,6 +23,7 @@ use crate::router::{PointRequest, Router};
 use buffer::{Buffer, KeyLock};
 use orrery_base::codec::Bytes;
 use orrery_base::kv::RowLock;
+use orrery_base::sharding::Span;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, SqlState, Timestamp, buggify};
 use staging::Staging;
@@ -115,6 +116,8 @@ struct State {
     request_count: u64,
     /// The latest time that the transaction has read at.
     seen: Timestamp,
+    /// See [`orrery_store::sharded::ShardedTxn::confine_scans`].
+    scanned_span: Option<Span>,
     has_ended: bool,
 }
 

@@ -71,6 +71,13 @@ impl Coordinator {
         self.scan_for(ScanOutput::Rows {}, tree, range, options)
     }
 
+    /// Whether the transaction may have writes in a tree that its shards do not have yet.
+    pub(super) fn may_have_written(&self, tree: &ShardedTree) -> bool {
+        let state = lock(&self.state);
+        let mut held = state.buffer.range(Key::before(tree.number, &[])..Key::before(tree.number + 1, &[]));
+        state.staging.is_some() || held.any(|(_, held)| held.write_before(u32::MAX).is_some())
+    }
+
     pub(super) fn scan_for(
         self: &Arc<Self>,
         output: ScanOutput,
@@ -78,9 +85,13 @@ impl Coordinator {
         range: KeyRange,
         ScanOptions { snapshot, mark, reverse }: ScanOptions,
     ) -> Box<dyn Scan> {
+        let mut span = tree.scheme.span(&range);
+        if let Some(confined) = &lock(&self.state).scanned_span {
+            span = span.intersection(confined).unwrap_or_default();
+        }
         let request = message::Scan {
             tree: tree.number,
-            span: tree.scheme.span(&range),
+            span,
             range,
             reverse,
             at: ReadTime { snapshot, is_current: mark.is_none() },
@@ -98,11 +109,11 @@ impl Coordinator {
             flush_count: 0,
         };
         scan.find_own();
-        if let ScanOutput::Pushed { pushdown } = &scan.unreturned.output
-            && pushdown.aggregates
+        if let ScanOutput::Pushed { pushdown } | ScanOutput::Joined { pushdown, .. } = &scan.unreturned.output
+            && pushdown.combines_rows
         {
             if scan.next_own.is_some() {
-                // An aggregate would contain the rows that own writes replace.
+                // The output would depend on rows that own writes replace.
                 scan.unreturned.output = ScanOutput::Rows {};
             } else if !pushdown.needs_order {
                 scan.is_parallel = true;

@@ -11,7 +11,7 @@ use crate::router::Router;
 use crate::wait::unless;
 use orrery_base::codec::Bytes;
 use orrery_base::kv::{KeyRange, Lookup, Period, ReadMode, RowLock, Scan, Versions, Wait};
-use orrery_base::sharding::{Pushdown, Scheme, ShardedTree};
+use orrery_base::sharding::{Pushdown, Scheme, ShardedTree, Span};
 use orrery_base::task::{Task, lock};
 use orrery_base::{BoxFuture, Cx, PageNo, PagePtr, Result, Timestamp};
 use orrery_store::sharded::{
@@ -218,9 +218,21 @@ impl ShardedTxn for SqlTxn {
         range: KeyRange,
         reverse: bool,
         pushdown: &Pushdown,
+        joined: Option<&ShardedTree>,
     ) -> Box<dyn Scan> {
-        let output = ScanOutput::Pushed { pushdown: pushdown.clone() };
+        let pushdown = pushdown.clone();
+        let output = match joined {
+            None => ScanOutput::Pushed { pushdown },
+            Some(inner) if self.txn.router.members_are_upgraded() && !self.txn.may_have_written(inner) => {
+                ScanOutput::Joined { pushdown, inner: inner.clone() }
+            }
+            Some(_) => ScanOutput::Rows {},
+        };
         self.txn.scan_for(output, &access.tree, range, ScanOptions::of_statement(&access.view, reverse))
+    }
+
+    fn confine_scans(&self, span: Span) {
+        lock(&self.txn.state).scanned_span = Some(span);
     }
 
     fn versions(
@@ -329,6 +341,8 @@ impl ShardedTxn for SqlTxn {
         time: Timestamp,
     ) -> BoxFuture<'a, Result<()>> {
         let router = &self.txn.router;
+        // A key that was read as absent may be among the rows.
+        lock(&self.cache).retain(|key| key.tree != tree.number);
         let items = Vec::from_iter(rows.into_iter().map(|(key, value)| Item {
             ordinal: router.unique_number(),
             write: Some(value.map(Bytes::from)),

@@ -299,6 +299,8 @@ impl Change {
         }
         // A type may be changing, so the old rows are read under the catalog from before. Their virtual columns become stored ones.
         let computed = super::virtual_columns(&self.before, old)?;
+        let trees = Vec::from_iter(new.indexes.iter().map(|index| index.tree).chain([new.tree]));
+        Box::pin(self.shard_new_trees(at, &new, &trees)).await?;
         let row_count = rewrite(at.cx, at.ctx, (old, &computed), &new, fills).await?;
         // Only now: what is dropped is not read any more.
         self.drop_trees(old)?;

@@ -163,6 +163,10 @@ impl Change {
     }
 
     pub(super) async fn build_index(&self, at: At<'_>, table: &Table, index: &Index) -> Result<()> {
+        if super::shards::stored_scheme(&*self.txn, table).is_some() {
+            let with_index = Table { indexes: vec![index.clone()], ..table.clone() };
+            Box::pin(self.shard_new_trees(at, &with_index, &[index.tree])).await?;
+        }
         orrery_exec::build_index(
             at.cx,
             at.ctx,

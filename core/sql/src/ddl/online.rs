@@ -5,7 +5,7 @@
 use orrery_base::kv::{self, KeyRange, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::{Cx, Governor, Result, TreeId};
 use orrery_exec::methods::{BuildSource, IndexAccess, method_of};
-use orrery_exec::{CopiedRows, ExecContext, VirtualColumns, duplicated};
+use orrery_exec::{CopiedRows, ExecContext, ShardLoader, VirtualColumns, duplicated, load_index};
 use orrery_types::catalog::trees::STATE;
 use orrery_types::catalog::{Catalog, CatalogFormat, Index, Table};
 use orrery_types::datum::Datum;
@@ -14,6 +14,7 @@ use orrery_types::encode::{self, OldRows};
 use super::change::Change;
 use super::change::DdlHost;
 use super::locks::SchemaLocks;
+use super::shards::{schemes_of_trees, sharding_of, stored_scheme};
 use super::virtual_columns::with_index_columns;
 use super::{NewIndex, STATE_KEY};
 
@@ -73,6 +74,16 @@ impl IndexBuild {
             && own.zip(new.hidden.iter().rev()).all(|(a, b)| a.generated == b.generated)
     }
 
+    /// Makes the reserved tree sharded while it is empty, if the index is to be.
+    pub async fn shard_tree(&self, cx: &Cx, txn: &dyn Transaction) -> Result<()> {
+        let Some(scheme) = stored_scheme(txn, &self.table) else { return Ok(()) };
+        let with_index = Table { indexes: vec![self.index.clone()], ..self.table.clone() };
+        match schemes_of_trees(&with_index, &scheme).into_iter().find(|(tree, _)| *tree == self.index.tree) {
+            Some((tree, scheme)) => sharding_of(txn)?.shard_tree(cx, tree, scheme).await,
+            None => Ok(()),
+        }
+    }
+
     /// Errors: 23505 if rows of the later snapshot share a unique key; 54000; what the expressions raise.
     pub async fn catch_up(&self, step: &CatchUp<'_>) -> Result<()> {
         let source = BuildSource {
@@ -84,6 +95,11 @@ impl IndexBuild {
             && let Some(build) = method_of(&self.index).build(self.access(step), source)
         {
             return build.await;
+        }
+        if step.from.is_none()
+            && let Some(loader) = ShardLoader::open(step.cx, step.writer, self.index.tree)
+        {
+            return Box::pin(load_index(self.access(step), loader, source, step.context.format)).await;
         }
         // All old entries go first, since a unique key may have passed from one row to another.
         if let Some(from) = step.from {
@@ -149,7 +165,15 @@ impl IndexBuild {
         let (CatchUp { cx, writer, .. }, tree, governor) = (*step, self.index.tree, &step.context.governor);
         let at = self.access(step);
         other.inspect(|other| self.read_ahead(*other, rows.iter().map(|(key, _)| key)));
-        for ((key, bytes), row) in rows.iter().zip(self.decode(rows.iter().map(|it| &it.1), governor)?) {
+        let decoded = self.decode(rows.iter().map(|it| &it.1), governor)?;
+        if adds && self.index.unique && stored_scheme(writer, &self.table).is_some() {
+            let entries = rows.iter().zip(&decoded).map(|((key, _), row)| at.entry(row, key));
+            let entries = entries.collect::<Result<Vec<_>>>()?;
+            let keys =
+                Vec::from_iter(entries.iter().filter(|entry| entry.is_unique).map(|entry| &entry.bytes[..]));
+            kv::read_ahead_in_shards(cx, writer, tree, &keys, ReadMode::Current).await?;
+        }
+        for ((key, bytes), row) in rows.iter().zip(decoded) {
             cx.charge(bytes.len() + 128).await?;
             at.spill().await?;
             let orrery_exec::methods::Entry { bytes: entry, is_unique } = at.entry(&row, key)?;

@@ -8,7 +8,9 @@ use orrery_base::long_values::ColumnSet;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec::VirtualColumns;
 use orrery_exec::query::reserve_sequences;
-use orrery_exec::{CopiedColumns, ExecContext, Query, Shared, refuse_newer_rows, violated_domain};
+use orrery_exec::{
+    CopiedColumns, ExecContext, LoadedRow, Query, ShardLoader, Shared, refuse_newer_rows, violated_domain,
+};
 use orrery_expr::Expr;
 use orrery_plan::{Plan, Rule};
 use orrery_types::SqlType;
@@ -102,6 +104,17 @@ pub(super) async fn rewrite(
     let (old_types, types, layout) = (encode::types(old), encode::types(new), encode::layout(new));
     let mut source = Rows::open(cx, context, old).await?;
     let (mut row_count, mut key, mut bytes) = (0_u64, Vec::new(), Vec::new());
+    let mut loader = ShardLoader::open(cx, &*context.txn, new.tree);
+    let refuse_repeated = |repeated: Option<LoadedRow>| match repeated {
+        Some(row) => Err(repeated_key(new, &OldRows::of(new).decode(&layout, &row.value)?, context.format)),
+        None => Ok(()),
+    };
+    // Keys that were distinct stay so.
+    let keeps_key = new.primary_key == old.primary_key
+        && new
+            .primary_key
+            .iter()
+            .all(|ordinal| matches!(fills[*ordinal], Fill::Keep(kept) if kept == *ordinal));
     while let Some((keys, mut rows)) = source.next(cx).await? {
         computed.fill(&mut rows, &context.governor)?;
         let input = columns_of(&rows, &old_types)?;
@@ -115,15 +128,27 @@ pub(super) async fn rewrite(
             cx.charge(256).await?;
             key.clear();
             if !new.primary_key.is_empty() {
-                new_key(cx, context, new, row, &mut key).await?;
+                new_key(new, row, &mut key)?;
             } else if old.primary_key.is_empty() {
                 key.extend_from_slice(old_key);
             } else {
                 encode::row_id_key(row_count as i64, &mut key);
             }
             encode::row(&layout, &types, row, &mut bytes)?;
-            orrery_base::kv::insert_row(&*context.txn, new.tree, &key, &bytes, layout.variable_fields())?;
+            let has_key = !new.primary_key.is_empty();
+            if let Some(loader) = &mut loader {
+                let row =
+                    LoadedRow { key: key.clone(), value: bytes.clone(), may_repeat: has_key && !keeps_key };
+                refuse_repeated(loader.add(row).await?)?;
+            } else if has_key && is_taken(cx, context, new, &key).await? {
+                return Err(repeated_key(new, row, context.format));
+            } else {
+                orrery_base::kv::insert_row(&*context.txn, new.tree, &key, &bytes, layout.variable_fields())?;
+            }
         }
+    }
+    if let Some(loader) = &mut loader {
+        refuse_repeated(Box::pin(loader.flush()).await?)?;
     }
     for index in &new.indexes {
         orrery_exec::build_index(cx, context, new, index, &VirtualColumns::default()).await?;
@@ -131,24 +156,23 @@ pub(super) async fn rewrite(
     Ok(row_count)
 }
 
-/// The key of a row of a table with a primary key. Errors: 23502, 23505.
-async fn new_key(
-    cx: &Cx,
-    context: &ExecContext,
-    table: &Table,
-    row: &[Datum],
-    key: &mut Vec<u8>,
-) -> Result<()> {
+/// The key of a row of a table with a primary key. Errors: 23502.
+fn new_key(table: &Table, row: &[Datum], key: &mut Vec<u8>) -> Result<()> {
     if let Some(&null) = table.primary_key.iter().find(|&&ordinal| row[ordinal].is_null()) {
         return Err(has_nulls(table, null));
     }
-    encode::primary_key(table, row, key)?;
-    let taken = orrery_exec::find_key(cx, context, table.tree, key, ReadMode::Current).await?;
-    if matches!(taken, Lookup::Found { .. }) {
-        let name = table.primary_key_name.as_deref().unwrap_or(&table.name);
-        return Err(duplicated(table, name, &table.primary_key, row, context.format));
-    }
-    Ok(())
+    encode::primary_key(table, row, key)
+}
+
+async fn is_taken(cx: &Cx, context: &ExecContext, table: &Table, key: &[u8]) -> Result<bool> {
+    let found = orrery_exec::find_key(cx, context, table.tree, key, ReadMode::Current).await?;
+    Ok(matches!(found, Lookup::Found { .. }))
+}
+
+/// 23505
+fn repeated_key(table: &Table, row: &[Datum], settings: FormatSettings) -> Error {
+    let name = table.primary_key_name.as_deref().unwrap_or(&table.name);
+    duplicated(table, name, &table.primary_key, row, settings)
 }
 
 async fn fill_column(

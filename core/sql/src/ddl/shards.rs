@@ -1,5 +1,5 @@
-//! Sharded tables (docs/operating/sharding.md). The catalog does not know of them: the store does, by tree. A schema change builds new trees as for any
-//! table, and moves them to the shards at its end.
+//! Sharded tables (docs/operating/sharding.md). The catalog does not know of them: the store does, by tree. A schema change makes a new tree sharded
+//! before it fills it. At its end it moves the trees to the shards that are empty, or whose scheme a later action has changed.
 
 use super::Ddl;
 use super::alter::At;
@@ -75,42 +75,67 @@ impl Change {
                 sharding_of(&*self.txn)?.adopt_copy(*tree, copy)?;
             }
         } else {
-            new = self.rewrite(at, table, new, &mut keep_all(table)).await?.0;
             self.shards.schemes.insert(table.id, scheme);
+            new = self.rewrite(at, table, new, &mut keep_all(table)).await?.0;
         }
         self.put_altered(new)
     }
 
-    /// The trees that this change has built for sharded tables. Errors: 0A000.
+    /// Makes the trees of a table sharded that are about to be filled, if the table is.
+    pub(super) async fn shard_new_trees(&self, at: At<'_>, table: &Table, trees: &[TreeId]) -> Result<()> {
+        // A later action of the statement may make the definition fit. If not, `trees_to_shard` reports the error.
+        let Ok(Some(scheme)) = self.scheme_after_change(table) else { return Ok(()) };
+        for (tree, scheme) in
+            schemes_of_trees(table, &scheme).into_iter().filter(|(tree, _)| trees.contains(tree))
+        {
+            sharding_of(&*self.txn)?.shard_tree(at.cx, tree, scheme).await?;
+        }
+        Ok(())
+    }
+
+    /// The new trees of sharded tables that are not in the shards yet, or not as they must be. Errors: 0A000.
     pub(super) fn trees_to_shard(&self) -> Result<Vec<(TreeId, Scheme)>> {
         let mut trees = Vec::new();
         for id in self.txn.redefined() {
             let (Some(old), Some(table)) = (self.before.table_by_id(id), self.catalog.table_by_id(id)) else {
                 continue;
             };
-            let Some(mut scheme) = self.scheme_of(table.id) else { continue };
-            check_shardable(&self.catalog, table)?;
-            let count = scheme.widths.len();
-            if !self.shards.schemes.contains_key(&table.id)
-                && table.primary_key.get(..count) != old.primary_key.get(..count)
-            {
-                return Err(Error::unsupported(
-                    "a change of the primary key that takes the shard key out of it",
-                )
-                .with_hint("Run ALTER TABLE … UNSHARD first."));
-            }
-            let widths = widths_of(table, &table.primary_key[..count])?;
-            let is_rewritten = table.tree != old.tree && !self.shards.schemes.contains_key(&table.id);
-            if widths != scheme.widths
-                || is_rewritten && key_encodings(table, count) != key_encodings(old, count)
-            {
-                // The boundaries of its key space are values of the old types.
-                (scheme.space, scheme.widths) = (table.tree.0, widths);
-            }
+            let Some(scheme) = self.scheme_after_change(table)? else { continue };
+            let sharding = sharding_of(&*self.txn)?;
             let is_new = |tree: TreeId| tree != old.tree && old.indexes.iter().all(|it| it.tree != tree);
-            trees.extend(schemes_of_trees(table, &scheme).into_iter().filter(|it| is_new(it.0)));
+            let is_due = |(tree, scheme): &(TreeId, Scheme)| {
+                is_new(*tree) && sharding.sharded_tree(*tree).is_none_or(|sharded| sharded.scheme != *scheme)
+            };
+            trees.extend(schemes_of_trees(table, &scheme).into_iter().filter(is_due));
         }
         Ok(trees)
+    }
+
+    /// The scheme of a table under a definition that this change has given it. Errors: 0A000.
+    fn scheme_after_change(&self, table: &Table) -> Result<Option<Scheme>> {
+        let TreeId(id) = table.id;
+        let (Some(old), Some(mut scheme)) = (self.before.table_by_id(id), self.scheme_of(table.id)) else {
+            return Ok(None);
+        };
+        check_shardable(&self.catalog, table)?;
+        let count = scheme.widths.len();
+        let is_named = self.shards.schemes.contains_key(&table.id);
+        let shard_key = table
+            .primary_key
+            .get(..count)
+            .filter(|key| is_named || Some(*key) == old.primary_key.get(..count));
+        let Some(shard_key) = shard_key else {
+            return Err(Error::unsupported("a change of the primary key that takes the shard key out of it")
+                .with_hint("Run ALTER TABLE … UNSHARD first."));
+        };
+        let widths = widths_of(table, shard_key)?;
+        let is_rewritten = table.tree != old.tree && !is_named;
+        if widths != scheme.widths || is_rewritten && key_encodings(table, count) != key_encodings(old, count)
+        {
+            // The boundaries of its key space are values of the old types.
+            (scheme.space, scheme.widths) = (table.tree.0, widths);
+        }
+        Ok(Some(scheme))
     }
 
     fn scheme_of(&self, table: TreeId) -> Option<Scheme> {

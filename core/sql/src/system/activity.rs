@@ -215,6 +215,17 @@ const fn view(
     SystemView { what, schema: "pg_catalog", name, columns, row_estimate: 50.0 }
 }
 
+/// The node, and then what `pg_stat_activity` has.
+const CLUSTER_SESSIONS: [(&str, SqlType); SESSIONS.len() + 1] = {
+    let mut columns = [("node", INT4); SESSIONS.len() + 1];
+    let mut place = 0;
+    while place < SESSIONS.len() {
+        columns[place + 1] = SESSIONS[place];
+        place += 1;
+    }
+    columns
+};
+
 /// All of them. Tables of the system are not counted, so the relations of all tables are those of users'.
 pub(super) static VIEWS: &[SystemView] = &[
     view(SystemViewKind::Activity, "pg_stat_activity", SESSIONS),
@@ -297,4 +308,8 @@ pub(super) static VIEWS: &[SystemView] = &[
         &[("datid", INT8), ("datname", TEXT), ("bytes", INT8)],
     ),
     view(SystemViewKind::TimeZones, "pg_timezone_names", ZONES),
+    SystemView {
+        schema: super::system_views::SYSTEM_VIEW_SCHEMA,
+        ..view(SystemViewKind::ClusterActivity, "cluster_activity", &CLUSTER_SESSIONS)
+    },
 ];

@@ -8,6 +8,7 @@ use super::compacted::GATE_WAITER;
 use super::queue::Fat;
 use super::{FAT, LockId, LockTable, Modes, SHARD_COUNT, Thin};
 use crate::sync::lock;
+use orrery_base::codec::Stored;
 use orrery_base::kv::{AdvisoryKey, RowLock};
 use orrery_base::time::Micros;
 use orrery_base::{TreeId, TxnId};
@@ -36,6 +37,32 @@ impl LockMode {
         };
         let ((id, mode), (other_id, other_mode)) = (parts(self), parts(other));
         id == other_id && id.conflicts(mode) & (1 << other_mode) != 0
+    }
+}
+
+impl Stored for LockMode {
+    fn put(&self, out: &mut Vec<u8>) {
+        let (kind, subject, mode) = match *self {
+            LockMode::Table(TreeId(table), mode) => (0_u8, u64::from(table), mode),
+            LockMode::Row(hash, mode) => (1, hash, mode),
+            LockMode::Advisory(AdvisoryKey::One(key), mode) => (2, key as u64, mode),
+            LockMode::Advisory(AdvisoryKey::Two(high, low), mode) => {
+                (3, u64::from(high as u32) << 32 | u64::from(low as u32), mode)
+            }
+        };
+        (kind, (subject, mode)).put(out);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<LockMode> {
+        let (kind, (subject, mode)): (u8, (u64, u8)) = Stored::take(input)?;
+        let id = match kind {
+            0 => LockId::Table(TreeId(subject.try_into().ok()?)),
+            1 => LockId::Row(subject),
+            2 => LockId::Advisory(AdvisoryKey::One(subject as i64)),
+            3 => LockId::Advisory(AdvisoryKey::Two((subject >> 32) as i32, subject as i32)),
+            _ => return None,
+        };
+        (mode < id.mode_count()).then(|| named(id, mode))
     }
 }
 

@@ -5,7 +5,7 @@ use super::Envelope;
 use crate::log::format::Operation;
 use crate::options::TxnOptions;
 use crate::pages::is_history;
-use crate::sharded::SHARD_TREES;
+use crate::sharded::{SHARD_TREES, ShardSample};
 use crate::store::Store;
 use crate::txn::Txn;
 use orrery_base::codec::Bytes;
@@ -29,6 +29,8 @@ pub(crate) struct AllRows {
     given: usize,
     /// The trees that are read from the shards.
     sharded: BTreeSet<TreeId>,
+    /// Which of their rows are given.
+    sample: ShardSample,
 }
 
 pub(crate) struct Row {
@@ -84,16 +86,22 @@ impl AllRows {
             encoded: Vec::new(),
             given: 0,
             sharded: BTreeSet::new(),
+            sample: ShardSample::All,
             ahead: Ahead { tree: TreeId(0), rows: VecDeque::new(), byte_count: 0 },
         })
     }
 
     /// Reads the rows as a copy with ordinary tables has them.
-    pub async fn with_shards(self, cx: &Cx) -> Result<AllRows> {
+    pub async fn with_shards(self, cx: &Cx, sample: ShardSample) -> Result<AllRows> {
         let sharded = BTreeSet::from_iter(self.txn.sharded_trees(cx, ReadMode::Snapshot).await?.into_keys());
         let mut trees = sharded.clone();
         trees.extend(self.ranges.iter().map(|it| it.0).filter(|it| !SHARD_TREES.contains(it)));
-        Ok(AllRows { ranges: trees.into_iter().map(|it| (it, KeyRange::all())).collect(), sharded, ..self })
+        Ok(AllRows {
+            ranges: trees.into_iter().map(|it| (it, KeyRange::all())).collect(),
+            sharded,
+            sample,
+            ..self
+        })
     }
 
     pub fn timestamp(&self) -> Timestamp {
@@ -124,6 +132,9 @@ impl AllRows {
             if let Some(scan) = &mut self.scan {
                 if !scan.next_batch(cx, &mut self.ahead).await? {
                     self.scan = None;
+                }
+                if self.sharded.contains(&self.ahead.tree) {
+                    self.ahead.rows.retain(|row| self.sample.has(&row.key));
                 }
                 continue;
             }

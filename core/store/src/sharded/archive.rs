@@ -26,6 +26,29 @@ pub struct ShardRow {
 
 stored!(ShardRow { tree, key, time, value });
 
+/// Which rows of shards a restore takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ShardSample {
+    All,
+    /// Those whose keys hash to one of several equal parts.
+    Part {
+        number: u64,
+        count: u64,
+    },
+    Nothing,
+}
+
+impl ShardSample {
+    pub fn has(self, key: &[u8]) -> bool {
+        match self {
+            ShardSample::All => true,
+            // The seed differs from that of shard keys, so that a part has rows of each shard.
+            ShardSample::Part { number, count } => orrery_base::hash::hash64(1, key) % count == number,
+            ShardSample::Nothing => false,
+        }
+    }
+}
+
 /// See [`super::Shards::export`].
 pub trait ShardExport: Send {
     /// About a megabyte; `None` at the end. Errors: 57P03; 72000 if the shards no longer have the versions.
@@ -72,7 +95,12 @@ impl Store {
             self.commit_restored(cx, txn).await?;
         }
         let txn = begin()?;
-        for (key, value) in txn.layout_rows(cx).await? {
+        let layout = txn.layout_rows(cx).await?;
+        if !layout.is_empty() {
+            // The database may have been restored before.
+            txn.replace_former_layout(cx, &[]).await?;
+        }
+        for (key, value) in layout {
             txn.put(FORMER_LAYOUT, &key, &value)?;
         }
         txn.trees()

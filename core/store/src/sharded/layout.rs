@@ -4,7 +4,7 @@
 //! them again. The engine turns that into statements, and keeps here those that are left to run.
 
 use super::archive::decode_sharded_tree;
-use super::{MAP_KEY, SHARD_MAP, SHARDED_TREES};
+use super::{MAP_EXTENSION_KEY, MAP_KEY, SHARD_MAP, SHARDED_TREES};
 use crate::{Store, Txn};
 use orrery_base::codec::Stored;
 use orrery_base::kv::{self, KeyRange, ReadMode, Transaction};
@@ -16,16 +16,22 @@ use std::collections::BTreeMap;
 pub const FORMER_LAYOUT: TreeId = SystemTree::FormerShardLayout.id();
 
 /// The first byte of a key in [`FORMER_LAYOUT`]. A tree's id follows the second, and a number the third.
-const MAP: u8 = 0;
-const TREE: u8 = 1;
+pub(super) const MAP: u8 = 0;
+pub(super) const TREE: u8 = 1;
 const STEP: u8 = 2;
 const BOUNDARIES: u8 = 3;
+/// See [`super::restore`].
+pub(super) const SOURCE: u8 = 4;
+pub(super) const PROGRESS: u8 = 5;
+pub(super) const MAP_EXTENSION: u8 = 6;
 
 #[derive(Default)]
 pub struct ShardLayout {
     pub schemes: BTreeMap<TreeId, Scheme>,
     /// The boundaries that users have set, in order.
     pub boundaries: Vec<Position>,
+    /// The number of replicas that a user has set. Only a cluster's node can read it.
+    pub replica_count: Option<usize>,
 }
 
 /// A statement that is left to run.
@@ -56,11 +62,13 @@ impl Txn {
         // Only a cluster's node can read a map, so a restore keeps it as it is.
         match (map, self.store.shards()) {
             (Some(map), Ok(shards)) => {
-                rows.push((vec![BOUNDARIES], shards.pinned_boundaries(&map)?.to_bytes()))
+                rows.push((vec![BOUNDARIES], shards.decode_map(&map)?.pinned_boundaries().to_bytes()))
             }
             (Some(map), Err(_)) => rows.insert(0, (vec![MAP], map)),
             (None, _) => {}
         }
+        let extension = kv::value_of(cx, self, SHARD_MAP, MAP_EXTENSION_KEY, ReadMode::Snapshot).await?;
+        rows.extend(extension.map(|extension| (vec![MAP_EXTENSION], extension)));
         Ok(rows)
     }
 
@@ -119,9 +127,15 @@ impl Txn {
                 }
                 Some((&MAP, [])) => {
                     if let Ok(shards) = self.store.shards() {
-                        layout.boundaries = shards.pinned_boundaries(&value)?;
+                        layout.boundaries = shards.decode_map(&value)?.pinned_boundaries();
                     }
                 }
+                Some((&MAP_EXTENSION, [])) => {
+                    if let Ok(shards) = self.store.shards() {
+                        layout.replica_count = shards.decode_replica_count(&value)?;
+                    }
+                }
+                Some((&(SOURCE | PROGRESS), [])) => {}
                 _ => return Err(damaged()),
             }
         }
@@ -129,6 +143,6 @@ impl Txn {
     }
 }
 
-fn damaged() -> Error {
+pub(super) fn damaged() -> Error {
     Error::corrupt("the former layout of shards is damaged")
 }

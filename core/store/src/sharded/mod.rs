@@ -7,23 +7,26 @@ mod archive;
 mod copy;
 mod layout;
 pub(crate) mod lease;
+mod parts;
+mod restore;
 mod routing;
 
-pub use archive::{ShardExport, ShardRow};
+pub use archive::{ShardExport, ShardRow, ShardSample};
 pub use layout::{FORMER_LAYOUT, LayoutStep, ShardLayout};
 pub use lease::{Lease, MetadataLock};
 pub use orrery_cipher::KeyChange;
+pub use restore::PendingRestore;
 pub use routing::MetadataCommit;
 
 mod health;
 
 pub use health::ShardProblem;
 
-use crate::{Store, Txn};
+use crate::{CheckFinding, LockInfo, Store, Txn};
 use orrery_base::codec::Bytes;
 use orrery_base::kv::{KeyRange, Lookup, Period, ReadMode, RowLock, RowRef, Scan, Versions, Wait};
 use orrery_base::sharding::{
-    Pushdown, PushdownOutput, Scheme, ShardAction, ShardDecision, ShardStatus, ShardedTree,
+    Position, Pushdown, PushdownOutput, Scheme, ShardAction, ShardDecision, ShardStatus, ShardedTree, Span,
 };
 use orrery_base::system_trees::SystemTree;
 use orrery_base::task::lock;
@@ -45,13 +48,27 @@ pub const SHARD_TREES: [TreeId; 3] = [SHARD_MAP, SHARD_DECISIONS, SHARDED_TREES]
 pub const MAP_KEY: &[u8] = &[0];
 /// In [`SHARD_MAP`]: the number of the last erasure that is complete in all shards.
 pub const ERASED_KEY: &[u8] = &[3];
+/// In [`SHARD_MAP`]: the part of the map that release 0.1.0 lacks.
+pub const MAP_EXTENSION_KEY: &[u8] = &[4];
 /// In [`SHARD_MAP`]: the sequence whose position was last set.
 pub const SETVAL_KEY: &[u8] = &[5];
 
 /// What the SQL engine does for other nodes. Only the engine reads the bytes.
 pub trait SqlService: Send + Sync {
-    /// `None` if the program fails, or is of another release.
-    fn run_pushdown(&self, program: &[u8], rows: &[RowRef<'_>]) -> Option<PushdownOutput>;
+    /// `joined` has the rows under the keys of [`SqlService::join_keys`], if the program has a join. Returns `None` if the program
+    /// fails, or is of another release.
+    fn run_pushdown(
+        &self,
+        program: &[u8],
+        rows: &[RowRef<'_>],
+        joined: &[Option<Bytes>],
+    ) -> Option<PushdownOutput>;
+
+    /// For each row, the key that the program's join looks up, if it looks up any. It fails as the program does.
+    fn join_keys(&self, program: &[u8], rows: &[RowRef<'_>]) -> Option<Vec<Option<Vec<u8>>>>;
+
+    /// Answers [`Shards::ask_other_nodes`].
+    fn answer_node(&self, request: &[u8]) -> Bytes;
 
     /// On the leader, takes values of a sequence.
     fn next_values<'a>(&'a self, cx: &'a Cx, request: Bytes) -> BoxFuture<'a, Result<Bytes>>;
@@ -65,6 +82,33 @@ pub trait SqlService: Send + Sync {
 pub struct RowWait {
     pub waiter_pid: u32,
     pub holder_pid: u32,
+}
+
+/// A lock that this node's lock table does not have.
+pub struct RemoteLock {
+    pub info: LockInfo,
+    /// The process id of the session that holds or wants it.
+    pub pid: Option<u32>,
+}
+
+/// What a stored shard map says about the layout.
+pub struct MapLayout {
+    /// In order.
+    pub shards: Vec<MappedShard>,
+}
+
+pub struct MappedShard {
+    pub span: Span,
+    /// A user has split at its start.
+    pub is_pinned: bool,
+    /// The node that should lead it.
+    pub preferred: u16,
+}
+
+impl MapLayout {
+    pub fn pinned_boundaries(self) -> Vec<Position> {
+        self.shards.into_iter().filter(|shard| shard.is_pinned).map(|shard| shard.span.start).collect()
+    }
 }
 
 /// See [`Shards::resume`].
@@ -122,8 +166,20 @@ pub trait Shards: Send + Sync {
     /// Asks all nodes which sessions wait for which. Errors: 57014.
     fn row_waits<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<Vec<RowWait>>>;
 
-    /// The positions at which users have split, by a stored map. Errors: XX001.
-    fn pinned_boundaries(&self, map: &[u8]) -> Result<Vec<Vec<u8>>>;
+    /// Asks all nodes for the locks in their shards and leases, and the others for those in their lock tables. Errors: 57014.
+    fn remote_locks<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<Vec<RemoteLock>>>;
+
+    /// Calls [`SqlService::answer_node`] on all other nodes. Returns the answers of those that give one, by node. Errors: 57014.
+    fn ask_other_nodes<'a>(&'a self, cx: &'a Cx, request: Bytes) -> BoxFuture<'a, Result<Vec<(u16, Bytes)>>>;
+
+    /// Has each node check the pages of its replicas. A node that does not answer is a finding. Errors: 55000, 57014.
+    fn check_replicas<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<Vec<CheckFinding>>>;
+
+    /// Errors: XX001.
+    fn decode_map(&self, map: &[u8]) -> Result<MapLayout>;
+
+    /// The number of replicas that a user has set, by the row under [`MAP_EXTENSION_KEY`]. Errors: XX001.
+    fn decode_replica_count(&self, extension: &[u8]) -> Result<Option<usize>>;
 
     /// Each shard's id and the nodes of its replicas, by this node's copy of the map.
     fn replicas(&self) -> Vec<(u64, Vec<u16>)>;
@@ -161,13 +217,19 @@ pub trait ShardedTxn: Send + Sync {
     fn prefetch(&self, access: &TreeAccess, keys: &[&[u8]]);
     fn load<'a>(&'a self, cx: &'a Cx, missing: PagePtr) -> BoxFuture<'a, Result<()>>;
     fn scan(&self, access: &TreeAccess, range: KeyRange, mode: ReadMode, reverse: bool) -> Box<dyn Scan>;
+
+    /// `joined` is the tree that the program names.
     fn scan_with(
         &self,
         access: &TreeAccess,
         range: KeyRange,
         reverse: bool,
         pushdown: &Pushdown,
+        joined: Option<&ShardedTree>,
     ) -> Box<dyn Scan>;
+
+    /// From now on, scans give only the rows whose positions are in the span.
+    fn confine_scans(&self, span: Span);
 
     /// With `is_exact`, a period of which the shards lack a part is 72000.
     fn versions(
@@ -241,8 +303,10 @@ pub(crate) struct ShardState {
     archived: Mutex<Weak<Timestamp>>,
     pub has_trees: AtomicBool,
     trees: Mutex<BTreeMap<TreeId, Arc<ShardedTree>>>,
-    /// Sessions with advisory locks, while their transactions wait in a shard.
-    waiting_sessions: Mutex<BTreeMap<TxnId, TxnId>>,
+    /// The transactions that wait for a lock in a shard, each with the owner of its session's advisory locks.
+    waiting: Mutex<BTreeMap<TxnId, Option<TxnId>>>,
+    /// The snapshots that clients read in parts, each with the time until which the shards keep it.
+    held_snapshots: Mutex<BTreeMap<Timestamp, Micros>>,
     /// [`Store::is_sharded`] has been true.
     pub has_map: AtomicBool,
     /// The timestamp of the last commit that was installed. The published one may be later.
@@ -342,8 +406,20 @@ impl Store {
     /// Pairs of a transaction and one whose lock it waits for.
     pub fn lock_waits(&self) -> Vec<(TxnId, TxnId)> {
         let mut waits = self.locks.waits();
-        waits.extend(lock(&self.sharding.waiting_sessions).clone());
+        waits.extend(
+            lock(&self.sharding.waiting).iter().filter_map(|(txn, session)| Some(((*session)?, *txn))),
+        );
         waits
+    }
+
+    /// The transactions that wait for a row lock in a shard.
+    pub fn waiting_in_shards(&self) -> Vec<TxnId> {
+        lock(&self.sharding.waiting).keys().copied().collect()
+    }
+
+    /// The ids of the sharded trees, by their numbers in the shards.
+    pub fn sharded_tree_ids(&self) -> BTreeMap<u32, TreeId> {
+        lock(&self.sharding.trees).iter().map(|(id, tree)| (tree.number, *id)).collect()
     }
 
     /// About how many bytes of each tree no checkpoint has written yet.

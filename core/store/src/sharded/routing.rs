@@ -6,11 +6,12 @@ use super::{
 use crate::Txn;
 use crate::commit::Access;
 use crate::scrub::erasure::erased_since;
+use crate::txn::api::{check_key_len, check_value_len};
 use orrery_base::codec::Stored;
 use orrery_base::kv::{self, KeyRange, Lookup, Period, ReadMode, RowLock, Scan, Transaction, Versions, Wait};
 use orrery_base::sharding::{Pushdown, Scheme, ShardAction, ShardedTree, Sharding, WantedLock};
 use orrery_base::task::lock;
-use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, Timestamp, TreeId, TxnId};
+use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, Timestamp, TreeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -64,20 +65,22 @@ pub(crate) struct RoutedTree {
     pub tree: Arc<ShardedTree>,
 }
 
-/// While it exists, deadlock detection knows that a session's advisory locks wait for its transaction.
-pub(crate) struct WaitingSession<'a>(&'a Txn, TxnId);
+/// While it exists, the views show that a transaction waits for a row, and deadlock detection knows that its session's advisory locks do too.
+pub(crate) struct ShardLockWait<'a> {
+    txn: &'a Txn,
+}
 
-impl Drop for WaitingSession<'_> {
+impl Drop for ShardLockWait<'_> {
     fn drop(&mut self) {
-        lock(&self.0.store.sharding.waiting_sessions).remove(&self.1);
+        lock(&self.txn.store.sharding.waiting).remove(&self.txn.id);
     }
 }
 
 impl Txn {
-    pub(crate) fn wait_in_shard(&self) -> Option<WaitingSession<'_>> {
-        let session = self.session.get()?.owner();
-        lock(&self.store.sharding.waiting_sessions).insert(session, self.id);
-        Some(WaitingSession(self, session))
+    pub(crate) fn wait_in_shard(&self) -> ShardLockWait<'_> {
+        let session = self.session.get().map(|session| session.owner());
+        lock(&self.store.sharding.waiting).insert(self.id, session);
+        ShardLockWait { txn: self }
     }
 
     /// Errors: 55000 outside a cluster, 25000, 72000 (ERASE1).
@@ -217,6 +220,23 @@ impl Sharding for Txn {
         })
     }
 
+    fn load_rows<'a>(
+        &'a self,
+        cx: &'a Cx,
+        tree: TreeId,
+        rows: Vec<(Vec<u8>, Vec<u8>)>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.check_writable()?;
+            let tree = self.store.sharded_tree(tree).expect("only a sharded tree is loaded");
+            for (key, value) in &rows {
+                check_key_len(key.len()).and(check_value_len(value.len()))?;
+            }
+            let rows = rows.into_iter().map(|(key, value)| (key, Some(value))).collect();
+            self.sharded_part()?.import(cx, &tree, rows, self.snapshot_timestamp()).await
+        })
+    }
+
     fn copy_and_lock<'a>(
         &'a self,
         cx: &'a Cx,
@@ -244,7 +264,16 @@ impl Sharding for Txn {
             return self.scan(tree, range, ReadMode::Snapshot, reverse);
         };
         self.record_read(ReadMode::Snapshot, Access::Range(tree, &range))?;
-        self.route(sharded).map(|(part, access)| part.scan_with(&access, range, reverse, pushdown))
+        let mut joined = None;
+        if let Some(inner) = pushdown.joined {
+            let inner = self.store.routed_tree(inner).expect("only a sharded tree is joined in the shards");
+            // Nobody hears which of its rows the shards look up.
+            self.record_read(ReadMode::Snapshot, Access::Range(inner.id, &KeyRange::all()))?;
+            let (_, access) = self.route(inner)?;
+            joined = Some(access.tree);
+        }
+        let (part, access) = self.route(sharded)?;
+        Ok(part.scan_with(&access, range, reverse, pushdown, joined.as_deref()))
     }
 
     fn lock_ahead<'a>(&'a self, cx: &'a Cx, wanted: Vec<WantedLock>) -> BoxFuture<'a, Result<bool>> {

@@ -363,6 +363,16 @@ pub(crate) fn check_value_len(len: usize) -> Result<()> {
     Ok(())
 }
 
+/// Errors: 54000.
+#[inline]
+pub(crate) fn check_key_len(len: usize) -> Result<()> {
+    if len > KEY_BYTES_MAX {
+        let detail = format!("it has {len} bytes; the limit is {KEY_BYTES_MAX}");
+        return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, crate::KEY_TOO_LONG).with_detail(detail));
+    }
+    Ok(())
+}
+
 fn mark_of(savepoint: Savepoint) -> u32 {
     u32::try_from(savepoint.0).expect("savepoints come from the 32-bit mark")
 }
@@ -431,10 +441,7 @@ impl Txn {
     #[inline]
     fn write(&self, tree: TreeId, key: &[u8], value: Option<&[u8]>) -> Result<()> {
         self.check_writable()?;
-        if key.len() > KEY_BYTES_MAX {
-            let detail = format!("it has {} bytes; the limit is {KEY_BYTES_MAX}", key.len());
-            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, crate::KEY_TOO_LONG).with_detail(detail));
-        }
+        check_key_len(key.len())?;
         self.record_write(Access::Key(tree, key))?;
         if let Some(tree) = self.store.routed_tree(tree) {
             return self.write_sharded(tree, key, value);

@@ -36,6 +36,11 @@ pub(crate) fn keep_running<'a, J: Job + 'a>(
         let log = &db.store.jobs;
         loop {
             job.due(db, cx).await;
+            // A job would take the rows that a restore has loaded so far for all.
+            if db.store.may_have_former_layout() && Box::pin(db.is_restoring(cx)).await {
+                sleep(cx, SECOND_MICROS).await;
+                continue;
+            }
             log.begin(J::NAME, cx.now());
             log.record(J::NAME, Box::pin(job.run(db, cx)).await, cx.now());
             match log.status(J::NAME).failure_streak.checked_sub(1) {
@@ -99,6 +104,11 @@ impl DatabaseState {
     /// a lock sleep for ever.
     pub(crate) fn has_timer(&self) -> bool {
         self.monitor_host.get().is_some_and(|host| host.has_timer)
+    }
+
+    /// See [`orrery_store::Store::pending_restore`]. If that cannot be read, the job finds out why.
+    async fn is_restoring(&self, cx: &Cx) -> bool {
+        self.store.pending_restore(cx).await.is_ok_and(|pending| pending.is_some())
     }
 
     /// Whether the jobs that write run here: not on a cluster's follower.

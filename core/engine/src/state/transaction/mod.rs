@@ -353,6 +353,8 @@ pub(crate) struct Scope {
     pub(crate) view: Arc<CatalogView>,
     /// The statement has AS OF SYSTEM TIME.
     pub(crate) is_time_travel: bool,
+    /// It applies the erasures of a restore, so it may use a database that refuses all other statements.
+    pub(crate) ends_restore: bool,
     /// The statement is a LOCK TABLE, and the next statement takes the snapshot.
     pub(crate) is_locking: bool,
     /// Set if self-tuning steers the statement's plan.

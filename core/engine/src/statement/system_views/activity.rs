@@ -7,7 +7,7 @@ use orrery_base::kv::{AdvisoryKey, Transaction};
 use orrery_base::{TreeId, TxnId};
 use orrery_sql::candidates::is_hidden;
 use orrery_sql::system::oids;
-use orrery_store::{LockInfo, LockMode};
+use orrery_store::LockMode;
 use orrery_types::catalog::{Table, is_temporary};
 use orrery_types::datum::Datum;
 use orrery_types::names;
@@ -24,15 +24,14 @@ fn database_number() -> Datum {
 }
 
 /// `pg_locks`. A row lock shows only its table, and only if a transaction waits for it.
-pub(crate) fn locks(environment: &StatementEnvironment, locks: &[LockInfo]) -> ViewRows {
+pub(super) fn locks(environment: &StatementEnvironment, locks: &[super::OwnedLock]) -> ViewRows {
     // What PostgreSQL locks a row with, by the strength that is asked for.
     const ROW_MODES: [&str; 4] = ["AccessShareLock", "RowShareLock", "ExclusiveLock", "AccessExclusiveLock"];
-    let owners = environment.db.sessions.owners();
     let numbers = if locks.is_empty() { BTreeMap::new() } else { relation_numbers(environment) };
     let relation = |tree: TreeId| numbers.get(&tree).map_or(Datum::Null, |it| Datum::Int8(*it));
-    let row = |info: &LockInfo| {
+    let row = |super::OwnedLock { info, session }: &super::OwnedLock| {
         let TxnId(owner) = info.owner;
-        let session = owners.get(&owner).map(|it| it.session);
+        let session = session.map(|owner| owner.session);
         let (kind, table, key, mode) = match info.mode {
             LockMode::Table(table, mode) => {
                 ("relation", relation(table), None, TABLE_MODES[usize::from(mode)])

@@ -20,6 +20,7 @@ mod tenants;
 mod tiers;
 mod vectors;
 
+use crate::state::activity::LockOwner;
 use crate::state::database::DatabaseState;
 use crate::state::statement_log;
 use crate::statement::environment::StatementEnvironment;
@@ -29,6 +30,7 @@ use orrery_base::{Cx, Error, Result, TreeId, TxnId};
 use orrery_exec::SequenceSource as _;
 use orrery_plan::TuningView;
 use orrery_sql::system::{SystemViewKind, oids};
+use orrery_store::sharded::RemoteLock;
 use orrery_store::{CheckpointRecord, CheckpointReport, LockInfo, LockMode, MemoryBudget, TreeShape};
 use orrery_types::array::ArrayValue;
 use orrery_types::catalog::access::{DATABASE, ObjectKind, Privileges, RoleId};
@@ -92,12 +94,11 @@ pub(crate) async fn rows(
             return Box::pin(super::maintained::status(environment, cx)).await.map(Some);
         }
         SystemViewKind::Usage => return tenants::usage(environment, part),
-        SystemViewKind::Locks => {
-            return Ok(environment.db.store.locks(part).map(|locks| lock_rows(environment, &locks)));
-        }
-        SystemViewKind::HeldLocks => {
-            let locks = environment.db.store.locks(part);
-            return Ok(locks.map(|locks| activity::locks(environment, &locks)));
+        SystemViewKind::Locks | SystemViewKind::HeldLocks => {
+            let show = if matches!(what, SystemViewKind::Locks) { lock_rows } else { activity::locks };
+            return Ok(Box::pin(owned_locks(environment, cx, part))
+                .await?
+                .map(|locks| show(environment, &locks)));
         }
         SystemViewKind::Sequences | SystemViewKind::SequencePositions if part == 0 => {
             return sequence_rows(environment, cx, what).await.map(Some);
@@ -128,6 +129,7 @@ pub(crate) async fn rows(
     }
     Ok(Some(match what {
         SystemViewKind::Activity => sessions::rows(environment),
+        SystemViewKind::ClusterActivity => Box::pin(sessions::cluster_rows(environment, cx)).await?,
         SystemViewKind::TableActivity => activity::tables(environment),
         SystemViewKind::IndexActivity => activity::indexes(environment),
         SystemViewKind::DatabaseActivity => sessions::databases(environment),
@@ -249,14 +251,44 @@ pub(crate) const TABLE_MODES: [&str; 8] = [
 ];
 const ADVISORY_MODES: [&str; 2] = ["ShareLock", "ExclusiveLock"];
 
-fn lock_rows(environment: &StatementEnvironment, locks: &[LockInfo]) -> ViewRows {
-    let owners = environment.db.sessions.owners();
+/// A lock, with the session that holds or wants it.
+pub(super) struct OwnedLock {
+    info: LockInfo,
+    session: Option<LockOwner>,
+}
+
+/// One part of the locks. With sharded tables, the first has those of the shards, the leases and the other nodes.
+async fn owned_locks(
+    environment: &StatementEnvironment,
+    cx: &Cx,
+    part: u64,
+) -> Result<Option<Vec<OwnedLock>>> {
+    let db = &environment.db;
+    let Some(own_part) = part.checked_sub(1) else {
+        let mut remote = Vec::new();
+        if let Some(shards) = db.store.shards().ok().filter(|_| db.store.has_sharded_trees()) {
+            remote = shards.remote_locks(cx).await?;
+        }
+        let owned = |RemoteLock { info, pid }| OwnedLock {
+            info,
+            session: pid.map(|pid| LockOwner { session: pid.into(), since: None }),
+        };
+        return Ok(Some(remote.into_iter().map(owned).collect()));
+    };
+    let owners = db.sessions.owners();
+    let owned = |info: LockInfo| {
+        let TxnId(owner) = info.owner;
+        OwnedLock { session: owners.get(&owner).copied(), info }
+    };
+    Ok(db.store.locks(own_part).map(|locks| locks.into_iter().map(owned).collect()))
+}
+
+fn lock_rows(environment: &StatementEnvironment, locks: &[OwnedLock]) -> ViewRows {
     let names = if locks.is_empty() { BTreeMap::new() } else { relation_names(environment) };
     let relation = |tree: TreeId| names.get(&tree).map_or_else(|| tree.to_string(), Clone::clone);
     let shows_keys = environment.catalog.access.is_superuser(environment.catalog.viewer.current);
-    let row = |info: &LockInfo| {
+    let row = |OwnedLock { info, session }: &OwnedLock| {
         let TxnId(owner) = info.owner;
-        let session = owners.get(&owner);
         let since = info.since.or_else(|| session.and_then(|it| it.since));
         let (kind, of, row, mode) = match info.mode {
             LockMode::Table(table, mode) => {

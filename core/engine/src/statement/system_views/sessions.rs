@@ -4,19 +4,20 @@
 use super::activity::process;
 use crate::state::activity::SessionActivity;
 use crate::state::database::DatabaseState;
+use crate::state::remote_sessions;
+use crate::state::session_status::{SessionState, SessionStatus, WaitEvent, lock_waits};
 use crate::statement::environment::StatementEnvironment;
 use crate::statement::system_views::{HIDDEN, ViewRows, int, opt, sees_all_sessions, text, timestamp};
-use orrery_base::TxnId;
 use orrery_base::task::lock;
+use orrery_base::time::Micros;
+use orrery_base::{Cx, Result};
 use orrery_sql::system::oids;
-use orrery_store::{LockInfo, LockMode};
 use orrery_types::catalog::Catalog;
 use orrery_types::catalog::access::RoleId;
 use orrery_types::datum::Datum;
 use orrery_types::names::DATABASE_NAME;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 /// A session of this or another database, as the current one sees it.
 pub(crate) struct SeenSession {
@@ -57,6 +58,20 @@ pub(crate) fn all(environment: &StatementEnvironment) -> Vec<SeenSession> {
 }
 
 impl SeenSession {
+    fn row(&self, environment: &StatementEnvironment, waits: &BTreeMap<u64, WaitEvent>) -> Vec<Datum> {
+        let is_readable = self.is_readable(environment);
+        // `current_query()` reads this view, also after SET ROLE and in a SECURITY DEFINER function.
+        let shows_query = is_readable || Arc::ptr_eq(&self.activity, &environment.activity);
+        let shown = Shown {
+            db: &self.db,
+            role: self.role,
+            role_name: self.role_name.as_deref(),
+            is_readable,
+            shows_query,
+        };
+        row(environment, shown, SessionStatus::of(&self.activity, waits))
+    }
+
     fn is_readable(&self, environment: &StatementEnvironment) -> bool {
         let Catalog { access, viewer, .. } = &*environment.catalog;
         access.is_superuser(viewer.current)
@@ -73,77 +88,76 @@ fn number_of(environment: &StatementEnvironment, db: &DatabaseState) -> Datum {
     environment.catalog.database_id(name_of(db)).map_or(Datum::Null, |id| Datum::Int8(oids::object(id)))
 }
 
-/// What the owners of locks wait for.
-fn waits_in(db: &DatabaseState) -> BTreeMap<u64, &'static str> {
-    let waiting = (0..).map_while(|part| db.store.locks(part)).flatten().filter(|it| !it.is_granted);
-    let event = |LockInfo { owner: TxnId(owner), mode, .. }| match mode {
-        LockMode::Table(..) => (owner, "relation"),
-        LockMode::Row(..) => (owner, "tuple"),
-        LockMode::Advisory(..) => (owner, "advisory"),
-    };
-    waiting.map(event).collect()
-}
-
 /// `pg_stat_activity`
 pub(crate) fn rows(environment: &StatementEnvironment) -> ViewRows {
     let mut rows = Vec::new();
     for sessions in all(environment).chunk_by(|one, other| Arc::ptr_eq(&one.db, &other.db)) {
-        let waits = waits_in(&sessions[0].db);
-        rows.extend(sessions.iter().map(|it| row(environment, it, &waits)));
+        let waits = lock_waits(&sessions[0].db);
+        rows.extend(sessions.iter().map(|session| session.row(environment, &waits)));
     }
     rows
 }
 
-fn row(environment: &StatementEnvironment, session: &SeenSession, waits: &BTreeMap<u64, &str>) -> Vec<Datum> {
-    let activity = &session.activity;
-    let (latest, connection) = (lock(&activity.latest), activity.connection.get());
-    let is_active = latest.run.strong_count() > 0 || latest.queued.is_some() || activity.job.get().is_some();
-    let state = match latest.block {
-        _ if is_active => "active",
-        None => "idle",
-        Some(false) => "idle in transaction",
-        Some(true) => "idle in transaction (aborted)",
-    };
-    let txn = activity.txn.load(Ordering::Relaxed);
-    let has_txn = txn > 0 && latest.queued.is_none() && (is_active || latest.block.is_some());
-    let since = Some(activity.since.load(Ordering::Relaxed)).filter(|&it| has_txn && it > 0);
-    let begun = Some(latest.begun).filter(|it| *it > 0);
-    let wait = match latest.queued {
-        Some(_) if latest.is_forwarded => Some(("IPC", "Leader")),
-        Some(_) => Some(("IPC", "Admission")),
-        None => waits.get(&txn).filter(|_| has_txn).map(|it| ("Lock", *it)),
-    };
-    let latest_text = latest.statement.as_ref().map(|prepared| prepared.parsed.commented_text());
-    let statement =
-        activity.job.get().or(latest.queued.as_ref()).map(String::as_str).or(latest_text.as_deref());
-    let address = connection.and_then(|it| it.address.as_ref());
-    let is_readable = session.is_readable(environment);
-    // `current_query()` reads this view, also after SET ROLE and in a SECURITY DEFINER function.
-    let shows_query = is_readable || Arc::ptr_eq(activity, &environment.activity);
-    let private = |value| if is_readable { value } else { Datum::Null };
+/// `orrery.cluster_activity`: the sessions of this database on all nodes.
+pub(crate) async fn cluster_rows(environment: &StatementEnvironment, cx: &Cx) -> Result<ViewRows> {
+    let StatementEnvironment { db, catalog, .. } = environment;
+    let own_node = db.store.member().map_or(Datum::Null, |member| Datum::Int4(member.status().number.into()));
+    let waits = lock_waits(db);
+    let own = all(environment).into_iter().filter(|session| Arc::ptr_eq(&session.db, db));
+    let mut rows = Vec::from_iter(
+        own.map(|session| [vec![own_node.clone()], session.row(environment, &waits)].concat()),
+    );
+    let viewer = catalog.viewer.current;
+    for session in remote_sessions::list(db, cx).await? {
+        let role = session.role();
+        let is_readable = catalog.access.is_superuser(viewer)
+            || sees_all_sessions(environment)
+            || catalog.access.inherits(viewer, role);
+        let role_name = catalog.access.role(role).map(|role| &role.name[..]);
+        let shown = Shown { db, role, role_name, is_readable, shows_query: is_readable };
+        rows.push([vec![Datum::Int4(session.node.into())], row(environment, shown, session.status)].concat());
+    }
+    Ok(rows)
+}
+
+/// Whose session a row shows, and how much of it.
+struct Shown<'a> {
+    db: &'a DatabaseState,
+    role: RoleId,
+    role_name: Option<&'a str>,
+    is_readable: bool,
+    shows_query: bool,
+}
+
+fn row(environment: &StatementEnvironment, shown: Shown<'_>, status: SessionStatus) -> Vec<Datum> {
+    let private = |value| if shown.is_readable { value } else { Datum::Null };
+    let time = |micros: Option<Micros>| private(micros.map_or(Datum::Null, timestamp));
+    let client = status.client.as_ref();
+    let address = client.and_then(|client| client.address.as_ref());
+    let port = address.map_or(-1, |(_, port)| (*port).into());
     vec![
-        number_of(environment, &session.db),
-        text(name_of(&session.db)),
-        process(activity.id),
+        number_of(environment, shown.db),
+        text(name_of(shown.db)),
+        process(status.id),
         Datum::Null,
-        Datum::Int8(oids::role(session.role)),
-        opt(session.role_name.as_ref()),
-        text(&latest.application),
-        private(opt(address.map(|it| &it.0))),
+        Datum::Int8(oids::role(shown.role)),
+        opt(shown.role_name),
+        text(&status.application),
+        private(opt(address.map(|(host, _)| host))),
         Datum::Null,
-        private(connection.map_or(Datum::Null, |_| Datum::Int4(address.map_or(-1, |it| it.1.into())))),
-        private(connection.map_or(Datum::Null, |it| timestamp(it.started))),
-        private(since.map_or(Datum::Null, timestamp)),
-        private(begun.map_or(Datum::Null, timestamp)),
-        private(begun.filter(|_| is_active).map_or(Datum::Null, timestamp)),
-        private(opt(wait.map(|it| it.0))),
-        private(opt(wait.map(|it| it.1))),
-        private(text(state)),
-        if has_txn { int(txn) } else { Datum::Null },
+        private(client.map_or(Datum::Null, |_| Datum::Int4(port))),
+        time(client.map(|client| client.started)),
+        time(status.txn_start),
+        time(status.statement_start),
+        time(status.statement_start.filter(|_| status.state == SessionState::Active)),
+        private(opt(status.wait.map(WaitEvent::kind))),
+        private(opt(status.wait.map(WaitEvent::name))),
+        private(text(status.state.name())),
+        status.txn.map_or(Datum::Null, int),
         Datum::Null,
         Datum::Null,
-        if shows_query { opt(statement.map(orrery_parse::without_password)) } else { text(HIDDEN) },
-        private(text(if activity.is_background() { "autovacuum worker" } else { "client backend" })),
+        if shown.shows_query { opt(status.statement.as_ref()) } else { text(HIDDEN) },
+        private(text(if status.is_background { "autovacuum worker" } else { "client backend" })),
     ]
 }
 

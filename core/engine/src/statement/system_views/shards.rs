@@ -57,6 +57,7 @@ pub(super) async fn decisions(environment: &StatementEnvironment, cx: &Cx) -> Re
         let action = match action {
             ShardAction::Split { at } => format!("split {}", place(&at)),
             ShardAction::Merge { at } => format!("merge {}", place(&at)),
+            ShardAction::Unpin { at } => format!("allow a merge of {}", place(&at)),
             ShardAction::Move { shard, from: Some(from), to } => {
                 format!("move shard {shard} from node {from} to node {to}")
             }
