@@ -1,7 +1,8 @@
 //! Arrow Flight SQL, the advisor service and gRPC reflection, over a session. The server speaks HTTP/2 and checks credentials; this crate
 //! gets the messages of each call, and makes its answers. `docs/clients/protocols/flight.md` is the manual.
 //!
-//! - FLIGHT1: a statement runs at `GetFlightInfo`, once, whether or not its ticket is redeemed.
+//! - FLIGHT1: a statement runs at `GetFlightInfo`, once, whether or not its ticket is redeemed. Only a query that is read shard by
+//!   shard runs at each `DoGet`.
 //! - FLIGHT2: an upload is atomic, and commits only after its stream has ended in order.
 //! - FLIGHT3: a batch is made when the one before it was sent. Memory for input is bounded by the bytes that have arrived, and a constant.
 //! - FLIGHT4: no value is rounded to fit a type of Arrow.
@@ -16,7 +17,7 @@ pub mod protobuf;
 mod reflection;
 mod result_types;
 
-pub use conversation::{Conversation, Event, Suspended, conversation_of_ticket};
+pub use conversation::{CallOptions, Conversation, Endpoints, Event, Suspended, conversation_of_ticket};
 pub use result_types::ResultTypes;
 
 use orrery_base::{Error, SqlState};

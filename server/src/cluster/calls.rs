@@ -25,6 +25,8 @@ const RESOLVE_TIME: Duration = Duration::from_secs(15);
 pub(super) const CALL_TIME: Duration = Duration::from_secs(2);
 /// For the answer to a command or a login.
 const ANSWER_TIME: Duration = Duration::from_secs(30);
+/// A check reads all rows.
+const CHECK_TIME: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The largest frame is an answer over HTTP.
 const FRAME_BYTES_MAX: u64 = 1 << 30;
 const SUBJECTS: [Subject; 3] = [Subject::Table, Subject::Column, Subject::Constraint];
@@ -143,8 +145,11 @@ impl Call {
         if !self.is_current {
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "that node runs an earlier release"));
         }
-        let limit =
-            if matches!(purpose, Purpose::Link(_) | Purpose::Survey) { CALL_TIME } else { ANSWER_TIME };
+        let limit = match purpose {
+            Purpose::Link(_) | Purpose::Survey => CALL_TIME,
+            Purpose::Command(Request::Check) => CHECK_TIME,
+            _ => ANSWER_TIME,
+        };
         self.send(&Hello { to, purpose }).await?;
         let answer = platform.within(limit, self.receive::<Result<T, RemoteError>>()).await;
         Ok(answer.unwrap_or_else(|| timed_out().map_err(broken))??)

@@ -1,4 +1,4 @@
-//! Where a node tells clients to reach it (`orrery.cluster`).
+//! Where a node tells clients to reach it (`orrery.cluster`, and the endpoints of Flight).
 
 use crate::config::{Config, invalid};
 use orrery_base::Result;
@@ -14,6 +14,15 @@ impl Config {
             Some(given) => Ok(Some(given.clone())),
             None => Ok(self.listen.iter().find_map(|it| derived(it, peer))),
         }
+    }
+
+    /// The host is the advertised one, if there is one.
+    pub(super) fn flight_uri(&self, peer: &str) -> Option<String> {
+        let listen = self.flight.as_ref()?;
+        // A port alone is on loopback.
+        let listen = if listen.contains(':') { listen.clone() } else { format!("127.0.0.1:{listen}") };
+        let address = derived(&listen, self.advertise.as_deref().unwrap_or(peer))?;
+        Some(format!("{}://{address}", if self.tls_key.is_some() { "grpc+tls" } else { "grpc+tcp" }))
     }
 }
 

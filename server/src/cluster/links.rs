@@ -66,6 +66,8 @@ pub(crate) struct Caller {
     instance: u64,
     is_bulk: bool,
     client_address: Option<String>,
+    /// Release 0.1.0 does not say.
+    flight_uri: Option<String>,
 }
 
 /// By the other nodes' numbers.
@@ -139,6 +141,15 @@ impl ClusterNode {
         lock(&link.caller).as_ref()?.client_address.clone()
     }
 
+    /// The same for its Flight port, if it has one.
+    pub(crate) fn flight_uri_of(&self, number: NodeNumber) -> Option<String> {
+        if number == self.number {
+            return self.flight_uri.clone();
+        }
+        let link = lock(&self.links.0).get(&number).cloned()?;
+        lock(&link.caller).as_ref()?.flight_uri.clone()
+    }
+
     /// Changes with each ping from that node.
     pub(super) fn last_ping(self: &Arc<Self>, number: NodeNumber) -> Micros {
         self.link(number).pinged_at.load(Ordering::Relaxed)
@@ -157,7 +168,14 @@ impl ClusterNode {
         };
         self.check_callee(Some(to as NodeNumber))?;
         self.serve_link(
-            Caller { number: from as NodeNumber, address, instance: 0, is_bulk: false, client_address: None },
+            Caller {
+                number: from as NodeNumber,
+                address,
+                instance: 0,
+                is_bulk: false,
+                client_address: None,
+                flight_uri: None,
+            },
             call,
         )
         .await
@@ -333,6 +351,7 @@ impl ClusterNode {
                 address: own_address.clone(),
                 instance: self.instance,
                 client_address: self.client_address.clone(),
+                flight_uri: self.flight_uri.clone(),
                 is_bulk,
             })
         };

@@ -1,6 +1,7 @@
 //! The Python module: a wheel, installed into an empty virtual environment, walked there.
 
 use super::{STEPS, compare, folder, hold, served, target_folder};
+use crate::clients::Tool::Debian;
 use crate::clients::suites::POSTGRES;
 use crate::command::{Failure, Outcome, Program, program, repository_root, run_side_by_side};
 use crate::profile::Profile;
@@ -9,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 const MISSING: &str = "the Python binding needs python3, 3.10 or newer, with venv";
+const SPARK_TESTS: &str = "py/tests/spark";
 const KNOWN_BUGS: &str = "py/tests/test_known_bugs.py";
 
 /// Builds and walks it.
@@ -26,9 +28,9 @@ pub fn run() -> Result<Outcome, Failure> {
     hold("Python, a program of release 0.1", &released, "py/tests/release_0_1.txt")?;
     run(&["py/tests/test_orrerydb.py"]).run()?;
     run(&["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"])
-        // The first of these has just run, and slices run the other two.
+        // The first of these has just run, and slices run the others.
         .args(
-            ["py/tests/test_orrerydb.py", KNOWN_BUGS, "py/tests/sqlalchemy_suite"]
+            ["py/tests/test_orrerydb.py", KNOWN_BUGS, "py/tests/sqlalchemy_suite", SPARK_TESTS]
                 .map(|path| format!("--ignore={path}")),
         )
         .args(["py/tests"])
@@ -51,6 +53,22 @@ pub fn examples() -> Result<Outcome, Failure> {
     pip_of(&python).args(["--no-compile", "-r", "examples/requirements.txt"]).args([module]).run()?;
     program(&python.to_string_lossy())
         .args(["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "examples/tests"])
+        .run()
+}
+
+/// Runs the data source in a local Spark, in an environment of its own, since PySpark is large.
+pub fn spark() -> Result<Outcome, Failure> {
+    if let Err(missing) = installed()? {
+        return Ok(Outcome::Skipped(missing));
+    }
+    crate::clients::python_with(&[Debian(&["default-jdk-headless"])])?;
+    let python = environment(&folder("python-spark")?)?;
+    let module = wheel(&target_folder().join("bindings/wheels"))?;
+    pip_of(&python).args(["-r", &format!("{SPARK_TESTS}/requirements.txt")]).args([module]).run()?;
+    program(&python.to_string_lossy())
+        .args(["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", SPARK_TESTS])
+        .env("ORRERY", crate::clients::orrery(Profile::Dev)?)
+        .env("PYTHONPATH", crate::clients::TESTS)
         .run()
 }
 

@@ -64,6 +64,7 @@ pub const SLICES: &[Step] = &[
     Step::new("windows", crate::cross::windows),
     Step::new("arm", crate::cross::arm),
     Step::new("sqlalchemy", bindings::python::sqlalchemy_suite),
+    Step::new("spark", bindings::python::spark),
     Step::new("console", || suites::CONSOLE.run(Checked)),
     Step::new("threads", || {
         cargo(&["run", "--locked", "--profile", "checked", "-p", "orrery-threads"]).run()

@@ -78,7 +78,9 @@ impl<H: Host> Conversation<H> {
             .map(|(&ty, number)| Field { name: format!("${number}"), ty })
             .collect();
         Ok((
-            schema_bytes(&Survey::new(&description.fields.unwrap_or_default(), self.result_types).schema())?,
+            schema_bytes(
+                &Survey::new(&description.fields.unwrap_or_default(), self.options.result_types).schema(),
+            )?,
             schema_bytes(&schema_of(&parameters))?,
         ))
     }

@@ -4,10 +4,12 @@
 mod actions;
 mod ingest;
 mod queries;
+mod shard_endpoints;
 mod suspension;
 mod uploads;
 
 pub use queries::conversation_of_ticket;
+pub use shard_endpoints::Locations;
 pub use suspension::Suspended;
 
 use crate::grpc::Method;
@@ -30,9 +32,26 @@ pub enum Event {
     Close,
 }
 
-pub struct Conversation<H> {
-    /// What the call of the next event has asked for.
+/// What a call's headers ask for.
+#[derive(Clone, Copy, Default)]
+pub struct CallOptions {
     pub result_types: ResultTypes,
+    pub endpoints: Endpoints,
+}
+
+/// The header `endpoints`.
+#[derive(Clone, Copy, Default)]
+pub enum Endpoints {
+    #[default]
+    One,
+    /// A query that only filters and projects a sharded table gets one for each shard.
+    Shards,
+}
+
+pub struct Conversation<H> {
+    /// Those of the call of the next event.
+    pub options: CallOptions,
+    pub locations: Locations,
     /// Its tickets have it, so that they can be redeemed over another connection.
     id: u64,
     /// Results by their ticket, until a call takes them.
@@ -51,7 +70,8 @@ impl<H: Host> Conversation<H> {
     /// Handles count on from `random`, so that those of another session name nothing here. It is also the id.
     pub fn new(served: ServedSession<H>, random: u64) -> Self {
         Conversation {
-            result_types: ResultTypes::default(),
+            options: CallOptions::default(),
+            locations: Box::new(|_| None),
             id: random,
             tickets: BTreeMap::new(),
             replies: BTreeMap::new(),
@@ -109,7 +129,7 @@ impl<H: Host> Conversation<H> {
             // Some clients follow an update's command with an empty stream.
             Method::DoPut if self.replies.contains_key(&call) => return Ok(None),
             Method::DoPut => return self.begin_upload(call, bytes).await,
-            Method::DoGet => self.redeem(request)?,
+            Method::DoGet => self.redeem(request).await?,
             Method::ListActions => Reply::of(actions::list()),
             Method::Advisor(place) => {
                 self.make_way("").await?;

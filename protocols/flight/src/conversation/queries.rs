@@ -1,10 +1,11 @@
 //! `GetFlightInfo`, which runs a statement (FLIGHT1); `DoGet`, which streams its result (FLIGHT3); and `GetSchema`.
 
-use super::{Conversation, handle_of};
+use super::shard_endpoints::is_shard_ticket;
+use super::{Conversation, Endpoints, handle_of};
 use crate::ipc_out::{batch_messages, record_batch, schema_bytes, schema_message, schema_of};
-use crate::metadata;
 use crate::protobuf::{Fields, Message};
 use crate::result_types::Survey;
+use crate::{ResultTypes, metadata};
 use arrow_schema::SchemaRef;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Execution, Host, Prepared, Rows};
@@ -23,7 +24,7 @@ pub(super) const COMMAND: u64 = 2;
 /// A result, as far as it was not sent.
 #[derive(Default)]
 pub(super) struct Reply {
-    ready: VecDeque<Message>,
+    pub(super) ready: VecDeque<Message>,
     /// What follows those messages.
     rest: Option<Result<Rows>>,
     /// Of those rows.
@@ -83,12 +84,20 @@ impl<H: Host> Conversation<H> {
         let (schema, mut reply) = match descriptor.unpack(COMMAND)? {
             ("CommandStatementQuery", command) => {
                 let prepared = self.parse(command).await?;
+                if let Some(info) = self.divided(&prepared, descriptor).await? {
+                    return Ok(info);
+                }
                 self.start(prepared, Vec::new()).await?
             }
             ("CommandPreparedStatementQuery", command) => {
                 let (prepared, params) =
                     self.statement(command.bytes(1)).map(|it| (it.prepared.clone(), it.params.clone()))?;
                 self.make_way(prepared.text()).await?;
+                if params.is_empty()
+                    && let Some(info) = self.divided(&prepared, descriptor).await?
+                {
+                    return Ok(info);
+                }
                 self.start(prepared, params).await?
             }
             (name, command) => {
@@ -114,6 +123,17 @@ impl<H: Host> Conversation<H> {
             .integer(5, -1))
     }
 
+    async fn divided(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        Fields(descriptor): Fields<'_>,
+    ) -> Result<Option<Message>> {
+        match self.options.endpoints {
+            Endpoints::One => Ok(None),
+            Endpoints::Shards => Box::pin(self.shard_endpoints(prepared, descriptor)).await,
+        }
+    }
+
     pub(super) async fn schema(&mut self, descriptor: Fields<'_>) -> Result<Message> {
         self.make_way("").await?;
         let prepared = match descriptor.unpack(COMMAND)? {
@@ -128,7 +148,10 @@ impl<H: Host> Conversation<H> {
     }
 
     /// Errors: 34000.
-    pub(super) fn redeem(&mut self, ticket: Fields<'_>) -> Result<Reply> {
+    pub(super) async fn redeem(&mut self, ticket: Fields<'_>) -> Result<Reply> {
+        if is_shard_ticket(ticket.bytes(1)) {
+            return Box::pin(self.redeem_shard_ticket(ticket.bytes(1))).await;
+        }
         let unknown = || {
             Error::new(
                 SqlState::INVALID_CURSOR_NAME,
@@ -160,9 +183,20 @@ impl<H: Host> Conversation<H> {
     }
 
     async fn open(&mut self, prepared: Arc<Prepared>, params: Vec<Datum>) -> Result<(SchemaRef, Reply)> {
+        let begun = self.served.host.now();
+        let execution = self.served.execute(&prepared, params).await;
+        self.reply_of(prepared, begun, execution, self.options.result_types).await
+    }
+
+    pub(super) async fn reply_of(
+        &mut self,
+        prepared: Arc<Prepared>,
+        begun: u64,
+        execution: Result<Execution>,
+        types: ResultTypes,
+    ) -> Result<(SchemaRef, Reply)> {
         let served = &mut self.served;
-        let begun = served.host.now();
-        let rows = match served.execute(&prepared, params).await {
+        let rows = match execution {
             Ok(Execution::Rows(rows)) => rows,
             done => {
                 served.observe(&prepared, begun, done.as_ref().err());
@@ -170,7 +204,7 @@ impl<H: Host> Conversation<H> {
             }
         };
         let may_write = prepared.may_write();
-        let surveyed = survey(served, rows, self.result_types).await;
+        let surveyed = survey(served, rows, types).await;
         let (schema, rows) = surveyed.inspect_err(|error| served.observe(&prepared, begun, Some(error)))?;
         let mut reply = Reply {
             ready: VecDeque::new(),
@@ -192,7 +226,8 @@ impl<H: Host> Conversation<H> {
 
 /// The conversation that has made the ticket in a request of `DoGet`.
 pub fn conversation_of_ticket(request: &[u8]) -> Option<u64> {
-    let id = Fields::new(request).ok()?.bytes(1).get(size_of::<u64>()..)?;
+    let ticket = Some(Fields::new(request).ok()?.bytes(1)).filter(|ticket| !is_shard_ticket(ticket))?;
+    let id = ticket.get(size_of::<u64>()..)?;
     id.try_into().ok().map(u64::from_be_bytes)
 }
 
@@ -200,7 +235,7 @@ pub fn conversation_of_ticket(request: &[u8]) -> Option<u64> {
 async fn survey(
     served: &mut ServedSession<impl Host>,
     rows: Rows,
-    types: crate::ResultTypes,
+    types: ResultTypes,
 ) -> Result<(SchemaRef, Rows)> {
     let fields = rows.fields().to_vec();
     let mut survey = Survey::new(&fields, types);

@@ -21,7 +21,7 @@ use orrery_base::task::lock;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::Session;
 use orrery_flight::grpc::Method;
-use orrery_flight::{ResultTypes, conversation_of_ticket};
+use orrery_flight::{CallOptions, Endpoints, ResultTypes, conversation_of_ticket};
 use orrery_gateway::Login;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -79,16 +79,7 @@ impl Sessions {
     ) -> Result<Call> {
         let text =
             |name| request.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
-        let result_types = match text("result-types").as_deref() {
-            None | Some("arrow") => ResultTypes::Arrow,
-            Some("text") => ResultTypes::Text,
-            Some(_) => {
-                return Err(Error::new(
-                    SqlState::INVALID_PARAMETER_VALUE,
-                    "the header result-types is arrow or text",
-                ));
-            }
-        };
+        let options = call_options(text("result-types").as_deref(), text("endpoints").as_deref())?;
         let authorization = text("authorization").unwrap_or_default();
         let database = text("database");
         let (_, secret) = authorization.split_once(' ').unwrap_or_default();
@@ -145,13 +136,13 @@ impl Sessions {
         if database.is_some_and(|named| named != session.facts.database) {
             return Err(Error::unsupported("naming another database after the handshake"));
         }
-        Ok(session.call(method, result_types))
+        Ok(session.call(method, options))
     }
 
     /// The call in the session that has made a ticket, if that is another one of the same credentials.
     pub(super) fn call_for_ticket(&self, call: &Call, request: &[u8]) -> Option<Call> {
         let id = conversation_of_ticket(request).filter(|id| *id != call.session.facts.id)?;
-        Some(self.server.flight_logins.session_like(id, &call.session)?.call(call.method, call.result_types))
+        Some(self.server.flight_logins.session_like(id, &call.session)?.call(call.method, call.options))
     }
 
     async fn shake_hands(
@@ -255,4 +246,20 @@ impl Sessions {
         self.server.flight_logins.add_session(&session);
         Ok(session)
     }
+}
+
+/// Errors: 22023.
+fn call_options(result_types: Option<&str>, endpoints: Option<&str>) -> Result<CallOptions> {
+    let invalid = |message| Error::new(SqlState::INVALID_PARAMETER_VALUE, message);
+    let result_types = match result_types {
+        None | Some("arrow") => ResultTypes::Arrow,
+        Some("text") => ResultTypes::Text,
+        Some(_) => return Err(invalid("the header result-types is arrow or text")),
+    };
+    let endpoints = match endpoints {
+        None | Some("one") => Endpoints::One,
+        Some("shards") => Endpoints::Shards,
+        Some(_) => return Err(invalid("the header endpoints is one or shards")),
+    };
+    Ok(CallOptions { result_types, endpoints })
 }

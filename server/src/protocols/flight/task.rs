@@ -6,7 +6,7 @@ use orrery_base::{Error, Result};
 use orrery_engine::{Mailbox, Session};
 use orrery_flight::grpc::Method;
 use orrery_flight::protobuf::Message;
-use orrery_flight::{Conversation, Event, ResultTypes, Suspended};
+use orrery_flight::{CallOptions, Conversation, Event, Suspended};
 use orrery_gateway::served::unless;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -46,7 +46,7 @@ pub(super) struct Facts {
 struct Job {
     call: u32,
     method: Method,
-    result_types: ResultTypes,
+    options: CallOptions,
     event: Event,
     reply: oneshot::Sender<Result<Option<Message>>>,
 }
@@ -55,7 +55,7 @@ struct Job {
 pub(super) struct Call {
     id: u32,
     pub(super) method: Method,
-    pub(super) result_types: ResultTypes,
+    pub(super) options: CallOptions,
     pub(super) session: Handle,
 }
 
@@ -70,11 +70,13 @@ impl Handle {
         let mailbox = session.mailbox().clone();
         let id = u64::from_le_bytes(platform.random());
         let database = client.database.name.to_string();
+        let cluster = client.server.cluster.as_ref().map(Arc::downgrade);
         let served = forwarding_session((session, client));
         let mut conversation = match heritage.as_deref().and_then(Option::as_ref) {
             Some(suspended) => Conversation::resume(served, id, suspended)?,
             None => Conversation::new(served, id),
         };
+        conversation.locations = Box::new(move |node| cluster.as_ref()?.upgrade()?.flight_uri_of(node));
         heritage.iter_mut().for_each(|left| **left = None);
         let facts = Arc::new(Facts {
             id,
@@ -106,7 +108,7 @@ impl Handle {
                         mailbox.cancel();
                     }
                 };
-                conversation.result_types = job.result_types;
+                conversation.options = job.options;
                 let outcome =
                     unless(cancel_if_abandoned, Box::pin(conversation.step(job.call, job.method, job.event)))
                         .await;
@@ -125,8 +127,8 @@ impl Handle {
         WeakHandle { jobs: self.jobs.downgrade(), facts: self.facts.clone() }
     }
 
-    pub(super) fn call(self, method: Method, result_types: ResultTypes) -> Call {
-        Call { id: self.facts.last_call.fetch_add(1, Ordering::Relaxed), method, result_types, session: self }
+    pub(super) fn call(self, method: Method, options: CallOptions) -> Call {
+        Call { id: self.facts.last_call.fetch_add(1, Ordering::Relaxed), method, options, session: self }
     }
 }
 
@@ -147,7 +149,7 @@ impl Call {
     /// Dropping the receiver abandons the event.
     pub(super) fn send(&self, event: Event) -> oneshot::Receiver<Result<Option<Message>>> {
         let (reply, answer) = oneshot::channel();
-        let job = Job { call: self.id, method: self.method, result_types: self.result_types, event, reply };
+        let job = Job { call: self.id, method: self.method, options: self.options, event, reply };
         // If the session has ended, the receiver says so.
         drop(self.session.jobs.send(job));
         answer
