@@ -48,6 +48,7 @@ pub(super) struct History {
     pub is_calm: bool,
     /// A writer on a follower has begun a long pause before its commit.
     pub has_paused_writer: bool,
+    pub loss: Option<super::loss::Loss>,
     pub failure: Option<String>,
 }
 

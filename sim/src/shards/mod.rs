@@ -7,6 +7,7 @@ mod clients;
 mod follower;
 mod history;
 pub mod interactive;
+mod loss;
 mod process;
 pub mod scaling;
 mod script;

@@ -41,7 +41,7 @@ type Errand = for<'a> fn(&'a mut Client) -> BoxFuture<'a, Result<()>>;
 
 pub(super) struct Script {
     pub world: World,
-    history: Arc<Mutex<History>>,
+    pub history: Arc<Mutex<History>>,
     client_count: u64,
 }
 
@@ -152,9 +152,21 @@ impl Script {
             self.advance(pause)?;
         }
         self.heal()?;
+        self.until_done("setting the usual number of replicas", |client| {
+            Box::pin(client.at.node.change(&client.cx, ShardAction::SetReplicaCount { count: None }))
+        })?;
+        let ending = self.world.rng.below(8);
+        if ending < 2 {
+            self.until_settled()?;
+            self.lose_and_recover_a_shard()?;
+        }
         self.until_done("the last read", |it| Box::pin(it.judge()))?;
         if has_sql {
             self.until_done("the last query", |it| Box::pin(it.judge_sql()))?;
+        }
+        if ending == 2 {
+            self.until_settled()?;
+            self.lose_and_abandon_a_shard()?;
         }
         self.until_settled()
     }
@@ -255,7 +267,7 @@ impl Script {
         });
     }
 
-    fn heal(&mut self) -> Result<(), SeedOutcome> {
+    pub fn heal(&mut self) -> Result<(), SeedOutcome> {
         (self.world.network.weather, self.world.network.cuts) = (Weather::FAIR, Default::default());
         self.world
             .machines
@@ -278,7 +290,7 @@ impl Script {
     }
 
     /// Repeats an errand on the metadata leader until it succeeds.
-    fn until_done(&mut self, what: &str, errand: Errand) -> Result<(), SeedOutcome> {
+    pub fn until_done(&mut self, what: &str, errand: Errand) -> Result<(), SeedOutcome> {
         let (end, last) = (self.world.now + HEALING_MICROS, Arc::new(Mutex::new(None)));
         while self.world.now < end {
             let outcome = last.clone();
@@ -293,7 +305,7 @@ impl Script {
         Err(SeedOutcome::Stuck(format!("{what} does not succeed: {:?}", lock(&last))))
     }
 
-    fn start(&mut self, place: usize, needs_fault_to_fail: bool, errand: Errand) {
+    pub fn start(&mut self, place: usize, needs_fault_to_fail: bool, errand: Errand) {
         self.start_with(place, needs_fault_to_fail, errand, drop);
     }
 
@@ -337,12 +349,17 @@ fn is_legal(error: &Error, is_calm: bool) -> bool {
 async fn change_map(Client { cx, at, rng, .. }: &mut Client) -> Result<()> {
     let (shards, decisions) = at.node.status(cx).await?;
     let (shard, any_node) = (rng.pick(&shards), rng.range(1..7) as u16);
-    let action = match rng.below(12) {
+    let action = match rng.below(14) {
         0..5 if shards.len() < 5 => ShardAction::Split { at: key(draw_row(rng)).position() },
         0..7 => ShardAction::Merge { at: shard.span.start.clone() },
         7 => ShardAction::Move { shard: shard.id, from: Some(*rng.pick(&shard.replicas)), to: any_node },
         8 => ShardAction::Drain { node: any_node, is_on: rng.chance(1, 2) },
         9 if !decisions.is_empty() => ShardAction::Revert { decision: rng.pick(&decisions).id },
+        12 => ShardAction::SetReplicaCount { count: Some(*rng.pick(&[2, 3, 4, 5])) },
+        // This calls a move off if the replica is still joining.
+        13 if shard.replicas.len() > 3 => {
+            ShardAction::Remove { shard: shard.id, node: *rng.pick(&shard.replicas) }
+        }
         _ => ShardAction::Lead { shard: shard.id, node: *rng.pick(&shard.replicas) },
     };
     at.node

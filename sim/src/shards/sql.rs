@@ -4,6 +4,7 @@
 //! - a reader that has caught up finds every transfer that was acknowledged, and none that was refused;
 //! - SERIALIZABLE transactions never take the last doctor off call, whose rows are in both kinds of table;
 //! - whoever locks the table of transfers sees all that had written to it before, unless they fail;
+//! - a join and a sort that run in the shards give what they would give outside them;
 //! - every erasure ends;
 //! - no child outlives its parent, and in the end every index fits its table.
 
@@ -40,7 +41,7 @@ const CREDIT: &str =
             UPDATE accounts SET balance = balance - amount WHERE id = account;
         END IF;
     END $$";
-const CHANGES: [&str; 13] = [
+const CHANGES: [&str; 15] = [
     "ALTER TABLE parents UNSHARD",
     "ALTER TABLE parents SHARD BY RANGE (id)",
     "ERASE FROM parents WHERE id = 1",
@@ -48,13 +49,20 @@ const CHANGES: [&str; 13] = [
     "ALTER TABLE transfers UNSHARD; ALTER TABLE transfers SHARD BY RANGE (account)",
     "CREATE INDEX CONCURRENTLY IF NOT EXISTS by_balance ON accounts (balance)",
     "CREATE INDEX IF NOT EXISTS by_both ON accounts (id, balance)",
-    "DROP INDEX IF EXISTS by_balance, by_both",
+    "CREATE UNIQUE INDEX CONCURRENTLY IF NOT EXISTS by_number ON transfers (id, account)",
+    "REINDEX TABLE transfers",
+    "DROP INDEX IF EXISTS by_balance, by_both, by_number",
     "ALTER TABLE accounts ALTER COLUMN balance TYPE bigint USING balance + 0",
     "ALTER TABLE children UNSHARD",
     "ALTER TABLE children SHARD BY RANGE",
     "ALTER TABLE parents SPLIT AT VALUES (1)",
     "ALTER TABLE parents UNSPLIT AT VALUES (1)",
 ];
+/// Each gives 0. `OFFSET 0` keeps what is above it out of the shards.
+const PUSHED_DOWN: &str = "SELECT
+    coalesce((SELECT sum(a.balance * (t.id % 7 + 1))::bigint FROM transfers t JOIN accounts a ON a.id = t.account), 0)
+    - coalesce((SELECT sum(a.balance * (t.id % 7 + 1))::bigint FROM (TABLE transfers OFFSET 0) t JOIN (TABLE accounts OFFSET 0) a ON a.id + 0 = t.account), 0),
+    (SELECT id FROM accounts ORDER BY balance % 1000, id DESC LIMIT 1) - (SELECT id FROM (TABLE accounts OFFSET 0) a ORDER BY balance % 1000, id DESC LIMIT 1)";
 const ON_CALL: &str =
     "(SELECT count(*) FROM (TABLE accounts UNION ALL TABLE vault) AS doctors WHERE on_call)";
 
@@ -210,6 +218,13 @@ impl Client {
             return Err(Error::internal(format!(
                 "transfer {id} {}",
                 if *was_acknowledged { "is lost" } else { "was refused, and is there" }
+            )));
+        }
+        let differences =
+            Vec::from_iter(query(&self.cx, session, PUSHED_DOWN).await?.concat().iter().map(number));
+        if differences != [0, 0] {
+            return Err(Error::internal(format!(
+                "a join and a sort in the shards are off by {differences:?}"
             )));
         }
         let text = format!(
