@@ -176,3 +176,17 @@ def test_a_snapshot_that_may_write_locks_what_it_reads(cluster, client):
     for table in ("history", "plain"):
         with pytest.raises(errors.LockNotAvailable):
             cluster.value(f"SET lock_timeout = 200; TRUNCATE {table}")
+
+
+@pytest.mark.parametrize("earlier", ["SELECT 1", "INSERT INTO posts VALUES (1, 1)"])
+def test_a_rollback_to_a_savepoint_frees_the_table(cluster, client, earlier):
+    client.execute("BEGIN")
+    for sql in [earlier, "SAVEPOINT s", "INSERT INTO history VALUES (1)", "ROLLBACK TO s"]:
+        client.execute(sql)
+    cluster.value("SET lock_timeout = '20s'; TRUNCATE history")
+    client.execute("INSERT INTO history VALUES (2)")
+    assert is_on_follower(client)
+    with pytest.raises(errors.LockNotAvailable):
+        cluster.value("SET lock_timeout = '300ms'; TRUNCATE history")
+    client.execute("COMMIT")
+    assert client.execute("TABLE history").fetchall() == [(2,)]

@@ -190,12 +190,27 @@ pub(crate) struct StagedItem {
     pub key: Key,
     /// The oldest write comes first.
     pub writes: Vec<MarkedWrite>,
-    pub grants: Vec<Grant>,
+    pub locks: Vec<MarkedGrant>,
 }
 
-stored!(StagedItem { ordinal, key, writes, grants });
+stored!(StagedItem { ordinal, key, writes, locks });
 
-/// A rollback of staged writes: of those from a mark on that were staged up to a flush.
+impl StagedItem {
+    pub fn grants(&self) -> Vec<Grant> {
+        self.locks.iter().map(|lock| lock.grant).collect()
+    }
+}
+
+/// A lock, with the mark at which it was taken.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MarkedGrant {
+    pub mark: u32,
+    pub grant: Grant,
+}
+
+stored!(MarkedGrant { mark, grant });
+
+/// A rollback of staged writes or locks: of those from a mark on that were staged up to a flush.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Rollback {
     pub from_mark: u32,
@@ -203,6 +218,12 @@ pub(crate) struct Rollback {
 }
 
 stored!(Rollback { from_mark, through_flush });
+
+impl Rollback {
+    pub fn undoes(&self, mark: u32, flush: u32) -> bool {
+        mark >= self.from_mark && flush <= self.through_flush
+    }
+}
 
 /// About the bytes of one message or one commit in a shard.
 pub(crate) const BATCH_BYTES: usize = 256 << 10;

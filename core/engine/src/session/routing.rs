@@ -8,7 +8,7 @@ use crate::state::session::{SessionHandle, SessionState};
 use crate::statement::run::Running;
 use crate::statement::shard_parts::ShardParts;
 use crate::statement::{bind, placement};
-use orrery_base::kv::{Isolation, TableLock};
+use orrery_base::kv::{Isolation, TableLock, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{Cx, Result, TreeId};
 use orrery_parse::Parsed;
@@ -81,6 +81,7 @@ impl Session {
                 return Ok(true);
             }
             let txn = open_txn.clone().map_or_else(|| session.db.store.begin_with_leases(isolation), Ok)?;
+            let beginning = open_txn.is_none().then(|| txn.savepoint());
             if keeps_snapshot && !txn.lease_snapshot(&cx).await? {
                 return Ok(false);
             }
@@ -91,9 +92,9 @@ impl Session {
             }
             // A new lease brings the schema changes that came before it.
             let is_judged = session.db.schema.is_current(&newest);
-            if is_judged && open_txn.is_none() {
+            if is_judged && let Some(beginning) = beginning {
                 let block = state.implicit_block(cx.now());
-                block.replace_txn(txn);
+                block.replace_txn(txn, beginning);
                 // The first statement takes the snapshot, after the node has caught up.
                 block.only_locked = keeps_snapshot;
             }

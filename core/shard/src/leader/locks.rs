@@ -112,6 +112,22 @@ impl LockTable {
         self.participants.entry(txn).or_default().locked.insert(key.clone());
     }
 
+    /// The keys whose staged locks [`LockTable::restore_staged`] has put here for a transaction.
+    pub fn restored_keys(&self, txn: TxnId) -> Vec<Key> {
+        let locked = self.participants.get(&txn).into_iter().flat_map(|participant| &participant.locked);
+        locked.filter(|key| self.entry(txn, key, STAGED_REQUEST).is_some()).cloned().collect()
+    }
+
+    /// Weakens such a lock to `mode`, or releases it.
+    pub fn reduce_staged(&mut self, txn: TxnId, key: &Key, mode: Option<RowLock>) {
+        let Some(mode) = mode else { return self.release(txn, key, Some(STAGED_REQUEST)) };
+        let Some(queue) = self.queues.get_mut(key) else { return };
+        for entry in queue.iter_mut().filter(|entry| entry.is(txn, STAGED_REQUEST)) {
+            entry.grant.mode = mode;
+        }
+        grant_free(queue);
+    }
+
     /// Forgets locks that are in the store now, unless another transaction has a request for the key.
     pub fn forget_staged(&mut self, txn: TxnId, key: &Key, grants: &[Grant]) {
         let is_contended =

@@ -135,6 +135,7 @@ impl Leader {
             ShardRequest::Abort { request } => answer!(self.abort(cx, request)),
             ShardRequest::Resolve { request } => answer!(self.resolve(cx, request)),
             ShardRequest::Stage { request } => answer!(self.stage(cx, request)),
+            ShardRequest::UnlockStaged { request } => answer!(self.unlock_staged(cx, request)),
             ShardRequest::PrepareStaged { request } => answer!(self.prepare_staged(cx, request)),
             ShardRequest::Import { request } => answer!(self.import(cx, request)),
             ShardRequest::Export { request } => answer!(self.export(cx, request)),

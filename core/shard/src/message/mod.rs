@@ -95,7 +95,7 @@ impl Message {
     pub fn is_bulk(&self) -> bool {
         match &self.body {
             Body::Raft { envelope, .. } => envelope.is_bulk(),
-            Body::Call { call, .. } => matches!(call, Call::Shard { .. }),
+            Body::Call { call, .. } => matches!(call, Call::Shard { request, .. } if !request.is_small()),
             Body::Answer { reply, .. } => reply.byte_count() > 0,
             Body::Working { .. } | Body::Quiet { .. } | Body::MapChanged {} => false,
         }

@@ -33,10 +33,29 @@ requests! {
         19 = Stage -> Span,
         20 = PrepareStaged -> StagedPrepare,
         21 = Probe -> (),
+        22 = UnlockStaged -> (),
     }
 }
 
+/// A request with at most so many keys and bytes of rows is small.
+const SMALL_KEY_COUNT_MAX: usize = 16;
+const SMALL_BYTES_MAX: usize = 2 << 10;
+
 impl ShardRequest {
+    /// Whether this is a step of a short transaction, which should not queue behind entries and snapshots.
+    pub fn is_small(&self) -> bool {
+        let key_count = match self {
+            ShardRequest::Get { .. } | ShardRequest::Lock { .. } | ShardRequest::Abort { .. } => 1,
+            ShardRequest::Many { request } => request.requests.len(),
+            ShardRequest::Unlock { request: Unlock { items, .. } }
+            | ShardRequest::Prepare { request: Prepare { items, .. } }
+            | ShardRequest::Commit { request: Commit { items, .. } }
+            | ShardRequest::Resolve { request: Resolve { items, .. } } => items.len(),
+            _ => return false,
+        };
+        key_count <= SMALL_KEY_COUNT_MAX && self.byte_count() <= SMALL_BYTES_MAX
+    }
+
     /// The size of the rows that the request carries.
     pub fn byte_count(&self) -> usize {
         match self {
@@ -335,6 +354,15 @@ pub(crate) struct Stage {
 }
 
 stored!(Stage { txn, flush, items });
+
+/// Releases the staged locks that a transaction has rolled back.
+#[derive(Clone, Debug)]
+pub(crate) struct UnlockStaged {
+    pub txn: TxnId,
+    pub rollback: Rollback,
+}
+
+stored!(UnlockStaged { txn, rollback });
 
 /// Prepares all that a transaction has staged in the shard.
 #[derive(Clone, Debug)]

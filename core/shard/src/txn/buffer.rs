@@ -1,6 +1,6 @@
 //! The writes and locks that a coordinator has in memory.
 
-use crate::key::{Grant, Item, Key, MarkedWrite, StagedItem, value_bytes};
+use crate::key::{Grant, Item, Key, MarkedGrant, MarkedWrite, StagedItem, value_bytes};
 use orrery_base::codec::Bytes;
 use orrery_base::kv::RowLock;
 use orrery_base::stored;
@@ -32,10 +32,10 @@ stored!(MarkedKey { mark, key });
 #[derive(Default)]
 pub(super) struct Held {
     writes: Vec<MarkedWrite>,
-    grants: Vec<Grant>,
+    locks: Vec<MarkedGrant>,
 }
 
-stored!(Held { writes, grants });
+stored!(Held { writes, locks });
 
 pub(super) struct KeyLock {
     pub key: Key,
@@ -49,7 +49,7 @@ impl Held {
     }
 
     pub fn strongest_lock(&self) -> Option<RowLock> {
-        self.grants.iter().map(|grant| grant.mode).max()
+        self.locks.iter().map(|lock| lock.grant.mode).max()
     }
 }
 
@@ -83,13 +83,21 @@ impl Buffer {
         self.written.first().or(self.locked.first()).map(|first| &first.key)
     }
 
+    pub fn first_write_mark(&self) -> Option<u32> {
+        self.written.first().map(|first| first.mark)
+    }
+
     pub fn last_write_mark(&self) -> Option<u32> {
         self.written.last().map(|last| last.mark)
     }
 
+    pub fn last_lock_mark(&self) -> Option<u32> {
+        self.locked.last().map(|last| last.mark)
+    }
+
     pub fn add_lock(&mut self, KeyLock { key, grant }: KeyLock, mark: u32) {
         self.bytes += held_bytes(&key, &None);
-        self.keys.entry(key.clone()).or_default().grants.push(grant);
+        self.keys.entry(key.clone()).or_default().locks.push(MarkedGrant { mark, grant });
         self.locked.push(MarkedKey { mark, key });
     }
 
@@ -109,7 +117,7 @@ impl Buffer {
     pub fn take_locks_from(&mut self, mark: u32) -> Vec<KeyLock> {
         let mut taken = Vec::new();
         while let Some(MarkedKey { key, .. }) = self.locked.pop_if(|last| last.mark >= mark) {
-            let grant = self.held(&key).grants.pop().expect("each entry has its lock");
+            let MarkedGrant { grant, .. } = self.held(&key).locks.pop().expect("each entry has its lock");
             self.forget(&key, &None);
             taken.push(KeyLock { key, grant });
         }
@@ -118,11 +126,11 @@ impl Buffer {
 
     /// Each key with its last write and all its locks.
     pub fn into_items(self) -> Vec<Item> {
-        let item = |(ordinal, (key, Held { mut writes, grants })): (u64, (Key, Held))| Item {
+        let item = |(ordinal, (key, Held { mut writes, locks })): (u64, (Key, Held))| Item {
             ordinal,
             key,
             write: writes.pop().map(|write| write.value),
-            grants,
+            grants: locks.into_iter().map(|lock| lock.grant).collect(),
         };
         (0..).zip(self.keys).map(item).collect()
     }
@@ -139,15 +147,15 @@ impl Buffer {
             }
             if let Some(held) = keys.get_mut(&marked.key).filter(|held| held.writes.is_empty()) {
                 self.bytes += bytes;
-                kept.push((held.grants.pop().expect("each entry has its lock"), marked));
+                kept.push((held.locks.pop().expect("each entry has its lock"), marked.key));
             }
         }
         self.bytes = 0;
-        for (grant, MarkedKey { mark, key }) in kept.into_iter().rev() {
+        for (MarkedGrant { mark, grant }, key) in kept.into_iter().rev() {
             self.add_lock(KeyLock { key, grant }, mark);
         }
-        keys.retain(|_, held| !held.writes.is_empty() || !held.grants.is_empty());
-        let item = |(ordinal, (key, Held { writes, grants }))| StagedItem { ordinal, key, writes, grants };
+        keys.retain(|_, held| !held.writes.is_empty() || !held.locks.is_empty());
+        let item = |(ordinal, (key, Held { writes, locks }))| StagedItem { ordinal, key, writes, locks };
         (first_ordinal..).zip(keys).map(item).collect()
     }
 
@@ -158,7 +166,7 @@ impl Buffer {
     /// Follows the removal of a write or a lock of the key.
     fn forget(&mut self, key: &Key, value: &Option<Bytes>) {
         self.bytes -= held_bytes(key, value);
-        if self.get(key).is_some_and(|held| held.writes.is_empty() && held.grants.is_empty()) {
+        if self.get(key).is_some_and(|held| held.writes.is_empty() && held.locks.is_empty()) {
             self.keys.remove(key);
         }
     }

@@ -2,8 +2,8 @@
 //!
 //! The transactions of a follower share one lease for each table lock, so most take their locks without a message.
 //! Such a lease takes new users until the metadata leader recalls it, because somebody waits for the table. It ends
-//! with its last user. A transaction's own lease has its locks on rows of the metadata group, and the locks for
-//! which it had to wait.
+//! with its last user. A transaction's own leases have its locks on rows of the metadata group, and the locks for
+//! which it had to wait. It gives a lock up by leaving its lease, so each mark has own leases apart.
 
 use crate::key::Owner;
 use crate::message::{LeaseAnswer, RenewLeases, RenewLongLeases, Renewed, TakeLease, WaitEdge, wrong_reply};
@@ -22,6 +22,9 @@ const SHORT_LEASE_TICKS: u64 = 4;
 /// A shared lease takes no more users when none has come for so long.
 const IDLE_TICKS: u64 = 1;
 const RETRY_MICROS_MAX: Micros = 32_000;
+/// Each renewal names all leases. Beyond this number a transaction's locks join its last own lease, and last as
+/// long as that.
+const OWN_LEASE_COUNT_MAX: usize = 256;
 
 pub(crate) struct Leases {
     router: Arc<Router>,
@@ -50,13 +53,21 @@ struct SharedLease {
 
 #[derive(Default)]
 struct User {
-    shared: Vec<u64>,
-    own: Option<u64>,
-    locks: BTreeSet<MetadataLock>,
+    shared: Vec<UsedLease>,
+    own: Vec<UsedLease>,
+    /// Each lock with the mark at which it was taken.
+    locks: BTreeMap<MetadataLock, u32>,
     /// The epoch of all its leases.
     epoch: Option<u64>,
     wait: Option<LockWait>,
     is_victim: bool,
+}
+
+#[derive(Clone, Copy)]
+struct UsedLease {
+    number: u64,
+    /// A rollback to this mark or an earlier one leaves the lease.
+    mark: u32,
 }
 
 struct LockWait {
@@ -72,11 +83,13 @@ enum Asked {
 
 impl User {
     fn leases(&self) -> impl Iterator<Item = u64> {
-        self.shared.iter().copied().chain(self.own)
+        self.shared.iter().chain(&self.own).map(|lease| lease.number)
     }
 
-    fn add(&mut self, lock: Option<MetadataLock>, epoch: u64) -> Result<()> {
-        self.locks.extend(lock);
+    fn add(&mut self, lock: Option<MetadataLock>, mark: u32, epoch: u64) -> Result<()> {
+        if let Some(lock) = lock {
+            self.locks.entry(lock).or_insert(mark);
+        }
         if *self.epoch.get_or_insert(epoch) == epoch { Ok(()) } else { Err(leases_lost()) }
     }
 }
@@ -87,18 +100,18 @@ impl Leases {
     }
 
     pub fn has(&self, txn: u64, lock: MetadataLock) -> bool {
-        self.state.with(|state| state.users.get(&txn).is_some_and(|user| user.locks.contains(&lock)))
+        self.state.with(|state| state.users.get(&txn).is_some_and(|user| user.locks.contains_key(&lock)))
     }
 
     /// The numbers of this node's transactions, each with a lock that it has.
     pub fn list(&self) -> Vec<(u64, MetadataLock)> {
         let of_user =
-            |(txn, user): (&u64, &User)| Vec::from_iter(user.locks.iter().map(|lock| (*txn, *lock)));
+            |(txn, user): (&u64, &User)| Vec::from_iter(user.locks.keys().map(|lock| (*txn, *lock)));
         self.state.with(|state| state.users.iter().flat_map(of_user).collect())
     }
 
     /// See [`orrery_store::Txn::lease_table`].
-    pub async fn share(&self, cx: &Cx, txn: u64, lock: MetadataLock) -> Result<bool> {
+    pub async fn share(&self, cx: &Cx, txn: u64, lock: MetadataLock, mark: u32) -> Result<bool> {
         if self.has(txn, lock) {
             return Ok(true);
         }
@@ -106,7 +119,7 @@ impl Leases {
         let (number, known_epoch) = self.state.with(|state| {
             let known = state.shared.get_mut(&lock);
             let number = known.as_ref().map_or_else(|| self.router.unique_number(), |lease| lease.number);
-            state.users.entry(txn).or_default().shared.push(number);
+            state.users.entry(txn).or_default().shared.push(UsedLease { number, mark });
             let epoch = known.map(|lease| {
                 lease.used_tick = now;
                 lease.epoch
@@ -114,11 +127,13 @@ impl Leases {
             (number, epoch)
         });
         if let Some(epoch) = known_epoch {
-            return self.with_user(txn, |user| user.add(Some(lock), epoch))?.map(|()| true);
+            return self.with_user(txn, |user| user.add(Some(lock), mark, epoch))?.map(|()| true);
         }
         let request =
             TakeLease { lease: self.owner(number), lock: Some(lock), inherits: Vec::new(), is_shared: true };
-        let Asked::Granted { epoch } = Box::pin(self.ask(cx, txn, request)).await? else { return Ok(false) };
+        let Asked::Granted { epoch } = Box::pin(self.ask(cx, txn, request, mark)).await? else {
+            return Ok(false);
+        };
         self.state.with(|state| {
             state.shared.retain(|_, lease| lease.epoch == epoch);
             // If the transaction has ended, the lease may have too.
@@ -131,11 +146,19 @@ impl Leases {
     }
 
     /// See [`orrery_store::sharded::ShardedTxn::lease`]. The leader keeps no queue for it, so it asks again.
-    pub async fn lock(&self, cx: &Cx, txn: u64, lock: MetadataLock, timeout: Micros) -> Result<bool> {
+    pub async fn lock(
+        &self,
+        cx: &Cx,
+        txn: u64,
+        lock: MetadataLock,
+        mark: u32,
+        timeout: Micros,
+    ) -> Result<bool> {
         let number = self.router.unique_number();
         let mut waited = 0;
         let is_held = loop {
-            let Asked::Blocked { by } = self.ask(cx, txn, self.own_request(txn, Some(lock))).await? else {
+            let request = self.own_request(txn, Some(lock), mark);
+            let Asked::Blocked { by } = self.ask(cx, txn, request, mark).await? else {
                 break true;
             };
             probe!(cx.hooks(), "shards: a follower waits for a lock of the metadata group");
@@ -156,12 +179,18 @@ impl Leases {
         })
     }
 
-    /// Puts all of a transaction's locks into its own lease, and returns that with its epoch.
+    /// Puts all of a transaction's locks into one lease of its own, and returns that with its epoch.
     pub async fn gather(&self, cx: &Cx, txn: u64) -> Result<(Owner, u64)> {
-        let request = self.own_request(txn, None);
+        let request = self.own_request(txn, None, 0);
         let lease = request.lease;
-        let Asked::Granted { epoch } = self.ask(cx, txn, request).await? else { return Err(leases_lost()) };
-        self.with_user(txn, |user| user.shared.clear()).map(|()| (lease, epoch))
+        let Asked::Granted { epoch } = self.ask(cx, txn, request, 0).await? else {
+            return Err(leases_lost());
+        };
+        self.with_user(txn, |user| {
+            user.shared.clear();
+            user.own.retain(|own| own.number == lease.number);
+            (lease, epoch)
+        })
     }
 
     /// The latest time at which a transaction may commit, which should be after `after`. Errors: 40001.
@@ -186,7 +215,25 @@ impl Leases {
     }
 
     pub fn release(&self, txn: u64) {
-        if self.state.with(|state| state.users.remove(&txn)).is_some_and(|user| user.own.is_some()) {
+        if self.state.with(|state| state.users.remove(&txn)).is_some_and(|user| !user.own.is_empty()) {
+            self.state.notify(|state| state.is_urgent = true);
+        }
+    }
+
+    /// Gives up the locks that a transaction has taken from a mark on.
+    pub fn release_from(&self, txn: u64, mark: u32) {
+        let leave = |user: &mut User| {
+            let own_count = user.own.len();
+            user.shared.retain(|lease| lease.mark < mark);
+            user.own.retain(|lease| lease.mark < mark);
+            user.locks.retain(|_, taken_at| *taken_at < mark);
+            if user.leases().next().is_none() {
+                // Nothing depends on the epoch now, and later leases may belong to another.
+                user.epoch = None;
+            }
+            user.own.len() < own_count
+        };
+        if self.state.with(|state| state.users.get_mut(&txn).is_some_and(leave)) {
             self.state.notify(|state| state.is_urgent = true);
         }
     }
@@ -281,22 +328,25 @@ impl Leases {
         self.state.notify(|_| {});
     }
 
-    fn own_request(&self, txn: u64, lock: Option<MetadataLock>) -> TakeLease {
+    fn own_request(&self, txn: u64, lock: Option<MetadataLock>, mark: u32) -> TakeLease {
         self.state.with(|state| {
             let user = state.users.entry(txn).or_default();
-            let lease = self.owner(*user.own.get_or_insert(self.router.unique_number()));
+            let is_reused = |last: &&UsedLease| last.mark >= mark || user.own.len() >= OWN_LEASE_COUNT_MAX;
+            let number = user.own.last().filter(is_reused).map(|last| last.number).unwrap_or_else(|| {
+                let number = self.router.unique_number();
+                user.own.push(UsedLease { number, mark });
+                number
+            });
             // As a holder of the table's lock, the lease passes those who wait for that.
-            let is_row = matches!(lock, Some(MetadataLock::Row { .. }));
-            TakeLease {
-                lease,
-                lock,
-                inherits: if is_row { Vec::new() } else { user.shared.clone() },
-                is_shared: false,
-            }
+            let inherits = match lock {
+                Some(MetadataLock::Row { .. }) => Vec::new(),
+                _ => user.leases().filter(|other| *other != number).collect(),
+            };
+            TakeLease { lease: self.owner(number), lock, inherits, is_shared: false }
         })
     }
 
-    async fn ask(&self, cx: &Cx, txn: u64, request: TakeLease) -> Result<Asked> {
+    async fn ask(&self, cx: &Cx, txn: u64, request: TakeLease, mark: u32) -> Result<Asked> {
         let lock = request.lock;
         self.state.notify(|state| state.may_hold = true);
         let granted = match self.router.ask_metadata(cx, request).await? {
@@ -305,7 +355,7 @@ impl Leases {
         };
         let epoch = granted.leases.ok_or_else(wrong_reply)?.epoch;
         self.router.metadata_member().ok_or_else(wrong_reply)?.follow_time(cx, granted.closed).await?;
-        self.with_user(txn, |user| user.add(lock, epoch))?.map(|()| Asked::Granted { epoch })
+        self.with_user(txn, |user| user.add(lock, mark, epoch))?.map(|()| Asked::Granted { epoch })
     }
 
     fn with_user<T>(&self, txn: u64, look: impl FnOnce(&mut User) -> T) -> Result<T> {

@@ -277,15 +277,20 @@ impl Coordinator {
         state.staging.as_mut().is_some_and(|staging| staging.undo_writes_from(mark))
     }
 
-    /// A lock that was staged lasts until the transaction ends.
+    /// Releases the row locks from a mark on, in the background.
     pub fn unlock_from(&self, mark: u32) {
+        self.unlock_buffered(mark);
+        self.unlock_staged_later(mark);
+    }
+
+    fn unlock_buffered(&self, mark: u32) {
         let released = lock(&self.state).buffer.take_locks_from(mark);
         self.release(released);
     }
 
     /// Rolls back what was not committed.
     fn end(&self) {
-        self.unlock_from(0);
+        self.unlock_buffered(0);
         let state = self.take_state();
         if !state.has_ended {
             state.staging.inspect(|staging| self.discard_staged_later(staging));

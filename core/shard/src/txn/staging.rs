@@ -4,7 +4,9 @@
 use super::{Coordinator, State, send};
 use crate::host::METADATA;
 use crate::key::{Decision, Key, Primary, Rollback, TxnId};
-use crate::message::{OwnWrites, PrepareStaged, Request, Resolve, ShardRequest, Stage, StagedShare};
+use crate::message::{
+    OwnWrites, PrepareStaged, Request, Resolve, ShardRequest, Stage, StagedShare, UnlockStaged,
+};
 use crate::router::Router;
 use crate::wait::join_all;
 use orrery_base::task::lock;
@@ -25,13 +27,27 @@ pub(super) struct Staging {
     item_count: u64,
     shards: BTreeMap<u64, StagedShare>,
     rollbacks: Vec<Rollback>,
-    /// No staged write that counts has a later mark.
+    /// No staged write that counts has an earlier mark.
+    first_write_mark: Option<u32>,
+    /// None has a later mark than this.
     last_write_mark: Option<u32>,
+    /// No staged lock that counts has a later mark.
+    last_lock_mark: Option<u32>,
     /// A flush has begun and not succeeded, so the shards may lack writes.
     is_incomplete: bool,
 }
 
-stored!(Staging { first_key, flush_count, item_count, shards, rollbacks, last_write_mark, is_incomplete });
+stored!(Staging {
+    first_key,
+    flush_count,
+    item_count,
+    shards,
+    rollbacks,
+    first_write_mark,
+    last_write_mark,
+    last_lock_mark,
+    is_incomplete
+});
 
 impl Staging {
     /// Returns whether a staged write may have been undone.
@@ -39,7 +55,8 @@ impl Staging {
         if self.last_write_mark < Some(mark) {
             return false;
         }
-        self.last_write_mark = mark.checked_sub(1);
+        self.first_write_mark = self.first_write_mark.filter(|first| *first < mark);
+        self.last_write_mark = self.first_write_mark.map(|_| mark - 1);
         self.rollbacks.retain(|rollback| rollback.from_mark < mark);
         self.rollbacks.push(Rollback { from_mark: mark, through_flush: self.flush_count });
         true
@@ -141,11 +158,15 @@ impl Coordinator {
                 item_count: 0,
                 shards: BTreeMap::new(),
                 rollbacks: Vec::new(),
+                first_write_mark: None,
                 last_write_mark: None,
+                last_lock_mark: None,
                 is_incomplete: false,
             });
             staging.check_complete()?;
+            staging.first_write_mark = staging.first_write_mark.or(buffer.first_write_mark());
             staging.last_write_mark = staging.last_write_mark.max(buffer.last_write_mark());
+            staging.last_lock_mark = staging.last_lock_mark.max(buffer.last_lock_mark());
             let items = buffer.take_for_staging(staging.item_count, kept_bytes_max);
             staging.item_count += items.len() as u64;
             staging.flush_count += 1;
@@ -165,6 +186,26 @@ impl Coordinator {
             staging.is_incomplete = false;
         }
         Ok(())
+    }
+
+    /// Has the shards release the staged locks from a mark on. Where that fails, they last until the transaction ends.
+    pub(super) fn unlock_staged_later(&self, mark: u32) {
+        let staging = {
+            let mut state = lock(&self.state);
+            let Some(staging) = state.staging.as_mut().filter(|staging| staging.last_lock_mark >= Some(mark))
+            else {
+                return;
+            };
+            staging.last_lock_mark = mark.checked_sub(1);
+            staging.clone()
+        };
+        let rollback = Rollback { from_mark: mark, through_flush: staging.flush_count };
+        let request = UnlockStaged { txn: self.id, rollback };
+        let router = self.router.clone();
+        self.router.spawn(METADATA, |cx| async move {
+            let outcome = staging.ask_shards(&router, &cx, request).await;
+            router.record_job(&cx, "release of a large transaction's locks", outcome);
+        });
     }
 
     pub(super) fn discard_staged_later(&self, staging: &Staging) {

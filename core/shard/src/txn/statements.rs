@@ -315,12 +315,18 @@ impl ShardedTxn for SqlTxn {
         self.txn.all.leases.has(self.txn.number, lock)
     }
 
-    fn share_lease<'a>(&'a self, cx: &'a Cx, lock: MetadataLock) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(self.txn.all.leases.share(cx, self.txn.number, lock))
+    fn share_lease<'a>(&'a self, cx: &'a Cx, lock: MetadataLock, mark: u32) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(self.txn.all.leases.share(cx, self.txn.number, lock, mark))
     }
 
-    fn lease<'a>(&'a self, cx: &'a Cx, lock: MetadataLock, timeout: u64) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(self.txn.all.leases.lock(cx, self.txn.number, lock, timeout))
+    fn lease<'a>(
+        &'a self,
+        cx: &'a Cx,
+        lock: MetadataLock,
+        mark: u32,
+        timeout: u64,
+    ) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(self.txn.all.leases.lock(cx, self.txn.number, lock, mark, timeout))
     }
 
     fn move_to_leader<'a>(&'a self, cx: &'a Cx, mark: u32) -> BoxFuture<'a, Result<MovedTxn>> {
@@ -364,6 +370,7 @@ impl ShardedTxn for SqlTxn {
 
     fn unlock_from(&self, mark: u32) {
         self.txn.unlock_from(mark);
+        self.txn.all.leases.release_from(self.txn.number, mark);
     }
 
     fn takes_part(&self, has_metadata_writes: bool) -> bool {

@@ -185,14 +185,15 @@ impl Txn {
     /// Takes a table lock in a lease that the node's transactions share. `false` if it would have to wait, or if the leader is about to change.
     pub async fn lease_table(&self, cx: &Cx, table: TreeId, mode: TableLock) -> Result<bool> {
         match MetadataLock::of(LockId::Table(table), table_mode(mode), self.options.isolation) {
-            Some(lock) => self.sharded_part()?.share_lease(cx, lock).await,
+            Some(lock) => self.sharded_part()?.share_lease(cx, lock, self.mark.load(Ordering::Relaxed)).await,
             None => Ok(true),
         }
     }
 
     /// Takes [`MetadataLock::Snapshot`] in the same way. The transaction must take its snapshot afterwards.
     pub async fn lease_snapshot(&self, cx: &Cx) -> Result<bool> {
-        self.sharded_part()?.share_lease(cx, MetadataLock::Snapshot {}).await
+        // The snapshot outlasts every rollback to a savepoint.
+        self.sharded_part()?.share_lease(cx, MetadataLock::Snapshot {}, 0).await
     }
 
     /// Ends it here, for [`Store::resume_moved`]. Errors: 40001, 57P03.
@@ -210,7 +211,8 @@ impl Txn {
     pub(crate) async fn lease(&self, cx: &Cx, id: LockId, mode: u8, wait: Wait) -> Result<bool> {
         let lock = MetadataLock::of(id, mode, self.options.isolation).ok_or_else(needs_leader)?;
         let timeout = if wait == Wait::Block { self.lock_timeout().unwrap_or(u64::MAX) } else { 0 };
-        lock_outcome(self.sharded_part()?.lease(cx, lock, timeout).await?, wait)
+        let mark = self.mark.load(Ordering::Relaxed);
+        lock_outcome(self.sharded_part()?.lease(cx, lock, mark, timeout).await?, wait)
     }
 }
 

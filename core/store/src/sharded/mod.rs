@@ -265,11 +265,17 @@ pub trait ShardedTxn: Send + Sync {
     fn publish_seen<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>>;
     fn has_leased(&self, lock: MetadataLock) -> bool;
 
-    /// See [`Txn::lease_table`].
-    fn share_lease<'a>(&'a self, cx: &'a Cx, lock: MetadataLock) -> BoxFuture<'a, Result<bool>>;
+    /// See [`Txn::lease_table`]. The lock lasts until a rollback to `mark` or an earlier one.
+    fn share_lease<'a>(&'a self, cx: &'a Cx, lock: MetadataLock, mark: u32) -> BoxFuture<'a, Result<bool>>;
 
     /// Takes a lock in a lease of its own. `false` after the timeout. Errors: 40P01, 40001.
-    fn lease<'a>(&'a self, cx: &'a Cx, lock: MetadataLock, timeout: Micros) -> BoxFuture<'a, Result<bool>>;
+    fn lease<'a>(
+        &'a self,
+        cx: &'a Cx,
+        lock: MetadataLock,
+        mark: u32,
+        timeout: Micros,
+    ) -> BoxFuture<'a, Result<bool>>;
 
     /// `mark` is that of the transaction's next write.
     fn move_to_leader<'a>(&'a self, cx: &'a Cx, mark: u32) -> BoxFuture<'a, Result<MovedTxn>>;
@@ -334,7 +340,12 @@ impl Store {
 
     /// Whether the database has sharded tables, and no member of its cluster runs release 0.1.0.
     pub fn has_upgraded_shards(&self) -> bool {
-        self.has_sharded_trees() && self.shards().is_ok_and(|shards| shards.members_are_upgraded())
+        self.has_sharded_trees() && self.members_are_upgraded()
+    }
+
+    /// Whether the database belongs to a cluster of which no member runs release 0.1.0.
+    pub fn members_are_upgraded(&self) -> bool {
+        self.shards().is_ok_and(|shards| shards.members_are_upgraded())
     }
 
     /// About how many rows all of those have.

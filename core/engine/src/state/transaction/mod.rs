@@ -133,10 +133,10 @@ impl TransactionBlock {
         Ok(txn)
     }
 
-    /// Goes on in another transaction. The one that the block has must have nothing to roll back.
-    pub(crate) fn replace_txn(&mut self, txn: Arc<Txn>) {
+    /// Goes on in another transaction. The one that the block has must have nothing to roll back. `beginning` is a
+    /// savepoint from before the new one's first lock.
+    pub(crate) fn replace_txn(&mut self, txn: Arc<Txn>, beginning: Savepoint) {
         assert!(self.txn.as_ref().is_none_or(|old| !old.has_written()), "its writes would be lost");
-        let beginning = txn.savepoint();
         self.savepoints.iter_mut().for_each(|savepoint| savepoint.at = Some(beginning));
         self.txn = Some(txn);
     }

@@ -30,12 +30,14 @@ pub(super) struct StagedTxn {
     pub trees: BTreeMap<u32, u32>,
     /// See [`crate::message::StagedPrepare::item_count`].
     item_count: u64,
-    /// This is empty until the prepare.
+    /// The rollbacks of writes. This is empty until the prepare.
     rollbacks: Vec<Rollback>,
+    /// The rollbacks of locks that the shard has heard of.
+    unlocks: Vec<Rollback>,
     pub phase: Phase,
 }
 
-stored!(StagedTxn { txn, trees, item_count, rollbacks, phase });
+stored!(StagedTxn { txn, trees, item_count, rollbacks, unlocks, phase });
 
 #[derive(Clone)]
 pub(super) enum Phase {
@@ -69,13 +71,20 @@ pub(super) struct StagedRow {
     ordinal: u64,
     /// The last flush that had the key.
     flush: u32,
-    /// The strongest lock. It lasts until the transaction ends.
-    lock: Option<RowLock>,
+    locks: Vec<StagedLock>,
     /// The oldest write comes first.
     writes: Vec<StagedWrite>,
 }
 
-stored!(StagedRow { route, ordinal, flush, lock, writes });
+stored!(StagedRow { route, ordinal, flush, locks, writes });
+
+struct StagedLock {
+    flush: u32,
+    mark: u32,
+    mode: RowLock,
+}
+
+stored!(StagedLock { flush, mark, mode });
 
 struct StagedWrite {
     flush: u32,
@@ -89,9 +98,7 @@ impl StagedRow {
     /// The last write, below a mark if there is one, that no rollback has undone. `Some(None)` deletes the row.
     fn into_write(self, rollbacks: &[Rollback], mark_limit: Option<u32>) -> Option<Option<Bytes>> {
         let counts = |write: &StagedWrite| {
-            let undoes = |rollback: &Rollback| {
-                write.mark >= rollback.from_mark && write.flush <= rollback.through_flush
-            };
+            let undoes = |rollback: &Rollback| rollback.undoes(write.mark, write.flush);
             mark_limit.is_none_or(|limit| write.mark < limit) && !rollbacks.iter().any(undoes)
         };
         self.writes.into_iter().rfind(counts).map(|write| write.value)
@@ -100,7 +107,14 @@ impl StagedRow {
 
 impl StagedTxn {
     fn new(txn: TxnId) -> StagedTxn {
-        StagedTxn { txn, trees: BTreeMap::new(), item_count: 0, rollbacks: Vec::new(), phase: Phase::Open {} }
+        StagedTxn {
+            txn,
+            trees: BTreeMap::new(),
+            item_count: 0,
+            rollbacks: Vec::new(),
+            unlocks: Vec::new(),
+            phase: Phase::Open {},
+        }
     }
 
     fn key(&self) -> Vec<u8> {
@@ -109,6 +123,13 @@ impl StagedTxn {
 
     fn tree_for(&self, user_tree: u32) -> Option<TreeId> {
         self.trees.get(&user_tree).copied().map(TreeId)
+    }
+
+    /// The strongest lock on a row that the transaction has not rolled back.
+    fn lock_of(&self, row: &StagedRow) -> Option<RowLock> {
+        let counts =
+            |lock: &&StagedLock| !self.unlocks.iter().any(|unlock| unlock.undoes(lock.mark, lock.flush));
+        row.locks.iter().filter(counts).map(|lock| lock.mode).max()
     }
 
     /// What a prepared transaction writes to a row if it commits.

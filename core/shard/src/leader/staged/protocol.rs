@@ -1,12 +1,12 @@
 //! The steps of a transaction with staged writes: stage, prepare, and apply or discard.
 
-use super::{AppliedRow, Phase, StagedRow, StagedTxn, StagedWrite, staged_writes_lost};
-use crate::key::{Decision, Item, Key, Keyed, StagedItem, TxnId};
+use super::{AppliedRow, Phase, StagedLock, StagedRow, StagedTxn, StagedWrite, staged_writes_lost};
+use crate::key::{Decision, Item, Key, Keyed, Rollback, StagedItem, TxnId};
 use crate::leader::commit::{WRITER_WAIT_TICKS_MAX, concurrent_commit};
 use crate::leader::rows::{self, DESCRIPTOR};
 use crate::leader::write::{Batch, Permit};
 use crate::leader::{Leader, State};
-use crate::message::{PrepareStaged, ShardResult, Stage, StagedPrepare, Stop, decoded};
+use crate::message::{PrepareStaged, ShardResult, Stage, StagedPrepare, Stop, UnlockStaged, decoded};
 use orrery_base::codec::Stored;
 use orrery_base::kv::{KeyRange, Transaction};
 use orrery_base::sharding::Span;
@@ -53,7 +53,7 @@ impl Leader {
         self.state.with(|state| {
             new_items
                 .iter()
-                .try_for_each(|item| self.check_locks_are_held(state, txn, &item.key, &item.grants))
+                .try_for_each(|item| self.check_locks_are_held(state, txn, &item.key, &item.grants()))
         })?;
         record.item_count += new_items.len() as u64;
         batch.txn.put(DESCRIPTOR, &record.key(), &record.to_bytes())?;
@@ -61,7 +61,7 @@ impl Leader {
             state.staged.insert(record);
             for item in &new_items {
                 state.meter.record(item.key.route, &item.key.bytes);
-                state.locks.forget_staged(txn, &item.key, &item.grants);
+                state.locks.forget_staged(txn, &item.key, &item.grants());
             }
         };
         permit.commit(cx, batch, adopt).await.map(|()| span)
@@ -104,13 +104,42 @@ impl Leader {
         })?;
         for (holder, tree) in trees {
             let row: Option<StagedRow> = rows::read(cx, &txn, tree, &key.bytes).await?;
-            let Some(mode) = row.and_then(|row| row.lock) else { continue };
+            let Some(row) = row else { continue };
             self.state.with(|state| {
-                if state.staged.get(holder).is_some_and(|record| record.tree_for(key.tree) == Some(tree)) {
+                let record =
+                    state.staged.get(holder).filter(|record| record.tree_for(key.tree) == Some(tree));
+                if let Some(mode) = record.and_then(|record| record.lock_of(&row)) {
                     probe!(cx.hooks(), "shards: a request finds a staged lock");
                     state.locks.restore_staged(holder, key, mode);
                 }
             });
+        }
+        Ok(())
+    }
+
+    pub(in crate::leader) async fn unlock_staged(
+        &self,
+        cx: &Cx,
+        UnlockStaged { txn, rollback }: UnlockStaged,
+    ) -> ShardResult<()> {
+        // The permit keeps the transaction's flushes and its prepare away.
+        let mut permit = self.permit(Some(txn)).await?;
+        let record = self.state.with(|state| state.staged.get(txn).cloned());
+        let Some(mut record) = record.filter(|record| record.least_commit_time().is_none()) else {
+            return Ok(());
+        };
+        probe!(cx.hooks(), "shards: staged locks are rolled back");
+        let is_implied = |earlier: &Rollback| rollback.undoes(earlier.from_mark, earlier.through_flush);
+        record.unlocks.retain(|earlier| !is_implied(earlier));
+        record.unlocks.push(rollback);
+        commit_record(cx, &mut permit, None, record.clone()).await?;
+        // The locks that others have asked for are in the lock table too.
+        let snapshot = self.begin()?;
+        for key in self.state.with(|state| state.locks.restored_keys(txn)) {
+            let Some(tree) = record.tree_for(key.tree) else { continue };
+            let row: Option<StagedRow> = rows::read(cx, &snapshot, tree, &key.bytes).await?;
+            let mode = row.and_then(|row| record.lock_of(&row));
+            self.state.notify(|state| state.locks.reduce_staged(txn, &key, mode));
         }
         Ok(())
     }
@@ -283,10 +312,19 @@ impl Leader {
 
 /// Adds an item to what earlier flushes have staged of its key.
 fn merged(earlier: Option<StagedRow>, item: &StagedItem, flush: u32) -> StagedRow {
-    let empty =
-        StagedRow { route: item.key.route, ordinal: item.ordinal, flush, lock: None, writes: Vec::new() };
+    let empty = StagedRow {
+        route: item.key.route,
+        ordinal: item.ordinal,
+        flush,
+        locks: Vec::new(),
+        writes: Vec::new(),
+    };
     let mut row = StagedRow { flush, ..earlier.unwrap_or(empty) };
-    row.lock = row.lock.max(item.grants.iter().map(|grant| grant.mode).max());
+    row.locks.extend(item.locks.iter().map(|lock| StagedLock {
+        flush,
+        mark: lock.mark,
+        mode: lock.grant.mode,
+    }));
     row.writes.extend(item.writes.iter().map(|write| StagedWrite {
         flush,
         mark: write.mark,
