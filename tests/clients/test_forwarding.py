@@ -2,7 +2,9 @@
 
 import asyncio
 import json
+import os
 import signal
+import socket
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -54,6 +56,42 @@ def test_a_transaction_moves_at_its_first_write_and_reads_come_back(client):
         client.execute(f"BEGIN ISOLATION LEVEL {modes}")
         assert one(client, HERE) == stays
         client.execute("COMMIT")
+
+
+@pytest.mark.parametrize("end", ["ROLLBACK", "COMMIT"])
+def test_a_text_may_end_a_failed_block_and_write(client, end):
+    client.execute("BEGIN")
+    with pytest.raises(errors.DivisionByZero):
+        client.execute("SELECT 1 / 0")
+    with pytest.raises(errors.InFailedSqlTransaction):
+        client.execute("INSERT INTO t DEFAULT VALUES; INSERT INTO t DEFAULT VALUES")
+    assert client.execute(f"{end}; INSERT INTO t DEFAULT VALUES").statusmessage == "ROLLBACK"
+    assert one(client, "SELECT count(*) FROM t") == 1
+
+
+def exchange(connection, *messages):
+    """Sends messages past the driver, and returns the types of the answers up to ReadyForQuery."""
+    with socket.socket(fileno=os.dup(connection.fileno())) as raw, raw.makefile("rb") as answers:
+        raw.settimeout(30)
+        raw.sendall(b"".join(tag + (len(body) + 4).to_bytes(4) + body for tag, body in messages))
+        tags = b""
+        while not tags.endswith(b"Z"):
+            tags += answers.read(1)
+            answers.read(int.from_bytes(answers.read(4)) - 4)
+        return tags
+
+
+def test_a_bound_portal_moves_with_its_transaction(client):
+    parse_query, bind = (b"P", b"q\0SELECT 7\0\0\0"), (b"B", b"\0q\0" + bytes(6))
+    parse_write, execute = (b"P", b"w\0INSERT INTO t DEFAULT VALUES\0\0\0"), (b"E", bytes(5))
+    assert exchange(client, parse_query, bind, parse_write, execute, (b"S", b"")) == b"121DCZ"
+
+
+def test_a_text_is_complete_only_after_its_commit(client):
+    client.execute("ALTER TABLE t ADD UNIQUE (v) DEFERRABLE INITIALLY DEFERRED")
+    insert = b"INSERT INTO t (v) VALUES ('same');"
+    assert exchange(client, (b"Q", insert * 2 + b"\0")) == b"CEZ"
+    assert exchange(client, (b"Q", b"SELECT 1;" + insert + b"\0")) == b"TDCCZ"
 
 
 def test_a_follower_explains_writes(client):

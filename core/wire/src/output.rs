@@ -66,11 +66,19 @@ pub(crate) struct Output {
     /// While a portal runs: what its composite types are made of.
     pub(crate) catalog: Option<Arc<Catalog>>,
     scratch: String,
+    /// Where the last CommandComplete was put.
+    completion: std::ops::Range<usize>,
 }
 
 impl Default for Output {
     fn default() -> Self {
-        Output { bytes: Vec::new(), charset: Charset::Utf8, catalog: None, scratch: String::new() }
+        Output {
+            bytes: Vec::new(),
+            charset: Charset::Utf8,
+            catalog: None,
+            scratch: String::new(),
+            completion: 0..0,
+        }
     }
 }
 
@@ -117,7 +125,15 @@ impl Output {
     pub(crate) fn command_complete(&mut self, tag: impl Display) {
         self.scratch.clear();
         write!(self.scratch, "{tag}\0").expect("writing to a string cannot fail");
+        let start = self.bytes.len();
         self.message(b'C', |out| out.bytes.extend(out.scratch.as_bytes()));
+        self.completion = start..self.bytes.len();
+    }
+
+    /// Removes and returns the CommandComplete that was added last, unless it has been sent.
+    pub(crate) fn take_completion(&mut self) -> Vec<u8> {
+        let completion = std::mem::take(&mut self.completion);
+        if completion.end == self.bytes.len() { self.bytes.split_off(completion.start) } else { Vec::new() }
     }
 
     pub(crate) fn parameter_description(&mut self, oids: &[u32]) {

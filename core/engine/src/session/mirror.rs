@@ -129,6 +129,13 @@ impl SessionChanges {
 }
 
 impl BlockImage {
+    fn new(block: &TransactionBlock, settings: Vec<SettingsImage>) -> Option<BlockImage> {
+        let TransactionBlock { read_only, deferrable, is_implicit, start, .. } = *block;
+        let level = LEVELS.iter().position(|level| *level == block.level)?;
+        let details = BlockDetails::default();
+        Some(BlockImage { level, read_only, deferrable, is_implicit, start, settings, details })
+    }
+
     pub(super) fn without_settings(self) -> BlockImage {
         BlockImage { settings: Vec::new(), ..self }
     }
@@ -186,13 +193,19 @@ impl Session {
 
     /// Like [`Session::can_move`], for a caller that moves the block with [`Session::take_whole_block`].
     pub fn can_move_whole(&self) -> bool {
-        let has_details = |state: &mut SessionState| {
-            state.explicit.as_ref().is_some_and(|block| {
-                block.can_move_with_details() && (!block.read_only || block.leased_txn().is_some())
-            })
+        let store = &self.handle.db.store;
+        let moves_with_details = |block: &TransactionBlock| match block.can_only_end() {
+            // The text that ends it may go on with statements that need the leader.
+            true => store.members_are_upgraded(),
+            false => {
+                store.has_upgraded_shards()
+                    && block.can_move_with_details()
+                    && (!block.read_only || block.leased_txn().is_some())
+            }
         };
         self.can_move()
-            || self.handle.db.store.has_upgraded_shards() && self.handle.slot.with(has_details) == Some(true)
+            || self.handle.slot.with(|state| state.explicit.as_ref().is_some_and(moves_with_details))
+                == Some(true)
     }
 
     /// Shows in `pg_stat_activity` which statement the leader runs for the session, if any, and in what block.
@@ -236,7 +249,7 @@ impl Session {
     pub fn take_whole_block(&self) -> Option<BlockImage> {
         let details =
             self.handle.slot.with(|state| state.explicit.as_ref().map(TransactionBlock::details)).flatten();
-        let details = details.filter(|_| self.handle.db.store.has_upgraded_shards()).unwrap_or_default();
+        let details = details.filter(|_| self.handle.db.store.members_are_upgraded()).unwrap_or_default();
         self.take_block().map(|image| BlockImage { details, ..image })
     }
 
@@ -250,36 +263,14 @@ impl Session {
             settings.extend(block.settings_after(true).map(|it| it.image()));
             settings.push(std::mem::replace(&mut state.settings, before).image());
         }
-        let TransactionBlock { read_only, deferrable, is_implicit, start, .. } = block;
-        let level = LEVELS.iter().position(|it| *it == block.level)?;
-        Some(BlockImage {
-            level,
-            read_only,
-            deferrable,
-            is_implicit,
-            start,
-            settings,
-            details: BlockDetails::default(),
-        })
+        BlockImage::new(&block, settings)
     }
 
     /// An empty block that can stand for the open one on the other side. It shows the settings that are in force here.
     pub fn stand_in_block(&self, known: &Mirrored) -> Option<BlockImage> {
         let state = self.handle.slot.borrow()?;
-        let block = state.explicit.as_ref()?;
-        let TransactionBlock { read_only, deferrable, is_implicit, start, .. } = *block;
-        let level = LEVELS.iter().position(|level| *level == block.level)?;
         let has_changed = !Arc::ptr_eq(&known.settings, &state.settings);
-        let settings = Vec::from_iter(has_changed.then(|| state.settings.image()));
-        Some(BlockImage {
-            level,
-            read_only,
-            deferrable,
-            is_implicit,
-            start,
-            settings,
-            details: BlockDetails::default(),
-        })
+        BlockImage::new(state.explicit.as_ref()?, Vec::from_iter(has_changed.then(|| state.settings.image())))
     }
 
     /// The inverse of [`Session::take_block`].

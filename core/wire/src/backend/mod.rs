@@ -114,6 +114,8 @@ pub struct Backend<T, H> {
     phase: Phase,
     /// Named ones are the session's, which shares them with PREPARE.
     unnamed_statement: Option<Arc<Described>>,
+    /// The CommandComplete of a Query's last statement, while its implicit block has not committed.
+    held_completion: Vec<u8>,
     portals: BTreeMap<String, Portal>,
     /// The session's, as its last statement left them.
     settings: Arc<Settings>,
@@ -140,6 +142,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             channel,
             phase,
             unnamed_statement: None,
+            held_completion: Vec::new(),
             portals,
             settings,
             reported: None,
@@ -248,7 +251,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             self.refresh_settings();
         }
         self.phase = Phase::Working;
-        self.forget_replaced_tentative(&request);
+        self.forget_replaced_portal(&request);
         if self.needs_routing()
             && let routed @ (Routed::Elsewhere | Routed::Closed) = Box::pin(self.route(&request, raw)).await?
         {
@@ -329,8 +332,10 @@ impl<T: Transport, H: Host> Backend<T, H> {
             self.portals.clear();
             self.served.session.mailbox().end().map_or(Ok(()), Err)?;
             let commit = self.served.session.commit()?;
-            if let Err(error) = self.served.host.run(commit).await {
-                self.fail(&error)?;
+            let completion = std::mem::take(&mut self.held_completion);
+            match self.served.host.run(commit).await {
+                Ok(_) => self.channel.output.bytes.extend(completion),
+                Err(error) => self.fail(&error)?,
             }
             self.refresh_settings();
             block = self.served.session.transaction_status();

@@ -47,6 +47,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         }
         for (ForText { prepared, params, places }, offset) in statements {
             if count > 1 {
+                self.flush_if_full().await?;
                 self.check_not_ended()?;
             }
             let begun = self.served.host.now();
@@ -66,7 +67,10 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 outcome.as_ref().err().map(Ends::error),
             );
             outcome.map_err(|ends| ends.map(|error| places.restore(error).shifted(offset)))?;
-            self.flush_if_full().await?;
+        }
+        // The last statement of a Query is complete only when its implicit block has committed.
+        if count > 0 && self.served.session.is_in_implicit_block() {
+            self.held_completion = self.channel.output.take_completion();
         }
         Ok(())
     }

@@ -48,8 +48,12 @@ impl TransactionBlock {
     pub(crate) fn can_move_with_details(&self) -> bool {
         let is_leased = self.txn.as_ref().is_some_and(|txn| txn.uses_leases());
         let has_snapshot = self.txn.is_some() && self.level.isolation() != Isolation::ReadCommitted;
-        // A block that has failed without a savepoint has no transaction left.
-        (is_leased || !has_snapshot) && (!self.failed || self.has_savepoints())
+        is_leased || !has_snapshot
+    }
+
+    /// Whether the block has failed without a savepoint. It has no transaction left then.
+    pub(crate) fn can_only_end(&self) -> bool {
+        self.failed && !self.has_savepoints()
     }
 
     /// Must be called before the block's transaction moves, which ends it here.

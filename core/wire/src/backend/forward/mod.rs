@@ -24,7 +24,7 @@ use orrery_engine::{Host, Need, Prepared, RunKind};
 use relay::FirstMessage;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use tentative::Tentative;
+use tentative::BoundPortal;
 
 pub(super) use counterpart::{Counterpart, bytes_max};
 
@@ -72,7 +72,9 @@ pub(super) struct Forwarding {
     is_aborted: bool,
     /// The session may have written since the node last caught up for it. It must see that, whatever staleness it accepts.
     has_forwarded: bool,
-    tentative: Option<Tentative>,
+    /// The statement that the next Query or Execute message runs tentatively.
+    tentative: Option<Arc<Prepared>>,
+    bound: Option<BoundPortal>,
 }
 
 /// What became of a message.
@@ -102,6 +104,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             is_aborted: false,
             has_forwarded: false,
             tentative: None,
+            bound: None,
         };
         Backend { forwarding: Some(Box::new(forwarding)), ..self }
     }
@@ -159,7 +162,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
             if can_move && (need == Need::Leader || need == Need::PrefersLeader && !stays) {
                 if let Some(link) = self.link().await? {
                     check_cancel()?;
-                    return self.move_and_relay(link, FirstMessage { tag, body, answered_bind: None }).await;
+                    let bound = self.take_bound_portal();
+                    let answered_bind = bound.as_ref().map(|bound| &bound.bind[..]);
+                    return self.move_and_relay(link, FirstMessage { tag, body, answered_bind }).await;
                 } else if writes_here {
                     return Err(leader_changed().into());
                 }
@@ -185,11 +190,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
                     self.forwarding().end_round();
                 }
                 check_cancel()?;
-                if let (RunKind::Tentative, [prepared], b'Q' | b'B') = (kind, &statements[..], tag)
-                    && prepared.may_need_restart()
-                {
-                    let bind = (tag == b'B').then(|| body.to_vec());
-                    self.forwarding().tentative = Some(Tentative { prepared: prepared.clone(), bind });
+                if let [prepared] = &statements[..] {
+                    self.remember_for_restart(prepared, kind, raw);
                 }
                 return Ok(Routed::Here);
             }
@@ -200,6 +202,17 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 false => self.forwarding().router.catch_up(staleness_ms).await?,
             }
             self.forwarding().has_forwarded &= stays;
+        }
+    }
+
+    /// Keeps what the leader would need to take over a statement that stays here for now.
+    fn remember_for_restart(&mut self, prepared: &Arc<Prepared>, kind: RunKind, (tag, body): (u8, &[u8])) {
+        let forwarding = self.forwarding();
+        if kind == RunKind::Tentative && matches!(tag, b'Q' | b'B') && prepared.may_need_restart() {
+            forwarding.tentative = Some(prepared.clone());
+        }
+        if tag == b'B' && kind != RunKind::Portal {
+            forwarding.bound = Some(BoundPortal { prepared: prepared.clone(), bind: body.to_vec() });
         }
     }
 
@@ -219,7 +232,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
         let session = &self.served.session;
         let is_possible =
             session.has_sharded_tables() && session.is_on_follower() && !session.has_leader_state();
-        if !is_possible || kind == RunKind::Portal {
+        let has_failed = session.transaction_status() == Some(true);
+        if !is_possible || has_failed || kind == RunKind::Portal {
             return Ok(false);
         }
         self.served
