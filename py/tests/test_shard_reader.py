@@ -6,7 +6,7 @@ import decimal
 import pyarrow as pa
 import pytest
 from nodes import HOST, NODES, cluster_in, free_ports
-from orrerydb._shard_reader import Part, Server, comparison, relation_of
+from orrerydb._shard_reader import Part, Server, _descriptor, comparison, relation_of
 from pyarrow import flight
 
 SCHEMA = """
@@ -18,6 +18,7 @@ INSERT INTO hashed SELECT n, 'o''\\' || n % 7, n / 4.0, date '2027-01-01' + n, t
 CREATE TABLE ranged AS SELECT id FROM hashed; ALTER TABLE ranged ADD PRIMARY KEY (id); CREATE TABLE plain AS TABLE ranged;
 ALTER TABLE hashed SHARD BY HASH (id); ALTER TABLE hashed SPLIT INTO 3;
 ALTER TABLE ranged SHARD BY RANGE (id); ALTER TABLE ranged SPLIT AT VALUES (100);
+CREATE TYPE level AS ENUM ('low'); CREATE SEQUENCE numbers; GRANT USAGE ON numbers TO reader;
 GRANT SELECT ON hashed, ranged, plain TO reader;
 CREATE FUNCTION total() RETURNS bigint STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT count(*) FROM ranged); END'"""
 
@@ -111,6 +112,29 @@ def test_a_ticket_has_the_privileges_of_its_reader(cluster, server):
 def test_comparisons(server, name, operator, constants, expected):
     condition = comparison(server.schema_of("TABLE hashed").field(name), operator, constants)
     assert expected == (condition and all_values(server, f"SELECT id FROM hashed WHERE {condition}"))
+
+
+def test_texts_of_other_types_are_compared_as_they_are_sent(server):
+    query = "SELECT 'low'::level AS level, 'plain'::regclass AS relation, 'a'::char(3) AS padded"
+    for name, sent in [("level", "low"), ("relation", "plain"), ("padded", "a  ")]:
+        condition = comparison(server.schema_of(query).field(name), "IN", [sent, "other"])
+        assert all_values(server, f"SELECT {name} FROM ({query}) AS row WHERE {condition}") == [sent]
+
+
+def test_a_query_runs_once_and_its_parts_have_one_time(server):
+    assert all_values(server, "SELECT nextval('numbers')") == [1]
+    assert len(set(all_values(server, "SELECT now() FROM hashed"))) == 1
+
+
+@pytest.mark.parametrize(
+    ("change", "part_count"), [("RESET ALL", 3), ("SET timezone = 'Asia/Tokyo'", 0), ("CREATE TEMP TABLE hashed (id int)", 0)]
+)
+def test_a_session_that_may_mean_other_rows_gets_no_parts(server, change, part_count):
+    with flight.connect(server.url) as client:
+        login = client.authenticate_basic_token("reader", "secret")
+        client.get_flight_info(_descriptor(change), flight.FlightCallOptions(headers=[login]))
+        dividing = flight.FlightCallOptions(headers=[login, (b"endpoints", b"shards-only")])
+        assert len(client.get_flight_info(_descriptor("SELECT id FROM hashed"), dividing).endpoints) == part_count
 
 
 def test_options_are_checked():

@@ -12,8 +12,6 @@ import pyarrow as pa
 from pyarrow import flight
 
 QUERY_TYPE = b"type.googleapis.com/arrow.flight.protocol.sql.CommandStatementQuery"
-# A ticket that begins so can be redeemed on any node, and more than once.
-SHARD_TICKET_PREFIX = b"\xffshard"
 OPTIONS = {"url", "database", "user", "password", "token", "tls_root_certs", "schema", "table", "query"}
 
 
@@ -58,10 +56,8 @@ class Server:
     def divide(self, query: str) -> list[Part]:
         """All parts are of one snapshot."""
         with self._connect(self.url) as client:
-            endpoints = client.get_flight_info(_descriptor(query), self._call(endpoints="shards")).endpoints
-        if not all(endpoint.ticket.ticket.startswith(SHARD_TICKET_PREFIX) for endpoint in endpoints):
-            return [Part(query)]
-        return [Part(query, endpoint.ticket.ticket, self._location_of(endpoint)) for endpoint in endpoints]
+            endpoints = client.get_flight_info(_descriptor(query), self._call(endpoints="shards-only")).endpoints
+        return [Part(query, endpoint.ticket.ticket, self._location_of(endpoint)) for endpoint in endpoints] or [Part(query)]
 
     def read(self, part: Part) -> Iterator[pa.RecordBatch]:
         client = self._connect(part.url or self.url)
@@ -121,12 +117,22 @@ def is_plain_text(column: pa.Field) -> bool:
 
 
 def comparison(column: pa.Field, operator: str, values: Sequence[object]) -> str | None:
-    """SQL that compares a column with constants as Arrow's types would, or None if there is none."""
+    """SQL that compares a column with constants as Arrow's types would, or None if there is none.
+
+    Texts are only compared for equality, and the SQL may keep more rows than that.
+    """
+    subject = quoted(column.name)
+    if is_plain_text(column):
+        if operator not in ("=", "IN"):
+            return None
+        # The column may be an enum, which refuses other texts. The cast takes the padding off a `char(n)`.
+        subject, operator = f"{subject}::text", "IN"
+        values = [*values, *(value.rstrip(" ") for value in values if isinstance(value, str) and value.endswith(" "))]
     literals = [_literal(column, value) for value in values]
     constants = [literal for literal in literals if literal is not None]
     if not constants or len(constants) < len(literals):
         return None
-    return f"{quoted(column.name)} {operator} ({', '.join(constants)})"
+    return f"{subject} {operator} ({', '.join(constants)})"
 
 
 def _literal(column: pa.Field, value: object) -> str | None:

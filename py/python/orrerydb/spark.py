@@ -8,7 +8,7 @@ try:
     from pyspark.sql.pandas.types import from_arrow_schema, to_arrow_schema
     from pyspark.sql.types import StructType
 except ImportError as error:
-    raise ImportError('the data source needs PySpark 4.1 and pyarrow: pip install "orrerydb[spark]"') from error
+    raise ImportError('the data source needs PySpark 4.3 and pyarrow: pip install "orrerydb[spark]"') from error
 
 from ._shard_reader import Part, Server, comparison, is_plain_text, quoted, relation_of
 
@@ -55,7 +55,8 @@ class OrreryDataSource(datasource.DataSource):
         if missing := [name for name in schema.names if name not in known]:
             raise ValueError(f"the source has no column {missing[0]!r}")
         columns = [known[name] for name in schema.names]
-        return OrreryReader(Server.from_options(self.options), relation_of(self.options), columns, to_arrow_schema(schema))
+        wanted = to_arrow_schema(schema, timezone="UTC")
+        return OrreryReader(Server.from_options(self.options), relation_of(self.options), columns, wanted)
 
     def _columns(self) -> pa.Schema:
         return Server.from_options(self.options).schema_of(f"SELECT * FROM {relation_of(self.options)}")
@@ -111,11 +112,9 @@ class OrreryReader(datasource.DataSourceReader):
             operator, values = OPERATORS[type(spark_filter)], [spark_filter.value]
         else:
             return None, False
-        # A collation orders texts in its own way, and may take more of them for equal.
-        if is_plain_text(column):
-            return (comparison(column, operator, values) if operator in ("=", "IN") else None), False
         condition = comparison(column, operator, values)
-        return condition, condition is not None
+        # A collation may take more texts for equal than Spark does.
+        return condition, condition is not None and not is_plain_text(column)
 
 
 def _has_spark_type(column: pa.Field) -> bool:

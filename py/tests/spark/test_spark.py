@@ -19,7 +19,8 @@ CREATE TABLE "the orders" (
     key uuid, tags text[], PRIMARY KEY (user_id, id));
 INSERT INTO users SELECT n, CASE WHEN n % 2 = 0 THEN 'Ann' ELSE 'ann' END FROM generate_series(1, 100) n;
 INSERT INTO "the orders" SELECT n % 100 + 1, n, n / 4.0, n, nullif(n % 3, 2) = 0, date '2027-01-01' + n % 50,
-    timestamptz '2027-01-01Z' + n * interval '1min', timestamp '2027-01-01' + n * interval '1min', interval '1 day', md5(n::text)::uuid, '{a}'
+    timestamptz '2027-01-01Z' + n * interval '1min', timestamp '2027-01-01' + n * interval '1min',
+    interval '1 day', md5(n::text)::uuid, '{a}'
     FROM generate_series(1, 2000) n;
 ALTER TABLE users SHARD BY HASH (id); ALTER TABLE "the orders" SHARD BY HASH (user_id) COLOCATE WITH users; ALTER TABLE users SPLIT INTO 4;
 GRANT SELECT ON users, "the orders" TO reader"""
@@ -79,13 +80,11 @@ def test_types(read):
         ("users", "name != 'Ann'", 50, 100),
     ],
 )
-def test_filters_are_pushed_down_where_they_mean_the_same(cluster, read, table, condition, row_count, sent_count):
-    def sent():
-        return sum(cluster.value("SELECT coalesce(sum(rows), 0) FROM orrery.statements WHERE statement LIKE 'SELECT \"%'", n) for n in NODES)
-
-    before = sent()
-    assert read(table=table).load().where(condition).count() == row_count
-    assert sent() - before == sent_count
+def test_filters_are_pushed_down_where_they_mean_the_same(read, table, condition, row_count, sent_count):
+    frame = read(table=table).load().where(condition)
+    assert len(frame.collect()) == row_count
+    scan = frame._jdf.queryExecution().executedPlan().collectLeaves().head()
+    assert scan.metrics().apply("numOutputRows").value() == sent_count
 
 
 def test_a_schema_names_the_columns_and_a_query_may_be_any(read):

@@ -30,7 +30,9 @@ impl Running<'_> {
         // The parts would not see the writes of an open transaction.
         let is_divisible =
             self.state.explicit.is_none() && prepared.is_query() && prepared.parsed.as_of.is_none();
-        if !(is_divisible && store.has_sharded_trees() && store.keeps_history()) {
+        // Other sessions read the parts, and the query must mean the same there.
+        let is_plain_session = self.state.temporary.is_none() && self.state.settings.are_defaults();
+        if !(is_divisible && is_plain_session && store.has_sharded_trees() && store.keeps_history()) {
             return Ok(None);
         }
         store.shards()?.catch_up(self.cx).await?;
@@ -46,8 +48,14 @@ impl Running<'_> {
         Ok(Some(ShardParts { micros, nodes: parts.iter().map(|part| part.preferred).collect() }))
     }
 
-    /// Prepares the scope of a query with AS OF for one of its parts. Errors: 0A000, 22023, those of binding.
+    /// Prepares the scope of a query with AS OF for one of its parts. Errors: 0A000, 22023, 55000, those of binding.
     pub(crate) async fn confine_to_part(&mut self, prepared: &Prepared, number: usize) -> Result<()> {
+        if !self.state.settings.are_defaults() {
+            let message = "a part of a query cannot be read in a session that has changed its settings";
+            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        // All parts, and all attempts at one, have the same `now()`.
+        self.scope.start = prepared.as_of_micros().expect("a part is read at a time");
         let part = self.parts(prepared).await?.into_iter().nth(number);
         let part =
             part.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "the query has no such part"))?;

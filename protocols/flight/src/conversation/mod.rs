@@ -46,6 +46,8 @@ pub enum Endpoints {
     One,
     /// A query that only filters and projects a sharded table gets one for each shard.
     Shards,
+    /// The same, but any other query does not run, and gets none.
+    ShardsOnly,
 }
 
 pub struct Conversation<H> {

@@ -131,6 +131,10 @@ impl<H: Host> Conversation<H> {
         match self.options.endpoints {
             Endpoints::One => Ok(None),
             Endpoints::Shards => Box::pin(self.shard_endpoints(prepared, descriptor)).await,
+            Endpoints::ShardsOnly => {
+                let info = Box::pin(self.shard_endpoints(prepared, descriptor)).await?;
+                Ok(info.or_else(|| Some(Message::new().bytes(2, descriptor).integer(4, -1).integer(5, -1))))
+            }
         }
     }
 

@@ -259,7 +259,8 @@ fn call_options(result_types: Option<&str>, endpoints: Option<&str>) -> Result<C
     let endpoints = match endpoints {
         None | Some("one") => Endpoints::One,
         Some("shards") => Endpoints::Shards,
-        Some(_) => return Err(invalid("the header endpoints is one or shards")),
+        Some("shards-only") => Endpoints::ShardsOnly,
+        Some(_) => return Err(invalid("the header endpoints is one, shards or shards-only")),
     };
     Ok(CallOptions { result_types, endpoints })
 }

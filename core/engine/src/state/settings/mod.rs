@@ -338,6 +338,12 @@ impl Settings {
         self.assumed == other.assumed
     }
 
+    /// Whether a new session of the same client would have these settings and roles.
+    pub(crate) fn are_defaults(&self) -> bool {
+        let mut defaults = self.clone();
+        defaults.discard_all().is_ok() && defaults.image() == self.image()
+    }
+
     /// DISCARD ALL
     pub(crate) fn discard_all(&mut self) -> Result<()> {
         let defaults = self.defaults.clone();
