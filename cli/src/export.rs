@@ -19,6 +19,13 @@ const BUFFER_BYTES: usize = 256 << 10;
 /// The script in a folder.
 const SCRIPT_FILE: &str = "schema.sql";
 
+/// A session in a server has the settings of its database. The script must not depend on those.
+#[cfg(unix)]
+const ATTACHED_SETTINGS: &str = "SET statement_timeout = 0; SET lock_timeout = 0; SET transaction_timeout = 0;
+    SET idle_in_transaction_session_timeout = 0; SET role = none; SET search_path = \"$user\", public;
+    SET timezone = 'UTC'; SET datestyle = 'ISO, MDY'; SET intervalstyle = postgres; SET extra_float_digits = 1;
+    SET bytea_output = hex";
+
 /// Exports the database at `path`, into the folder `to` or to standard output.
 ///
 /// # Errors
@@ -48,6 +55,7 @@ fn attach_if_sharded(path: &str) -> Result<Option<Box<dyn Session>>> {
         return Ok(None);
     }
     let mut session = db::open(path, false)?;
+    session.execute(ATTACHED_SETTINGS, &mut Nowhere)?;
     let mut shard_count = Count(0);
     session.execute("SELECT count(*) FROM orrery.shards", &mut shard_count)?;
     if matches!(shard_count, Count(0)) { session.close().map(|()| None) } else { Ok(Some(session)) }

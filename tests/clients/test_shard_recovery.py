@@ -116,6 +116,8 @@ def test_a_new_cluster_loads_its_shards_from_the_archive(tmp_path):
         done = old.orrery("restore", "archive", "--data", str(new.home / "data1"), "--to", then, "--shards")
         assert "database postgres loads its shards" in done.stdout, done.stderr
         assert "is being restored" in new.orrery("data1/postgres.db", "-c", "TABLE near").stderr
+        assert "still to be restored" in new.orrery("check", "data1/postgres.db").stdout
+        assert "is being restored" in new.orrery("cluster", "leave", "data1/postgres.db").stderr
 
         def restored_sum():
             with contextlib.suppress(errors.CannotConnectNow):
@@ -136,3 +138,16 @@ def test_a_batch_with_many_keys_is_staged_in_little_memory(tmp_path):
         with pytest.raises(errors.UniqueViolation):
             cluster.value("INSERT INTO t SELECT -n, -n, 4999 + n * (1 - n) FROM generate_series(5000, 1, -1) n")
         assert cluster.value("SELECT count(*) FROM t") == 5000
+        # A rollback to a savepoint frees the staged locks after it, and only those.
+        with cluster.connect(cluster.follower()) as writer:
+            for sql in ["BEGIN", "SELECT FROM t WHERE id = 1 FOR SHARE", "SAVEPOINT s", "UPDATE t SET a = -a"]:
+                writer.execute(sql)
+            with pytest.raises(errors.LockNotAvailable):
+                cluster.value("SELECT id FROM t WHERE id = 1 FOR SHARE NOWAIT")
+            writer.execute("ROLLBACK TO s")
+            cluster.value("SET lock_timeout = '20s'; SELECT FROM t WHERE id = 1 FOR SHARE; DELETE FROM t WHERE id = 2")
+            with pytest.raises(errors.LockNotAvailable):
+                cluster.value("SELECT id FROM t WHERE id = 1 FOR UPDATE NOWAIT")
+            for sql in ["COMMIT", "BEGIN", "SAVEPOINT s", "UPDATE t SET a = -a", "ROLLBACK TO s", "COMMIT"]:
+                writer.execute(sql)
+        assert cluster.value("SELECT min(a) FROM t") == 1

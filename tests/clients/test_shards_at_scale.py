@@ -3,8 +3,9 @@
 import itertools
 from concurrent.futures import ThreadPoolExecutor
 
+import psycopg
 import pytest
-from nodes import NODES, cluster_in, until
+from nodes import HOST, NODES, cluster_in, until
 from psycopg import errors
 
 TABLES = """
@@ -20,16 +21,16 @@ ALTER TABLE {0}.users SHARD BY {0} (id); ALTER TABLE {0}.orders SHARD BY {0} (us
 ALTER TABLE {0}.products SHARD BY {0} (user_id) COLOCATE WITH {0}.users; ALTER TABLE {0}.users SPLIT AT VALUES (70), (140)"""
 JOIN, AGGREGATE, TOP = "a join'", "a join and a partial aggregate", "a top-N sort"
 QUERIES = [
-    (AGGREGATE, "SELECT name, count(*), sum(total) FROM users u JOIN orders o ON u.id = user_id GROUP BY 1 ORDER BY 1"),
+    (AGGREGATE, "SELECT name, count(*), sum(total * score) FROM users u JOIN orders o ON u.id = user_id GROUP BY 1 ORDER BY 1"),
     (AGGREGATE, "SELECT count(*), sum(score) FROM orders JOIN users u ON u.id = user_id WHERE u.id BETWEEN 20 AND 150 AND score > total"),
     (AGGREGATE, "SELECT count(*), count(score), max(name) FROM orders LEFT JOIN users u ON u.id = user_id AND score < total"),
     (AGGREGATE, "SELECT count(*) FROM orders WHERE NOT EXISTS (SELECT FROM users u WHERE u.id = user_id AND score > 4)"),
     (AGGREGATE, "SELECT sum(price * total) FROM orders o JOIN products p ON (p.user_id, p.id) = (o.user_id, product)"),
-    (JOIN, "SELECT o.id, name FROM orders o JOIN users u ON u.id = user_id WHERE score = 2 AND total < 40 ORDER BY 1"),
+    (JOIN, "SELECT o.id, name FROM orders o JOIN users u ON u.id = user_id WHERE score > total ORDER BY 1"),
     (None, "SELECT o.id FROM orders o WHERE EXISTS (SELECT FROM users u WHERE u.id = user_id AND score = total) ORDER BY 1"),
     (None, "SELECT count(*), count(o.id), count(u.id) FROM users u FULL JOIN orders o ON u.id = user_id"),
     (None, "SELECT count(*) FROM orders JOIN users u ON u.id = product"),
-    (TOP, "SELECT id, total::text FROM orders WHERE product > 1 ORDER BY total DESC, id LIMIT 7 OFFSET 2"),
+    (TOP, "SELECT id, total::text AS shown FROM orders WHERE product > 1 ORDER BY total DESC, id LIMIT 7 OFFSET 2"),
     (TOP, "SELECT id FROM users ORDER BY score NULLS FIRST, name DESC, -id LIMIT 20"),
     (None, "SELECT count(*) FROM (SELECT FROM orders ORDER BY total FETCH FIRST 2 ROWS WITH TIES) AS tied"),
 ]
@@ -99,11 +100,15 @@ def test_a_blocker_on_another_node_is_shown_and_can_be_ended(cluster):
     lock = "UPDATE hash.users SET name = name WHERE id = 1"
     with cluster.connect(first) as holder, cluster.connect(second) as waiter, ThreadPoolExecutor() as pool:
         pids = [connection.execute("SELECT pg_backend_pid()").fetchone()[0] for connection in (holder, waiter)]
+        # The leader keeps an idle counterpart of a session that has forwarded a statement.
+        holder.execute("CREATE TABLE forwarded ()")
         holder.execute("BEGIN")
         holder.execute(lock)
         waiting = pool.submit(waiter.execute, lock)
         until(lambda: cluster.value(f"SELECT pg_blocking_pids({pids[1]})", leader))
-        locks = "SELECT array_agg(concat_ws(' ', pid, granted) ORDER BY NOT granted, pid) FROM pg_locks WHERE relation = 'hash.users'::regclass"
+        locks = (
+            "SELECT array_agg(concat_ws(' ', pid, granted) ORDER BY NOT granted, pid) FROM pg_locks WHERE relation = 'hash.users'::regclass"
+        )
         sessions = "SELECT concat_ws(' ', node, state, wait_event, query) FROM orrery.cluster_activity WHERE pid = {}"
         for node in NODES:
             assert cluster.value(f"{locks} AND locktype = 'tuple'", node) == [f"{pids[0]} t", f"{pids[1]} f"]
@@ -115,8 +120,22 @@ def test_a_blocker_on_another_node_is_shown_and_can_be_ended(cluster):
             assert low.execute(sessions.format(pids[0])).fetchone() == (f"{first} <insufficient privilege>",)
             with pytest.raises(errors.InsufficientPrivilege):
                 low.execute(f"SELECT pg_terminate_backend({pids[0]})")
-        assert cluster.value(f"SELECT pg_terminate_backend({pids[0]})", second)
+        assert cluster.value(f"SELECT pg_terminate_backend({pids[0]})", leader)
         assert waiting.result().rowcount == 1
         with pytest.raises(errors.AdminShutdown):
             holder.execute("COMMIT")
-        assert not cluster.value(f"SELECT pg_cancel_backend({pids[0]})", second)
+        until(lambda: not cluster.value(f"SELECT pg_cancel_backend({pids[0]})", second))
+        assert cluster.value(f"SELECT pg_terminate_backend({pids[1]})", first)
+        with pytest.raises(errors.AdminShutdown):
+            waiter.execute("SELECT pg_sleep(60)")
+
+
+def test_an_export_ignores_the_settings_of_its_database(cluster):
+    cluster.value("CREATE DATABASE styled")
+    with psycopg.connect(host=HOST, port=cluster.ports[cluster.leader()], user=cluster.user, dbname="styled", autocommit=True) as styled:
+        styled.execute("CREATE TABLE t AS SELECT date '2020-02-03' AS day, 0.1234567890123456::float8 AS share, interval '-1 day -2h'")
+        styled.execute("ALTER TABLE t SHARD BY HASH")
+        for setting in ["datestyle = 'SQL, DMY'", "extra_float_digits = -10", "intervalstyle = sql_standard"]:
+            styled.execute(f"ALTER DATABASE styled SET {setting}")
+    exported = cluster.orrery("export", f"data{cluster.leader()}/styled.db")
+    assert "2020-02-03\t0.1234567890123456\t-1 days -02:00:00\n" in exported.stdout, exported.stderr

@@ -241,7 +241,7 @@ impl ClusterNode {
         for group in self.groups() {
             let database = group.database()?;
             self.catch_up(&database, 0).await?;
-            let (_, findings) = database.runner().run(database.engine.check_with_shards()).await?;
+            let findings = database.runner().run(database.engine.check_with_shards()).await?;
             lines.extend(findings.iter().map(|finding| format!("database {}: {finding}", database.name)));
         }
         Ok(lines)

@@ -27,10 +27,12 @@ struct Metadata<'a> {
     trees: BTreeMap<u32, TreeId>,
 }
 
-/// `options` are those for leaving. Errors: 55000, with nothing changed, if a shard is missing; the disk's.
+/// `options` are those for leaving. Errors: 55000, with nothing changed, if a shard is missing; 57P03 during a restore; the disk's.
 pub(super) fn gather_shards(disk: &FileDriver, options: &StoreOptions) -> Result<()> {
     let for_reading = StoreOptions { cluster: Cluster::None, read_only: true, ..options.clone() };
     let (file, node) = (disk.path(), open(disk, &for_reading)?);
+    let restored = node.clone();
+    run(disk, |cx| async move { restored.refuse_while_restoring(&cx).await })?;
     if !node.is_sharded() {
         return Ok(());
     }

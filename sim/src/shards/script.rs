@@ -152,9 +152,7 @@ impl Script {
             self.advance(pause)?;
         }
         self.heal()?;
-        self.until_done("setting the usual number of replicas", |client| {
-            Box::pin(client.at.node.change(&client.cx, ShardAction::SetReplicaCount { count: None }))
-        })?;
+        self.until_done("setting the usual number of replicas", |client| Box::pin(undo_settings(client)))?;
         let ending = self.world.rng.below(8);
         if ending < 2 {
             self.until_settled()?;
@@ -344,6 +342,14 @@ fn is_legal(error: &Error, is_calm: bool) -> bool {
     let is_on_follower = error.message().contains("does not lead");
     error.code() == SqlState::DEADLOCK_DETECTED
         || !is_calm && (of_faults.contains(&error.code()) || error.duty() == Duty::Retry || is_on_follower)
+}
+
+/// With fewer replicas, more nodes could be drained than the usual number allows.
+async fn undo_settings(Client { cx, at, .. }: &mut Client) -> Result<()> {
+    for node in 1..7 {
+        at.node.change(cx, ShardAction::Drain { node, is_on: false }).await?;
+    }
+    at.node.change(cx, ShardAction::SetReplicaCount { count: None }).await
 }
 
 async fn change_map(Client { cx, at, rng, .. }: &mut Client) -> Result<()> {

@@ -72,6 +72,18 @@ fn needs_new_time(scope: &Scope) -> bool {
     is_nested_on_follower(scope) && takes_snapshot() || scope.txn.lags_behind_shards()
 }
 
+fn may_be_restoring(db: &DatabaseState, scope: &Scope) -> bool {
+    db.store.may_have_former_layout() && !scope.ends_restore
+}
+
+/// Errors: 57P03 while the shards are being restored, or cannot be reached.
+async fn wait_for_shards(db: &DatabaseState, cx: &Cx, scope: &mut Scope) -> Result<()> {
+    if may_be_restoring(db, scope) {
+        db.store.refuse_while_restoring(cx).await?;
+    }
+    if needs_new_time(scope) { scope.txn.catch_up_with_shards(cx).await } else { Ok(()) }
+}
+
 async fn bind_and_lock(
     db: &Arc<DatabaseState>,
     cx: &Cx,
@@ -83,11 +95,8 @@ async fn bind_and_lock(
     if orrery_sql::bind::defines(&prepared.parsed.statement) {
         settings.format.now = Some(scope.start as i64);
     }
-    if db.store.may_have_former_layout() && !scope.ends_restore {
-        Box::pin(db.store.refuse_while_restoring(cx)).await?;
-    }
-    if needs_new_time(scope) {
-        scope.txn.catch_up_with_shards(cx).await?;
+    if needs_new_time(scope) || may_be_restoring(db, scope) {
+        Box::pin(wait_for_shards(db, cx, scope)).await?;
     }
     for _ in 0..ROUND_COUNT_MAX {
         let kept = scope.calls.kept_catalog();

@@ -339,6 +339,10 @@ impl StatementEnvironment {
             self.check_may_signal(session.role, session.is_in_reach && !session.is_superuser)?;
             signal.send_to(&session.activity.mailbox);
             self.db.server.hooks.get().inspect(|server| server.cancel_elsewhere(id));
+            if signal == SessionSignal::Terminate {
+                // The session here may only be the leader's counterpart of one on a follower.
+                Box::pin(remote_sessions::signal(&self.db, cx, id, signal)).await?;
+            }
             return Ok(1);
         }
         let elsewhere = Box::pin(remote_sessions::list(&self.db, cx)).await?;

@@ -42,6 +42,10 @@ pub(crate) async fn tables(
 ) -> Result<()> {
     // The tables of a restore that waits for the rows of its shards do not fit each other yet.
     if store.pending_restore(cx).await.is_ok_and(|pending| pending.is_some()) {
+        let message = "they were not checked, because the rows of shards are still to be restored".to_owned();
+        report.extend(
+            (sought > Sought::Damage).then(|| CheckFinding { place: "the tables".to_owned(), message }),
+        );
         return Ok(());
     }
     let options = TxnOptions { isolation: Isolation::RepeatableRead, read_only: true };
@@ -351,20 +355,18 @@ impl Database {
         self.check_all(Sought::Damage)
     }
 
-    /// Like [`Database::check`], on a cluster's node. It also has all nodes check their replicas of shards. Errors: also 55000, 57P03.
-    pub fn check_with_shards(&self) -> Task<Result<(CheckSummary, Vec<CheckFinding>)>> {
+    /// Like [`Database::check`], on a cluster's node. With shards, every node checks the pages of all its files. Errors: also 55000, 57P03.
+    pub fn check_with_shards(&self) -> Task<Result<Vec<CheckFinding>>> {
         let database = self.clone();
         Task::new(self.0.hooks.clone(), move |cx| async move {
             let store = database.store();
             store.refuse_while_restoring(&cx).await?;
-            let mut findings = Vec::new();
-            if store.is_sharded() {
-                findings = store.shards()?.check_replicas(&cx).await?;
-                store.shards()?.catch_up(&cx).await?;
+            if !store.is_sharded() {
+                return cx.run(database.check()).await.map(|(_, findings)| findings);
             }
-            let (summary, found_here) = cx.run(database.check()).await?;
-            findings.extend(found_here);
-            Ok((CheckSummary { finding_count: findings.len() as u64, ..summary }, findings))
+            let mut findings = store.shards()?.check_replicas(&cx).await?;
+            store.shards()?.catch_up(&cx).await?;
+            tables(&cx, store, Sought::BrokenConstraints, &mut findings).await.map(|()| findings)
         })
     }
 

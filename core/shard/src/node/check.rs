@@ -1,10 +1,11 @@
-//! Checks the pages of all replicas, each on its own node.
+//! Checks the pages of all replicas, each on its own node. Those of the metadata group are among them.
 
 use super::Node;
+use crate::host::{METADATA, Volume};
 use crate::message::{Call, Finding};
 use crate::wait::Monitor;
 use orrery_base::{Cx, Error, Result, SqlState};
-use orrery_store::CheckFinding;
+use orrery_store::{CheckFinding, Store};
 use std::sync::Arc;
 
 impl Node {
@@ -34,28 +35,34 @@ impl Node {
     /// Takes one replica at a time, so that the others keep the disk.
     pub(super) async fn check_own_replicas(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
+        if let Some(metadata) = &self.router.metadata {
+            findings = self.check_store(METADATA, metadata.clone(), "its file".to_owned()).await;
+        }
         for replica in self.replicas() {
-            let shard = replica.shard;
-            let whole =
-                move |message: &str| Finding { place: format!("shard {shard}"), message: message.to_owned() };
-            let Some(member) = replica.member() else {
-                findings.push(whole("its replica is not open"));
-                continue;
-            };
-            let outcome = Arc::new(Monitor::new(None));
-            let awaited = outcome.clone();
-            self.router.spawn(replica.volume, |cx| async move {
-                let mut found = Vec::new();
-                let mut report = |CheckFinding { place, message }| {
-                    found.push(Finding { place: format!("shard {shard}, {place}"), message });
-                };
-                if let Err(error) = member.store().check(&cx, &mut report).await {
-                    found.push(whole(error.message()));
+            let place = format!("shard {}", replica.shard);
+            match replica.member() {
+                Some(member) => {
+                    findings.extend(self.check_store(replica.volume, member.store().clone(), place).await)
                 }
-                outcome.notify(|outcome| *outcome = Some(found));
-            });
-            findings.extend(awaited.until(Option::take).await);
+                None => findings.push(Finding { place, message: "its replica is not open".to_owned() }),
+            }
         }
         findings
+    }
+
+    async fn check_store(&self, volume: Volume, store: Arc<Store>, name: String) -> Vec<Finding> {
+        let outcome = Arc::new(Monitor::new(None));
+        let awaited = outcome.clone();
+        self.router.spawn(volume, |cx| async move {
+            let mut found = Vec::new();
+            let mut report = |CheckFinding { place, message }| {
+                found.push(Finding { place: format!("{name}, {place}"), message });
+            };
+            if let Err(error) = store.check(&cx, &mut report).await {
+                found.push(Finding { place: name, message: error.message().to_owned() });
+            }
+            outcome.notify(|outcome| *outcome = Some(found));
+        });
+        awaited.until(Option::take).await
     }
 }

@@ -13,6 +13,7 @@ use orrery_store::{LockInfo, LockMode, NodeNumber};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A node lists the locks of at most so many rows for each of its shards, and as many of its lock table.
+/// Locks that somebody waits for come first.
 const LISTED_COUNT_MAX: usize = 1000;
 
 impl Node {
@@ -34,7 +35,14 @@ impl Node {
     pub(super) fn locks(&self) -> Vec<ListedLock> {
         let Some(metadata) = &self.router.metadata else { return Vec::new() };
         let here = |number: u64| Owner { process: self.router.process, number };
-        let in_table = (0..).map_while(|part| metadata.locks(part)).flatten().take(LISTED_COUNT_MAX);
+        let mut quiet_row_count = 0;
+        let is_listed = |info: &LockInfo| {
+            let is_quiet_row =
+                matches!(info.mode, LockMode::Row(..)) && info.is_granted && info.waiter_count == 0;
+            quiet_row_count += usize::from(is_quiet_row);
+            !is_quiet_row || quiet_row_count <= LISTED_COUNT_MAX
+        };
+        let in_table = (0..).map_while(|part| metadata.locks(part)).flatten().filter(is_listed);
         let mut locks = Vec::from_iter(in_table.map(|info| {
             let LockInfo { mode, row, owner: TxnId(number), is_granted, waiter_count, since } = info;
             let row = row.map(|(TreeId(tree), key)| (tree, key));
