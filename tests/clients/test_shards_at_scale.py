@@ -98,7 +98,7 @@ def test_a_blocker_on_another_node_is_shown_and_can_be_ended(cluster):
     leader = cluster.leader()
     first, second = (node for node in NODES if node != leader)
     lock = "UPDATE hash.users SET name = name WHERE id = 1"
-    with cluster.connect(first) as holder, cluster.connect(second) as waiter, ThreadPoolExecutor() as pool:
+    with ThreadPoolExecutor() as pool, cluster.connect(second) as waiter, cluster.connect(first) as holder:
         pids = [connection.execute("SELECT pg_backend_pid()").fetchone()[0] for connection in (holder, waiter)]
         # The leader keeps an idle counterpart of a session that has forwarded a statement.
         holder.execute("CREATE TABLE forwarded ()")
@@ -109,15 +109,15 @@ def test_a_blocker_on_another_node_is_shown_and_can_be_ended(cluster):
         locks = (
             "SELECT array_agg(concat_ws(' ', pid, granted) ORDER BY NOT granted, pid) FROM pg_locks WHERE relation = 'hash.users'::regclass"
         )
-        sessions = "SELECT concat_ws(' ', node, state, wait_event, query) FROM orrery.cluster_activity WHERE pid = {}"
+        sessions = "SELECT concat_ws(' ', node, state, wait_event, query) FROM orrery.cluster_activity WHERE pid = {} AND node <> {}"
         for node in NODES:
             assert cluster.value(f"{locks} AND locktype = 'tuple'", node) == [f"{pids[0]} t", f"{pids[1]} f"]
             assert {f"{pid} t" for pid in pids} <= set(cluster.value(f"{locks} AND mode = 'RowExclusiveLock'", node))
-            assert cluster.value(sessions.format(pids[0]), node) == f"{first} idle in transaction {lock}"
-            assert cluster.value(sessions.format(pids[1]), node) == f"{second} active tuple {lock}"
+            assert cluster.value(sessions.format(pids[0], leader), node) == f"{first} idle in transaction {lock}"
+            assert cluster.value(sessions.format(pids[1], leader), node) == f"{second} active tuple {lock}"
         cluster.value("CREATE ROLE low")
         with cluster.connect(leader, "-c role=low") as low:
-            assert low.execute(sessions.format(pids[0])).fetchone() == (f"{first} <insufficient privilege>",)
+            assert low.execute(sessions.format(pids[0], leader)).fetchone() == (f"{first} <insufficient privilege>",)
             with pytest.raises(errors.InsufficientPrivilege):
                 low.execute(f"SELECT pg_terminate_backend({pids[0]})")
         assert cluster.value(f"SELECT pg_terminate_backend({pids[0]})", leader)

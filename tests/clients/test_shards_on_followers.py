@@ -184,6 +184,7 @@ def test_a_rollback_to_a_savepoint_frees_the_table(cluster, client, earlier):
     for sql in [earlier, "SAVEPOINT s", "INSERT INTO history VALUES (1)", "ROLLBACK TO s"]:
         client.execute(sql)
     cluster.value("SET lock_timeout = '20s'; TRUNCATE history")
+    assert client.execute("TABLE history").fetchall() == []
     client.execute("INSERT INTO history VALUES (2)")
     assert is_on_follower(client)
     with pytest.raises(errors.LockNotAvailable):

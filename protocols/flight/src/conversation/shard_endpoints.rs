@@ -35,6 +35,10 @@ impl<H: Host> Conversation<H> {
         prepared: &Arc<Prepared>,
         descriptor: &[u8],
     ) -> Result<Option<Message>> {
+        // On a follower, the session's transaction or its temporary tables may be with the leader.
+        if self.served.has_unmovable_state() {
+            return Ok(None);
+        }
         let dividing = self.served.session.divide_by_shards(prepared.clone());
         let Some(parts) = self.served.host.run(dividing).await? else { return Ok(None) };
         let described = self.served.session.describe_statement(prepared);
