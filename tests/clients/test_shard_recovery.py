@@ -2,6 +2,8 @@
 
 import contextlib
 import shutil
+import tarfile
+from pathlib import Path
 
 import pytest
 from nodes import NODES, cluster_in, until
@@ -131,7 +133,7 @@ def test_a_new_cluster_loads_its_shards_from_the_archive(tmp_path):
 
 
 def test_a_batch_with_many_keys_is_staged_in_little_memory(tmp_path):
-    with cluster_in(tmp_path, "-o", "memory=16MB") as cluster:
+    with cluster_in(tmp_path, "-o", "memory=16MB", "--election-timeout", "3s") as cluster:
         cluster.found()
         cluster.value("CREATE TABLE t (id int PRIMARY KEY, a int UNIQUE, b int UNIQUE); ALTER TABLE t SHARD BY HASH (id)")
         cluster.value("INSERT INTO t SELECT n, n, n FROM generate_series(1, 5000) n", cluster.follower())
@@ -151,3 +153,19 @@ def test_a_batch_with_many_keys_is_staged_in_little_memory(tmp_path):
             for sql in ["COMMIT", "BEGIN", "SAVEPOINT s", "UPDATE t SET a = -a", "ROLLBACK TO s", "COMMIT"]:
                 writer.execute(sql)
         assert cluster.value("SELECT min(a) FROM t") == 1
+
+
+def test_a_killed_cluster_of_format_13(tmp_path):
+    """The journals have its last ten commits. A large update was open, with staged writes and a rollback to a savepoint."""
+    with tarfile.open(Path(__file__).parents[2] / "cli/tests/data/released-2cc8257.tar.gz") as archive:
+        archive.extractall(tmp_path, filter="data")
+    with cluster_in(tmp_path / "shards", "--election-timeout", "2s") as cluster:
+        for node in NODES:
+            cluster.start(node, key="test.key")
+        cluster.leader()
+        assert cluster.value("SELECT array[count(*), sum(a)] FROM t") == [2010, 2010 * 2011 // 2]
+        assert cluster.value("UPDATE t SET a = -a WHERE id = 1 RETURNING a") == -1
+        assert cluster.command(1, "check") == "the check has found nothing wrong\n"
+        assert cluster.orrery("restore", "archive", "--data", "again").returncode == 0
+        for folder in ("restored", "again"):
+            assert cluster.orrery(f"{folder}/postgres.db", "-Atc", "SELECT count(*) FROM t WHERE a <= 2000").stdout == "2000\n"
