@@ -86,6 +86,20 @@ def test_a_load_finds_equal_keys_that_are_far_apart(cluster, change, key):
     assert cluster.value("SELECT count(DISTINCT late) FROM wide", cluster.follower()) == 2499
 
 
+def test_a_concurrent_build_does_not_take_another_for_abandoned(cluster):
+    cluster.value("CREATE TABLE slow AS SELECT 1 AS n; CREATE TABLE quick (n int); ALTER TABLE slow SHARD BY HASH")
+    waits = "SELECT count(*) FROM pg_locks WHERE relation = 'slow'::regclass AND NOT granted"
+    with ThreadPoolExecutor() as pool, cluster.connect(cluster.leader()) as writer:
+        with writer.transaction():
+            writer.execute("INSERT INTO slow VALUES (2)")
+            building = pool.submit(cluster.value, "CREATE INDEX CONCURRENTLY by_n ON slow (n)")
+            until(lambda: cluster.value(waits, cluster.leader()))
+            cluster.value("CREATE INDEX CONCURRENTLY second ON quick (n)")
+        building.result()
+    # A build that has lost its tree begins again, with a later one.
+    assert cluster.value("SELECT 'by_n'::regclass::oid < 'second'::regclass::oid")
+
+
 def test_the_check_covers_rows_and_replicas(cluster):
     assert cluster.command(cluster.follower(), "check") == "the check has found nothing wrong\n"
     cluster.value("CREATE TABLE notes (id int PRIMARY KEY REFERENCES hash.users); ALTER TABLE notes SHARD BY HASH (id)")

@@ -238,7 +238,7 @@ pub async fn reserve_tree(
 ) -> Result<TreeId> {
     let mut change = Change::begin(cx, context, catalog, host).await?;
     let tree = TreeId(change.next_id()?);
-    owner.lock(cx, tree, &[], RowLock::Update, Wait::Block).await?;
+    owner.lock(cx, STATE, &owner_lock_key(tree), RowLock::Update, Wait::Block).await?;
     change.txn.put(STATE, &unfinished_key(tree), &table.id.0.to_be_bytes())?;
     change.finish(cx, &mut SchemaLocks::default()).await.map(|_| tree)
 }
@@ -252,7 +252,7 @@ pub async fn is_unfinished(cx: &Cx, txn: &dyn Transaction, tree: TreeId) -> Resu
 pub async fn drop_abandoned(cx: &Cx, txn: &dyn Transaction) -> Result<()> {
     for (key, _) in kv::rows_of(cx, txn, STATE, KeyRange::prefix(&[UNFINISHED]), ReadMode::Current).await? {
         let Ok(tree) = key[1..].try_into().map(u32::from_be_bytes).map(TreeId) else { continue };
-        if txn.lock(cx, tree, &[], RowLock::Update, Wait::Skip).await?
+        if txn.lock(cx, STATE, &owner_lock_key(tree), RowLock::Update, Wait::Skip).await?
             && txn.lock(cx, STATE, &key, RowLock::Update, Wait::Skip).await?
             && is_unfinished(cx, txn, tree).await?
         {
@@ -285,6 +285,11 @@ pub async fn discard_builds(cx: &Cx, txn: &dyn Transaction, table: &Table) -> Re
         }
     }
     Ok(discarded)
+}
+
+/// A build locks this key while it runs. A key of its own tree would not do, since that tree may move to the shards.
+fn owner_lock_key(tree: TreeId) -> Vec<u8> {
+    [unfinished_key(tree), vec![0]].concat()
 }
 
 fn build_lock_key(table: &Table) -> Vec<u8> {
