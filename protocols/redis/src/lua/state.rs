@@ -105,7 +105,7 @@ impl State {
         let [keys, words] = arguments.map(|list| values::list_of(&self.lua, &list));
         let (has_succeeded, result): (bool, Value) = self.runner.call((function, keys?, words?))?;
         if has_succeeded {
-            return values::reply_of(&result, script.memory_bytes_max);
+            return values::reply_of(&result, &self.link);
         }
         Ok(Some(values::error_reply(&result.as_string().map(LuaString::to_string_lossy).unwrap_or_default())))
     }

@@ -1,12 +1,16 @@
 //! Redis's conversions between replies and Lua's values, under RESP 2.
 
-use super::failure;
+use super::{Link, failure};
 use crate::Bytes;
 use crate::limits::ITEM_BYTES;
 use crate::reply::{Reply, float_text};
 use mlua::{Lua, Table, Value};
+use std::collections::BTreeMap;
+use std::ffi::c_void;
 
 const REPLY_DEPTH_MAX: usize = 64;
+/// A larger result is measured before it is converted.
+const UNMEASURED_BYTES_MAX: usize = 64 << 10;
 
 pub(super) fn number_of(value: &Value) -> Option<f64> {
     match *value {
@@ -76,8 +80,46 @@ pub(super) fn value_of(lua: &Lua, reply: &Reply) -> mlua::Result<Value> {
 }
 
 /// A script's result. `None` if it is too large or too deep.
-pub(super) fn reply_of(value: &Value, mut bytes_left: usize) -> mlua::Result<Option<Reply>> {
-    convert(value, REPLY_DEPTH_MAX, &mut bytes_left)
+pub(super) fn reply_of(value: &Value, link: &Link) -> mlua::Result<Option<Reply>> {
+    let bytes_max = link.memory_bytes_max.get();
+    let within = |mut bytes_left: usize| convert(value, REPLY_DEPTH_MAX, &mut bytes_left, link);
+    if let Some(reply) = within(bytes_max.min(UNMEASURED_BYTES_MAX))? {
+        return Ok(Some(reply));
+    }
+    // A few tables that refer to each other many times can stand for a reply that is far beyond the limit.
+    match least_bytes(value, REPLY_DEPTH_MAX, &mut BTreeMap::new(), link)? {
+        Some(byte_count) if byte_count <= bytes_max => within(bytes_max),
+        _ => Ok(None),
+    }
+}
+
+/// A lower bound of a reply's size, for which each table is read once. `None` if it is too deep.
+fn least_bytes(
+    value: &Value,
+    depth_left: usize,
+    measured: &mut BTreeMap<*const c_void, usize>,
+    link: &Link,
+) -> mlua::Result<Option<usize>> {
+    link.spend(1)?;
+    let table = match value {
+        Value::String(text) => return Ok(Some(ITEM_BYTES + text.as_bytes().len())),
+        Value::Table(table) => table,
+        _ => return Ok(Some(ITEM_BYTES)),
+    };
+    if let Some(byte_count) = measured.get(&table.to_pointer()) {
+        return Ok(Some(*byte_count));
+    }
+    let mut byte_count = ITEM_BYTES;
+    // The items of a table that stands for an error or a status are not sent.
+    if !(table.raw_get::<Value>("err")?.is_string() || table.raw_get::<Value>("ok")?.is_string()) {
+        let Some(depth_left) = depth_left.checked_sub(1) else { return Ok(None) };
+        for item in table.sequence_values::<Value>() {
+            let Some(item_bytes) = least_bytes(&item?, depth_left, measured, link)? else { return Ok(None) };
+            byte_count = byte_count.saturating_add(item_bytes);
+        }
+    }
+    measured.insert(table.to_pointer(), byte_count);
+    Ok(Some(byte_count))
 }
 
 /// An error reply, which begins with a code in capitals.
@@ -88,7 +130,13 @@ pub(super) fn error_reply(message: &str) -> Reply {
     Reply::Error(if has_code { message.to_owned() } else { format!("ERR {message}") }.into())
 }
 
-fn convert(value: &Value, depth_left: usize, bytes_left: &mut usize) -> mlua::Result<Option<Reply>> {
+fn convert(
+    value: &Value,
+    depth_left: usize,
+    bytes_left: &mut usize,
+    link: &Link,
+) -> mlua::Result<Option<Reply>> {
+    link.spend(1)?;
     let mut take =
         |byte_count: usize| bytes_left.checked_sub(ITEM_BYTES + byte_count).map(|left| *bytes_left = left);
     let table = match value {
@@ -116,7 +164,7 @@ fn convert(value: &Value, depth_left: usize, bytes_left: &mut usize) -> mlua::Re
     let Some(depth_left) = take(0).and(depth_left.checked_sub(1)) else { return Ok(None) };
     let mut items = Vec::new();
     for item in table.sequence_values::<Value>() {
-        let Some(item) = convert(&item?, depth_left, bytes_left)? else { return Ok(None) };
+        let Some(item) = convert(&item?, depth_left, bytes_left, link)? else { return Ok(None) };
         items.push(item);
     }
     Ok(Some(Reply::Array(items)))

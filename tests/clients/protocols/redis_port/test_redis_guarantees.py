@@ -189,6 +189,8 @@ def test_scripts_are_atomic_and_confined(served):
     with client.lock("lock", timeout=600) as lock:
         assert lock.extend(1) and not client.lock("lock").acquire(blocking=False)
     assert client.eval("local t = {} for i = 1, 9999 do table.insert(t, -i) end table.sort(t) return t", 0) == list(range(-9999, 0))
+    shared = "local row = {'x', {ok = 'OK', {}}} local t = {} for i = 1, 3000 do t[i] = row end return t"
+    assert client.eval(shared, 0) == [[b"x", b"OK"]] * 3000
     assert client.eval("return math.max(ARGV[1], ARGV[2], '-inf')", 0, 10, 9) == 10
     for script, error in {
         **{
